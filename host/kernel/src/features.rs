@@ -10,6 +10,7 @@
 //! | 0 | release 0.1.0 |
 //! | 1 | release 0.2.0, see below |
 //! | 2 | release 0.3.0, see below |
+//! | 3 | release 0.4.0, see below |
 //!
 //! To add a level: add its constant and make it [`FeatureLevel::NEWEST`], test for it with [`State::has_level`] wherever
 //! `apply` changes its behaviour, and describe it here. The stored state then gets a new format automatically, which
@@ -36,6 +37,10 @@
 //! - Operators can remove members that left and have no points. See [`remove`](crate::remove).
 //! - A member is not forgotten before all its claims have expired. Below level 2, only the last claim counted.
 //! - The change log has singular nouns for a compensation of one line or one point.
+//!
+//! From level 3 on:
+//!
+//! - History has tables that earlier releases would refuse in a snapshot.
 
 use core::fmt;
 
@@ -54,8 +59,10 @@ impl FeatureLevel {
     pub const ONE: Self = Self(1);
     /// The first level after release 0.2.0.
     pub const TWO: Self = Self(2);
+    /// The first level after release 0.3.0.
+    pub const THREE: Self = Self(3);
     /// The highest level that this release supports.
-    pub const NEWEST: Self = Self::TWO;
+    pub const NEWEST: Self = Self::THREE;
 }
 
 impl fmt::Display for FeatureLevel {
