@@ -14,11 +14,15 @@ use crate::decide::LimitSettings;
 use crate::id::VersionRange;
 use crate::limits::REASON_BYTES;
 
+mod encoding;
+
 /// One key of the settings, as the config file, `cluster set` and the docs describe it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SettingKey {
     /// `section.name`, as in the config file.
     pub name: &'static str,
+    /// Position in the stored form.
+    position: u64,
     /// Smallest value; booleans are 0 and 1. If the default is 0, the value 0 is valid as well.
     pub min: u64,
     /// Largest value.
@@ -35,18 +39,17 @@ macro_rules! settings {
     ($($n:literal $field:ident: $name:literal, $kind:ident, $min:expr, $max:expr, $default:expr, $doc:literal;)*) => {
         /// All settings. Numbers are stored as u64 whatever their unit; `section.name` and bounds are in
         /// [`Settings::KEYS`].
-        #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+        #[derive(Clone, Debug, PartialEq, Eq)]
         pub struct Settings {
-            $(#[doc = $doc] #[n($n)] #[cbor(default)] pub $field: u64,)*
+            $(#[doc = $doc] pub $field: u64,)*
             /// Protocol versions that are accepted: `accept_versions` of `[cluster]`.
-            #[n(100)]
             pub accept_versions: VersionRange,
         }
 
         impl Settings {
             /// Every numeric and boolean key.
             pub const KEYS: &'static [SettingKey] = &[
-                $(SettingKey { name: $name, min: $min, max: $max, default: $default, is_bool: settings!(@bool $kind), doc: $doc },)*
+                $(SettingKey { name: $name, position: $n, min: $min, max: $max, default: $default, is_bool: settings!(@bool $kind), doc: $doc },)*
             ];
 
             /// The value of a key; `None` if the key is unknown.

@@ -13,7 +13,7 @@ use crate::features::FeatureLevel;
 use crate::id::{RoundId, VersionRange};
 use crate::limits::{NOTICE_ROUNDS, SETTING_CHANGES};
 use crate::outcome::{Rejection, Reply};
-use crate::settings::Settings;
+use crate::settings::{SettingError, Settings};
 use crate::state::{Effects, State};
 
 impl State {
@@ -38,6 +38,12 @@ impl State {
         let mut next = self.latest_settings();
         let refused = |key: &str, error| Rejection::Setting { key: key.to_string(), error };
         for change in changes {
+            // A super of an earlier release refuses a key that it does not know, so all others must refuse it too.
+            let key = Settings::KEYS.iter().find(|key| key.name == change.key);
+            if key.is_some_and(|key| !self.has_level(key.level())) && self.only_super().is_none() {
+                let text = "not all supers know this setting; upgrade them first".into();
+                return Err(refused(&change.key, SettingError::Conflict { text }));
+            }
             next.set_unchecked(&change.key, &change.value).map_err(|error| refused(&change.key, error))?;
         }
         next.check().map_err(|error| refused(changes.last().map_or("", |change| &change.key), error))?;
