@@ -199,6 +199,7 @@ pub fn restore(config: &Config, file: &Path, now_ms: u64) -> Result<Restored, Re
     let draft = temporary_path(&state);
     let failed = |source: StoreError| RestoreError::Write { draft: draft.clone(), source };
     let store = Store::open(&Disk::file(&draft), config.history_max_bytes).map_err(failed)?;
+    let store = store.with_statement_limits(config.statement_limits);
     let last_applied = store.restore_backup(&backup).map_err(failed)?;
     let mut cluster = store.load().map_err(failed)?;
     let index = LogIndex(last_applied.applied.map_or(0, |applied| applied.index).max(cluster.meta.applied.0) + 1);

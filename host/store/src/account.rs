@@ -2,9 +2,8 @@
 //!
 //! The points of a round are not stored as ledger lines, but in the round's columns, with one entry per member. A
 //! member's lines are therefore found by reading rounds. The work for one page is limited by the entries that are read,
-//! not by the lines that are found.
+//! not by the lines that are found. Of rounds that are deleted, only the [sums per day](day) remain.
 
-use kernel::decide::Slot;
 use kernel::id::{LogIndex, MemberNumber, NodeId, RoundId};
 use kernel::ledger::Account;
 use kernel::outcome::{LedgerLine, LineKind, RoundRecord};
@@ -15,13 +14,18 @@ use crate::Store;
 use crate::error::{StoreError, disk_error};
 use crate::page::{Direction, Page, Seek};
 use crate::read::{LineKey, RoundRow, direction_of};
-use crate::rows::round;
-use crate::tables::{COLUMNS, ROUNDS};
+use crate::rows::day::{self, Day, Settled};
+use crate::rows::{each_u64_row, round};
+use crate::tables::{COLUMNS, DAY_POINTS, DAYS, ROUNDS};
 
 /// Maximum number of column entries read for one page: about fifty rounds of a large cluster.
 const ENTRIES: usize = 500_000;
-/// Maximum number of rounds read for one page.
+/// Maximum number of rounds and days read for one page.
 const ROUNDS_READ: usize = 1_000;
+/// The `part` of the line with the points that a member earned in a day.
+const EARNED_PART: u32 = u32::MAX - 2;
+/// The `part` of the line with the points that it lost in a day.
+const LOST_PART: u32 = u32::MAX - 1;
 
 /// A line of an account.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,13 +34,28 @@ pub struct AccountLine {
     pub line: LedgerLine,
     /// Reason code for the points; 0 = none. Its text is in the description of the reward policy that the line names.
     pub code: u16,
+    /// Set if the line is a sum over the rounds from this one to that of the line.
+    pub first_round: Option<RoundId>,
+}
+
+impl From<LedgerLine> for AccountLine {
+    fn from(line: LedgerLine) -> Self {
+        Self { line, code: 0, first_round: None }
+    }
+}
+
+/// A row with points of all members.
+enum Source<'a> {
+    Day(RoundRow<'a>),
+    Round(RoundRow<'a>),
 }
 
 /// The member whose rewards are read, and the maximum number of lines of a page.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct RewardQuery {
+pub(crate) struct RewardQuery<'a> {
     pub(crate) node: NodeId,
-    pub(crate) member: MemberNumber,
+    /// A key that is removed and joins again gets a new number.
+    pub(crate) numbers: &'a [MemberNumber],
     pub(crate) limit: usize,
 }
 
@@ -49,7 +68,7 @@ struct RewardLines {
     has_others: bool,
 }
 
-impl RewardQuery {
+impl RewardQuery<'_> {
     /// Merges the member's rewards with `others`, which may have one line more than the limit. `has_others` says
     /// whether the account has such lines on the other side of `seek`.
     pub(crate) fn merge(
@@ -81,99 +100,150 @@ impl RewardQuery {
     }
 
     fn rewards(self, reader: &ReadTransaction, seek: Option<Seek<LineKey>>) -> Result<RewardLines, StoreError> {
-        let table = reader.open_table(ROUNDS).map_err(disk_error)?;
-        let (heads, has_others) = match seek {
-            None => (table.range::<u64>(..), false),
+        let rounds = reader.open_table(ROUNDS).map_err(disk_error)?;
+        let days = reader.open_table(DAYS).map_err(disk_error)?;
+        let (day_rows, round_rows, has_others) = match seek {
+            None => (days.range::<u64>(..), rounds.range::<u64>(..), false),
             Some(Seek::After(after)) => {
-                let first = first_round(&table, |record| reward_key(record) > after)?;
-                (table.range(first.0..), has_rows(table.range(..first.0))?)
+                let first = first_round(&rounds, |record| reward_key(record) > after)?;
+                let day = day_at(&days, after.index)?.map(|day| day.first.index.0);
+                let has_others = day.is_some() || has_rows(rounds.range(..first.0))?;
+                (days.range(day.unwrap_or(0)..), rounds.range(first.0..), has_others)
             }
             Some(Seek::Before(before)) => {
-                let end = first_round(&table, |record| reward_key(record) >= before)?;
-                (table.range(..end.0), has_rows(table.range(end.0..))?)
+                let end = first_round(&rounds, |record| reward_key(record) >= before)?;
+                (days.range(..=before.index.0), rounds.range(..end.0), has_rows(rounds.range(end.0..))?)
             }
         };
-        let mut heads = heads.map_err(disk_error)?;
+        let day_rows = day_rows.map_err(disk_error)?.map(Source::Day);
+        let mut sources = day_rows.chain(round_rows.map_err(disk_error)?.map(Source::Round));
         let lines = match direction_of(seek.as_ref()) {
-            Direction::Forward => self.read(reader, &mut || heads.next()),
-            Direction::Backward => self.read(reader, &mut || heads.next_back()),
+            Direction::Forward => self.read(reader, seek, &mut sources),
+            Direction::Backward => self.read(reader, seek, &mut sources.rev()),
         };
         Ok(RewardLines { has_others, ..lines? })
     }
 
-    fn read<'a>(
+    fn read(
         self,
         reader: &ReadTransaction,
-        next: &mut dyn FnMut() -> Option<RoundRow<'a>>,
+        seek: Option<Seek<LineKey>>,
+        sources: &mut dyn Iterator<Item = Source<'_>>,
     ) -> Result<RewardLines, StoreError> {
         let columns_table = reader.open_table(COLUMNS).map_err(disk_error)?;
+        let day_points = reader.open_table(DAY_POINTS).map_err(disk_error)?;
+        let is_wanted = |item: &AccountLine| match seek {
+            None => true,
+            Some(Seek::After(after)) => LineKey::of_line(&item.line) > after,
+            Some(Seek::Before(before)) => LineKey::of_line(&item.line) < before,
+        };
         let mut rewards = RewardLines { lines: Vec::new(), read_up_to: None, has_others: false };
-        let (mut rounds, mut entries, mut last) = (0, 0, None);
-        while let Some(row) = next() {
-            if rounds >= ROUNDS_READ || entries >= ENTRIES || rewards.lines.len() > self.limit {
+        let (mut entries, mut last) = (0, None);
+        for (rows, source) in sources.enumerate() {
+            if rows >= ROUNDS_READ || entries >= ENTRIES || rewards.lines.len() > self.limit {
                 rewards.read_up_to = last;
                 break;
             }
-            let (key, row) = row.map_err(disk_error)?;
-            let mut record = round::decode_head(key.value(), row.value())?;
-            if let Some(columns) = columns_table.get(key.value()).map_err(disk_error)? {
-                round::restore_columns(&mut record, round::decode_columns(key.value(), columns.value())?);
+            match source {
+                Source::Round(row) => {
+                    let (key, row) = row.map_err(disk_error)?;
+                    let mut record = round::decode_head(key.value(), row.value())?;
+                    if let Some(columns) = columns_table.get(key.value()).map_err(disk_error)? {
+                        round::restore_columns(&mut record, round::decode_columns(key.value(), columns.value())?);
+                    }
+                    entries += record.members.len();
+                    last = Some(record.index);
+                    rewards.lines.extend(self.round_line(&record));
+                }
+                Source::Day(row) => {
+                    let (key, row) = row.map_err(disk_error)?;
+                    let day = day::decode_row(key.value(), row.value())?;
+                    let (mut earned, mut lost) = (0_i64, 0_i64);
+                    for number in self.numbers {
+                        let points = day.points(&day_points, *number)?;
+                        (earned, lost) =
+                            (earned.saturating_add_unsigned(points.0), lost.saturating_sub_unsigned(points.1));
+                    }
+                    last = Some(day.last.index);
+                    let lines = [self.line(&day, earned, EARNED_PART), self.line(&day, lost, LOST_PART)];
+                    let sum = |line| AccountLine { line, code: 0, first_round: Some(day.first.round) };
+                    rewards.lines.extend(lines.into_iter().flatten().map(sum).filter(is_wanted));
+                }
             }
-            rounds += 1;
-            entries += record.members.len();
-            last = Some(record.index);
-            rewards.lines.extend(self.line(&record));
         }
         Ok(rewards)
     }
 
     /// The line with the points that the member earned or lost in a round; `None` if its points did not change.
-    fn line(self, record: &RoundRecord) -> Option<AccountLine> {
-        let at = record.members.binary_search(&self.member).ok()?;
-        let points = record.points.get(at).copied().filter(|points| *points != 0)?;
+    fn round_line(self, record: &RoundRecord) -> Option<AccountLine> {
+        let at = self.numbers.iter().find_map(|number| record.members.binary_search(number).ok())?;
+        let line = self.line(&Day::of(record), *record.points.get(at)?, u32::MAX)?;
+        Some(AccountLine { line, code: record.reasons.get(at).copied().unwrap_or(0), first_round: None })
+    }
+
+    /// A line at the last of some rounds; `None` for zero points.
+    fn line(self, rounds: &Day, points: i64, part: u32) -> Option<LedgerLine> {
         let earned = Account::Earned(self.node);
-        let (kind, from, to) = if points > 0 {
-            (LineKind::Reward, Account::Treasury, earned)
-        } else {
-            (LineKind::Deduction, earned, Account::Treasury)
+        let (kind, from, to) = match points {
+            0 => return None,
+            1.. => (LineKind::Reward, Account::Treasury, earned),
+            ..0 => (LineKind::Deduction, earned, Account::Treasury),
         };
-        let slot = record.slots.iter().find(|part| part.slot == Slot::Reward);
-        let line = LedgerLine {
-            index: record.index,
-            part: u32::MAX,
-            round: record.round,
-            kind,
-            from,
-            to,
-            points: Points(points.saturating_abs()),
-            policy: slot.and_then(|part| part.policy),
-            reason: String::new(),
-            now_ms: record.now_ms,
-        };
-        Some(AccountLine { line, code: record.reasons.get(at).copied().unwrap_or(0) })
+        let Settled { round, index, now_ms } = rounds.last;
+        let (points, policy) = (Points(points.saturating_abs()), rounds.policy);
+        Some(LedgerLine { index, part, round, kind, from, to, points, policy, reason: String::new(), now_ms })
     }
 }
 
 impl Store {
     /// The keys around the ledger lines of a period, from `from_ms` until before `to_ms`. All its lines follow the first
     /// key, and none follows the second. The lines next to the keys can be outside of the period, because only the
-    /// times of rounds are known here.
+    /// times of rounds and days are known here.
     ///
     /// # Errors
     /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn line_keys_between(&self, from_ms: u64, to_ms: u64) -> Result<(LineKey, LineKey), StoreError> {
-        let rounds = self.database.begin_read().map_err(disk_error)?.open_table(ROUNDS).map_err(disk_error)?;
+        let reader = self.database.begin_read().map_err(disk_error)?;
+        let rounds = reader.open_table(ROUNDS).map_err(disk_error)?;
         let key_of = |round: u64| {
             let row = rounds.get(round).map_err(disk_error)?;
             row.map(|row| round::decode_head(round, row.value()).map(|record| reward_key(&record))).transpose()
         };
         let first = first_round(&rounds, |record| record.now_ms >= from_ms)?;
         let end = first_round(&rounds, |record| record.now_ms >= to_ms)?;
-        let before_all = LineKey { index: LogIndex(0), part: 0 };
-        let after_all = LineKey { index: LogIndex(u64::MAX), part: u32::MAX };
         let start = first.0.checked_sub(1).map(key_of).transpose()?.flatten();
-        Ok((start.unwrap_or(before_all), key_of(end.0)?.unwrap_or(after_all)))
+        let mut start = start.unwrap_or(LineKey { index: LogIndex(0), part: 0 });
+        let mut end = key_of(end.0)?.unwrap_or(LineKey { index: LogIndex(u64::MAX), part: u32::MAX });
+        each_u64_row(&reader, DAYS, |key, row| {
+            let last = day::decode_row(key, row)?.last;
+            let key = LineKey { index: last.index, part: u32::MAX };
+            if last.now_ms < from_ms {
+                start = start.max(key);
+            } else if last.now_ms >= to_ms {
+                end = end.min(key);
+            }
+            Ok(())
+        })?;
+        Ok((start, end))
     }
+
+    /// Whether the position is at the points of a round that has since become part of a sum. A reader that continued
+    /// there would count some points twice, or miss them.
+    ///
+    /// # Errors
+    /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
+    pub fn splits_a_sum(&self, seek: Seek<LineKey>) -> Result<bool, StoreError> {
+        let days = self.database.begin_read().map_err(disk_error)?.open_table(DAYS).map_err(disk_error)?;
+        let Some(day) = day_at(&days, seek.key().index)? else { return Ok(false) };
+        let last_round = LineKey { index: day.last.index, part: u32::MAX };
+        Ok(seek == Seek::Before(last_round) || seek.key().part >= EARNED_PART && seek.key().index < day.last.index)
+    }
+}
+
+/// The last day that begins at or before a log index.
+fn day_at(days: &impl ReadableTable<u64, &'static [u8]>, index: LogIndex) -> Result<Option<Day>, StoreError> {
+    let row = days.range(..=index.0).map_err(disk_error)?.next_back().transpose().map_err(disk_error)?;
+    row.map(|(key, row)| day::decode_row(key.value(), row.value())).transpose()
 }
 
 fn has_rows(range: Result<RoundRange, StorageError>) -> Result<bool, StoreError> {

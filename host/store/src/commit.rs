@@ -5,6 +5,7 @@ use std::sync::PoisonError;
 
 use kernel::command::{Command, Entry};
 use kernel::decide::Slot;
+use kernel::features::FeatureLevel;
 use kernel::id::{ClusterId, Digest, LogIndex, NodeId};
 use kernel::outcome::RowWrite;
 use kernel::state::Meta;
@@ -12,7 +13,6 @@ use redb::{Database, Durability, ReadableDatabase, WriteTransaction};
 
 use crate::Store;
 use crate::error::{StoreError, disk_error};
-use crate::history;
 use crate::rows::file_format::{self, HistoryBytes};
 use crate::rows::last_applied::{self, LastApplied};
 use crate::rows::pack::Packer;
@@ -21,6 +21,7 @@ use crate::rows::{
     upload, validators, wallet,
 };
 use crate::tables::LAST_APPLIED;
+use crate::{deleted, history};
 
 /// The row of the state that a write changes. Several commands may write the same row; only the last write is encoded
 /// and stored.
@@ -82,6 +83,11 @@ impl Store {
         }
         let mut bytes = file_format::history_size(&transaction)?;
         let packer = &mut *self.packer.lock().unwrap_or_else(PoisonError::into_inner);
+        let meta = metas(writes).next();
+        if let Some(meta) = meta.filter(|meta| meta.level >= FeatureLevel::THREE) {
+            bytes.statements.get_or_insert(0);
+            deleted::move_to_history(&transaction, writes, meta.applied, &mut bytes)?;
+        }
         let mut rows = BTreeMap::new();
         let mut audit_rows = 0;
         for write in writes {
@@ -98,7 +104,10 @@ impl Store {
         for (index, command) in entries {
             bytes.span += entry::write(&transaction, packer, *index, command)?;
         }
-        history::trim(&transaction, &mut bytes, self.history_max_bytes, entries.len() + audit_rows)?;
+        history::trim(&transaction, packer, &mut bytes, self.history_max_bytes, entries.len() + audit_rows)?;
+        if let (Some(meta), Some(space)) = (meta, &mut bytes.statements) {
+            self.statement_limits.trim(&transaction, space, meta.stamp_ms, history::max_deletions(writes.len()))?;
+        }
         file_format::set_history(&transaction, bytes)?;
         transaction.commit().map_err(disk_error)
     }

@@ -5,14 +5,16 @@
 //! moves and changes. Its rows are stored for longer: the reason for a ban, and the author of a change, must stay
 //! readable when the columns of the round are deleted.
 //!
-//! Invariant: the span has no gaps. Its oldest entry is deleted together with all rows that resulted from it.
+//! Invariant: the span has no gaps. Its oldest entry is deleted together with all rows that resulted from it. Only
+//! its movements of points stay, within [limits of their own](crate::statement_limits).
 
 use redb::WriteTransaction;
 
 use crate::Store;
 use crate::error::{StoreError, disk_error};
 use crate::rows::file_format::HistoryBytes;
-use crate::rows::{change, entry, keyframe, line, moved, round};
+use crate::rows::pack::Packer;
+use crate::rows::{change, day, entry, keyframe, line, moved, past_policy, round};
 use crate::tables::{BytesTable, U64Table};
 
 /// The audit share is the limit divided by this.
@@ -63,25 +65,47 @@ pub(crate) fn put_named(
     Ok(row_space(key.len(), value.len()))
 }
 
+/// The number of rows that a commit may delete if it adds `added` rows.
+pub(crate) const fn max_deletions(added: usize) -> usize {
+    added.saturating_mul(2).saturating_add(MAX_DELETIONS)
+}
+
 /// Deletes the oldest rows until both shares are within their limits, but not more rows than one commit may delete.
 pub(crate) fn trim(
     transaction: &WriteTransaction,
+    packer: &mut Packer,
     bytes: &mut HistoryBytes,
     max_bytes: u64,
     added: usize,
 ) -> Result<(), StoreError> {
     let audit_max = max_bytes / AUDIT_DIVISOR;
-    let max_deletions = added.saturating_mul(2).saturating_add(MAX_DELETIONS);
+    let max_deletions = max_deletions(added);
+    let mut sums = day::Sums::default();
     for _ in 0..max_deletions {
         if bytes.span <= max_bytes - audit_max {
             break;
         }
         let Some((index, freed)) = entry::drop_oldest(transaction)? else { break };
+        let lines = match &mut bytes.statements {
+            Some(statements) => {
+                if let Some(record) = round::read_oldest_up_to(transaction, index)? {
+                    sums.add(transaction, &record)?;
+                }
+                let lines = line::space_at(transaction, index)?;
+                *statements += lines;
+                lines
+            }
+            None => line::drop_up_to(transaction, index)?,
+        };
         let freed = freed
             + round::drop_up_to(transaction, index)?
-            + line::drop_up_to(transaction, index)?
+            + lines
+            + past_policy::drop_components_up_to(transaction, index)?
             + keyframe::drop_below(transaction, index)?;
         bytes.span = bytes.span.saturating_sub(freed);
+    }
+    if let Some(statements) = &mut bytes.statements {
+        sums.write(transaction, packer, statements)?;
     }
     for _ in 0..max_deletions {
         if bytes.audit <= audit_max {

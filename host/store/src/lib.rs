@@ -29,6 +29,7 @@
 
 mod account;
 mod commit;
+mod deleted;
 mod disk;
 mod error;
 mod history;
@@ -43,6 +44,7 @@ mod rows;
 mod since;
 mod snapshot;
 mod spool;
+mod statement_limits;
 mod tables;
 
 #[cfg(test)]
@@ -69,6 +71,7 @@ pub use rows::progress::{Exclusion, Progress};
 pub use since::Since;
 pub use snapshot::Backup;
 pub use spool::{Spool, SpoolLocation};
+pub use statement_limits::StatementLimits;
 
 use error::disk_error;
 use rows::file_format::{self, FileFormat};
@@ -84,6 +87,7 @@ const CACHE_BYTES: usize = 32 << 20;
 pub struct Store {
     database: Database,
     history_max_bytes: u64,
+    statement_limits: StatementLimits,
     packer: Mutex<Packer>,
 }
 
@@ -94,7 +98,12 @@ impl Store {
     /// [`StoreError`]: each variant names the remedy.
     pub fn open(disk: &Disk, history_max_bytes: u64) -> Result<Self, StoreError> {
         let database = disk.open(CACHE_BYTES)?;
-        let store = Self { database, history_max_bytes, packer: Mutex::new(Packer::new()) };
+        let store = Self {
+            database,
+            history_max_bytes,
+            statement_limits: StatementLimits::default(),
+            packer: Mutex::new(Packer::new()),
+        };
         match store.read_format()? {
             Some(format) => {
                 format.check()?;
@@ -103,6 +112,12 @@ impl Store {
             None => store.initialise()?,
         }
         Ok(store)
+    }
+
+    /// Replaces the default limits for statements of accounts.
+    #[must_use]
+    pub fn with_statement_limits(self, statement_limits: StatementLimits) -> Self {
+        Self { statement_limits, ..self }
     }
 
     /// The state as of the last commit; an empty state on a new disk.

@@ -14,7 +14,7 @@ use crate::Store;
 use crate::account::{AccountLine, RewardQuery};
 use crate::error::{StoreError, disk_error};
 use crate::page::{Direction, Page, Seek};
-use crate::rows::{change, entry, line, moved, round};
+use crate::rows::{change, entry, line, moved, past_member, round};
 use crate::tables::{CHANGES, LINES, LINES_BY_KEY, MOVES, MOVES_BY_NODE, ROUNDS};
 
 /// Maximum number of items of a page, even if the caller requests more.
@@ -191,9 +191,9 @@ impl Store {
     }
 
     /// Lines of a key's accounts, `earned` and `wallet`, as far as history reaches back. `member` is the key's member
-    /// number. If it is set, the lines include the points of each round, which are read from the rounds' columns. The
-    /// number of rounds that are read for a page is limited, so a page may have fewer items than requested although
-    /// `next` is set.
+    /// number. The lines include the points of each round, also from before the key was removed as a member. The number
+    /// of rounds that are read for a page is limited, so a page may have fewer items than requested although `next` is
+    /// set.
     ///
     /// # Errors
     /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
@@ -214,13 +214,25 @@ impl Store {
         for (key, _) in rows {
             let Some(key) = key.get(32..) else { continue };
             if let Some(row) = lines.get(key).map_err(disk_error)? {
-                items.push(AccountLine { line: line::decode_row(key, row.value())?, code: 0 });
+                items.push(AccountLine::from(line::decode_row(key, row.value())?));
             }
         }
-        match member {
-            Some(member) => RewardQuery { node, member, limit }.merge(&reader, seek, items, has_others),
-            None => Ok(Page::new(items, limit, direction, has_others, |item| LineKey::of_line(&item.line))),
+        let mut numbers = past_member::numbers(&reader, &node)?;
+        // The member may have been removed since the caller read its number.
+        numbers.extend(member.filter(|member| numbers.last() != Some(member)));
+        if numbers.is_empty() {
+            return Ok(Page::new(items, limit, direction, has_others, |item| LineKey::of_line(&item.line)));
         }
+        RewardQuery { node, numbers: &numbers, limit }.merge(&reader, seek, items, has_others)
+    }
+
+    /// Whether history has the account of a key that is neither a member nor has a wallet any more.
+    ///
+    /// # Errors
+    /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
+    pub fn has_past_account(&self, node: NodeId) -> Result<bool, StoreError> {
+        let reader = self.database.begin_read().map_err(disk_error)?;
+        Ok(!past_member::numbers(&reader, &node)?.is_empty() || !self.lines(node, None, None, 1)?.items.is_empty())
     }
 
     /// Ledger lines that move points from or to the treasury, of all keys. The points of rounds are not included,

@@ -11,6 +11,7 @@ use redb::ReadableDatabase;
 use crate::Store;
 use crate::error::{StoreError, disk_error};
 use crate::history;
+use crate::rows::pack::Packer;
 use crate::rows::{entry, file_format, keyframe, meta};
 
 /// Rounds between two keyframes.
@@ -41,7 +42,7 @@ impl Store {
         if !keyframe::is_stored(&transaction, index)? {
             bytes.span += keyframe::write(&transaction, index, &row)?;
         }
-        history::trim(&transaction, &mut bytes, self.history_max_bytes, 1)?;
+        history::trim(&transaction, &mut Packer::new(), &mut bytes, self.history_max_bytes, 1)?;
         file_format::set_history(&transaction, bytes)?;
         transaction.commit().map_err(disk_error)?;
         Ok(Some(index))

@@ -6,8 +6,8 @@ use redb::{ReadableDatabase, ReadableTable};
 use crate::Store;
 use crate::account::first_round;
 use crate::error::{StoreError, disk_error};
-use crate::rows::{change, moved, round};
-use crate::tables::{CHANGES, MOVES, ROUNDS};
+use crate::rows::{change, day, moved, round};
+use crate::tables::{CHANGES, DAYS, MOVES, ROUNDS};
 
 /// The oldest item that a list still has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -19,7 +19,7 @@ pub struct Since {
 }
 
 impl Store {
-    /// The oldest settled round. Ledger lines are stored from there on too. `None` if no round is stored.
+    /// The oldest settled round. `None` if no round is stored.
     ///
     /// # Errors
     /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
@@ -28,6 +28,17 @@ impl Store {
         let Some((key, row)) = table.first().map_err(disk_error)? else { return Ok(None) };
         let record = round::decode_head(key.value(), row.value())?;
         Ok(Some(Since { round: Some(record.round), now_ms: record.now_ms }))
+    }
+
+    /// The round since which the lines of all accounts are complete; `None` if no round is stored.
+    ///
+    /// # Errors
+    /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
+    pub fn lines_since(&self) -> Result<Option<Since>, StoreError> {
+        match day::oldest(&self.database.begin_read().map_err(disk_error)?.open_table(DAYS).map_err(disk_error)?)? {
+            Some(day) => Ok(Some(Since { round: Some(day.first.round), now_ms: day.first.now_ms })),
+            None => self.rounds_since(),
+        }
     }
 
     /// The oldest change of standing; `None` if none is stored.

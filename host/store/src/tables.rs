@@ -70,6 +70,16 @@ pub(crate) const LINES_BY_KEY: BytesTable = TableDefinition::new("26 lines of");
 pub(crate) const CHANGES: BytesTable = TableDefinition::new("27 changes");
 /// Log index → every row of the state after this entry, deflated.
 pub(crate) const KEYFRAMES: U64Table = TableDefinition::new("28 keyframes");
+/// Log index of its first round → `Day`: deleted rounds whose points are added up.
+pub(crate) const DAYS: U64Table = TableDefinition::new("29 days");
+/// Key of a day, block of members → their points in that day, deflated.
+pub(crate) const DAY_POINTS: BytesTable = TableDefinition::new("30 day points");
+/// Keys and numbers of removed members; `past_member.rs` has the rows.
+pub(crate) const PAST_MEMBERS: BytesTable = TableDefinition::new("31 past members");
+/// Digest → the log index at which the policy was dropped, and its `PolicyRow`.
+pub(crate) const PAST_POLICIES: BytesTable = TableDefinition::new("32 past policies");
+/// The log index at which it was dropped, digest → the component's bytes.
+pub(crate) const PAST_COMPONENTS: BytesTable = TableDefinition::new("33 past components");
 
 // The file of the log, which has `ABOUT` too.
 
@@ -102,7 +112,7 @@ pub(crate) const DIGESTS: TableDefinition<'_, (u64, u64, u32), ()> = TableDefini
 pub(crate) const UNINDEXED: U64Table = TableDefinition::new("60 not indexed");
 
 /// The tables of a state with numbers as keys.
-const NUMBERED: [U64Table; 14] = [
+const NUMBERED: [U64Table; 15] = [
     ABOUT,
     META,
     HOT,
@@ -117,10 +127,25 @@ const NUMBERED: [U64Table; 14] = [
     BATCHES,
     CONTENTS,
     ANSWERED,
+    DAYS,
 ];
 /// The tables of a state with byte strings as keys.
-const NAMED: [BytesTable; 10] =
-    [PROFILES, WALLETS, POLICIES, COMPONENTS, UPLOADS, MOVES, MOVES_BY_NODE, LINES, LINES_BY_KEY, CHANGES];
+const NAMED: [BytesTable; 14] = [
+    PROFILES,
+    WALLETS,
+    POLICIES,
+    COMPONENTS,
+    UPLOADS,
+    MOVES,
+    MOVES_BY_NODE,
+    LINES,
+    LINES_BY_KEY,
+    CHANGES,
+    DAY_POINTS,
+    PAST_MEMBERS,
+    PAST_POLICIES,
+    PAST_COMPONENTS,
+];
 
 /// Creates all tables of a state that do not exist yet, so that readers never miss one.
 pub(crate) fn create_all(transaction: &WriteTransaction) -> Result<(), StoreError> {

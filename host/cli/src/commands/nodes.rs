@@ -69,7 +69,7 @@ enum NodesChange {
 /// The cluster removes such nodes itself after `guardrails.forget_days`. Nodes that are in the queue, suspended or
 /// banned, or have unclaimed points cannot be removed. A removed node that connects again joins as a new one.
 ///
-/// Its wallet stays, but its rewards no longer appear among its movements: export them first.
+/// Its wallet and its movements of points stay.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward nodes remove follower-3 --reason \"switched off\"

@@ -451,7 +451,11 @@ impl Accounts {
             let route = format!("{entries}?format=csv{period}{}", self.source.parameter());
             return export::download(&api, &route, file, self.force, self.source.output()).await;
         }
-        let account = api.get(&format!("/v1/accounts/{key}")).await?;
+        let account = match api.get(&format!("/v1/accounts/{key}")).await {
+            // A removed member has no balances, but it may still have entries.
+            Err(failure) if failure.code.as_deref() == Some("unknown_account") => serde_json::json!({ "key": key }),
+            account => account?,
+        };
         let entries = api.get(&format!("{}{period}", self.page.route(&entries)?)).await?;
         match self.source.output().output {
             Format::Json => {

@@ -110,6 +110,10 @@ impl ConfigBuilder<'_> {
             allowed_origins: texts(values, "rest.allowed_origins"),
             trusted_proxies: networks(values, "rest.trusted_proxies"),
             history_max_bytes: number(values, "history.max_bytes"),
+            statement_limits: store::StatementLimits {
+                days: number(values, "history.statements_days"),
+                max_bytes: number(values, "history.statements_max_bytes"),
+            },
             heartbeat_ms: number(values, "cluster.heartbeat_ms"),
             records: RecordsConfig {
                 keep: text("records.keep") != "none",

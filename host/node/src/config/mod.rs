@@ -194,6 +194,8 @@ pub struct Config {
     pub trusted_proxies: Vec<IpNet>,
     /// Disk space for settled rounds, bytes.
     pub history_max_bytes: u64,
+    /// How long a super stores the entries of accounts.
+    pub statement_limits: store::StatementLimits,
     /// Heartbeat interval of the leader, ms.
     pub heartbeat_ms: u64,
     /// Which sealed records the node stores, and whose unsigned records it accepts.
@@ -232,6 +234,7 @@ impl Config {
             allowed_origins: Vec::new(),
             trusted_proxies: Vec::new(),
             history_max_bytes: 1 << 30,
+            statement_limits: store::StatementLimits::default(),
             heartbeat_ms: 50,
             records: RecordsConfig::default(),
             missing_components: Vec::new(),
@@ -267,6 +270,8 @@ impl Config {
             ("rest.trusted_proxies", self.trusted_proxies == new.trusted_proxies),
             ("cluster.heartbeat_ms", self.heartbeat_ms == new.heartbeat_ms),
             ("history.max_bytes", self.history_max_bytes == new.history_max_bytes),
+            ("history.statements_days", self.statement_limits.days == new.statement_limits.days),
+            ("history.statements_max_bytes", self.statement_limits.max_bytes == new.statement_limits.max_bytes),
         ];
         keys.into_iter().filter(|(_, same)| !same).map(|(key, _)| key).collect()
     }

@@ -351,6 +351,21 @@ fn build() -> Vec<ConfigKey> {
         SUPER,
         "disk space for settled rounds, bytes; the oldest are deleted first",
     );
+    node(
+        "history.statements_days".into(),
+        Kind::Number { min: 0, max: 36_500 },
+        "731",
+        SUPER,
+        "days for which the entries of accounts are stored, even if their rounds are deleted; the rewards of such \
+         rounds become one entry per day",
+    );
+    node(
+        "history.statements_max_bytes".into(),
+        Kind::Number { min: 1 << 20, max: 1 << 50 },
+        "1_073_741_824",
+        SUPER,
+        "disk space for entries of accounts whose rounds are deleted, bytes; the oldest are deleted first",
+    );
     entries
 }
 

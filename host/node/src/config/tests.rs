@@ -419,7 +419,8 @@ fn every_changed_node_setting_is_reported() {
             "rest.allowed_origins" => "[\"https://dash.example.org\"]",
             "rest.trusted_proxies" => "[\"10.0.0.5\"]",
             "cluster.heartbeat_ms" => "100",
-            "history.max_bytes" => "2000000000",
+            "history.max_bytes" | "history.statements_max_bytes" => "2000000000",
+            "history.statements_days" => "30",
             _ => "\"other\"",
         };
         // Every role accepts every key, even if the role does not use the key.

@@ -81,7 +81,9 @@ impl Format {
 
 /// Lists movements of a key's points, each with its round and policy.
 ///
-/// Without a position, this is the newest page; within a page, the oldest comes first. Only stored history is included.
+/// Without a position, this is the newest page; within a page, the oldest comes first. Entries are stored for
+/// `history.statements_days`; the rewards of rounds that history has deleted are one entry per day.
+///
 /// For `treasury`, the payments of each round are omitted; their sum is `issued` of the round.
 #[utoipa::path(get, path = "/v1/accounts/{key}/entries", tag = "read",
     params(("key" = String, Path, description = "Public key, 64 hex digits, or `treasury`"), EntriesQuery),
@@ -105,12 +107,16 @@ pub async fn entries(
         .hint("use `from` and `to` for a part of the movements"));
     }
     let freshness = app.await_freshness(query.read.unwrap_or_default()).await?;
-    let known = app.read(freshness, move |state| match owner {
+    let is_in_history = move |store: &Store| match owner {
+        AccountOwner::Treasury => Ok(true),
+        AccountOwner::Key(key) => store.has_past_account(key),
+    };
+    let known = app.history(freshness, is_in_history, move |is_in_history, state| match owner {
         AccountOwner::Treasury => Ok(None),
-        AccountOwner::Key(key) if state.members.contains_key(&key) || state.wallets.contains_key(&key) => {
-            Ok(state.members.get(&key).map(|member| member.profile.number))
-        }
-        AccountOwner::Key(key) => Err(unknown_account(&key)),
+        AccountOwner::Key(key) => match state.members.get(&key) {
+            None if !is_in_history && !state.wallets.contains_key(&key) => Err(unknown_account(&key)),
+            member => Ok(member.map(|member| member.profile.number)),
+        },
     });
     let known = known.await?;
     let (applied, account) = (known.applied, Account { owner, member: known.body? });
@@ -121,13 +127,15 @@ pub async fn entries(
     }
     let page = app.history(
         freshness,
-        move |store| Ok((account.read(store, period, seek, limit)?, store.rounds_since()?)),
-        move |(page, since), state| Entries {
-            entries: page.items.iter().map(|item| EntryView::of(&item.line, item.code, state)).collect(),
-            links: HistoryLinks::of(&page, seek.as_ref(), since, state),
+        move |store| Ok((account.read_checked(store, period, seek, limit)?, store.lines_since()?)),
+        move |(page, since), state| {
+            page.map(|page| Entries {
+                entries: page.items.iter().map(|item| EntryView::of(item, state)).collect(),
+                links: HistoryLinks::of(&page, seek.as_ref(), since, state),
+            })
         },
     );
-    Ok(page.await?.into_response())
+    Ok(page.await?.transpose()?.into_response())
 }
 
 /// An account that exists.
@@ -139,6 +147,24 @@ struct Account {
 }
 
 impl Account {
+    /// Reads a page, unless the rounds around its position were added up since the client read the previous page.
+    fn read_checked(
+        self,
+        store: &Store,
+        period: Period,
+        seek: Option<Seek<LineKey>>,
+        limit: usize,
+    ) -> Result<Result<Page<AccountLine, LineKey>, Problem>, StoreError> {
+        let page = self.read(store, period, seek, limit)?;
+        Ok(match seek {
+            Some(seek) if store.splits_a_sum(seek)? => {
+                Err(Problem::new(Code::BadQuery, "the position has expired: its round is now part of the sum of a day")
+                    .hint("read that day again, with `from` and `to`"))
+            }
+            _ => Ok(page),
+        })
+    }
+
     /// Reads a page of the lines in a period.
     fn read(
         self,
@@ -172,7 +198,7 @@ impl Account {
             AccountOwner::Key(key) => store.lines(key, self.member, seek, limit),
             AccountOwner::Treasury => {
                 let Page { items, next, previous } = store.lines_of_treasury(seek, limit)?;
-                let items = items.into_iter().map(|line| AccountLine { line, code: 0 }).collect();
+                let items = items.into_iter().map(AccountLine::from).collect();
                 Ok(Page { items, next, previous })
             }
         }
@@ -221,13 +247,14 @@ async fn read_csv(
 ) -> Result<(Bytes, Option<LineKey>), Problem> {
     let page = app.history(
         Freshness::LOCAL,
-        move |store| account.read(store, period, seek, MAX_PAGE_ITEMS.into()),
+        move |store| account.read_checked(store, period, seek, MAX_PAGE_ITEMS.into()),
         move |page, state| {
-            let entries = page.items.iter().map(|item| EntryView::of(&item.line, item.code, state));
-            (write_csv(entries, with_header), page.next)
+            let page = page?;
+            let entries = page.items.iter().map(|item| EntryView::of(item, state));
+            Ok::<_, Problem>((write_csv(entries, with_header), page.next))
         },
     );
-    let (text, next) = page.await?.body;
+    let (text, next) = page.await?.body?;
     let text = text.map_err(|error| {
         tracing::error!(%error, "cannot write CSV");
         Problem::of(Code::Internal)

@@ -19,8 +19,7 @@ use crate::problem::{Code, Problem};
 
 /// Removes a member that is out of the queue, not suspended or banned, and has no unclaimed points.
 ///
-/// Its wallet stays, but its rewards no longer appear among its movements: export them first. If the node connects
-/// again, it joins as a new member.
+/// Its wallet and its movements of points stay. If the node connects again, it joins as a new member.
 #[utoipa::path(delete, path = "/v1/nodes/{node}", operation_id = "remove_node", tag = "operator", request_body = Reason,
     params(("node" = String, Path, description = "Public key of the node, 64 hex digits")),
     responses((status = 200, body = Changed), (status = 409, description = "not_removable")), security(("token" = [])))]
@@ -60,8 +59,7 @@ pub struct Removed {
 
 /// Removes all members that have been absent for some days.
 ///
-/// Members that are suspended or banned, or have unclaimed points, stay. The rewards of removed members no longer
-/// appear among their movements.
+/// Members that are suspended or banned, or have unclaimed points, stay.
 #[utoipa::path(post, path = "/v1/nodes/remove", tag = "operator", request_body = RemoveBody,
     responses((status = 200, body = Removed)), security(("token" = [])))]
 pub async fn remove_absent(

@@ -62,7 +62,7 @@ pub(super) async fn start(base: Base, options: StartOptions) -> anyhow::Result<N
         (None, Storage::Disk) => Disks::folder(&config.data_dir),
         (None, Storage::Memory) => Disks::memory(),
     };
-    let opened = open(&disks, config.history_max_bytes).await;
+    let opened = open(&disks, config).await;
     let store = Arc::new(opened.map_err(|error| disk_space::explain(error, &config.data_dir))?);
     let node = base.key.id();
     let is_empty = !store.load()?.is_created();
@@ -332,11 +332,11 @@ async fn run_until(stop: CancellationToken, work: impl Future<Output = ()>) {
     }
 }
 
-async fn open(disks: &Disks, history_max_bytes: u64) -> Result<Store, StoreError> {
+async fn open(disks: &Disks, config: &Config) -> Result<Store, StoreError> {
     let mut tries = 0;
     loop {
-        match disks.open(history_max_bytes) {
-            Ok(store) => return Ok(store),
+        match disks.open(config.history_max_bytes) {
+            Ok(store) => return Ok(store.with_statement_limits(config.statement_limits)),
             Err(StoreError::InUse { .. }) if tries < STORE_TRIES => {
                 tries += 1;
                 tokio::time::sleep(STORE_WAIT).await;

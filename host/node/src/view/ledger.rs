@@ -6,8 +6,8 @@ use utoipa::ToSchema;
 use kernel::id::NodeId;
 use kernel::ledger::Wallet;
 use kernel::members::Member;
-use kernel::outcome::LedgerLine;
 use kernel::state::State;
+use store::AccountLine;
 
 use super::{name_of, non_empty, nonzero_round};
 
@@ -115,6 +115,8 @@ pub struct EntryView {
     pub part: u32,
     /// The last settled round when the points moved; for a compensation, the round that it compensates for.
     pub round: Option<u64>,
+    /// Set if the entry is the sum of a day's rewards or deductions: it covers the rounds from this one to `round`.
+    pub first_round: Option<u64>,
     /// Time of the movement, ms since 1970.
     pub time_ms: u64,
     /// `reward`, `deduction`, `claim`, `penalty`, `compensation`, `wallet_fee`, `transfer`, `record_fee`.
@@ -132,9 +134,11 @@ pub struct EntryView {
 }
 
 impl EntryView {
-    /// Converts a movement. `code` is the reward policy's reason code, whose text is in the policy's description.
+    /// Converts a movement. The text of a reward's reason is in the policy's description.
     #[must_use]
-    pub fn of(line: &LedgerLine, code: u16, state: &State) -> Self {
+    pub fn of(item: &AccountLine, state: &State) -> Self {
+        let (line, code) = (&item.line, item.code);
+        let sum = item.first_round.map(|first| format!("sum of rounds {first} to {}", line.round));
         let row = line.policy.and_then(|digest| state.policies.get(&digest));
         let policy_reason =
             (code != 0).then(|| row.and_then(|row| row.description.reasons.get(usize::from(code) - 1)).cloned());
@@ -142,13 +146,14 @@ impl EntryView {
             index: line.index.0,
             part: line.part,
             round: nonzero_round(line.round),
+            first_round: item.first_round.map(|round| round.0),
             time_ms: line.now_ms,
             kind: line.kind.name(),
             from: line.from.to_string(),
             to: line.to.to_string(),
             points: line.points.0,
             policy: line.policy.map(|digest| digest.to_string()),
-            reason: non_empty(&line.reason).or_else(|| policy_reason.flatten()),
+            reason: non_empty(&line.reason).or(sum).or_else(|| policy_reason.flatten()),
         }
     }
 }

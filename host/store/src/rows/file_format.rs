@@ -46,6 +46,9 @@ pub(crate) struct HistoryBytes {
     /// Bytes of moves and changes, which are stored for longer.
     #[n(1)]
     pub(crate) audit: u64,
+    /// Bytes of the rows that only statements of accounts need; `None` below feature level 3.
+    #[n(2)]
+    pub(crate) statements: Option<u64>,
 }
 
 impl FileFormat {
@@ -169,7 +172,7 @@ mod tests {
     fn a_description_round_trips() {
         let make = |draw: &mut Draw| FileFormat { format: draw.number() as u16, release: draw.text() };
         check::round_trip(make, |row| encode(TABLE, row), |bytes| decode(TABLE, 0, bytes), "0364d9816510b8d1");
-        let make = |draw: &mut Draw| HistoryBytes { span: draw.number(), audit: draw.number() };
+        let make = |draw: &mut Draw| HistoryBytes { span: draw.number(), audit: draw.number(), statements: None };
         check::round_trip(make, |row| encode(TABLE, row), |bytes| decode(TABLE, 0, bytes), "08c2a974acaf0490");
     }
 

@@ -60,31 +60,48 @@ pub(crate) fn decode_row(key: &[u8], row: &[u8]) -> Result<LedgerLine, StoreErro
     decode(TABLE, hex(key), row)
 }
 
-/// Deletes the lines up to a log index; returns the space that they took.
-pub(crate) fn drop_up_to(transaction: &WriteTransaction, index: LogIndex) -> Result<u64, StoreError> {
-    let last = LineKey { index, part: u32::MAX }.to_bytes();
-    let mut lines = transaction.open_table(LINES).map_err(disk_error)?;
-    let mut lines_by_key = transaction.open_table(LINES_BY_KEY).map_err(disk_error)?;
-    let mut freed = 0;
-    loop {
-        let Some((key, row)) = oldest_up_to(&lines, &last)? else { return Ok(freed) };
-        lines.remove(key.as_slice()).map_err(disk_error)?;
-        freed += row_space(key.len(), row.len());
-        for holder in holders(&decode_row(&key, &row)?) {
-            lines_by_key.remove(holder_key(&holder, &key).as_slice()).map_err(disk_error)?;
-            freed += row_space(32 + key.len(), 0);
-        }
-    }
+/// The space that a line takes with its index rows.
+fn space(line: &LedgerLine, row: &[u8]) -> u64 {
+    row_space(KEY_BYTES, row.len()) + holders(line).count() as u64 * row_space(32 + KEY_BYTES, 0)
 }
 
-type Row = (Vec<u8>, Vec<u8>);
+/// The space that the lines of a log entry take.
+pub(crate) fn space_at(transaction: &WriteTransaction, index: LogIndex) -> Result<u64, StoreError> {
+    let [first, last] = [0, u32::MAX].map(|part| LineKey { index, part }.to_bytes());
+    let (lines, mut sum) = (transaction.open_table(LINES).map_err(disk_error)?, 0);
+    for row in lines.range(first.as_slice()..=last.as_slice()).map_err(disk_error)? {
+        let (key, row) = row.map_err(disk_error)?;
+        sum += space(&decode_row(key.value(), row.value())?, row.value());
+    }
+    Ok(sum)
+}
 
-fn oldest_up_to(
-    lines: &impl ReadableTable<&'static [u8], &'static [u8]>,
-    last: &[u8],
-) -> Result<Option<Row>, StoreError> {
+/// The oldest line.
+pub(crate) fn oldest(transaction: &WriteTransaction) -> Result<Option<LedgerLine>, StoreError> {
+    let lines = transaction.open_table(LINES).map_err(disk_error)?;
     let first = lines.first().map_err(disk_error)?;
-    Ok(first.filter(|(key, _)| key.value() <= last).map(|(key, row)| (key.value().to_vec(), row.value().to_vec())))
+    first.map(|(key, row)| decode_row(key.value(), row.value())).transpose()
+}
+
+/// Deletes the oldest line; returns the space that it took.
+pub(crate) fn drop_oldest(transaction: &WriteTransaction) -> Result<u64, StoreError> {
+    let mut lines = transaction.open_table(LINES).map_err(disk_error)?;
+    let Some((key, row)) = lines.pop_first().map_err(disk_error)? else { return Ok(0) };
+    let line = decode_row(key.value(), row.value())?;
+    let mut lines_by_key = transaction.open_table(LINES_BY_KEY).map_err(disk_error)?;
+    for holder in holders(&line) {
+        lines_by_key.remove(holder_key(&holder, key.value()).as_slice()).map_err(disk_error)?;
+    }
+    Ok(space(&line, row.value()))
+}
+
+/// Deletes the lines up to a log index; returns the space that they took.
+pub(crate) fn drop_up_to(transaction: &WriteTransaction, index: LogIndex) -> Result<u64, StoreError> {
+    let mut freed = 0;
+    while oldest(transaction)?.is_some_and(|line| line.index <= index) {
+        freed += drop_oldest(transaction)?;
+    }
+    Ok(freed)
 }
 
 #[cfg(test)]

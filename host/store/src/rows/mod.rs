@@ -19,6 +19,7 @@ pub(crate) mod validators;
 pub(crate) mod wallet;
 
 pub(crate) mod change;
+pub(crate) mod day;
 pub(crate) mod entry;
 pub(crate) mod keyframe;
 pub(crate) mod last_applied;
@@ -26,6 +27,8 @@ pub(crate) mod line;
 pub(crate) mod log_entry;
 pub(crate) mod moved;
 pub(crate) mod pack;
+pub(crate) mod past_member;
+pub(crate) mod past_policy;
 pub(crate) mod progress;
 pub(crate) mod round;
 

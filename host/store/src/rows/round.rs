@@ -86,9 +86,26 @@ pub(crate) fn decode_columns(key: u64, row: &[u8]) -> Result<Columns, StoreError
 /// A round with its columns; `None` if it is not stored.
 pub(crate) fn read(reader: &ReadTransaction, round: RoundId) -> Result<Option<RoundRecord>, StoreError> {
     let rounds = reader.open_table(ROUNDS).map_err(disk_error)?;
+    read_from(&rounds, &reader.open_table(COLUMNS).map_err(disk_error)?, round)
+}
+
+/// The oldest round with its columns, if it was settled up to a log index.
+pub(crate) fn read_oldest_up_to(
+    transaction: &WriteTransaction,
+    index: LogIndex,
+) -> Result<Option<RoundRecord>, StoreError> {
+    let rounds = transaction.open_table(ROUNDS).map_err(disk_error)?;
+    let Some((round, _)) = oldest_up_to(&rounds, index)? else { return Ok(None) };
+    read_from(&rounds, &transaction.open_table(COLUMNS).map_err(disk_error)?, RoundId(round))
+}
+
+fn read_from<T: ReadableTable<u64, &'static [u8]>>(
+    rounds: &T,
+    columns_table: &T,
+    round: RoundId,
+) -> Result<Option<RoundRecord>, StoreError> {
     let Some(row) = rounds.get(round.0).map_err(disk_error)? else { return Ok(None) };
     let mut record = decode_head(round.0, row.value())?;
-    let columns_table = reader.open_table(COLUMNS).map_err(disk_error)?;
     let row = columns_table.get(round.0).map_err(disk_error)?;
     let row = row.ok_or_else(|| StoreError::damaged(TABLE, round, "its columns are missing"))?;
     restore_columns(&mut record, decode_columns(round.0, row.value())?);

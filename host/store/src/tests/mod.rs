@@ -11,6 +11,7 @@ mod reads;
 pub(crate) mod records;
 mod replay;
 mod state;
+mod statements;
 
 use kernel::command::Entry;
 use kernel::outcome::RowWrite;

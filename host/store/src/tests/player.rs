@@ -34,7 +34,7 @@ pub(crate) struct Player {
     pub(crate) state: State,
     pub(crate) draw: Draw,
     index: u64,
-    now_ms: u64,
+    pub(crate) now_ms: u64,
     sequence: u64,
 }
 
@@ -159,7 +159,7 @@ impl Player {
         }
     }
 
-    fn operation(&mut self, operation: Operation) -> Command {
+    pub(crate) fn operation(&mut self, operation: Operation) -> Command {
         Command::Operate(Operate { by: AuthMethod::Token, reason: "because".into(), now_ms: self.now_ms, operation })
     }
 
@@ -271,13 +271,17 @@ impl Player {
     }
 
     fn claim(&mut self) -> Command {
-        self.sequence += 1;
         let node = self.node();
         let to = if self.draw.below(2) == 0 { node } else { self.node() };
         let amount = match self.draw.below(4) {
             0 => Amount::All,
             _ => Amount::Exactly(1 + self.draw.below(60)),
         };
+        self.claim_of(node, amount, to)
+    }
+
+    pub(crate) fn claim_of(&mut self, node: NodeId, amount: Amount, to: NodeId) -> Command {
+        self.sequence += 1;
         let digest = Digest::of(&self.sequence.to_be_bytes());
         let expires_ms = self.now_ms + 60_000;
         Command::Claim(Claim { node, sequence: self.sequence, expires_ms, amount, to, digest, now_ms: self.now_ms })

@@ -59,7 +59,7 @@ fn store_and_model() -> (Store, Model, Player) {
 }
 
 /// Reads all pages after `first` and returns their items. Reading from the newest page backwards gives the same ones.
-fn read_all_pages<T, K: Copy>(first: K, mut read: impl FnMut(Option<Seek<K>>) -> Page<T, K>) -> Vec<T>
+pub(super) fn read_all_pages<T, K: Copy>(first: K, mut read: impl FnMut(Option<Seek<K>>) -> Page<T, K>) -> Vec<T>
 where
     T: std::fmt::Debug + PartialEq,
 {
@@ -87,7 +87,7 @@ where
 }
 
 /// Sorts before the keys of all lines and changes.
-const BEFORE_ALL_LINES: LineKey = LineKey { index: LogIndex(0), part: 0 };
+pub(super) const BEFORE_ALL_LINES: LineKey = LineKey { index: LogIndex(0), part: 0 };
 /// Sorts before the keys of all moves.
 const BEFORE_ALL_MOVES: MoveKey = MoveKey { round: RoundId(0), index: LogIndex(0), node: NodeId([0; 32]) };
 

@@ -1,0 +1,61 @@
+//! Moves rows that the state deletes to history, because stored rounds still refer to them.
+
+use std::collections::BTreeMap;
+
+use kernel::id::LogIndex;
+use kernel::members::Profile;
+use kernel::outcome::RowWrite;
+use redb::{ReadableTable, WriteTransaction};
+
+use crate::error::{StoreError, disk_error};
+use crate::rows::file_format::HistoryBytes;
+use crate::rows::{decode, past_member, past_policy};
+use crate::tables::{BytesTable, COMPONENTS, POLICIES, PROFILES};
+
+/// Stores the members, policies and components that `writes` delete. Call it before the writes are stored. `index` is
+/// the last log index of the commit.
+pub(crate) fn move_to_history(
+    transaction: &WriteTransaction,
+    writes: &[RowWrite],
+    index: LogIndex,
+    bytes: &mut HistoryBytes,
+) -> Result<(), StoreError> {
+    let stored = |table: BytesTable, key: &[u8]| -> Result<Option<Vec<u8>>, StoreError> {
+        let table = transaction.open_table(table).map_err(disk_error)?;
+        Ok(table.get(key).map_err(disk_error)?.map(|row| row.value().to_vec()))
+    };
+    // A replica that catches up may create and delete a row in one commit. Such a row is never in its table.
+    let (mut numbers, mut policies, mut components) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
+    for write in writes {
+        if let RowWrite::Profile(node, row) = write {
+            if let Some(row) = row {
+                numbers.insert(node, row.number);
+                continue;
+            }
+            let old: Option<Profile> =
+                stored(PROFILES, &node.0)?.map(|row| decode("profiles", node, &row)).transpose()?;
+            if let Some(number) = numbers.get(node).copied().or(old.map(|row| row.number)) {
+                *bytes.statements.get_or_insert(0) += past_member::write(transaction, index, node, number)?;
+            }
+        } else if let RowWrite::Policy(digest, row) = write {
+            if let Some(row) = row {
+                policies.insert(digest, &**row);
+                continue;
+            }
+            let old = stored(POLICIES, &digest.0)?.map(|row| decode("policies", digest, &row)).transpose()?;
+            if let Some(row) = policies.get(digest).copied().or(old.as_ref()) {
+                past_policy::write_policy(transaction, index, digest, row)?;
+            }
+        } else if let RowWrite::Component(digest, row) = write {
+            if let Some(row) = row {
+                components.insert(digest, &**row);
+                continue;
+            }
+            let old = stored(COMPONENTS, &digest.0)?;
+            if let Some(row) = components.get(digest).copied().or(old.as_deref()) {
+                bytes.span += past_policy::write_component(transaction, index, digest, row)?;
+            }
+        }
+    }
+    Ok(())
+}

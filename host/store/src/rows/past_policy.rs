@@ -1,0 +1,104 @@
+//! Policies and components that the state has dropped. Past decisions are explained and repeated with them.
+
+use std::sync::Arc;
+
+use kernel::id::{Digest, LogIndex};
+use kernel::policies::PolicyRow;
+use redb::{ReadableDatabase, ReadableTable, ReadableTableMetadata, WriteTransaction};
+
+use crate::Store;
+use crate::error::{StoreError, disk_error};
+use crate::history::{put_named, row_space};
+use crate::rows::{decode, encode};
+use crate::tables::{COMPONENTS, PAST_COMPONENTS, PAST_POLICIES, POLICIES};
+
+const TABLE: &str = "past policies";
+/// Maximum number of stored policies: one a day for more than ten years. They outlive their rounds, as bans do.
+const MAX_POLICIES: u64 = 4_096;
+
+/// Stores a policy that was dropped at a log index.
+pub(crate) fn write_policy(
+    transaction: &WriteTransaction,
+    index: LogIndex,
+    digest: &Digest,
+    row: &PolicyRow,
+) -> Result<(), StoreError> {
+    let mut table = transaction.open_table(PAST_POLICIES).map_err(disk_error)?;
+    table.insert(digest.0.as_slice(), encode(TABLE, &(index, row))?.as_slice()).map_err(disk_error)?;
+    if table.len().map_err(disk_error)? <= MAX_POLICIES {
+        return Ok(());
+    }
+    let mut dropped = Vec::new();
+    for row in table.iter().map_err(disk_error)? {
+        let (key, row) = row.map_err(disk_error)?;
+        let (index, _): (LogIndex, PolicyRow) = decode(TABLE, "(oldest)", row.value())?;
+        dropped.push((index, key.value().to_vec()));
+    }
+    if let Some((_, oldest)) = dropped.iter().min() {
+        table.remove(oldest.as_slice()).map_err(disk_error)?;
+    }
+    Ok(())
+}
+
+/// Stores a component that was dropped at a log index; returns the space that it takes.
+pub(crate) fn write_component(
+    transaction: &WriteTransaction,
+    index: LogIndex,
+    digest: &Digest,
+    bytes: &[u8],
+) -> Result<u64, StoreError> {
+    put_named(transaction, PAST_COMPONENTS, &[index.0.to_be_bytes().as_slice(), &digest.0].concat(), bytes)
+}
+
+/// Deletes the components that were dropped up to a log index; returns the space that they took.
+pub(crate) fn drop_components_up_to(transaction: &WriteTransaction, index: LogIndex) -> Result<u64, StoreError> {
+    let mut table = transaction.open_table(PAST_COMPONENTS).map_err(disk_error)?;
+    let (end, mut freed) = (index.0.saturating_add(1).to_be_bytes(), 0);
+    let delete = |key: &[u8], bytes: &[u8]| {
+        freed += row_space(key.len(), bytes.len());
+        false
+    };
+    table.retain_in(..end.as_slice(), delete).map_err(disk_error)?;
+    Ok(freed)
+}
+
+impl Store {
+    /// A policy of the state, or one that the state has dropped. Those dropped below feature level 3 are not stored.
+    ///
+    /// # Errors
+    /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
+    pub fn past_policy(&self, digest: Digest) -> Result<Option<PolicyRow>, StoreError> {
+        let (reader, key) = (self.database.begin_read().map_err(disk_error)?, digest.0.as_slice());
+        if let Some(row) = reader.open_table(POLICIES).map_err(disk_error)?.get(key).map_err(disk_error)? {
+            return decode(TABLE, digest, row.value()).map(Some);
+        }
+        let row = reader.open_table(PAST_POLICIES).map_err(disk_error)?.get(key).map_err(disk_error)?;
+        row.map(|row| decode(TABLE, digest, row.value()).map(|(_, row): (LogIndex, PolicyRow)| row)).transpose()
+    }
+
+    /// A component of the state, or one that stored rounds have used. Those dropped below feature level 3 are not
+    /// stored.
+    ///
+    /// # Errors
+    /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
+    pub fn past_component(&self, digest: Digest) -> Result<Option<Arc<[u8]>>, StoreError> {
+        let (reader, key) = (self.database.begin_read().map_err(disk_error)?, digest.0.as_slice());
+        let checked = |bytes: &[u8]| {
+            if Digest::of(bytes) == digest {
+                Ok(Some(bytes.into()))
+            } else {
+                Err(StoreError::damaged("components", digest, "its bytes have another digest"))
+            }
+        };
+        if let Some(row) = reader.open_table(COMPONENTS).map_err(disk_error)?.get(key).map_err(disk_error)? {
+            return checked(row.value());
+        }
+        for row in reader.open_table(PAST_COMPONENTS).map_err(disk_error)?.iter().map_err(disk_error)? {
+            let (stored, bytes) = row.map_err(disk_error)?;
+            if stored.value().ends_with(key) {
+                return checked(bytes.value());
+            }
+        }
+        Ok(None)
+    }
+}

@@ -1,0 +1,144 @@
+//! Accounts stay complete when their rounds are deleted, and when their members are removed.
+
+use kernel::command::{Command, Leave, Operation, RaiseLevel};
+use kernel::features::FeatureLevel;
+use kernel::id::{LogIndex, NodeId, RoundId};
+use kernel::ledger::Account;
+use kernel::outcome::{LineKind, RowWrite};
+
+use super::player::{Player, Step};
+use super::reads::{BEFORE_ALL_LINES, read_all_pages};
+use super::{PLENTY, commit};
+use crate::rows::day::DAY_MS;
+use crate::{AccountLine, Disk, LineKey, Seek, StatementLimits, Store};
+
+/// A limit for history that holds a few rounds.
+const SMALL: u64 = 100_000;
+
+/// Nine days of a cluster at the newest feature level.
+pub(super) fn nine_days() -> (Player, Vec<Step>) {
+    let (mut player, mut steps) = Player::with_members(11, 40);
+    steps.push(player.apply(Command::RaiseLevel(RaiseLevel { level: FeatureLevel::NEWEST, now_ms: 0 })));
+    for _ in 0..900 {
+        player.now_ms += DAY_MS / 100;
+        steps.push(player.step());
+    }
+    (player, steps)
+}
+
+fn stored(steps: &[Step], history_bytes: u64, limits: StatementLimits) -> Store {
+    let store = Store::open(&Disk::memory(), history_bytes).unwrap().with_statement_limits(limits);
+    steps.chunks(7).for_each(|batch| commit(&store, batch).unwrap());
+    store
+}
+
+fn account(store: &Store, player: &Player, node: NodeId) -> Vec<AccountLine> {
+    let number = player.state.members.get(&node).map(|member| member.profile.number);
+    read_all_pages(BEFORE_ALL_LINES, |seek| {
+        assert!(seek.is_none_or(|seek| !store.splits_a_sum(seek).unwrap()), "{seek:?}");
+        store.lines(node, number, seek, 3).unwrap()
+    })
+}
+
+fn earned(lines: &[AccountLine], node: NodeId) -> i64 {
+    let is_earned = |account| i64::from(account == Account::Earned(node));
+    lines.iter().map(|item| (is_earned(item.line.to) - is_earned(item.line.from)) * item.line.points.0).sum()
+}
+
+fn richest(player: &Player) -> NodeId {
+    *player.state.members.iter().max_by_key(|(_, member)| member.hot.earned).unwrap().0
+}
+
+#[test]
+fn each_day_has_the_same_points_after_its_rounds_are_deleted() {
+    let (player, steps) = nine_days();
+    let [full, small] = [PLENTY, SMALL].map(|bytes| stored(&steps, bytes, StatementLimits::default()));
+    assert!(small.oldest_round().unwrap() > Some(RoundId(150)));
+    assert_eq!(small.lines_since().unwrap(), full.lines_since().unwrap());
+    let by_day = |lines: &[AccountLine]| {
+        let mut sums = std::collections::BTreeMap::new();
+        for AccountLine { line, .. } in lines {
+            *sums.entry((line.now_ms / DAY_MS, line.kind.name(), line.policy)).or_insert(0) += line.points.0;
+        }
+        sums
+    };
+    let mut sums = 0;
+    for (node, member) in player.state.members.iter().step_by(5) {
+        let lines = account(&small, &player, *node);
+        assert_eq!(earned(&lines, *node), member.hot.earned.0);
+        assert_eq!(by_day(&lines), by_day(&account(&full, &player, *node)));
+        for item in &lines {
+            let (start, end) = small.line_keys_between(item.line.now_ms, item.line.now_ms + 1).unwrap();
+            assert!(start < LineKey::of_line(&item.line) && LineKey::of_line(&item.line) <= end);
+            sums += usize::from(item.first_round.is_some_and(|first| first < item.line.round));
+        }
+    }
+    assert!(sums > 10, "{sums}");
+}
+
+#[test]
+fn a_position_expires_when_its_round_becomes_part_of_a_sum() {
+    let (player, steps) = nine_days();
+    let store = stored(&steps, SMALL, StatementLimits::default());
+    let lines = account(&store, &player, richest(&player));
+    let sum = lines.iter().find(|item| item.first_round.is_some_and(|first| first < item.line.round)).unwrap();
+    let last_round = LineKey { index: sum.line.index, part: u32::MAX };
+    let earlier = LineKey { index: LogIndex(sum.line.index.0 - 1), ..last_round };
+    let seeks = [Seek::After(earlier), Seek::Before(earlier), Seek::Before(last_round), Seek::After(last_round)];
+    assert_eq!(seeks.map(|seek| store.splits_a_sum(seek).unwrap()), [true, true, true, false]);
+}
+
+#[test]
+fn old_days_are_deleted_by_age_and_by_size() {
+    let (player, steps) = nine_days();
+    let defaults = StatementLimits::default();
+    let age = |store: &Store| (player.state.meta.stamp_ms - store.lines_since().unwrap().unwrap().now_ms) / DAY_MS;
+    assert_eq!(age(&stored(&steps, SMALL, StatementLimits { days: 3, ..defaults })), 3);
+    assert!((1..6).contains(&age(&stored(&steps, SMALL, StatementLimits { max_bytes: 12_000, ..defaults }))));
+    let none = stored(&steps, SMALL, StatementLimits { days: 0, ..defaults });
+    assert_eq!(none.lines_since().unwrap(), none.rounds_since().unwrap());
+    let reader = redb::ReadableDatabase::begin_read(&none.database).unwrap();
+    assert_eq!(crate::rows::file_format::read_history_size(&reader).unwrap().statements, Some(0));
+}
+
+#[test]
+fn a_removed_member_keeps_its_rewards() {
+    let (mut player, mut steps) = nine_days();
+    let node = richest(&player);
+    let number = player.state.members[&node].profile.number;
+    steps.push(player.apply(Command::Leave(Leave { node, now_ms: 0 })));
+    let lift = player.operation(Operation::LiftNodes(vec![node]));
+    steps.push(player.apply(lift));
+    steps.push(player.settle());
+    let claim = player.claim_of(node, kernel::command::Amount::All, node);
+    steps.push(player.apply(claim));
+    player.now_ms += DAY_MS;
+    steps.extend((0..10).map(|_| player.settle()));
+    let remove = player.operation(Operation::RemoveMember(node));
+    steps.push(player.apply(remove));
+    assert!(!player.state.members.contains_key(&node));
+
+    let in_one_commit = Store::open(&Disk::memory(), SMALL).unwrap();
+    commit(&in_one_commit, &steps).unwrap();
+    for store in [stored(&steps, SMALL, StatementLimits::default()), in_one_commit] {
+        let lines = account(&store, &player, node);
+        assert!(lines.iter().any(|item| item.line.kind == LineKind::Reward));
+        assert_eq!(earned(&lines, node), 0, "all rewards were claimed");
+        assert_eq!(store.past_members(&[number]).unwrap(), [Some(node)]);
+        assert!(store.has_past_account(node).unwrap() && !store.has_past_account(NodeId([9; 32])).unwrap());
+    }
+}
+
+#[test]
+fn a_dropped_policy_outlives_its_rounds_and_its_component_does_not() {
+    let (mut player, steps) = nine_days();
+    let store = stored(&steps, SMALL, StatementLimits::default());
+    let (digest, row) = player.state.policies.iter().map(|(digest, row)| (*digest, row.clone())).next().unwrap();
+    let mut step = player.settle();
+    step.writes.extend([RowWrite::Policy(digest, None), RowWrite::Component(row.component, None)]);
+    commit(&store, &[step]).unwrap();
+    assert_eq!(store.past_component(row.component).unwrap().as_ref(), Some(&player.state.components[&row.component]));
+    (0..100).for_each(|_| commit(&store, &[player.settle()]).unwrap());
+    assert_eq!(store.past_component(row.component).unwrap(), None);
+    assert_eq!(store.past_policy(digest).unwrap().map(|past| past.config), Some(row.config));
+}
