@@ -93,7 +93,10 @@ fn old_days_are_deleted_by_age_and_by_size() {
     let (player, steps) = nine_days();
     let defaults = StatementLimits::default();
     let age = |store: &Store| (player.state.meta.stamp_ms - store.lines_since().unwrap().unwrap().now_ms) / DAY_MS;
-    assert_eq!(age(&stored(&steps, SMALL, StatementLimits { days: 3, ..defaults })), 3);
+    let three = stored(&steps, SMALL, StatementLimits { days: 3, ..defaults });
+    let last_deleted = RoundId(three.lines_since().unwrap().unwrap().round.unwrap().0 - 1);
+    let last_deleted = stored(&steps, PLENTY, defaults).round(last_deleted).unwrap().unwrap();
+    assert!(age(&three) < 4 && player.state.meta.stamp_ms - last_deleted.now_ms >= 3 * DAY_MS);
     assert!((1..6).contains(&age(&stored(&steps, SMALL, StatementLimits { max_bytes: 12_000, ..defaults }))));
     let none = stored(&steps, SMALL, StatementLimits { days: 0, ..defaults });
     assert_eq!(none.lines_since().unwrap(), none.rounds_since().unwrap());
