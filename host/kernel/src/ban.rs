@@ -109,6 +109,7 @@ impl State {
         let member = self.members.get(&node).ok_or_else(|| self.no_member(&node))?;
         let (from, strikes) = (member.hot.standing, member.hot.strikes);
         self.override_standing(node, Standing::Banned, strikes, until, decision, fx);
+        self.record_bans(None, fx);
         decision.log_change(format!("member {node}"), from.to_string(), format!("banned through round {until}"), fx);
         fx.events.push(ClusterEvent::Disconnect(Vec::from([node])));
         Ok(Reply::Changed { count: 1 })

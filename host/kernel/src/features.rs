@@ -41,6 +41,7 @@
 //! From level 3 on:
 //!
 //! - History has tables that earlier releases would refuse in a snapshot.
+//! - Each ban is stored with its [`grounds`](crate::grounds).
 
 use core::fmt;
 

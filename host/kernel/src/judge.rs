@@ -203,7 +203,7 @@ impl<'a> Settlement<'a> {
         let strikes = *answer.columns.strikes.get(at)?;
         let from = hot.standing;
         let to = from.after(request.standing?, hot.probation_left == 0);
-        let reason = reason_text(answer.description, request.reason);
+        let reason = answer.description.reason_text(request.reason);
         let requested_rounds = u64::from(request.rounds);
         let longest = self.meta.settings.longest_ban_rounds();
         let (round, by) = (self.settle.round, MoveCause::Policy(answer.policy));
@@ -356,7 +356,10 @@ fn is_judged(member: &Member) -> bool {
     member.hot.queue_state == QueueState::Queued && !member.hot.is_overridden
 }
 
-/// The text of a reason code; empty for code 0 and unknown codes.
-fn reason_text(description: &Description, code: u16) -> &str {
-    usize::from(code).checked_sub(1).and_then(|at| description.reasons.get(at)).map_or("", String::as_str)
+impl Description {
+    /// The text of a reason code; empty for code 0 and unknown codes.
+    #[must_use]
+    pub fn reason_text(&self, code: u16) -> &str {
+        usize::from(code).checked_sub(1).and_then(|at| self.reasons.get(at)).map_or("", String::as_str)
+    }
 }

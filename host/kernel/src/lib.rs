@@ -53,6 +53,7 @@ pub mod roster;
 pub mod settle;
 
 pub mod ban;
+pub mod grounds;
 pub mod judge;
 pub mod standing;
 
@@ -80,6 +81,7 @@ pub mod round;
 
 pub mod columns;
 pub mod decide;
+pub mod outlook;
 
 pub mod shadow;
 

@@ -12,6 +12,7 @@ use minicbor::{Decode, Encode};
 
 use crate::command::Amount;
 use crate::decide::Slot;
+use crate::grounds::BanRecord;
 use crate::id::{Digest, LogIndex, MemberNumber, NodeId, RoundId, Term};
 use crate::idempotency::AnsweredRequest;
 use crate::ledger::Wallet;
@@ -208,6 +209,8 @@ pub enum RowWrite {
     Line(LedgerLine),
     /// A line of the change log.
     Change(ChangeLogEntry),
+    /// A ban with its grounds, in addition to its [`RowWrite::Move`].
+    Ban(Box<BanRecord>),
 }
 
 /// An event for watchers. Its content can also be read from state or history.

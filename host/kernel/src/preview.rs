@@ -290,7 +290,8 @@ fn counted(count: u64, one: &str, more: &str) -> String {
 }
 
 /// A duration as text for people.
-fn format_duration(ms: u64) -> String {
+#[must_use]
+pub fn format_duration(ms: u64) -> String {
     match ms {
         0..10_000 if !ms.is_multiple_of(1_000) => format!("{ms} ms"),
         0..120_000 => format!("{} s", ms / 1_000),

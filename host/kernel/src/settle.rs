@@ -38,6 +38,7 @@ impl State {
         settlement.apply_observations(fx);
         settlement.judge(fx);
         settlement.pay(fx);
+        self.record_bans(Some(settle), fx);
 
         self.note_seats(&settle.report, round, fx);
         self.note_guard(&record, fx);

@@ -64,6 +64,13 @@ impl Standing {
         !self.is_paid()
     }
 
+    /// Whether this standing is worse for the member. Probation is as good as good standing.
+    #[must_use]
+    pub fn is_worse_than(self, other: Self) -> bool {
+        let rank = |standing| if standing == Self::Probation { Self::Good } else { standing };
+        rank(self) > rank(other)
+    }
+
     /// The name in the API and in the command-line output.
     #[must_use]
     pub const fn name(self) -> &'static str {

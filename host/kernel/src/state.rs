@@ -344,7 +344,7 @@ impl State {
             RowWrite::Batch(number, batch) => set(&mut self.batches, number, batch),
             RowWrite::Contents(number, contents) => set(&mut self.contents, number, contents),
             RowWrite::Answered(index, answered) => set(&mut self.answered_requests, index, answered),
-            RowWrite::Round(_) | RowWrite::Move(_) | RowWrite::Line(_) | RowWrite::Change(_) => {}
+            RowWrite::Round(_) | RowWrite::Move(_) | RowWrite::Line(_) | RowWrite::Change(_) | RowWrite::Ban(_) => {}
         }
     }
 

@@ -17,8 +17,8 @@ use crate::rows::file_format::{self, HistoryBytes};
 use crate::rows::last_applied::{self, LastApplied};
 use crate::rows::pack::Packer;
 use crate::rows::{
-    answered, batch, change, component, contents, entry, hot, line, memory, meta, moved, policy, profile, round, slot,
-    upload, validators, wallet,
+    answered, ban, batch, change, component, contents, entry, hot, line, memory, meta, moved, policy, profile, round,
+    slot, upload, validators, wallet,
 };
 use crate::tables::LAST_APPLIED;
 use crate::{deleted, history};
@@ -91,6 +91,9 @@ impl Store {
         let mut rows = BTreeMap::new();
         let mut audit_rows = 0;
         for write in writes {
+            if let RowWrite::Profile(node, None) = write {
+                ban::drop_all(&transaction, node)?;
+            }
             match row(write) {
                 Some(row) => {
                     rows.insert(row, write);
@@ -189,7 +192,7 @@ fn row(write: &RowWrite) -> Option<Row> {
         RowWrite::Batch(number, _) => Some(Row::Batch(*number)),
         RowWrite::Contents(number, _) => Some(Row::Contents(*number)),
         RowWrite::Answered(index, _) => Some(Row::Answered(*index)),
-        RowWrite::Round(_) | RowWrite::Move(_) | RowWrite::Line(_) | RowWrite::Change(_) => None,
+        RowWrite::Round(_) | RowWrite::Move(_) | RowWrite::Line(_) | RowWrite::Change(_) | RowWrite::Ban(_) => None,
     }
 }
 
@@ -211,7 +214,7 @@ fn write_state_row(transaction: &WriteTransaction, write: &RowWrite) -> Result<(
         RowWrite::Batch(number, row) => batch::write(transaction, *number, row.as_deref()),
         RowWrite::Contents(number, row) => contents::write(transaction, *number, row.as_deref()),
         RowWrite::Answered(index, row) => answered::write(transaction, *index, row.as_ref()),
-        RowWrite::Round(_) | RowWrite::Move(_) | RowWrite::Line(_) | RowWrite::Change(_) => Ok(()),
+        RowWrite::Round(_) | RowWrite::Move(_) | RowWrite::Line(_) | RowWrite::Change(_) | RowWrite::Ban(_) => Ok(()),
     }
 }
 
@@ -225,6 +228,7 @@ fn write_history_row(
     match write {
         RowWrite::Round(record) => bytes.span += round::write(transaction, packer, record)?,
         RowWrite::Line(row) => bytes.span += line::write(transaction, row)?,
+        RowWrite::Ban(row) => ban::write(transaction, row)?,
         RowWrite::Move(row) => {
             bytes.audit += moved::write(transaction, row)?;
             return Ok(1);

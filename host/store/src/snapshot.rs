@@ -24,8 +24,8 @@ use crate::rows::last_applied::{self, LastApplied, LogPosition};
 use crate::rows::{decode, each_bytes_row, each_u64_row, encode, meta};
 use crate::spool::{Spool, SpoolLocation, SpoolReader};
 use crate::tables::{
-    ANSWERED, BATCHES, BytesTable, CHANGES, COLUMNS, COMPONENTS, CONTENTS, DAY_POINTS, DAYS, ENTRIES, HOT, KEYFRAMES,
-    LAST_APPLIED, LINES, LINES_BY_KEY, MEMORY, META, MOVES, MOVES_BY_NODE, PAST_COMPONENTS, PAST_MEMBERS,
+    ANSWERED, BANS, BATCHES, BytesTable, CHANGES, COLUMNS, COMPONENTS, CONTENTS, DAY_POINTS, DAYS, ENTRIES, HOT,
+    KEYFRAMES, LAST_APPLIED, LINES, LINES_BY_KEY, MEMORY, META, MOVES, MOVES_BY_NODE, PAST_COMPONENTS, PAST_MEMBERS,
     PAST_POLICIES, POLICIES, PROFILES, ROUNDS, SLOTS, U64Table, UPLOADS, VALIDATORS, WALLETS,
 };
 
@@ -50,7 +50,7 @@ const PIECE_BYTES: usize = 256 << 10;
 
 /// The tables of a snapshot. Each row begins with the position of its table in this list. Add new tables only at the
 /// end, so that a release that does not know them rejects the snapshot instead of confusing two tables.
-const TABLES: [Table; 27] = [
+const TABLES: [Table; 28] = [
     Table::Numbered(META),
     Table::Numbered(HOT),
     Table::Numbered(SLOTS),
@@ -78,6 +78,7 @@ const TABLES: [Table; 27] = [
     Table::Named(PAST_MEMBERS),
     Table::Named(PAST_POLICIES),
     Table::Named(PAST_COMPONENTS),
+    Table::Named(BANS),
 ];
 
 #[derive(Clone, Copy)]

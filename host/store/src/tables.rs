@@ -80,6 +80,8 @@ pub(crate) const PAST_MEMBERS: BytesTable = TableDefinition::new("31 past member
 pub(crate) const PAST_POLICIES: BytesTable = TableDefinition::new("32 past policies");
 /// The log index at which it was dropped, digest → the component's bytes.
 pub(crate) const PAST_COMPONENTS: BytesTable = TableDefinition::new("33 past components");
+/// Node, number of its ban → `BanRecord`.
+pub(crate) const BANS: BytesTable = TableDefinition::new("34 bans");
 
 // The file of the log, which has `ABOUT` too.
 
@@ -130,7 +132,7 @@ const NUMBERED: [U64Table; 15] = [
     DAYS,
 ];
 /// The tables of a state with byte strings as keys.
-const NAMED: [BytesTable; 14] = [
+const NAMED: [BytesTable; 15] = [
     PROFILES,
     WALLETS,
     POLICIES,
@@ -145,6 +147,7 @@ const NAMED: [BytesTable; 14] = [
     PAST_MEMBERS,
     PAST_POLICIES,
     PAST_COMPONENTS,
+    BANS,
 ];
 
 /// Creates all tables of a state that do not exist yet, so that readers never miss one.

@@ -140,6 +140,14 @@ pub struct Indexed<T> {
     pub value: T,
 }
 
+impl Seat {
+    /// Whether the seat is in a set that has one bit for each seat.
+    #[must_use]
+    pub fn is_in(self, seats: u8) -> bool {
+        seats.checked_shr(self.0.into()).is_some_and(|bits| bits & 1 == 1)
+    }
+}
+
 /// The state of a seat between rounds.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct SeatRow {

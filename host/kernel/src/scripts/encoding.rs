@@ -223,7 +223,8 @@ fn the_encoding_of_a_settled_round_does_not_change() {
             | RowWrite::Answered(..)
             | RowWrite::Move(_)
             | RowWrite::Line(_)
-            | RowWrite::Change(_) => {}
+            | RowWrite::Change(_)
+            | RowWrite::Ban(_) => {}
         }
     }
     let staged = world.state.active(Slot::Ban).map(|(_, row)| row.clone());

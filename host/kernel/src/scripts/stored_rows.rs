@@ -52,7 +52,8 @@ impl StoredRows {
                 RowWrite::Batch(number, row) => put(&mut self.batches, number, row),
                 RowWrite::Contents(number, row) => put(&mut self.contents, number, row),
                 RowWrite::Answered(index, row) => put(&mut self.answered, index, row),
-                RowWrite::Round(_) | RowWrite::Move(_) | RowWrite::Line(_) | RowWrite::Change(_) => {}
+                RowWrite::Round(_) | RowWrite::Move(_) | RowWrite::Line(_) | RowWrite::Change(_) | RowWrite::Ban(_) => {
+                }
             }
         }
     }
@@ -118,6 +119,7 @@ pub(crate) fn check_encoding(writes: &[RowWrite]) {
             RowWrite::Move(row) => check_roundtrip(&**row),
             RowWrite::Line(row) => check_roundtrip(row),
             RowWrite::Change(row) => check_roundtrip(row),
+            RowWrite::Ban(row) => check_roundtrip(&**row),
             RowWrite::Validators(row) => check_roundtrip(&**row),
             RowWrite::Batch(_, row) => check_roundtrip(&row.as_deref().cloned()),
             RowWrite::Contents(_, row) => check_roundtrip(&row.as_deref().cloned()),

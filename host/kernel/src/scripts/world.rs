@@ -187,7 +187,8 @@ impl World {
                 | RowWrite::Contents(..)
                 | RowWrite::Answered(..)
                 | RowWrite::Move(_)
-                | RowWrite::Change(_) => {}
+                | RowWrite::Change(_)
+                | RowWrite::Ban(_) => {}
             }
         }
     }

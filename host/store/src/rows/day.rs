@@ -57,7 +57,7 @@ impl Day {
     /// A day with only this round.
     pub(crate) fn of(record: &RoundRecord) -> Self {
         let settled = Settled { round: record.round, index: record.index, now_ms: record.now_ms };
-        let policy = record.slots.iter().find(|part| part.slot == Slot::Reward).and_then(|part| part.policy);
+        let policy = record.slot_record(Slot::Reward).and_then(|part| part.policy);
         Self { first: settled, last: settled, policy }
     }
 

@@ -18,6 +18,7 @@ pub(crate) mod upload;
 pub(crate) mod validators;
 pub(crate) mod wallet;
 
+pub(crate) mod ban;
 pub(crate) mod change;
 pub(crate) mod day;
 pub(crate) mod entry;

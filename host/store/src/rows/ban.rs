@@ -1,0 +1,78 @@
+//! A ban with its grounds. It is stored until its member is removed, whatever the limit of history is.
+
+use kernel::grounds::BanRecord;
+use kernel::id::NodeId;
+use redb::{ReadableDatabase, ReadableTable, WriteTransaction};
+
+use crate::Store;
+use crate::error::{StoreError, disk_error};
+use crate::rows::{decode, encode};
+use crate::tables::BANS;
+
+const TABLE: &str = "bans";
+/// Maximum number of stored bans of one member: one a day for almost three years.
+const MAX_BANS: u64 = 1_000;
+
+/// The key of a member's n-th ban.
+fn key(node: &NodeId, number: u64) -> Vec<u8> {
+    [node.0.as_slice(), &number.to_be_bytes()].concat()
+}
+
+/// Stores a ban, and deletes the member's oldest one if it has too many.
+pub(crate) fn write(transaction: &WriteTransaction, ban: &BanRecord) -> Result<(), StoreError> {
+    let (mut table, node) = (transaction.open_table(BANS).map_err(disk_error)?, &ban.moved.node);
+    let last = table.range(node.0.as_slice()..=key(node, u64::MAX).as_slice()).map_err(disk_error)?.next_back();
+    let last = last.transpose().map_err(disk_error)?.and_then(|(key, _)| key.value().last_chunk().copied());
+    let number = last.map_or(0, |last| u64::from_be_bytes(last).saturating_add(1));
+    table.insert(key(node, number).as_slice(), encode(TABLE, ban)?.as_slice()).map_err(disk_error)?;
+    if let Some(oldest) = number.checked_sub(MAX_BANS) {
+        table.remove(key(node, oldest).as_slice()).map_err(disk_error)?;
+    }
+    Ok(())
+}
+
+/// Deletes all bans of a member.
+pub(crate) fn drop_all(transaction: &WriteTransaction, node: &NodeId) -> Result<(), StoreError> {
+    let mut table = transaction.open_table(BANS).map_err(disk_error)?;
+    table.retain_in(node.0.as_slice()..=key(node, u64::MAX).as_slice(), |_, _| false).map_err(disk_error)
+}
+
+impl Store {
+    /// The bans of a member since feature level 3, oldest first.
+    ///
+    /// # Errors
+    /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
+    pub fn bans_of(&self, node: &NodeId) -> Result<Vec<BanRecord>, StoreError> {
+        let table = self.database.begin_read().map_err(disk_error)?.open_table(BANS).map_err(disk_error)?;
+        let rows = table.range(node.0.as_slice()..=key(node, u64::MAX).as_slice()).map_err(disk_error)?;
+        rows.map(|row| decode(TABLE, node, row.map_err(disk_error)?.1.value())).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kernel::grounds::Hits;
+    use kernel::id::{LogIndex, RoundId};
+    use kernel::outcome::{Move, MoveCause, RowWrite};
+    use kernel::standing::Standing;
+
+    use super::*;
+    use crate::Disk;
+
+    #[test]
+    fn the_latest_bans_of_a_member_stay_until_it_is_removed() {
+        let ban = |node: NodeId, round| {
+            let (from, to, by) = (Standing::Good, Standing::Banned, MoveCause::Host);
+            let (index, round, reason) = (LogIndex(round), RoundId(round), String::new());
+            let moved = Move { index, node, round, now_ms: 0, from, to, strikes: 0, until: None, reason, by };
+            RowWrite::Ban(Box::new(BanRecord { moved, last_up: RoundId(0), others: Hits::default(), grounds: None }))
+        };
+        let (store, a, b) = (Store::open(&Disk::memory(), 0).unwrap(), NodeId([1; 32]), NodeId([2; 32]));
+        let rounds = |node| store.bans_of(&node).unwrap().iter().map(|ban| ban.moved.round.0).collect::<Vec<_>>();
+        let writes: Vec<_> = (1..=1_002).map(|round| ban(a, round)).chain([ban(b, 7)]).collect();
+        store.commit(&[], &writes).unwrap();
+        assert_eq!(rounds(a), (3..=1_002).collect::<Vec<_>>());
+        store.commit(&[], &[RowWrite::Profile(a, None)]).unwrap();
+        assert_eq!((rounds(a), rounds(b)), (vec![], vec![7]));
+    }
+}
