@@ -12,6 +12,7 @@ use crate::alerts::Alerts;
 use crate::announce::AnnouncedNodes;
 use crate::config::Role;
 use crate::connected_followers::ConnectedFollowers;
+use crate::early_warnings::LatestWarnings;
 use crate::events::Events;
 use crate::group::Group;
 use crate::keys::NodeKey;
@@ -76,6 +77,10 @@ pub struct SuperPart {
     pub policies: PolicyManager,
     /// The results of shadow policies.
     pub shadows: Shadows,
+    /// The early warnings of the last settled round.
+    pub warnings: LatestWarnings,
+    /// Whether anonymous readers get the inputs and components of policies.
+    pub public_inputs: bool,
     /// The validators that are attached here.
     pub hub: Hub,
     /// Problems that need an operator.

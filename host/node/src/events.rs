@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use tokio::sync::watch;
 
 use kernel::decide::Slot;
-use kernel::id::Digest;
+use kernel::id::{Digest, NodeId, RoundId};
 use kernel::outcome::{ChangeLogEntry, ClusterEvent, MemberStatus, Move};
 use kernel::records::order::Batch;
 use kernel::shadow::RoundDifference;
@@ -42,6 +42,8 @@ pub enum EventKind {
     Standing,
     /// A member was banned. This event follows the `standing` event of the same change.
     Ban,
+    /// A member that is missing will be suspended or banned if it stays away.
+    Warning,
     /// A claim was paid or penalised.
     Claim,
     /// A batch of records was sealed or is stuck, or the set of validators changed.
@@ -65,10 +67,11 @@ pub enum EventKind {
 
 impl EventKind {
     /// All kinds.
-    pub const ALL: [Self; 12] = [
+    pub const ALL: [Self; 13] = [
         Self::Round,
         Self::Standing,
         Self::Ban,
+        Self::Warning,
         Self::Claim,
         Self::Record,
         Self::Policy,
@@ -87,6 +90,7 @@ impl EventKind {
             Self::Round => "round",
             Self::Standing => "standing",
             Self::Ban => "ban",
+            Self::Warning => "warning",
             Self::Claim => "claim",
             Self::Record => "record",
             Self::Policy => "policy",
@@ -302,6 +306,12 @@ impl Events {
             "fault": round.fault.as_ref().map(ToString::to_string),
         });
         self.publish(EventKind::Shadow, now_ms, data);
+    }
+
+    /// Publishes an early warning for a member that was missing in a round.
+    pub fn publish_warning(&self, now_ms: u64, round: RoundId, node: &NodeId, name: Option<&str>, warning: &str) {
+        let data = json!({ "node": node.to_string(), "name": name, "round": round.0, "warning": warning });
+        self.publish(EventKind::Warning, now_ms, data);
     }
 
     /// Publishes that this machine's clock is off by `off_ms`.

@@ -5,6 +5,7 @@
 //! digits.
 
 mod cluster;
+pub mod explanation;
 mod history;
 mod inputs;
 mod ledger;

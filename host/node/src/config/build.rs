@@ -106,6 +106,7 @@ impl ConfigBuilder<'_> {
             policies: Slot::ALL.into_iter().map(|slot| (slot, policy(slot, values, self.folder))).collect(),
             connect_port: u16::try_from(number(values, "follower.connect_port")).unwrap_or_default(),
             address: text("follower.address"),
+            public_inputs: get(values, "rest.public_inputs") == Some(Value::Switch(true)),
             public_addresses: get(values, "rest.public_addresses") == Some(Value::Switch(true)),
             allowed_origins: texts(values, "rest.allowed_origins"),
             trusted_proxies: networks(values, "rest.trusted_proxies"),

@@ -188,6 +188,8 @@ pub struct Config {
     pub address: String,
     /// Whether everyone may see ip, port and address of nodes, or only admins.
     pub public_addresses: bool,
+    /// Whether anonymous readers get the inputs and components of policies.
+    pub public_inputs: bool,
     /// Origins whose web pages may read the public routes; `*` = all.
     pub allowed_origins: Vec<String>,
     /// The proxies whose headers about their clients are used.
@@ -231,6 +233,7 @@ impl Config {
             connect_port: 0,
             address: String::new(),
             public_addresses: false,
+            public_inputs: false,
             allowed_origins: Vec::new(),
             trusted_proxies: Vec::new(),
             history_max_bytes: 1 << 30,
@@ -266,6 +269,7 @@ impl Config {
             ("records.streams", self.records.streams == new.records.streams),
             ("cluster.bootstrap", self.bootstrap == new.bootstrap),
             ("rest.public_addresses", self.public_addresses == new.public_addresses),
+            ("rest.public_inputs", self.public_inputs == new.public_inputs),
             ("rest.allowed_origins", self.allowed_origins == new.allowed_origins),
             ("rest.trusted_proxies", self.trusted_proxies == new.trusted_proxies),
             ("cluster.heartbeat_ms", self.heartbeat_ms == new.heartbeat_ms),

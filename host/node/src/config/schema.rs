@@ -329,6 +329,14 @@ fn build() -> Vec<ConfigKey> {
         "show nodes' ip, port and address to everyone; false = to admins only",
     );
     node(
+        "rest.public_inputs".into(),
+        Kind::Switch,
+        "false",
+        SUPER,
+        "give everyone the components of policies and their inputs for all members, as `explain --reproduce` needs \
+         them; false = admins only. A request can take seconds of processor time",
+    );
+    node(
         "rest.allowed_origins".into(),
         Kind::Origins,
         "[]",

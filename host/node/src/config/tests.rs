@@ -415,7 +415,7 @@ fn every_changed_node_setting_is_reported() {
             "records.raw" => "\"open\"",
             "records.keep_bytes" | "records.keep_days" | "records.streams" => "7",
             "follower.connect_port" => "9",
-            "rest.public_addresses" => "true",
+            "rest.public_addresses" | "rest.public_inputs" => "true",
             "rest.allowed_origins" => "[\"https://dash.example.org\"]",
             "rest.trusted_proxies" => "[\"10.0.0.5\"]",
             "cluster.heartbeat_ms" => "100",

@@ -34,6 +34,8 @@ pub struct Capacity {
     pub lists: ReadLimiter,
     /// Reads of history.
     pub history: ReadLimiter,
+    /// Explanations, one at a time: each runs the ban policy, and rounds must not wait for the engine.
+    pub explanations: ReadLimiter,
     /// Reads of the complete state: counts of members for metrics, and the state's digest.
     pub counts: ReadLimiter,
     /// Dry runs of policies; each uses a core for seconds.
@@ -51,6 +53,7 @@ impl Default for Capacity {
             record_streams: Arc::new(Semaphore::new(RECORD_STREAMS)),
             lists: ReadLimiter::new(cores - 1),
             history: ReadLimiter::new(cores / 2),
+            explanations: ReadLimiter::new(1),
             counts: ReadLimiter::new(1),
             dry_runs: ReadLimiter::new(1),
             backups: Arc::new(Semaphore::new(1)),

@@ -1,7 +1,8 @@
 //! The input of a policy in a settled round, rebuilt from history and checked against the digest in the settlement.
-//! Rebuilding takes seconds of CPU time, so only operators can request it.
+//! Rebuilding takes seconds of CPU time, so only operators can request it, unless `rest.public_inputs` is set.
 
-use axum::extract::State;
+use axum::extract::{FromRequestParts, State};
+use axum::http::request::Parts;
 use kernel::columns::{DecisionInputs, Inputs};
 use kernel::command::{Answer, Settle};
 use kernel::decide::{Fault, Slot};
@@ -14,9 +15,9 @@ use store::{Store, StoreError};
 use utoipa::IntoParams;
 
 use super::App;
-use super::access::OperatorAuth;
+use super::access::Caller;
 use super::input::{PathParam, QueryParams, ReadLevel, require_round_slot};
-use super::response::ReadResponse;
+use super::response::{Freshness, ReadResponse};
 use super::rounds::unknown_round;
 use super::short_ids::find_node;
 use crate::problem::{Code, Problem};
@@ -38,19 +39,77 @@ pub struct InputsQuery {
     pub slot: String,
     /// Return only these members: public keys of 64 hex digits, separated by commas. The default is all members.
     pub nodes: Option<String>,
+    /// Leave out this number of members, and return as many of the others as fit into a response. Without it, too many
+    /// members are an error.
+    pub skip: Option<u32>,
     /// How fresh the data must be; the default is `linearizable`. The response header `Pingward-Read` has the level
     /// used and the applied log index.
     pub read: Option<ReadLevel>,
 }
 
+/// A client that may read the inputs and components of policies.
+pub struct InputsReader;
+
+impl FromRequestParts<App> for InputsReader {
+    type Rejection = Problem;
+    async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Problem> {
+        let is_public = app.context().as_super().is_some_and(|part| part.public_inputs);
+        if Caller::from_request_parts(parts, app).await?.operator.is_some() || is_public {
+            return Ok(Self);
+        }
+        Err(Problem::new(Code::NoToken, "only operators may read the inputs of policies on this node")
+            .hint("use the admin token or socket, or ask the operator to run the command or to set rest.public_inputs"))
+    }
+}
+
+/// Parameters of the request for a policy's component.
+#[derive(Clone, Debug, Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub struct RoundComponentQuery {
+    /// `reward` or `ban`.
+    pub slot: String,
+}
+
+/// Returns the WebAssembly file of the policy that had a slot in a round.
+///
+/// No token is needed if the super's config sets `rest.public_inputs`.
+#[utoipa::path(get, path = "/v1/rounds/{round}/component", tag = "operator",
+    params(("round" = u64, Path, description = "Round number"), RoundComponentQuery),
+    responses((status = 200, description = "The component", body = Vec<u8>, content_type = "application/octet-stream")),
+    security(("token" = [])))]
+pub async fn round_component(
+    _: InputsReader,
+    State(app): State<App>,
+    PathParam(round): PathParam<RoundId>,
+    QueryParams(query): QueryParams<RoundComponentQuery>,
+) -> Result<Vec<u8>, Problem> {
+    let slot: Slot = query.slot.parse().map_err(|_| Problem::of(Code::UnknownSlot))?;
+    require_round_slot(slot)?;
+    let read = move |store: &Store| {
+        let Some(record) = store.round(round)? else { return Ok(None) };
+        let policy = record.slot_record(slot).and_then(|part| part.policy);
+        let row = policy.map(|policy| store.past_policy(policy)).transpose()?.flatten();
+        Ok(Some(row.map(|row| store.past_component(row.component)).transpose()?.flatten()))
+    };
+    let of_round =
+        move |found: Option<_>, state: &Cluster| found.ok_or_else(|| unknown_round(round, state.meta.settled));
+    let component = app.history(Freshness::LOCAL, read, of_round).await?.body?;
+    component.map(|bytes| bytes.to_vec()).ok_or_else(|| {
+        Problem::new(Code::InputsUnknown, format!("no component of a {slot} policy is stored for round {round}"))
+            .hint("try a later round")
+    })
+}
+
 /// Returns the input and answer of a slot's policy in a round, for each member.
 ///
-/// The input is rebuilt from history and checked against its digest in the settlement.
+/// The input is rebuilt from history and checked against its digest in the settlement. No token is needed if the
+/// super's config sets `rest.public_inputs`.
 #[utoipa::path(get, path = "/v1/rounds/{round}/inputs", tag = "operator",
     params(("round" = u64, Path, description = "Round number"), InputsQuery),
     responses((status = 200, body = InputsView)), security(("token" = [])))]
 pub async fn inputs(
-    _: OperatorAuth,
+    _: InputsReader,
     State(app): State<App>,
     PathParam(round): PathParam<RoundId>,
     QueryParams(query): QueryParams<InputsQuery>,
@@ -63,7 +122,7 @@ pub async fn inputs(
     };
     let view = app.history(
         app.await_freshness(query.read.unwrap_or_default()).await?,
-        move |store| rebuild(store, round, slot, nodes.as_deref()),
+        move |store| rebuild(store, round, slot, nodes.as_deref(), query.skip),
         move |result, state| match result {
             RebuildResult::Inputs(view) => Ok(*view),
             RebuildResult::UnknownRound => Err(unknown_round(round, state.meta.settled)),
@@ -93,13 +152,19 @@ enum RebuildResult {
     Problem(Problem),
 }
 
-fn rebuild(store: &Store, round: RoundId, slot: Slot, nodes: Option<&[NodeId]>) -> Result<RebuildResult, StoreError> {
+fn rebuild(
+    store: &Store,
+    round: RoundId,
+    slot: Slot,
+    nodes: Option<&[NodeId]>,
+    skip: Option<u32>,
+) -> Result<RebuildResult, StoreError> {
     let Some(record) = store.round(round)? else { return Ok(RebuildResult::UnknownRound) };
-    let part = record.slots.iter().find(|part| part.slot == slot);
+    let part = record.slot_record(slot);
     let Some((part, input)) = part.and_then(|part| Some((part, part.input?))) else {
         return Ok(RebuildResult::Problem(not_called(slot, round, part, record.guard_result.is_suspect())));
     };
-    if nodes.is_none() && record.members.len() > MAX_MEMBERS {
+    if nodes.is_none() && skip.is_none() && record.members.len() > MAX_MEMBERS {
         return Ok(RebuildResult::Problem(too_many(record.members.len(), MAX_MEMBERS)));
     }
     let Some(settle) = store.settlement(round)? else { return Ok(RebuildResult::UnknownRound) };
@@ -117,7 +182,7 @@ fn rebuild(store: &Store, round: RoundId, slot: Slot, nodes: Option<&[NodeId]>) 
         return Ok(RebuildResult::Problem(Problem::new(Code::InputsUnknown, detail)));
     };
     let queue: Vec<NodeId> = state.queued().map(|(node, _)| *node).collect();
-    let positions: Vec<usize> = match nodes {
+    let mut positions: Vec<usize> = match nodes {
         None => (0..queue.len()).collect(),
         Some(nodes) => (0..queue.len()).filter(|at| queue.get(*at).is_some_and(|node| nodes.contains(node))).collect(),
     };
@@ -126,6 +191,9 @@ fn rebuild(store: &Store, round: RoundId, slot: Slot, nodes: Option<&[NodeId]>) 
         return Ok(RebuildResult::Problem(Problem::new(Code::UnknownNode, detail).hint("name members of that round")));
     }
     let max_members = MAX_BYTES / (ROW_BYTES + 4 * row.description.memory_bytes as usize);
+    if let Some(skip) = skip {
+        positions = positions.into_iter().skip(skip as usize).take(max_members.min(MAX_MEMBERS)).collect();
+    }
     if positions.len() > max_members {
         return Ok(RebuildResult::Problem(too_many(positions.len(), max_members)));
     }
@@ -194,13 +262,7 @@ impl RebuiltCall<'_> {
 
     fn tariff(&self) -> Option<TariffView> {
         let Answer::Columns(columns) = &self.settle.reward.answer else { return None };
-        let tariff = columns.tariff;
-        Some(TariffView {
-            overclaim_bp: tariff.overclaim_bp,
-            overclaim_min: tariff.overclaim_min,
-            record_fee: tariff.record_fee,
-            record_fee_kib: tariff.record_fee_kib,
-        })
+        Some(columns.tariff.into())
     }
 
     fn member(&self, at: usize, after: Option<&Vec<u8>>) -> InputRow {

@@ -23,6 +23,7 @@ mod cors;
 mod entries;
 mod event_stream;
 mod events;
+mod explain;
 mod health;
 pub(crate) mod idempotency;
 mod input;
@@ -150,6 +151,7 @@ fn routes() -> OpenApiRouter<App> {
         .routes(routes!(nodes::node, node_removal::remove))
         .routes(routes!(node_removal::remove_absent))
         .routes(routes!(nodes::moves))
+        .routes(routes!(explain::explain))
         .routes(routes!(rewards::rewards))
         .routes(routes!(claims::claim))
         .routes(routes!(transfers::transfer))
@@ -169,6 +171,7 @@ fn routes() -> OpenApiRouter<App> {
         .routes(routes!(rounds::round))
         .routes(routes!(rounds::members))
         .routes(routes!(inputs::inputs))
+        .routes(routes!(inputs::round_component))
         .routes(routes!(operate::accept_round))
         .routes(routes!(policies::policies))
         .routes(routes!(stage::stage))

@@ -29,13 +29,14 @@ pub async fn node(
     QueryParams(query): QueryParams<ReadQuery>,
 ) -> Result<Tagged<NodeDetail>, Problem> {
     let observations = Observations::read(&app, caller)?;
+    let warnings = app.super_part()?.warnings.borrow().clone();
     let detail = app.read(app.await_freshness(query.level()).await?, move |state| {
         let observation = observations.of_node(&node, state);
         let other = || observations.others(state).remove(&node);
         match state.members.get(&node) {
             Some(member) => Ok((
                 state.class_tag(&node),
-                NodeDetail::of(&node, member, &observation, state.cluster_warning(&node), state),
+                NodeDetail::of(&node, member, &observation, warnings.text(state, &node), state),
             )),
             None => other()
                 .map(|other| (None, NodeDetail::of_other(&node, other, &observation, state)))

@@ -11,6 +11,7 @@ use wire::message::{FollowerStatus, ToFollower, Welcome};
 
 use super::hello::welcome;
 use super::supernode::Supernode;
+use crate::early_warnings::EarlyWarnings;
 use crate::records::submit::now_ms;
 
 /// Maximum number of followers that are notified in one step. Between steps, the loop checks the mailbox and the
@@ -20,6 +21,8 @@ const MAX_UPDATES_PER_TICK: usize = 256;
 /// What to do with a follower's stream.
 enum StreamAction {
     SendStatus(Box<FollowerStatus>),
+    /// The status lacks its early warning, which is still being computed.
+    AwaitWarning,
     Close(Option<HelloRejection>),
 }
 
@@ -35,6 +38,7 @@ impl Supernode {
         let row = self.seat_row();
         self.availability.note_settlement(round, row.as_ref());
         self.pending_statuses = self.followers.nodes().into();
+        self.awaiting_warnings.clear();
         // The notification about the settlement includes the policy change.
         self.pending_policy_changes.clear();
         self.leader_due_us = self.leader_rounds.as_ref().map(|_| self.now_us());
@@ -44,8 +48,9 @@ impl Supernode {
     pub(super) fn send_next_statuses(&mut self) {
         let nodes: Vec<NodeId> =
             self.pending_statuses.drain(..self.pending_statuses.len().min(MAX_UPDATES_PER_TICK)).collect();
+        let warnings = self.warnings.borrow().clone();
         let actions: Vec<StreamAction> =
-            self.group.read(|state| nodes.iter().map(|node| stream_action(state, node)).collect());
+            self.group.read(|state| nodes.iter().map(|node| stream_action(state, &warnings, node)).collect());
         let (welcome, now_us) = (self.changed_welcome(&nodes), self.now_us());
         for (node, action) in nodes.iter().zip(actions) {
             match action {
@@ -59,6 +64,7 @@ impl Supernode {
                     }
                     let _sent = self.followers.send(node, ToFollower::Status(*status));
                 }
+                StreamAction::AwaitWarning => self.awaiting_warnings.push(*node),
                 StreamAction::Close(refusal) => self.close(node, refusal),
             }
         }
@@ -99,13 +105,14 @@ impl Supernode {
 
     /// Closes the streams of nodes that have left the queue.
     pub(super) fn close_departed(&mut self, nodes: &[NodeId]) {
+        let warnings = self.warnings.borrow().clone();
         let actions: Vec<(NodeId, StreamAction)> =
-            self.group.read(|state| nodes.iter().map(|node| (*node, stream_action(state, node))).collect());
+            self.group.read(|state| nodes.iter().map(|node| (*node, stream_action(state, &warnings, node))).collect());
         for (node, action) in actions {
             match action {
                 StreamAction::Close(refusal) => self.close(&node, refusal),
                 // The member has joined again since the event.
-                StreamAction::SendStatus(_) => {}
+                StreamAction::SendStatus(_) | StreamAction::AwaitWarning => {}
             }
         }
     }
@@ -122,7 +129,7 @@ impl Supernode {
     }
 }
 
-fn stream_action(state: &State, node: &NodeId) -> StreamAction {
+fn stream_action(state: &State, warnings: &EarlyWarnings, node: &NodeId) -> StreamAction {
     let Some(member) = state.members.get(node) else { return StreamAction::Close(None) };
     if let Some(Ban { until, reason, .. }) = member.ban(state.meta.settled) {
         let until_ms = state.round_end_ms(until);
@@ -136,14 +143,13 @@ fn stream_action(state: &State, node: &NodeId) -> StreamAction {
         }
         QueueState::Entering | QueueState::Queued | QueueState::Leaving | QueueState::Outdated => {}
     }
+    if state.is_missing(member) && warnings.round < state.meta.settled {
+        return StreamAction::AwaitWarning;
+    }
     match state.member_status(node) {
         Some(status) => {
             let until_ms = status.until.map(|until| state.round_end_ms(until));
-            StreamAction::SendStatus(Box::new(FollowerStatus {
-                status,
-                until_ms,
-                warning: state.cluster_warning(node),
-            }))
+            StreamAction::SendStatus(Box::new(FollowerStatus { status, until_ms, warning: warnings.text(state, node) }))
         }
         None => StreamAction::Close(None),
     }

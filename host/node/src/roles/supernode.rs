@@ -32,6 +32,7 @@ use super::hello::WelcomeContent;
 use super::peers::Peers;
 use super::walks::OpenWalk;
 use crate::connected_followers::ConnectedFollowers;
+use crate::early_warnings::LatestWarnings;
 use crate::events::Events;
 use crate::group::{Applied, Group, GroupError, Leadership};
 use crate::keys::NodeKey;
@@ -66,6 +67,8 @@ pub struct SupernodeParts {
     pub streams: ConnectedFollowers,
     /// The ping order of the last settled round, published for other tasks.
     pub order: watch::Sender<PingOrder>,
+    /// The early warnings, which followers receive with their status.
+    pub warnings: LatestWarnings,
     /// The super's metrics.
     pub metrics: Arc<SuperMetrics>,
     /// The public event stream. The loop adds events that do not come from the replicated log, such as a wrong clock.
@@ -149,6 +152,9 @@ pub struct Supernode {
     pub(super) excluded_members: u64,
     /// Followers that must still be notified of the last settlement.
     pub(super) pending_statuses: VecDeque<NodeId>,
+    pub(super) warnings: LatestWarnings,
+    /// Missing followers whose status waits for the early warnings of the last settlement.
+    pub(super) awaiting_warnings: Vec<NodeId>,
     /// Followers that must still be notified of a policy change.
     pub(super) pending_policy_changes: VecDeque<NodeId>,
 }
@@ -223,6 +229,8 @@ impl Supernode {
             settling: None,
             excluded_members: 0,
             pending_statuses: VecDeque::new(),
+            warnings: parts.warnings,
+            awaiting_warnings: Vec::new(),
             pending_policy_changes: VecDeque::new(),
         }
     }
@@ -270,6 +278,7 @@ impl Supernode {
                     Some(message) => self.handle_super_message(message),
                     None => anyhow::bail!("the gRPC server has ended"),
                 },
+                Ok(()) = self.warnings.changed() => self.pending_statuses.extend(self.awaiting_warnings.drain(..)),
                 () = std::future::ready(()), if !self.pending_statuses.is_empty() => self.send_next_statuses(),
                 () = std::future::ready(()), if !self.pending_policy_changes.is_empty() => {
                     self.send_next_policy_changes();

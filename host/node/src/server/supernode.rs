@@ -25,6 +25,7 @@ use crate::announce::{self, AnnouncedNodes};
 use crate::config::{Config, ConfigError, PeerAddress, Storage, parse_address};
 use crate::connected_followers::ConnectedFollowers;
 use crate::context::{Context, Part, SuperPart};
+use crate::early_warnings;
 use crate::events::Events;
 use crate::group::{self, Disks, Group, GroupSetup, StartError, SuperConnector};
 use crate::grpc::{NodeServices, SuperServices, rounds};
@@ -101,6 +102,7 @@ pub(super) async fn start(base: Base, options: StartOptions) -> anyhow::Result<N
     let (order_sender, order) = watch::channel(PingOrder::default());
     let events = Events::new(group.now_ms());
     let shadows = Shadows::default();
+    let (warnings_sender, warnings) = watch::channel(Arc::default());
     let hub = Hub::new(group.clone(), node);
     let alerts = Alerts::new(node, group.clone(), hub.clone(), base.metrics.supernode.diverged.clone());
     let shadow_runner = Box::new(shadow::ShadowRunner {
@@ -121,6 +123,8 @@ pub(super) async fn start(base: Base, options: StartOptions) -> anyhow::Result<N
             order,
             policies: policies.clone(),
             shadows,
+            warnings: warnings.clone(),
+            public_inputs: config.public_inputs,
             hub: hub.clone(),
             alerts: alerts.clone(),
             key: Arc::new(base.key.clone()),
@@ -132,6 +136,9 @@ pub(super) async fn start(base: Base, options: StartOptions) -> anyhow::Result<N
     let publishing =
         publish_cluster_events(group.clone(), events.clone(), Arc::clone(&base.metrics.supernode), draining.clone());
     base.tasks.spawn("events", infallible(publishing));
+    let warning =
+        early_warnings::run(group.clone(), policies.clone(), events.clone(), warnings_sender, draining.clone());
+    base.tasks.spawn("early warnings", warning);
     base.tasks.spawn("alerts", infallible(alerts.run(draining.clone())));
     let (mailbox_tx, mailbox) = mpsc::channel(MAILBOX_CAPACITY);
     let (super_messages_tx, super_messages) = mpsc::channel(SUPER_MESSAGE_CAPACITY);
@@ -186,6 +193,7 @@ pub(super) async fn start(base: Base, options: StartOptions) -> anyhow::Result<N
         policies: policies.clone(),
         streams,
         order: order_sender,
+        warnings,
         metrics: Arc::clone(&base.metrics.supernode),
         events,
         gate,

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use kernel::decide::Tariff;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
@@ -80,6 +81,12 @@ pub struct TariffView {
     pub record_fee: u32,
     /// Points per KiB of record body.
     pub record_fee_kib: u32,
+}
+
+impl From<Tariff> for TariffView {
+    fn from(Tariff { overclaim_bp, overclaim_min, record_fee, record_fee_kib }: Tariff) -> Self {
+        Self { overclaim_bp, overclaim_min, record_fee, record_fee_kib }
+    }
 }
 
 /// A member as the policy saw it. Codes and bits are defined in `wit/policy.wit`.

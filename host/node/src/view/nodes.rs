@@ -241,7 +241,7 @@ pub struct NodeDetail {
     pub earned: Option<i64>,
     /// Balance of the node's own wallet.
     pub wallet: i64,
-    /// A problem that needs attention, such as a protocol version that the cluster will reject; null if there is none.
+    /// A problem that needs attention, such as a ban that comes if the node stays away; null if there is none.
     pub warning: Option<String>,
     /// `ip:port` of another machine that was rejected for using the same key; `hidden` if the client may not see
     /// addresses. Otherwise null.

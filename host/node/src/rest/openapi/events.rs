@@ -16,6 +16,9 @@ pub struct EventData {
     standing: MoveView,
     /// A member was banned. This event follows the `standing` event of the same change.
     ban: MoveView,
+    /// A member that is missing will be suspended or banned if it stays away. Sent once per outage, and again when a ban
+    /// comes into view.
+    warning: WarningEvent,
     /// A claim was paid, or was an over-claim.
     claim: ClaimEvent,
     /// A batch of records was sealed or gets no quorum, or the set of validators changed.
@@ -69,6 +72,21 @@ struct OwnRoundEvent {
     warning: Option<String>,
     /// Estimated earliest return from a suspension or ban, ms since 1970.
     earliest_return: Option<u64>,
+}
+
+/// An early warning.
+#[derive(ToSchema)]
+struct WarningEvent {
+    /// Time of the event, ms since 1970.
+    time_ms: u64,
+    /// Public key of the member that is missing.
+    node: String,
+    /// Display name; null if it has none.
+    name: Option<String>,
+    /// The last round that it missed.
+    round: u64,
+    /// What happens if it stays away, and when.
+    warning: String,
 }
 
 /// A claim.

@@ -7,6 +7,7 @@ mod decisions;
 mod entries;
 mod event_source;
 mod events;
+mod explain;
 mod idempotency;
 mod inputs;
 mod lists;

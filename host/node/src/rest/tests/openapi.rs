@@ -297,6 +297,7 @@ async fn the_data_of_every_event_matches_its_schema() {
     rig.events.publish_sealed_batch(5, (1, 1, 2), 0, 4);
     rig.events.publish_stuck_batch(5, 2, "1 of 3 signatures");
     rig.events.publish_clock_offset(5, -90_000);
+    rig.events.publish_warning(1, RoundId(2), &key(1).id(), None, "1 of 5 misses");
     let difference = RoundDifference {
         round: RoundId(3),
         differing_points: 1,

@@ -68,6 +68,19 @@ pub struct Rig {
     _tasks: Tasks,
 }
 
+/// The parts of a super's config that tests change.
+pub struct RigOptions {
+    pub public_addresses: bool,
+    pub public_inputs: bool,
+    pub history_bytes: u64,
+}
+
+impl Default for RigOptions {
+    fn default() -> Self {
+        Self { public_addresses: false, public_inputs: false, history_bytes: 64 << 20 }
+    }
+}
+
 /// A complete response.
 pub struct Answer {
     pub status: StatusCode,
@@ -109,8 +122,13 @@ impl Rig {
 
     /// Uses these disks, and creates a cluster if they have none.
     pub async fn on(disks: &Disks, public_addresses: bool) -> Self {
+        Self::with_options(disks, RigOptions { public_addresses, ..RigOptions::default() }).await
+    }
+
+    pub async fn with_options(disks: &Disks, options: RigOptions) -> Self {
+        let RigOptions { public_addresses, public_inputs, history_bytes } = options;
         let (metrics, tasks) = (participating_metrics(), Tasks::new());
-        let store = Arc::new(disks.open(64 << 20).unwrap());
+        let store = Arc::new(disks.open(history_bytes).unwrap());
         let node = key(200).id();
         let create_cluster = CreateCluster {
             cluster: ClusterId { id: "lab".into(), genesis: Genesis([7; 16]) },
@@ -124,12 +142,15 @@ impl Rig {
                 .unwrap();
         let (order, order_receiver) = watch::channel(PingOrder::default());
         let events = Events::new(RUN);
-        let context = Context {
+        let mut context = Context {
             metrics,
             events: events.clone(),
             public_addresses,
             ..super_context(node, "super-1", group.clone(), store, order_receiver)
         };
+        if let Part::Super(part) = &mut context.part {
+            part.public_inputs = public_inputs;
+        }
         let (context, admin) = (Arc::new(context), AdminAuth::with_token(TOKEN));
         let Routers { tcp, grpc: _, socket } = create_routers(Arc::clone(&context), admin.clone());
         let app = app(context, admin, Duration::from_millis(20));
@@ -203,7 +224,7 @@ impl Rig {
                 presence: queue.iter().map(up).collect(),
                 facts: vec![0; queue.len()],
                 pinged: vec![1; queue.len()],
-                answered: vec![1; queue.len()],
+                answered: queue.iter().map(|node| u8::from(!down.contains(node))).collect(),
                 data: vec![0; queue.len()],
                 return_requests: Bits::zeros(queue.len()),
                 seats: vec![SeatReport {
@@ -295,6 +316,8 @@ pub fn super_context(
         part: Part::Super(SuperPart {
             policies: PolicyManager::new(group.clone(), node, policy::Engine::new().unwrap()),
             shadows: Shadows::default(),
+            warnings: watch::channel(Arc::default()).1,
+            public_inputs: false,
             alerts: Alerts::new(node, group.clone(), Hub::new(group.clone(), node), Gauge::default()),
             hub: Hub::new(group.clone(), node),
             key: Arc::new(key(1)),

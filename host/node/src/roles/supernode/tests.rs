@@ -42,6 +42,7 @@ async fn rig() -> (Rig, Supernode) {
     let (mailbox_sender, mailbox) = mpsc::channel(4 * MAX_MESSAGES_PER_TICK);
     let (other_supers, super_messages) = mpsc::channel(1);
     let supernode = Supernode::new(SupernodeParts {
+        warnings: watch::channel(Arc::default()).1,
         peers: Peers::new(group.clone(), Arc::new(group::SuperConnector::none())),
         policies: PolicyManager::new(group.clone(), key.id(), Engine::new().unwrap()),
         key,

@@ -1,0 +1,114 @@
+//! Computes the early warnings after each settlement, beside the rounds. Every super does so from its own state. See
+//! `protocol.md#early-warning`.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use kernel::decide::LimitSettings;
+use kernel::id::{NodeId, RoundId};
+use kernel::members::Member;
+use kernel::outlook::{AnnouncedWarnings, Outlook, Projection};
+use kernel::state::State;
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+
+use crate::events::Events;
+use crate::group::Group;
+use crate::policy_manager::PolicyManager;
+use crate::view::name_of;
+
+/// The warnings of a round may take its interval divided by this. A slow policy is then run over fewer rounds.
+const TIME_DIVISOR: u64 = 10;
+/// The same limit for long rounds, ms. Missing followers get their status only afterwards.
+const MAX_TIME_MS: u64 = 1_000;
+
+/// The outlooks of the members that were missing in a round.
+#[derive(Debug, Default)]
+pub struct EarlyWarnings {
+    /// The settled round.
+    pub round: RoundId,
+    outlooks: BTreeMap<NodeId, Outlook>,
+}
+
+/// The latest early warnings of this super.
+pub type LatestWarnings = watch::Receiver<Arc<EarlyWarnings>>;
+
+impl EarlyWarnings {
+    /// All warnings for a member in one text; `None` if there are none.
+    #[must_use]
+    pub fn text(&self, state: &State, node: &NodeId) -> Option<String> {
+        // The state may be a round ahead, in which the member has answered.
+        let is_missing = state.members.get(node).is_some_and(|member| state.is_missing(member));
+        let early = self.outlooks.get(node).filter(|_| is_missing).and_then(Outlook::warning);
+        early.into_iter().chain(state.cluster_warning(node)).reduce(|first, second| format!("{first}; {second}"))
+    }
+}
+
+/// Runs the active ban policy forward, for about `time_ms`, for the members that `stays_away` selects. The result is
+/// empty if the policy is not compiled here. Blocks the thread.
+fn look_ahead(
+    group: &Group,
+    policies: &PolicyManager,
+    time_ms: u64,
+    stays_away: impl Fn(&State, &NodeId, &Member) -> bool,
+) -> EarlyWarnings {
+    let (round, limits, projection) = group.read(|state| {
+        let projection = Projection::gather(state, |node, member| stays_away(state, node, member));
+        (state.meta.settled, policies.limits(state.meta.settings.policy_limits()), projection)
+    });
+    let end = Instant::now() + Duration::from_millis(time_ms);
+    let limits = LimitSettings { deadline_ms: limits.deadline_ms.min(time_ms), ..limits };
+    let outlooks = projection.and_then(|projection| {
+        let policy = policies.prepared(&projection.policy)?.with_limits(limits);
+        Some(projection.run(&policy, || Instant::now() < end))
+    });
+    EarlyWarnings { round, outlooks: outlooks.unwrap_or_default() }
+}
+
+/// What happens to one member if it stays away from now on. Blocks the thread for about `time_ms`.
+#[must_use]
+pub fn outlook_of(group: &Group, policies: &PolicyManager, time_ms: u64, node: &NodeId) -> Option<Outlook> {
+    look_ahead(group, policies, time_ms, |_, other, _| other == node).outlooks.remove(node)
+}
+
+/// Publishes the warnings of each round until the node drains.
+///
+/// # Errors
+/// When the group has ended, or the computation has panicked.
+pub async fn run(
+    group: Group,
+    policies: PolicyManager,
+    events: Events,
+    latest: watch::Sender<Arc<EarlyWarnings>>,
+    draining: CancellationToken,
+) -> anyhow::Result<()> {
+    let (mut applied, mut announced) = (group.applied(), AnnouncedWarnings::default());
+    let mut done = RoundId(0);
+    loop {
+        tokio::select! {
+            biased;
+            () = draining.cancelled() => return Ok(()),
+            settled = applied.wait_for(|applied| applied.settled > done) => drop(settled?),
+        }
+        let (group, policies, events, latest) = (group.clone(), policies.clone(), events.clone(), latest.clone());
+        let step = move || {
+            let time_ms = (group.read(|state| state.meta.settings.interval_ms) / TIME_DIVISOR).min(MAX_TIME_MS);
+            let warnings =
+                Arc::new(look_ahead(&group, &policies, time_ms, |state, _, member| state.is_missing(member)));
+            latest.send_replace(Arc::clone(&warnings));
+            let (now_ms, news) = group.read(|state| {
+                announced.end_outages(state);
+                let news = warnings.outlooks.iter().filter(|(node, outlook)| announced.announce(**node, outlook));
+                let news = news.map(|(node, outlook)| (node, name_of(state, node), outlook));
+                (state.meta.settled_ms, news.collect::<Vec<_>>())
+            });
+            for (node, name, outlook) in news {
+                let text = outlook.warning().unwrap_or_default();
+                events.publish_warning(now_ms, warnings.round, node, name.as_deref(), &text);
+            }
+            (warnings.round, announced)
+        };
+        (done, announced) = tokio::task::spawn_blocking(step).await?;
+    }
+}

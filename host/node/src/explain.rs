@@ -1,0 +1,183 @@
+//! Explains the decisions about a member. [`stored`] reads history, this file builds the JSON, and [`sentences`] puts
+//! it into words.
+//!
+//! Invariant: no past state is rebuilt, so an old round takes no longer than a new one. The state is never locked while
+//! the disk is read.
+
+mod sentences;
+mod stored;
+
+use kernel::decide::Slot;
+use kernel::grounds::{Grounds, PingResult, Sighting};
+use kernel::id::{NodeId, RoundId};
+use kernel::members::Member;
+use kernel::outcome::Move;
+use kernel::outlook::Outlook;
+use kernel::round::fact;
+use kernel::standing::Standing;
+use kernel::state::State;
+use store::{Store, StoreError};
+
+use crate::early_warnings::EarlyWarnings;
+use crate::group::Group;
+use crate::view::explanation::{
+    Explanation, OthersHit, PolicyPart, SeenView, SightingView, Situation, ThresholdView, VerdictView,
+};
+use crate::view::{FaultView, MoveView, RoundSummary, name_of, non_empty, nonzero_round};
+use stored::StoredRound;
+
+/// Short access to a state that may change between two calls.
+pub trait ReadState {
+    /// Reads the state.
+    fn read_state<T>(&self, read: impl FnOnce(&State) -> T) -> T;
+}
+
+impl ReadState for Group {
+    fn read_state<T>(&self, read: impl FnOnce(&State) -> T) -> T {
+        self.read(read)
+    }
+}
+
+impl ReadState for State {
+    fn read_state<T>(&self, read: impl FnOnce(&State) -> T) -> T {
+        read(self)
+    }
+}
+
+/// Why there is no explanation.
+#[derive(Debug, thiserror::Error)]
+pub enum ExplainError {
+    /// The key is not a member.
+    #[error("the node is not a member")]
+    NoMember,
+    /// Nothing about the member in this round is stored.
+    #[error("round {round} is not stored")]
+    UnknownRound {
+        /// The requested round.
+        round: RoundId,
+        /// The last settled round.
+        settled: RoundId,
+    },
+    /// History cannot be read.
+    #[error(transparent)]
+    Store(#[from] StoreError),
+}
+
+/// Explains a round for a member. Without `round`, this is the round in which it was warned, suspended or banned; for
+/// other members it is the last settled one. Blocks the thread.
+///
+/// # Errors
+/// [`ExplainError`].
+pub fn explain(
+    cluster: &impl ReadState,
+    store: &Store,
+    node: NodeId,
+    round: Option<RoundId>,
+    outlook: &Outlook,
+    warnings: &EarlyWarnings,
+) -> Result<Explanation, ExplainError> {
+    let (member, settled) = cluster.read_state(|state| (state.members.get(&node).cloned(), state.meta.settled));
+    let member = member.ok_or(ExplainError::NoMember)?;
+    let stored = StoredRound::read(cluster, store, (node, &member), round, settled)?;
+    let verdict = stored.grounds.as_ref().and_then(|grounds| grounds.verdict);
+    let ban_policy = stored.grounds.as_ref().map(|_| verdict.map_or(0, |verdict| verdict.reason));
+    let ban_policy = ban_policy.map(|reason| policy_part(store, &stored, Slot::Ban, reason)).transpose()?.flatten();
+    let reward_policy = stored.reward.map(|(_, reason)| policy_part(store, &stored, Slot::Reward, reason));
+    let reward_policy = reward_policy.transpose()?.flatten();
+    // The answer of a policy that failed a check is stored, but had no effect.
+    let verdict = verdict.filter(|_| ban_policy.as_ref().is_some_and(|part| part.fault.is_none()));
+    let mut explanation = cluster.read_state(|state| {
+        let views = |moves: &[Move]| moves.iter().map(|moved| MoveView::of(moved, state)).collect();
+        Explanation {
+            node: node.to_string(),
+            name: non_empty(&member.profile.name),
+            round: stored.round.0,
+            summary: stored.record.as_ref().map(RoundSummary::of),
+            seen: stored.grounds.as_ref().map(|grounds| seen(grounds, state)),
+            recent: stored.recent,
+            last_up_round: nonzero_round(stored.last_up),
+            ban_policy,
+            verdict: verdict.map(|verdict| VerdictView {
+                standing: verdict.standing.name(),
+                strikes: verdict.strikes,
+                rounds: Some(verdict.rounds).filter(|rounds| *rounds > 0 && verdict.standing.is_excluded()),
+            }),
+            reward_policy,
+            points: stored.reward.map(|(points, _)| points),
+            moves: views(&stored.moves),
+            others: stored.others.map(|(hits, moves)| OthersHit {
+                warned: hits.warned,
+                suspended: hits.suspended,
+                banned: hits.banned,
+                moves: views(&moves),
+            }),
+            now: Situation { warning: warnings.text(state, &node), ..situation(&member, settled, outlook, state) },
+            ban_rounds: stored.ban_rounds,
+            text: Vec::new(),
+        }
+    });
+    explanation.text = sentences::paragraphs(&explanation);
+    Ok(explanation)
+}
+
+fn policy_part(store: &Store, stored: &StoredRound, slot: Slot, reason: u16) -> Result<Option<PolicyPart>, StoreError> {
+    let part = stored.record.as_ref().and_then(|record| record.slot_record(slot));
+    let Some(digest) = part.map_or_else(|| stored.deciding_policy(), |part| part.policy) else { return Ok(None) };
+    let row = store.past_policy(digest)?;
+    let description = row.as_ref().map(|row| &row.description);
+    let fault = part.and_then(|part| part.fault.as_ref());
+    Ok(Some(PolicyPart {
+        policy: digest.to_string(),
+        name: description.and_then(|description| non_empty(&description.name)),
+        version: description.and_then(|description| non_empty(&description.version)),
+        config: row.as_ref().and_then(|row| serde_json::from_str(&row.config).ok()),
+        reason: description
+            .filter(|_| fault.is_none())
+            .and_then(|description| non_empty(description.reason_text(reason))),
+        fault: fault.map(|fault| FaultView { kind: fault.kind.name(), message: fault.message.clone() }),
+    }))
+}
+
+fn seen(grounds: &Grounds, state: &State) -> SeenView {
+    let sighting = |sighting: &Sighting| SightingView {
+        seat: sighting.seat.0,
+        node: sighting.observer.map(|node| node.to_string()),
+        name: sighting.observer.and_then(|node| name_of(state, &node)),
+        result: match sighting.result {
+            PingResult::Answered => "answered",
+            PingResult::Missed => "missed",
+            PingResult::NotPinged => "not_pinged",
+            PingResult::NoReport => "no_report",
+        },
+        rtt_us: Some(sighting.rtt_us).filter(|us| *us > 0),
+    };
+    let facts = fact::NAMES.into_iter().enumerate().filter(|(bit, _)| grounds.facts & 1 << bit != 0);
+    SeenView {
+        presence: grounds.presence.name(),
+        facts: facts.map(|(_, name)| name).collect(),
+        supers: grounds.sightings.iter().map(sighting).collect(),
+    }
+}
+
+fn situation(member: &Member, settled: RoundId, outlook: &Outlook, state: &State) -> Situation {
+    let hot = &member.hot;
+    let until_round = nonzero_round(hot.until).filter(|_| hot.standing.is_excluded());
+    let thresholds = outlook.thresholds.iter().map(|threshold| ThresholdView {
+        standing: threshold.standing.name(),
+        misses: threshold.misses,
+        in_ms: outlook.time_ms(threshold),
+    });
+    Situation {
+        round: settled.0,
+        standing: hot.standing.name(),
+        strikes: hot.strikes,
+        reason: non_empty(&member.profile.reason),
+        out: hot.queue_state.is_out(),
+        until_round,
+        until_ms: until_round.filter(|_| hot.until > settled).map(|_| state.round_end_ms(hot.until)),
+        probation_left: (hot.standing == Standing::Probation).then_some(hot.probation_left),
+        warning: None,
+        thresholds: thresholds.collect(),
+        rounds_ahead: outlook.rounds,
+    }
+}

@@ -1,0 +1,176 @@
+//! Reads what history has about one member in one round. Rounds are deleted first, then changes of standing. Bans stay.
+
+use std::collections::BTreeSet;
+
+use kernel::grounds::{Grounds, Hits};
+use kernel::id::{Digest, LogIndex, MemberNumber, NodeId, RoundId};
+use kernel::members::Member;
+use kernel::outcome::{Move, MoveCause, RoundRecord};
+use kernel::round::Presence;
+use kernel::standing::Standing;
+use store::{MoveKey, Seek, Store, StoreError};
+
+use super::{ExplainError, ReadState};
+
+/// Number of rounds whose presence is shown.
+const RECENT_ROUNDS: u64 = 30;
+/// Number of other members that are named.
+const NAMED_OTHERS: usize = 10;
+/// Changes of standing per read.
+const PAGE: usize = 1_000;
+
+/// One member's part of a round.
+pub(super) struct StoredRound {
+    pub round: RoundId,
+    pub record: Option<RoundRecord>,
+    pub grounds: Option<Grounds>,
+    /// The member's points and their reason code.
+    pub reward: Option<(i64, u16)>,
+    pub recent: Vec<&'static str>,
+    pub last_up: RoundId,
+    pub moves: Vec<Move>,
+    pub others: Option<(Hits, Vec<Move>)>,
+    pub ban_rounds: Vec<u64>,
+}
+
+impl StoredRound {
+    pub fn read(
+        cluster: &impl ReadState,
+        store: &Store,
+        (node, member): (NodeId, &Member),
+        requested: Option<RoundId>,
+        settled: RoundId,
+    ) -> Result<Self, ExplainError> {
+        let bans = store.bans_of(&node)?;
+        // Bans from before feature level 3 are only among the changes of standing.
+        let latest = store.moves(Some(node), None, PAGE)?.items;
+        let known = || bans.iter().map(|ban| &ban.moved).chain(&latest);
+        let standing = member.hot.standing;
+        let cause = known().filter(|moved| moved.to == standing && standing.is_worse_than(Standing::Good));
+        let round = requested.or_else(|| cause.map(|moved| moved.round).max()).unwrap_or(settled);
+
+        let of_round = || bans.iter().filter(|ban| ban.moved.round == round);
+        let mut moves = store.moves(Some(node), Some(start_of(round)), PAGE)?.items;
+        moves.retain(|moved| moved.round == round);
+        moves.extend(of_round().map(|ban| ban.moved.clone()));
+        moves.sort_by_key(|moved| moved.index);
+        moves.dedup();
+        let record = store.round(round)?;
+        if requested.is_some() && record.is_none() && moves.is_empty() {
+            return Err(ExplainError::UnknownRound { round, settled });
+        }
+
+        let number = member.profile.number;
+        let row = record.as_ref().and_then(|record| Some((record, record.members.binary_search(&number).ok()?)));
+        let ban = of_round().find(|ban| ban.grounds.is_some());
+        let grounds = match (ban, row) {
+            (Some(ban), _) => ban.grounds.clone(),
+            (None, Some((record, at))) => Some(read_grounds(cluster, store, record, node, at)?),
+            (None, None) => None,
+        };
+        let reward = row.map(|(record, at)| {
+            (record.points.get(at).copied().unwrap_or(0), record.reasons.get(at).copied().unwrap_or(0))
+        });
+        let recent = read_recent(store, number, round)?;
+        let seen_up = recent.iter().rev().position(|word| *word == "up").map(|ago| RoundId(round.0 - ago as u64));
+        let last_ups = of_round().map(|ban| ban.last_up).chain(seen_up).chain([member.hot.last_up]);
+        let RoundMoves { count, hits, named } = read_others(store, node, round)?;
+        // The oldest changes are deleted first, so those of the round are complete if an older one is stored.
+        let is_complete = record.as_ref().is_some_and(|record| record.moves as usize <= count)
+            || store.moves_since()?.is_some_and(|since| since.round < Some(round));
+        let others = ban.map(|ban| ban.others).or(is_complete.then_some(hits)).map(|hits| (hits, named));
+        let ban_rounds = known().filter(|moved| moved.to == Standing::Banned).map(|moved| moved.round.0);
+        Ok(Self {
+            round,
+            grounds,
+            reward,
+            last_up: last_ups.filter(|up| *up <= round).max().unwrap_or_default(),
+            recent,
+            moves,
+            others,
+            ban_rounds: ban_rounds.collect::<BTreeSet<_>>().into_iter().collect(),
+            record,
+        })
+    }
+
+    /// The ban policy that changed the member's standing in this round.
+    pub fn deciding_policy(&self) -> Option<Digest> {
+        self.moves.iter().find_map(|moved| if let MoveCause::Policy(policy) = moved.by { Some(policy) } else { None })
+    }
+}
+
+/// The position before all changes of standing of a round.
+const fn start_of(round: RoundId) -> Seek<MoveKey> {
+    Seek::After(MoveKey { round, index: LogIndex(0), node: NodeId([0; 32]) })
+}
+
+/// Reads the part of the member that has the position `at` in the record.
+fn read_grounds(
+    cluster: &impl ReadState,
+    store: &Store,
+    record: &RoundRecord,
+    node: NodeId,
+    at: usize,
+) -> Result<Grounds, StoreError> {
+    // A record is sorted by number and a settlement by key. The position there is the number of smaller keys.
+    let (mut smaller, mut removed) = (0, Vec::new());
+    cluster.read_state(|state| {
+        for number in &record.members {
+            match state.numbers.get(number) {
+                Some(key) => smaller += usize::from(*key < node),
+                None => removed.push(*number),
+            }
+        }
+    });
+    let removed: Option<Vec<NodeId>> = store.past_members(&removed)?.into_iter().collect();
+    let position = removed.map(|keys| smaller + keys.iter().filter(|key| **key < node).count());
+    Ok(match (store.settlement(record.round)?, position) {
+        (Some(settle), Some(position)) => Grounds::of(&settle, position, &settle.observers()),
+        // The keys of members that were removed below feature level 3 are lost, and with them the position.
+        _ => Grounds { presence: presence(record, at), facts: 0, sightings: Vec::new(), verdict: None },
+    })
+}
+
+fn presence(record: &RoundRecord, at: usize) -> Presence {
+    record.presence.get(at).copied().map_or(Presence::Unknown, Presence::from_code)
+}
+
+fn read_recent(store: &Store, member: MemberNumber, last: RoundId) -> Result<Vec<&'static str>, StoreError> {
+    let mut recent = Vec::new();
+    for round in (last.0.saturating_sub(RECENT_ROUNDS - 1)..=last.0).rev() {
+        let Some(record) = store.round(RoundId(round))? else { break };
+        recent.push(match record.members.binary_search(&member).map(|at| presence(&record, at)) {
+            Err(_) => "out",
+            Ok(Presence::Down) if record.guard_result.is_suspect() => "suspect",
+            Ok(presence) => presence.name().unwrap_or("unknown"),
+        });
+    }
+    recent.reverse();
+    Ok(recent)
+}
+
+/// The stored changes of standing of a round.
+#[derive(Default)]
+struct RoundMoves {
+    /// Number of all changes.
+    count: usize,
+    /// The other members that were hit.
+    hits: Hits,
+    /// The first of them.
+    named: Vec<Move>,
+}
+
+fn read_others(store: &Store, node: NodeId, round: RoundId) -> Result<RoundMoves, StoreError> {
+    let (mut found, mut seek) = (RoundMoves::default(), Some(start_of(round)));
+    while seek.is_some() {
+        let page = store.moves(None, seek, PAGE)?;
+        seek = page.next.filter(|next| next.round == round).map(Seek::After);
+        for moved in page.items.into_iter().filter(|moved| moved.round == round) {
+            found.count += 1;
+            if moved.node != node && found.hits.count(&moved) && found.named.len() < NAMED_OTHERS {
+                found.named.push(moved);
+            }
+        }
+    }
+    Ok(found)
+}
