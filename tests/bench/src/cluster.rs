@@ -2,7 +2,8 @@
 
 use anyhow::{Result, anyhow, bail};
 use kernel::command::{
-    AuthMethod, Chunk, Command, CreateCluster, Entry, Ip, Join, Operate, Operation, Ready, Stage, StartTerm, Super,
+    AuthMethod, Chunk, Command, CreateCluster, Entry, Ip, Join, Operate, Operation, RaiseLevel, Ready, Stage,
+    StartTerm, Super,
 };
 use kernel::decide::{Description, LimitSettings, Slot};
 use kernel::id::{ClusterId, Digest, Genesis, LogIndex, NodeId, ProtocolVersion, RoundId, Seat, Signature, Term};
@@ -98,6 +99,7 @@ impl BenchCluster {
             now_ms,
         })))?;
         cluster.apply(Command::StartTerm(StartTerm { term: Term(1), leader: FOUNDER, now_ms }))?;
+        cluster.apply(Command::RaiseLevel(RaiseLevel { level: kernel::features::FeatureLevel::NEWEST, now_ms }))?;
         for policy in policies {
             for command in activation_commands(policy, now_ms)? {
                 cluster.apply(command)?;

@@ -17,6 +17,7 @@
 mod absent;
 mod cluster;
 mod commits;
+mod explain;
 mod figures;
 mod followers;
 mod group;
@@ -50,6 +51,8 @@ enum Command {
     Rules(rules::Options),
     /// Measure the time to load the default policies: compiled here, compiled in a child process, and from the cache.
     Load,
+    /// Measure explanations and early warnings in a large cluster.
+    Explain(explain::Options),
     /// Measure commits per second of three supers over loopback, proposed on the leader and on another super.
     Commits(commits::Options),
     /// Stop one of three supers while the others settle rounds, and measure how long it needs to catch up.
@@ -74,6 +77,7 @@ fn main() -> anyhow::Result<ExitCode> {
         Command::Settle(options) => settle::run(&options)?,
         Command::Rules(options) => rules::run(&options)?,
         Command::Load => load::run()?,
+        Command::Explain(options) => explain::run(&options)?,
         Command::Commits(options) => commits::run(&options).map(|()| true)?,
         Command::Absent(options) => absent::run(&options)?,
         Command::Records(options) => records::run(&options)?,

@@ -21,6 +21,7 @@ mod capture;
 mod cli;
 mod demo;
 mod event_streams;
+mod explain;
 mod faults_command;
 mod followers;
 mod formats;

@@ -23,6 +23,7 @@ use crate::support::{program, until};
 const PAGES: &[&str] = &[
     "README.md",
     "host/docs/operations.md",
+    "host/docs/explain.md",
     "host/docs/policies.md",
     "host/docs/records.md",
     "host/docs/api.md",
@@ -253,6 +254,7 @@ fn check_output(line: &str, printed: &str) {
         "pingward nodes follower-2" => &["banned"],
         "pingward bans" => &["follower-2"],
         "pingward nodes" => &["super-1", "follower-1", "follower-2"],
+        _ if line.starts_with("pingward explain --replay") => &["byte for byte"],
         _ if line.starts_with("cargo test") => &["test result: ok."],
         _ if line.starts_with("pingward policy bench") => &["ns/member", "100000"],
         _ if line.starts_with("pingward policy test") => &["2 cases, all as expected"],

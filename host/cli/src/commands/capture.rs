@@ -91,15 +91,7 @@ impl Capture {
         let mut cases = Vec::new();
         for round in self.round..self.round.saturating_add(self.rounds) {
             match api.get(&format!("/v1/rounds/{round}/inputs?{query}")).await {
-                Ok(answer) => {
-                    let view = serde_json::from_value(answer).map_err(|error| {
-                        Failure::new(
-                            format!("round {round}: this release cannot read the answer: {error}"),
-                            "use the same release as the node that you ask",
-                        )
-                    })?;
-                    cases.push(CapturedCase::of(view)?);
-                }
+                Ok(answer) => cases.push(CapturedCase::of(read_view(round, answer)?)?),
                 Err(failure) if self.rounds > 1 && failure.code.as_deref() == Some("not_called") => {
                     note(&format!("skipping round {round}: {}", failure.message));
                 }
@@ -346,7 +338,16 @@ fn case_toml(view: &InputsView, inputs: &Inputs, names: &[String]) -> Result<Str
     }
 }
 
-fn inputs(view: &InputsView) -> Result<Inputs, String> {
+/// Reads a super's answer with the call of a round.
+pub(super) fn read_view(round: u64, answer: serde_json::Value) -> Result<InputsView, Failure> {
+    serde_json::from_value(answer).map_err(|error| {
+        let message = format!("round {round}: this release cannot read the answer: {error}");
+        Failure::new(message, "use the same release as the node that you ask")
+    })
+}
+
+/// The inputs of a recorded call, as the policy got them.
+pub(super) fn inputs(view: &InputsView) -> Result<Inputs, String> {
     let rows = &view.members;
     let mut settings = Settings::default();
     for (key, value) in &view.settings {

@@ -90,6 +90,7 @@ fn line(kind: &str, data: &Value) -> String {
                 String::new()
             }
         ),
+        "warning" => format!("{} {}: {}", field(data, "name"), short(data, "node"), field(data, "warning")),
         "standing" | "ban" => format!(
             "{} {}: {} -> {}, {}",
             field(data, "name"),

@@ -12,6 +12,7 @@ mod cluster;
 mod compensate;
 mod demo;
 mod events;
+mod explain;
 mod export;
 mod fault;
 mod log_writer;
@@ -23,6 +24,7 @@ mod pay;
 mod policy;
 mod read;
 mod record;
+mod reproduce;
 mod resolve;
 mod run;
 mod set;
@@ -81,6 +83,7 @@ enum Command {
     Status(read::Status),
     Queue(read::Queue),
     Nodes(nodes::Nodes),
+    Explain(explain::Explain),
     Rewards(read::Rewards),
     Bans(read::Bans),
     Rounds(read::Rounds),
@@ -183,6 +186,7 @@ impl Command {
             Self::Status(read) => block_on(read.run()).map(done),
             Self::Queue(read) => block_on(read.run()).map(done),
             Self::Nodes(read) => block_on(read.run()).map(done),
+            Self::Explain(explain) => block_on(explain.run()).map(done),
             Self::Rewards(read) => block_on(read.run()).map(done),
             Self::Bans(read) => block_on(read.run()).map(done),
             Self::Rounds(read) => block_on(read.run()).map(done),

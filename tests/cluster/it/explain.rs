@@ -1,0 +1,51 @@
+//! A node that hangs is warned early, and its owner can read and reproduce the reasons of its ban.
+
+use rustix::process::Signal;
+use serde_json::Value;
+
+use crate::support::{Site, find_member, get, run_err, run_ok, until, wait_for_standing};
+
+#[test]
+fn a_ban_is_foreseen_explained_and_derived_again_offline() {
+    let folder = tempfile::tempdir().unwrap();
+    let site = Site::of_super(folder.path(), "super-1", 1_000, "");
+    let running = site.start();
+    let _steady = Site::of_follower(folder.path(), "steady", &site).start();
+    let victim = Site::of_follower(folder.path(), "victim", &site).start();
+    let paid = |name| find_member(&site.api, name).filter(|member| member["earned"].as_i64() > Some(0));
+    let member = until("both to be paid", || paid("steady").and(paid("victim")));
+    let route = format!("/v1/nodes/{}", member["node"].as_str().unwrap());
+    let explain = |arguments: &[&str]| run_ok(folder.path(), &[&["explain", "--api", &site.api], arguments].concat());
+    let limits = "warned after 2 rounds (2 s), suspended after 3 rounds (3 s) and banned after 5 rounds (5 s).";
+    until("the thresholds", || explain(&["steady"]).contains(limits).then_some(()));
+
+    // The stopped process reads its statuses when it continues.
+    victim.signal(Signal::STOP);
+    until("the warning", || get(&site.api, &route)["warning"].as_str().map(drop));
+    victim.signal(Signal::CONT);
+    victim.wait_for_line("the warning in the follower's log", |line| line.contains("if it stays away it is"));
+    until("the end of the warning", || get(&site.api, &route)["warning"].is_null().then_some(()));
+    victim.kill();
+    wait_for_standing(&site.api, "victim", "banned");
+    let events = run_ok(folder.path(), &["events", "--kinds", "warning", "--api", &site.api]);
+    assert!(events.contains("victim") && events.contains("if it stays away it is"), "{events}");
+    let text = explain(&["victim"]);
+    for words in ["victim is banned", "The node was down.", "super-1", "ban-strikes", "banned, with 5 strikes"] {
+        assert!(text.contains(words), "{words}: {text}");
+    }
+
+    let (_, refused) = run_err(folder.path(), &["explain", "victim", "--reproduce", "--api", &site.api]);
+    assert!(refused.contains("rest.public_inputs"), "{refused}");
+    run_ok(folder.path(), &["explain", "victim", "--reproduce", "ban.json", "--config", "super-1/node.toml"]);
+    drop(running);
+    let replayed = run_ok(folder.path(), &["explain", "--replay", "ban.json"]);
+    assert!(replayed.contains("banned for 60 rounds, 5 strikes") && replayed.contains("0 points"), "{replayed}");
+    let file: Value = serde_json::from_slice(&std::fs::read(folder.path().join("ban.json")).unwrap()).unwrap();
+    for (field, words) in [("strikes", "input digest mismatch"), ("answer/strikes", "but the policy decides")] {
+        let mut forged = file.clone();
+        *forged.pointer_mut(&format!("/calls/0/inputs/members/0/{field}")).unwrap() = 77.into();
+        std::fs::write(folder.path().join("forged.json"), forged.to_string()).unwrap();
+        let (code, error) = run_err(folder.path(), &["explain", "--replay", "forged.json"]);
+        assert!(code == 1 && error.contains(words), "{error}");
+    }
+}
