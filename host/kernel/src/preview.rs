@@ -97,7 +97,7 @@ impl Preview<'_> {
         }
         let settled = self.state.meta.settled;
         let bans = self.state.count_members(|member| member.hot.standing.is_excluded() && member.hot.until > settled);
-        let (now, next) = (format_duration(now), format_duration(next));
+        let (now, next) = (exact_duration(now), exact_duration(next));
         let bans = match bans {
             0 => String::new(),
             _ => {
@@ -289,7 +289,7 @@ fn counted(count: u64, one: &str, more: &str) -> String {
     format!("{count} {}", if count == 1 { one } else { more })
 }
 
-/// A duration as text for people.
+/// An approximate duration as text for people.
 #[must_use]
 pub fn format_duration(ms: u64) -> String {
     match ms {
@@ -298,6 +298,13 @@ pub fn format_duration(ms: u64) -> String {
         120_000..7_200_000 => format!("{} min", ms / 60_000),
         _ => format!("{} h", ms / 3_600_000),
     }
+}
+
+/// A duration as text for people. It is never rounded, because two different values must not look the same.
+fn exact_duration(ms: u64) -> String {
+    let units = [(3_600_000, 2, "h"), (60_000, 2, "min"), (1_000, 0, "s")];
+    let unit = units.into_iter().find(|(unit_ms, least, _)| ms.is_multiple_of(*unit_ms) && ms / unit_ms >= *least);
+    unit.map_or_else(|| format!("{ms} ms"), |(unit_ms, _, name)| format!("{} {name}", ms / unit_ms))
 }
 
 #[cfg(test)]
