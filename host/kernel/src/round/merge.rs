@@ -30,7 +30,6 @@ use core::fmt;
 use super::{
     Bits, Indexed, OpenRound, PartialReport, Presence, Report, SeatReport, SeatRow, SignedPartialReport, fact, guard,
 };
-use crate::decide::presence;
 use crate::envelope::{PARTIAL_TYPE, verify};
 use crate::id::{NodeId, RoundId, Seat};
 use crate::limits::{LOAD_GRACE_ROUNDS, PONG_ADDRESS_CHARS, RECONNECT_GRACES, RECONNECT_SPREAD_MS, SEATS};
@@ -452,14 +451,6 @@ impl PositionMap {
             .map(|at| self.to_base(at).and_then(|position| column.get(position)).copied().unwrap_or_default())
             .collect()
     }
-}
-
-/// Number of members that are up, down and unknown in a presence column.
-#[must_use]
-pub fn count_presence(column: &[u8]) -> (u32, u32, u32) {
-    let count = |code: u8| column.iter().filter(|c| **c == code).count() as u32;
-    let (up, down) = (count(presence::UP), count(presence::DOWN));
-    (up, down, column.len() as u32 - up - down)
 }
 
 #[cfg(test)]

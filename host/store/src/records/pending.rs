@@ -94,22 +94,6 @@ impl Records {
         let rows = table.iter().map_err(disk_error)?.take(PENDING);
         rows.map(|row| row.map(|(key, _)| key.value()).map_err(disk_error)).collect()
     }
-
-    /// Deletes the pending records of batches that are sealed in the log, but that no node stores any more, so that
-    /// they will never arrive as sealed batches. Their signed roots are stored as long as those of other sealed
-    /// batches.
-    ///
-    /// # Errors
-    /// [`StoreError::MustReopen`].
-    pub fn drop_pending(&self, batches: &[u64]) -> Result<(), StoreError> {
-        self.change(|tables, _, _| {
-            let mut changed = false;
-            for batch in batches {
-                changed |= tables.mark_sealed(*batch)?;
-            }
-            Ok((changed, ()))
-        })
-    }
 }
 
 impl Tables<'_> {

@@ -270,7 +270,7 @@ fn signed_roots_are_deleted_some_batches_after_the_seal() {
         "the signed root of a batch that is not sealed is never deleted"
     );
     assert_eq!(records.pending().unwrap(), [1], "nothing was written for sealed batches");
-    records.drop_pending(&[1]).unwrap();
+    records.seal(&[sealed(1)], 100).unwrap();
     assert_eq!(
         (records.pending().unwrap(), persist(1, 0, root(9))),
         (vec![], SignPermission::ConflictingRoot(root(1)))

@@ -3,7 +3,7 @@ use alloc::collections::BTreeSet;
 use proptest::prelude::*;
 
 use super::*;
-use crate::id::{Signature, Term};
+use crate::id::Signature;
 use crate::limits::SEATS;
 use crate::round::fixture::{OPEN, node, partial, partial_from, presence_letters, requeue, row, sign, state};
 
@@ -395,10 +395,4 @@ proptest! {
         prop_assert_eq!((result.missing, result.pinged_twice, result.disputed), (missing, pinged_twice, disputed));
         prop_assert_eq!((result.trusted_up as usize, result.partials as usize), (state.queue.len(), partials.len()));
     }
-}
-
-#[test]
-fn presence_is_counted_as_up_down_or_anything_else() {
-    assert_eq!(count_presence(&[0, 1, 1, 2, 9]), (2, 1, 2));
-    assert_eq!(OPEN.term, Term(1));
 }

@@ -210,11 +210,6 @@ proptest! {
                     model.complete = model.complete.max(at);
                     model.advance();
                 }
-                14 => {
-                    let batch = all_batches[draw.below(BATCHES) as usize].number();
-                    records.drop_pending(&[batch]).unwrap();
-                    model.mark_sealed(batch);
-                }
                 _ => {
                     drop(records);
                     records = open();
