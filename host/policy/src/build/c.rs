@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use kernel::decide::Slot;
+use kernel::text::lookalike_in_line;
 use serde::Deserialize;
 use wit_bindgen_core::Files;
 use wit_bindgen_core::wit_parser::Resolve;
@@ -58,7 +59,11 @@ impl Manifest {
         let wrong =
             |reason: String| BuildError::Manifest { dir: dir.to_path_buf(), reason: format!("{name}: {reason}") };
         let text = read(&dir.join(name))?;
-        let manifest: Self = toml::from_str(&text).map_err(|error| wrong(error.to_string().trim_end().into()))?;
+        let manifest: Self = toml::from_str(&text).map_err(|error| {
+            let found = error.span().and_then(|span| lookalike_in_line(&text, span.start));
+            let cause = found.map(|found| format!("\nthe line has {found}: {}", found.hint())).unwrap_or_default();
+            wrong(format!("{}{cause}", error.to_string().trim_end()))
+        })?;
         // Name and version become part of the compiler's command line.
         let is_plain = |text: &str, max_len: usize| {
             let is_allowed = |c: u8| c.is_ascii_alphanumeric() || b"-_.+".contains(&c);
