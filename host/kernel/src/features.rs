@@ -42,6 +42,7 @@
 //!
 //! - History has tables that earlier releases would refuse in a snapshot.
 //! - Each ban is stored with its [`grounds`](crate::grounds).
+//! - Settlements count each member's uptime and failures. See [`reliability`](crate::reliability).
 
 use core::fmt;
 

@@ -52,6 +52,8 @@ pub mod roster;
 
 pub mod settle;
 
+pub mod reliability;
+
 pub mod ban;
 pub mod grounds;
 pub mod judge;

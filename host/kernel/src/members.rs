@@ -11,6 +11,7 @@ use minicbor::{Decode, Encode};
 use crate::command::{Amount, Ip, Join};
 use crate::id::{Digest, Genesis, MemberNumber, NodeId, ProtocolVersion, RoundId};
 use crate::outcome::{Claimed, Rejection};
+use crate::reliability::Tally;
 use crate::round::Presence;
 use crate::standing::Standing;
 use crate::units::Points;
@@ -228,6 +229,9 @@ pub struct Hot {
     /// the member: it then cannot request the ban again, so the cluster must remember it.
     #[n(21)]
     pub pending_ban: Option<PendingBan>,
+    /// Its rounds in the current hour; `None` until one has counted for its uptime.
+    #[n(22)]
+    pub tally: Option<Tally>,
 }
 
 /// A postponed ban. See [`Hot::pending_ban`].

@@ -20,6 +20,7 @@ use crate::members::{Hot, Profile};
 use crate::policies::{PolicyRow, SlotRow};
 use crate::records::order::{Batch, BatchContents, OrderResult};
 use crate::records::validators::Validators;
+use crate::reliability::PastBlock;
 use crate::round::Presence;
 use crate::standing::Standing;
 use crate::state::Meta;
@@ -171,6 +172,8 @@ pub enum RowWrite {
     /// The part of members that changes each round, in blocks of 256 member numbers: the block (number / 256), then its
     /// members in order of number. Empty = the block has no members.
     Hot(u32, Vec<(MemberNumber, Hot)>),
+    /// The uptime and failures of a block of members in the last month; `None` = the block has no members.
+    Pasts(u32, Option<Arc<PastBlock>>),
     /// A wallet; `None` = dropped.
     Wallet(NodeId, Option<Wallet>),
     /// A slot.

@@ -134,6 +134,8 @@ settings! {
     48 turn_ms: "records.turn_ms", number, 50, 600_000, 2_000, "time that a validator has to collect signatures before the next one takes over, ms";
     49 stuck_turns: "records.stuck_turns", number, 1, 1_000, 3, "turns of the whole set without a quorum before a batch is reported as stuck";
     50 quorum: "records.quorum", number, 0, 64, 0, "signatures that seal a batch: more than two thirds of the validators; 0 = the minimum";
+    52 prior_failures_milli: "forecast.prior_failures_milli", number, 1, 1_000_000, 175, "failures that each node is assumed to start with, thousandths";
+    53 prior_hours_milli: "forecast.prior_hours_milli", number, 1, 1_000_000, 750, "hours up that each node is assumed to start with, thousandths";
 }
 
 fn default_versions() -> VersionRange {

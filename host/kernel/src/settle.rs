@@ -40,6 +40,7 @@ impl State {
         settlement.pay(fx);
         self.record_bans(Some(settle), fx);
 
+        self.count_uptime(&record, fx);
         self.note_seats(&settle.report, round, fx);
         self.note_guard(&record, fx);
         self.note_settled(&record);

@@ -24,6 +24,7 @@ use crate::outcome::{ChangeLogEntry, ClusterEvent, LedgerLine, Move, Outcome, Re
 use crate::policies::{PolicyRow, SlotState};
 use crate::records::order::{Batch, BatchContents, Counters, RecordIndex};
 use crate::records::validators::Validators;
+use crate::reliability::{Calendar, PastBlock};
 use crate::restore::RestoreHistory;
 use crate::round::SeatRow;
 use crate::settings::Settings;
@@ -143,6 +144,9 @@ pub struct Meta {
     /// Digest of points, standings and wallets after the last settlement. See [`divergence`](crate::divergence).
     #[n(35)]
     pub holdings_digest: Option<Digest>,
+    /// The trusted rounds of the last month; `None` before the first settlement at [`FeatureLevel::THREE`].
+    #[n(37)]
+    pub calendar: Option<Calendar>,
 }
 
 /// Resources that the policies last needed. They show whether a lower limit would stop the policies.
@@ -182,6 +186,8 @@ pub struct State {
     pub numbers: BTreeMap<MemberNumber, NodeId>,
     /// The queue since the last settlement, in ascending order of key.
     pub queue: Arc<[NodeId]>,
+    /// The uptime and failures of the members in the last month, by member number / 256.
+    pub pasts: BTreeMap<u32, Arc<PastBlock>>,
     /// Wallets.
     pub wallets: BTreeMap<NodeId, Wallet>,
     /// Slots, in the order of [`Slot::ALL`].
@@ -327,6 +333,7 @@ impl State {
                     }
                 }
             }
+            RowWrite::Pasts(block, rows) => set(&mut self.pasts, block, rows),
             RowWrite::Wallet(key, wallet) => set(&mut self.wallets, key, wallet),
             RowWrite::Slot(slot, row) => self.slot_mut(slot).row = *row,
             RowWrite::Policy(digest, row) => set(&mut self.policies, digest, row.map(|row| *row)),

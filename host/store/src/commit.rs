@@ -17,8 +17,8 @@ use crate::rows::file_format::{self, HistoryBytes};
 use crate::rows::last_applied::{self, LastApplied};
 use crate::rows::pack::Packer;
 use crate::rows::{
-    answered, ban, batch, change, component, contents, entry, hot, line, memory, meta, moved, policy, profile, round,
-    slot, upload, validators, wallet,
+    answered, ban, batch, change, component, contents, entry, hot, line, memory, meta, moved, pasts, policy, profile,
+    round, slot, upload, validators, wallet,
 };
 use crate::tables::LAST_APPLIED;
 use crate::{deleted, history};
@@ -30,6 +30,7 @@ enum Row {
     Meta,
     Profile(NodeId),
     Hot(u32),
+    Pasts(u32),
     Wallet(NodeId),
     Slot(Slot),
     Policy(Digest),
@@ -182,6 +183,7 @@ fn row(write: &RowWrite) -> Option<Row> {
         RowWrite::Meta(_) => Some(Row::Meta),
         RowWrite::Profile(node, _) => Some(Row::Profile(*node)),
         RowWrite::Hot(block, _) => Some(Row::Hot(*block)),
+        RowWrite::Pasts(block, _) => Some(Row::Pasts(*block)),
         RowWrite::Wallet(key, _) => Some(Row::Wallet(*key)),
         RowWrite::Slot(slot, _) => Some(Row::Slot(*slot)),
         RowWrite::Policy(digest, _) => Some(Row::Policy(*digest)),
@@ -202,6 +204,7 @@ fn write_state_row(transaction: &WriteTransaction, write: &RowWrite) -> Result<(
         RowWrite::Meta(row) => meta::write(transaction, row),
         RowWrite::Profile(node, row) => profile::write(transaction, node, row.as_deref()),
         RowWrite::Hot(block, rows) => hot::write(transaction, *block, rows),
+        RowWrite::Pasts(block, rows) => pasts::write(transaction, *block, rows.as_deref()),
         RowWrite::Wallet(key, row) => wallet::write(transaction, key, row.as_ref()),
         RowWrite::Slot(slot, row) => slot::write(transaction, *slot, row),
         RowWrite::Policy(digest, row) => policy::write(transaction, digest, row.as_deref()),
@@ -240,6 +243,7 @@ fn write_history_row(
         RowWrite::Meta(_)
         | RowWrite::Profile(..)
         | RowWrite::Hot(..)
+        | RowWrite::Pasts(..)
         | RowWrite::Wallet(..)
         | RowWrite::Slot(..)
         | RowWrite::Policy(..)

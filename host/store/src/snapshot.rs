@@ -26,7 +26,7 @@ use crate::spool::{Spool, SpoolLocation, SpoolReader};
 use crate::tables::{
     ANSWERED, BANS, BATCHES, BytesTable, CHANGES, COLUMNS, COMPONENTS, CONTENTS, DAY_POINTS, DAYS, ENTRIES, HOT,
     KEYFRAMES, LAST_APPLIED, LINES, LINES_BY_KEY, MEMORY, META, MOVES, MOVES_BY_NODE, PAST_COMPONENTS, PAST_MEMBERS,
-    PAST_POLICIES, POLICIES, PROFILES, ROUNDS, SLOTS, U64Table, UPLOADS, VALIDATORS, WALLETS,
+    PAST_POLICIES, PASTS, POLICIES, PROFILES, ROUNDS, SLOTS, U64Table, UPLOADS, VALIDATORS, WALLETS,
 };
 
 const TABLE: &str = "snapshot";
@@ -50,7 +50,7 @@ const PIECE_BYTES: usize = 256 << 10;
 
 /// The tables of a snapshot. Each row begins with the position of its table in this list. Add new tables only at the
 /// end, so that a release that does not know them rejects the snapshot instead of confusing two tables.
-const TABLES: [Table; 28] = [
+const TABLES: [Table; 29] = [
     Table::Numbered(META),
     Table::Numbered(HOT),
     Table::Numbered(SLOTS),
@@ -79,6 +79,7 @@ const TABLES: [Table; 28] = [
     Table::Named(PAST_POLICIES),
     Table::Named(PAST_COMPONENTS),
     Table::Named(BANS),
+    Table::Numbered(PASTS),
 ];
 
 #[derive(Clone, Copy)]
@@ -223,8 +224,9 @@ impl Store {
             digest.update([0]);
             each_u64_row(&reader, table, |key, value| hash_row(&mut digest, &key.to_be_bytes(), value))?;
         }
-        // Without rows, this table adds nothing: supers of release 0.2.0 do not have it, and must get the same digest.
+        // Without rows, these tables add nothing: supers of earlier releases lack them, and must get the same digest.
         each_u64_row(&reader, ANSWERED, |key, value| hash_row(&mut digest, &key.to_be_bytes(), value))?;
+        each_u64_row(&reader, PASTS, |key, value| hash_row(&mut digest, &key.to_be_bytes(), value))?;
         Ok(kernel::id::Digest(digest.finalize().into()))
     }
 }
@@ -473,7 +475,7 @@ mod tests {
             Table::Named(table) => table.name().to_owned(),
         };
         let names: Vec<_> = TABLES.iter().map(|table| name(table)[..2].to_owned()).collect();
-        let expected = "02 04 06 10 20 21 22 28 03 05 07 08 09 23 24 25 26 27 12 13 14 15";
+        let expected = "02 04 06 10 20 21 22 28 03 05 07 08 09 23 24 25 26 27 12 13 14 15 29 30 31 32 33 34 61";
         assert_eq!(names.join(" "), expected);
     }
 }

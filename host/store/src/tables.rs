@@ -49,6 +49,8 @@ pub(crate) const BATCHES: U64Table = TableDefinition::new("13 batches");
 pub(crate) const CONTENTS: U64Table = TableDefinition::new("14 contents");
 /// Log index → `AnsweredRequest`.
 pub(crate) const ANSWERED: U64Table = TableDefinition::new("15 answered");
+/// Member number / 256 → numbers and `Past` of those members.
+pub(crate) const PASTS: U64Table = TableDefinition::new("61 pasts");
 
 // History. These tables are read page by page.
 
@@ -114,7 +116,7 @@ pub(crate) const DIGESTS: TableDefinition<'_, (u64, u64, u32), ()> = TableDefini
 pub(crate) const UNINDEXED: U64Table = TableDefinition::new("60 not indexed");
 
 /// The tables of a state with numbers as keys.
-const NUMBERED: [U64Table; 15] = [
+const NUMBERED: [U64Table; 16] = [
     ABOUT,
     META,
     HOT,
@@ -130,6 +132,7 @@ const NUMBERED: [U64Table; 15] = [
     CONTENTS,
     ANSWERED,
     DAYS,
+    PASTS,
 ];
 /// The tables of a state with byte strings as keys.
 const NAMED: [BytesTable; 15] = [

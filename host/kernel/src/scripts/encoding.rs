@@ -56,6 +56,7 @@ fn hot() -> Hot {
         held_at: RoundId(16),
         excused_absence_rounds: 17,
         pending_ban: None,
+        tally: None,
     }
 }
 
@@ -211,6 +212,7 @@ fn the_encoding_of_a_settled_round_does_not_change() {
             RowWrite::Profile(_, row) => rows.push(hash(row)),
             RowWrite::Round(row) => rows.push(hash(&**row)),
             RowWrite::Hot(..)
+            | RowWrite::Pasts(..)
             | RowWrite::Wallet(..)
             | RowWrite::Slot(..)
             | RowWrite::Policy(..)

@@ -14,6 +14,7 @@ use crate::outcome::RowWrite;
 use crate::policies::{PolicyRow, SlotRow};
 use crate::records::order::{Batch, BatchContents};
 use crate::records::validators::Validators;
+use crate::reliability::PastBlock;
 use crate::state::{Meta, State};
 
 /// The latest row of each key. Rows of history are left out.
@@ -22,6 +23,7 @@ pub(crate) struct StoredRows {
     meta: Option<Box<Meta>>,
     profiles: BTreeMap<NodeId, Box<Profile>>,
     hot: BTreeMap<u32, Vec<(MemberNumber, Hot)>>,
+    pasts: BTreeMap<u32, std::sync::Arc<PastBlock>>,
     wallets: BTreeMap<NodeId, Wallet>,
     slots: BTreeMap<Slot, Box<SlotRow>>,
     policies: BTreeMap<Digest, Box<PolicyRow>>,
@@ -42,6 +44,7 @@ impl StoredRows {
                 RowWrite::Meta(meta) => self.meta = Some(meta),
                 RowWrite::Profile(node, row) => put(&mut self.profiles, node, row),
                 RowWrite::Hot(block, rows) => put(&mut self.hot, block, Some(rows).filter(|rows| !rows.is_empty())),
+                RowWrite::Pasts(block, rows) => put(&mut self.pasts, block, rows),
                 RowWrite::Wallet(key, row) => put(&mut self.wallets, key, row),
                 RowWrite::Slot(slot, row) => put(&mut self.slots, slot, Some(row)),
                 RowWrite::Policy(digest, row) => put(&mut self.policies, digest, row),
@@ -66,6 +69,9 @@ impl StoredRows {
         }
         for (block, rows) in &self.hot {
             state.load(RowWrite::Hot(*block, rows.clone()));
+        }
+        for (block, rows) in &self.pasts {
+            state.load(RowWrite::Pasts(*block, Some(rows.clone())));
         }
         for (key, row) in &self.wallets {
             state.load(RowWrite::Wallet(*key, Some(*row)));
@@ -112,6 +118,7 @@ pub(crate) fn check_encoding(writes: &[RowWrite]) {
             RowWrite::Meta(row) => check_roundtrip(&**row),
             RowWrite::Profile(_, row) => check_roundtrip(row),
             RowWrite::Hot(_, rows) => check_roundtrip(rows),
+            RowWrite::Pasts(_, rows) => check_roundtrip(&rows.as_deref().cloned()),
             RowWrite::Wallet(_, row) => check_roundtrip(row),
             RowWrite::Slot(_, row) => check_roundtrip(&**row),
             RowWrite::Policy(_, row) => check_roundtrip(row),

@@ -176,6 +176,7 @@ impl World {
                 RowWrite::Meta(_)
                 | RowWrite::Profile(..)
                 | RowWrite::Hot(..)
+                | RowWrite::Pasts(..)
                 | RowWrite::Wallet(..)
                 | RowWrite::Slot(..)
                 | RowWrite::Policy(..)

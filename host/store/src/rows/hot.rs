@@ -72,6 +72,7 @@ mod tests {
             held_by: draw.maybe(Draw::digest),
             excused_absence_rounds: draw.number() as u16,
             pending_ban: None,
+            tally: None,
         }
     }
 

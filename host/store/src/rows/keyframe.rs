@@ -16,8 +16,8 @@ use crate::history::{put_numbered, row_space};
 use crate::rows::pack::{self, Packer};
 use crate::rows::{decode, each_bytes_row, each_u64_row, encode, key32, load_all};
 use crate::tables::{
-    ANSWERED, BATCHES, BytesTable, COMPONENTS, CONTENTS, HOT, KEYFRAMES, MEMORY, META, POLICIES, PROFILES, SLOTS,
-    U64Table, UPLOADS, VALIDATORS, WALLETS, create_all,
+    ANSWERED, BATCHES, BytesTable, COMPONENTS, CONTENTS, HOT, KEYFRAMES, MEMORY, META, PASTS, POLICIES, PROFILES,
+    SLOTS, U64Table, UPLOADS, VALIDATORS, WALLETS, create_all,
 };
 
 const TABLE: &str = "keyframes";
@@ -27,7 +27,7 @@ const BYTES_MAX: usize = 128 << 20;
 const CACHE_BYTES: usize = 8 << 20;
 
 /// Tables with numbers as keys. Keyframes store positions in this list, so add new tables only at the end.
-const U64_TABLES: [U64Table; 8] = [META, HOT, SLOTS, MEMORY, VALIDATORS, BATCHES, CONTENTS, ANSWERED];
+const U64_TABLES: [U64Table; 9] = [META, HOT, SLOTS, MEMORY, VALIDATORS, BATCHES, CONTENTS, ANSWERED, PASTS];
 /// Tables with byte strings as keys. Keyframes store positions in this list, so add new tables only at the end. Of
 /// components, they store only the keys.
 const BYTES_TABLES: [BytesTable; 5] = [PROFILES, WALLETS, POLICIES, UPLOADS, COMPONENTS];

@@ -11,6 +11,7 @@ pub(crate) mod contents;
 pub(crate) mod hot;
 pub(crate) mod memory;
 pub(crate) mod meta;
+pub(crate) mod pasts;
 pub(crate) mod policy;
 pub(crate) mod profile;
 pub(crate) mod slot;
@@ -45,6 +46,7 @@ pub(crate) fn load_all(reader: &ReadTransaction, take: &mut dyn FnMut(RowWrite))
     meta::load(reader, take)?;
     profile::load(reader, take)?;
     hot::load(reader, take)?;
+    pasts::load(reader, take)?;
     wallet::load(reader, take)?;
     slot::load(reader, take)?;
     policy::load(reader, take)?;

@@ -324,3 +324,20 @@ fn a_restored_backup_is_the_state_of_a_new_incarnation_without_a_log() {
     assert!(matches!(again, Err(StoreError::NotASnapshot { .. })), "{again:?}");
     assert_eq!(other.load().unwrap(), state, "existing data is never overwritten");
 }
+
+#[test]
+fn the_uptime_of_members_is_in_snapshots_and_keyframes() {
+    let (store, mut player) = store_with_history(1, 0);
+    for _ in 0..4 {
+        let now_ms = player.state.meta.stamp_ms + kernel::reliability::HOUR_MS;
+        let raise = player.apply(Command::RaiseLevel(RaiseLevel { level: FeatureLevel::THREE, now_ms }));
+        let steps = [raise, player.settle()];
+        commit_steps(&store, &steps, &last_applied(2, player.state.meta.applied.0)).unwrap();
+    }
+    assert!(!player.state.pasts.is_empty());
+    let (last, snapshot) = store.snapshot(&SpoolLocation::memory()).unwrap();
+    let other = Store::open(&Disk::memory(), PLENTY).unwrap();
+    other.install(&snapshot, &cluster(&player), last.applied).unwrap();
+    assert_eq!(other.load().unwrap(), player.state);
+    assert_eq!(other.state_at(player.state.meta.applied).unwrap().unwrap().pasts, player.state.pasts);
+}

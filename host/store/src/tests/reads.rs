@@ -41,6 +41,7 @@ fn store_and_model() -> (Store, Model, Player) {
                     | RowWrite::Ban(_)
                     | RowWrite::Profile(..)
                     | RowWrite::Hot(..)
+                    | RowWrite::Pasts(..)
                     | RowWrite::Wallet(..)
                     | RowWrite::Slot(..)
                     | RowWrite::Policy(..)

@@ -1,0 +1,126 @@
+//! The complete hours and days of one member.
+
+use minicbor::{Decode, Encode};
+
+use super::runs::Runs;
+use super::{Calendar, DAY_HOURS, FailureRate, MONTH_DAYS, Uptime, WEEK_HOURS};
+use crate::round::Presence;
+
+/// Number of hours for which a member's presence is stored: 31 days.
+pub const KEPT_HOURS: u64 = 744;
+
+/// A member's uptime in an hour or a day. The number of rounds varies, so the usual cases do not contain it: they then
+/// repeat, and are stored once.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Default, Encode, Decode)]
+#[cbor(flat)]
+enum Period {
+    #[default]
+    #[n(0)]
+    Unknown,
+    #[n(1)]
+    AlwaysUp,
+    #[n(2)]
+    AlwaysDown,
+    /// Rounds up, and rounds down.
+    #[n(3)]
+    Mixed(#[n(0)] u32, #[n(1)] u32),
+}
+
+impl Period {
+    const fn of(uptime: Uptime, rounds: u32) -> Self {
+        match uptime {
+            Uptime { up: 0, down: 0 } => Self::Unknown,
+            Uptime { up, .. } if up == rounds => Self::AlwaysUp,
+            Uptime { down, .. } if down == rounds => Self::AlwaysDown,
+            Uptime { up, down } => Self::Mixed(up, down),
+        }
+    }
+
+    const fn uptime(self, rounds: u32) -> Uptime {
+        match self {
+            Self::Unknown => Uptime::of(Presence::Unknown, rounds),
+            Self::AlwaysUp => Uptime::of(Presence::Up, rounds),
+            Self::AlwaysDown => Uptime::of(Presence::Down, rounds),
+            Self::Mixed(up, down) => Uptime { up, down },
+        }
+    }
+}
+
+/// The uptime in the newest `count` periods. `rounds` has the cluster's rounds in each, newest first.
+fn sum(periods: &Runs<Period>, rounds: &[u32], count: usize) -> Uptime {
+    let mut rounds = rounds.get(..count).unwrap_or(rounds);
+    let mut sum = Uptime::default();
+    for (period, repetitions) in periods.newest_first() {
+        let (run, older) = rounds.split_at(repetitions.min(rounds.len()));
+        sum = run.iter().fold(sum, |sum, rounds| sum.plus(period.uptime(*rounds)));
+        if older.is_empty() {
+            break;
+        }
+        rounds = older;
+    }
+    sum
+}
+
+/// A member's past, up to the hour before the current one of the [`Calendar`].
+#[derive(Clone, Debug, PartialEq, Eq, Default, Encode, Decode)]
+pub struct Past {
+    /// The failure rate after the last complete hour.
+    #[n(0)]
+    pub rate: FailureRate,
+    /// The failure rate before the oldest stored hour, from which the forecasts of all stored hours follow.
+    #[n(1)]
+    pub oldest_rate: FailureRate,
+    /// The last known presence in each hour.
+    #[n(2)]
+    presence: Runs<Presence>,
+    #[n(3)]
+    hours: Runs<Period>,
+    #[n(4)]
+    days: Runs<Period>,
+}
+
+impl Past {
+    /// Adds the calendar's current hour, and the hours without settlements between it and `next_hour`.
+    pub(super) fn add_hour(&mut self, uptime: Uptime, presence: Presence, calendar: &Calendar, next_hour: u64) {
+        let (gap_hours, gap_days) = calendar.gap_before(next_hour);
+        if let Some(gap_days) = gap_days {
+            let today = uptime.plus(sum(&self.hours, &calendar.hours, calendar.hours_today()));
+            self.days.push(Period::of(today, calendar.rounds_today()), 1, MONTH_DAYS, drop);
+            self.days.push(Period::Unknown, gap_days, MONTH_DAYS, drop);
+        }
+        self.hours.push(Period::of(uptime, calendar.rounds), 1, DAY_HOURS, drop);
+        self.hours.push(Period::Unknown, gap_hours, DAY_HOURS, drop);
+        self.rate.add_hour(presence);
+        for (presence, count) in [(presence, 1), (Presence::Unknown, gap_hours)] {
+            self.presence.push(presence, count, KEPT_HOURS, |oldest| self.oldest_rate.add_hour(oldest));
+        }
+    }
+
+    /// The uptime in the last complete hour, in the last 24, and in all since the start of the day 30 days ago.
+    pub(super) fn uptimes(&self, calendar: &Calendar) -> [Uptime; 3] {
+        let hours = |count| sum(&self.hours, &calendar.hours, count);
+        let days = sum(&self.days, &calendar.days, MONTH_DAYS as usize);
+        [hours(1), hours(DAY_HOURS as usize), days.plus(hours(calendar.hours_today()))]
+    }
+
+    /// The last known presence in each stored hour, newest first.
+    pub fn hourly_presence(&self) -> impl Iterator<Item = Presence> {
+        self.presence.newest_first().flat_map(|(presence, hours)| core::iter::repeat_n(presence, hours))
+    }
+
+    /// Number of hours in the last week at whose end the member was down, after it had been up.
+    #[must_use]
+    pub fn failures_in_week(&self) -> u32 {
+        let (mut failures, mut age_hours, mut is_down_next) = (0, 0, false);
+        for (presence, hours) in self.presence.newest_first() {
+            age_hours += hours;
+            match presence {
+                Presence::Up => failures += u32::from(core::mem::take(&mut is_down_next)),
+                Presence::Down if age_hours > WEEK_HOURS as usize => return failures,
+                Presence::Down => is_down_next = true,
+                Presence::Unknown => {}
+            }
+        }
+        failures + u32::from(is_down_next && self.oldest_rate.is_up)
+    }
+}

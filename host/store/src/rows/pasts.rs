@@ -1,0 +1,31 @@
+//! The uptime and failures of members in the last month. One row has 256 members, and is written once an hour. The
+//! kernel tests the encoding, because only the kernel can create these values.
+
+use std::sync::Arc;
+
+use kernel::outcome::RowWrite;
+use kernel::reliability::PastBlock;
+use redb::{ReadTransaction, WriteTransaction};
+
+use crate::error::{StoreError, disk_error};
+use crate::rows::{decode, each_u64_row, encode};
+use crate::tables::PASTS;
+
+const TABLE: &str = "pasts";
+
+pub(crate) fn load(reader: &ReadTransaction, take: &mut dyn FnMut(RowWrite)) -> Result<(), StoreError> {
+    each_u64_row(reader, PASTS, |key, bytes| {
+        let block = u32::try_from(key).map_err(|error| StoreError::damaged(TABLE, key, error))?;
+        take(RowWrite::Pasts(block, Some(Arc::new(decode(TABLE, key, bytes)?))));
+        Ok(())
+    })
+}
+
+pub(crate) fn write(transaction: &WriteTransaction, block: u32, rows: Option<&PastBlock>) -> Result<(), StoreError> {
+    let mut table = transaction.open_table(PASTS).map_err(disk_error)?;
+    match rows {
+        Some(rows) => table.insert(u64::from(block), encode(TABLE, rows)?.as_slice()).map_err(disk_error)?,
+        None => table.remove(u64::from(block)).map_err(disk_error)?,
+    };
+    Ok(())
+}
