@@ -28,6 +28,7 @@ pub mod envelope;
 pub mod events;
 pub mod explain;
 pub mod files;
+pub mod forecast_fit;
 pub mod group;
 pub mod grpc;
 pub mod json_input;

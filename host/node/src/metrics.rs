@@ -21,6 +21,7 @@ use crate::config::Role;
 
 mod bootstrap;
 mod follower;
+mod forecast;
 mod format;
 mod process;
 mod records;

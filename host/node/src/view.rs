@@ -12,6 +12,7 @@ mod ledger;
 mod nodes;
 mod policies;
 mod records;
+mod reliability;
 mod rules;
 mod shadow;
 
@@ -38,6 +39,10 @@ pub use policies::{
     replicas,
 };
 pub use records::{CertificateView, RecordView, SignatureView};
+pub use reliability::{
+    ForecastColumns, HorizonView, MedianUptime, NetworkForecast, Percent, ReliabilityColumns, ReliabilityView,
+    UptimeView,
+};
 pub use rules::{ComingRule, RuleView, RulesView, SlotRules};
 pub use shadow::{DiffersView, ShadowFault, ShadowRound, ShadowView, SumsView};
 

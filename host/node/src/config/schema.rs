@@ -163,6 +163,7 @@ pub const SECTIONS: &[(&str, &str)] = &[
     ("guardrails", "limits on new members and on the decisions of policies"),
     ("policy_limits", "resource limits of a policy"),
     ("records", "users' records: how they are ordered and signed, and what a node stores"),
+    ("forecast", "the constants of the forecast of failures; `pingward forecast learn` fits them to your network"),
     ("follower", "the port that a follower connects from, and the address that it reports"),
     (
         "policy.reward",

@@ -219,6 +219,8 @@ codes! {
         "continue after the first `received` bytes";
     NothingSettled "nothing_settled" 409 "no round is settled yet",
         "the cluster was just created", "wait for the first settled round";
+    TooLittleHistory "too_little_history" 409 "there is too little history to learn from",
+        "the cluster is too young, or its nodes hardly fail", "keep the current constants; the forecast works without learning";
     OutOfBounds "out_of_bounds" 400 "a number is out of bounds",
         "a length, count or amount is below its minimum or above its maximum", "use a value from `min` to `max`";
     BadSetting "bad_setting" 400 "a setting is invalid",

@@ -38,7 +38,7 @@ pub struct Capacity {
     pub explanations: ReadLimiter,
     /// Reads of the complete state: counts of members for metrics, and the state's digest.
     pub counts: ReadLimiter,
-    /// Dry runs of policies; each uses a core for seconds.
+    /// Dry runs of policies, and fits of the forecast; each uses a core for seconds.
     pub dry_runs: ReadLimiter,
     /// Backups, one at a time: a backup stores a copy of the state on disk.
     pub backups: Arc<Semaphore>,

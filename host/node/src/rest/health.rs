@@ -183,6 +183,7 @@ pub async fn index(forwarded: Option<Extension<ForwardedRequest>>, State(app): S
             "/v1/followers/queue",
             "/v1/nodes",
             "/v1/rewards",
+            "/v1/forecast",
             "/v1/bans",
             "/v1/rounds",
             "/v1/policies",

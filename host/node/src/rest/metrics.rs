@@ -14,6 +14,7 @@ use crate::cluster_time::system_time_ms;
 use crate::context::{Part, RecordsPart, SuperPart};
 use crate::metrics::{Format, RecordFigures, Series, StateFigures};
 use crate::problem::Problem;
+use crate::view::NetworkForecast;
 
 /// Returns the metrics of this node, for Prometheus.
 ///
@@ -67,6 +68,7 @@ async fn add_super_series(app: &App, part: &SuperPart, series: &mut Series) -> R
     if let Some(figures) = read.await?.body {
         figures.add_to(series);
     }
+    series.add_forecast(&app.read_limited(Freshness::LOCAL, &app.capacity.counts, NetworkForecast::of).await?.body);
     Ok(())
 }
 

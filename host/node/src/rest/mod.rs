@@ -24,6 +24,7 @@ mod entries;
 mod event_stream;
 mod events;
 mod explain;
+mod forecast;
 mod health;
 pub(crate) mod idempotency;
 mod input;
@@ -153,6 +154,9 @@ fn routes() -> OpenApiRouter<App> {
         .routes(routes!(nodes::moves))
         .routes(routes!(explain::explain))
         .routes(routes!(rewards::rewards))
+        .routes(routes!(forecast::node_forecast))
+        .routes(routes!(forecast::network_forecast))
+        .routes(routes!(forecast::fit_forecast))
         .routes(routes!(claims::claim))
         .routes(routes!(transfers::transfer))
         .routes(routes!(records::submit, records::list))

@@ -54,7 +54,8 @@ pub struct NodesQuery {
     pub connected: Option<bool>,
     /// The same as `connected`.
     pub open: Option<bool>,
-    /// Sort by `name`, `role`, `standing`, `connected`, `joined_round` or `last_answer_ago_ms`. A `-` before it reverses
+    /// Sort by `name`, `role`, `standing`, `connected`, `joined_round`, `last_answer_ago_ms`, `failures_7d`, or a field
+    /// whose name ends with `_percent`, such as `uptime_day_percent` and `down_6h_percent`. A `-` before it reverses
     /// the order: `-connected` lists connected nodes first. Nodes without a value come last. The default is the order of
     /// the public keys. With `sort`, a node whose value changes meanwhile can be missing from the pages or occur twice.
     pub sort: Option<String>,

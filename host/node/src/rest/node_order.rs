@@ -32,16 +32,28 @@ enum SortField {
     Connected,
     JoinedRound,
     LastAnswer,
+    /// The uptime in the period with this index.
+    Uptime(usize),
+    Failures,
+    /// The chance for the horizon with this index.
+    Forecast(usize),
 }
 
 /// The fields, with their names in the list.
-const FIELDS: [(&str, SortField); 6] = [
+const FIELDS: [(&str, SortField); 13] = [
     ("name", SortField::Name),
     ("role", SortField::Role),
     ("standing", SortField::Standing),
     ("connected", SortField::Connected),
     ("joined_round", SortField::JoinedRound),
     ("last_answer_ago_ms", SortField::LastAnswer),
+    ("uptime_hour_percent", SortField::Uptime(0)),
+    ("uptime_day_percent", SortField::Uptime(1)),
+    ("uptime_month_percent", SortField::Uptime(2)),
+    ("failures_7d", SortField::Failures),
+    ("down_1h_percent", SortField::Forecast(0)),
+    ("down_6h_percent", SortField::Forecast(1)),
+    ("down_24h_percent", SortField::Forecast(2)),
 ];
 
 impl Order {
@@ -93,6 +105,15 @@ impl Order {
             SortField::LastAnswer => member
                 .and_then(|member| last_answer_ms(member, &observations.of_node(node, state), state))
                 .map(|at| SortValue::Number(u64::MAX - at)),
+            SortField::Uptime(period) => member
+                .and_then(|member| state.uptimes(member).get(period)?.millionths())
+                .map(|share| SortValue::Number(share.into())),
+            SortField::Failures => member
+                .and_then(|member| state.past(member))
+                .map(|past| SortValue::Number(past.failures_in_week().into())),
+            SortField::Forecast(horizon) => member
+                .and_then(|member| state.forecast(member).ok()?.get(horizon).copied())
+                .map(|chance| SortValue::Number(chance.into())),
         };
         SortedPosition { value, node: *node }
     }

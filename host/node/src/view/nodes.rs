@@ -10,7 +10,7 @@ use kernel::standing::Standing;
 use kernel::state::State;
 use wire::records::NodeInfo;
 
-use super::{format_ip, non_empty, nonzero_round};
+use super::{ReliabilityColumns, format_ip, non_empty, nonzero_round};
 use crate::config::Role;
 
 /// What this super observes of a node at the moment, in addition to the replicated state.
@@ -106,6 +106,9 @@ pub struct NodeView {
     /// Time since it last answered a super, ms; estimated if it has no stream to this one. Null for a super, or if it
     /// never answered.
     pub last_answer_ago_ms: Option<u64>,
+    /// Uptimes and forecast.
+    #[serde(flatten)]
+    pub reliability: ReliabilityColumns,
     /// The accepted range of protocol versions, if the node is excluded because of its version; otherwise null.
     pub outdated: Option<String>,
 }
@@ -142,6 +145,7 @@ impl NodeView {
             rtt_us: observation.rtt_us.or(settled_rtt),
             last_answer_ago_ms: last_answer_ms(member, observation, state)
                 .map(|at| observation.now_ms.saturating_sub(at)),
+            reliability: ReliabilityColumns::of(member, state),
             outdated: observation.accepted_versions.clone(),
         }
     }
@@ -202,6 +206,7 @@ pub fn other_view(node: &NodeId, other: OtherNode<'_>, observation: &NodeObserva
         last_pong_ms: None,
         rtt_us: None,
         last_answer_ago_ms: None,
+        reliability: ReliabilityColumns::default(),
         outdated: None,
     }
 }

@@ -8,6 +8,7 @@ mod entries;
 mod event_source;
 mod events;
 mod explain;
+mod forecast;
 mod idempotency;
 mod inputs;
 mod lists;

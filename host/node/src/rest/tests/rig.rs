@@ -214,6 +214,11 @@ impl Rig {
 
     /// Settles the next round: the given followers are down, all others are up.
     pub async fn settle(&mut self, down: &[u8]) -> RoundId {
+        self.settle_at(down, self.group.now_ms()).await
+    }
+
+    /// Like [`Rig::settle`], at a time in ms since 1970.
+    pub async fn settle_at(&mut self, down: &[u8], now_ms: u64) -> RoundId {
         let down: Vec<NodeId> = down.iter().map(|n| key(*n).id()).collect();
         let decision = self.group.read(|state| {
             let queue = &state.queue;
@@ -239,7 +244,7 @@ impl Rig {
                 }],
                 ..Report::default()
             };
-            DecisionInputs::gather(state, report, Vec::new(), self.group.now_ms())
+            DecisionInputs::gather(state, report, Vec::new(), now_ms)
         });
         let settle = decision.run(Some(&NativePolicy), Some(&NativePolicy), "native").0;
         let Reply::Settled { round } = self.propose(Command::Settle(Box::new(settle))).await else {

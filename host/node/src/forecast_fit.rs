@@ -1,0 +1,166 @@
+//! Learns the two constants of the forecast from the stored hours, and measures how right the forecasts were.
+//!
+//! The constants are fitted to the older hours and scored on the newest third, so that the scores do not flatter them.
+//! The result is only advice to an operator. This code can therefore use floats, which the kernel cannot.
+
+mod score;
+mod search;
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use serde::Serialize;
+use utoipa::ToSchema;
+
+use kernel::reliability::{FailureRate, HORIZON_HOURS, KEPT_HOURS, Past, PastBlock, Prior};
+use kernel::round::Presence;
+use kernel::state::State;
+
+use crate::text::pluralize;
+use score::Scorer;
+pub use score::{HorizonScore, ScoredConstants};
+use search::Histogram;
+
+/// The longest horizon. The outcome of a forecast is known only this many hours later.
+const OUTCOME_HOURS: usize = 24;
+/// Minimum number of hours with forecasts: two days to fit, one to score, and the outcomes of both parts.
+const MIN_HOURS: usize = 72 + 2 * OUTCOME_HOURS;
+/// Minimum number of failures in the hours to fit. With fewer, chance would decide the constants.
+const MIN_FAILURES: u64 = 20;
+/// Maximum number of members that are read; of more, an even sample is read. This limits time and memory.
+const MAX_MEMBERS: usize = 20_000;
+/// The share by which learned constants must lower the log loss to be recommended.
+const MIN_GAIN: f64 = 0.01;
+
+/// The learned constants beside the current ones.
+#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
+pub struct ForecastFit {
+    /// Number of nodes whose past was read.
+    pub members: usize,
+    /// Number of hours to which the constants were fitted.
+    pub fitted_hours: usize,
+    /// Number of later hours on which both pairs of constants were scored.
+    pub scored_hours: usize,
+    /// The constants in the cluster's settings.
+    pub current: ScoredConstants,
+    /// The constants that fit best.
+    pub learned: ScoredConstants,
+    /// Whether the learned constants lower the log loss by at least 1 %.
+    pub recommended: bool,
+}
+
+/// The stored hours of all members. Taking them from the state copies nothing, so commands do not wait for the fit.
+#[derive(Clone, Debug)]
+pub struct StoredHours {
+    blocks: Vec<Arc<PastBlock>>,
+    /// Number of complete hours at whose end forecasts were made.
+    forecast_hours: usize,
+    hours_until_forecasts: usize,
+    prior: Prior,
+}
+
+/// The hours of one member.
+struct Timeline {
+    /// The rate before the oldest hour.
+    rate: FailureRate,
+    /// Its presence by age: the newest hour has the age 0.
+    hours: Vec<Presence>,
+}
+
+/// A member that was up at the end of an hour.
+#[derive(Clone, Copy, Debug)]
+struct Case {
+    rate: FailureRate,
+    /// For each horizon, whether the member went down; `None` if its presence is unknown in all those hours.
+    went_down: [Option<bool>; 3],
+}
+
+impl StoredHours {
+    /// Takes the hours from the state.
+    #[must_use]
+    pub fn of(state: &State) -> Self {
+        let calendar = state.meta.calendar.as_ref();
+        let hours = calendar.and_then(|calendar| calendar.hour.checked_sub(calendar.first_forecast_hour?));
+        Self {
+            blocks: state.pasts.values().cloned().collect(),
+            forecast_hours: hours.unwrap_or(0).min(KEPT_HOURS) as usize,
+            hours_until_forecasts: state.hours_until_forecasts() as usize,
+            prior: Prior::of(&state.meta.settings),
+        }
+    }
+
+    /// Fits and scores the constants. Takes seconds for a large cluster.
+    ///
+    /// # Errors
+    /// A message for users that says which data is missing.
+    pub fn fit(&self) -> Result<ForecastFit, String> {
+        if self.forecast_hours < MIN_HOURS {
+            let missing = MIN_HOURS - self.forecast_hours + self.hours_until_forecasts;
+            let missing = pluralize(&missing, "hour", "hours");
+            return Err(format!("learning needs 12 days of observed nodes; try again in {missing}"));
+        }
+        let members: usize = self.blocks.iter().map(|block| block.len()).sum();
+        let sample = self.blocks.iter().flat_map(|block| block.iter()).step_by(members.div_ceil(MAX_MEMBERS).max(1));
+        fit(sample.map(|(_, past)| Timeline::of(past)).collect(), self.forecast_hours, self.prior)
+    }
+}
+
+impl Timeline {
+    fn of(past: &Past) -> Self {
+        Self { rate: past.oldest_rate, hours: past.hourly_presence().collect() }
+    }
+
+    /// The case of the hour that was added to the rate last; `None` if the member was not up.
+    fn case(&self, age: usize) -> Option<Case> {
+        let (Presence::Up, later) = self.hours.get(..=age)?.split_last()? else { return None };
+        let later = || later.iter().rev().take(OUTCOME_HOURS);
+        let first_down = later().position(|presence| *presence == Presence::Down);
+        let first_known = later().position(|presence| *presence != Presence::Unknown)?;
+        let went_down = |hours: usize| (first_known < hours).then(|| first_down.is_some_and(|at| at < hours));
+        Some(Case { rate: self.rate, went_down: HORIZON_HOURS.map(|hours| went_down(hours as usize)) })
+    }
+}
+
+/// Adds the hours of these ages to the rates, oldest first. Passes the cases of each hour that is younger than
+/// `cases_below` to `take`.
+fn replay(timelines: &mut [Timeline], ages: Range<usize>, cases_below: usize, mut take: impl FnMut(&[Case])) {
+    let mut cases = Vec::new();
+    for age in ages.rev() {
+        for timeline in &mut *timelines {
+            timeline.rate.add_hour(timeline.hours.get(age).copied().unwrap_or(Presence::Unknown));
+        }
+        if age < cases_below {
+            cases.clear();
+            cases.extend(timelines.iter().filter_map(|timeline| timeline.case(age)));
+            take(&cases);
+        }
+    }
+}
+
+fn fit(mut timelines: Vec<Timeline>, forecast_hours: usize, current: Prior) -> Result<ForecastFit, String> {
+    let scored_hours = (forecast_hours - 2 * OUTCOME_HOURS) / 3;
+    let scored_below = OUTCOME_HOURS + scored_hours;
+    // The outcomes of the fitted hours must not reach into the scored ones.
+    let fitted_from = scored_below + OUTCOME_HOURS;
+    let fitted_hours = forecast_hours - fitted_from;
+
+    let mut histogram = Histogram::default();
+    replay(&mut timelines, fitted_from..KEPT_HOURS as usize, forecast_hours, |cases| histogram.add(cases));
+    if histogram.failures() < MIN_FAILURES {
+        let failures = pluralize(&histogram.failures(), "failure", "failures");
+        return Err(format!("the {fitted_hours} hours to learn from have {failures}; learning needs {MIN_FAILURES}"));
+    }
+
+    let mut scorers = [current, histogram.best_prior()].map(Scorer::new);
+    replay(&mut timelines, OUTCOME_HOURS..fitted_from, scored_below, |cases| {
+        scorers.iter_mut().for_each(|scorer| scorer.add_hour(cases));
+    });
+    let [Some(current), Some(learned)] = scorers.map(Scorer::finish) else {
+        return Err(format!("no node was observed in the {scored_hours} hours on which the constants are scored"));
+    };
+    let recommended = learned.log_loss < current.log_loss * (1.0 - MIN_GAIN);
+    Ok(ForecastFit { members: timelines.len(), fitted_hours, scored_hours, current, learned, recommended })
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,127 @@
+//! Compares forecasts with what happened.
+
+use std::cmp::Reverse;
+
+use serde::Serialize;
+use utoipa::ToSchema;
+
+use kernel::reliability::{HORIZON_HOURS, MILLION, Prior};
+
+use super::Case;
+
+/// A pair of constants, and how right its forecasts were.
+#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
+pub struct ScoredConstants {
+    /// The value for `forecast.prior_failures_milli`.
+    pub prior_failures_milli: u64,
+    /// The value for `forecast.prior_hours_milli`.
+    pub prior_hours_milli: u64,
+    /// Mean log loss of the forecasts of all horizons; lower is better.
+    pub log_loss: f64,
+    /// The scores for 1, 6 and 24 hours.
+    pub horizons: Vec<HorizonScore>,
+}
+
+/// How right the forecasts for one horizon were. A share is null if nothing happened that it could be a share of.
+#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
+pub struct HorizonScore {
+    /// 1, 6 or 24.
+    pub hours: u32,
+    /// Number of forecasts: one for each node and hour in which it was up.
+    pub forecasts: u64,
+    /// The mean forecast.
+    pub forecast_percent: Option<f64>,
+    /// Share of the forecasts after which the node went down.
+    pub observed_percent: Option<f64>,
+    /// Brier skill: 100 is perfect, and 0 is as good as forecasting `observed_percent` for every node.
+    pub skill_percent: Option<f64>,
+    /// Of each hour's 1 % of nodes with the highest forecast, the share that went down.
+    pub top_right_percent: Option<f64>,
+    /// The share of all failures that these nodes had.
+    pub top_caught_percent: Option<f64>,
+}
+
+/// The log loss of a chance in millionths. It is finite, because no forecast counts as certain.
+pub(super) fn log_loss(chance: u32, went_down: bool) -> f64 {
+    let of_outcome = if went_down { chance } else { MILLION.saturating_sub(chance) };
+    -(f64::from(of_outcome.max(1)) / f64::from(MILLION)).ln()
+}
+
+#[derive(Clone, Copy, Default)]
+struct Sums {
+    forecasts: f64,
+    failures: f64,
+    chances: f64,
+    squared_errors: f64,
+    log_loss: f64,
+    top: f64,
+    top_failures: f64,
+}
+
+impl Sums {
+    /// Adds the chances and outcomes of one hour.
+    fn add_hour(&mut self, mut forecasts: Vec<(u32, bool)>) {
+        for &(millionths, went_down) in &forecasts {
+            let (chance, outcome) = (f64::from(millionths) / f64::from(MILLION), f64::from(went_down));
+            self.forecasts += 1.0;
+            self.failures += outcome;
+            self.chances += chance;
+            self.squared_errors += (chance - outcome).powi(2);
+            self.log_loss += log_loss(millionths, went_down);
+        }
+        let top = forecasts.len().div_ceil(100);
+        if let Some(last) = top.checked_sub(1) {
+            forecasts.select_nth_unstable_by_key(last, |(chance, _)| Reverse(*chance));
+            self.top += top as f64;
+            self.top_failures += forecasts.iter().take(top).filter(|(_, went_down)| *went_down).count() as f64;
+        }
+    }
+
+    fn score(self, hours: u32) -> HorizonScore {
+        let percent = |part: f64, all: f64| (all > 0.0).then(|| (part / all * 1e6).round() / 1e4);
+        let errors_of_constant = self.failures * (1.0 - self.failures / self.forecasts.max(1.0));
+        HorizonScore {
+            hours,
+            forecasts: self.forecasts as u64,
+            forecast_percent: percent(self.chances, self.forecasts),
+            observed_percent: percent(self.failures, self.forecasts),
+            skill_percent: percent(errors_of_constant - self.squared_errors, errors_of_constant),
+            top_right_percent: percent(self.top_failures, self.top),
+            top_caught_percent: percent(self.top_failures, self.failures),
+        }
+    }
+}
+
+/// Scores a pair of constants, hour by hour.
+pub(super) struct Scorer {
+    prior: Prior,
+    horizons: [Sums; 3],
+}
+
+impl Scorer {
+    pub(super) fn new(prior: Prior) -> Self {
+        Self { prior, horizons: Default::default() }
+    }
+
+    pub(super) fn add_hour(&mut self, cases: &[Case]) {
+        let mut columns: [Vec<(u32, bool)>; 3] = Default::default();
+        for case in cases {
+            let forecasts = case.rate.chances(self.prior).into_iter().zip(case.went_down);
+            for (column, (chance, went_down)) in columns.iter_mut().zip(forecasts) {
+                column.extend(went_down.map(|went_down| (chance, went_down)));
+            }
+        }
+        self.horizons.iter_mut().zip(columns).for_each(|(sums, column)| sums.add_hour(column));
+    }
+
+    /// The scores; `None` without any forecast.
+    pub(super) fn finish(self) -> Option<ScoredConstants> {
+        let forecasts: f64 = self.horizons.iter().map(|sums| sums.forecasts).sum();
+        (forecasts > 0.0).then(|| ScoredConstants {
+            prior_failures_milli: self.prior.failures_milli,
+            prior_hours_milli: self.prior.hours_milli,
+            log_loss: self.horizons.iter().map(|sums| sums.log_loss).sum::<f64>() / forecasts,
+            horizons: self.horizons.into_iter().zip(HORIZON_HOURS).map(|(sums, hours)| sums.score(hours)).collect(),
+        })
+    }
+}
