@@ -15,6 +15,7 @@ mod events;
 mod explain;
 mod export;
 mod fault;
+mod forecast;
 mod log_writer;
 mod logs;
 mod nodes;
@@ -87,6 +88,7 @@ enum Command {
     Rewards(read::Rewards),
     Bans(read::Bans),
     Rounds(read::Rounds),
+    Forecast(forecast::Forecast),
     Events(events::Watch),
     Accounts(read::Accounts),
     Claim(sign::Claim),
@@ -190,6 +192,7 @@ impl Command {
             Self::Rewards(read) => block_on(read.run()).map(done),
             Self::Bans(read) => block_on(read.run()).map(done),
             Self::Rounds(read) => block_on(read.run()).map(done),
+            Self::Forecast(forecast) => block_on(forecast.run()).map(done),
             Self::Events(watch) => block_on(watch.run()).map(done),
             Self::Accounts(read) => block_on(read.run()).map(done),
             Self::Claim(claim) => block_on(claim.run()).map(done),

@@ -4,6 +4,7 @@ use clap::{Args, Subcommand};
 use http::Method;
 use serde_json::{Value, json};
 
+use super::forecast::{figure_text, known_figures};
 use super::operate;
 use super::output::Format;
 use super::resolve;
@@ -22,6 +23,7 @@ use crate::text::{Columns, NONE, duration_text, field, list, note, pairs, plural
   pingward nodes --open --standing warned
   pingward nodes --role validator
   pingward nodes --sort=-joined_round
+  pingward nodes --sort=-failures_7d
   pingward nodes set follower-1 --class 2
   pingward nodes remove --absent-days 7 --dry-run"
 )]
@@ -51,7 +53,7 @@ pub struct Nodes {
     /// Show only nodes with this display name; several nodes can have the same
     #[arg(long, value_name = "NAME", value_parser = display_name)]
     name: Option<String>,
-    /// Sort by this field; with a `-` before it, in reverse
+    /// Sort by a field such as name, uptime_day_percent or down_6h_percent; with a `-` before it, in reverse
     #[arg(long, value_name = "FIELD", allow_hyphen_values = true, value_parser = sort_field)]
     sort: Option<String>,
     #[command(subcommand)]
@@ -145,9 +147,9 @@ impl Nodes {
                     return Ok(());
                 }
                 let open = self.open.map(|open| format!("&open={open}")).unwrap_or_default();
-                let sort = self.sort.map(|sort| format!("&sort={sort}")).unwrap_or_default();
+                let sort = self.sort.as_ref().map(|sort| format!("&sort={sort}")).unwrap_or_default();
                 let route = format!("{}{open}{filters}{sort}", self.page.route("/v1/nodes")?);
-                self.source.show(&route, nodes_text).await
+                self.source.show(&route, |answer| sorted_nodes_text(answer, self.sort.as_deref())).await
             }
         }
     }
@@ -160,7 +162,8 @@ fn display_name(text: &str) -> Result<String, String> {
 
 /// Parses a field to sort by. The node knows which ones are possible.
 fn sort_field(text: &str) -> Result<String, String> {
-    let is_field = !text.is_empty() && text.bytes().all(|b| b.is_ascii_lowercase() || b"-_".contains(&b));
+    let is_field =
+        !text.is_empty() && text.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b"-_".contains(&b));
     if is_field { Ok(text.into()) } else { Err("use a field such as `name` or `joined_round`".into()) }
 }
 
@@ -197,9 +200,19 @@ pub(super) async fn connected_first(
 }
 
 pub(super) fn nodes_text(answer: &Value) -> String {
-    let mut columns = Columns::new(&["name", "key", "role", "standing", "stream", "last pong", "rtt"]);
+    sorted_nodes_text(answer, None)
+}
+
+/// The table of nodes. It has the most useful figures about uptime and forecast, and the one that it is sorted by.
+fn sorted_nodes_text(answer: &Value, sort: Option<&str>) -> String {
+    let shown =
+        ["uptime_day_percent", "failures_7d", "down_6h_percent", sort.unwrap_or_default().trim_start_matches('-')];
+    let figures = known_figures(list(answer, "nodes"), |name| shown.contains(&name));
+    let mut headings = vec!["name", "key", "role", "standing", "stream", "last pong", "rtt"];
+    headings.extend(figures.iter().map(|(_, heading)| *heading));
+    let mut columns = Columns::new(&headings);
     for node in list(answer, "nodes") {
-        columns.row([
+        let cells = [
             field(node, "name"),
             short(node, "node"),
             field(node, "role"),
@@ -207,7 +220,8 @@ pub(super) fn nodes_text(answer: &Value) -> String {
             if field(node, "connected") == "yes" { "open".into() } else { NONE.into() },
             duration_text(node, "last_answer_ago_ms"),
             rtt(node, "rtt_us"),
-        ]);
+        ];
+        columns.row(cells.into_iter().chain(figures.iter().map(|(name, _)| figure_text(node, name))));
     }
     columns.text("no nodes")
 }
@@ -239,6 +253,8 @@ pub(super) fn node_text(node: &Value) -> String {
         ("earned", field(node, "earned")),
         ("warning", field(node, "warning")),
     ];
+    let figures = known_figures(std::slice::from_ref(node), |_| true);
+    rows.extend(figures.into_iter().map(|(name, heading)| (heading, figure_text(node, name))));
     if is_outdated(node) {
         let (version, accepted) = (field(node, "version"), field(node, "outdated"));
         rows.push((

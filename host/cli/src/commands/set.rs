@@ -19,8 +19,8 @@ use crate::text::{field, format_duration, list, note};
 /// shows the number of affected members, and asks for confirmation if it runs in a terminal.
 ///
 /// `pingward config show` lists the keys. You can set `cluster.accept_versions` and the keys of the sections round,
-/// guard, guardrails, policy_limits and records. Keys for a single node, such as `records.keep`, are set in its config
-/// file.
+/// guard, guardrails, policy_limits, records and forecast. Keys for a single node, such as `records.keep`, are set in
+/// its config file.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward cluster set round.interval_ms 5000 --reason \"faster answers\"
