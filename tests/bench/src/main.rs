@@ -9,6 +9,7 @@
 //! cargo run --release --bin bench -- commits
 //! cargo run --release --bin bench -- absent
 //! cargo run --release --bin bench -- records
+//! cargo run --release --bin bench -- forecast
 //! cargo run --release --bin bench -- followers --count 1000 --seconds 60
 //! ```
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "this is a command line tool")]
@@ -20,6 +21,7 @@ mod commits;
 mod explain;
 mod figures;
 mod followers;
+mod forecast;
 mod group;
 mod load;
 mod native;
@@ -59,6 +61,8 @@ enum Command {
     Absent(absent::Options),
     /// Measure sealed records per second, and the time to seal a record, with whole nodes on loopback.
     Records(records::Options),
+    /// Measure what a month of uptimes and forecasts costs a large cluster, in settlements and in reads.
+    Forecast(forecast::Options),
     /// Measure the resources of one or more supers with many followers, and check that all pongs are counted.
     Followers(followers::Options),
 }
@@ -81,6 +85,7 @@ fn main() -> anyhow::Result<ExitCode> {
         Command::Commits(options) => commits::run(&options).map(|()| true)?,
         Command::Absent(options) => absent::run(&options)?,
         Command::Records(options) => records::run(&options)?,
+        Command::Forecast(options) => forecast::run(&options)?,
         Command::Followers(options) => followers::run(&options)?,
     };
     Ok(if met { ExitCode::SUCCESS } else { ExitCode::from(MISSED) })
