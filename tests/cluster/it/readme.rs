@@ -27,6 +27,7 @@ const PAGES: &[&str] = &[
     "host/docs/policies.md",
     "host/docs/records.md",
     "host/docs/api.md",
+    "host/docs/forecast.md",
     "host/docs/performance.md",
 ];
 /// The operations page, and the heading of its last part. That part replaces the cluster with a restored one, so it
