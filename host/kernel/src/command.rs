@@ -13,6 +13,7 @@ use crate::records::order::Order;
 use crate::records::seal::Seal;
 use crate::records::validators::{Evidence, PolicyReadiness, ValidatorConnected};
 use crate::settings::Settings;
+use crate::statement::SealStatement;
 
 mod operate;
 mod properties;
@@ -110,6 +111,9 @@ pub enum Command {
     /// level 2 on.
     #[n(22)]
     OperateOnce(#[n(0)] Box<OperateOnce>),
+    /// Stores a statement that a quorum of the validators has signed. From feature level 3 on.
+    #[n(70)]
+    SealStatement(#[n(0)] Box<SealStatement>),
 }
 
 /// See [`Command::CreateCluster`].

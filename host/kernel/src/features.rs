@@ -42,6 +42,7 @@
 //!
 //! - History has tables that earlier releases would refuse in a snapshot.
 //! - Each ban is stored with its [`grounds`](crate::grounds).
+//! - The log stores statements that a quorum of the validators has signed. See [`statement`](crate::statement).
 
 use core::fmt;
 

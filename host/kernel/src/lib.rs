@@ -14,6 +14,7 @@
 //!    [`restore`]).
 //! 4. What happens before a settlement, in memory only: [`round`].
 //! 5. The interface to policies ([`decide`]) and their input ([`columns`]).
+//! 6. How others check the supers: [`audit`], [`statement`].
 //!
 //! Invariant: the kernel verifies signatures and never signs.
 #![cfg_attr(not(test), no_std)]
@@ -84,6 +85,9 @@ pub mod decide;
 pub mod outlook;
 
 pub mod shadow;
+
+pub mod audit;
+pub mod statement;
 
 pub mod records;
 

@@ -134,6 +134,7 @@ settings! {
     48 turn_ms: "records.turn_ms", number, 50, 600_000, 2_000, "time that a validator has to collect signatures before the next one takes over, ms";
     49 stuck_turns: "records.stuck_turns", number, 1, 1_000, 3, "turns of the whole set without a quorum before a batch is reported as stuck";
     50 quorum: "records.quorum", number, 0, 64, 0, "signatures that seal a batch: more than two thirds of the validators; 0 = the minimum";
+    51 statement_rounds: "statements.rounds", number, 0, 1_000_000, 360, "rounds between two statements of all balances and standings, which the validators sign; 0 = none";
 }
 
 fn default_versions() -> VersionRange {

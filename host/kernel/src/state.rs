@@ -27,6 +27,7 @@ use crate::records::validators::Validators;
 use crate::restore::RestoreHistory;
 use crate::round::SeatRow;
 use crate::settings::Settings;
+use crate::statement::StatementLink;
 use crate::units::Points;
 
 /// The single row of cluster-wide values.
@@ -143,6 +144,9 @@ pub struct Meta {
     /// Digest of points, standings and wallets after the last settlement. See [`divergence`](crate::divergence).
     #[n(35)]
     pub holdings_digest: Option<Digest>,
+    /// The latest sealed statement. Not used below [`FeatureLevel::THREE`].
+    #[n(36)]
+    pub statement: Option<StatementLink>,
 }
 
 /// Resources that the policies last needed. They show whether a lower limit would stop the policies.
@@ -285,6 +289,7 @@ impl State {
             Command::Restore(restore) => self.restore(restore, &mut fx),
             Command::Order(order) => self.order(order, &mut fx),
             Command::Seal(seal) => self.seal(seal, &mut fx),
+            Command::SealStatement(seal) => self.seal_statement(seal, &fx),
             Command::Transfer(transfer) => self.transfer(transfer, &mut fx),
             Command::Evidence(evidence) => self.apply_evidence(evidence, &mut fx),
             Command::ValidatorConnected(connected) => self.mark_connected(*connected, &mut fx),

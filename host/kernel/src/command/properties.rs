@@ -24,6 +24,7 @@ impl Command {
             Self::Unready(_) => "unready",
             Self::Order(_) => "order",
             Self::Seal(_) => "seal",
+            Self::SealStatement(_) => "seal_statement",
             Self::Transfer(_) => "transfer",
             Self::Evidence(_) => "evidence",
             Self::ValidatorConnected(_) => "came",
@@ -85,6 +86,7 @@ impl Command {
             | Self::Ready(_)
             | Self::Unready(_)
             | Self::Seal(_)
+            | Self::SealStatement(_)
             | Self::ValidatorConnected(_)
             | Self::PolicyReadiness(_) => {
                 return;

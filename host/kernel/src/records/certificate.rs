@@ -175,21 +175,7 @@ impl Certificate {
     /// # Errors
     /// The first invalid part.
     pub fn check(&self, set: &BTreeSet<NodeId>, quorum: usize) -> Result<(), ProofError> {
-        let payload = self.attestation.payload();
-        let mut signers = BTreeSet::new();
-        if let Some((unknown, _)) = self.signatures.iter().find(|(node, _)| !set.contains(node)) {
-            return Err(ProofError::UnknownSigner(*unknown));
-        }
-        if let Some((duplicate, _)) = self.signatures.iter().find(|(node, _)| !signers.insert(*node)) {
-            return Err(ProofError::DuplicateSigner(*duplicate));
-        }
-        // With a quorum of 0, a certificate without signatures would be valid.
-        let needed = quorum.max(1);
-        if self.signatures.len() < needed {
-            return Err(ProofError::Quorum { signatures: self.signatures.len(), needed });
-        }
-        let forged = self.signatures.iter().find(|(node, sig)| !verify(node, ATTESTATION_TYPE, &payload, sig));
-        forged.map_or(Ok(()), |(node, _)| Err(ProofError::Signature(*node)))
+        check_quorum(ATTESTATION_TYPE, &self.attestation.payload(), &self.signatures, set, quorum)
     }
 
     /// The keys of the signers.
@@ -197,6 +183,30 @@ impl Certificate {
     pub fn signers(&self) -> BTreeSet<NodeId> {
         self.signatures.iter().map(|(node, _)| *node).collect()
     }
+}
+
+/// See [`Certificate::check`].
+pub(crate) fn check_quorum(
+    payload_type: &str,
+    payload: &[u8],
+    signatures: &[(NodeId, Signature)],
+    set: &BTreeSet<NodeId>,
+    quorum: usize,
+) -> Result<(), ProofError> {
+    let mut signers = BTreeSet::new();
+    if let Some((unknown, _)) = signatures.iter().find(|(node, _)| !set.contains(node)) {
+        return Err(ProofError::UnknownSigner(*unknown));
+    }
+    if let Some((duplicate, _)) = signatures.iter().find(|(node, _)| !signers.insert(*node)) {
+        return Err(ProofError::DuplicateSigner(*duplicate));
+    }
+    // With a quorum of 0, a certificate without signatures would be valid.
+    let needed = quorum.max(1);
+    if signatures.len() < needed {
+        return Err(ProofError::Quorum { signatures: signatures.len(), needed });
+    }
+    let forged = signatures.iter().find(|(node, sig)| !verify(node, payload_type, payload, sig));
+    forged.map_or(Ok(()), |(node, _)| Err(ProofError::Signature(*node)))
 }
 
 /// Proof that a certificate covers a record.

@@ -21,6 +21,9 @@
 //! counts.
 //!
 //! Invariant: `unknown` is caused by the cluster and `down` by the member. No failure of a super makes a member down.
+//!
+//! [`audit`](crate::audit) repeats the merge and the guard of old rounds. A change of their results therefore needs a new
+//! feature level.
 
 use alloc::string::{String, ToString};
 use alloc::vec;
@@ -32,7 +35,7 @@ use super::{
 };
 use crate::decide::presence;
 use crate::envelope::{PARTIAL_TYPE, verify};
-use crate::id::{NodeId, RoundId, Seat};
+use crate::id::{ClusterId, NodeId, RoundId, Seat};
 use crate::limits::{LOAD_GRACE_ROUNDS, PONG_ADDRESS_CHARS, RECONNECT_GRACES, RECONNECT_SPREAD_MS, SEATS};
 use crate::members::{Hot, Member, QueueState, is_printable};
 use crate::settings::Settings;
@@ -106,7 +109,16 @@ impl core::error::Error for PartialError {}
 /// # Errors
 /// The first check that fails.
 pub fn check(signed: &SignedPartialReport, state: &State) -> Result<PartialReport, PartialError> {
-    let row = state.meta.seats.iter().find(|row| row.holder.node == signed.signer).ok_or(PartialError::NoSeat)?;
+    check_signer(signed, &state.meta.seats, &state.meta.cluster)
+}
+
+/// Like [`check`], for the seats of an earlier state.
+pub(crate) fn check_signer(
+    signed: &SignedPartialReport,
+    seats: &[SeatRow],
+    cluster: &ClusterId,
+) -> Result<PartialReport, PartialError> {
+    let row = seats.iter().find(|row| row.holder.node == signed.signer).ok_or(PartialError::NoSeat)?;
     if !verify(&signed.signer, PARTIAL_TYPE, &signed.payload, &signed.signature) {
         return Err(PartialError::Signature);
     }
@@ -114,7 +126,7 @@ pub fn check(signed: &SignedPartialReport, state: &State) -> Result<PartialRepor
     if partial.seat != row.seat {
         return Err(PartialError::WrongSeat { expected: row.seat, found: partial.seat });
     }
-    if partial.cluster != state.meta.cluster.to_string() {
+    if partial.cluster != cluster.to_string() {
         return Err(PartialError::Cluster { found: partial.cluster });
     }
     if !row.takes_part(&partial.open) {

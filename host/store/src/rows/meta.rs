@@ -129,6 +129,7 @@ mod tests {
             file_owner: None,
             policy_usage: None,
             holdings_digest: None,
+            statement: None,
         }
     }
 

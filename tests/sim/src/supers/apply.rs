@@ -132,6 +132,7 @@ impl World {
             | Command::Ready(_)
             | Command::Order(_)
             | Command::Seal(_)
+            | Command::SealStatement(_)
             | Command::Transfer(_)
             | Command::Evidence(_)
             | Command::ValidatorConnected(_)
