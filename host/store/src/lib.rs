@@ -28,6 +28,7 @@
 )]
 
 mod account;
+mod audit;
 mod commit;
 mod deleted;
 mod disk;
@@ -56,6 +57,7 @@ use kernel::state::State;
 use redb::{Database, ReadableDatabase};
 
 pub use account::AccountLine;
+pub use audit::{HistoryRows, PackedCommand, PackedRound, unpack_command, unpack_state};
 pub use disk::Disk;
 pub use error::StoreError;
 pub use log::{Identity, LogChange, LogFile, LogHead};
@@ -65,6 +67,7 @@ pub use records::{
     KEEP_SIGNED_ROOTS, PendingBatch, RecordTotals, Records, SealResult, SequencePosition, SignPermission,
 };
 pub use replay::{KEYFRAME_ROUNDS, keyframe_is_due};
+pub use rows::checkpoint::{pack_checkpoint, unpack_checkpoint};
 pub use rows::last_applied::{LastApplied, LogPosition, Membership, Replica, Vote};
 pub use rows::log_entry::{LogEntry, Payload};
 pub use rows::progress::{Exclusion, Progress};

@@ -241,22 +241,22 @@ pub enum SealedPart {
     SentUpTo(LogIndex),
 }
 
-fn encode<T: Encode<()>>(value: &T) -> Vec<u8> {
+pub(crate) fn encode<T: Encode<()>>(value: &T) -> Vec<u8> {
     // Encoding into memory does not fail.
     minicbor::to_vec(value).unwrap_or_default()
 }
 
-fn decode<T: for<'b> Decode<'b, ()>>(bytes: &[u8], what: &'static str) -> Result<T, Malformed> {
+pub(crate) fn decode<T: for<'b> Decode<'b, ()>>(bytes: &[u8], what: &'static str) -> Result<T, Malformed> {
     let mut decoder = minicbor::Decoder::new(bytes);
     let value = decoder.decode().map_err(|_| Malformed(what))?;
     if decoder.position() == bytes.len() { Ok(value) } else { Err(Malformed(what)) }
 }
 
-fn read_digest(bytes: &[u8]) -> Result<Digest, Malformed> {
+pub(crate) fn read_digest(bytes: &[u8]) -> Result<Digest, Malformed> {
     bytes.try_into().map(Digest).map_err(|_| Malformed("a digest that is not 32 bytes"))
 }
 
-fn read_signature(bytes: &[u8]) -> Result<Signature, Malformed> {
+pub(crate) fn read_signature(bytes: &[u8]) -> Result<Signature, Malformed> {
     bytes.try_into().map(Signature).map_err(|_| Malformed("a signature that is not 64 bytes"))
 }
 

@@ -20,6 +20,7 @@ pub(crate) mod wallet;
 
 pub(crate) mod ban;
 pub(crate) mod change;
+pub(crate) mod checkpoint;
 pub(crate) mod day;
 pub(crate) mod entry;
 pub(crate) mod keyframe;

@@ -1,0 +1,25 @@
+//! The file with a validator's checkpoint: SHA-256 of the rest, then CBOR. Without the checksum, a validator would blame
+//! the supers for a fault of its own disk.
+
+use kernel::audit::Checkpoint;
+use kernel::id::Digest;
+
+use crate::error::StoreError;
+use crate::rows::{decode, encode};
+
+const TABLE: &str = "checkpoint";
+
+/// The contents of the file.
+///
+/// # Errors
+/// [`StoreError::Damaged`].
+pub fn pack_checkpoint(checkpoint: &Checkpoint) -> Result<Vec<u8>, StoreError> {
+    encode(TABLE, checkpoint).map(|bytes| [Digest::of(&bytes).0.as_slice(), &bytes].concat())
+}
+
+/// The checkpoint in a file; `None` if the file is damaged.
+#[must_use]
+pub fn unpack_checkpoint(file: &[u8]) -> Option<Checkpoint> {
+    let (_, bytes) = file.split_first_chunk().filter(|(checksum, bytes)| Digest(**checksum) == Digest::of(bytes))?;
+    decode(TABLE, 0, bytes).ok()
+}
