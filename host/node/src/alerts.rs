@@ -15,9 +15,11 @@ use raft::Member;
 use serde::Serialize;
 use tokio_util::sync::CancellationToken;
 use utoipa::ToSchema;
+use wire::statements::AuditReport;
 
 use crate::group::Group;
 use crate::records::hub::Hub;
+use crate::statements::AuditReports;
 use crate::text::format_duration;
 
 /// Time between two checks.
@@ -57,6 +59,7 @@ pub struct Alerts {
     node: NodeId,
     group: Group,
     hub: Hub,
+    audit_reports: AuditReports,
     /// Number of supers whose state differs from the majority. Only the leader measures it.
     diverged: Gauge,
     state: Arc<Mutex<AlertState>>,
@@ -87,6 +90,8 @@ pub struct Health {
     pub quorum: usize,
     /// Batches without enough signatures; only the leader knows them.
     pub stuck_batches: Vec<u64>,
+    /// The display name and the last report of each validator that checks rounds for statements.
+    pub audit_reports: Vec<(String, AuditReport)>,
     /// Difference between this machine's clock and the cluster's time, ms; negative = the clock is behind. `None` =
     /// within the tolerance.
     pub clock_off_ms: Option<i64>,
@@ -99,9 +104,9 @@ pub struct Health {
 impl Alerts {
     /// Starts without alerts.
     #[must_use]
-    pub fn new(node: NodeId, group: Group, hub: Hub, diverged: Gauge) -> Self {
+    pub fn new(node: NodeId, group: Group, hub: Hub, audit_reports: AuditReports, diverged: Gauge) -> Self {
         let state = AlertState { settled: (RoundId(0), Instant::now()), firing: AlertTracker::default() };
-        Self { node, group, hub, diverged, state: Arc::new(Mutex::new(state)) }
+        Self { node, group, hub, audit_reports, diverged, state: Arc::new(Mutex::new(state)) }
     }
 
     /// The open alerts, ordered by kind.
@@ -123,11 +128,15 @@ impl Alerts {
             let settled_ago = self.settled_ago(state.meta.settled);
             let name = |name: &str, key: &NodeId| if name.is_empty() { key.to_string() } else { name.to_owned() };
             let set = state.validators.set.iter();
+            let checking = set.clone().filter(|_| state.statement_rounds().is_some());
+            let reports =
+                checking.filter_map(|row| Some((name(&row.name, &row.node), self.audit_reports.get(&row.node)?)));
             Health {
                 settled_ago,
                 interval: Duration::from_millis(state.meta.settings.interval_ms),
                 validators: set.map(|row| (name(&row.name, &row.node), streams.contains(&row.node))).collect(),
                 quorum: state.quorum(),
+                audit_reports: reports.collect(),
                 held_slots: Slot::ALL.into_iter().filter(|slot| state.slot(*slot).row.has_held_moves).collect(),
                 ..Health::default()
             }
@@ -194,7 +203,7 @@ impl Health {
     }
 
     /// All problems that exist now.
-    fn alerts(&self) -> Vec<Alert> {
+    pub(crate) fn alerts(&self) -> Vec<Alert> {
         let mut all = Vec::new();
         for member in self.members.iter().filter(|member| member.reachable == Some(false)) {
             let name = if member.name.is_empty() { member.key.to_string() } else { member.name.clone() };
@@ -244,6 +253,21 @@ impl Health {
                 ),
                 "start them again, or `pingward validators remove NODE`; `pingward validators list` shows all",
             ));
+        }
+        // Validators report only to the leader, so the reports on another super are outdated.
+        for (name, report) in self.audit_reports.iter().filter(|_| self.leads) {
+            let Some(problem) = &report.problem else { continue };
+            let (code, hint) = if report.is_difference {
+                (
+                    "statement_refused",
+                    "`pingward audit` repeats the check; `pingward statement status` shows all validators",
+                )
+            } else {
+                ("statement_unchecked", "see that validator's log; `pingward statement status` shows all validators")
+            };
+            all.push(
+                Alert::new(code, format!("the validator {name} signs no statements: {problem}"), hint).about(name),
+            );
         }
         for batch in &self.stuck_batches {
             let hint = format!("check the validators' logs for the reason; then `pingward record retry {batch}`");

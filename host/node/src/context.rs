@@ -28,6 +28,7 @@ use crate::records::sync::RecordSync;
 use crate::roles::follower::FollowerView;
 use crate::roles::supernode::PingOrder;
 use crate::shadow::Shadows;
+use crate::statements::AuditReports;
 
 /// A running node, shared by reference. It owns no tasks.
 pub struct Context {
@@ -83,6 +84,8 @@ pub struct SuperPart {
     pub public_inputs: bool,
     /// The validators that are attached here.
     pub hub: Hub,
+    /// How far the validators have checked the rounds. They report only to the leader.
+    pub audit_reports: AuditReports,
     /// Problems that need an operator.
     pub alerts: Alerts,
     /// The key that signs the directory.

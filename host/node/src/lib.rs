@@ -16,6 +16,7 @@
 
 pub mod alerts;
 pub mod announce;
+pub mod audit;
 pub mod builtin;
 pub mod cluster_time;
 pub mod config;
@@ -47,6 +48,7 @@ pub mod retry;
 pub mod roles;
 pub mod server;
 pub mod shadow;
+pub mod statements;
 pub mod tasks;
 pub mod text;
 pub mod tls;

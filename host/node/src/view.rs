@@ -14,6 +14,7 @@ mod policies;
 mod records;
 mod rules;
 mod shadow;
+mod statements;
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
@@ -40,6 +41,7 @@ pub use policies::{
 pub use records::{CertificateView, RecordView, SignatureView};
 pub use rules::{ComingRule, RuleView, RulesView, SlotRules};
 pub use shadow::{DiffersView, ShadowFault, ShadowRound, ShadowView, SumsView};
+pub use statements::{HoldingView, StatementView};
 
 /// Converts a view to a JSON value.
 pub fn to_json<T: Serialize>(view: &T) -> Value {

@@ -116,6 +116,7 @@ impl ConfigBuilder<'_> {
                 max_bytes: number(values, "history.statements_max_bytes"),
             },
             heartbeat_ms: number(values, "cluster.heartbeat_ms"),
+            accept_until_round: number(values, "statements.accept_until_round"),
             records: RecordsConfig {
                 keep: text("records.keep") != "none",
                 // Other nodes fetch records from validators, so a validator stores all records unless the config sets a

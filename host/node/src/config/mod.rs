@@ -194,6 +194,8 @@ pub struct Config {
     pub allowed_origins: Vec<String>,
     /// The proxies whose headers about their clients are used.
     pub trusted_proxies: Vec<IpNet>,
+    /// A validator accepts the supers' results up to this round without a check.
+    pub accept_until_round: u64,
     /// Disk space for settled rounds, bytes.
     pub history_max_bytes: u64,
     /// How long a super stores the entries of accounts.
@@ -236,6 +238,7 @@ impl Config {
             public_inputs: false,
             allowed_origins: Vec::new(),
             trusted_proxies: Vec::new(),
+            accept_until_round: 0,
             history_max_bytes: 1 << 30,
             statement_limits: store::StatementLimits::default(),
             heartbeat_ms: 50,
@@ -272,6 +275,7 @@ impl Config {
             ("rest.public_inputs", self.public_inputs == new.public_inputs),
             ("rest.allowed_origins", self.allowed_origins == new.allowed_origins),
             ("rest.trusted_proxies", self.trusted_proxies == new.trusted_proxies),
+            ("statements.accept_until_round", self.accept_until_round == new.accept_until_round),
             ("cluster.heartbeat_ms", self.heartbeat_ms == new.heartbeat_ms),
             ("history.max_bytes", self.history_max_bytes == new.history_max_bytes),
             ("history.statements_days", self.statement_limits.days == new.statement_limits.days),

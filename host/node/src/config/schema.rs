@@ -163,6 +163,7 @@ pub const SECTIONS: &[(&str, &str)] = &[
     ("guardrails", "limits on new members and on the decisions of policies"),
     ("policy_limits", "resource limits of a policy"),
     ("records", "users' records: how they are ordered and signed, and what a node stores"),
+    ("statements", "balances and standings that the validators derive and sign"),
     ("follower", "the port that a follower connects from, and the address that it reports"),
     (
         "policy.reward",
@@ -291,6 +292,13 @@ fn build() -> Vec<ConfigKey> {
         "64",
         VALIDATOR,
         "nodes that may stream all sealed records from this node at the same time",
+    );
+    node(
+        "statements.accept_until_round".into(),
+        Kind::Number { min: 0, max: 1_000_000_000_000 },
+        "0",
+        VALIDATOR,
+        "accept the supers' results up to this round without a check, to continue after a difference or a gap in history",
     );
     node(
         "follower.connect_port".into(),

@@ -414,6 +414,7 @@ fn every_changed_node_setting_is_reported() {
             "records.keep" => "\"none\"",
             "records.raw" => "\"open\"",
             "records.keep_bytes" | "records.keep_days" | "records.streams" => "7",
+            "statements.accept_until_round" => "7",
             "follower.connect_port" => "9",
             "rest.public_addresses" | "rest.public_inputs" => "true",
             "rest.allowed_origins" => "[\"https://dash.example.org\"]",

@@ -26,6 +26,7 @@ use crate::cluster_time;
 use crate::listen::http::http2_bounded;
 use crate::listen::{CLOSE_WITHIN, Gate, accept, first_byte};
 use crate::mailbox::FollowerEvent;
+use crate::statements::service::StatementsServer;
 use crate::tls;
 
 pub mod directory;
@@ -44,6 +45,8 @@ use records::IntakeServer;
 const NODE_PATH: &str = "/pingward.v1.Node/";
 const INTAKE_PATH: &str = "/pingward.v1.Intake/";
 const KEEPER_PATH: &str = "/pingward.v1.Keeper/";
+
+const STATEMENTS_PATH: &str = "/pingward.v1.Statements/";
 /// Maximum number of concurrent calls on a node's connection. A node needs up to three: its stream, its records, and a
 /// request for the directory.
 const NODE_CALLS: u32 = 4;
@@ -81,6 +84,8 @@ pub struct NodeServices {
     pub attach: Option<NodeServer>,
     /// On a super: new records, the streams of validators, and the directory.
     pub intake: Option<IntakeServer>,
+    /// On a super: history for validators, and their signatures of statements.
+    pub statements: Option<StatementsServer>,
     /// On a validator: signatures and sealed records.
     pub keeper: Option<KeeperServer>,
     /// On a bootstrap node: the directory.
@@ -93,18 +98,25 @@ impl NodeServices {
     /// The services of a super. Streams are passed to `mailbox`.
     #[must_use]
     pub fn of_super(mailbox: mpsc::Sender<FollowerEvent>, intake: Option<IntakeServer>) -> Self {
-        Self { attach: Some(stream::server(mailbox)), intake, keeper: None, directory: None, time: None }
+        Self {
+            attach: Some(stream::server(mailbox)),
+            intake,
+            keeper: None,
+            directory: None,
+            statements: None,
+            time: None,
+        }
     }
 
     /// The services of a validator.
     #[must_use]
     pub const fn of_validator(keeper: KeeperServer) -> Self {
-        Self { attach: None, intake: None, keeper: Some(keeper), directory: None, time: None }
+        Self { attach: None, intake: None, keeper: Some(keeper), directory: None, statements: None, time: None }
     }
 
     /// The services of a bootstrap node.
     pub(crate) const fn of_bootstrap(directory: DirectoryServer) -> Self {
-        Self { attach: None, intake: None, keeper: None, directory: Some(directory), time: None }
+        Self { attach: None, intake: None, keeper: None, directory: Some(directory), statements: None, time: None }
     }
 
     const fn max_calls(&self) -> u32 {
@@ -141,6 +153,11 @@ impl NodeServices {
         }
         if path.starts_with(INTAKE_PATH)
             && let Some(server) = &mut self.directory
+        {
+            return server.call(request).await;
+        }
+        if path.starts_with(STATEMENTS_PATH)
+            && let Some(server) = &mut self.statements
         {
             return server.call(request).await;
         }

@@ -181,6 +181,12 @@ codes! {
     UnknownAccount "unknown_account" 404 "there is no such account",
         "the key is no member and has no wallet",
         "GET /v1/rewards lists members; a wallet is created with its first points";
+    NoStatement "no_statement" 404 "there is no such statement",
+        "the cluster makes no statements, no quorum has signed one yet, or history no longer has it",
+        "GET /v1/statements (`pingward statement status`) shows the progress of the validators";
+    StatementMismatch "statement_mismatch" 409 "this super derives other balances than the validators signed",
+        "the history of this super is damaged or was changed, or a quorum of the validators is wrong",
+        "ask another super; an operator finds the cause with `pingward audit`";
     UnknownRound "unknown_round" 404 "this round cannot be shown",
         "it is not settled yet, or is older than the stored history",
         "GET /v1/rounds?after=0 begins with the oldest stored round";

@@ -134,6 +134,8 @@ pub struct ValidatorView {
     pub supers: Vec<String>,
     /// The current leader, if the validator is connected to it.
     pub leader: Option<NodeId>,
+    /// The address of the super that led last.
+    pub leader_address: Option<String>,
     /// Why a super refused the validator's last hello; `None` after a super has accepted one.
     pub refused: Option<String>,
 }
@@ -306,6 +308,7 @@ impl SuperStreams {
                     self.view.send_modify(|view| {
                         if leads {
                             view.leader = Some(key);
+                            view.leader_address = Some(address.to_owned());
                         } else if view.leader == Some(key) {
                             view.leader = None;
                         }

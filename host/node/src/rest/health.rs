@@ -189,6 +189,7 @@ pub async fn index(forwarded: Option<Extension<ForwardedRequest>>, State(app): S
             "/v1/settings",
             "/v1/changes",
             "/v1/validators",
+            "/v1/statements",
             "/v1/directory",
             "/v1/events",
             "/v1/problems",

@@ -53,6 +53,7 @@ mod short_ids;
 mod signed;
 mod stage;
 pub(crate) mod startup;
+mod statements;
 mod status;
 mod tag;
 mod transfers;
@@ -76,6 +77,7 @@ use crate::context::{Context, SuperPart};
 use crate::group::GroupError;
 
 use crate::problem::{Code, Problem};
+use crate::statements::trees::StatementTrees;
 use access::{AdminAuth, Caller};
 use capacity::{Capacity, ReadLimiter, blocking};
 use input::ReadLevel;
@@ -96,6 +98,7 @@ struct Inner {
     response_timeout: Duration,
     orders: QueueOrders,
     record_keys: RecordKeys,
+    statement_trees: StatementTrees,
     openapi: String,
 }
 
@@ -133,7 +136,8 @@ fn router(app: App) -> Router {
 fn app(context: Arc<Context>, admin: AdminAuth, response_timeout: Duration) -> App {
     let openapi = openapi::openapi_text(&openapi());
     let (orders, record_keys) = (QueueOrders::default(), RecordKeys::default());
-    let inner = Inner { context, admin, response_timeout, orders, record_keys, openapi };
+    let statement_trees = StatementTrees::default();
+    let inner = Inner { context, admin, response_timeout, orders, record_keys, statement_trees, openapi };
     App { inner: Arc::new(inner), capacity: Arc::default() }
 }
 
@@ -163,6 +167,8 @@ fn routes() -> OpenApiRouter<App> {
         .routes(routes!(validators::remove))
         .routes(routes!(validators::evidence))
         .routes(routes!(validators::directory))
+        .routes(routes!(statements::statements))
+        .routes(routes!(statements::node_statement))
         .routes(routes!(accounts::account))
         .routes(routes!(entries::entries))
         .routes(routes!(bans::bans, operate::ban))

@@ -209,7 +209,7 @@ fn pattern(place: Place<'_>, name: &str) -> Option<&'static str> {
         (
             Place::Field(_),
             "digest" | "component" | "config_digest" | "policy" | "decided_by" | "reward" | "ban" | "input" | "claim"
-            | "transfer" | "root" | "path",
+            | "transfer" | "root" | "path" | "settlement",
         ) => DIGEST,
         (Place::Field(_), "cluster") => CLUSTER,
         (Place::Field(_), _) => return None,

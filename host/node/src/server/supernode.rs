@@ -41,7 +41,7 @@ use crate::roles::peers::Peers;
 use crate::roles::supernode::{PingOrder, Supernode, SupernodeParts};
 use crate::shadow::{self, Shadows};
 use crate::text::capture_hint;
-use crate::{disk_space, grpc, policy_compiler, tls};
+use crate::{disk_space, grpc, policy_compiler, statements, tls};
 
 /// Maximum number of followers' messages that wait for the super's loop. If there are more, the streams wait.
 const MAILBOX_CAPACITY: usize = 8_192;
@@ -104,7 +104,11 @@ pub(super) async fn start(base: Base, options: StartOptions) -> anyhow::Result<N
     let shadows = Shadows::default();
     let (warnings_sender, warnings) = watch::channel(Arc::default());
     let hub = Hub::new(group.clone(), node);
-    let alerts = Alerts::new(node, group.clone(), hub.clone(), base.metrics.supernode.diverged.clone());
+    let audit_reports = statements::AuditReports::default();
+    let alerts =
+        Alerts::new(node, group.clone(), hub.clone(), audit_reports.clone(), base.metrics.supernode.diverged.clone());
+    let statements =
+        statements::service::server(group.clone(), Arc::clone(&store), audit_reports.clone(), base.tasks.draining());
     let shadow_runner = Box::new(shadow::ShadowRunner {
         group: group.clone(),
         store: Arc::clone(&store),
@@ -126,6 +130,7 @@ pub(super) async fn start(base: Base, options: StartOptions) -> anyhow::Result<N
             warnings: warnings.clone(),
             public_inputs: config.public_inputs,
             hub: hub.clone(),
+            audit_reports,
             alerts: alerts.clone(),
             key: Arc::new(base.key.clone()),
             in_memory,
@@ -161,6 +166,7 @@ pub(super) async fn start(base: Base, options: StartOptions) -> anyhow::Result<N
     let records = grpc::records::server(record_orderer, hub, group.clone(), Arc::new(base.key.clone()), announced);
     let clock = group.clone();
     let services = NodeServices::of_super(mailbox_tx, Some(records)).with_time(move || clock.now_ms());
+    let services = NodeServices { statements: Some(statements), ..services };
     let served = grpc::serve(
         grpc,
         Arc::clone(&gate),

@@ -23,6 +23,7 @@ mod cluster;
 mod http;
 mod policies;
 mod records;
+mod statements;
 
 /// Timeout that only detects hangs. No test depends on its length.
 const HANG: Duration = Duration::from_secs(120);

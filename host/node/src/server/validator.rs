@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use anyhow::{Context as _, bail};
-use kernel::id::ClusterId;
+use kernel::id::{ClusterId, RoundId};
 use store::Disk;
 use store::Records;
 use tokio::sync::{Notify, watch};
@@ -26,6 +26,7 @@ use crate::records::signer::Signer;
 use crate::records::submit::{Ingress, now_ms};
 use crate::records::super_streams::{Dialer, SuperStreams, ValidatorConnections, ValidatorView};
 use crate::records::sync::RecordSync;
+use crate::statements::validator::{CHECKPOINT_FILE, StatementSigner};
 use crate::{disk_space, grpc, policy_compiler, tls};
 
 pub(super) async fn start(base: Base, options: StartOptions) -> anyhow::Result<Node> {
@@ -81,7 +82,7 @@ pub(super) async fn start(base: Base, options: StartOptions) -> anyhow::Result<N
         base.key.clone(),
         cluster.clone(),
         Arc::clone(&store),
-        engine,
+        engine.clone(),
         validators,
         options.validator_faults,
         sealed.clone(),
@@ -129,6 +130,15 @@ pub(super) async fn start(base: Base, options: StartOptions) -> anyhow::Result<N
         directory_cache.clone().run(supers, config.bootstrap.clone(), REFRESH_INTERVAL, is_needed, draining.clone());
     tasks.spawn("the directory", infallible(refreshing));
     let view = watch::Sender::new(ValidatorView::default());
+    let statement_signer = StatementSigner {
+        dialer: dialer.clone(),
+        cluster: cluster.clone(),
+        view: view.subscribe(),
+        engine,
+        file: is_persistent.then(|| config.data_dir.join(CHECKPOINT_FILE)),
+        accepted: RoundId(config.accept_until_round),
+    };
+    tasks.spawn("statements", infallible(Box::pin(statement_signer.run(draining.clone()))));
     let super_streams = SuperStreams {
         dialer,
         name: config.name.clone(),

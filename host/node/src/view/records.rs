@@ -75,7 +75,7 @@ pub struct CertificateView {
     pub signatures: Vec<SignatureView>,
 }
 
-/// A validator's signature of a batch.
+/// A validator's signature of a batch or a statement.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct SignatureView {
     /// Public key of the validator.

@@ -80,6 +80,8 @@ async fn the_description_is_served_and_has_all_released_routes() {
         "DELETE /v1/validators/{node}",
         "POST /v1/evidence",
         "GET /v1/directory",
+        "GET /v1/statements",
+        "GET /v1/statements/{node}",
         "POST /v1/records",
         "GET /v1/records",
         "GET /v1/records/{digest}",
