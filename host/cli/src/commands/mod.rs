@@ -5,6 +5,7 @@
 //! wrong command line. A failure shows what happened and, if known, where it happened and how to fix it. With `--output
 //! json`, it is one line of JSON.
 
+mod audit;
 mod author;
 mod backup;
 mod capture;
@@ -32,6 +33,7 @@ mod setup;
 mod sign;
 mod source;
 mod stage;
+mod statement;
 mod test_policy;
 mod validators;
 mod verify;
@@ -94,6 +96,9 @@ enum Command {
     #[command(subcommand, visible_alias = "records")]
     Record(record::RecordCommand),
     Verify(verify::Verify),
+    #[command(subcommand, visible_alias = "statements")]
+    Statement(statement::StatementCommand),
+    Audit(audit::Audit),
     #[command(subcommand)]
     Validators(validators::Validators),
     #[command(subcommand)]
@@ -196,6 +201,8 @@ impl Command {
             Self::Transfer(transfer) => block_on(transfer.run()).map(done),
             Self::Record(record) => block_on(record.run()).map(done),
             Self::Verify(verify) => verify.run().map(done),
+            Self::Statement(statement) => block_on(statement.run()).map(done),
+            Self::Audit(audit) => audit.run().map(done),
             Self::Validators(validators) => block_on(validators.run()).map(done),
             Self::Policy(policy) => policy.run().map(done),
             Self::Compensate(compensate) => block_on(compensate.run()).map(done),

@@ -1,4 +1,4 @@
-//! Checks users' records and their certificates offline, with public keys only.
+//! Checks users' records, and statements, offline, with public keys only.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -16,22 +16,28 @@ use crate::files::read_text;
 use crate::text::pluralize;
 use node::records::directory::Directory;
 use node::records::header::Header;
-use node::view::{CertificateView, RecordView};
+use node::view::{CertificateView, RecordView, SignatureView};
+
+mod statements;
 
 /// Maximum size of a file, which may contain many records in base64 with their certificates.
 const FILE_BYTES: u64 = 256 << 20;
 
-/// Check a record and its certificate offline
+const FILE_HINT: &str =
+    "use the output of `pingward record get`, `record list`, `record watch` or `statement get` with --output json";
+
+/// Check a record or a statement offline
 ///
-/// FILE is the output of `record get`, `record list` or `record watch` with --output json. With --keys, the result is
-/// "valid" only if a quorum of the validators signed the certificate. Without --keys, the signers cannot be identified:
+/// FILE is the output of `record get`, `record list`, `record watch` or `statement get` with --output json. With --keys,
+/// the result is "valid" only if a quorum of the validators signed. Without --keys, the signers cannot be identified:
 /// the result is "consistent, signers unknown", with exit code 1.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward validators keys > keys.json
-  pingward verify record.json --keys keys.json")]
+  pingward verify record.json --keys keys.json
+  pingward statement verify statement.json --keys keys.json")]
 pub struct Verify {
-    /// One or more records, as JSON
+    /// One or more records or statements, as JSON
     #[arg(value_name = "FILE")]
     file: PathBuf,
     /// The file with the validators' keys: the output of `pingward validators keys`
@@ -43,16 +49,25 @@ pub struct Verify {
 
 impl Verify {
     pub fn run(self) -> Result<(), Failure> {
-        let records = read_records(&self.file)?;
+        let text = read_text(&self.file, "the file", FILE_BYTES, FILE_HINT)?;
+        let is_statement = statements::is_statement(&text);
+        let records = if is_statement { Vec::new() } else { parse_records(&self.file, &text)? };
         let keys = self.keys.as_deref().map(read_keys).transpose()?;
         for record in &records {
             verify_record(record, keys.as_ref())?;
         }
+        let statements = is_statement.then(|| statements::verify(&text, keys.as_ref())).transpose()?;
         if keys.is_none() {
             return Err(Failure::new(
                 "consistent, signers unknown",
                 "add --keys FILE, with the output of `pingward validators keys` from a super that you trust",
             ));
+        }
+        if let Some(all) = statements {
+            let answer = serde_json::json!({ "valid": all.len(), "statements": all });
+            let texts: Vec<String> = all.iter().map(super::statement::holding_text).collect();
+            let count = pluralize(&all.len(), "statement", "statements");
+            return self.output.print(&answer, |_| format!("valid: {count}\n{}", texts.join("\n")));
         }
         let answer = serde_json::json!({ "valid": records.len(), "records": records.iter().map(|r| &r.digest).collect::<Vec<_>>() });
         self.output.print(&answer, |_| match records.as_slice() {
@@ -84,12 +99,9 @@ fn verify_record(record: &RecordView, keys: Option<&Directory>) -> Result<(), Fa
             let why = format!("the record belongs to {}, the keys to {}", attestation.cluster, directory.cluster);
             return Err(invalid(&digest, &why));
         }
-        Some(directory) => {
-            directory.set_in(&attestation.cluster.to_string(), attestation.set_version).ok_or_else(|| {
-                let message = format!("the keys file has no set of version {}", attestation.set_version);
-                Failure::new(message, "get a newer file with `pingward validators keys`")
-            })?
-        }
+        Some(directory) => directory
+            .set_in(&attestation.cluster.to_string(), attestation.set_version)
+            .ok_or_else(|| unknown_set(attestation.set_version))?,
         None => {
             let signers: BTreeSet<NodeId> = proof.certificate.signers();
             let count = signers.len();
@@ -99,22 +111,27 @@ fn verify_record(record: &RecordView, keys: Option<&Directory>) -> Result<(), Fa
     proof.certificate.check(&set, quorum).map_err(|why| invalid(&digest, &why.to_string()))
 }
 
+fn unknown_set(version: u64) -> Failure {
+    Failure::new(
+        format!("the keys file has no set of version {version}"),
+        "get a newer file with `pingward validators keys`",
+    )
+}
+
 fn invalid(digest: &str, why: &str) -> Failure {
     Failure::new(format!("INVALID {digest}: {why}"), "do not trust this record; get it again from another node")
 }
 
 /// Reads the records of a file: one record, a list, a page of `record list`, or the lines of `record watch`.
-fn read_records(file: &Path) -> Result<Vec<RecordView>, Failure> {
-    const HINT: &str = "use the output of `pingward record get`, `record list` or `record watch` with --output json";
-    let text = read_text(file, "the file", FILE_BYTES, HINT)?;
-    let invalid_record = |error: serde_json::Error| Failure::new(format!("{}: {error}", file.display()), HINT);
+fn parse_records(file: &Path, text: &str) -> Result<Vec<RecordView>, Failure> {
+    let invalid_record = |error: serde_json::Error| Failure::new(format!("{}: {error}", file.display()), FILE_HINT);
     let mut records = Vec::new();
-    for value in serde_json::Deserializer::from_str(&text).into_iter::<Value>() {
+    for value in serde_json::Deserializer::from_str(text).into_iter::<Value>() {
         collect_records(value.map_err(invalid_record)?, &mut records).map_err(invalid_record)?;
     }
     // An empty file must not count as valid.
     if records.is_empty() {
-        return Err(Failure::new(format!("{}: the file has no records", file.display()), HINT));
+        return Err(Failure::new(format!("{}: the file has no records", file.display()), FILE_HINT));
     }
     Ok(records)
 }
@@ -193,13 +210,18 @@ fn decode_exact(text: &str) -> Option<Vec<u8>> {
     (STANDARD.encode(&bytes) == text).then_some(bytes)
 }
 
-fn parse_proof(view: &CertificateView) -> Result<Proof, String> {
+fn parse_signatures(rows: &[SignatureView]) -> Result<Vec<(NodeId, Signature)>, String> {
     let mut signatures = Vec::new();
-    for row in &view.signatures {
+    for row in rows {
         let validator = parse_exact("a validator", &row.validator)?;
         let bytes: Option<[u8; 64]> = decode_exact(&row.signature).and_then(|bytes| bytes.try_into().ok());
         signatures.push((validator, Signature(bytes.ok_or("a signature is not 64 bytes in base64")?)));
     }
+    Ok(signatures)
+}
+
+fn parse_proof(view: &CertificateView) -> Result<Proof, String> {
+    let signatures = parse_signatures(&view.signatures)?;
     let verdict = match (view.verdict.as_str(), view.reason.as_str()) {
         ("signed", "") => Verdict::Signed,
         ("refused", reason) => Verdict::Refused(reason.into()),
@@ -233,6 +255,10 @@ mod tests {
     use kernel::records::{sealed_batch::SealedBatch, tree};
 
     use super::*;
+
+    fn read_records(file: &Path) -> Result<Vec<RecordView>, Failure> {
+        parse_records(file, &read_text(file, "the file", FILE_BYTES, FILE_HINT)?)
+    }
     use node::keys::NodeKey;
     use node::records::directory::{EarlierEntry, SetEntry, ValidatorSet};
     use node::records::record_server::record_with_proof;

@@ -1,0 +1,136 @@
+//! Checks the output of `statement get` offline.
+
+use kernel::id::{LogIndex, RoundId};
+use kernel::standing::Standing;
+use kernel::statement::{Holding, HoldingProof, SignedStatement, Statement};
+use kernel::units::Points;
+use node::records::directory::Directory;
+use node::view::{HoldingView, to_json};
+use serde_json::Value;
+
+use super::{parse_exact, parse_signatures};
+use crate::client::printable;
+use crate::failure::Failure;
+
+/// Whether a file begins with a statement, and not with a record.
+pub(super) fn is_statement(text: &str) -> bool {
+    let first = serde_json::Deserializer::from_str(text).into_iter::<Value>().next();
+    first.is_some_and(|first| first.is_ok_and(|first| first.get("statement").is_some()))
+}
+
+/// Checks one or more statements, and returns their verified fields. Without keys, checks only that they are consistent.
+pub(super) fn verify(text: &str, keys: Option<&Directory>) -> Result<Vec<Value>, Failure> {
+    let views = serde_json::Deserializer::from_str(text).into_iter::<HoldingView>();
+    let verified = views.map(|view| {
+        let hint = "use the output of `pingward statement get NODE --output json`";
+        let view = view.map_err(|error| Failure::new(format!("the statement cannot be read: {error}"), hint))?;
+        verify_one(&view, keys).map(|()| to_json(&view))
+    });
+    verified.collect()
+}
+
+fn verify_one(view: &HoldingView, keys: Option<&Directory>) -> Result<(), Failure> {
+    let invalid = |why: String| {
+        let message = printable(&format!("INVALID statement of {}: {why}", view.node));
+        Failure::new(message, "do not trust this statement; get it again from another super")
+    };
+    let (proof, signed) = parse(view).map_err(invalid)?;
+    if !signed.statement.covers(&proof) {
+        return Err(invalid("its values do not lead to the root that was signed".into()));
+    }
+    let (cluster, version) = (&view.statement.cluster, view.statement.set_version);
+    let (set, quorum) = match keys {
+        Some(keys) if *cluster != keys.cluster && !keys.is_restored_from(cluster) => {
+            return Err(invalid(format!("it belongs to {cluster}, the keys to {}", keys.cluster)));
+        }
+        Some(keys) => keys.set_in(cluster, version).ok_or_else(|| super::unknown_set(version))?,
+        None => (signed.signatures.iter().map(|(node, _)| *node).collect(), signed.signatures.len()),
+    };
+    signed.check(&set, quorum).map_err(|why| invalid(why.to_string()))
+}
+
+fn parse(view: &HoldingView) -> Result<(HoldingProof, SignedStatement), String> {
+    let standing = |name| Standing::ALL.into_iter().find(|known| known.name() == name).ok_or("its standing is unknown");
+    let holding = Holding {
+        node: parse_exact("node", &view.node)?,
+        standing: view.standing.as_deref().map(standing).transpose()?,
+        strikes: view.strikes,
+        until: RoundId(view.until_round.unwrap_or_default()),
+        earned: Points(view.earned),
+        claimed: Points(view.claimed),
+        penalties: Points(view.penalties),
+        wallet: Points(view.wallet),
+    };
+    let path = view.path.iter().map(|text| parse_exact("path", text)).collect::<Result<_, _>>()?;
+    let signed = &view.statement;
+    let statement = Statement {
+        cluster: parse_exact("cluster", &signed.cluster)?,
+        round: RoundId(signed.round),
+        index: LogIndex(signed.log_index),
+        time_ms: signed.time_ms,
+        settlement: parse_exact("settlement", &signed.settlement)?,
+        set_version: signed.set_version,
+        count: signed.count,
+        root: parse_exact("root", &signed.root)?,
+    };
+    let signatures = parse_signatures(&signed.signatures)?;
+    Ok((HoldingProof { holding, index: view.index, path }, SignedStatement { statement, signatures }))
+}
+
+#[cfg(test)]
+mod tests {
+    use kernel::envelope::STATEMENT_TYPE;
+    use kernel::id::{ClusterId, Genesis};
+    use kernel::ledger::Wallet;
+    use kernel::state::State;
+    use kernel::statement::StatementTree;
+    use node::keys::NodeKey;
+
+    use super::*;
+
+    /// The statement of a wallet with the signatures of these keys, and a directory with the validators 1 to 4.
+    fn signed_by(signers: &[u8]) -> (String, Directory) {
+        let key = |number: u8| NodeKey::from_seed(&[number; 32]);
+        let mut state = State::default();
+        state.meta.cluster = ClusterId { id: "lab".into(), genesis: Genesis([7; 16]) };
+        state.validators.version = 4;
+        state.validators.sets.push((4, (1..=4).map(|number| key(number).id()).collect()));
+        for number in 10..14 {
+            state
+                .wallets
+                .insert(key(number).id(), Wallet { balance: Points(70), empty_since_ms: None, transfer: None });
+        }
+        let tree = StatementTree::of(&state);
+        let sign = |number: &u8| (key(*number).id(), key(*number).sign(STATEMENT_TYPE, &tree.statement.payload()));
+        let signed =
+            SignedStatement { statement: tree.statement.clone(), signatures: signers.iter().map(sign).collect() };
+        let proof = tree.proof(state.wallets.keys().next_back().unwrap()).unwrap();
+        (to_json(&HoldingView::of(&proof, &signed)).to_string(), Directory::of(&state, 0))
+    }
+
+    #[test]
+    fn a_statement_needs_a_quorum_of_the_known_validators() {
+        for (signers, why) in
+            [(&[1, 2][..], "3 are needed"), (&[1, 2, 2], "signed twice"), (&[1, 2, 9], "not in the set")]
+        {
+            let (text, keys) = signed_by(signers);
+            let message = verify(&text, Some(&keys)).unwrap_err().message;
+            assert!(message.contains(why), "{message}");
+        }
+    }
+
+    #[test]
+    fn no_changed_byte_gives_other_verified_values() {
+        let (text, keys) = signed_by(&[1, 2, 4]);
+        let verified = verify(&text, Some(&keys)).unwrap();
+        assert!(is_statement(&text) && verified[0]["wallet"] == 70);
+        for at in 0..text.len() {
+            let mut changed = text.clone().into_bytes();
+            changed[at] ^= 1;
+            // A field that is null may be missing, so a change of its name has no effect.
+            if let Ok(values) = verify(&String::from_utf8(changed).unwrap(), Some(&keys)) {
+                assert_eq!(values, verified, "byte {at}");
+            }
+        }
+    }
+}
