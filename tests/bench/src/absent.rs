@@ -119,7 +119,7 @@ impl RoundDriver {
             let (report, partials) = observer.observe(state)?;
             Ok(DecisionInputs::gather(state, report, partials, now_ms))
         })?;
-        let DefaultPolicies { reward, ban } = &self.policies;
+        let DefaultPolicies { reward, ban, .. } = &self.policies;
         let (settle, _) = inputs.run(Some(&ban.policy), Some(&reward.policy), policy::engine_name());
         propose(&leader.group, Command::Settle(Box::new(settle))).await?;
         Ok(())

@@ -15,6 +15,7 @@ use kernel::round::{
 };
 use kernel::settings::Settings;
 use kernel::state::State;
+use node::keys::NodeKey;
 use policy::{Admitted, Engine};
 use store::Store;
 
@@ -24,7 +25,6 @@ const REWARD_CONFIG: &str = r#"{"points_per_round":10}"#;
 /// A config that never suspends members, so that the queue and the work stay the same in all rounds.
 const BAN_CONFIG: &str = r#"{"ban":10000,"ban_rounds":60,"suspend":10000,"warn":2}"#;
 
-const FOUNDER: NodeId = NodeId([7; 32]);
 /// Commands per commit during the setup.
 const BATCH: usize = 256;
 /// In each round, about one in this many members is absent.
@@ -44,21 +44,31 @@ pub(crate) struct BenchCluster {
 pub(crate) struct DefaultPolicies {
     pub(crate) reward: Admitted,
     pub(crate) ban: Admitted,
+    ban_config: &'static str,
 }
 
 impl DefaultPolicies {
     /// Admits both policies.
     pub(crate) fn admit() -> Result<Self> {
+        Self::with_ban_config(BAN_CONFIG)
+    }
+
+    /// Admits both policies, the ban policy with this config.
+    pub(crate) fn with_ban_config(ban_config: &'static str) -> Result<Self> {
         let (engine, limits) = (Engine::new()?, LimitSettings::default());
         let admit = |slot, component, config| {
             policy::admit(&engine, slot, component, config, &limits).map_err(|findings| anyhow!("{findings}"))
         };
-        Ok(Self { reward: admit(Slot::Reward, REWARD, REWARD_CONFIG)?, ban: admit(Slot::Ban, BAN, BAN_CONFIG)? })
+        Ok(Self {
+            reward: admit(Slot::Reward, REWARD, REWARD_CONFIG)?,
+            ban: admit(Slot::Ban, BAN, ban_config)?,
+            ban_config,
+        })
     }
 
     /// The data from which [`activation_commands`] creates the commands for both policies.
     pub(crate) fn initial_policies(&self) -> [InitialPolicy<'_>; 2] {
-        let Self { reward, ban } = self;
+        let Self { reward, ban, ban_config } = self;
         [
             InitialPolicy {
                 slot: Slot::Reward,
@@ -66,7 +76,7 @@ impl DefaultPolicies {
                 config: REWARD_CONFIG,
                 description: &reward.description,
             },
-            InitialPolicy { slot: Slot::Ban, component: BAN, config: BAN_CONFIG, description: &ban.description },
+            InitialPolicy { slot: Slot::Ban, component: BAN, config: ban_config, description: &ban.description },
         ]
     }
 }
@@ -83,22 +93,33 @@ impl BenchCluster {
     /// Creates a cluster with these members and policies, and stores it on disk. The members enter the queue at the
     /// next settlement.
     pub(crate) fn new(store: Store, members: u32, policies: &[InitialPolicy<'_>]) -> Result<Self> {
+        Self::with_settings(store, members, policies, Settings::default())
+    }
+
+    /// Like [`BenchCluster::new`], with these settings.
+    pub(crate) fn with_settings(
+        store: Store,
+        members: u32,
+        policies: &[InitialPolicy<'_>],
+        settings: Settings,
+    ) -> Result<Self> {
+        let founder = founder().id();
         let now_ms = 1_767_225_600_000;
         let (state, entries, writes) = (State::default(), Vec::new(), Vec::new());
-        let mut cluster = Self { state, store, now_ms, observer: SimulatedObserver::new(FOUNDER), entries, writes };
+        let mut cluster = Self { state, store, now_ms, observer: SimulatedObserver::new(founder), entries, writes };
         let settings = Settings {
             members: u64::from(members).max(20_000),
             joins_round: 1_000_000,
             joins_group_round: 1_000_000,
-            ..Settings::default()
+            ..settings
         };
         cluster.apply(Command::CreateCluster(Box::new(CreateCluster {
             cluster: ClusterId { id: "bench".into(), genesis: Genesis([1; 16]) },
-            founder: Super { node: FOUNDER, name: "super-1".into(), address: "127.0.0.1:7001".into() },
+            founder: Super { node: founder, name: "super-1".into(), address: "127.0.0.1:7001".into() },
             settings,
             now_ms,
         })))?;
-        cluster.apply(Command::StartTerm(StartTerm { term: Term(1), leader: FOUNDER, now_ms }))?;
+        cluster.apply(Command::StartTerm(StartTerm { term: Term(1), leader: founder, now_ms }))?;
         cluster.apply(Command::RaiseLevel(RaiseLevel { level: kernel::features::FeatureLevel::NEWEST, now_ms }))?;
         for policy in policies {
             for command in activation_commands(policy, now_ms)? {
@@ -253,7 +274,13 @@ impl SimulatedObserver {
     }
 }
 
-fn join(number: u32, now_ms: u64) -> Join {
+/// The key of the only super.
+pub(crate) fn founder() -> NodeKey {
+    NodeKey::from_seed(&[7; 32])
+}
+
+/// The join of the member with this number.
+pub(crate) fn join(number: u32, now_ms: u64) -> Join {
     // At most a hundred members have addresses in the same network, because the cluster limits this number.
     let [_, high, middle, low] = (number / 100 * 256 + number % 100).to_be_bytes();
     Join {

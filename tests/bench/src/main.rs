@@ -9,12 +9,14 @@
 //! cargo run --release --bin bench -- commits
 //! cargo run --release --bin bench -- absent
 //! cargo run --release --bin bench -- records
+//! cargo run --release --bin bench -- audit
 //! cargo run --release --bin bench -- followers --count 1000 --seconds 60
 //! ```
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "this is a command line tool")]
 #![forbid(unsafe_code)]
 
 mod absent;
+mod audit;
 mod cluster;
 mod commits;
 mod explain;
@@ -59,6 +61,8 @@ enum Command {
     Absent(absent::Options),
     /// Measure sealed records per second, and the time to seal a record, with whole nodes on loopback.
     Records(records::Options),
+    /// Simulate a month of rounds, and measure the audit of its history.
+    Audit(audit::Options),
     /// Measure the resources of one or more supers with many followers, and check that all pongs are counted.
     Followers(followers::Options),
 }
@@ -81,6 +85,7 @@ fn main() -> anyhow::Result<ExitCode> {
         Command::Commits(options) => commits::run(&options).map(|()| true)?,
         Command::Absent(options) => absent::run(&options)?,
         Command::Records(options) => records::run(&options)?,
+        Command::Audit(options) => audit::run(&options)?,
         Command::Followers(options) => followers::run(&options)?,
     };
     Ok(if met { ExitCode::SUCCESS } else { ExitCode::from(MISSED) })

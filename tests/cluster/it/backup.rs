@@ -88,6 +88,12 @@ fn another_super_restores_a_backup() {
     // Operator commands work through the admin socket of the new super.
     let listed = run_ok(&new.folder, &["cluster", "members", "--output", "json"]);
     assert!(listed.contains("super-2"), "{listed}");
+    assert_eq!(json(&new, &["audit"])["result"], "confirmed", "history continues through the restore");
+    let mut flipped = bytes;
+    flipped[1_000] ^= 1;
+    std::fs::write(new.folder.join("flipped.backup"), flipped).unwrap();
+    let (code, text) = run_err(&new.folder, &["audit", "flipped.backup"]);
+    assert!(code == 1 && text.contains("digest mismatch"), "{code}: {text}");
     drop(super_2);
 }
 

@@ -97,6 +97,8 @@ fn all_data_of_every_format_is_readable() {
         let earned = |rewards: &Value| rewards["total_issued"].as_i64();
         let before = earned(&rewards);
         until("the follower to be paid again", || (earned(&get(&site.api, "/v1/rewards")) > before).then_some(()));
+        let audit = site.run_ok(&["audit"]);
+        assert!(audit.contains("the creation of the cluster") && audit.contains("confirmed: no"), "{audit}");
         drop(running);
     }
 }

@@ -26,6 +26,7 @@ const PAGES: &[&str] = &[
     "host/docs/explain.md",
     "host/docs/policies.md",
     "host/docs/records.md",
+    "host/docs/audit.md",
     "host/docs/api.md",
     "host/docs/performance.md",
 ];
@@ -234,6 +235,9 @@ fn prepare_for(shell: &mut Shell, line: &str) {
             (status["set_version"] == 4 && connected == 4).then_some(())
         });
     }
+    if line.starts_with("pingward statement get") {
+        until("a statement", || shell.json("pingward statement status")["latest"].is_object().then_some(()));
+    }
     if line.starts_with("pingward policy shadow ban") {
         until("two rounds with the shadow policy", || {
             let shadow = shell.json(line);
@@ -272,6 +276,8 @@ fn check_output(line: &str, printed: &str) {
         _ if line.starts_with("pingward record get") && !line.contains("json") => {
             &["seen at 12:00", "signed by", "signed"]
         }
+        _ if line.starts_with("pingward audit") => &["confirmed: no difference"],
+        _ if line.starts_with("pingward verify statement") => &["valid: 1 statement", "earned"],
         _ if line.starts_with("pingward verify all") => &["valid: "],
         _ if line.starts_with("pingward verify") => &["valid: signed by"],
         _ if line.starts_with("pingward record list") => &["sequence", "signed", "14"],

@@ -227,6 +227,7 @@ async fn finish(
     until("all followers to have left", async || (read(&leader, "/v1/status").await?["queue"] == 0).then_some(()))
         .await?;
     report.violations.extend(audit::check_accounts(&leader, &keys).await?);
+    report.violations.extend(supers.audit_history().await?);
     let mut after = 0;
     loop {
         let page = get(&leader, &format!("/v1/rounds?limit=1000&after={after}")).await?;

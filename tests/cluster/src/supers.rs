@@ -201,6 +201,21 @@ impl Supers {
         alive.with_context(|| self.super_at(at).map(|node| node.process.last_log_lines()).unwrap_or_default())
     }
 
+    /// Runs `pingward audit` on the leader's history. Returns its output if it fails, which no fault may cause.
+    ///
+    /// # Errors
+    /// There is no leader, or the program cannot be started.
+    pub async fn audit_history(&self) -> Result<Option<String>> {
+        let mut command = std::process::Command::new(&self.program);
+        command
+            .arg("audit")
+            .current_dir(&self.super_at(self.leader().await?)?.folder)
+            .env(crate::process::AS_NODE, "1");
+        let output = tokio::task::spawn_blocking(move || command.output()).await??;
+        let printed = [output.stdout, output.stderr].concat();
+        Ok((!output.status.success()).then(|| format!("the audit failed:\n{}", String::from_utf8_lossy(&printed))))
+    }
+
     /// Kills a super's process without a shutdown.
     ///
     /// # Errors
