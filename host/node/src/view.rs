@@ -15,6 +15,7 @@ mod records;
 mod reliability;
 mod rules;
 mod shadow;
+mod statements;
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
@@ -45,6 +46,7 @@ pub use reliability::{
 };
 pub use rules::{ComingRule, RuleView, RulesView, SlotRules};
 pub use shadow::{DiffersView, ShadowFault, ShadowRound, ShadowView, SumsView};
+pub use statements::{HoldingView, StatementView};
 
 /// Converts a view to a JSON value.
 pub fn to_json<T: Serialize>(view: &T) -> Value {

@@ -9,6 +9,7 @@
 //! cargo run --release --bin bench -- commits
 //! cargo run --release --bin bench -- absent
 //! cargo run --release --bin bench -- records
+//! cargo run --release --bin bench -- audit
 //! cargo run --release --bin bench -- forecast
 //! cargo run --release --bin bench -- followers --count 1000 --seconds 60
 //! ```
@@ -16,6 +17,7 @@
 #![forbid(unsafe_code)]
 
 mod absent;
+mod audit;
 mod cluster;
 mod commits;
 mod explain;
@@ -61,6 +63,8 @@ enum Command {
     Absent(absent::Options),
     /// Measure sealed records per second, and the time to seal a record, with whole nodes on loopback.
     Records(records::Options),
+    /// Simulate a month of rounds, and measure the audit of its history.
+    Audit(audit::Options),
     /// Measure what a month of uptimes and forecasts costs a large cluster, in settlements and in reads.
     Forecast(forecast::Options),
     /// Measure the resources of one or more supers with many followers, and check that all pongs are counted.
@@ -85,6 +89,7 @@ fn main() -> anyhow::Result<ExitCode> {
         Command::Commits(options) => commits::run(&options).map(|()| true)?,
         Command::Absent(options) => absent::run(&options)?,
         Command::Records(options) => records::run(&options)?,
+        Command::Audit(options) => audit::run(&options)?,
         Command::Forecast(options) => forecast::run(&options)?,
         Command::Followers(options) => followers::run(&options)?,
     };

@@ -54,6 +54,7 @@ mod short_ids;
 mod signed;
 mod stage;
 pub(crate) mod startup;
+mod statements;
 mod status;
 mod tag;
 mod transfers;
@@ -77,6 +78,7 @@ use crate::context::{Context, SuperPart};
 use crate::group::GroupError;
 
 use crate::problem::{Code, Problem};
+use crate::statements::trees::StatementTrees;
 use access::{AdminAuth, Caller};
 use capacity::{Capacity, ReadLimiter, blocking};
 use input::ReadLevel;
@@ -97,6 +99,7 @@ struct Inner {
     response_timeout: Duration,
     orders: QueueOrders,
     record_keys: RecordKeys,
+    statement_trees: StatementTrees,
     openapi: String,
 }
 
@@ -134,7 +137,8 @@ fn router(app: App) -> Router {
 fn app(context: Arc<Context>, admin: AdminAuth, response_timeout: Duration) -> App {
     let openapi = openapi::openapi_text(&openapi());
     let (orders, record_keys) = (QueueOrders::default(), RecordKeys::default());
-    let inner = Inner { context, admin, response_timeout, orders, record_keys, openapi };
+    let statement_trees = StatementTrees::default();
+    let inner = Inner { context, admin, response_timeout, orders, record_keys, statement_trees, openapi };
     App { inner: Arc::new(inner), capacity: Arc::default() }
 }
 
@@ -167,6 +171,8 @@ fn routes() -> OpenApiRouter<App> {
         .routes(routes!(validators::remove))
         .routes(routes!(validators::evidence))
         .routes(routes!(validators::directory))
+        .routes(routes!(statements::statements))
+        .routes(routes!(statements::node_statement))
         .routes(routes!(accounts::account))
         .routes(routes!(entries::entries))
         .routes(routes!(bans::bans, operate::ban))
