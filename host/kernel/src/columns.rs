@@ -18,6 +18,7 @@ use crate::decide::{
 use crate::id::{Digest, LogIndex, ProtocolVersion};
 use crate::round::{Presence, Report, SignedPartialReport, fact, rtt_us};
 use crate::settings::Settings;
+use crate::simulation::Mode;
 use crate::state::State;
 
 mod inputs;
@@ -71,6 +72,7 @@ struct PolicySnapshot {
 /// The inputs of both policies for one round.
 #[derive(Clone, Debug)]
 pub struct DecisionInputs {
+    mode: Mode,
     round: RoundInput,
     settings_version: u64,
     state_index: LogIndex,
@@ -103,6 +105,7 @@ impl DecisionInputs {
         let (ban_policy, ban) = snapshot(Slot::Ban, !suspect);
         let (reward_policy, reward) = snapshot(Slot::Reward, true);
         Self {
+            mode: Mode::Stored,
             round: RoundInput {
                 number: report.round.0,
                 now_ms,
@@ -130,6 +133,12 @@ impl DecisionInputs {
     #[must_use]
     pub const fn without_points_limit(mut self) -> Self {
         self.settings.points_member = u64::MAX;
+        self
+    }
+
+    /// Makes the settlement one for [`Mode::Simulated`]. The policies get `seed`.
+    pub(crate) const fn simulated(mut self, seed: Digest) -> Self {
+        (self.mode, self.round.seed) = (Mode::Simulated, seed);
         self
     }
 
@@ -211,7 +220,8 @@ impl DecisionInputs {
             |policy, call| policy.judge(call),
             |this, snapshot, judged: Judgement| {
                 let PolicySnapshot { memory, description, .. } = snapshot;
-                let delta = inputs::judgement_delta(&judged, &this.members, memory, description, &this.settings)?;
+                let delta =
+                    inputs::judgement_delta(&judged, &this.members, memory, description, &this.settings, this.mode)?;
                 let Judgement { strikes, standing, until, reasons, memory: _ } = judged;
                 Ok(BanColumns { strikes, standing, until, reasons, delta })
             },
@@ -229,7 +239,8 @@ impl DecisionInputs {
             |this, snapshot, mut reward: Reward| {
                 let PolicySnapshot { memory, description, .. } = snapshot;
                 let (round, members) = (&this.round, &this.members);
-                let delta = inputs::reward_delta(&mut reward, round, members, memory, description, &this.settings)?;
+                let delta =
+                    inputs::reward_delta(&mut reward, round, members, memory, description, &this.settings, this.mode)?;
                 Ok(RewardColumns { points: reward.points, reasons: reward.reasons, delta, tariff: reward.tariff })
             },
         )
@@ -253,7 +264,7 @@ impl DecisionInputs {
         self.members.extra = core::mem::take(&mut snapshot.extra);
         let call =
             Call { config: &snapshot.config, round: &self.round, members: &self.members, memory: &snapshot.memory };
-        let input = Some(call.digest(slot));
+        let input = (self.mode != Mode::Simulated).then(|| call.digest(slot));
         let run = decide(policy, &call);
         log.extend(run.log.into_iter().map(|line| (slot, line)));
         let answer = match run.result.and_then(|answer| convert(self, &snapshot, answer)) {

@@ -9,6 +9,7 @@
 //! Deferred bans and held moves are no faults. Otherwise an outage of a data centre would cause the rollback of a good
 //! policy.
 
+use alloc::borrow::Cow;
 use alloc::boxed::Box;
 use alloc::format;
 use alloc::string::String;
@@ -19,8 +20,9 @@ use crate::decide::{self, Description, Fault, FaultKind, Slot, Tariff};
 use crate::features::FeatureLevel;
 use crate::id::RoundId;
 use crate::outcome::RowWrite;
-use crate::policies::inflate_delta;
+use crate::policies::{deflate_delta, inflate_delta, xor};
 use crate::settings::Settings;
+use crate::simulation::Mode;
 use crate::state::{Effects, PolicyUsage, State};
 use crate::units::BasisPoints;
 
@@ -48,7 +50,7 @@ pub(crate) fn sum_positive(points: &[i64]) -> i128 {
 /// # Errors
 /// [`FaultKind::Delta`].
 pub fn check_delta(delta: &[u8], population: usize, settings: &Settings) -> Result<(), Fault> {
-    let cap = settings.delta_base_bytes.saturating_add(settings.delta_member_bytes.saturating_mul(population as u64));
+    let cap = delta_limit(population, settings);
     if delta.len() as u64 <= cap {
         return Ok(());
     }
@@ -56,6 +58,25 @@ pub fn check_delta(delta: &[u8], population: usize, settings: &Settings) -> Resu
         FaultKind::Delta,
         &format!("the change of memory has {} bytes, at most {cap} are taken", delta.len()),
     ))
+}
+
+const fn delta_limit(population: usize, settings: &Settings) -> u64 {
+    settings.delta_base_bytes.saturating_add(settings.delta_member_bytes.saturating_mul(population as u64))
+}
+
+/// The change of memory for a simulation: the XOR, not deflated. It fails if [`check_delta`] would.
+pub(crate) fn plain_delta(
+    before: &[u8],
+    after: &[u8],
+    population: usize,
+    settings: &Settings,
+) -> Result<Vec<u8>, Fault> {
+    let xor = xor(before, after);
+    // Deflating adds far less than an eighth, so only a change that may exceed the limit must be deflated.
+    if (xor.len() + xor.len() / 8) as u64 > delta_limit(population, settings) && before != after {
+        check_delta(&deflate_delta(&xor), population, settings)?;
+    }
+    Ok(xor)
 }
 
 /// The settings that limit a policy, each with the fault of a policy that exceeds it.
@@ -133,12 +154,13 @@ pub(crate) const fn tariff_fits(tariff: &Tariff, settings: &Settings) -> bool {
 }
 
 /// Checks a ban policy's columns in a settlement. Returns the change of memory, one row per member.
-pub(crate) fn check_ban(
-    columns: &BanColumns,
+pub(crate) fn check_ban<'a>(
+    columns: &'a BanColumns,
     population: usize,
     description: &Description,
     settings: &Settings,
-) -> Result<Vec<u8>, Fault> {
+    mode: Mode,
+) -> Result<Cow<'a, [u8]>, Fault> {
     decide::check_lengths(
         &[
             ("strikes", columns.strikes.len()),
@@ -150,31 +172,38 @@ pub(crate) fn check_ban(
     )?;
     decide::check_standing_codes(&columns.standing)?;
     decide::check_reason_codes(&columns.reasons, description)?;
-    memory_change(&columns.delta, population, description, settings)
+    memory_change(&columns.delta, population, description, settings, mode)
 }
 
 /// Checks a reward policy's columns in a settlement. Returns the change of memory, one row per member.
-pub(crate) fn check_reward(
-    columns: &RewardColumns,
+pub(crate) fn check_reward<'a>(
+    columns: &'a RewardColumns,
     population: usize,
     description: &Description,
     settings: &Settings,
-) -> Result<Vec<u8>, Fault> {
+    mode: Mode,
+) -> Result<Cow<'a, [u8]>, Fault> {
     decide::check_lengths(&[("points", columns.points.len()), ("reasons", columns.reasons.len())], population)?;
     decide::check_reason_codes(&columns.reasons, description)?;
     check_points(&columns.points, settings)?;
-    memory_change(&columns.delta, population, description, settings)
+    memory_change(&columns.delta, population, description, settings, mode)
 }
 
-fn memory_change(
-    delta: &[u8],
+fn memory_change<'a>(
+    delta: &'a [u8],
     population: usize,
     description: &Description,
     settings: &Settings,
-) -> Result<Vec<u8>, Fault> {
+    mode: Mode,
+) -> Result<Cow<'a, [u8]>, Fault> {
+    // In a simulation the change is not deflated, and `plain_delta` has checked its size.
+    if mode == Mode::Simulated {
+        return Ok(Cow::Borrowed(delta));
+    }
     check_delta(delta, population, settings)?;
     let size = population.saturating_mul(description.memory_bytes as usize);
     inflate_delta(delta, size)
+        .map(Cow::Owned)
         .ok_or_else(|| Fault::new(FaultKind::Delta, &format!("the change of memory does not inflate to {size} bytes")))
 }
 
@@ -288,6 +317,18 @@ mod tests {
         let rulings: Vec<_> =
             limit_exclusions(requests, 20, 4, &Settings::default()).iter().map(|(_, ruling)| *ruling).collect();
         assert_eq!(rulings, [Ruling::Allowed, Ruling::Allowed, Ruling::Held]);
+    }
+
+    #[test]
+    fn a_simulation_has_the_same_limit_for_changes_of_memory() {
+        let settings = Settings { delta_base_bytes: 65_536, ..Settings::default() };
+        let noise: Vec<u8> = (0..2_500_u32).flat_map(|at| crate::id::Digest::of(&at.to_le_bytes()).0).collect();
+        for (after, fits) in [(&noise[..58_254], true), (&noise[..65_535], false), (&vec![1; 80_000][..], true)] {
+            let before = vec![0; after.len()];
+            let real = check_delta(&crate::policies::encode_delta(&before, after), 0, &settings);
+            assert_eq!(real.is_ok(), fits);
+            assert_eq!(plain_delta(&before, after, 0, &settings), real.map(|()| after.to_vec()));
+        }
     }
 
     #[test]

@@ -83,7 +83,9 @@ pub mod columns;
 pub mod decide;
 pub mod outlook;
 
+pub mod backtest;
 pub mod shadow;
+pub mod simulation;
 
 pub mod records;
 

@@ -544,10 +544,17 @@ pub fn encode_delta(before: &[u8], after: &[u8]) -> Vec<u8> {
     if before == after {
         return Vec::new();
     }
-    let xor: Vec<u8> = before.iter().zip(after).map(|(a, b)| a ^ b).collect();
+    deflate_delta(&xor(before, after))
+}
+
+pub(crate) fn xor(before: &[u8], after: &[u8]) -> Vec<u8> {
+    before.iter().zip(after).map(|(a, b)| a ^ b).collect()
+}
+
+pub(crate) fn deflate_delta(xor: &[u8]) -> Vec<u8> {
     // The XOR is nearly all zeros. The fastest level compresses it as well as the other levels do, in a tenth of the
     // time.
-    miniz_oxide::deflate::compress_to_vec(&xor, 1)
+    miniz_oxide::deflate::compress_to_vec(xor, 1)
 }
 
 /// Decodes a delta to its XOR of exactly `len` bytes; `None` if the delta is malformed or has another length.

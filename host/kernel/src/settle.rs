@@ -7,6 +7,7 @@
 //! Invariants: every decoded settlement has an outcome. A member that ends the round suspended or banned is not paid. A
 //! member that left, or whose standing an operator changed since the last settlement, is not judged.
 
+use alloc::borrow::Cow;
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
@@ -17,13 +18,14 @@ use crate::command::{Answer, Settle, SlotDecision};
 use crate::decide::{Description, Fault, Slot};
 use crate::features::FeatureLevel;
 use crate::guardrails;
-use crate::id::{Digest, LogIndex, NodeId, RoundId};
+use crate::id::{Digest, NodeId, RoundId};
 use crate::limits::{BLOCK_MEMBERS, PONG_ADDRESS_CHARS};
 use crate::members::{ABSENCE_COUNTED, Member, QueueState, is_printable};
 use crate::outcome::{ClusterEvent, Rejection, Reply, RoundRecord, RowWrite, SlotRecord};
 use crate::policies::{Memory, PolicyRow, SlotState};
 use crate::round::{Presence, Report, fact};
 use crate::settings::Settings;
+use crate::simulation::Mode;
 use crate::state::{Effects, Meta, State};
 use crate::units::Points;
 
@@ -32,9 +34,9 @@ impl State {
         self.check_settlement(settle)?;
         let round = settle.round;
         let now_ms = self.advance_time(settle.now_ms);
-        let mut record = self.new_record(settle, now_ms, fx.index);
+        let mut record = self.new_record(settle, now_ms, fx);
 
-        let mut settlement = self.settlement(settle, &mut record);
+        let mut settlement = self.settlement(settle, &mut record, fx.mode);
         settlement.apply_observations(fx);
         settlement.judge(fx);
         settlement.pay(fx);
@@ -54,10 +56,13 @@ impl State {
             self.activate_scheduled(slot, round.next(), fx);
         }
         self.activate_scheduled_settings(round.next(), fx);
-        self.meta.holdings_digest = self.has_level(FeatureLevel::ONE).then(|| self.holdings_digest());
+        let is_compared = self.has_level(FeatureLevel::ONE) && fx.mode != Mode::Simulated;
+        self.meta.holdings_digest = is_compared.then(|| self.holdings_digest());
 
-        sort_by_number(&mut record);
-        fx.events.push(ClusterEvent::Round(Box::new(record.clone())));
+        if fx.mode == Mode::Stored {
+            sort_by_number(&mut record);
+            fx.events.push(ClusterEvent::Round(Box::new(record.clone())));
+        }
         fx.writes.push(RowWrite::Round(Box::new(record)));
         Ok(Reply::Settled { round })
     }
@@ -90,15 +95,15 @@ impl State {
     }
 
     /// The round's record. The results are still empty; the settlement fills them in.
-    fn new_record(&self, settle: &Settle, now_ms: u64, index: LogIndex) -> RoundRecord {
+    fn new_record(&self, settle: &Settle, now_ms: u64, fx: &Effects) -> RoundRecord {
         let members = self.queue.len();
         let judged = !settle.report.guard_result.is_suspect();
         RoundRecord {
             round: settle.round,
             term: settle.term,
             now_ms,
-            index,
-            digest: settle.digest(),
+            index: fx.index,
+            digest: if fx.mode == Mode::Simulated { Digest::default() } else { settle.digest() },
             guard_result: settle.report.guard_result,
             counts: (0, 0, 0),
             slots: Vec::from([
@@ -118,7 +123,7 @@ impl State {
         }
     }
 
-    fn settlement<'a>(&'a mut self, settle: &'a Settle, record: &'a mut RoundRecord) -> Settlement<'a> {
+    fn settlement<'a>(&'a mut self, settle: &'a Settle, record: &'a mut RoundRecord, mode: Mode) -> Settlement<'a> {
         let [reward, ban, _] = &mut self.slots;
         let (span, accepted) = (self.meta.settings.moves_rounds, ban.row.moves_accepted);
         let round = settle.round;
@@ -126,9 +131,24 @@ impl State {
             let at = member.hot.excluded_at;
             at > accepted && round.since(at) < span
         };
-        let excluded_count = self.members.values().filter(|member| is_counted(member)).count();
-        let rows = self.members.iter_mut().filter(|(_, member)| member.hot.queue_state.is_queued()).collect();
-        Settlement { settle, record, rows, excluded_count, meta: &mut self.meta, reward, ban, policies: &self.policies }
+        let (mut rows, mut excluded_count) = (Vec::with_capacity(self.queue.len()), 0);
+        for (node, member) in &mut self.members {
+            excluded_count += usize::from(is_counted(member));
+            if member.hot.queue_state.is_queued() {
+                rows.push((node, member));
+            }
+        }
+        Settlement {
+            mode,
+            settle,
+            record,
+            rows,
+            excluded_count,
+            meta: &mut self.meta,
+            reward,
+            ban,
+            policies: &self.policies,
+        }
     }
 
     /// Stores the report's data about the supers. A removed super is forgotten when its grace period is over.
@@ -246,6 +266,7 @@ fn slot_record<T>(slot: Slot, decision: &SlotDecision<T>, may_call: bool) -> Slo
 
 /// The data that a settlement reads and changes. Rows, report and columns are all in the order of the queue.
 pub(crate) struct Settlement<'a> {
+    pub mode: Mode,
     pub settle: &'a Settle,
     pub record: &'a mut RoundRecord,
     pub rows: Vec<(&'a NodeId, &'a mut Member)>,
@@ -264,11 +285,11 @@ pub(crate) struct CheckedAnswer<'a, T> {
     pub description: &'a Description,
     pub columns: &'a T,
     /// Change of the policy's memory, one row per member.
-    pub memory_change: Vec<u8>,
+    pub memory_change: Cow<'a, [u8]>,
 }
 
 /// Checks the columns of an answer for a number of members. Returns the change of the policy's memory.
-pub(crate) type Check<T> = fn(&T, usize, &Description, &Settings) -> Result<Vec<u8>, Fault>;
+pub(crate) type Check<T> = for<'a> fn(&'a T, usize, &Description, &Settings, Mode) -> Result<Cow<'a, [u8]>, Fault>;
 
 impl<'a> Settlement<'a> {
     /// Stores the observations of each member.
@@ -378,7 +399,7 @@ impl<'a> Settlement<'a> {
             Answer::NotCalled => return Ok(None),
         };
         let description = &row.description;
-        let change = check(columns, self.rows.len(), description, &self.meta.settings)?;
+        let change = check(columns, self.rows.len(), description, &self.meta.settings, self.mode)?;
         Ok(Some(CheckedAnswer { policy, description, columns, memory_change: change }))
     }
 
@@ -403,14 +424,17 @@ pub(crate) fn apply_memory_change(
     }
     let mut changed_blocks = BTreeSet::new();
     for (xor, (_, member)) in change.chunks_exact(memory.row_bytes).zip(rows) {
-        if xor.iter().all(|byte| *byte == 0) || !applies_to(member) {
+        // Unlike `all`, this has no branch for each byte, and so it is vectorised.
+        if xor.iter().fold(0, |bits, byte| bits | byte) == 0 || !applies_to(member) {
             continue;
         }
         let number = member.profile.number;
-        for (byte, xor) in memory.row_mut(number).into_iter().flatten().zip(xor) {
+        for (byte, xor) in memory.row_mut(number).unwrap_or_default().iter_mut().zip(xor) {
             *byte ^= xor;
         }
-        changed_blocks.insert(number.0 / BLOCK_MEMBERS);
+        if fx.mode != Mode::Simulated {
+            changed_blocks.insert(number.0 / BLOCK_MEMBERS);
+        }
     }
     fx.writes.extend(changed_blocks.into_iter().map(|block| RowWrite::Memory {
         slot,

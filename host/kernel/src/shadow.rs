@@ -10,21 +10,20 @@
 //! after the ban. A claim that was paid in reality takes at most the points that the member has earned in the shadow,
 //! and is never an over-claim there.
 
-use alloc::boxed::Box;
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use crate::columns::DecisionInputs;
 use crate::command::{Amount, Claim, Command, Join, OperateOnce, Operation, Settle};
 use crate::decide::{Fault, Slot, presence};
 use crate::id::{Digest, LogIndex, NodeId, RoundId};
 use crate::members::Member;
-use crate::outcome::{Outcome, Rejection, Reply, RoundRecord, RowWrite};
-use crate::policies::{PolicyRow, ScheduledActivation};
+use crate::outcome::{Outcome, Rejection, RoundRecord, RowWrite};
+use crate::policies::PolicyRow;
 use crate::round::{Bits, Indexed, Report};
+use crate::simulation::{Decide, Mode, Rules, SortedLookup, record};
 use crate::standing::Standing;
-use crate::state::{Effects, State};
+use crate::state::State;
 use crate::units::Points;
 
 /// Maximum number of members whose differences are stored; the first ones that differ are kept.
@@ -34,12 +33,16 @@ pub const TALLY_MEMBERS: usize = 10_000;
 #[derive(Clone, Debug)]
 pub struct Shadow {
     slot: Slot,
-    policy: Digest,
+    /// `None` = the simulation uses the policies of the log, and only its rules differ.
+    policy: Option<Digest>,
+    pub(crate) rules: Rules,
     /// The cluster's state.
-    real: State,
+    pub(crate) real: State,
     /// The simulated state.
-    simulated: State,
+    pub(crate) simulated: State,
     tally: Tally,
+    /// Members that differed after the tally was full, so that each is counted once.
+    unlisted: BTreeSet<NodeId>,
 }
 
 /// The differences between the two states so far.
@@ -132,20 +135,26 @@ impl Shadow {
     /// activation. `state` need not contain the bytes of components.
     #[must_use]
     pub fn begin(state: State, slot: Slot, policy: Digest, row: &PolicyRow) -> Self {
+        let mut shadow = Self { slot, policy: Some(policy), ..Self::with_policies_of_log(state) };
+        shadow.simulated.activate_candidate(slot, policy, row);
+        shadow
+    }
+
+    /// Starts a shadow in which the same policies decide as in reality.
+    pub(crate) fn with_policies_of_log(state: State) -> Self {
         let mut real = state;
         // Drop the records: no policy that can be shadowed sees them.
         (real.batches, real.contents, real.record_index) = Default::default();
-        let mut simulated = real.clone();
-        let mut fx = Effects::default();
-        let next = simulated.meta.settled.next();
-        simulated.policies.entry(policy).or_insert_with(|| row.clone());
-        simulated.slot_mut(slot).row.scheduled = Some(ScheduledActivation::activation(next, policy));
-        simulated.activate_scheduled(slot, next, &mut fx);
-        // Members that the active policy excluded do not count towards the new policy's cap.
-        let settled = simulated.meta.settled;
-        simulated.slot_mut(slot).row.moves_accepted = settled;
-        let tally = Tally { since: settled, ..Tally::default() };
-        Self { slot, policy, real, simulated, tally }
+        let (simulated, tally) = (real.clone(), Tally { since: real.meta.settled, ..Tally::default() });
+        Self {
+            slot: Slot::Ban,
+            policy: None,
+            rules: Rules::default(),
+            real,
+            simulated,
+            tally,
+            unlisted: BTreeSet::new(),
+        }
     }
 
     /// The slot.
@@ -156,8 +165,8 @@ impl Shadow {
 
     /// The policy that is shadowed.
     #[must_use]
-    pub const fn policy(&self) -> Digest {
-        self.policy
+    pub fn policy(&self) -> Digest {
+        self.policy.unwrap_or_default()
     }
 
     /// Index of the last log entry that the shadow applied.
@@ -195,8 +204,18 @@ impl Shadow {
         &mut self,
         index: LogIndex,
         command: &Command,
-        decide: &mut dyn FnMut(DecisionInputs) -> Settle,
+        decide: &mut Decide<'_>,
     ) -> Option<RoundDifference> {
+        self.follow(index, command, decide).map(|(difference, _)| difference)
+    }
+
+    /// Like [`Shadow::apply_entry`], but also returns the outcome of a simulated settlement.
+    pub(crate) fn follow(
+        &mut self,
+        index: LogIndex,
+        command: &Command,
+        decide: &mut Decide<'_>,
+    ) -> Option<(RoundDifference, Outcome)> {
         if self.tally.rollback_round.is_some() {
             return None;
         }
@@ -206,19 +225,20 @@ impl Shadow {
             }
             return None;
         }
-        let order = matches!(command, Command::Settle(_)).then(|| self.real.queue.clone());
-        let outcome = self.real.apply(index, command);
-        match (command, order) {
+        let (order, seed) = (self.real.queue.clone(), self.real.meta.settled_digest);
+        let outcome = self.real.replay(index, command);
+        let settle = if let Command::Settle(settle) = command { Some(settle) } else { None };
+        match (command, settle) {
             // An over-claim is rejected but still costs a penalty, so it has an effect.
             (Command::Claim(claim), _) if matches!(outcome.reply, Err(Rejection::Overclaim { .. })) => {
-                self.simulated.apply(index, &Command::Claim(*claim));
+                self.simulated.apply_in(Mode::Simulated, index, &Command::Claim(*claim));
                 None
             }
             _ if outcome.reply.is_err() => {
                 self.simulated.meta.applied = index;
                 None
             }
-            (Command::Settle(settle), Some(order)) => self.settle(index, settle, &order, &outcome, decide),
+            (_, Some(settle)) => self.settle(index, settle, (&order, seed), &outcome, decide),
             (other, _) => {
                 self.apply_other(index, other);
                 None
@@ -242,7 +262,7 @@ impl Shadow {
         let is_about_the_slot =
             |command: &Command| command.operation().is_some_and(|operation| self.is_about_the_slot(operation));
         match applicable.filter(|command| !is_about_the_slot(command)) {
-            Some(command) => drop(self.simulated.apply(index, &command)),
+            Some(command) => drop(self.simulated.apply_in(Mode::Simulated, index, &command)),
             None => self.simulated.meta.applied = index,
         }
     }
@@ -255,7 +275,7 @@ impl Shadow {
             | Operation::EmergencyActivate { slot, .. }
             | Operation::SetShadow { slot, .. }
             | Operation::SetBuiltin { slot, .. }
-            | Operation::StoreFilePolicy { slot, .. } => *slot == self.slot,
+            | Operation::StoreFilePolicy { slot, .. } => *slot == self.slot && self.policy.is_some(),
             Operation::AcceptRound
             | Operation::Ban { .. }
             | Operation::LiftNodes(_)
@@ -288,35 +308,40 @@ impl Shadow {
         &mut self,
         index: LogIndex,
         settle: &Settle,
-        order: &[NodeId],
+        (order, seed): (&[NodeId], Digest),
         real: &Outcome,
-        decide: &mut dyn FnMut(DecisionInputs) -> Settle,
-    ) -> Option<RoundDifference> {
+        decide: &mut Decide<'_>,
+    ) -> Option<(RoundDifference, Outcome)> {
         self.rejoin_members(index, settle, order);
-        let report = settle.report.reorder(order, &self.simulated.queue);
-        let inputs = DecisionInputs::gather(&self.simulated, report, Vec::new(), settle.now_ms);
-        let settlement = decide(inputs);
-        let simulated = self.simulated.apply(index, &Command::Settle(Box::new(settlement)));
-        let round = self.compare((record(real)?, real), (record(&simulated)?, &simulated));
-        let row = &self.simulated.slot(self.slot).row;
-        if row.active != Some(self.policy) || row.scheduled.is_some_and(|scheduled| scheduled.is_rollback) {
+        let queue = self.simulated.queue.clone();
+        let mut report = settle.report.reorder(order, &queue);
+        // The log has no requests to return of members that are suspended only in the simulation.
+        for (at, (node, member)) in self.simulated.queued().enumerate() {
+            let differs =
+                || self.real.members.get(node).is_some_and(|real| real.hot.excluded_at != member.hot.excluded_at);
+            if member.asks_to_return(self.simulated.meta.settled, report.presence(at)) && differs() {
+                report.return_requests.set(at);
+            }
+        }
+        let simulated = self.simulated.simulate_round(index, report, (settle.now_ms, seed), self.rules, decide);
+        let round = self.compare((record(real)?, real, order), (record(&simulated)?, &simulated, &queue));
+        if self.policy.is_some_and(|policy| self.simulated.rolls_back(self.slot, policy)) {
             self.tally.rollback_round = Some(round.round);
         }
-        Some(round)
+        Some((round, simulated))
     }
 
     /// Lets members join again, in the first round in which they are up, if their simulated ban is over or if they were
     /// removed only in the simulation. The log has no join for them, because they never left in reality.
     fn rejoin_members(&mut self, index: LogIndex, settle: &Settle, order: &[NodeId]) {
-        for (at, node) in order.iter().enumerate() {
-            let settled = self.simulated.meta.settled;
-            let is_over =
-                |member: &Member| member.hot.queue_state.is_out() && member.ban(settled).is_some_and(|ban| ban.is_over);
-            if settle.report.presence.get(at) != Some(&presence::UP)
-                || !self.simulated.members.get(node).is_none_or(is_over)
-            {
-                continue;
-            }
+        let settled = self.simulated.meta.settled;
+        let is_over =
+            |member: &Member| member.hot.queue_state.is_out() && member.ban(settled).is_some_and(|ban| ban.is_over);
+        let mut members = SortedLookup::new(self.simulated.members.iter());
+        let up = order.iter().zip(&settle.report.presence).filter(|(_, code)| **code == presence::UP);
+        let returning: Vec<&NodeId> =
+            up.map(|(node, _)| node).filter(|node| members.get(node).is_none_or(is_over)).collect();
+        for node in returning {
             let Some(profile) = self.real.members.get(node).map(|member| &member.profile) else { continue };
             let join = Join {
                 node: *node,
@@ -328,22 +353,19 @@ impl Shadow {
                 rest: profile.rest.clone(),
                 now_ms: settle.now_ms,
             };
-            let _ = self.simulated.apply(index, &Command::Join(join));
+            let _ = self.simulated.apply_in(Mode::Simulated, index, &Command::Join(join));
         }
     }
 
     fn compare(
         &mut self,
-        (real, real_outcome): (&RoundRecord, &Outcome),
-        (simulated, simulated_outcome): (&RoundRecord, &Outcome),
+        (real, real_outcome, real_queue): (&RoundRecord, &Outcome, &[NodeId]),
+        (simulated, simulated_outcome, simulated_queue): (&RoundRecord, &Outcome, &[NodeId]),
     ) -> RoundDifference {
-        let paid = |record: &RoundRecord, state: &State| -> BTreeMap<NodeId, Points> {
-            let rows = record.members.iter().zip(&record.points).filter(|(_, points)| **points != 0);
-            rows.filter_map(|(number, points)| Some((*state.numbers.get(number)?, Points(*points)))).collect()
-        };
-        let (real_paid, simulated_paid) = (paid(real, &self.real), paid(simulated, &self.simulated));
-        let sum = |paid: &BTreeMap<NodeId, Points>| paid.values().fold(Points::ZERO, |sum, points| sum.plus(*points));
-        let (real_points, simulated_points) = (sum(&real_paid), sum(&simulated_paid));
+        let mut real_paid = SortedLookup::new(real_queue.iter().zip(&real.points));
+        let mut simulated_paid = SortedLookup::new(simulated_queue.iter().zip(&simulated.points));
+        let sum = |paid: &[i64]| paid.iter().fold(Points::ZERO, |sum, points| sum.plus(Points(*points)));
+        let (real_points, simulated_points) = (sum(&real.points), sum(&simulated.points));
         let mut round = RoundDifference {
             round: real.round,
             differing_points: 0,
@@ -352,12 +374,12 @@ impl Shadow {
             simulated_points,
             fault: simulated.slots.iter().find(|part| part.slot == self.slot).and_then(|part| part.fault.clone()),
         };
-        let nodes: alloc::collections::BTreeSet<NodeId> =
-            self.real.members.keys().chain(self.simulated.members.keys()).copied().collect();
-        for node in nodes {
-            let of = |paid: &BTreeMap<NodeId, Points>| paid.get(&node).copied().unwrap_or(Points::ZERO);
-            let (real_points, simulated_points) = (of(&real_paid), of(&simulated_paid));
-            let (real_member, simulated_member) = (self.real.members.get(&node), self.simulated.members.get(&node));
+        let mut real_members = SortedLookup::new(self.real.members.iter());
+        let mut simulated_members = SortedLookup::new(self.simulated.members.iter());
+        while let Some(node) = real_members.next_key().into_iter().chain(simulated_members.next_key()).min() {
+            let of = |paid: Option<&i64>| Points(paid.copied().unwrap_or_default());
+            let (real_points, simulated_points) = (of(real_paid.get(&node)), of(simulated_paid.get(&node)));
+            let (real_member, simulated_member) = (real_members.get(&node), simulated_members.get(&node));
             let standing_of = |member: Option<&Member>| member.map(|member| member.hot.standing);
             let (real_standing, simulated_standing) = (standing_of(real_member), standing_of(simulated_member));
             round.differing_points += u32::from(real_points != simulated_points);
@@ -366,12 +388,11 @@ impl Shadow {
             if !known && real_points == simulated_points && real_standing == simulated_standing {
                 continue;
             }
-            if !known {
-                self.tally.differing_members += 1;
-                if self.tally.members.len() >= TALLY_MEMBERS {
-                    continue;
-                }
+            if !known && self.tally.members.len() >= TALLY_MEMBERS {
+                self.tally.differing_members += u64::from(self.unlisted.insert(node));
+                continue;
             }
+            self.tally.differing_members += u64::from(!known);
             let row = self.tally.members.entry(node).or_insert(MemberDifference {
                 first: real.round,
                 real: None,
@@ -433,8 +454,8 @@ impl Report {
     /// Reorders the report for another queue. Members that are missing from the report are unknown.
     #[must_use]
     pub fn reorder(&self, order: &[NodeId], queue: &[NodeId]) -> Self {
-        // Both queues are in ascending order of key, so a binary search finds a member.
-        let old_positions: Vec<Option<usize>> = queue.iter().map(|node| order.binary_search(node).ok()).collect();
+        let mut positions = SortedLookup::new(order.iter().zip(0..));
+        let old_positions: Vec<Option<usize>> = queue.iter().map(|node| positions.get(node)).collect();
         let new_position = |at: u32| {
             let node = order.get(at as usize)?;
             u32::try_from(queue.binary_search(node).ok()?).ok()
@@ -474,7 +495,7 @@ impl Report {
 }
 
 /// Whether a command concerns only records.
-const fn is_about_records(command: &Command) -> bool {
+pub(crate) const fn is_about_records(command: &Command) -> bool {
     matches!(
         command,
         Command::Order(_)
@@ -485,13 +506,5 @@ const fn is_about_records(command: &Command) -> bool {
     )
 }
 
-/// The record of the round that an entry settled.
-fn record(outcome: &Outcome) -> Option<&RoundRecord> {
-    if !matches!(outcome.reply, Ok(Reply::Settled { .. })) {
-        return None;
-    }
-    outcome.writes.iter().find_map(|write| if let RowWrite::Round(record) = write { Some(&**record) } else { None })
-}
-
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

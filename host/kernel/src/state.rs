@@ -27,6 +27,7 @@ use crate::records::validators::Validators;
 use crate::restore::RestoreHistory;
 use crate::round::SeatRow;
 use crate::settings::Settings;
+use crate::simulation::Mode;
 use crate::units::Points;
 
 /// The single row of cluster-wide values.
@@ -210,6 +211,7 @@ pub struct State {
 #[derive(Debug, Default)]
 pub(crate) struct Effects {
     pub(crate) index: LogIndex,
+    pub(crate) mode: Mode,
     pub(crate) writes: Vec<RowWrite>,
     pub(crate) events: Vec<ClusterEvent>,
     /// Blocks with members that [`Effects::store_hot`] marked as changed.
@@ -224,7 +226,9 @@ pub(crate) struct Effects {
 impl Effects {
     /// Marks a member as changed, so that the part of it that changes each round is stored.
     pub(crate) fn store_hot(&mut self, number: MemberNumber) {
-        self.changed_blocks.insert(number.0 / BLOCK_MEMBERS);
+        if self.mode == Mode::Stored {
+            self.changed_blocks.insert(number.0 / BLOCK_MEMBERS);
+        }
     }
 
     /// Stores the part of a member that does not change in every round.
@@ -263,7 +267,11 @@ impl Effects {
 impl State {
     /// Applies one command of the log. Every command has an outcome.
     pub fn apply(&mut self, index: LogIndex, command: &Command) -> Outcome {
-        let mut fx = Effects { index, ..Effects::default() };
+        self.apply_in(Mode::Stored, index, command)
+    }
+
+    pub(crate) fn apply_in(&mut self, mode: Mode, index: LogIndex, command: &Command) -> Outcome {
+        let mut fx = Effects { index, mode, ..Effects::default() };
         let is_created = self.is_created();
         let reply = match command {
             Command::CreateCluster(create) if !is_created => self.create_cluster(create),

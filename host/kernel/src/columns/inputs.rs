@@ -12,10 +12,11 @@ use crate::decide::{
     Call, Description, Evaluation, Fault, Judgement, Members, Policy, Reward, RoundInput, Slot, check_judgement,
     check_reward,
 };
-use crate::guardrails::{check_delta, check_points};
+use crate::guardrails::{check_delta, check_points, plain_delta};
 use crate::id::Digest;
 use crate::policies::encode_delta;
 use crate::settings::Settings;
+use crate::simulation::Mode;
 
 /// The inputs of one policy, and the settings with which its answer is checked.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -52,7 +53,14 @@ impl Inputs {
     pub fn judge(&self, policy: &dyn Policy) -> Evaluation<Judgement> {
         let run = policy.judge(&self.call());
         let result = run.result.and_then(|judgement| {
-            judgement_delta(&judgement, &self.members, &self.memory, policy.description(), &self.settings)?;
+            judgement_delta(
+                &judgement,
+                &self.members,
+                &self.memory,
+                policy.description(),
+                &self.settings,
+                Mode::Stored,
+            )?;
             Ok(judgement)
         });
         Evaluation { result, fuel: run.fuel, log: run.log }
@@ -65,7 +73,15 @@ impl Inputs {
         let run = policy.reward(&self.call());
         let result = run.result.and_then(|mut reward| {
             let (round, members) = (&self.round, &self.members);
-            reward_delta(&mut reward, round, members, &self.memory, policy.description(), &self.settings)?;
+            reward_delta(
+                &mut reward,
+                round,
+                members,
+                &self.memory,
+                policy.description(),
+                &self.settings,
+                Mode::Stored,
+            )?;
             Ok(reward)
         });
         Evaluation { result, fuel: run.fuel, log: run.log }
@@ -108,9 +124,10 @@ pub(super) fn judgement_delta(
     memory: &[u8],
     description: &Description,
     settings: &Settings,
+    mode: Mode,
 ) -> Result<Vec<u8>, Fault> {
     check_judgement(judgement, members.len(), description)?;
-    memory_delta(memory, &judgement.memory, members.len(), settings)
+    memory_delta(memory, &judgement.memory, members.len(), settings, mode)
 }
 
 /// Checks a reward policy's answer. In a suspect round, removes the points and the changes of memory of members that
@@ -122,16 +139,26 @@ pub(super) fn reward_delta(
     memory: &[u8],
     description: &Description,
     settings: &Settings,
+    mode: Mode,
 ) -> Result<Vec<u8>, Fault> {
     check_reward(reward, members.len(), description)?;
     check_points(&reward.points, settings)?;
     if round.suspect {
         revert_members_not_up(reward, &members.presence, memory);
     }
-    memory_delta(memory, &reward.memory, members.len(), settings)
+    memory_delta(memory, &reward.memory, members.len(), settings, mode)
 }
 
-fn memory_delta(before: &[u8], after: &[u8], population: usize, settings: &Settings) -> Result<Vec<u8>, Fault> {
+fn memory_delta(
+    before: &[u8],
+    after: &[u8],
+    population: usize,
+    settings: &Settings,
+    mode: Mode,
+) -> Result<Vec<u8>, Fault> {
+    if mode == Mode::Simulated {
+        return plain_delta(before, after, population, settings);
+    }
     let delta = encode_delta(before, after);
     check_delta(&delta, population, settings)?;
     Ok(delta)

@@ -12,6 +12,7 @@ use crate::decide::{Description, Evaluation, Fault, LogLine, Policy, check_lengt
 use crate::id::{Digest, NodeId};
 
 use super::certificate::Verdict;
+use super::order::{Batch, BatchContents};
 
 /// The code of a record on which the policy fails: the host refuses the record. No policy may return this code.
 pub const POLICY_FAULT: u16 = u16::MAX;
@@ -62,6 +63,31 @@ impl Review<'_> {
     #[must_use]
     pub fn bytes(&self) -> usize {
         self.records.iter().map(|record| record.body.len()).sum()
+    }
+}
+
+impl Batch {
+    /// The batch as the signing policy sees it.
+    #[must_use]
+    pub const fn context(&self) -> BatchContext {
+        BatchContext { batch: self.number, round: self.round.0, ordered_ms: self.ordered_ms, set_size: self.set_size }
+    }
+}
+
+impl BatchContents {
+    /// The records as the signing policy sees them.
+    #[must_use]
+    pub fn reviewed(&self, first_sequence: u64) -> Vec<ReviewedRecord<'_>> {
+        (first_sequence..)
+            .zip(&self.records)
+            .map(|(sequence, submitted)| ReviewedRecord {
+                sequence,
+                author: submitted.record.author,
+                digest: submitted.record.digest(),
+                expires_ms: submitted.expires_ms,
+                body: submitted.record.body(),
+            })
+            .collect()
     }
 }
 

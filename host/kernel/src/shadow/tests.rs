@@ -1,6 +1,7 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 
 use super::*;
+use crate::columns::DecisionInputs;
 use crate::command::{Answer, AuthMethod, Leave, Operate};
 use crate::decide::{Call, Description, Evaluation, FaultKind, Judgement, Policy, Reward};
 use crate::policies::{ShadowRun, inflate_delta};
@@ -10,13 +11,13 @@ use crate::scripts::world::{SimulatedRound, World, node, policy};
 use crate::settings::Settings;
 
 /// Runs a policy of the transcripts as a [`Policy`].
-struct Native {
+pub(crate) struct Native {
     native: NativePolicy,
     description: Description,
 }
 
 impl Native {
-    fn of(name: &str) -> Self {
+    pub(crate) fn of(name: &str) -> Self {
         let native = NativePolicy::parse(name);
         Self { description: native.description(), native }
     }
@@ -193,7 +194,10 @@ fn a_shadow_of_the_active_policy_has_no_differences() {
         assert_eq!((round.differing_points, round.differing_standings), (0, 0), "{round:?}");
         assert_eq!(cluster.shadow.real, cluster.world.state, "the shadow and the cluster applied the same log");
         assert_eq!(cluster.shadow.simulated.members, cluster.world.state.members);
-        assert_eq!(cluster.shadow.simulated.slots[1].memory, cluster.world.state.slots[1].memory);
+        // A simulation also keeps blocks that are all zero.
+        let mut memory = cluster.shadow.simulated.slots[1].memory.clone();
+        memory.drop_if_zero(0);
+        assert_eq!(memory, cluster.world.state.slots[1].memory);
         bans = cluster.shadow.tally.simulated.banned;
     }
     assert!(bans > 5, "{bans} bans");

@@ -7,7 +7,7 @@ use kernel::decide::Policy as _;
 use kernel::id::Digest;
 use kernel::records::certificate::leaves;
 use kernel::records::order::{Batch, BatchContents};
-use kernel::records::review::{BatchContext, Review, ReviewedRecord, judge, verdicts};
+use kernel::records::review::{Review, judge, verdicts};
 use kernel::records::tree;
 use store::SignPermission;
 use tokio::sync::{oneshot, watch};
@@ -130,26 +130,12 @@ impl Signer {
         loop {
             let Ready { policy, config } = self.prepared(&batch.policy).await;
             let (limits, contents) = (self.lock().limits, Arc::clone(contents));
-            let context = BatchContext {
-                batch: batch.number,
-                round: batch.round.0,
-                ordered_ms: batch.ordered_ms,
-                set_size: batch.set_size,
-            };
+            let context = batch.context();
             let first = batch.first_sequence;
             let reasons = policy.description().reasons.clone();
             let permit = self.inner.evaluation_permits.acquire().await;
             let judged = tokio::task::spawn_blocking(move || {
-                let records: Vec<ReviewedRecord<'_>> = (first..)
-                    .zip(&contents.records)
-                    .map(|(sequence, submitted)| ReviewedRecord {
-                        sequence,
-                        author: submitted.record.author,
-                        digest: submitted.record.digest(),
-                        expires_ms: submitted.expires_ms,
-                        body: submitted.record.body(),
-                    })
-                    .collect();
+                let records = contents.reviewed(first);
                 let policy = policy.with_limits(limits);
                 judge(&policy, &Review { config: &config, context, records: &records })
             });
