@@ -31,7 +31,7 @@ use crate::policy_manager::PolicyManager;
 
 /// Number of rounds whose differences are stored individually.
 pub const RECENT: usize = 100;
-/// Number of rounds in a dry run.
+/// Number of rounds in a dry run on a super. The command line replays longer periods in its own process.
 pub const DRY_ROUNDS: u64 = 100;
 /// Time limit of a dry run, because a client waits for the result. In a large cluster, a dry run covers fewer rounds.
 const DRY_TIME: Duration = Duration::from_secs(15);
@@ -252,6 +252,24 @@ fn decide(inputs: DecisionInputs, find: &dyn Fn(Digest) -> Option<PreparedPolicy
     inputs.run(ban, reward, policy::engine_name()).0
 }
 
+/// The row that the state would contain if the policy were staged after the round `settled`.
+#[must_use]
+pub fn unstaged_row(slot: Slot, admitted: &policy::Admitted, config: &str, settled: RoundId) -> PolicyRow {
+    PolicyRow {
+        slot,
+        component: admitted.component,
+        config: config.to_string(),
+        config_digest: admitted.config_digest,
+        description: admitted.description.clone(),
+        ready_seats: Vec::new(),
+        staged: settled,
+        unused_since: settled,
+        unready_seats: Vec::new(),
+        ready_validators: Vec::new(),
+        unready_validators: Vec::new(),
+    }
+}
+
 /// Repeats the last rounds with an admitted component. `settled` is the last settled round, and `last` the last log
 /// index to apply. `None` if the history contains no round that can be repeated.
 ///
@@ -278,20 +296,7 @@ pub fn dry_run(
             None => from = RoundId(from.0 + DRY_ROUNDS / 10),
         }
     };
-    // The state would contain this row if the component were staged.
-    let row = PolicyRow {
-        slot,
-        component: admitted.component,
-        config: config.to_string(),
-        config_digest: admitted.config_digest,
-        description: admitted.description.clone(),
-        ready_seats: Vec::new(),
-        staged: settled,
-        unused_since: settled,
-        unready_seats: Vec::new(),
-        ready_validators: Vec::new(),
-        unready_validators: Vec::new(),
-    };
+    let row = unstaged_row(slot, admitted, config, settled);
     let mut shadow = Shadow::begin(state, slot, admitted.digest, &row);
     let find = |policy: Digest| {
         let prepared =

@@ -32,6 +32,7 @@ mod commit;
 mod deleted;
 mod disk;
 mod error;
+mod excerpt;
 mod history;
 mod log;
 #[cfg(any(test, feature = "lossy"))]
@@ -58,6 +59,7 @@ use redb::{Database, ReadableDatabase};
 pub use account::AccountLine;
 pub use disk::Disk;
 pub use error::StoreError;
+pub use excerpt::{Excerpt, ExcerptPage, RoundFilter};
 pub use log::{Identity, LogChange, LogFile, LogHead};
 pub use page::{Direction, Page, Seek};
 pub use read::{LineKey, MoveKey};

@@ -23,6 +23,7 @@ mod cors;
 mod entries;
 mod event_stream;
 mod events;
+mod excerpt;
 mod explain;
 mod health;
 pub(crate) mod idempotency;
@@ -79,6 +80,7 @@ use crate::problem::{Code, Problem};
 use access::{AdminAuth, Caller};
 use capacity::{Capacity, ReadLimiter, blocking};
 use input::ReadLevel;
+pub use period::Period;
 use queue_order::QueueOrders;
 use record_keys::RecordKeys;
 use response::{Freshness, ReadResponse};
@@ -176,6 +178,9 @@ fn routes() -> OpenApiRouter<App> {
         .routes(routes!(policies::policies))
         .routes(routes!(stage::stage))
         .routes(routes!(stage::activate))
+        .routes(routes!(excerpt::history_start))
+        .routes(routes!(excerpt::history_entries))
+        .routes(routes!(excerpt::history_component))
         .routes(routes!(shadow::report, shadow::set_shadow))
         .routes(routes!(operate::accept_policy))
         .routes(routes!(operate::rollback))

@@ -39,7 +39,7 @@ fn pack(packer: &mut Packer, command: &Command) -> Result<Vec<u8>, StoreError> {
 }
 
 /// Decodes the command of a row.
-fn unpack(key: u64, row: &[u8]) -> Result<Command, StoreError> {
+pub(crate) fn unpack(key: u64, row: &[u8]) -> Result<Command, StoreError> {
     let mut stored: StoredCommand = decode(TABLE, key, &pack::unpack(TABLE, key, row)?)?;
     if let Command::Settle(settle) = &mut stored.command {
         restore_round_trips(settle, stored.deduplicated);

@@ -73,7 +73,7 @@ pub(crate) fn pack(reader: &ReadTransaction) -> Result<Option<Vec<u8>>, StoreErr
 }
 
 /// Unpacks the state of a row.
-fn unpack(key: u64, row: &[u8]) -> Result<State, StoreError> {
+pub(crate) fn unpack(key: u64, row: &[u8]) -> Result<State, StoreError> {
     let rows: Rows = decode(TABLE, key, &pack::unpack(TABLE, key, row)?)?;
     let unknown = || StoreError::damaged(TABLE, key, "it has an unknown table");
     // Write the rows into tables in memory, so that the code that loads a store can read them.

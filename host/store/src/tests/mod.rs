@@ -3,6 +3,7 @@
 
 mod crash;
 pub(crate) mod draw;
+mod excerpt;
 mod history;
 mod install;
 mod open;
