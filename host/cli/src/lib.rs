@@ -17,7 +17,9 @@ mod commands;
 pub mod demo;
 pub mod failure;
 mod files;
+mod progress_bar;
 mod table;
 pub mod text;
+mod trace;
 
 pub use commands::main;

@@ -9,7 +9,7 @@ use std::cmp::Reverse;
 use csv::{ReaderBuilder, StringRecord};
 
 /// Separators of columns; if several are equally likely, the last one.
-const SEPARATORS: [char; 3] = ['\t', ';', ','];
+pub const SEPARATORS: [char; 3] = ['\t', ';', ','];
 
 /// A table with `N` columns.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -180,7 +180,7 @@ fn pick<const N: usize>(
 }
 
 /// Splits a line into its cells.
-fn split(line: &str, separator: char) -> Cells {
+pub fn split(line: &str, separator: char) -> Cells {
     let delimiter = u8::try_from(separator).map_err(|_| format!("`{separator}` cannot separate columns"))?;
     let line = format!("{}\n", trim_before_quotes(line, separator));
     let mut cells = StringRecord::new();

@@ -15,6 +15,7 @@ mod bombs;
 mod event_source;
 mod support;
 
+mod backtest;
 mod backup;
 mod bans_and_claims;
 mod capture;

@@ -88,14 +88,18 @@ struct SettingOverrides {
 
 impl SettingOverrides {
     fn settings(&self) -> Result<Settings, Failure> {
-        let mut settings = Settings::default();
-        for (key, value) in &self.set {
-            settings.set(key, value).map_err(|error| {
-                Failure::usage(format!("--set {key}={value}: {error}"), "`pingward config show` lists the keys")
-            })?;
-        }
-        Ok(settings)
+        apply_settings(Settings::default(), &self.set)
     }
+}
+
+/// Applies the values of `--set`.
+pub(super) fn apply_settings(mut settings: Settings, changes: &[(String, String)]) -> Result<Settings, Failure> {
+    for (key, value) in changes {
+        settings.set(key, value).map_err(|error| {
+            Failure::usage(format!("--set {key}={value}: {error}"), "`pingward config show` lists the keys")
+        })?;
+    }
+    Ok(settings)
 }
 
 /// Check whether nodes would accept a component: prints `ok` and the digests, or each problem with a fix
@@ -312,7 +316,7 @@ pub(super) fn create_engine() -> Result<policy::Engine, Failure> {
 }
 
 /// A failure that lists the findings: as text, and for programs like the API's problem `not_admitted`.
-fn rejected(message: &str, findings: &policy::Findings) -> Failure {
+pub(super) fn rejected(message: &str, findings: &policy::Findings) -> Failure {
     let lines: String = findings.iter().map(|finding| format!("\n  {finding}")).collect();
     let rows = findings
         .iter()

@@ -6,6 +6,7 @@
 //! json`, it is one line of JSON.
 
 mod author;
+mod backtest;
 mod backup;
 mod capture;
 mod cluster;

@@ -341,7 +341,7 @@ pub fn require_round_slot(slot: kernel::decide::Slot) -> Result<(), Failure> {
         format!(
             "a {slot} policy decides no rounds: it runs on validators when records arrive, and has no rounds to replay"
         ),
-        "test it on your own records with `pingward policy test`, or check it with `pingward policy check`",
+        "try it on the stored records with `pingward policy backtest`, or on your own with `pingward policy test`",
     ))
 }
 

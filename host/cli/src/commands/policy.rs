@@ -7,6 +7,7 @@ use kernel::id::RoundId;
 use serde_json::Value;
 
 use super::author::{Bench, Build, Check, Inspect, New};
+use super::backtest::Backtest;
 use super::block_on;
 use super::capture::Capture;
 use super::operate::{AcceptPolicy, Rollback};
@@ -26,8 +27,9 @@ pub enum Policy {
     Test(Test),
     Bench(Bench),
     Capture(Capture),
+    Backtest(Box<Backtest>),
     List(List),
-    Stage(Stage),
+    Stage(Box<Stage>),
     Status(Status),
     Shadow(ShadowPolicy),
     Activate(Activate),
@@ -45,6 +47,7 @@ impl Policy {
             Self::Test(test) => test.run(),
             Self::Bench(bench) => bench.run(),
             Self::Capture(capture) => block_on(capture.run()),
+            Self::Backtest(backtest) => backtest.run(),
             Self::List(list) => block_on(list.run()),
             Self::Stage(stage) => block_on(stage.run()),
             Self::Status(status) => block_on(status.run()),

@@ -12,6 +12,7 @@ use kernel::text::trim_copied;
 use serde_json::{Value, json};
 
 use super::author::{read_component, read_config};
+use super::backtest::{DryRun, PeriodOptions, dry_run};
 use super::operate::{AdminOptions, reason, require_round_slot, slot};
 use super::output::OutputOptions;
 use super::source::ReadOptions;
@@ -30,7 +31,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward policy stage ban my-ban.wasm --config '{\"ban\":5}' --wait
-  pingward policy stage ban my-ban.wasm --dry-run      # only compare decisions of the last 100 rounds")]
+  pingward policy stage ban my-ban.wasm --dry-run      # only compare decisions over the stored history")]
 pub struct Stage {
     /// The policy's slot
     #[arg(value_parser = slot)]
@@ -40,9 +41,11 @@ pub struct Stage {
     /// The policy's config: JSON, or a file with JSON
     #[arg(long, value_name = "JSON|FILE", default_value = "{}")]
     config: String,
-    /// Stage nothing: run the policy on the last 100 rounds and show which decisions would differ
+    /// Stage nothing: run the policy on the stored history and show which decisions would differ
     #[arg(long)]
     dry_run: bool,
+    #[command(flatten)]
+    period: PeriodOptions,
     /// Wait until every super has compiled the policy, or has failed to; for a signing policy, every validator too
     #[arg(long, conflicts_with = "dry_run")]
     wait: bool,
@@ -61,13 +64,22 @@ pub struct Stage {
 
 impl Stage {
     pub async fn run(self) -> Result<(), Failure> {
-        if self.dry_run {
-            require_round_slot(self.slot)?;
+        if self.period.is_given() && !self.dry_run {
+            return Err(Failure::usage("--since and --until are for a dry run", "add --dry-run, or leave them out"));
         }
         let config = read_config(&self.config)?;
         let component = read_component(&self.file)?;
         // Here `--config` is the policy's config, not the super's.
         let api = AdminOptions::new(self.node_config, self.token_file, self.api, self.output).client()?;
+        if self.dry_run {
+            let (api, component, config) = (api.clone(), component.clone(), config.clone());
+            let run = tokio::task::spawn_blocking(move || dry_run(&api, self.slot, (&component, &config), self.period));
+            match run.await.map_err(|error| Failure::plain(format!("the dry run failed: {error}")))?? {
+                DryRun::Rounds(answer) => return self.output.print(&answer, |answer| dry_run_text(self.slot, answer)),
+                DryRun::Records(answer, text) => return self.output.print(&answer, |_| text + "nothing was staged\n"),
+                DryRun::AskSuper => {}
+            }
+        }
         let route = format!("/v1/policies/{}{}", self.slot, if self.dry_run { "?dry_run=true" } else { "" });
         note(&format!("sending {} KiB to {}", component.len().div_ceil(1_024), api.address()));
         let answer = api.upload(&route, &[("component", &component), ("config", config.as_bytes())]).await?;
@@ -404,7 +416,8 @@ fn shadow_text(slot: Slot, shadow: Option<&Value>) -> String {
             field(member, "standing"),
             field(member, "shadow_standing"),
             field(member, "points"),
-            field(member, "shadow_points"),
+            field(member, "shadow_points")
+                + if member.get("unseen_rounds").and_then(Value::as_u64) > Some(0) { " + unknown" } else { "" },
             field(member, "shadow_reason"),
         ]);
     }

@@ -1,0 +1,57 @@
+//! `pingward policy stage --dry-run`: a backtest of one policy, with the answer of a shadow.
+
+use kernel::backtest::{Score, Trial};
+use kernel::decide::Slot;
+use kernel::simulation::Rules;
+use node::view::ShadowView;
+use serde_json::{Value, json};
+
+use super::candidates::Library;
+use super::history::{History, no_rounds};
+use super::runner::Plan;
+use super::{HOUR_MS, PeriodOptions, Results as _, signing};
+use crate::client::ApiClient;
+use crate::failure::Failure;
+
+/// The result of a dry run.
+pub enum DryRun {
+    /// An answer with the fields of the API's dry run.
+    Rounds(Value),
+    /// The result of a signing policy, as JSON and as text.
+    Records(Value, String),
+    /// The super has no history yet, or is too old to send it. Its own dry run still works.
+    AskSuper,
+}
+
+pub fn dry_run(
+    api: &ApiClient,
+    slot: Slot,
+    (component, config): (&[u8], &str),
+    period: PeriodOptions,
+) -> Result<DryRun, Failure> {
+    let can_ask_super = slot != Slot::Signing && !period.is_given();
+    let mut history = match History::open(api, &period.filter()) {
+        Ok(None) if can_ask_super => return Ok(DryRun::AskSuper),
+        Err(failure) if can_ask_super && failure.code.as_deref() == Some("unknown_route") => {
+            return Ok(DryRun::AskSuper);
+        }
+        history => history?.ok_or_else(no_rounds)?,
+    };
+    let library = Library::new(history.settings(), Some(api.clone()))?;
+    let candidate = library.admit(slot, component, config)?;
+    let state = history.start_state()?;
+    if slot == Slot::Signing {
+        let report = signing::run(history, state, vec![None, Some(candidate)], None)?;
+        return Ok(DryRun::Records(report.json(1_000), report.document(10).text()));
+    }
+    let plan = Plan { rounds: history.rounds(), threads: None, compares_guard: false };
+    let trial = Trial::on_history(state, candidate.row(), Rules::default(), Score::new(plan.rounds, HOUR_MS));
+    let trials = plan.run(vec![trial], &mut history, &library)?;
+    let differences = trials.first().and_then(|pair| pair.guarded.shadow()).map(ShadowView::from_dry_run);
+    let description = &candidate.row.description;
+    let [name, version] =
+        [&description.name, &description.version].map(|text| Some(text).filter(|text| !text.is_empty()));
+    Ok(DryRun::Rounds(
+        json!({ "digest": candidate.digest.to_string(), "name": name, "version": version, "differences": differences }),
+    ))
+}

@@ -1,0 +1,133 @@
+//! Reads the history of a running super, one page at a time.
+
+use kernel::backtest::Step;
+use kernel::command::Command;
+use kernel::id::LogIndex;
+use kernel::settings::Settings;
+use kernel::state::State;
+use store::{Excerpt, ExcerptPage, RoundFilter, StoreError};
+
+use crate::client::ApiClient;
+use crate::commands::block_on;
+use crate::failure::Failure;
+
+/// Maximum size of an answer: more than the largest keyframe.
+const ANSWER_BYTES: usize = 256 << 20;
+/// Attempts of a request that the super rejects as `busy`. Each one waits for capacity on the super.
+const ATTEMPTS: usize = 20;
+/// The lowest priority.
+const NICENESS: i32 = 19;
+
+/// The selected part of history. After [`History::start_state`], it yields the steps of a trial.
+pub struct History {
+    api: ApiClient,
+    excerpt: Excerpt,
+    page: ExcerptPage,
+    /// The last entry that was read.
+    position: LogIndex,
+}
+
+pub fn no_rounds() -> Failure {
+    Failure::new(
+        "the super's history has no round to replay in this period",
+        "change --since or --until; `pingward rounds --after 0` lists the oldest rounds",
+    )
+}
+
+impl History {
+    /// `None` if the super has none of the selected rounds.
+    pub fn open(api: &ApiClient, filter: &RoundFilter) -> Result<Option<Self>, Failure> {
+        let bounds = [
+            ("first_round", filter.first_round),
+            ("last_round", filter.last_round),
+            ("from_ms", filter.from_ms),
+            ("to_ms", filter.to_ms),
+            ("span_ms", filter.span_ms),
+        ];
+        let query: Vec<String> =
+            bounds.into_iter().filter_map(|(name, value)| Some(format!("{name}={}", value?))).collect();
+        let bytes = match fetch(api, format!("/v1/history/start?{}", query.join("&")).trim_end_matches('?')) {
+            Err(failure) if failure.code.as_deref() == Some("unknown_round") => return Ok(None),
+            Err(failure) if failure.code.as_deref() == Some("unknown_route") => {
+                let hint = Some("upgrade the super to this release".into());
+                return Err(Failure { message: "this super is too old to send its history".into(), hint, ..failure });
+            }
+            answer => answer?,
+        };
+        let excerpt = Excerpt::from_bytes(&bytes).map_err(|error| unreadable(&error))?;
+        Ok(Some(Self { api: api.clone(), excerpt, page: ExcerptPage::default(), position: LogIndex(0) }))
+    }
+
+    /// The cluster's present settings.
+    pub const fn settings(&self) -> &Settings {
+        &self.excerpt.settings
+    }
+
+    pub const fn first_round(&self) -> u64 {
+        self.excerpt.first_round.0
+    }
+
+    pub const fn rounds(&self) -> u64 {
+        self.excerpt.last_round.0.saturating_sub(self.first_round()) + 1
+    }
+
+    /// Replays history up to the first selected round. From here on, this thread and its children have a low priority.
+    pub fn start_state(&mut self) -> Result<State, Failure> {
+        // The super often runs on this machine, and its pings must not wait. The result is the same if this fails.
+        let _ = rustix::process::setpriority_process(None, NICENESS);
+        let mut state = self.excerpt.state().map_err(|error| unreadable(&error))?;
+        self.position = state.meta.applied;
+        while state.meta.settled.next() < self.excerpt.first_round {
+            let (index, command) = self.next_entry()?.ok_or_else(no_rounds)?;
+            state.replay(index, &command);
+        }
+        Ok(state)
+    }
+
+    /// The next entry; `None` after the last selected one.
+    pub fn next_entry(&mut self) -> Result<Option<(LogIndex, Command)>, Failure> {
+        if self.position >= self.excerpt.last_index {
+            return Ok(None);
+        }
+        let mut entry = self.page.next();
+        if entry.is_none() {
+            let bytes = fetch(&self.api, &format!("/v1/history/entries?after={}", self.position.0))?;
+            self.page = ExcerptPage::from_bytes(&bytes).map_err(|error| unreadable(&error))?;
+            entry = self.page.next();
+        }
+        let entry = entry.transpose().map_err(|error| unreadable(&error))?;
+        self.position = entry.as_ref().map_or(self.excerpt.last_index, |(index, _)| *index);
+        Ok(entry.filter(|(index, _)| *index <= self.excerpt.last_index))
+    }
+}
+
+impl Iterator for History {
+    type Item = Result<Step, Failure>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        Some(self.next_entry().transpose()?.map(|(index, command)| Step::Entry(index, Box::new(command))))
+    }
+}
+
+/// Downloads a route into memory.
+pub fn fetch(api: &ApiClient, route: &str) -> Result<Vec<u8>, Failure> {
+    let mut attempts = 1;
+    loop {
+        let mut bytes = Vec::new();
+        let mut append = |piece: &[u8]| {
+            if bytes.len() + piece.len() > ANSWER_BYTES {
+                return Err(Failure::new("the answer is too large", "check that --api names a pingward super"));
+            }
+            bytes.extend_from_slice(piece);
+            Ok(())
+        };
+        match block_on(api.download(route, &mut append)) {
+            Err(failure) if failure.code.as_deref() == Some("busy") && attempts < ATTEMPTS => attempts += 1,
+            result => return result.map(|_| bytes),
+        }
+    }
+}
+
+fn unreadable(error: &StoreError) -> Failure {
+    Failure::new(format!("the super's history cannot be decoded: {error}"), "use the same release as the super")
+}

@@ -1,0 +1,274 @@
+//! The tables, plots and notes about ban and reward policies.
+
+use kernel::backtest::{ChangedMember, Exclusions, MemberScore, Sample, Score};
+
+use super::super::document::Section;
+use super::super::plot::{Line, LinePlot, Plot};
+use super::{Entry, Report, Source, unknown_rounds};
+use crate::text::{NONE, format_duration, format_utc, rounds};
+
+const RETURNS: [&str; 4] = ["back soon", "back later", "never back", "unknown"];
+/// After this many suspect rounds in a row, a cluster with default settings asks its operator.
+const LASTING_LOSS_ROUNDS: u32 = 3;
+
+/// A duration without parts that are zero.
+fn time(ms: u64) -> String {
+    let text = format_duration(ms).replace(".0 s", " s");
+    if ms == 0 { "0".into() } else { text.split(" 0 ").next().unwrap_or_default().into() }
+}
+
+/// A row of a table that begins with the policy and the guard.
+fn row(entry: &Entry, has_guard: bool, cells: impl IntoIterator<Item = impl ToString>) -> Vec<String> {
+    let guard = match (has_guard, &entry.unguarded) {
+        (_, None) => "on/off",
+        (true, _) => "on",
+        (false, _) => "off",
+    };
+    [entry.label.clone(), guard.into()].into_iter().chain(cells.into_iter().map(|cell| cell.to_string())).collect()
+}
+
+fn run_label(entry: &Entry, has_guard: bool) -> String {
+    if has_guard { entry.label.clone() } else { format!("{} without guard", entry.label) }
+}
+
+impl Report {
+    /// Each policy with the guard, and without it if that makes a difference.
+    fn runs(&self) -> impl Iterator<Item = (&Entry, bool)> {
+        let runs = self.entries.iter().flat_map(|entry| [(entry, true), (entry, false)]);
+        runs.filter(|(entry, has_guard)| *has_guard || entry.unguarded.is_some())
+    }
+
+    pub(super) fn facts(&self) -> Vec<(&'static str, String)> {
+        let (first, last) = self.rounds();
+        let (suspect, nodes) = self.longest().map_or((0, 0), |score| (score.suspect_rounds, score.members().count()));
+        let (mut facts, active) = match &self.source {
+            Source::History { cluster, .. } => {
+                let rounds = format!("{first} to {last}; {suspect} suspect");
+                (vec![("history", cluster.clone()), ("rounds", rounds)], "what the cluster decided")
+            }
+            Source::Trace { file, settings } => {
+                let (interval, unknown) = (time(file.trace.interval_ms), unknown_rounds(file));
+                let mut facts = vec![
+                    ("trace", format!("{}, read as {}", file.files.join(" with "), file.meaning)),
+                    ("rounds", format!("{first} to {last}, {interval} each; {unknown} unknown, {suspect} suspect")),
+                ];
+                facts.extend(settings.iter().map(|(key, value)| ("setting", format!("{key} = {value}"))));
+                (facts, "the policies of a new cluster")
+            }
+        };
+        facts.extend(
+            self.times().map(|(first, last)| ("period", format!("{} to {}", format_utc(first), format_utc(last)))),
+        );
+        facts.push(("nodes", nodes.to_string()));
+        facts.extend(self.accepts.then(|| ("operator", "accepts at once".into())));
+        for (at, entry) in self.entries.iter().enumerate() {
+            let summary =
+                entry.policy.as_ref().map_or_else(|| format!("{}: {active}", entry.label), |policy| policy.summary());
+            facts.push((if at == 0 { "baseline" } else { "candidate" }, summary));
+        }
+        facts
+    }
+
+    pub(super) fn notes(&self) -> Vec<String> {
+        let mut notes = Vec::new();
+        for (entry, has_guard) in self.runs() {
+            let (label, score) = (run_label(entry, has_guard), entry.score(has_guard));
+            let is_new = has_guard || score.last_fault != entry.guarded.last_fault;
+            if let Some((round, fault)) = score.last_fault.as_ref().filter(|_| is_new) {
+                notes.push(format!(
+                    "{label} failed in {}, last in round {}: {fault}",
+                    rounds(score.faults),
+                    self.round(*round)
+                ));
+            }
+            if let Some(round) = score.rollback_round.filter(|_| is_new) {
+                notes.push(format!(
+                    "the cluster would have rolled {label} back; its figures end with round {}",
+                    self.round(round)
+                ));
+            }
+            let unseen_ms = score.total().unseen_ms;
+            if has_guard && unseen_ms > 0 {
+                notes.push(format!(
+                    "{label}: points for {} are unknown, because really banned nodes were not pinged",
+                    time(unseen_ms)
+                ));
+            }
+        }
+        let any = |test: fn(&Score) -> bool| self.runs().any(|(entry, has_guard)| test(entry.score(has_guard)));
+        if !self.accepts && any(|score| score.held_rounds > 0) {
+            notes.push("in held rounds, the guardrails stopped further exclusions; --accept simulates an operator who allows them".into());
+        }
+        if let Source::Trace { file, .. } = &self.source {
+            if !self.accepts && any(|score| score.longest_suspect_run > LASTING_LOSS_ROUNDS) {
+                notes.push("nobody was judged during a lasting loss of many nodes; --accept simulates an operator who confirms it".into());
+            }
+            let (all, joined) = (file.trace.names.len(), self.longest().map_or(0, |score| score.members().count()));
+            if joined < all {
+                notes.push(format!(
+                    "{} of the trace's {all} nodes never joined; a node joins when it is first up",
+                    all - joined
+                ));
+            }
+        }
+        notes
+    }
+
+    pub(super) fn sections(&self, limit: usize) -> Vec<Section> {
+        let mut sections = vec![
+            self.totals(),
+            self.returns("Bans", |total| total.bans),
+            self.returns("Suspensions", |total| total.suspensions),
+            self.changes(),
+        ];
+        sections.extend(self.entries.iter().filter_map(|entry| self.changed_nodes(entry, limit)));
+        sections
+    }
+
+    fn totals(&self) -> Section {
+        let rows = self.runs().map(|(entry, has_guard)| {
+            let score = entry.score(has_guard);
+            let total = score.total();
+            let counts = [total.warnings, total.suspensions.total, total.bans.total, score.excluded_members()];
+            let rest = [time(total.excluded_ms), time(total.excluded_up_ms), score.held_rounds.to_string()];
+            row(
+                entry,
+                has_guard,
+                [total.points.0.to_string()].into_iter().chain(counts.map(|count| count.to_string())).chain(rest),
+            )
+        });
+        Section {
+            title: "Totals".into(),
+            explanation: "Excluded means suspended or banned. Times are sums over all nodes.".into(),
+            headings: vec![
+                "policy",
+                "guard",
+                "points",
+                "warnings",
+                "suspensions",
+                "bans",
+                "nodes hit",
+                "excluded",
+                "while up",
+                "held rounds",
+            ],
+            rows: rows.collect(),
+            plots: self.plots(),
+            is_list: false,
+        }
+    }
+
+    fn returns(&self, title: &str, select: fn(&MemberScore) -> Exclusions) -> Section {
+        let soon = time(self.longest().map_or(0, |score| score.soon_ms));
+        let (mut rows, mut bars) = (Vec::new(), Vec::new());
+        for (entry, has_guard) in self.runs() {
+            let exclusions = select(&entry.score(has_guard).total());
+            let parts = [exclusions.back_soon, exclusions.back_later, exclusions.never_back, exclusions.unknown()];
+            if exclusions.total > 0 {
+                let share = |part: u64| format!("{part} ({}%)", (part * 100 + exclusions.total / 2) / exclusions.total);
+                rows.push(row(entry, has_guard, [exclusions.total.to_string()].into_iter().chain(parts.map(share))));
+                bars.push((run_label(entry, has_guard), parts));
+            }
+        }
+        Section {
+            title: title.into(),
+            explanation: format!("Back soon: up within {soon}, so probably hit wrongly. Never back: dead anyway."),
+            headings: ["policy", "guard", "total"].into_iter().chain(RETURNS).collect(),
+            rows,
+            plots: vec![Plot::Bars { parts: RETURNS, bars }],
+            is_list: false,
+        }
+    }
+
+    fn changes(&self) -> Section {
+        let rows = self.runs().filter_map(|(entry, has_guard)| {
+            let changes = self.comparison(entry, has_guard)?;
+            Some(row(entry, has_guard, [changes.newly_excluded, changes.spared, changes.paid_more, changes.paid_less]))
+        });
+        Section {
+            title: "Nodes that change side".into(),
+            explanation: "Newly excluded: only the candidate ever excludes them. Spared: only the baseline does."
+                .into(),
+            headings: vec!["policy", "guard", "newly excluded", "spared", "paid more", "paid less"],
+            rows: rows.collect(),
+            ..Section::default()
+        }
+    }
+
+    fn changed_nodes(&self, entry: &Entry, limit: usize) -> Option<Section> {
+        let members = self.comparison(entry, true)?.members;
+        let points =
+            |side: &MemberScore| format!("{}{}", side.points.0, if side.unseen_ms > 0 { " + unknown" } else { "" });
+        let cells = |member: &ChangedMember<'_>| {
+            let node = match self.source {
+                Source::History { .. } => format!("{:.8} {}", self.node(&member.node), member.name()),
+                Source::Trace { .. } => self.node(&member.node),
+            };
+            let first = member.candidate.first_exclusion.as_ref().or(member.baseline.first_exclusion.as_ref());
+            vec![
+                node,
+                member.change.name().replace('_', " "),
+                format!("{} -> {}", points(&member.baseline), points(&member.candidate)),
+                format!("{} -> {}", time(member.baseline.excluded_ms), time(member.candidate.excluded_ms)),
+                first.map_or_else(|| NONE.into(), |(round, reason)| format!("round {}: {reason}", self.round(*round))),
+            ]
+        };
+        let more = if members.len() > limit {
+            format!(" The first {limit} of {}; --limit shows more.", members.len())
+        } else {
+            String::new()
+        };
+        Some(Section {
+            title: format!("Changed nodes under {}", entry.label),
+            explanation: format!("Baseline -> candidate, with the guard.{more}"),
+            headings: vec!["node", "change", "points", "excluded", "first exclusion"],
+            rows: members.iter().take(limit).map(cells).collect(),
+            plots: Vec::new(),
+            is_list: true,
+        })
+    }
+
+    /// The plots over time. Those with and without the guard are side by side, on the same scale.
+    fn plots(&self) -> Vec<Plot> {
+        let samples = self.longest().map_or(&[][..], |score| &score.samples);
+        let tick = |sample: &Sample| match self.times() {
+            Some((first, last)) if last - first >= 5 * 86_400_000 => format!("{:.10}", format_utc(sample.now_ms)),
+            Some((first, last)) if last - first >= 3_600_000 => {
+                format_utc(sample.now_ms).chars().take(16).skip(5).collect()
+            }
+            Some(_) | None => format!("round {}", self.round(sample.round)),
+        };
+        let plot = |title: String, lines: Vec<Line>, scale: &[Line]| {
+            let values = || scale.iter().flat_map(|line| line.values.iter().flatten().copied());
+            let range = (values().min().unwrap_or_default(), values().max().unwrap_or_default());
+            let columns = samples.iter().map(|sample| (tick(sample), sample.suspect)).collect();
+            Plot::Lines(LinePlot { title, lines, range, columns })
+        };
+        let lines = |has_guard: bool, value: fn(&Sample) -> i64| -> Vec<Line> {
+            let values =
+                |entry: &Entry| entry.score(has_guard).samples.iter().map(|sample| Some(value(sample))).collect();
+            self.entries.iter().map(|entry| Line { label: entry.label.clone(), values: values(entry) }).collect()
+        };
+        let up = vec![Line {
+            label: "up; gaps are unknown".into(),
+            values: samples.iter().map(|sample| sample.up.map(i64::from)).collect(),
+        }];
+        let mut points = lines(true, |sample| sample.points.0);
+        let baseline = points.first().map(|line| line.values.clone()).unwrap_or_default();
+        for line in &mut points {
+            line.values = line.values.iter().zip(&baseline).map(|(own, base)| Some((*own)? - (*base)?)).collect();
+        }
+        let mut plots = vec![
+            plot("Nodes that were up".into(), up.clone(), &up),
+            plot("Points paid so far, minus those of the baseline".into(), points.clone(), &points),
+        ];
+        let mut add_pair = |title: &str, value: fn(&Sample) -> i64| {
+            let scale = [lines(true, value), lines(false, value)].concat();
+            plots.push(plot(format!("{title}, with the guard"), lines(true, value), &scale));
+            plots.push(plot(format!("{title}, without the guard"), lines(false, value), &scale));
+        };
+        add_pair("Nodes excluded", |sample| sample.excluded.into());
+        add_pair("Nodes excluded while up", |sample| sample.excluded_up.into());
+        plots
+    }
+}

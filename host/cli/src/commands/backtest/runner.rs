@@ -1,0 +1,158 @@
+//! Runs trials on several threads.
+//!
+//! All trials take one batch of steps before the next batch is read, so history is read once and never fills the memory.
+
+use std::cmp::Reverse;
+use std::num::NonZeroUsize;
+use std::sync::{Mutex, PoisonError};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use kernel::backtest::{Step, Trial};
+use kernel::decide::{Fault, Policy, Slot};
+
+use super::candidates::Library;
+use crate::failure::Failure;
+use crate::progress_bar::ProgressBar;
+
+/// Most rounds in a batch: enough to keep a trial's state in the processor's cache, and few enough for a steady bar.
+const BATCH_ROUNDS: usize = 16;
+/// Most steps of any kind in a batch.
+const BATCH_STEPS: usize = 256;
+
+/// How trials are run.
+pub struct Plan {
+    /// The number of rounds that the steps settle.
+    pub rounds: u64,
+    pub threads: Option<NonZeroUsize>,
+    /// Whether each trial also runs without the guard.
+    pub compares_guard: bool,
+}
+
+/// The trials of one policy.
+pub struct TrialPair {
+    pub guarded: Trial,
+    /// `None` while no round was suspect.
+    pub unguarded: Option<Trial>,
+    /// The time that the guarded trial needed for the last batch.
+    cost: Duration,
+}
+
+/// The work of one trial in one batch.
+struct Job<'a> {
+    trial: &'a mut Trial,
+    /// The place for its copy without the guard, if one is still to be made.
+    fork: Option<&'a mut Option<Trial>>,
+    cost: Option<&'a mut Duration>,
+}
+
+impl Plan {
+    pub fn run(
+        &self,
+        trials: Vec<Trial>,
+        steps: &mut dyn Iterator<Item = Result<Step, Failure>>,
+        library: &Library,
+    ) -> Result<Vec<TrialPair>, Failure> {
+        let mut pairs: Vec<TrialPair> =
+            trials.into_iter().map(|guarded| TrialPair { guarded, unguarded: None, cost: Duration::ZERO }).collect();
+        let mut bar = ProgressBar::new(self.rounds);
+        let is_running = |trial: &Trial| trial.score().rollback_round.is_none();
+        while pairs.iter().any(|pair| pair.unguarded.iter().chain([&pair.guarded]).any(is_running)) {
+            let batch = next_batch(steps)?;
+            if batch.is_empty() {
+                break;
+            }
+            in_parallel(self.jobs(&mut pairs), self.threads, |job| job.run(&batch, library))?;
+            bar.show(pairs.iter().map(|pair| pair.guarded.score().rounds).max().unwrap_or_default());
+        }
+        match pairs.iter().find(|pair| is_running(&pair.guarded) && pair.guarded.score().rounds != self.rounds) {
+            None => Ok(pairs),
+            Some(pair) => Err(Failure::new(
+                format!("round {} cannot be replayed", pair.guarded.state().meta.settled.next()),
+                "use the same release as the super, or leave this round out with --since or --until",
+            )),
+        }
+    }
+
+    /// The jobs of a batch. The slowest come first, so that the threads end at about the same time.
+    fn jobs<'a>(&self, pairs: &'a mut [TrialPair]) -> Vec<Job<'a>> {
+        let mut pairs: Vec<&mut TrialPair> = pairs.iter_mut().collect();
+        pairs.sort_by_key(|pair| Reverse(pair.cost));
+        let mut jobs = Vec::new();
+        for TrialPair { guarded, unguarded, cost } in pairs {
+            let mut fork = None;
+            match unguarded {
+                Some(trial) => jobs.push(Job { trial, fork: None, cost: None }),
+                None => fork = self.compares_guard.then_some(unguarded),
+            }
+            jobs.push(Job { trial: guarded, fork, cost: Some(cost) });
+        }
+        jobs
+    }
+}
+
+impl Job<'_> {
+    fn run(mut self, batch: &[Step], library: &Library) -> Result<(), Failure> {
+        let started = Instant::now();
+        for step in batch {
+            if let Some(fork) = self.fork.as_deref_mut() {
+                *fork = fork.take().or_else(|| self.trial.fork_without_guard(step));
+                fork.iter_mut().try_for_each(|trial| advance(trial, step, library))?;
+            }
+            advance(self.trial, step, library)?;
+        }
+        if let Some(cost) = self.cost {
+            *cost = started.elapsed();
+        }
+        Ok(())
+    }
+}
+
+fn next_batch(steps: &mut dyn Iterator<Item = Result<Step, Failure>>) -> Result<Vec<Step>, Failure> {
+    let (mut batch, mut rounds) = (Vec::new(), 0);
+    while rounds < BATCH_ROUNDS && batch.len() < BATCH_STEPS {
+        let Some(step) = steps.next().transpose()? else { break };
+        rounds += usize::from(step.is_round());
+        batch.push(step);
+    }
+    Ok(batch)
+}
+
+fn advance(trial: &mut Trial, step: &Step, library: &Library) -> Result<(), Failure> {
+    let active =
+        |slot| if step.is_round() && trial.runs_policies() { library.active(trial.state(), slot) } else { Ok(None) };
+    let policies = [active(Slot::Ban)?, active(Slot::Reward)?];
+    let [ban, reward] = policies.each_ref().map(|policy| policy.as_ref().map(|policy| policy as &dyn Policy));
+    let mut failure = None;
+    trial.advance(step, &mut |inputs| {
+        let (settle, _log) = inputs.run(ban, reward, policy::engine_name());
+        let mut faults = settle.ban.answer.fault().into_iter().chain(settle.reward.answer.fault());
+        failure = faults.find(|fault| !fault.kind.is_deterministic()).map(machine_fault);
+        settle
+    });
+    failure.map_or(Ok(()), Err)
+}
+
+/// A fault that depends on this machine ends the backtest, because another run would give another result.
+pub fn machine_fault(fault: &Fault) -> Failure {
+    Failure::new(format!("a policy cannot run on this machine: {fault}"), "try again when the machine is less busy")
+}
+
+/// Does the jobs on this thread and further ones, starting them in their order.
+pub fn in_parallel<J: Send>(
+    jobs: Vec<J>,
+    threads: Option<NonZeroUsize>,
+    work: impl Fn(J) -> Result<(), Failure> + Sync,
+) -> Result<(), Failure> {
+    let threads = threads.or_else(|| thread::available_parallelism().ok()).map_or(1, NonZeroUsize::get).min(jobs.len());
+    let queue = Mutex::new(jobs.into_iter());
+    let next = || queue.lock().unwrap_or_else(PoisonError::into_inner).next();
+    let worker = || std::iter::from_fn(next).try_for_each(&work);
+    thread::scope(|scope| {
+        // If a thread cannot start, the others do its share.
+        let others: Vec<_> =
+            (1..threads).filter_map(|_| thread::Builder::new().spawn_scoped(scope, worker).ok()).collect();
+        worker()?;
+        others.into_iter().try_for_each(|other| other.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
+    })
+}

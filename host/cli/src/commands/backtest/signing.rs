@@ -1,0 +1,183 @@
+//! Runs signing policies on the records in a super's history, and reports their verdicts.
+
+use std::cmp::Reverse;
+use std::num::NonZeroUsize;
+
+use kernel::backtest::signing::{PastBatch, SigningScore, VerdictCounts};
+use kernel::id::NodeId;
+use kernel::records::certificate::Verdict;
+use kernel::state::State;
+use serde_json::{Value, json};
+
+use super::candidates::Candidate;
+use super::document::{Document, Section};
+use super::history::History;
+use super::plot::Plot;
+use super::runner::{in_parallel, machine_fault};
+use super::{ACTIVE, Results};
+use crate::failure::Failure;
+use crate::progress_bar::ProgressBar;
+use crate::text::NONE;
+
+/// Batches that are in memory at a time.
+const BATCHES: usize = 32;
+
+pub struct SigningReport {
+    cluster: String,
+    rounds: (u64, u64),
+    /// The baseline comes first. `None` stands for the sealed verdicts.
+    policies: Vec<(Option<Candidate>, SigningScore)>,
+}
+
+pub fn run(
+    mut history: History,
+    mut state: State,
+    policies: Vec<Option<Candidate>>,
+    threads: Option<NonZeroUsize>,
+) -> Result<SigningReport, Failure> {
+    let first = history.first_round();
+    let mut report = SigningReport {
+        cluster: state.meta.cluster.to_string(),
+        rounds: (first, first + history.rounds() - 1),
+        policies: policies.into_iter().map(|policy| (policy, SigningScore::default())).collect(),
+    };
+    let (mut bar, mut batches) = (ProgressBar::new(history.rounds()), Vec::new());
+    while let Some((index, command)) = history.next_entry()? {
+        batches.extend(PastBatch::replay(&mut state, index, &command));
+        if batches.len() == BATCHES {
+            report.add(&std::mem::take(&mut batches), threads)?;
+        }
+        bar.show(state.meta.settled.0.saturating_sub(first));
+    }
+    report.add(&batches, threads)?;
+    Ok(report)
+}
+
+impl SigningReport {
+    fn add(&mut self, batches: &[PastBatch], threads: Option<NonZeroUsize>) -> Result<(), Failure> {
+        let mut results: Vec<Vec<Vec<Verdict>>> = vec![Vec::new(); batches.len()];
+        in_parallel(batches.iter().zip(&mut results).collect(), threads, |(batch, result)| {
+            for (candidate, _) in &self.policies {
+                result.push(match candidate {
+                    Some(candidate) => {
+                        batch.judge(&candidate.policy, &candidate.row.config).map_err(|fault| machine_fault(&fault))?
+                    }
+                    None => batch.verdicts.clone(),
+                });
+            }
+            Ok(())
+        })?;
+        for (batch, result) in batches.iter().zip(&results) {
+            for ((_, score), verdicts) in self.policies.iter_mut().zip(result) {
+                score.add(batch, verdicts, result.first().unwrap_or(verdicts));
+            }
+        }
+        Ok(())
+    }
+
+    fn records(&self) -> u64 {
+        self.policies.first().map_or(0, |(_, score)| score.total.signed + score.total.refused)
+    }
+}
+
+fn label(policy: Option<&Candidate>) -> String {
+    policy.map_or(ACTIVE, |policy| &policy.label).into()
+}
+
+/// The authors with the most changed verdicts.
+fn changed_authors(score: &SigningScore, limit: usize) -> impl Iterator<Item = (&NodeId, &VerdictCounts)> {
+    let changes = |counts: &VerdictCounts| counts.newly_refused + counts.newly_signed;
+    let mut authors: Vec<_> = score.authors.iter().filter(|(_, counts)| changes(counts) > 0).collect();
+    authors.sort_by_key(|(_, counts)| Reverse(changes(counts)));
+    authors.into_iter().take(limit)
+}
+
+fn reason(verdict: &Verdict) -> Option<&str> {
+    if let Verdict::Refused(reason) = verdict { Some(reason) } else { None }
+}
+
+impl Results for SigningReport {
+    fn json(&self, limit: usize) -> Value {
+        let counts = |counts: &VerdictCounts| {
+            json!({
+                "signed": counts.signed, "refused": counts.refused,
+                "newly_signed": counts.newly_signed, "newly_refused": counts.newly_refused,
+            })
+        };
+        let mut results = self.policies.iter().map(|(policy, score)| {
+            let authors = changed_authors(score, limit)
+                .map(|(author, row)| json!({ "author": author.to_string(), "verdicts": counts(row) }));
+            let records = score.changed.iter().take(limit).map(|record| {
+                json!({
+                    "sequence": record.sequence, "digest": record.digest.to_string(),
+                    "author": record.author.to_string(), "verdict": record.verdict.name(),
+                    "reason": reason(&record.verdict),
+                })
+            });
+            json!({
+                "label": label(policy.as_ref()), "policy": policy.as_ref().map(Candidate::json),
+                "verdicts": counts(&score.total), "reasons": score.reasons,
+                "authors": authors.collect::<Value>(), "records": records.collect::<Value>(),
+            })
+        });
+        json!({
+            "source": { "cluster": self.cluster }, "first_round": self.rounds.0, "last_round": self.rounds.1,
+            "records": self.records(), "baseline": results.next(), "candidates": results.collect::<Value>(),
+        })
+    }
+
+    fn document(&self, limit: usize) -> Document {
+        let section = |title: &str, headings: &[&'static str]| Section {
+            title: title.into(),
+            headings: headings.into(),
+            ..Section::default()
+        };
+        let mut totals = section("Verdicts", &["policy", "signed", "refused", "newly signed", "newly refused"]);
+        let mut reasons = section("Reasons of refusals", &["policy", "records", "reason"]);
+        let mut authors = section(
+            "Authors with the most changes",
+            &["policy", "author", "signed", "refused", "newly signed", "newly refused"],
+        );
+        let mut records =
+            section("First changed records", &["policy", "sequence", "digest", "author", "verdict", "reason"]);
+        let cells = |row: &VerdictCounts| {
+            [row.signed, row.refused, row.newly_signed, row.newly_refused].map(|count| count.to_string())
+        };
+        let short = |id: String| id.trim_start_matches("sha256:").chars().take(8).collect::<String>();
+        let mut facts = vec![
+            ("history", self.cluster.clone()),
+            ("records", format!("{} in the rounds {} to {}", self.records(), self.rounds.0, self.rounds.1)),
+        ];
+        let mut bars = Vec::new();
+        for (at, (policy, score)) in self.policies.iter().enumerate() {
+            let summary =
+                policy.as_ref().map_or_else(|| format!("{ACTIVE}: what the validators sealed"), Candidate::summary);
+            facts.push((if at == 0 { "baseline" } else { "candidate" }, summary));
+            let (label, total) = (label(policy.as_ref()), score.total);
+            totals.rows.push([label.clone()].into_iter().chain(cells(&total)).collect());
+            reasons.rows.extend(
+                score.reasons.iter().map(|(reason, count)| vec![label.clone(), count.to_string(), reason.clone()]),
+            );
+            for (author, row) in changed_authors(score, limit) {
+                authors.rows.push([label.clone(), short(author.to_string())].into_iter().chain(cells(row)).collect());
+            }
+            for record in score.changed.iter().take(limit) {
+                records.rows.push(vec![
+                    label.clone(),
+                    record.sequence.to_string(),
+                    short(record.digest.to_string()),
+                    short(record.author.to_string()),
+                    record.verdict.name().into(),
+                    reason(&record.verdict).unwrap_or(NONE).into(),
+                ]);
+            }
+            let (refused, signed) = (total.refused - total.newly_refused, total.signed - total.newly_signed);
+            bars.push((label, [total.newly_refused, refused, total.newly_signed, signed]));
+        }
+        totals
+            .plots
+            .push(Plot::Bars { parts: ["newly refused", "still refused", "newly signed", "still signed"], bars });
+        let notes = (self.records() == 0).then(|| "no record was sealed in these rounds".into()).into_iter().collect();
+        Document { facts, notes, sections: vec![totals, reasons, authors, records] }
+    }
+}

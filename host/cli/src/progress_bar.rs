@@ -1,0 +1,44 @@
+//! A progress bar on standard error. It appears only in a terminal, so logs and pipes stay clean.
+
+use std::io::IsTerminal as _;
+use std::time::{Duration, Instant};
+
+use crate::text::{format_duration, write_note};
+
+const BAR_CHARS: u64 = 24;
+const REDRAW_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Shows how many rounds are done. The line is erased when the bar is dropped.
+pub struct ProgressBar {
+    total: u64,
+    started: Instant,
+    drawn: Instant,
+    /// The length of the longest line so far.
+    width: usize,
+}
+
+impl ProgressBar {
+    pub fn new(total: u64) -> Self {
+        Self { total: total.max(1), started: Instant::now(), drawn: Instant::now(), width: 0 }
+    }
+
+    pub fn show(&mut self, done: u64) {
+        if self.drawn.elapsed() < REDRAW_INTERVAL || done == 0 || !std::io::stderr().is_terminal() {
+            return;
+        }
+        let (done, total) = (done.min(self.total), self.total);
+        let bar: String = (0..BAR_CHARS).map(|at| if at < done * BAR_CHARS / total { '#' } else { '-' }).collect();
+        let left = format_duration((self.started.elapsed().as_millis() as u64).saturating_mul(total - done) / done);
+        let line = format!("[{bar}] {done} of {total} rounds, {left} left");
+        (self.drawn, self.width) = (Instant::now(), self.width.max(line.len()));
+        write_note(&format!("\r{line:0$}", self.width));
+    }
+}
+
+impl Drop for ProgressBar {
+    fn drop(&mut self) {
+        if self.width > 0 {
+            write_note(&format!("\r{}\r", " ".repeat(self.width)));
+        }
+    }
+}

@@ -1,0 +1,89 @@
+//! `pingward policy backtest` on a trace, and on the rounds and records of a running super.
+
+use std::path::Path;
+
+use serde_json::{Value, json};
+
+use crate::support::{
+    Site, find_member, get, last_round, run, run_err, run_ok, until, wait_for_round, wait_for_standing,
+};
+
+const STRICT: &str = r#"builtin:ban-strikes={"warn":1,"suspend":1,"ban":1,"ban_rounds":2}"#;
+
+fn component(path: &str) -> String {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(path).to_string_lossy().into()
+}
+
+fn backtest(folder: &Path, arguments: &[&str]) -> Value {
+    serde_json::from_str(&run_ok(folder, &[&["policy", "backtest", "-o", "json"], arguments].concat())).unwrap()
+}
+
+#[test]
+fn a_trace_gives_the_same_report_with_any_number_of_threads() {
+    let folder = tempfile::tempdir().unwrap();
+    let folder = folder.path();
+    // One node misses hour 3, one dies in hour 5, and the monitor fails in hour 20.
+    let row = |hour| format!("{hour},{},{},{2},{2}\n", hour != 3 && hour != 20, hour < 5, hour != 20);
+    std::fs::write(folder.join("t.csv"), format!("hour,<script>,dead,a,b\n{}", (0..40).map(row).collect::<String>()))
+        .unwrap();
+    let failing = component(r#"tests/misbehave/misbehave.wasm={"act":"panic"}"#);
+    let [(result, page), second] = ["1", "3"].map(|threads| {
+        let result =
+            backtest(folder, &[STRICT, &failing, "--trace", "t.csv", "--html", "r.html", "--threads", threads]);
+        (result, std::fs::read_to_string(folder.join("r.html")).unwrap())
+    });
+    assert_eq!((&result, &page), (&second.0, &second.1));
+    assert!(page.contains("&lt;script&gt;") && !page.contains("<script") && page.contains("<svg"));
+    let (strict, failing) = (&result["candidates"][0], &result["candidates"][1]["with_guard"]);
+    assert_eq!(
+        strict["with_guard"]["bans"],
+        json!({ "total": 2, "back_soon": 1, "back_later": 0, "never_back": 1, "unknown": 0 })
+    );
+    assert_eq!(strict["without_guard"]["bans"]["back_soon"], 4);
+    let changed = &strict["with_guard"]["changes"]["nodes"][0];
+    assert_eq!((&changed["node"], &changed["change"]), (&json!("<script>"), &json!("newly_excluded")));
+    assert_eq!((&failing["rollback_round"], &failing["changes"]), (&json!(3), &Value::Null));
+    let (_, error) = run_err(folder, &["policy", "backtest", STRICT, "--trace", "t.csv", "--html", "t.csv"]);
+    assert!(error.contains("is not the report of a backtest"), "{error}");
+}
+
+#[test]
+fn policies_are_tried_on_the_rounds_and_records_of_a_super() {
+    let folder = tempfile::tempdir().unwrap();
+    let site = Site::of_super(folder.path(), "super-1", 500, "");
+    let _super = site.start();
+    let (steady, validator) =
+        (Site::of_follower(folder.path(), "steady", &site), Site::of_validator(folder.path(), "validator-1", &site));
+    let (_others, victim) =
+        ([steady.start(), validator.start()], Site::of_follower(folder.path(), "victim", &site).start());
+    site.add_validator(&validator);
+    for name in ["steady", "victim"] {
+        until("points", || find_member(&site.api, name).filter(|member| member["earned"].as_i64() > Some(0)));
+    }
+    victim.kill();
+    std::fs::write(steady.folder.join("note.txt"), "some text").unwrap();
+    until("a sealed record", || {
+        run(&steady.folder, &["record", "submit", "note.txt", "--config", "node.toml"]).status.success().then_some(())
+    });
+    wait_for_standing(&site.api, "victim", "banned");
+    wait_for_round(&site.api, last_round(&site.api) + 1);
+
+    let (mild, last) = (r#"{"warn":99,"suspend":99,"ban":99}"#, last_round(&site.api));
+    let until = format!("--until={last}");
+    let result = backtest(&site.folder, &["builtin:ban-strikes", &format!("builtin:ban-strikes={mild}"), &until]);
+    let [real, same, milder] =
+        [&result["baseline"], &result["candidates"][0], &result["candidates"][1]].map(|entry| &entry["with_guard"]);
+    let rounds = get(&site.api, &format!("/v1/rounds?after=0&limit={last}"));
+    let issued: i64 = rounds["rounds"].as_array().unwrap().iter().map(|round| round["issued"].as_i64().unwrap()).sum();
+    assert_eq!((&real["points"], &real["bans"]["total"]), (&json!(issued), &json!(1)), "{result}");
+    assert_eq!(same["changes"]["changed_nodes"], 0, "{result}");
+    assert!(milder["changes"]["spared"].as_u64() > Some(0) && milder["unseen_ms"].as_u64() > Some(0), "{result}");
+
+    let file = component("plugins/prebuilt/ban-strikes.wasm");
+    let text = site.run_ok(&["policy", "stage", "ban", &file, "--config", mild, "--dry-run", "--since=3", &until]);
+    assert!(text.contains(&format!("(3 to {last})")) && text.contains("+ unknown"), "{text}");
+
+    let result = backtest(&site.folder, &[r#"builtin:sign-basic={"max_bytes":4}"#]);
+    assert!(result["records"].as_u64() > Some(0), "{result}");
+    assert_eq!(result["candidates"][0]["verdicts"]["newly_refused"], result["records"]);
+}
