@@ -6,6 +6,7 @@
 //! cargo run --release --bin bench -- settle
 //! cargo run --release --bin bench --features bench/scripts -- rules
 //! cargo run --release --bin bench -- load
+//! cargo run --release --bin bench -- backtest
 //! cargo run --release --bin bench -- commits
 //! cargo run --release --bin bench -- absent
 //! cargo run --release --bin bench -- records
@@ -15,6 +16,7 @@
 #![forbid(unsafe_code)]
 
 mod absent;
+mod backtest;
 mod cluster;
 mod commits;
 mod explain;
@@ -53,6 +55,8 @@ enum Command {
     Load,
     /// Measure explanations and early warnings in a large cluster.
     Explain(explain::Options),
+    /// Measure a backtest of a month under four policies, with one thread and with all cores.
+    Backtest(backtest::Options),
     /// Measure commits per second of three supers over loopback, proposed on the leader and on another super.
     Commits(commits::Options),
     /// Stop one of three supers while the others settle rounds, and measure how long it needs to catch up.
@@ -78,6 +82,7 @@ fn main() -> anyhow::Result<ExitCode> {
         Command::Rules(options) => rules::run(&options)?,
         Command::Load => load::run()?,
         Command::Explain(options) => explain::run(&options)?,
+        Command::Backtest(options) => backtest::run(&options)?,
         Command::Commits(options) => commits::run(&options).map(|()| true)?,
         Command::Absent(options) => absent::run(&options)?,
         Command::Records(options) => records::run(&options)?,

@@ -26,6 +26,7 @@ const PAGES: &[&str] = &[
     "host/docs/explain.md",
     "host/docs/policies.md",
     "host/docs/records.md",
+    "host/docs/backtests.md",
     "host/docs/api.md",
     "host/docs/performance.md",
 ];
@@ -263,6 +264,7 @@ fn check_output(line: &str, printed: &str) {
             &["nothing was staged", "rounds", "shadow"]
         }
         _ if line.starts_with("pingward policy stage") => &["my-ban-rule", "1 of 1 super;"],
+        _ if line.starts_with("pingward policy backtest") => &["baseline", "newly "],
         _ if line.starts_with("pingward policy status") => &["ready", "my-ban-rule"],
         _ if line.starts_with("pingward policy shadow my") => &["runs beside the active ban policy from round"],
         _ if line.starts_with("pingward policy shadow ban") => &["shadow"],
