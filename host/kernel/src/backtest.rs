@@ -170,11 +170,9 @@ fn recorded_sighting(real: &State, node: &NodeId) -> Sighting {
     if hot.queue_state.is_queued() {
         return hot.presence.into();
     }
-    // After a ban, a live follower waits up to a tenth longer, and then needs some rounds to connect.
-    let reconnect_rounds = hot.until.since(hot.left_at) / 10 + real.meta.settings.grace_rounds;
     match member.ban(settled) {
         _ if hot.left_at == settled || hot.queue_state == QueueState::OutOutdated => Sighting::Unknown,
-        Some(ban) if settled <= ban.until.plus(reconnect_rounds) => Sighting::InRealBan,
+        Some(_) if !member.stays_away_after_ban(&real.meta) => Sighting::InRealBan,
         Some(_) | None => Sighting::Down,
     }
 }

@@ -6,9 +6,9 @@
 //! rounds.
 //!
 //! The shadow has less data where the two states diverge. A member that is banned in reality is not pinged, so the
-//! shadow sees it as unknown. A member that is banned only in the shadow returns in the first round in which it is up
-//! after the ban. A claim that was paid in reality takes at most the points that the member has earned in the shadow,
-//! and is never an over-claim there.
+//! shadow sees it as unknown, and as down if it stays away after the ban. A member that is banned only in the shadow
+//! returns in the first round in which it is up after the ban. A claim that was paid in reality takes at most the points
+//! that the member has earned in the shadow, and is never an over-claim there.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
@@ -20,10 +20,9 @@ use crate::id::{Digest, LogIndex, NodeId, RoundId};
 use crate::members::Member;
 use crate::outcome::{Outcome, Rejection, RoundRecord, RowWrite};
 use crate::policies::PolicyRow;
-use crate::round::{Bits, Indexed, Report};
 use crate::simulation::{Decide, Mode, Rules, SortedLookup, record};
 use crate::standing::Standing;
-use crate::state::State;
+use crate::state::{Meta, State};
 use crate::units::Points;
 
 /// Maximum number of members whose differences are stored; the first ones that differ are kept.
@@ -315,14 +314,7 @@ impl Shadow {
         self.rejoin_members(index, settle, order);
         let queue = self.simulated.queue.clone();
         let mut report = settle.report.reorder(order, &queue);
-        // The log has no requests to return of members that are suspended only in the simulation.
-        for (at, (node, member)) in self.simulated.queued().enumerate() {
-            let differs =
-                || self.real.members.get(node).is_some_and(|real| real.hot.excluded_at != member.hot.excluded_at);
-            if member.asks_to_return(self.simulated.meta.settled, report.presence(at)) && differs() {
-                report.return_requests.set(at);
-            }
-        }
+        self.simulated.complete_report(&mut report, &self.real);
         let simulated = self.simulated.simulate_round(index, report, (settle.now_ms, seed), self.rules, decide);
         let round = self.compare((record(real)?, real, order), (record(&simulated)?, &simulated, &queue));
         if self.policy.is_some_and(|policy| self.simulated.rolls_back(self.slot, policy)) {
@@ -406,7 +398,7 @@ impl Shadow {
             row.reason = simulated_member.map_or_else(String::new, |member| member.profile.reason.clone());
             row.real_points = row.real_points.plus(real_points);
             row.simulated_points = row.simulated_points.plus(simulated_points);
-            row.unobserved_rounds += u64::from(is_unobserved(real_member, simulated_member, real.round));
+            row.unobserved_rounds += u64::from(is_unobserved(real_member, simulated_member, &self.real.meta));
         }
         let tally = &mut self.tally;
         tally.rounds += 1;
@@ -425,10 +417,11 @@ impl Shadow {
 }
 
 /// Whether the member was not pinged in a round because it is banned in reality, but not in the simulation.
-fn is_unobserved(real: Option<&Member>, simulated: Option<&Member>, round: RoundId) -> bool {
+fn is_unobserved(real: Option<&Member>, simulated: Option<&Member>, meta: &Meta) -> bool {
     let is_banned = |member: &Member| member.hot.standing == Standing::Banned;
     // In the round of the ban itself the member was still pinged.
-    real.is_some_and(|real| is_banned(real) && real.hot.queue_state.is_out() && real.hot.left_at < round)
+    real.filter(|real| !real.stays_away_after_ban(meta))
+        .is_some_and(|real| is_banned(real) && real.hot.queue_state.is_out() && real.hot.left_at < meta.settled)
         && simulated.is_some_and(|simulated| !is_banned(simulated))
 }
 
@@ -447,50 +440,6 @@ impl ShadowTotals {
         self.held += u64::from(record.held) + u64::from(record.deferred);
         self.clamped += u64::from(record.clamped);
         self.faults += record.slots.iter().filter(|part| part.slot == slot && part.fault.is_some()).count() as u64;
-    }
-}
-
-impl Report {
-    /// Reorders the report for another queue. Members that are missing from the report are unknown.
-    #[must_use]
-    pub fn reorder(&self, order: &[NodeId], queue: &[NodeId]) -> Self {
-        let mut positions = SortedLookup::new(order.iter().zip(0..));
-        let old_positions: Vec<Option<usize>> = queue.iter().map(|node| positions.get(node)).collect();
-        let new_position = |at: u32| {
-            let node = order.get(at as usize)?;
-            u32::try_from(queue.binary_search(node).ok()?).ok()
-        };
-        fn column<T: Copy>(from: &[T], old_positions: &[Option<usize>], missing: T) -> Vec<T> {
-            old_positions.iter().map(|old| old.and_then(|at| from.get(at).copied()).unwrap_or(missing)).collect()
-        }
-        let mut returns = Bits::zeros(queue.len());
-        for (at, old) in old_positions.iter().enumerate() {
-            if old.is_some_and(|old| self.return_requests.get(old)) {
-                returns.set(at);
-            }
-        }
-        let addresses = self.addresses.iter();
-        let seats = self.seats.iter().map(|seat| {
-            let rtt = if seat.rtt.is_empty() { Vec::new() } else { column(&seat.rtt, &old_positions, 0) };
-            crate::round::SeatReport { rtt, ..seat.clone() }
-        });
-        Self {
-            round: self.round,
-            term: self.term,
-            presence: column(&self.presence, &old_positions, presence::UNKNOWN),
-            facts: column(&self.facts, &old_positions, 0),
-            pinged: column(&self.pinged, &old_positions, 0),
-            answered: column(&self.answered, &old_positions, 0),
-            data: column(&self.data, &old_positions, 0),
-            addresses: addresses
-                .filter_map(|address| {
-                    Some(Indexed { index: new_position(address.index)?, value: address.value.clone() })
-                })
-                .collect(),
-            return_requests: returns,
-            seats: seats.collect(),
-            guard_result: self.guard_result,
-        }
     }
 }
 

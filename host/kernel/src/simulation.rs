@@ -10,14 +10,14 @@ use core::iter::Peekable;
 
 use crate::columns::DecisionInputs;
 use crate::command::{AuthMethod, Command, Operate, Operation, Settle};
-use crate::decide::Slot;
+use crate::decide::{Slot, presence};
 use crate::id::{Digest, LogIndex, NodeId, RoundId};
-use crate::members::Member;
+use crate::members::{Member, QueueState};
 use crate::outcome::{Outcome, RoundRecord, RowWrite};
 use crate::policies::{PolicyRow, ScheduledActivation};
-use crate::round::{Presence, Report};
+use crate::round::{Bits, Indexed, Presence, Report, fact};
 use crate::standing::Standing;
-use crate::state::{Effects, State};
+use crate::state::{Effects, Meta, State};
 
 /// Runs the active policies of a simulation on their inputs, and builds the settlement.
 pub type Decide<'a> = dyn FnMut(DecisionInputs) -> Settle + 'a;
@@ -66,6 +66,25 @@ impl State {
         row.active != Some(policy) || row.scheduled.is_some_and(|scheduled| scheduled.is_rollback)
     }
 
+    /// Adds to a real report what supers would have seen of the members whose simulated standing is another one.
+    pub(crate) fn complete_report(&self, report: &mut Report, real: &Self) {
+        for (at, (node, member)) in self.queued().enumerate() {
+            let (presence, real_member) = (report.presence(at), || real.members.get(node));
+            if member.asks_to_return(self.meta.settled, presence)
+                && real_member().is_some_and(|other| other.hot.excluded_at != member.hot.excluded_at)
+            {
+                report.return_requests.set(at);
+            }
+            // Otherwise a milder policy would never judge a dead member that the real one has banned.
+            if presence == Presence::Unknown
+                && real_member().is_some_and(|other| other.stays_away_after_ban(&real.meta))
+                && let (Some(code), Some(facts)) = (report.presence.get_mut(at), report.facts.get_mut(at))
+            {
+                (*code, *facts) = (Presence::Down.code(), fact::ABSENT);
+            }
+        }
+    }
+
     /// Decides and settles the next round.
     pub(crate) fn simulate_round(
         &mut self,
@@ -98,9 +117,61 @@ impl State {
 }
 
 impl Member {
+    /// Whether the member's ban is over, and a live follower would have connected again by now.
+    pub(crate) fn stays_away_after_ban(&self, meta: &Meta) -> bool {
+        // A follower waits up to a tenth longer than its ban, and then needs some rounds to connect.
+        let reconnect_rounds = self.hot.until.since(self.hot.left_at) / 10 + meta.settings.grace_rounds;
+        self.hot.queue_state == QueueState::Out
+            && self.ban(meta.settled).is_some_and(|ban| meta.settled > ban.until.plus(reconnect_rounds))
+    }
+
     /// Whether the member's follower asks to end its suspension, in the round after `settled`.
     pub(crate) fn asks_to_return(&self, settled: RoundId, presence: Presence) -> bool {
         self.hot.standing == Standing::Suspended && self.hot.until <= settled && presence == Presence::Up
+    }
+}
+
+impl Report {
+    /// Reorders the report for another queue. Members that are missing from the report are unknown.
+    #[must_use]
+    pub fn reorder(&self, order: &[NodeId], queue: &[NodeId]) -> Self {
+        let mut positions = SortedLookup::new(order.iter().zip(0..));
+        let old_positions: Vec<Option<usize>> = queue.iter().map(|node| positions.get(node)).collect();
+        let new_position = |at: u32| {
+            let node = order.get(at as usize)?;
+            u32::try_from(queue.binary_search(node).ok()?).ok()
+        };
+        fn column<T: Copy>(from: &[T], old_positions: &[Option<usize>], missing: T) -> Vec<T> {
+            old_positions.iter().map(|old| old.and_then(|at| from.get(at).copied()).unwrap_or(missing)).collect()
+        }
+        let mut returns = Bits::zeros(queue.len());
+        for (at, old) in old_positions.iter().enumerate() {
+            if old.is_some_and(|old| self.return_requests.get(old)) {
+                returns.set(at);
+            }
+        }
+        let addresses = self.addresses.iter();
+        let seats = self.seats.iter().map(|seat| {
+            let rtt = if seat.rtt.is_empty() { Vec::new() } else { column(&seat.rtt, &old_positions, 0) };
+            crate::round::SeatReport { rtt, ..seat.clone() }
+        });
+        Self {
+            round: self.round,
+            term: self.term,
+            presence: column(&self.presence, &old_positions, presence::UNKNOWN),
+            facts: column(&self.facts, &old_positions, 0),
+            pinged: column(&self.pinged, &old_positions, 0),
+            answered: column(&self.answered, &old_positions, 0),
+            data: column(&self.data, &old_positions, 0),
+            addresses: addresses
+                .filter_map(|address| {
+                    Some(Indexed { index: new_position(address.index)?, value: address.value.clone() })
+                })
+                .collect(),
+            return_requests: returns,
+            seats: seats.collect(),
+            guard_result: self.guard_result,
+        }
     }
 }
 

@@ -297,6 +297,12 @@ fn a_member_that_is_banned_in_reality_is_unknown_to_the_shadow() {
     assert_eq!(tally.members[&node("B")].unobserved_rounds, 1, "B was still pinged in the round that banned it");
     cluster.round(&[]);
     assert_eq!(cluster.shadow.tally().members[&node("B")].unobserved_rounds, 2);
+    // After four rounds of the ban and three of grace, B would have been back if it were alive.
+    for _ in 0..10 {
+        cluster.round(&[]);
+    }
+    assert_eq!(cluster.shadow.tally().members[&node("B")].unobserved_rounds, 7);
+    assert_eq!(cluster.shadow.simulated.members[&node("B")].hot.presence, Presence::Down);
 }
 
 #[test]
