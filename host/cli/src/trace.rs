@@ -139,6 +139,12 @@ impl Nodes {
         if name.is_empty() {
             return Err(Failure::new("the row has no node", "name the node in every row, or delete the row"));
         }
+        if ["total", "totals", "sum", "grand total"].iter().any(|word| name.eq_ignore_ascii_case(word)) {
+            return Err(Failure::new(
+                format!("`{name}` looks like a sum of other rows or columns"),
+                "delete it, or rename the node",
+            ));
+        }
         if name.len() > NAME_BYTES || name.contains(char::is_control) {
             let hint = format!("use one line of at most {NAME_BYTES} bytes; is a quote not closed?");
             return Err(Failure::new(format!("{} is not the name of a node", cells::quote(name)), hint));

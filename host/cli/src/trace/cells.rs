@@ -101,6 +101,14 @@ impl Clock {
             self.has_read_date = true;
             let with_date = || date_ms(&format!("{} {text}", row.cell(column.date?)));
             unix_ms(text).or_else(|| date_ms(text)).or_else(with_date).ok_or_else(|| {
+                if let Some(problem) = column
+                    .unit
+                    .filter(|_| !text.contains(['/', ':']))
+                    .and_then(|_| whole_number(text).err())
+                    .filter(|_| text.len() <= 60 && !text.contains(char::is_control))
+                {
+                    return Failure::new(problem, "write a whole number, such as 1200");
+                }
                 let is_ambiguous = text.find('/').is_some_and(|at| at <= 2);
                 wrong(if is_ambiguous {
                     "has a format that begins with the day or the month, depending on the region"
@@ -139,8 +147,13 @@ fn date_ms(text: &str) -> Option<u64> {
 /// A date with an optional time of day, in a format that has only one meaning.
 fn civil_time(text: &str) -> Option<DateTime> {
     text.parse().ok().or_else(|| {
-        let (date, time) = text.split_once(' ').unwrap_or((text, "0:00"));
-        let dates = ["%Y-%m-%d", "%Y/%m/%d", "%d.%m.%Y", "%d-%b-%Y"].into_iter();
+        let (date, time) = match text.split_once(':') {
+            Some((head, _)) => text.split_at_checked(head.rfind(' ')?)?,
+            None => (text, "0:00"),
+        };
+        let date = date.trim_end_matches([' ', ',']);
+        let dates = ["%Y-%m-%d", "%Y/%m/%d", "%d.%m.%Y", "%d-%b-%Y", "%d %b %Y", "%d %B %Y", "%b %d, %Y", "%B %d, %Y"]
+            .into_iter();
         let date = dates.filter_map(|format| Date::strptime(format, date).ok()).find(|date| date.year() >= 1970)?;
         let mut times = ["%H:%M:%S%.f", "%H:%M", "%I:%M:%S %p", "%I:%M %p"].into_iter();
         Some(date.to_datetime(times.find_map(|format| Time::strptime(format, time.trim()).ok())?))

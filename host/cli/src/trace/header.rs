@@ -114,6 +114,10 @@ impl Layout {
             let status = find(cells, STATUS);
             return (status.is_some() || others.len() == 1).then_some(Self::Long { node, time, status });
         }
+        // A status without a node could be the checks of many nodes.
+        if find(cells, STATUS).is_some() {
+            return None;
+        }
         // A line such as `Date:,2026-01-31` is a title.
         let is_title = cells.iter().any(|cell| cell.ends_with(':'));
         let names: BTreeSet<&String> = others.iter().map(|(_, name)| name).collect();

@@ -21,7 +21,7 @@ fn letters(file: &TraceFile) -> String {
 #[test]
 fn every_layout_is_read() {
     for (text, expected) in [
-        ("node,round,status\nb,1,up\na,1,1\na,2,0\na,2,1\na,4,DOWN\nb,2,ok\n", "a:++?- b:++??"),
+        ("node,round,status\nb,1,up\na,1,1\na,2,0\na,2,1\na,4,DOWN\nb,2,ok\nb,4,1\n", "a:++?- b:++?+"),
         ("Uptime\r\n\r\nMinute;a;b\r\n0;1;\r\n;;\r\n1;0;1\r\n", "a:+- b:?+"),
         ("hour\thost\n0\ta\n1\ta\n1\tb\n2\tb\n", "a:++- b:?++"),
         ("node,up_from_hour,down_at_hour\na,0,2\na,1,3\nb,1,2\nb,2,4\n", "a:+++- b:?+++"),
@@ -46,6 +46,7 @@ fn times_have_many_formats() {
         "2022-03-01 06:00 UTC",
         "2022/3/1 6:00 AM",
         "01.03.2022 06:00:00",
+        "Mar 1, 2022 06:00",
         "1646114400",
         "1646114400.0",
         "1646114400000",
@@ -81,6 +82,9 @@ fn an_error_names_the_cause_and_the_line() {
         ("", "no header", "t.csv"),
         ("node,start,end\na,1,2\n", "no header", "t.csv"),
         ("node,hour,reachable\na,1,0\n", "no header", "t.csv"),
+        ("hour,status\n1,up\n1,down\n", "no header", "t.csv"),
+        ("node,hour,up\na,1,1\nTotal,1,1\n", "looks like a sum", ":3"),
+        ("node,hour,up\na,1.000,1\n", "can be 1000 or a fraction", ":2"),
         ("node,hour,up\n", "no rows", "t.csv"),
         ("node,hour,up\r\na,1,1\r\n\r\na,2,maybe\r\n", "`maybe` is not a status", ":4"),
         ("node,time,up\na,01/02/2026 10:00,1\n", "day or the month", ":2"),

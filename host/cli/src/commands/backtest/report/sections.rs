@@ -32,7 +32,7 @@ fn run_label(entry: &Entry, has_guard: bool) -> String {
 }
 
 impl Report {
-    /// Each policy with the guard, and without it if that makes a difference.
+    /// Each policy with the guard, and without it if a round was suspect.
     fn runs(&self) -> impl Iterator<Item = (&Entry, bool)> {
         let runs = self.entries.iter().flat_map(|entry| [(entry, true), (entry, false)]);
         runs.filter(|(entry, has_guard)| *has_guard || entry.unguarded.is_some())
@@ -90,7 +90,7 @@ impl Report {
             let unseen_ms = score.total().unseen_ms;
             if has_guard && unseen_ms > 0 {
                 notes.push(format!(
-                    "{label}: points for {} are unknown, because really banned nodes were not pinged",
+                    "{label}: points for {} are unknown, because nodes are not pinged in a real ban",
                     time(unseen_ms)
                 ));
             }
@@ -244,16 +244,15 @@ impl Report {
             let columns = samples.iter().map(|sample| (tick(sample), sample.suspect)).collect();
             Plot::Lines(LinePlot { title, lines, range, columns })
         };
-        let lines = |has_guard: bool, value: fn(&Sample) -> i64| -> Vec<Line> {
-            let values =
-                |entry: &Entry| entry.score(has_guard).samples.iter().map(|sample| Some(value(sample))).collect();
+        let lines = |has_guard: bool, value: fn(&Sample) -> Option<i64>| -> Vec<Line> {
+            let values = |entry: &Entry| entry.score(has_guard).samples.iter().map(value).collect();
             self.entries.iter().map(|entry| Line { label: entry.label.clone(), values: values(entry) }).collect()
         };
         let up = vec![Line {
             label: "up; gaps are unknown".into(),
             values: samples.iter().map(|sample| sample.up.map(i64::from)).collect(),
         }];
-        let mut points = lines(true, |sample| sample.points.0);
+        let mut points = lines(true, |sample| Some(sample.points.0));
         let baseline = points.first().map(|line| line.values.clone()).unwrap_or_default();
         for line in &mut points {
             line.values = line.values.iter().zip(&baseline).map(|(own, base)| Some((*own)? - (*base)?)).collect();
@@ -262,13 +261,15 @@ impl Report {
             plot("Nodes that were up".into(), up.clone(), &up),
             plot("Points paid so far, minus those of the baseline".into(), points.clone(), &points),
         ];
-        let mut add_pair = |title: &str, value: fn(&Sample) -> i64| {
+        let mut add_pair = |title: &str, value: fn(&Sample) -> Option<i64>| {
             let scale = [lines(true, value), lines(false, value)].concat();
             plots.push(plot(format!("{title}, with the guard"), lines(true, value), &scale));
             plots.push(plot(format!("{title}, without the guard"), lines(false, value), &scale));
         };
-        add_pair("Nodes excluded", |sample| sample.excluded.into());
-        add_pair("Nodes excluded while up", |sample| sample.excluded_up.into());
+        add_pair("Nodes excluded", |sample| Some(sample.excluded.into()));
+        add_pair("Nodes excluded while up", |sample| {
+            sample.up.filter(|_| !sample.suspect).map(|_| sample.excluded_up.into())
+        });
         plots
     }
 }
