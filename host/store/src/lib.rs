@@ -33,6 +33,7 @@ mod commit;
 mod deleted;
 mod disk;
 mod error;
+mod excerpt;
 mod history;
 mod log;
 #[cfg(any(test, feature = "lossy"))]
@@ -60,6 +61,7 @@ pub use account::AccountLine;
 pub use audit::{HistoryRows, PackedCommand, PackedRound, unpack_command, unpack_state};
 pub use disk::Disk;
 pub use error::StoreError;
+pub use excerpt::{Excerpt, ExcerptPage, RoundFilter};
 pub use log::{Identity, LogChange, LogFile, LogHead};
 pub use page::{Direction, Page, Seek};
 pub use read::{LineKey, MoveKey};

@@ -27,6 +27,7 @@ const PAGES: &[&str] = &[
     "host/docs/policies.md",
     "host/docs/records.md",
     "host/docs/audit.md",
+    "host/docs/backtests.md",
     "host/docs/api.md",
     "host/docs/forecast.md",
     "host/docs/performance.md",
@@ -268,6 +269,7 @@ fn check_output(line: &str, printed: &str) {
             &["nothing was staged", "rounds", "shadow"]
         }
         _ if line.starts_with("pingward policy stage") => &["my-ban-rule", "1 of 1 super;"],
+        _ if line.starts_with("pingward policy backtest") => &["baseline", "newly "],
         _ if line.starts_with("pingward policy status") => &["ready", "my-ban-rule"],
         _ if line.starts_with("pingward policy shadow my") => &["runs beside the active ban policy from round"],
         _ if line.starts_with("pingward policy shadow ban") => &["shadow"],

@@ -7,6 +7,7 @@
 
 mod audit;
 mod author;
+mod backtest;
 mod backup;
 mod capture;
 mod cluster;
