@@ -118,7 +118,7 @@ impl DecisionInputs {
             settings_version: meta.settings_version,
             state_index: meta.applied,
             settings: settings.clone(),
-            members: columns(state, &report),
+            members: columns(state, &report, now_ms),
             ban_policy,
             ban,
             reward_policy,
@@ -295,7 +295,7 @@ fn revert_members_not_up(reward: &mut Reward, presence: &[u8], before: &[u8]) {
 }
 
 /// The columns that every policy gets. In a suspect round, members that are not up are shown as unknown.
-fn columns(state: &State, report: &Report) -> Members {
+fn columns(state: &State, report: &Report, now_ms: u64) -> Members {
     let mut m = Members::with_capacity(report.len());
     let suspect = report.guard_result.is_suspect();
     let observations =
@@ -325,7 +325,8 @@ fn columns(state: &State, report: &Report) -> Members {
         m.group.push(profile.network_group);
         let newer = if profile.version > ProtocolVersion::OURS { flag::NEWER_VERSION } else { 0 };
         let returns = if report.return_requests.get(at) { flag::ASKED_TO_RETURN } else { 0 };
-        m.flags.push(newer | returns);
+        let maintenance = if state.is_in_maintenance(member, now_ms) { flag::MAINTENANCE } else { 0 };
+        m.flags.push(maintenance | newer | returns);
     }
     m
 }

@@ -9,6 +9,7 @@ use minicbor::{Decode, Encode};
 
 use crate::features::FeatureLevel;
 use crate::id::{ClusterId, LogIndex, NodeId, ProtocolVersion, Term};
+use crate::owner::OwnerRequest;
 use crate::records::order::Order;
 use crate::records::seal::Seal;
 use crate::records::validators::{Evidence, PolicyReadiness, ValidatorConnected};
@@ -114,6 +115,9 @@ pub enum Command {
     /// Stores a statement that a quorum of the validators has signed. From feature level 3 on.
     #[n(70)]
     SealStatement(#[n(0)] Box<SealStatement>),
+    /// A request that the owner of a member has signed. From feature level 3 on.
+    #[n(80)]
+    Owner(#[n(0)] Box<OwnerRequest>),
 }
 
 /// See [`Command::CreateCluster`].

@@ -15,6 +15,14 @@ pub const CLAIM_TYPE: &str = "application/vnd.pingward.claim+json";
 
 /// A transfer between wallets.
 pub const TRANSFER_TYPE: &str = "application/vnd.pingward.transfer+json";
+/// An owner's declaration of maintenance.
+pub const MAINTENANCE_TYPE: &str = "application/vnd.pingward.maintenance+json";
+/// An owner's request to end or cancel maintenance.
+pub const MAINTENANCE_END_TYPE: &str = "application/vnd.pingward.maintenance-end+json";
+/// An owner's request to retire a node.
+pub const RETIREMENT_TYPE: &str = "application/vnd.pingward.retirement+json";
+/// An owner's objection to a ban or suspension.
+pub const OBJECTION_TYPE: &str = "application/vnd.pingward.objection+json";
 /// A user's record.
 pub const RECORD_TYPE: &str = "application/vnd.pingward.record";
 /// Records that a node forwards.

@@ -44,6 +44,7 @@
 //! - Each ban is stored with its [`grounds`](crate::grounds).
 //! - The log stores statements that a quorum of the validators has signed. See [`statement`](crate::statement).
 //! - Settlements count each member's uptime and failures. See [`reliability`](crate::reliability).
+//! - Owners can declare maintenance, retire a member and object to a ban. See [`owner`](crate::owner).
 
 use core::fmt;
 

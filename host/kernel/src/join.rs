@@ -35,6 +35,9 @@ impl State {
             return Err(HelloRejection::WrongCluster { ours, ancestors: self.ancestors_for(&hello.cluster) });
         }
         let existing = self.members.get(&join.node);
+        if existing.and_then(Member::retirement).is_some() {
+            return Err(HelloRejection::Retired);
+        }
         if !meta.settings.accept_versions.accepts(join.version) {
             return Err(HelloRejection::Outdated { accept: meta.settings.accept_versions.to_string() });
         }
@@ -93,6 +96,9 @@ impl State {
             return Err(Rejection::OutdatedVersion { accept: settings.accept_versions.to_string() });
         }
         let existing = self.members.get(&join.node);
+        if existing.and_then(Member::retirement).is_some() {
+            return Err(Rejection::Retired);
+        }
         if let Some(Ban { until, reason, .. }) = existing.and_then(|member| member.active_ban(self.meta.settled)) {
             return Err(Rejection::Banned { until, reason: reason.into() });
         }
@@ -200,6 +206,7 @@ impl State {
                 decided_by: None,
                 claim: None,
                 hellos: (settled, 0),
+                owner: None,
             };
             self.members.insert(join.node, Member::new(profile));
         }
@@ -350,7 +357,7 @@ impl State {
 impl Meta {
     /// Subtracts the join of a member that does not enter the queue after all. Otherwise one key that joins and leaves
     /// repeatedly would use up the joins of all others.
-    fn release_join(&mut self, member: &Member) {
+    pub(crate) fn release_join(&mut self, member: &Member) {
         if let Some(restored) =
             self.restored.as_mut().filter(|_| member.hot.excused_absence_rounds == REMOVED_BY_RESTORE)
         {

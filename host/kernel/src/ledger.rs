@@ -221,6 +221,21 @@ impl State {
         Ok(Reply::Claimed(claimed))
     }
 
+    /// Moves all earned points of a retired member to its own wallet.
+    pub(crate) fn pay_out_retired(&mut self, node: NodeId, now_ms: u64, fx: &mut Effects) {
+        let Some(member) = self.members.get_mut(&node).filter(|member| member.hot.earned > Points::ZERO) else {
+            return;
+        };
+        let points = core::mem::take(&mut member.hot.earned);
+        member.hot.claimed = member.hot.claimed.plus(points);
+        fx.store_hot(member.profile.number);
+        let wallet = self.wallets.entry(node).or_default();
+        wallet.credit(points);
+        fx.writes.push(RowWrite::Wallet(node, Some(*wallet)));
+        let line = self.ledger_line(LineKind::Claim, Account::Earned(node), Account::Wallet(node), points, now_ms);
+        fx.add_line(LedgerLine { reason: "the node was retired".into(), ..line });
+    }
+
     /// Uses up the claim's sequence number and stores the answer for retries.
     fn store_answer(&mut self, claim: &Claim, answer: ClaimAnswer, fx: &mut Effects) {
         let round = self.meta.settled;

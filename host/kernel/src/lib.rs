@@ -71,6 +71,7 @@ pub mod policies;
 pub mod compensate;
 pub mod idempotency;
 pub mod operate;
+pub mod owner;
 pub mod preview;
 pub mod remove;
 pub mod tags;

@@ -84,6 +84,24 @@ pub const SIGNED_EXPIRY_MS: u64 = 24 * HOUR_MS;
 /// Claims of one key that go through the log between two settlements. An over-claim of a key that has earned nothing
 /// costs nothing, but is still a log entry, a row of history and an event.
 pub const CLAIMS_ROUND: u32 = 8;
+
+/// Requests of a member's owner that take effect between two settlements, so that an owner cannot fill the log.
+pub const OWNER_REQUESTS_ROUND: u32 = 8;
+
+/// The quota of maintenance applies to every period of this length.
+pub const MAINTENANCE_PERIOD_MS: u64 = 30 * 24 * HOUR_MS;
+
+/// How far ahead maintenance may start. A later start is probably a typing error.
+pub const MAINTENANCE_AHEAD_MS: u64 = 90 * 24 * HOUR_MS;
+
+/// Most stored maintenance windows of a member: enough for one a day, in the last period and as far ahead as possible.
+pub const MAINTENANCE_WINDOWS: usize = 128;
+
+/// Longest text of an objection or of its answer, bytes. Both are part of the state.
+pub const OBJECTION_BYTES: usize = 1_000;
+
+/// Time after a rejected objection in which the owner cannot object to the same decision again.
+pub const OBJECTION_PAUSE_MS: u64 = 24 * HOUR_MS;
 /// An empty wallet is dropped after this time.
 pub const EMPTY_WALLET_MS: u64 = 24 * HOUR_MS;
 /// If a leader's clock deviates from the cluster's time by more than this, the leader ignores its clock and adds the

@@ -3,6 +3,7 @@
 //! A member's row survives disconnecting, rejoining and bans. It is forgotten when the member has been out of the queue
 //! for `forget_days` and has no earned points. See `protocol.md#joining`.
 
+use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::vec::Vec;
 
@@ -11,6 +12,7 @@ use minicbor::{Decode, Encode};
 use crate::command::{Amount, Ip, Join};
 use crate::id::{Digest, Genesis, MemberNumber, NodeId, ProtocolVersion, RoundId};
 use crate::outcome::{Claimed, Rejection};
+use crate::owner::OwnerData;
 use crate::reliability::Tally;
 use crate::round::Presence;
 use crate::standing::Standing;
@@ -112,6 +114,9 @@ pub struct Profile {
     #[n(16)]
     #[cbor(default)]
     pub hellos: (RoundId, u32),
+    /// Maintenance, retirement and objection; `None` until the owner's first request.
+    #[n(17)]
+    pub owner: Option<Box<OwnerData>>,
 }
 
 /// The last claim of a node. Its answer is stored, so that a retry gets the same one.
@@ -363,6 +368,8 @@ pub enum HelloRejection {
         /// The invalid field and how to correct it.
         what: String,
     },
+    /// The owner has retired the node.
+    Retired,
 }
 
 impl HelloRejection {
@@ -379,6 +386,7 @@ impl HelloRejection {
             | Self::PortTaken
             | Self::WrongRole
             | Self::SameKey { .. }
+            | Self::Retired
             | Self::Malformed { .. } => return 0,
         };
         // Followers wait up to a tenth longer, so that they do not all return at once. After that, a super pings them
@@ -400,6 +408,7 @@ impl HelloRejection {
             Self::SlowDown { .. } => "slow_down",
             Self::WrongRole => "wrong_role",
             Self::SameKey { .. } => "same_key",
+            Self::Retired => "retired",
             Self::Malformed { .. } => "malformed",
         }
     }

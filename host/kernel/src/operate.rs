@@ -36,6 +36,9 @@ impl State {
             Operation::AcceptMoves(slot) => self.accept_moves(*slot, decision, fx),
             Operation::Ban { node, rounds } => self.ban_node(*node, *rounds, decision, fx),
             Operation::LiftNodes(nodes) => self.lift_nodes(nodes, decision, fx),
+            Operation::AnswerObjection { node, accepted, reason } => {
+                self.answer_objection(*node, *accepted, reason, decision, fx)
+            }
             Operation::LiftPolicy { policy, since } => self.lift_policy(*policy, *since, decision, fx),
             Operation::Compensate(lines) => self.compensate(lines, None, decision, fx),
             Operation::CompensateOnce { key, lines } => self.compensate(lines, Some(*key), decision, fx),

@@ -17,6 +17,7 @@ use crate::id::{Digest, LogIndex, MemberNumber, NodeId, RoundId, Term};
 use crate::idempotency::AnsweredRequest;
 use crate::ledger::Wallet;
 use crate::members::{Hot, Profile};
+use crate::owner::OwnerChange;
 use crate::policies::{PolicyRow, SlotRow};
 use crate::records::order::{Batch, BatchContents, OrderResult};
 use crate::records::validators::Validators;
@@ -250,6 +251,15 @@ pub enum ClusterEvent {
         round: RoundId,
         /// Number of suspect rounds in a row.
         rounds: u32,
+    },
+    /// An owner's request took effect, or an operator answered an objection.
+    Owner {
+        /// The member.
+        node: NodeId,
+        /// Cluster time, ms since 1970.
+        now_ms: u64,
+        /// The effect.
+        change: OwnerChange,
     },
     /// The leader changed.
     Leader {

@@ -27,6 +27,7 @@ impl State {
         let mut forgotten = Vec::new();
         for (node, member) in &mut self.members {
             let rounds_absent = member.rounds_absent(round);
+            let has_unexpired_request = member.has_unexpired_request(stamp_ms);
             let hot = &mut member.hot;
             let before = hot.queue_state;
             hot.queue_state = match before {
@@ -51,6 +52,7 @@ impl State {
                 disconnected.push(*node);
             } else if hot.earned == Points::ZERO
                 && rounds_absent > keep_rounds
+                && !has_unexpired_request
                 // If rounds have become longer, the member may have left less than `forget_days` ago. It must not be
                 // forgotten while its last claim can be retried, because the retry would count as a new claim.
                 && member.profile.claim.as_ref().is_none_or(|claim| claim.expires_ms <= stamp_ms)

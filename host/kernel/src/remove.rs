@@ -44,6 +44,9 @@ impl State {
         if member.profile.claim.as_ref().is_some_and(|claim| claim.expires_ms > self.meta.stamp_ms) {
             return Some("its last claim can still be repeated: retry in a day".into());
         }
+        if member.has_unexpired_request(self.meta.stamp_ms) {
+            return Some("a signed request of its owner has not expired yet: retry later, at most a day".into());
+        }
         let rounds_absent = member.rounds_absent(settled);
         (rounds_absent < MIN_ROUNDS_ABSENT).then(|| {
             format!("it has left only now: retry after round {}", settled.plus(MIN_ROUNDS_ABSENT - rounds_absent))

@@ -137,6 +137,7 @@ settings! {
     51 statement_rounds: "statements.rounds", number, 0, 1_000_000, 360, "rounds between two statements of all balances and standings, which the validators sign; 0 = none";
     52 prior_failures_milli: "forecast.prior_failures_milli", number, 1, 1_000_000, 175, "failures that each node is assumed to start with, thousandths";
     53 prior_hours_milli: "forecast.prior_hours_milli", number, 1, 1_000_000, 750, "hours up that each node is assumed to start with, thousandths";
+    54 maintenance_minutes: "guardrails.maintenance_minutes", number, 0, 10_080, 480, "maintenance that an owner may declare for a member in any 30 days, minutes; 0 = none";
 }
 
 fn default_versions() -> VersionRange {

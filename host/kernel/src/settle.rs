@@ -342,12 +342,14 @@ impl<'a> Settlement<'a> {
         }
     }
 
-    /// Pays the reward policy's points and applies its tariff. Members with an outdated version get nothing. In a
+    /// Pays the reward policy's points and applies its tariff. Outdated and retired members get nothing. In a
     /// suspect round, only members that are up are paid.
     fn pay(&mut self, fx: &mut Effects) {
         let suspect = self.settle.report.guard_result.is_suspect();
         let is_included = move |member: &Member| {
-            member.hot.queue_state != QueueState::Outdated && (!suspect || member.hot.presence == Presence::Up)
+            member.hot.queue_state != QueueState::Outdated
+                && member.retirement().is_none()
+                && (!suspect || member.hot.presence == Presence::Up)
         };
         let answer =
             match self.check_answer(self.reward.row.active, &self.settle.reward.answer, guardrails::check_reward) {

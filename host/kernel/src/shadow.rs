@@ -278,6 +278,7 @@ impl Shadow {
             Operation::AcceptRound
             | Operation::Ban { .. }
             | Operation::LiftNodes(_)
+            | Operation::AnswerObjection { .. }
             | Operation::LiftPolicy { .. }
             | Operation::Compensate(_)
             | Operation::CompensateOnce { .. }

@@ -28,8 +28,8 @@ use crate::reliability::{Calendar, PastBlock};
 use crate::restore::RestoreHistory;
 use crate::round::SeatRow;
 use crate::settings::Settings;
-use crate::statement::StatementLink;
 use crate::simulation::Mode;
+use crate::statement::StatementLink;
 use crate::units::Points;
 
 /// The single row of cluster-wide values.
@@ -293,6 +293,7 @@ impl State {
             Command::ReportOutdated(outdated) => self.mark_outdated(outdated, &mut fx),
             Command::Settle(settle) => self.settle(settle, &mut fx),
             Command::Claim(claim) => self.claim(claim, &mut fx),
+            Command::Owner(request) => self.apply_owner_request(request, &mut fx),
             Command::Operate(operate) => self.operate(operate, &mut fx),
             Command::Chunk(chunk) => self.store_chunk(chunk, &mut fx),
             Command::Stage(stage) => self.stage(stage, &mut fx),

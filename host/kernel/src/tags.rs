@@ -65,6 +65,7 @@ impl State {
             Operation::AcceptRound
             | Operation::Ban { .. }
             | Operation::LiftNodes(_)
+            | Operation::AnswerObjection { .. }
             | Operation::LiftPolicy { .. }
             | Operation::Compensate(_)
             | Operation::CompensateOnce { .. }

@@ -247,8 +247,8 @@ impl Case {
                 let message = format!("round \"{round}\" must have {members} members, like the first round");
                 return Err(self.error_at(at, message));
             }
-            if let Some(letter) = presence.chars().find(|letter| !"+-?".contains(*letter)) {
-                return Err(self.error_at(at, format!("round \"{round}\": `{letter}` is not one of + - ?")));
+            if let Some(letter) = presence.chars().find(|letter| !"+-?m".contains(*letter)) {
+                return Err(self.error_at(at, format!("round \"{round}\": `{letter}` is not one of + - ? m")));
             }
             if times.is_none_or(|times| times == 0) {
                 let message =

@@ -230,6 +230,7 @@ fn read_refusal(refusal: pb::Refusal) -> Result<HelloRejection, Malformed> {
         Why::Full(why) => HelloRejection::Full { what: check_super_text(why.what)?, retry_ms: why.retry_ms },
         Why::SlowDown(why) => HelloRejection::SlowDown { retry_ms: why.retry_ms },
         Why::WrongRole(pb::refusal::WrongRole {}) => HelloRejection::WrongRole,
+        Why::Malformed(why) if why.retired => HelloRejection::Retired,
         Why::Malformed(why) => match why.same_key {
             Some(from) => HelloRejection::SameKey {
                 from: check_printable(from, PONG_ADDRESS_CHARS, "an address that is too long or not printable")?,
@@ -259,11 +260,15 @@ fn write_refusal(refusal: HelloRejection) -> Why {
         HelloRejection::SlowDown { retry_ms } => Why::SlowDown(to::SlowDown { retry_ms }),
         HelloRejection::WrongRole => Why::WrongRole(to::WrongRole {}),
         HelloRejection::Malformed { what } => {
-            Why::Malformed(to::Malformed { what: sanitize_text(&what), same_key: None })
+            Why::Malformed(to::Malformed { what: sanitize_text(&what), same_key: None, retired: false })
+        }
+        HelloRejection::Retired => {
+            let what = "the key: its owner has retired this node".into();
+            Why::Malformed(to::Malformed { what, same_key: None, retired: true })
         }
         HelloRejection::SameKey { from } => {
             let what = format!("another machine at {from} uses the same key; give each machine its own key");
-            Why::Malformed(to::Malformed { what, same_key: Some(from) })
+            Why::Malformed(to::Malformed { what, same_key: Some(from), retired: false })
         }
     }
 }

@@ -245,6 +245,19 @@ pub enum Operation {
         #[n(0)]
         replica: u64,
     },
+    /// Answers a member's open objection. From feature level 3 on.
+    #[n(80)]
+    AnswerObjection {
+        /// The member.
+        #[n(0)]
+        node: NodeId,
+        /// Whether the operator agrees, which restores the member to good standing.
+        #[n(1)]
+        accepted: bool,
+        /// The text for the owner. It may be longer than the reason of other decisions.
+        #[n(2)]
+        reason: String,
+    },
 }
 
 /// One line of a compensation.

@@ -6,6 +6,8 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 
 use crate::id::{Digest, NodeId, RoundId, Seat, Term};
+use crate::owner::maintenance::MaintenanceError;
+use crate::owner::objection::ObjectionError;
 use crate::units::Points;
 
 /// Why a command was refused. Every replica gives the same refusal. An over-claim is refused, but still costs its
@@ -277,4 +279,13 @@ pub enum Rejection {
         #[n(0)]
         now_ms: u64,
     },
+    /// The owner has retired the member.
+    #[n(80)]
+    Retired,
+    /// A maintenance window cannot be declared or ended.
+    #[n(81)]
+    Maintenance(#[n(0)] MaintenanceError),
+    /// An objection cannot be made or answered.
+    #[n(82)]
+    Objection(#[n(0)] ObjectionError),
 }

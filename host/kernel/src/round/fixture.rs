@@ -53,6 +53,7 @@ pub(crate) fn profile(number: u32) -> Profile {
         decided_by: None,
         claim: None,
         hellos: (RoundId(0), 0),
+        owner: None,
     }
 }
 

@@ -27,8 +27,8 @@ pub fn evaluate(report: &Report, state: &State) -> GuardResult {
 
     let mut is_cut_off = false;
     if state.meta.trusted > RoundId(0) {
-        let members = state.queued().map(|(_, member)| &member.hot);
-        for (at, _) in members.enumerate().filter(|(_, hot)| hot.trusted_up) {
+        let expected = state.queued().map(|(_, member)| member.hot.trusted_up && !state.expects_maintenance(member, 1));
+        for (at, _) in expected.enumerate().filter(|(_, is_expected)| *is_expected) {
             result.trusted_up += 1;
             let is_missing = report.presence(at) == Presence::Down;
             result.missing += u32::from(is_missing);

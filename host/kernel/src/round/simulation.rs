@@ -253,6 +253,7 @@ impl Sim {
                 ClusterEvent::Claimed { .. }
                 | ClusterEvent::Policy { .. }
                 | ClusterEvent::AskOperator { .. }
+                | ClusterEvent::Owner { .. }
                 | ClusterEvent::Leader { .. }
                 | ClusterEvent::Disconnect(_)
                 | ClusterEvent::Ordered(_)

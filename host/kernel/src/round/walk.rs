@@ -543,7 +543,9 @@ pub fn expected_members(state: &State, queue: &[NodeId], seat: Seat) -> Bits {
     let mut expected = Bits::zeros(queue.len());
     for (position, node) in queue.iter().enumerate() {
         let was_here = |hot: &Hot| hot.trusted_up && hot.last_pinged_by & super::merge::bit(seat) != 0;
-        if state.members.get(node).is_some_and(|member| was_here(&member.hot)) {
+        // A round may open before the round before it is settled.
+        if state.members.get(node).is_some_and(|member| was_here(&member.hot) && !state.expects_maintenance(member, 2))
+        {
             expected.set(position);
         }
     }

@@ -49,6 +49,7 @@ fn event_line(world: &World, event: &ClusterEvent, short: bool) -> Option<String
         ClusterEvent::Round(_)
         | ClusterEvent::Moved(_)
         | ClusterEvent::Claimed { .. }
+        | ClusterEvent::Owner { .. }
         | ClusterEvent::Leader { .. } => return None,
         ClusterEvent::Policy { slot, policy, kind, round, detail } => {
             let policy = policy.map_or_else(|| "none".into(), |digest| policy_name(world, digest));

@@ -143,6 +143,7 @@ fn cases(outcome: &Outcome) -> Vec<&'static str> {
             ClusterEvent::Claimed { answer: Ok(_), .. } => Some("claimed"),
             ClusterEvent::Policy { kind, .. } => Some(*kind),
             ClusterEvent::AskOperator { .. } => Some("ask"),
+            ClusterEvent::Owner { .. } => None,
             ClusterEvent::Disconnect(_) => Some("closed"),
             ClusterEvent::Round(record) if record.deferred > 0 => Some("deferred"),
             ClusterEvent::Round(_)

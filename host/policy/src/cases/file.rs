@@ -37,7 +37,8 @@ pub(super) struct CaseKeys {
     /// Length of a round, ms. Only with `rounds`.
     pub(super) interval_ms: Option<u64>,
     /// A letter for each member in each round: `+` answered, `-` did not answer, `?` unknown because no super had a
-    /// fair chance to see the member. A round that starts with `!` is suspect. `"+- x 5"` means five such rounds.
+    /// fair chance to see the member, `m` did not answer during declared maintenance. A round that starts with `!` is
+    /// suspect. `"+- x 5"` means five such rounds.
     #[serde(default)]
     pub(super) rounds: Vec<Spanned<String>>,
     /// State before the first round: one value for all members, or one for each. Only with `rounds`.

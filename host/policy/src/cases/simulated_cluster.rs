@@ -11,6 +11,8 @@ use kernel::id::{ClusterId, Digest, Genesis, LogIndex, NodeId, ProtocolVersion, 
 use kernel::limits::CHUNK_BYTES;
 use kernel::members::QueueState;
 use kernel::outcome::{ClusterEvent, Rejection, RoundRecord};
+use kernel::owner::OwnerData;
+use kernel::owner::maintenance::Window;
 use kernel::round::{Bits, GuardResult, Presence, Report, SeatReport, cause, fact, rtt_code};
 use kernel::settings::Settings;
 use kernel::state::State;
@@ -154,6 +156,7 @@ impl SimulatedCluster {
                 self.join(at)?;
             }
         }
+        self.set_maintenance(&presence);
         let report = self.report(suspect, &presence, start);
         self.now_ms = self.now_ms.saturating_add(self.state.meta.settings.interval_ms);
         let decision = DecisionInputs::gather(&self.state, report, Vec::new(), self.now_ms);
@@ -184,6 +187,17 @@ impl SimulatedCluster {
         self.apply(&Command::Settle(Box::new(settle)))
     }
 
+    /// Gives the members with the letter `m` a window for the next round only. A case needs no notice and no quota.
+    fn set_maintenance(&mut self, presence: &[char]) {
+        let window = Window { start_ms: self.now_ms, end_ms: u64::MAX };
+        for (at, letter) in presence.iter().enumerate() {
+            if let Some(member) = self.state.members.get_mut(&node(at)) {
+                member.profile.owner =
+                    (*letter == 'm').then(|| Box::new(OwnerData { windows: vec![window], ..OwnerData::default() }));
+            }
+        }
+    }
+
     fn report(&self, suspect: bool, presence: &[char], start: &Start) -> Report {
         let queue = &self.state.queue;
         let index_of = |member: &NodeId| member.0[24..].iter().fold(0_usize, |n, b| n << 8 | usize::from(*b)) - 1;
@@ -199,11 +213,14 @@ impl SimulatedCluster {
                 .iter()
                 .map(|(_, letter)| match letter {
                     '+' => Presence::Up.code(),
-                    '-' => Presence::Down.code(),
+                    '-' | 'm' => Presence::Down.code(),
                     _ => Presence::Unknown.code(),
                 })
                 .collect(),
-            facts: letters.iter().map(|(_, letter)| if *letter == '-' { fact::ABSENT } else { 0 }).collect(),
+            facts: letters
+                .iter()
+                .map(|(_, letter)| if matches!(letter, '-' | 'm') { fact::ABSENT } else { 0 })
+                .collect(),
             pinged: letters.iter().map(|(_, letter)| u8::from(*letter != '?')).collect(),
             answered: letters.iter().map(|(_, letter)| u8::from(is_up(*letter))).collect(),
             data: letters

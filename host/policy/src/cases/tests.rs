@@ -27,6 +27,11 @@ fn rounds_are_settled_by_the_kernel() {
         expect.strikes = [0, 0, 0]
 
         [[case]]
+        name = "only the misses outside of maintenance count"
+        rounds = ["+m-", "mmm x 9", "+--"]
+        expect.strikes = [0, 1, 2]
+
+        [[case]]
         name = "the third miss, in round 5, bans until the end of round 9"
         config = { warn = 1, suspend = 2, ban = 3, ban_rounds = 4 }
         rounds = ["+-", "+?", "!+-", "+-", "+-"]

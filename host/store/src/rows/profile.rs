@@ -79,6 +79,7 @@ mod tests {
             decided_by: draw.maybe(Draw::digest),
             claim: draw.maybe(claim),
             hellos: (RoundId(draw.number()), draw.number() as u32),
+            owner: None,
         }
     }
 

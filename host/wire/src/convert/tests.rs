@@ -91,6 +91,7 @@ fn a_refusal() -> impl Strategy<Value = HelloRejection> {
         any::<u64>().prop_map(|retry_ms| HelloRejection::SlowDown { retry_ms }),
         Just(HelloRejection::WrongRole),
         "[ -~]{0,64}".prop_map(|from| HelloRejection::SameKey { from }),
+        Just(HelloRejection::Retired),
         a_text().prop_map(|what| HelloRejection::Malformed { what }),
     ]
 }
