@@ -2,7 +2,7 @@
 //! limit. A download or a stream may take any time, but data must keep arriving.
 
 mod change;
-mod tls;
+pub(crate) mod tls;
 
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
@@ -393,11 +393,11 @@ impl SigningContext {
     }
 
     /// The default sequence: the cluster's time, or `next`, the lowest free sequence, if that is higher.
-    fn sequence(&self, next: Option<u64>) -> u64 {
+    pub(crate) fn sequence(&self, next: Option<u64>) -> u64 {
         self.now_ms.max(next.unwrap_or(0))
     }
 
-    const fn expires_ms(&self) -> u64 {
+    pub(crate) const fn expires_ms(&self) -> u64 {
         self.now_ms.saturating_add(SIGNED_VALIDITY_MS)
     }
 }

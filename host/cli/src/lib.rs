@@ -17,6 +17,7 @@ mod commands;
 pub mod demo;
 pub mod failure;
 mod files;
+mod hooks;
 mod progress_bar;
 mod table;
 pub mod text;

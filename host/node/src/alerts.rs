@@ -44,8 +44,13 @@ pub struct Alert {
 }
 
 impl Alert {
-    fn new(code: &'static str, summary: impl Into<String>, hint: impl Into<String>) -> Self {
+    pub(crate) fn new(code: &'static str, summary: impl Into<String>, hint: impl Into<String>) -> Self {
         Self { code, summary: summary.into(), hint: hint.into(), about: String::new() }
+    }
+
+    /// Whether both alerts report the same problem. The summary of a problem can change while it lasts.
+    pub(crate) fn is_same_problem(&self, other: &Self) -> bool {
+        (self.code, &self.about) == (other.code, &other.about)
     }
 
     fn about(self, about: impl ToString) -> Self {
@@ -198,7 +203,8 @@ impl Health {
     #[must_use]
     pub fn lost_majority(&self) -> Option<String> {
         let (all, answer) = self.voters();
-        let answer = answer.filter(|answer| *answer <= all / 2)?;
+        // A super that waits to be added to a group knows no voters.
+        let answer = answer.filter(|answer| all > 0 && *answer <= all / 2)?;
         Some(format!("{answer} of {all} supers answer, {} are needed", all / 2 + 1))
     }
 
@@ -365,6 +371,7 @@ mod tests {
     #[test]
     fn a_healthy_cluster_has_no_alerts_and_each_problem_has_its_own_code() {
         assert_eq!(codes(&healthy()), [""; 0]);
+        assert_eq!(codes(&Health::default()), [""; 0], "a super that is not in a group yet");
         let mut health = healthy();
         health.members[2].reachable = Some(false);
         assert_eq!(codes(&health), ["super_silent"]);

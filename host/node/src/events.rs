@@ -59,6 +59,8 @@ pub enum EventKind {
     Settings,
     /// An operator or the cluster itself changed something else.
     Change,
+    /// An owner declared or ended maintenance, retired a node or objected to a ban, or an operator answered.
+    Owner,
     /// Several rounds in a row were suspect: an operator should check whether the missing nodes are really gone.
     Suspect,
     /// The clock of this super is off. Only the leader publishes this event.
@@ -67,7 +69,7 @@ pub enum EventKind {
 
 impl EventKind {
     /// All kinds.
-    pub const ALL: [Self; 13] = [
+    pub const ALL: [Self; 14] = [
         Self::Round,
         Self::Standing,
         Self::Ban,
@@ -79,6 +81,7 @@ impl EventKind {
         Self::Leader,
         Self::Settings,
         Self::Change,
+        Self::Owner,
         Self::Suspect,
         Self::Clock,
     ];
@@ -98,6 +101,7 @@ impl EventKind {
             Self::Leader => "leader",
             Self::Settings => "settings",
             Self::Change => "change",
+            Self::Owner => "owner",
             Self::Suspect => "suspect",
             Self::Clock => "clock",
         }
@@ -257,6 +261,10 @@ impl Events {
             }
             ClusterEvent::Changed(change) => {
                 self.publish(kind_of(change), change.now_ms, view::to_json(&view::ChangeView::of(change)));
+            }
+            ClusterEvent::Owner { node, now_ms, change } => {
+                let event = view::OwnerEvent::of(node, *now_ms, change, state);
+                self.publish(EventKind::Owner, *now_ms, view::to_json(&event));
             }
             ClusterEvent::Sealed(batch) => self.publish_sealed(now_ms, batch),
             ClusterEvent::Validators { version } => {

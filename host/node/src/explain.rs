@@ -13,6 +13,7 @@ use kernel::id::{NodeId, RoundId};
 use kernel::members::Member;
 use kernel::outcome::Move;
 use kernel::outlook::Outlook;
+use kernel::owner::objection::Objection;
 use kernel::round::fact;
 use kernel::standing::Standing;
 use kernel::state::State;
@@ -23,7 +24,7 @@ use crate::group::Group;
 use crate::view::explanation::{
     Explanation, OthersHit, PolicyPart, SeenView, SightingView, Situation, ThresholdView, VerdictView,
 };
-use crate::view::{FaultView, MoveView, RoundSummary, name_of, non_empty, nonzero_round};
+use crate::view::{FaultView, MaintenanceWindow, MoveView, RoundSummary, name_of, non_empty, nonzero_round};
 use stored::StoredRound;
 
 /// Short access to a state that may change between two calls.
@@ -162,6 +163,9 @@ fn seen(grounds: &Grounds, state: &State) -> SeenView {
 fn situation(member: &Member, settled: RoundId, outlook: &Outlook, state: &State) -> Situation {
     let hot = &member.hot;
     let until_round = nonzero_round(hot.until).filter(|_| hot.standing.is_excluded());
+    // An outlook does not know when a window begins or ends, so it would be wrong.
+    let is_near_maintenance = state.is_in_maintenance(member, state.round_end_ms(settled.plus(outlook.rounds.into())));
+    let outlook = if is_near_maintenance { &Outlook::default() } else { outlook };
     let thresholds = outlook.thresholds.iter().map(|threshold| ThresholdView {
         standing: threshold.standing.name(),
         misses: threshold.misses,
@@ -173,6 +177,9 @@ fn situation(member: &Member, settled: RoundId, outlook: &Outlook, state: &State
         strikes: hot.strikes,
         reason: non_empty(&member.profile.reason),
         out: hot.queue_state.is_out(),
+        retired: member.retirement().is_some(),
+        maintenance: MaintenanceWindow::next(member, state.meta.stamp_ms),
+        objection: member.objection().map(Objection::status),
         until_round,
         until_ms: until_round.filter(|_| hot.until > settled).map(|_| state.round_end_ms(hot.until)),
         probation_left: (hot.standing == Standing::Probation).then_some(hot.probation_left),

@@ -39,6 +39,7 @@ pub mod listen;
 pub mod mailbox;
 pub mod metrics;
 pub mod network_faults;
+pub mod notify;
 pub mod policy_compiler;
 pub mod policy_manager;
 pub mod problem;

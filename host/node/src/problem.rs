@@ -16,6 +16,7 @@ use crate::text::format_duration;
 
 mod codes;
 mod convert;
+mod owner;
 
 pub use codes::{Code, Row};
 

@@ -27,6 +27,7 @@ use crate::listen::http::serve_http;
 use crate::listen::{Gate, Limits};
 use crate::metrics::Metrics;
 use crate::network_faults::NetworkFaults;
+use crate::notify::Sink;
 use crate::policy_manager::{PolicyError, ProposalResult, ReloadResult};
 use crate::records::signer::ValidatorFaults;
 use crate::rest;
@@ -74,6 +75,8 @@ pub struct StartOptions {
     /// How the node compiles policy components that are not built in. The default compiles them in this process. It is
     /// only for tests, whose program cannot start itself as the compiler process.
     pub compiler: Compiler,
+    /// Receives the notifications of a super or follower.
+    pub notifications: Option<Sink>,
 }
 
 /// A running node. Dropping it does not stop the node: call [`Node::stop`] or [`Node::kill`].
@@ -258,6 +261,7 @@ pub async fn run(config: Config, options: StartOptions) -> anyhow::Result<()> {
     let mut interrupt = signal(SignalKind::interrupt())?;
     let mut hang_up = signal(SignalKind::hangup())?;
     let (stop_at_first_failure, compiler) = (options.stop_at_first_failure, options.compiler.clone());
+    let notifications = options.notifications.clone();
     let mut restart = CancellationToken::new();
     let options = StartOptions { restart: Some(restart.clone()), ..options };
     // In a separate task, so that a hanging disk does not block signals.
@@ -278,6 +282,7 @@ pub async fn run(config: Config, options: StartOptions) -> anyhow::Result<()> {
                 let options = StartOptions {
                     stop_at_first_failure,
                     compiler: compiler.clone(),
+                    notifications: notifications.clone(),
                     restart: Some(restart.clone()),
                     ..StartOptions::default()
                 };

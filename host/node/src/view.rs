@@ -10,6 +10,7 @@ mod history;
 mod inputs;
 mod ledger;
 mod nodes;
+mod owner;
 mod policies;
 mod records;
 mod reliability;
@@ -35,6 +36,7 @@ pub use ledger::{AccountView, EntryView, RewardView};
 pub use nodes::{
     BanNow, NodeDetail, NodeObservation, NodeView, OtherNode, QueueEntry, is_connected, last_answer_ms, other_view,
 };
+pub use owner::{MaintenanceView, MaintenanceWindow, ObjectionView, OwnerEvent, RetirementView};
 pub use policies::{
     PoliciesView, PolicyView, ReplicaView, ScheduledView, SettingsNext, SettingsView, SlotFault, SlotView, Slots,
     replicas,

@@ -28,6 +28,7 @@ mod followers;
 mod formats;
 mod languages;
 mod log_and_shutdown;
+mod owners;
 mod policies;
 mod readme;
 mod rejections;

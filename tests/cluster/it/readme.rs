@@ -30,6 +30,8 @@ const PAGES: &[&str] = &[
     "host/docs/backtests.md",
     "host/docs/api.md",
     "host/docs/forecast.md",
+    "host/docs/owners.md",
+    "host/docs/notifications.md",
     "host/docs/performance.md",
 ];
 /// The operations page, and the heading of its last part. That part replaces the cluster with a restored one, so it

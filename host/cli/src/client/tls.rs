@@ -21,7 +21,7 @@ const AUTHORITY_HINT: &str =
 
 /// The TLS settings of a client, which all its connections share.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Tls {
+pub(crate) struct Tls {
     /// Created for the first connection, because only `https://` needs the system's authorities.
     config: Arc<OnceLock<Arc<ClientConfig>>>,
 }
@@ -34,7 +34,7 @@ impl Tls {
     }
 
     /// Encrypts a connection, after checking that `host` has a valid certificate.
-    pub(super) async fn connect(&self, host: &str, stream: TcpStream) -> Result<TlsStream<TcpStream>, Failure> {
+    pub(crate) async fn connect(&self, host: &str, stream: TcpStream) -> Result<TlsStream<TcpStream>, Failure> {
         let name = ServerName::try_from(host.to_owned()).map_err(|_| {
             Failure::usage(format!("{host} is not a host name"), "write the name or IP address of the server")
         })?;
@@ -88,7 +88,7 @@ fn handshake_failure(host: &str, error: &io::Error) -> Failure {
             let names = if names.is_empty() { "no host".into() } else { names.join(", ") };
             Failure::new(
                 format!("the server's certificate is valid for {names}, but not for {host}"),
-                "use a name of the certificate in --api, or add this name to the certificate (subjectAltName)",
+                "use a name of the certificate in the URL, or add this name to the certificate (subjectAltName)",
             )
         }
         Some(Error::InvalidCertificate(CertificateError::ExpiredContext { not_after, .. })) => {

@@ -20,9 +20,13 @@ mod fault;
 mod forecast;
 mod log_writer;
 mod logs;
+mod maintenance;
 mod nodes;
+mod notify;
+mod objections;
 mod operate;
 mod output;
+mod owner;
 mod pay;
 mod policy;
 mod read;
@@ -96,6 +100,12 @@ enum Command {
     Accounts(read::Accounts),
     Claim(sign::Claim),
     Transfer(sign::Transfer),
+    Maintenance(maintenance::Maintenance),
+    Object(objections::Object),
+    Objections(objections::Objections),
+    Retire(owner::Retire),
+    #[command(subcommand)]
+    Notify(notify::Notify),
     #[command(subcommand, visible_alias = "records")]
     Record(record::RecordCommand),
     Verify(verify::Verify),
@@ -203,6 +213,11 @@ impl Command {
             Self::Accounts(read) => block_on(read.run()).map(done),
             Self::Claim(claim) => block_on(claim.run()).map(done),
             Self::Transfer(transfer) => block_on(transfer.run()).map(done),
+            Self::Maintenance(maintenance) => block_on(maintenance.run()).map(done),
+            Self::Object(object) => block_on(object.run()).map(done),
+            Self::Objections(objections) => block_on(objections.run()).map(done),
+            Self::Retire(retire) => block_on(retire.run()).map(done),
+            Self::Notify(notify) => block_on(notify.run()).map(done),
             Self::Record(record) => block_on(record.run()).map(done),
             Self::Verify(verify) => verify.run().map(done),
             Self::Statement(statement) => block_on(statement.run()).map(done),

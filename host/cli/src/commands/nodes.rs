@@ -216,7 +216,13 @@ fn sorted_nodes_text(answer: &Value, sort: Option<&str>) -> String {
             field(node, "name"),
             short(node, "node"),
             field(node, "role"),
-            if is_outdated(node) { "outdated".into() } else { field(node, "standing") },
+            if field(node, "retired") == "yes" {
+                "retired".into()
+            } else if is_outdated(node) {
+                "outdated".into()
+            } else {
+                field(node, "standing")
+            },
             if field(node, "connected") == "yes" { "open".into() } else { NONE.into() },
             duration_text(node, "last_answer_ago_ms"),
             rtt(node, "rtt_us"),
@@ -261,6 +267,17 @@ pub(super) fn node_text(node: &Value) -> String {
             "outdated",
             format!("the node has version {version}, the cluster accepts {accepted}: update the node"),
         ));
+    }
+    let part = |name| node.get(name).filter(|part| part.is_object());
+    if let Some(window) = part("maintenance") {
+        rows.push(("maintenance", format!("{} to {}", time(window, "start_ms"), time(window, "end_ms"))));
+    }
+    if let Some(objection) = part("objection") {
+        let (status, key) = (field(objection, "status"), short(node, "node"));
+        rows.push(("objection", format!("{status}; see `pingward objections {key}`")));
+    }
+    if let Some(retirement) = part("retirement") {
+        rows.extend([("retired", time(retirement, "time_ms")), ("retired because", field(retirement, "reason"))]);
     }
     if field(node, "same_key") != NONE {
         rows.push(("same key", format!("another machine connects with this key, from {}", field(node, "same_key"))));

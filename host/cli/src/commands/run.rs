@@ -7,6 +7,7 @@ use clap::Args;
 
 use super::logs::Logs;
 use crate::failure::Failure;
+use crate::hooks::Notifier;
 use node::config;
 use node::policy_compiler;
 use node::server::{self, StartOptions};
@@ -51,7 +52,12 @@ impl Run {
             compiler: policy_compiler::node_compiler(),
             ..StartOptions::default()
         };
-        let ended = runtime.block_on(server::run(config, options));
+        let ended = runtime.block_on(async {
+            let notifier = Notifier::start(&config.notify);
+            let ended = Box::pin(server::run(config, StartOptions { notifications: notifier.sink(), ..options })).await;
+            notifier.finish().await;
+            ended
+        });
         runtime.shutdown_timeout(SHUTDOWN_TIMEOUT);
         ended.map_err(|error| Failure::plain(format!("{error:#}")).at(self.config.display().to_string()))
     }

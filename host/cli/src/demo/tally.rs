@@ -77,6 +77,10 @@ impl Tally {
                 pluralize(&state.validators.set.len(), "validator", "validators"),
                 state.quorum()
             )],
+            ClusterEvent::Owner { node, now_ms, change } => {
+                let event = node::view::OwnerEvent::of(node, *now_ms, change, state);
+                vec![format!("owner       {}: {}", event.name.unwrap_or_else(|| node.short()), event.what)]
+            }
             ClusterEvent::Sealed(batch) => self.sealed(batch, state),
             // A change of standing has its own line, and a record is shown when it is sealed.
             ClusterEvent::Disconnect(_) | ClusterEvent::Ordered(_) => Vec::new(),

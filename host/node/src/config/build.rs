@@ -13,7 +13,7 @@ use super::problem::{ConfigProblem, SourceLocation};
 use super::schema::{ConfigKey, JOINING_ROLES, Scope, schema};
 use super::value::{Value, from_toml};
 use super::web::parse_network;
-use super::{Component, Config, PeerAddress, PolicySource, RecordsConfig, Role, Storage};
+use super::{Component, Config, NotifyConfig, PeerAddress, PolicySource, RecordsConfig, Role, Storage, WebhookUrl};
 
 type Values = BTreeMap<&'static str, (Value, SourceLocation)>;
 
@@ -129,6 +129,12 @@ impl ConfigBuilder<'_> {
                 keep_days: number(values, "records.keep_days"),
                 raw_open: text("records.raw") == "open",
                 streams: number(values, "records.streams"),
+            },
+            notify: NotifyConfig {
+                webhook: WebhookUrl::parse(&text("notify.webhook")).ok(),
+                command: texts(values, "notify.command"),
+                folder: self.folder.into(),
+                kinds: texts(values, "notify.kinds"),
             },
             missing_components: Vec::new(),
             warnings: Vec::new(),

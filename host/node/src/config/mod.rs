@@ -14,6 +14,7 @@ pub mod schema;
 pub mod template;
 
 mod build;
+mod notify;
 mod read;
 mod value;
 mod web;
@@ -29,6 +30,7 @@ use kernel::id::NodeId;
 use kernel::settings::Settings;
 use kernel::text::decode;
 
+pub use notify::{NotifyConfig, WebhookUrl};
 pub use problem::{ConfigError, ConfigProblem, SourceLocation};
 pub use read::nearest;
 pub use value::parse_address;
@@ -204,6 +206,8 @@ pub struct Config {
     pub heartbeat_ms: u64,
     /// Which sealed records the node stores, and whose unsigned records it accepts.
     pub records: RecordsConfig,
+    /// The hooks that receive the node's notifications.
+    pub notify: NotifyConfig,
     /// Missing component files. A running cluster has its policies in the log and does not need the files. Without
     /// them, a cluster cannot be created and `config check` fails.
     pub missing_components: Vec<ConfigProblem>,
@@ -243,6 +247,7 @@ impl Config {
             statement_limits: store::StatementLimits::default(),
             heartbeat_ms: 50,
             records: RecordsConfig::default(),
+            notify: NotifyConfig::default(),
             missing_components: Vec::new(),
             warnings: Vec::new(),
         }
@@ -270,6 +275,9 @@ impl Config {
             ("records.keep_days", self.records.keep_days == new.records.keep_days),
             ("records.raw", self.records.raw_open == new.records.raw_open),
             ("records.streams", self.records.streams == new.records.streams),
+            ("notify.webhook", self.notify.webhook == new.notify.webhook),
+            ("notify.command", self.notify.command == new.notify.command),
+            ("notify.kinds", self.notify.kinds == new.notify.kinds),
             ("cluster.bootstrap", self.bootstrap == new.bootstrap),
             ("rest.public_addresses", self.public_addresses == new.public_addresses),
             ("rest.public_inputs", self.public_inputs == new.public_inputs),
@@ -370,7 +378,10 @@ pub fn explain(path: &Path, env: &[(String, String)]) -> Result<Vec<EffectiveVal
     let explained = keys.map(|entry| match reader.values.get(entry.name.as_str()) {
         Some((value, location)) => EffectiveValue {
             key: &entry.name,
-            text: value.to_string(),
+            text: match &config.notify.webhook {
+                Some(url) if entry.kind == schema::Kind::Webhook => format!("\"{url}\""),
+                Some(_) | None => value.to_string(),
+            },
             source: location.to_string().trim_end_matches(": ").into(),
         },
         None => EffectiveValue {

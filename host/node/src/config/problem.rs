@@ -57,7 +57,7 @@ impl SourceLocation {
             file: file.to_path_buf(),
             line: before.matches('\n').count() + 1,
             column: source.get(line_start..start).unwrap_or_default().chars().count() + 1,
-            text: text.to_string(),
+            text: super::notify::hide_secrets(text, before),
             width: source.get(start..end).unwrap_or_default().chars().count().max(1),
         }
     }

@@ -196,6 +196,7 @@ pub const fn is_text(kind: Kind) -> bool {
         Kind::Word(_)
         | Kind::Name
         | Kind::Path
+        | Kind::Webhook
         | Kind::Listen
         | Kind::Printable(_)
         | Kind::Versions
@@ -203,6 +204,8 @@ pub const fn is_text(kind: Kind) -> bool {
         Kind::Addresses
         | Kind::Origins
         | Kind::Networks
+        | Kind::Command
+        | Kind::Notifications
         | Kind::Port
         | Kind::Switch
         | Kind::Number { .. }

@@ -25,6 +25,12 @@ pub enum Kind {
     Origins,
     /// A list of IP addresses and networks.
     Networks,
+    /// Empty, or the secret URL of a webhook.
+    Webhook,
+    /// A list of a program and its arguments.
+    Command,
+    /// A list of kinds of notifications.
+    Notifications,
     /// A port; 0 = any free port.
     Port,
     /// Printable ASCII text of at most this many characters.
@@ -62,6 +68,9 @@ impl Kind {
             }
             Self::Origins => "a list of origins, such as [\"https://dash.example.org\"]".into(),
             Self::Networks => "a list of IP addresses and networks, such as [\"10.0.0.5\", \"10.1.0.0/16\"]".into(),
+            Self::Webhook => "a URL that begins with https:// or http://".into(),
+            Self::Command => "a list of a program and its arguments, such as [\"./page.sh\", \"night\"]".into(),
+            Self::Notifications => "a list of kinds of notifications, such as [\"warning\", \"banned\"]".into(),
             Self::Port => "a port, 1 to 65535, or 0 for any free one".into(),
             Self::Printable(longest) => format!("text of at most {longest} printable ASCII characters"),
             Self::Switch => "true or false".into(),
@@ -143,6 +152,8 @@ const VALIDATOR: &[Role] = &[Role::Validator];
 const LISTENING_ROLES: &[Role] = &[Role::Super, Role::Validator, Role::Bootstrap];
 /// Roles that accept users' records and store sealed ones.
 const RECORD_ROLES: &[Role] = &[Role::Follower, Role::Validator];
+/// Roles that send notifications.
+const NOTIFYING_ROLES: &[Role] = &[Role::Super, Role::Follower];
 /// Roles that may join through a bootstrap node.
 pub const JOINING_ROLES: &[Role] = &[Role::Follower, Role::Validator];
 
@@ -172,6 +183,7 @@ pub const SECTIONS: &[(&str, &str)] = &[
     ),
     ("policy.ban", "the policy that warns, suspends and bans members; read at the same times as policy.reward"),
     ("policy.signing", "the policy that decides which records are signed; read at the same times as policy.reward"),
+    ("notify", "hooks for notifications: a follower reports on itself, the leading super on all members"),
     ("rest", "the REST interface: what it shows, and the web pages and proxies that use it"),
     ("history", "how much history is stored"),
 ];
@@ -330,6 +342,27 @@ fn build() -> Vec<ConfigKey> {
         );
         node(format!("policy.{slot}.config"), Kind::Json, config, SUPER, "config that the component receives as JSON");
     }
+    node(
+        "notify.webhook".into(),
+        Kind::Webhook,
+        "\"\"",
+        NOTIFYING_ROLES,
+        "URL that notifications are posted to as JSON, such as the webhook of a chat; empty = none",
+    );
+    node(
+        "notify.command".into(),
+        Kind::Command,
+        "[]",
+        NOTIFYING_ROLES,
+        "program and arguments that get notifications as JSON on standard input; runs in this file's folder",
+    );
+    node(
+        "notify.kinds".into(),
+        Kind::Notifications,
+        "[]",
+        NOTIFYING_ROLES,
+        "kinds of notifications to send, such as [\"banned\", \"objection\", \"alert\"]; empty = all",
+    );
     node(
         "rest.public_addresses".into(),
         Kind::Switch,

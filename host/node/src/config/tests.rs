@@ -416,6 +416,8 @@ fn every_changed_node_setting_is_reported() {
             "records.keep_bytes" | "records.keep_days" | "records.streams" => "7",
             "statements.accept_until_round" => "7",
             "follower.connect_port" => "9",
+            "notify.webhook" => "\"https://chat.example.org/a\"",
+            "notify.command" | "notify.kinds" => "[\"test\"]",
             "rest.public_addresses" | "rest.public_inputs" => "true",
             "rest.allowed_origins" => "[\"https://dash.example.org\"]",
             "rest.trusted_proxies" => "[\"10.0.0.5\"]",

@@ -10,6 +10,7 @@ use kernel::text::trim_copied;
 use toml::Spanned;
 use toml::de::DeValue;
 
+use super::notify::{WebhookUrl, parse_kind};
 use super::read::{is_text, nearest, type_name};
 use super::schema::Kind;
 use super::web::{parse_network, parse_origin};
@@ -24,7 +25,7 @@ pub enum Value {
     Listen(SocketAddr),
     /// Addresses of nodes.
     Addresses(Vec<PeerAddress>),
-    /// Origins of web pages, or IP addresses and networks.
+    /// A list of texts, such as origins of web pages or the words of a command.
     Texts(Vec<String>),
     /// A number or a port.
     Number(u64),
@@ -92,6 +93,10 @@ pub fn from_toml(kind: Kind, value: &Spanned<DeValue<'_>>) -> Result<Value, Vec<
         (Kind::Networks, DeValue::Array(list)) => {
             read_entries(kind, list, "an IP address or a network", network_text).map(Value::Texts)
         }
+        (Kind::Command, DeValue::Array(list)) => {
+            read_entries(kind, list, "text", |word| Ok(word.to_owned())).map(Value::Texts)
+        }
+        (Kind::Notifications, DeValue::Array(list)) => read_entries(kind, list, "a kind", parse_kind).map(Value::Texts),
         (Kind::Json, DeValue::Table(_)) => {
             let mut problems = Vec::new();
             let tree = json_value(value, &mut problems);
@@ -101,6 +106,8 @@ pub fn from_toml(kind: Kind, value: &Spanned<DeValue<'_>>) -> Result<Value, Vec<
             Kind::Addresses
             | Kind::Origins
             | Kind::Networks
+            | Kind::Command
+            | Kind::Notifications
             | Kind::Port
             | Kind::Switch
             | Kind::Number { .. }
@@ -109,6 +116,7 @@ pub fn from_toml(kind: Kind, value: &Spanned<DeValue<'_>>) -> Result<Value, Vec<
             | Kind::Word(_)
             | Kind::Name
             | Kind::Path
+            | Kind::Webhook
             | Kind::Listen
             | Kind::Printable(_)
             | Kind::Versions
@@ -160,6 +168,7 @@ pub fn from_text(kind: Kind, text: &str) -> Result<Value, (String, String)> {
         Kind::Networks if !is_toml_list => {
             split_entries(text, "an IP address or a network", network_text).map(Value::Texts)
         }
+        Kind::Notifications if !is_toml_list => split_entries(text, "a kind", parse_kind).map(Value::Texts),
         Kind::Json => match json::canonical(text) {
             Ok(json) => Ok(Value::Json(json)),
             // The text may also be a TOML table. If it is neither, report the JSON error.
@@ -169,6 +178,8 @@ pub fn from_text(kind: Kind, text: &str) -> Result<Value, (String, String)> {
         Kind::Addresses
         | Kind::Origins
         | Kind::Networks
+        | Kind::Command
+        | Kind::Notifications
         | Kind::Port
         | Kind::Switch
         | Kind::Number { .. }
@@ -176,6 +187,7 @@ pub fn from_text(kind: Kind, text: &str) -> Result<Value, (String, String)> {
         Kind::Word(_)
         | Kind::Name
         | Kind::Path
+        | Kind::Webhook
         | Kind::Listen
         | Kind::Printable(_)
         | Kind::Versions
@@ -231,10 +243,13 @@ fn number_value(kind: Kind, number: i128) -> Result<Value, (String, String)> {
         Kind::Word(_)
         | Kind::Name
         | Kind::Path
+        | Kind::Webhook
         | Kind::Listen
         | Kind::Addresses
         | Kind::Origins
         | Kind::Networks
+        | Kind::Command
+        | Kind::Notifications
         | Kind::Printable(_)
         | Kind::Switch
         | Kind::Versions
@@ -263,6 +278,10 @@ fn text_value(kind: Kind, text: &str) -> Result<Value, (String, String)> {
         Kind::Printable(longest) if text.len() <= longest && text.bytes().all(|b| (b' '..=b'~').contains(&b)) => {
             Ok(Value::Text(text.into()))
         }
+        Kind::Webhook => match WebhookUrl::parse(text) {
+            Err(hint) if !text.is_empty() => Err(("is not the URL of a webhook".into(), hint.into())),
+            Ok(_) | Err(_) => Ok(Value::Text(text.into())),
+        },
         Kind::Listen => match trim_copied(text).parse() {
             Ok(address) => Ok(Value::Listen(address)),
             Err(_) if text.starts_with("localhost:") => Err((
@@ -283,6 +302,8 @@ fn text_value(kind: Kind, text: &str) -> Result<Value, (String, String)> {
         | Kind::Addresses
         | Kind::Origins
         | Kind::Networks
+        | Kind::Command
+        | Kind::Notifications
         | Kind::Port
         | Kind::Switch
         | Kind::Number { .. }

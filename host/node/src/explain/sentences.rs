@@ -63,6 +63,7 @@ fn now(explanation: &Explanation) -> Vec<String> {
     let until =
         now.until_round.zip(now.until_ms).map(|(round, ms)| format!("round {round}, at about {}", format_utc(ms)));
     text.extend(match (now.standing, until) {
+        _ if now.retired => Some("Its owner has retired it, so it cannot connect again.".into()),
         ("banned", Some(until)) => {
             Some(format!("The ban ends after {until}. A running node then returns on probation."))
         }
@@ -73,6 +74,10 @@ fn now(explanation: &Explanation) -> Vec<String> {
         ("warned", _) => Some("It is still paid.".into()),
         _ => now.probation_left.map(|left| format!("The probation ends after {}.", rounds(left.max(1).into()))),
     });
+    text.extend(now.maintenance.as_ref().map(|window| {
+        let (start, end) = (format_utc(window.start_ms), format_utc(window.end_ms));
+        format!("Its owner has declared maintenance from {start} to {end}.")
+    }));
     text.extend(now.warning.as_ref().map(|warning| format!("Warning: {warning}.")));
     text.extend(thresholds(now));
     text
@@ -240,7 +245,11 @@ fn others(others: &OthersHit) -> String {
 
 fn remedies(explanation: &Explanation) -> Vec<String> {
     let (now, mut text) = (&explanation.now, Vec::new());
-    if now.standing == "banned" && now.until_ms.is_some() {
+    if let Some(status) = now.objection {
+        let key = label(None, &explanation.node);
+        text.push(format!("The last objection is {status}. To read it, run `pingward objections {key}`."));
+    }
+    if now.standing == "banned" && now.until_ms.is_some() && !now.retired && now.objection != Some("open") {
         text.push("To object to the ban, run `pingward object --key FILE --reason TEXT` with the node's key.".into());
     }
     let bans = explanation.ban_rounds.iter().rev().filter(|round| **round != explanation.round);

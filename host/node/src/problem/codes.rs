@@ -132,6 +132,22 @@ codes! {
     NotRemovable "not_removable" 409 "the node cannot be removed",
         "it is in the queue, is banned, has points that it has not claimed, or has left only now: nothing was done",
         "the detail names what to do first; GET /v1/nodes/{node} shows the node";
+    BadWindow "bad_window" 400 "the maintenance window is not possible",
+        "it starts too early or too late, is shorter than a round, or overlaps another window",
+        "choose another start or length";
+    MaintenanceQuota "maintenance_quota" 409 "the quota of maintenance is exceeded",
+        "with this window, the node would have more than guardrails.maintenance_minutes in 30 days",
+        "choose a shorter or later window, or cancel a planned one; `pingward maintenance NODE` lists them";
+    NoWindow "no_window" 409 "there is no maintenance to end",
+        "the node has no such window that is active or planned",
+        "`pingward maintenance NODE` lists its windows";
+    CannotObject "cannot_object" 409 "the objection is not possible",
+        "the node has no ban or suspension, or its last objection is open or was just rejected",
+        "`pingward objections NODE` shows the last objection and its answer";
+    NoObjection "no_objection" 409 "there is no objection to answer",
+        "the node has no open objection", "`pingward objections --open` lists those without an answer";
+    Retired "retired" 409 "the node is retired",
+        "the owner has retired this node", "to run a node again, give it a new key";
     KeyUsed "key_used" 422 "the Idempotency-Key belongs to another request",
         "a request with this key, but another route or body, was applied before: this request had no effect",
         "use a new key for each change, and the same one only to repeat a request unchanged";
@@ -258,7 +274,7 @@ codes! {
     Full "full" 503 "the cluster is full",
         "the queue, the member table or the network group is at capacity", "retry later, or raise the limit";
     SlowDown "slow_down" 429 "too many requests in one round",
-        "the limit of joins, or of this key's claims, in this round is reached; the request had no effect",
+        "the limit of joins, or of this key's signed requests, in this round is reached; the request had no effect",
         "retry after the next round; send a signed request unchanged";
     Changed "changed" 412 "the resource changed since you read it",
         "the tag in If-Match is outdated: another client changed the resource",

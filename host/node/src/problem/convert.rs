@@ -78,6 +78,9 @@ impl From<Rejection> for Problem {
                 .with("round", round.0)
                 .with("time_ms", now_ms)
             }
+            Rejection::Retired => Self::of(Code::Retired),
+            Rejection::Maintenance(error) => error.into(),
+            Rejection::Objection(error) => error.into(),
             Rejection::NotRemovable { why } => Self::new(Code::NotRemovable, why),
             Rejection::KeyUsed { now_ms } => {
                 let at = format_utc(now_ms);
@@ -178,6 +181,7 @@ impl From<&HelloRejection> for Problem {
             )
             .with("declared", *declared)
             .with("seen", *seen),
+            HelloRejection::Retired => Self::of(Code::Retired),
             HelloRejection::PortTaken => Self::of(Code::PortTaken),
             HelloRejection::Busy { retry_ms } => {
                 Self::new(Code::Busy, format!("retry after {retry_ms} ms")).with("retry_ms", *retry_ms)

@@ -480,6 +480,7 @@ async fn wait_for_change(
                 | ClusterEvent::Moved(_)
                 | ClusterEvent::Claimed { .. }
                 | ClusterEvent::AskOperator { .. }
+                | ClusterEvent::Owner { .. }
                 | ClusterEvent::Leader { .. }
                 | ClusterEvent::Disconnect(_)
                 | ClusterEvent::Changed(_) => {}

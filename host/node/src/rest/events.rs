@@ -36,7 +36,7 @@ pub struct EventsQuery {
     /// the same and takes precedence.
     pub after: Option<String>,
     /// Send only these kinds, separated by commas: `round`, `standing`, `ban`, `claim`, `record`, `policy`, `shadow`,
-    /// `leader`, `settings`, `change`, `suspect`, `clock`, `warning`.
+    /// `leader`, `settings`, `change`, `suspect`, `clock`, `warning`, `owner`.
     pub kinds: Option<String>,
     /// Start with this number of recent events of these kinds; not valid with `after`. Ignored with `Last-Event-ID`.
     pub recent: Option<u16>,

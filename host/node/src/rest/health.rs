@@ -185,6 +185,8 @@ pub async fn index(forwarded: Option<Extension<ForwardedRequest>>, State(app): S
             "/v1/rewards",
             "/v1/forecast",
             "/v1/bans",
+            "/v1/objections",
+            "/v1/maintenance",
             "/v1/rounds",
             "/v1/policies",
             "/v1/settings",

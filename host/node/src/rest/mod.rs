@@ -31,14 +31,17 @@ pub(crate) mod idempotency;
 mod input;
 mod inputs;
 mod layers;
+mod maintenance;
 mod metrics;
 mod node_list;
 mod node_order;
 mod node_removal;
 mod nodes;
+mod objections;
 mod observations;
 pub(crate) mod openapi;
 mod operate;
+mod owner;
 mod paging;
 mod period;
 mod policies;
@@ -165,6 +168,12 @@ fn routes() -> OpenApiRouter<App> {
         .routes(routes!(forecast::fit_forecast))
         .routes(routes!(claims::claim))
         .routes(routes!(transfers::transfer))
+        .routes(routes!(maintenance::list, maintenance::declare))
+        .routes(routes!(maintenance::end))
+        .routes(routes!(maintenance::of_node))
+        .routes(routes!(objections::list, objections::object))
+        .routes(routes!(objections::answer))
+        .routes(routes!(owner::retire))
         .routes(routes!(records::submit, records::list))
         .routes(routes!(validators::retry))
         .routes(routes!(records::get_record))

@@ -21,6 +21,9 @@ use utoipa::{OpenApi as _, PartialSchema as _};
 use super::claims::{All, ClaimAmount, ClaimPayload};
 use super::idempotency;
 use super::input::ReadLevel;
+use super::maintenance::{MaintenanceEndPayload, MaintenancePayload};
+use super::objections::ObjectionPayload;
+use super::owner::RetirementPayload;
 use super::transfers::TransferPayload;
 use crate::problem::{self, ProblemView};
 use crate::records::header::Header;
@@ -35,7 +38,20 @@ use events::EventData;
                        RFC 9457; GET /v1/problems lists their codes.",
         license(name = "Apache-2.0", identifier = "Apache-2.0"),
     ),
-    components(schemas(ClaimPayload, ClaimAmount, All, TransferPayload, Header, EventData, ReadLevel, ProblemView))
+    components(schemas(
+        ClaimPayload,
+        ClaimAmount,
+        All,
+        TransferPayload,
+        MaintenancePayload,
+        MaintenanceEndPayload,
+        ObjectionPayload,
+        RetirementPayload,
+        Header,
+        EventData,
+        ReadLevel,
+        ProblemView
+    ))
 )]
 struct ApiInfo;
 

@@ -173,6 +173,22 @@ pub fn page_of_map<K: Copy + Ord, V>(map: &BTreeMap<K, V>, seek: Option<Seek<K>>
     Page::new(direction.take(map.range(range), limit + 1), limit, direction, has_others, |(key, _)| **key)
 }
 
+/// A page of the items that `select` returns for the entries of a map.
+pub fn filtered_page_of_map<K: Copy + Ord + Cursor, V, T>(
+    map: &BTreeMap<K, V>,
+    seek: Option<Seek<K>>,
+    limit: usize,
+    select: impl Fn(&K, &V) -> Option<T>,
+) -> (Vec<T>, PageLinks) {
+    let direction = seek.map_or(Direction::Forward, |seek| seek.direction());
+    let (range, others) = ranges(seek);
+    let items = |range: KeyRange<K>| map.range(range).filter_map(|(key, value)| Some((*key, select(key, value)?)));
+    let has_others = others.is_some_and(|others| items(others).next().is_some());
+    let page = Page::new(direction.take(items(range), limit + 1), limit, direction, has_others, |(key, _)| *key);
+    let links = PageLinks::of(&page);
+    (page.items.into_iter().map(|(_, item)| item).collect(), links)
+}
+
 /// The range of keys that belong to a page or to those that follow in its direction, and the range of all other keys.
 pub fn ranges<K: Copy>(seek: Option<Seek<K>>) -> (KeyRange<K>, Option<KeyRange<K>>) {
     use Bound::{Excluded, Included, Unbounded};

@@ -183,7 +183,7 @@ pub enum FollowerError {
     /// The system has no free port or no random bytes.
     #[error("cannot start: {0}")]
     System(std::io::Error),
-    /// A super refused the node, and `stop_at_first_failure` is set.
+    /// A super refused the node, and the node is retired or `stop_at_first_failure` is set.
     #[error("refused ({code}): {what}; {cure}")]
     Refused {
         /// The refusal's code.

@@ -131,6 +131,9 @@ impl Supernode {
 
 fn stream_action(state: &State, warnings: &EarlyWarnings, node: &NodeId) -> StreamAction {
     let Some(member) = state.members.get(node) else { return StreamAction::Close(None) };
+    if member.retirement().is_some() {
+        return StreamAction::Close(Some(HelloRejection::Retired));
+    }
     if let Some(Ban { until, reason, .. }) = member.ban(state.meta.settled) {
         let until_ms = state.round_end_ms(until);
         return StreamAction::Close(Some(HelloRejection::Banned { until, until_ms, reason: reason.into() }));

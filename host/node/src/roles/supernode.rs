@@ -499,6 +499,7 @@ impl Supernode {
             | ClusterEvent::Claimed { .. }
             | ClusterEvent::Policy { .. }
             | ClusterEvent::AskOperator { .. }
+            | ClusterEvent::Owner { .. }
             | ClusterEvent::Leader { .. }
             | ClusterEvent::Changed(_)
             | ClusterEvent::Ordered(_)

@@ -18,6 +18,7 @@ use crate::config::{PeerAddress, Storage};
 use crate::context::{Context, FollowerPart, Part, RecordsPart};
 use crate::events::Events;
 use crate::known_peers::KnownPeers;
+use crate::notify;
 use crate::records::archive::{self, Archive};
 use crate::records::directory::Directory;
 use crate::records::directory_cache::{DirectoryCache, REFRESH_INTERVAL};
@@ -90,6 +91,10 @@ pub(super) async fn start(base: Base, options: StartOptions) -> anyhow::Result<N
     }
     let discovery = follower::discover_supers(follower_view.clone(), directory_cache, sources, directory_supers_tx);
     tasks.spawn("looking for supers", infallible(run_until(draining.clone(), discovery)));
+    if let Some(sink) = options.notifications {
+        let notifying = notify::follower::run(node, context.name.clone(), follower_view.clone(), sink);
+        tasks.spawn("notifications", infallible(run_until(draining.clone(), notifying)));
+    }
     tasks.spawn("events", infallible(publish_status_changes(follower_view, events, draining.clone())));
     tasks.spawn("the follower", Box::pin(follower::run(settings, view_tx, draining)));
     Ok(Node { tasks, context, grpc: None, rest: rest_address })

@@ -41,7 +41,7 @@ use crate::roles::peers::Peers;
 use crate::roles::supernode::{PingOrder, Supernode, SupernodeParts};
 use crate::shadow::{self, Shadows};
 use crate::text::capture_hint;
-use crate::{disk_space, grpc, policy_compiler, statements, tls};
+use crate::{disk_space, grpc, notify, policy_compiler, statements, tls};
 
 /// Maximum number of followers' messages that wait for the super's loop. If there are more, the streams wait.
 const MAILBOX_CAPACITY: usize = 8_192;
@@ -138,6 +138,9 @@ pub(super) async fn start(base: Base, options: StartOptions) -> anyhow::Result<N
     );
 
     let draining = base.tasks.draining();
+    if let Some(sink) = options.notifications {
+        notify::supernode::start(&context, sink, &base.tasks);
+    }
     let publishing =
         publish_cluster_events(group.clone(), events.clone(), Arc::clone(&base.metrics.supernode), draining.clone());
     base.tasks.spawn("events", infallible(publishing));
@@ -516,6 +519,7 @@ fn count_cluster_event(event: &ClusterEvent, metrics: &SuperMetrics) {
         }
         ClusterEvent::Validators { version } => tracing::info!(version, "the set of validators changed"),
         ClusterEvent::AskOperator { .. }
+        | ClusterEvent::Owner { .. }
         | ClusterEvent::Claimed { .. }
         | ClusterEvent::Leader { .. }
         | ClusterEvent::Disconnect(_)

@@ -4,7 +4,7 @@ use serde::Serialize;
 use serde_json::Value;
 use utoipa::ToSchema;
 
-use super::{FaultView, MoveView, RoundSummary};
+use super::{FaultView, MaintenanceWindow, MoveView, RoundSummary};
 
 /// What was seen and decided about a member in a round, and what comes next.
 #[derive(Clone, Debug, Serialize, ToSchema)]
@@ -126,6 +126,12 @@ pub struct Situation {
     pub reason: Option<String>,
     /// Whether it is out of the queue, and has not connected again.
     pub out: bool,
+    /// Whether its owner has retired the node.
+    pub retired: bool,
+    /// The active or next maintenance window; null if there is none.
+    pub maintenance: Option<MaintenanceWindow>,
+    /// Status of the owner's latest objection: `open`, `accepted` or `rejected`; null if there is none.
+    pub objection: Option<&'static str>,
     /// Last round of its ban, or earliest return from its suspension.
     pub until_round: Option<u64>,
     /// Estimated end of that round, ms since 1970; null if it is settled.

@@ -10,7 +10,9 @@ use kernel::standing::Standing;
 use kernel::state::State;
 use wire::records::NodeInfo;
 
-use super::{ReliabilityColumns, format_ip, non_empty, nonzero_round};
+use super::{
+    MaintenanceWindow, ObjectionView, ReliabilityColumns, RetirementView, format_ip, non_empty, nonzero_round,
+};
 use crate::config::Role;
 
 /// What this super observes of a node at the moment, in addition to the replicated state.
@@ -95,6 +97,8 @@ pub struct NodeView {
     pub connected: bool,
     /// Whether the node is in the queue.
     pub queued: bool,
+    /// Whether its owner has retired the node.
+    pub retired: bool,
     /// `up` or `down` in the last settled round; null if it had no fair chance to answer.
     pub presence: Option<&'static str>,
     /// The last settled round when it first joined; null for a super, or if no round was settled yet.
@@ -139,6 +143,7 @@ impl NodeView {
             standing: Some(hot.standing.name()),
             connected: is_connected(member, observation),
             queued: hot.queue_state.is_queued(),
+            retired: member.retirement().is_some(),
             presence: if hot.queue_state.is_queued() { hot.presence.name() } else { None },
             joined_round: nonzero_round(profile.joined),
             last_pong_ms: observation.last_pong_ms,
@@ -201,6 +206,7 @@ pub fn other_view(node: &NodeId, other: OtherNode<'_>, observation: &NodeObserva
         standing: None,
         connected: observation.connected,
         queued: false,
+        retired: false,
         presence: None,
         joined_round: None,
         last_pong_ms: None,
@@ -242,6 +248,14 @@ pub struct NodeDetail {
     pub earliest_return: Option<u64>,
     /// Remaining rounds of probation; null if it is not on probation.
     pub probation_left: Option<u32>,
+    /// The active or next maintenance window; null if there is none.
+    pub maintenance: Option<MaintenanceWindow>,
+    /// The owner's latest objection, with its answer; null if there is none.
+    pub objection: Option<ObjectionView>,
+    /// When and why the node was retired; null if it is not retired.
+    pub retirement: Option<RetirementView>,
+    /// The lowest free sequence for maintenance, an objection or a retirement; null for a super.
+    pub next_owner_sequence: Option<u64>,
     /// Points earned and not claimed yet; null for a super.
     pub earned: Option<i64>,
     /// Balance of the node's own wallet.
@@ -292,6 +306,10 @@ impl NodeDetail {
             decided_by: profile.decided_by.map(|digest| digest.to_string()),
             earliest_return: until_ms,
             probation_left: (hot.standing == Standing::Probation).then_some(hot.probation_left),
+            maintenance: MaintenanceWindow::next(member, observation.now_ms),
+            objection: member.objection().map(|objection| ObjectionView::of(node, objection, state)),
+            retirement: member.retirement().map(RetirementView::of),
+            next_owner_sequence: Some(member.next_owner_sequence()),
             earned: Some(hot.earned.0),
             wallet: state.wallets.get(node).map_or(0, |wallet| wallet.balance.0),
             warning,
@@ -319,6 +337,10 @@ impl NodeDetail {
             decided_by: None,
             earliest_return: None,
             probation_left: None,
+            maintenance: None,
+            objection: None,
+            retirement: None,
+            next_owner_sequence: None,
             earned: None,
             wallet: state.wallets.get(node).map_or(0, |wallet| wallet.balance.0),
             warning: None,

@@ -125,6 +125,7 @@ impl World {
             | Command::Claim(_)
             | Command::Operate(_)
             | Command::OperateIf(_)
+            | Command::Owner(_)
             | Command::OperateOnce(_)
             | Command::Restore(_)
             | Command::Chunk(_)

@@ -5,7 +5,7 @@
 
 use utoipa::ToSchema;
 
-use crate::view::{ChangeView, MoveView, RoundSummary};
+use crate::view::{ChangeView, MoveView, OwnerEvent, RoundSummary};
 
 /// The data of the events of `GET /v1/events`: each field describes the data of the events with its name.
 #[derive(ToSchema)]
@@ -21,6 +21,8 @@ pub struct EventData {
     warning: WarningEvent,
     /// A claim was paid, or was an over-claim.
     claim: ClaimEvent,
+    /// An owner declared or ended maintenance, retired a node or objected to a ban, or an operator answered.
+    owner: OwnerEvent,
     /// A batch of records was sealed or gets no quorum, or the set of validators changed.
     record: RecordEvent,
     /// Something happened to a policy.

@@ -15,6 +15,7 @@ mod lists;
 mod metrics;
 mod node_removal;
 mod openapi;
+mod owners;
 mod pair;
 mod problems;
 mod reads;

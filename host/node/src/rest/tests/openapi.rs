@@ -7,6 +7,8 @@ use kernel::command::Amount;
 use kernel::decide::Slot;
 use kernel::id::{Digest, RoundId, Term};
 use kernel::outcome::{Claimed, ClusterEvent, MemberStatus};
+use kernel::owner::OwnerChange;
+use kernel::owner::maintenance::Window;
 use kernel::round::Presence;
 use kernel::shadow::RoundDifference;
 use kernel::standing::Standing;
@@ -113,7 +115,17 @@ async fn every_described_operation_exists_and_every_change_needs_an_operator_or_
         assert!(code != "unknown_route" && code != "wrong_method", "{method} {path}: {}", answer.text);
         let is_admin = operation["security"].is_array();
         assert_eq!(is_admin, code == "no_token", "{method} {path} without a token: {}", answer.text);
-        let is_signed = ["/v1/claims", "/v1/transfers", "/v1/evidence", "/v1/records"].contains(&path.as_str());
+        let is_signed = [
+            "/v1/claims",
+            "/v1/transfers",
+            "/v1/evidence",
+            "/v1/records",
+            "/v1/maintenance",
+            "/v1/maintenance/end",
+            "/v1/objections",
+            "/v1/retirements",
+        ]
+        .contains(&path.as_str());
         assert!(method == "GET" || is_admin || is_signed, "{method} {path} changes the cluster without authentication");
         assert!(
             operation["responses"]["default"]["content"]["application/problem+json"].is_object(),
@@ -293,6 +305,11 @@ async fn the_data_of_every_event_matches_its_schema() {
         ClusterEvent::AskOperator { round: RoundId(3), rounds: 10 },
         ClusterEvent::Leader { term: Term(2), leader: node },
         ClusterEvent::Validators { version: 1 },
+        ClusterEvent::Owner {
+            node,
+            now_ms: 5,
+            change: OwnerChange::MaintenanceEnded(Window { start_ms: 6, end_ms: 7 }),
+        },
     ] {
         rig.group.read(|state| rig.events.publish_cluster_event(&event, state));
     }

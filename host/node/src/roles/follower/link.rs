@@ -276,7 +276,8 @@ fn report_rejection(shared: &SharedState, refusal: &HelloRejection, wait: Durati
     let explanation = messages::explain_rejection(refusal, &shared.settings.known.file());
     let code = refusal.code();
     shared.settings.metrics.count_refusal(code);
-    if shared.settings.stop_at_first_failure {
+    // A retired node that kept retrying would join as a new member once the cluster has forgotten it.
+    if shared.settings.stop_at_first_failure || *refusal == HelloRejection::Retired {
         return Err(FollowerError::Refused { code, what: explanation.what, cure: explanation.remedy });
     }
     // A node that is attached elsewhere is still pinged, so an overloaded super is not worth a warning.
@@ -318,6 +319,7 @@ fn rejection_key(refusal: &HelloRejection) -> String {
         | HelloRejection::PortTaken
         | HelloRejection::WrongRole
         | HelloRejection::SameKey { .. }
+        | HelloRejection::Retired
         | HelloRejection::Malformed { .. } => format!("{refusal:?}"),
     }
 }

@@ -65,6 +65,10 @@ pub fn explain_rejection(refusal: &HelloRejection, known_file: &str) -> Explanat
             "this node's key belongs to a super or a validator".into(),
             "a key has one role: name another file in node.key_file; the next start creates it".into(),
         ),
+        HelloRejection::Retired => (
+            "the owner has retired this node".into(),
+            "disable its service, and keep its key for the wallet; a new node needs another node.key_file".into(),
+        ),
         HelloRejection::SameKey { from } => (
             format!("the same key also connects from {from}: two machines use it, and the other one connected first"),
             "stop one of the two; a second node needs a key of its own: start it with an empty data folder, without a \

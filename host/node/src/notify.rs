@@ -1,0 +1,154 @@
+//! Notifications: the changes that a person should learn of, each with a sentence. See `docs/notifications.md`.
+//!
+//! The leading super reports on all members, and a follower on itself. Both pass their notifications to a [`Sink`].
+//! The program that runs the node delivers them to the hooks of its config.
+
+use std::sync::Arc;
+
+use serde::Serialize;
+
+use kernel::id::{Digest, NodeId};
+use kernel::standing::Standing;
+
+use crate::text::format_utc;
+
+pub mod condition;
+pub(crate) mod follower;
+pub(crate) mod supernode;
+
+/// Receives notifications. It must not block.
+pub type Sink = Arc<dyn Fn(Notification) + Send + Sync>;
+
+macro_rules! kinds {
+    ($($(#[$doc:meta])* $variant:ident $name:literal,)*) => {
+        /// What a notification reports.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+        pub enum Kind {
+            $($(#[$doc])* #[serde(rename = $name)] $variant,)*
+        }
+
+        impl Kind {
+            /// The names of all kinds.
+            pub const NAMES: &'static [&'static str] = &[$($name),*];
+
+            /// The name in the config and in JSON.
+            #[must_use]
+            pub const fn name(self) -> &'static str {
+                match self {
+                    $(Self::$variant => $name,)*
+                }
+            }
+        }
+    };
+}
+
+kinds! {
+    /// A node has a new warning, such as the early warning of a ban.
+    Warning "warning",
+    /// A node's standing became `warned`.
+    Warned "warned",
+    /// A node was suspended.
+    Suspended "suspended",
+    /// A node was banned.
+    Banned "banned",
+    /// A node is back in good standing, or on probation.
+    Recovered "recovered",
+    /// A node has had no contact with the supers for some time.
+    Offline "offline",
+    /// A node that was offline is back.
+    Online "online",
+    /// An owner objected to a ban or suspension.
+    Objection "objection",
+    /// An operator answered an objection.
+    Answer "answer",
+    /// An owner declared or ended maintenance.
+    Maintenance "maintenance",
+    /// An owner retired a node.
+    Retired "retired",
+    /// A problem of the cluster or of the sender began.
+    Alert "alert",
+    /// Such a problem ended.
+    Resolved "resolved",
+    /// A person tests the hooks.
+    Test "test",
+}
+
+/// One change that a person should learn of.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Notification {
+    /// The same in each attempt to deliver it, so that a receiver can drop duplicates.
+    pub id: String,
+    /// What it reports.
+    pub kind: Kind,
+    /// When the change happened or was noticed, ms since 1970.
+    pub time_ms: u64,
+    /// Key of the node that it is about; `None` if it is about the cluster.
+    pub node: Option<String>,
+    /// Display name of that node, if it has one.
+    pub name: Option<String>,
+    /// One line for people. It can contain the text of other people.
+    pub text: String,
+}
+
+impl Notification {
+    /// Creates a notification that is not about one node.
+    #[must_use]
+    pub fn new(kind: Kind, time_ms: u64, text: &str) -> Self {
+        let text = text.replace(char::is_control, " ");
+        let id = Digest::of(format!("{time_ms} {text}").as_bytes()).to_string();
+        Self { id, kind, time_ms, node: None, name: None, text }
+    }
+}
+
+/// The node and the time of notifications.
+#[derive(Clone, Copy, Debug)]
+pub struct Subject<'a> {
+    /// The node's key.
+    pub node: NodeId,
+    /// Its display name, if it has one.
+    pub name: Option<&'a str>,
+    /// The time, ms since 1970.
+    pub time_ms: u64,
+}
+
+impl Subject<'_> {
+    /// A sentence that begins with the node. Names are not unique, so it has the first digits of the key too.
+    fn notification(self, kind: Kind, predicate: &str, detail: Option<&str>) -> Notification {
+        let detail = detail.filter(|detail| !detail.is_empty()).map(|detail| format!(": {detail}")).unwrap_or_default();
+        let text = format!("{} ({}) {predicate}{detail}", self.name.unwrap_or("node"), self.node.short());
+        let (node, name) = (Some(self.node.to_string()), self.name.map(Into::into));
+        Notification { node, name, ..Notification::new(kind, self.time_ms, &text) }
+    }
+
+    fn standing(self, standing: Standing, reason: Option<&str>, until_ms: Option<u64>) -> Notification {
+        match standing {
+            Standing::Good => self.notification(Kind::Recovered, "is in good standing again", None),
+            Standing::Probation => self.notification(Kind::Recovered, "is back after its ban, on probation", None),
+            Standing::Warned => self.notification(Kind::Warned, "is warned", reason),
+            Standing::Suspended => self.notification(Kind::Suspended, "is suspended and not paid", reason),
+            Standing::Banned => {
+                let until = until_ms.map(|ms| format!(" until about {}", format_utc(ms))).unwrap_or_default();
+                self.notification(Kind::Banned, &format!("is banned{until}"), reason)
+            }
+        }
+    }
+
+    fn warning(self, warning: &str) -> Notification {
+        self.notification(Kind::Warning, "needs attention", Some(warning))
+    }
+
+    fn answer(self, status: &str, answer: Option<&str>) -> Notification {
+        self.notification(Kind::Answer, &format!("had its objection {status}"), answer)
+    }
+
+    fn retired(self, reason: Option<&str>) -> Notification {
+        self.notification(Kind::Retired, "was retired by its owner", reason)
+    }
+}
+
+fn parse_standing(name: &str) -> Option<Standing> {
+    Standing::ALL.into_iter().find(|standing| standing.name() == name)
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,176 @@
+//! Maintenance, retirements and objections as JSON.
+
+use serde::Serialize;
+use utoipa::ToSchema;
+
+use kernel::id::NodeId;
+use kernel::members::Member;
+use kernel::owner::maintenance::{self, Window};
+use kernel::owner::objection::Objection;
+use kernel::owner::{OwnerChange, Retirement};
+use kernel::state::State;
+
+use super::{name_of, non_empty, nonzero_round};
+
+/// A maintenance window.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+pub struct MaintenanceWindow {
+    /// Its start, ms since 1970.
+    pub start_ms: u64,
+    /// Its end, ms since 1970.
+    pub end_ms: u64,
+    /// `planned`, `active` or `over`.
+    pub status: &'static str,
+}
+
+impl MaintenanceWindow {
+    const fn of(Window { start_ms, end_ms }: Window, now_ms: u64) -> Self {
+        let status = if now_ms < start_ms {
+            "planned"
+        } else if now_ms < end_ms {
+            "active"
+        } else {
+            "over"
+        };
+        Self { start_ms, end_ms, status }
+    }
+
+    /// A member's first window that is not over.
+    #[must_use]
+    pub fn next(member: &Member, now_ms: u64) -> Option<Self> {
+        member.windows().iter().find(|window| window.end_ms > now_ms).map(|window| Self::of(*window, now_ms))
+    }
+}
+
+/// The maintenance of a member.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+pub struct MaintenanceView {
+    /// The member's public key.
+    pub node: String,
+    /// Display name; null if it has none.
+    pub name: Option<String>,
+    /// The windows of the last 30 days and the planned ones, in ascending order.
+    pub windows: Vec<MaintenanceWindow>,
+    /// Maintenance that a member may have in any 30 days, ms.
+    pub quota_ms: u64,
+    /// The part of the quota that is left for a window that starts now, ms.
+    pub available_ms: u64,
+}
+
+impl MaintenanceView {
+    /// Describes a member's maintenance at a time.
+    #[must_use]
+    pub fn of(node: &NodeId, member: &Member, now_ms: u64, state: &State) -> Self {
+        let windows = maintenance::counted(member.windows(), now_ms);
+        let quota_ms = state.meta.settings.maintenance_quota_ms();
+        Self {
+            node: node.to_string(),
+            name: non_empty(&member.profile.name),
+            windows: windows.iter().map(|window| MaintenanceWindow::of(*window, now_ms)).collect(),
+            quota_ms,
+            available_ms: maintenance::available_ms(windows, now_ms, quota_ms),
+        }
+    }
+}
+
+/// The retirement of a member.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+pub struct RetirementView {
+    /// When the owner retired the member, ms since 1970.
+    pub time_ms: u64,
+    /// The owner's reason; null if none was given.
+    pub reason: Option<String>,
+    /// The earned points that went to the member's wallet.
+    pub paid: i64,
+}
+
+impl RetirementView {
+    /// Converts a retirement.
+    #[must_use]
+    pub fn of(retirement: &Retirement) -> Self {
+        Self { time_ms: retirement.time_ms, reason: non_empty(&retirement.reason), paid: retirement.paid.0 }
+    }
+}
+
+/// An owner's objection to a ban or suspension.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+pub struct ObjectionView {
+    /// The member's public key.
+    pub node: String,
+    /// Display name; null if it has none.
+    pub name: Option<String>,
+    /// When the owner objected, ms since 1970.
+    pub time_ms: u64,
+    /// The last settled round at that time.
+    pub round: Option<u64>,
+    /// The owner's text.
+    pub reason: String,
+    /// `open`, `accepted` or `rejected`.
+    pub status: &'static str,
+    /// The operator's text; null while the objection is open.
+    pub answer: Option<String>,
+    /// When the operator answered, ms since 1970; null while the objection is open.
+    pub answered_ms: Option<u64>,
+}
+
+impl ObjectionView {
+    /// Converts an objection.
+    #[must_use]
+    pub fn of(node: &NodeId, objection: &Objection, state: &State) -> Self {
+        Self {
+            node: node.to_string(),
+            name: name_of(state, node),
+            time_ms: objection.time_ms,
+            round: nonzero_round(objection.round),
+            reason: objection.reason.clone(),
+            status: objection.status(),
+            answer: objection.answer.as_ref().map(|answer| answer.reason.clone()),
+            answered_ms: objection.answer.as_ref().map(|answer| answer.time_ms),
+        }
+    }
+}
+
+/// An owner's request, or an operator's answer to an objection.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct OwnerEvent {
+    /// Time of the event, ms since 1970.
+    pub time_ms: u64,
+    /// The member's public key.
+    pub node: String,
+    /// Display name; null if it has none.
+    pub name: Option<String>,
+    /// `maintenance`, `maintenance_ended`, `retired`, `objection`, or the answer to it: `accepted` or `rejected`.
+    pub what: &'static str,
+    /// Declared start of the maintenance window, ms since 1970; otherwise null.
+    pub start_ms: Option<u64>,
+    /// Declared end of the maintenance window, ms since 1970; otherwise null.
+    pub end_ms: Option<u64>,
+    /// The owner's text or, for an answer, the operator's; null if there is none.
+    pub reason: Option<String>,
+}
+
+impl OwnerEvent {
+    /// Converts an event of the cluster.
+    #[must_use]
+    pub fn of(node: &NodeId, time_ms: u64, change: &OwnerChange, state: &State) -> Self {
+        let (what, window, reason) = match change {
+            OwnerChange::MaintenanceDeclared(window) => ("maintenance", Some(window), ""),
+            OwnerChange::MaintenanceEnded(window) => ("maintenance_ended", Some(window), ""),
+            OwnerChange::Retired(retirement) => ("retired", None, retirement.reason.as_str()),
+            OwnerChange::Objection(objection) => match &objection.answer {
+                None => ("objection", None, objection.reason.as_str()),
+                Some(answer) => (objection.status(), None, answer.reason.as_str()),
+            },
+        };
+        let (start_ms, end_ms) = window.map(|window| (window.start_ms, window.end_ms)).unzip();
+        Self {
+            time_ms,
+            node: node.to_string(),
+            name: name_of(state, node),
+            what,
+            start_ms,
+            end_ms,
+            reason: non_empty(reason),
+        }
+    }
+}

@@ -1,0 +1,79 @@
+//! The owner of a follower plans maintenance, learns of a ban while the node is dead, objects, and retires the node.
+
+use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+use std::net::TcpListener;
+use std::sync::mpsc::{Receiver, channel};
+
+use serde_json::Value;
+
+use crate::support::{Process, Site, TIMEOUT, find_member, last_round, run_err, until, wait_for_round};
+
+/// Starts a webhook that fails its first request. Returns its URL and the notifications of later requests.
+fn webhook() -> (String, Receiver<Value>) {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = format!("http://{}/SECRET", listener.local_addr().unwrap());
+    let (sender, receiver) = channel();
+    std::thread::spawn(move || {
+        for (count, stream) in listener.incoming().enumerate() {
+            let mut stream = BufReader::new(stream.unwrap());
+            let head: Vec<String> =
+                (&mut stream).lines().map(Result::unwrap).take_while(|line| !line.is_empty()).collect();
+            assert_eq!(head[0], "POST /SECRET HTTP/1.1");
+            let length = head.iter().find_map(|line| line.strip_prefix("content-length: ")?.parse().ok()).unwrap();
+            let body: Value = serde_json::from_reader((&mut stream).take(length)).unwrap();
+            write!(stream.get_mut(), "HTTP/1.1 {} -\r\n\r\n", if count == 0 { 503 } else { 204 }).unwrap();
+            for notification in body["notifications"].as_array().unwrap().iter().filter(|_| count > 0) {
+                let _test_ended = sender.send(notification.clone());
+            }
+        }
+    });
+    (url, receiver)
+}
+
+#[test]
+fn maintenance_spares_a_dead_node_and_its_later_ban_reaches_owner_and_operator() {
+    let folder = tempfile::tempdir().unwrap();
+    let (url, received) = webhook();
+    let kinds = ["banned", "objection", "answer", "retired"];
+    let site =
+        Site::of_super(folder.path(), "super-1", 500, &format!("[notify]\nwebhook = {url:?}\nkinds = {kinds:?}"));
+    let (api, supernode) = (site.api.as_str(), site.start());
+    let [mine, other] = ["mine", "other"].map(|name| Site::of_follower(folder.path(), name, &site));
+    let (follower, _other) = (mine.start(), other.start());
+    let wait_until = |name, path, value: &str| {
+        until(path, || find_member(api, name).filter(|node| node.pointer(path).is_some_and(|found| found == value)))
+    };
+    wait_until("other", "/presence", "up");
+    wait_until("mine", "/presence", "up");
+    let as_owner = |words: &[&str]| mine.run_ok(&[words, &["--key", "node.key", "--api", api]].concat());
+    let watcher =
+        Process::start("watch", folder.path(), &["notify", "watch", "mine", "--api", api, "--", "tee", "-a", "seen"]);
+    watcher.wait_for_line("its start", |line| line.contains("watching"));
+    let wait_for_hook = |text| until(text, || std::fs::read_to_string(folder.path().join("seen")).ok()?.find(text));
+
+    as_owner(&["maintenance", "declare", "--for", "1h"]);
+    wait_until("mine", "/maintenance/status", "active");
+    wait_for_round(api, last_round(api) + 2);
+    follower.kill();
+    let strikes = wait_until("mine", "/presence", "down")["strikes"].clone();
+    wait_for_round(api, last_round(api) + 3);
+    assert_eq!(find_member(api, "mine").unwrap()["strikes"], strikes);
+    assert!(site.run_ok(&["explain", "mine", "--api", api]).contains("has declared maintenance"));
+
+    as_owner(&["maintenance", "end"]);
+    wait_for_hook("if it stays away");
+    wait_for_hook("is banned until about");
+    as_owner(&["object", "--reason", "the power\nwas off"]);
+    assert!(site.run_ok(&["objections", "--open", "--api", api]).contains("the power was off"));
+    site.run_ok(&["objections", "accept", "mine", "--reason", "just this once"]);
+    wait_for_hook("had its objection accepted: just this once");
+
+    assert_eq!(run_err(&mine.folder, &["retire", "--key", "node.key", "--api", api]).0, 2);
+    as_owner(&["retire", "--yes"]);
+    assert!(run_err(&mine.folder, &["run"]).1.contains("the owner has retired this node"));
+    for kind in kinds {
+        assert_eq!(received.recv_timeout(TIMEOUT).unwrap()["kind"], kind);
+    }
+    supernode.wait_for_line("the retry", |line| line.contains("the server answered 503"));
+    assert!(!(supernode.printed().concat() + &site.run_ok(&["config", "show"])).contains("SECRET"));
+}
