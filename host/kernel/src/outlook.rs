@@ -11,9 +11,10 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use crate::columns::{DecisionInputs, Inputs};
-use crate::decide::{Judgement, Policy, Slot, check_judgement};
+use crate::decide::{Judgement, Policy, Slot, check_judgement, flag};
 use crate::id::{Digest, NodeId};
 use crate::members::{Member, QueueState};
+use crate::owner::maintenance::{Window, covers_round};
 use crate::preview::format_duration;
 use crate::round::{Bits, Presence, Report, SeatReport, fact, rtt_code};
 use crate::standing::Standing;
@@ -91,7 +92,7 @@ pub struct Projection {
 }
 
 /// What the host knows about a member besides its columns.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 struct Row {
     node: NodeId,
     stays_away: bool,
@@ -99,6 +100,7 @@ struct Row {
     probation_left: u32,
     /// Whether a guardrail has postponed a ban, which the policy does not request again.
     has_pending_ban: bool,
+    maintenance: Vec<Window>,
 }
 
 impl Projection {
@@ -111,6 +113,7 @@ impl Projection {
             standing: member.hot.standing,
             probation_left: member.hot.probation_left,
             has_pending_ban: member.hot.pending_ban.is_some(),
+            maintenance: member.windows().to_vec(),
         };
         let rows: Vec<Row> = state.queued().map(row).collect();
         if !rows.iter().any(|row| row.stays_away) {
@@ -151,10 +154,15 @@ impl Projection {
 
     /// Turns the inputs into those of the following round.
     fn advance(&mut self, judgement: Judgement) {
-        let Inputs { round, members, memory, .. } = &mut self.inputs;
+        let Inputs { round, members, memory, settings, .. } = &mut self.inputs;
+        let settled_ms = round.now_ms;
         round.number += 1;
         round.now_ms = round.now_ms.saturating_add(round.interval_ms);
         round.seed = Digest::of(&round.seed.0);
+        for (flags, row) in members.flags.iter_mut().zip(&self.rows) {
+            let is_covered = covers_round(&row.maintenance, settings, settled_ms, round.now_ms);
+            *flags = if is_covered { *flags | flag::MAINTENANCE } else { *flags & !flag::MAINTENANCE };
+        }
         members.age.iter_mut().for_each(|age| *age = age.saturating_add(1));
         members.standing = self.rows.iter().map(|row| row.standing.code()).collect();
         (members.strikes, *memory) = (judgement.strikes, judgement.memory);

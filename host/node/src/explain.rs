@@ -24,7 +24,9 @@ use crate::group::Group;
 use crate::view::explanation::{
     Explanation, OthersHit, PolicyPart, SeenView, SightingView, Situation, ThresholdView, VerdictView,
 };
-use crate::view::{FaultView, MaintenanceWindow, MoveView, RoundSummary, name_of, non_empty, nonzero_round};
+use crate::view::{
+    FaultView, MaintenanceWindow, MoveView, ReliabilityView, RoundSummary, name_of, non_empty, nonzero_round,
+};
 use stored::StoredRound;
 
 /// Short access to a state that may change between two calls.
@@ -113,6 +115,7 @@ pub fn explain(
                 moves: views(&moves),
             }),
             now: Situation { warning: warnings.text(state, &node), ..situation(&member, settled, outlook, state) },
+            reliability: ReliabilityView::of(state.members.get(&node).unwrap_or(&member), state),
             ban_rounds: stored.ban_rounds,
             text: Vec::new(),
         }
@@ -163,9 +166,6 @@ fn seen(grounds: &Grounds, state: &State) -> SeenView {
 fn situation(member: &Member, settled: RoundId, outlook: &Outlook, state: &State) -> Situation {
     let hot = &member.hot;
     let until_round = nonzero_round(hot.until).filter(|_| hot.standing.is_excluded());
-    // An outlook does not know when a window begins or ends, so it would be wrong.
-    let is_near_maintenance = state.is_in_maintenance(member, state.round_end_ms(settled.plus(outlook.rounds.into())));
-    let outlook = if is_near_maintenance { &Outlook::default() } else { outlook };
     let thresholds = outlook.thresholds.iter().map(|threshold| ThresholdView {
         standing: threshold.standing.name(),
         misses: threshold.misses,

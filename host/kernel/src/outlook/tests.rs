@@ -5,7 +5,7 @@ use crate::round::cause;
 use crate::scripts::world::{SimulatedRound, World, node};
 use crate::settings::Settings;
 
-/// Counts all misses in its memory. It warns at 2, suspends at 3 and bans at `ban`.
+/// Counts all misses outside of maintenance in its memory. It warns at 2, suspends at 3 and bans at `ban`.
 struct Counter {
     description: Description,
     ban: u8,
@@ -24,8 +24,9 @@ impl Policy for Counter {
     fn judge(&self, call: &Call<'_>) -> Evaluation<Judgement> {
         let (mut memory, members) = (call.memory.to_vec(), call.members.len());
         let mut misses = Vec::new();
-        for (row, code) in memory.chunks_mut(self.description.memory_bytes as usize).zip(&call.members.presence) {
-            row[0] += u8::from(*code == presence::DOWN);
+        let observed = call.members.presence.iter().zip(&call.members.flags);
+        for (row, (code, flags)) in memory.chunks_mut(self.description.memory_bytes as usize).zip(observed) {
+            row[0] += u8::from(*code == presence::DOWN && flags & flag::MAINTENANCE == 0);
             misses.push(row[0]);
         }
         Evaluation::native(Ok(Judgement {
@@ -108,4 +109,15 @@ fn rounds_and_time_are_limited_and_a_score_is_not_called_misses() {
     assert_eq!(outlook.warning().unwrap(), "the node is missing; if it stays away it is suspended in about 20 s");
     let hurried = Projection::gather(&world.state, |_, _| true).unwrap().run(&policy, || false);
     assert_eq!((hurried[&node("A")].rounds, hurried[&node("A")].warning()), (1, None));
+}
+
+#[test]
+fn planned_maintenance_postpones_the_thresholds_by_its_rounds() {
+    let (world, policy) = cluster(5, 1);
+    let mut projection = Projection::gather(&world.state, |other, _| *other == node("A")).unwrap();
+    let now_ms = world.state.meta.settled_ms;
+    projection.rows[0].maintenance = vec![Window { start_ms: now_ms + 25_000, end_ms: now_ms + 45_000 }];
+    let outlook = &projection.run(&policy, || true)[&node("A")];
+    let misses: Vec<u32> = outlook.thresholds.iter().map(|threshold| threshold.misses).collect();
+    assert_eq!(misses, [2, 6, 8], "the window covers rounds 3 to 5");
 }

@@ -88,11 +88,7 @@ impl State {
     /// Whether a member has maintenance between the start of the first unsettled round and `until_ms`.
     #[must_use]
     pub fn is_in_maintenance(&self, member: &Member, until_ms: u64) -> bool {
-        // A round opens up to one ping timeout before the round before it is settled.
-        let from_ms = self.meta.settled_ms.saturating_sub(self.meta.settings.timeout_ms());
-        let windows = member.windows();
-        let next = windows.get(windows.partition_point(|window| window.end_ms <= from_ms));
-        next.is_some_and(|window| window.start_ms < until_ms)
+        covers_round(member.windows(), &self.meta.settings, self.meta.settled_ms, until_ms)
     }
 
     /// Whether a member has maintenance within the next `rounds` unsettled rounds. Its silence is then no evidence of a
@@ -100,6 +96,14 @@ impl State {
     pub(crate) fn expects_maintenance(&self, member: &Member, rounds: u64) -> bool {
         self.is_in_maintenance(member, self.round_end_ms(self.meta.settled.plus(rounds)))
     }
+}
+
+/// Whether a window overlaps the time from the start of the round after the settlement at `settled_ms` until `until_ms`.
+pub(crate) fn covers_round(windows: &[Window], settings: &Settings, settled_ms: u64, until_ms: u64) -> bool {
+    // A round opens up to one ping timeout before the round before it is settled.
+    let from_ms = settled_ms.saturating_sub(settings.timeout_ms());
+    let next = windows.get(windows.partition_point(|window| window.end_ms <= from_ms));
+    next.is_some_and(|window| window.start_ms < until_ms)
 }
 
 /// The windows that still count towards the quota.

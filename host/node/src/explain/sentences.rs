@@ -20,6 +20,7 @@ pub(super) fn paragraphs(explanation: &Explanation) -> Vec<Paragraph> {
         ("Now".into(), now(explanation)),
         (format!("What was seen in round {}{time}", explanation.round), seen(explanation)),
         ("What was decided".into(), decided(explanation)),
+        ("Uptime".into(), explanation.reliability.sentences()),
         ("What you can do".into(), remedies(explanation)),
     ];
     let paragraphs = paragraphs.into_iter().filter(|(_, sentences)| !sentences.is_empty());
@@ -249,8 +250,9 @@ fn remedies(explanation: &Explanation) -> Vec<String> {
         let key = label(None, &explanation.node);
         text.push(format!("The last objection is {status}. To read it, run `pingward objections {key}`."));
     }
-    if now.standing == "banned" && now.until_ms.is_some() && !now.retired && now.objection != Some("open") {
-        text.push("To object to the ban, run `pingward object --key FILE --reason TEXT` with the node's key.".into());
+    let is_excluded = now.standing == "suspended" || now.standing == "banned" && now.until_ms.is_some();
+    if is_excluded && !now.retired && now.objection != Some("open") {
+        text.push("To object, run `pingward object --key FILE --reason TEXT` with the node's key.".into());
     }
     let bans = explanation.ban_rounds.iter().rev().filter(|round| **round != explanation.round);
     if let Some(latest) = bans.clone().next() {

@@ -4,7 +4,7 @@ use serde::Serialize;
 use serde_json::Value;
 use utoipa::ToSchema;
 
-use super::{FaultView, MaintenanceWindow, MoveView, RoundSummary};
+use super::{FaultView, MaintenanceWindow, MoveView, ReliabilityView, RoundSummary};
 
 /// What was seen and decided about a member in a round, and what comes next.
 #[derive(Clone, Debug, Serialize, ToSchema)]
@@ -38,6 +38,8 @@ pub struct Explanation {
     pub others: Option<OthersHit>,
     /// The member's situation after the last settled round.
     pub now: Situation,
+    /// Its uptime beside the network's median, and its forecast, after the last settled round.
+    pub reliability: ReliabilityView,
     /// The rounds of its bans, oldest first. Each can be explained.
     pub ban_rounds: Vec<u64>,
     /// All this in sentences for the node's owner. Their wording may change.

@@ -28,6 +28,8 @@ async fn a_ban_is_explained_after_history_has_deleted_its_round() {
     let fresh = rig.read(&path(1, "")).await;
     assert_eq!((&fresh["round"], &fresh["recent"]), (&json!(4), &json!(["out", "up", "down", "down"])));
     assert_eq!(fresh["verdict"], json!({ "standing": "banned", "strikes": 2, "rounds": 5 }));
+    let day = &fresh["reliability"]["uptime"][1];
+    assert_eq!(json!([day["rounds_up"], day["rounds_down"], day["median_percent"]]), json!([1, 2, 100.0]));
     let lasting = [
         "follower-1 is banned: \"missed\".",
         "super-1 sent a ping and got no answer in time.",
