@@ -352,7 +352,8 @@ fn all_commands_in_the_docs_work() {
                 // `.ci/run` may use other values for these options, so only the part before them must be the same.
                 let words =
                     [" --count", " --seeds", " --kills"].iter().fold(line, |line, at| line.split(at).next().unwrap());
-                assert!(checks.contains(words), "`.ci/run` does not run `{words}`");
+                let words = words.replace("cargo run --release --bin bench --", "bench");
+                assert!(checks.contains(&words), "`.ci/run` does not run `{words}`");
                 continue;
             }
             let needs_target = ["my-ban-rule", "policy rollback", "policy shadow", "policy status"]

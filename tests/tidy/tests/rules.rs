@@ -144,6 +144,14 @@ fn crates_import_only_lower_layers() {
     );
 }
 
+/// Calling `cargo run` itself would build most libraries again, because tests turn on more of their features.
+#[test]
+fn cargo_run_starts_pingward() {
+    let members = members();
+    let defaults = members.iter().filter_map(|(_, manifest)| table(manifest, "package")?.get("default-run")?.as_str());
+    assert_eq!(defaults.collect::<Vec<_>>(), ["pingward"], "the README needs exactly one `default-run`");
+}
+
 #[test]
 fn members_are_listed_by_layer() {
     let listed: Vec<String> = members().into_iter().map(|(folder, _)| folder).collect();
