@@ -328,6 +328,10 @@ impl AlertTracker {
             }
             self.active.insert(key, (since, is_due || reported, alert));
         }
+        // `no_majority` hides `no_rounds`. The rounds have not resumed, so an alert about them must not be resolved.
+        if self.active.contains_key(&("no_majority", String::new())) {
+            self.active.extend(before.remove_entry(&("no_rounds", String::new())));
+        }
         let resolved = before.into_values().filter(|(_, reported, _)| *reported).map(|(.., alert)| alert).collect();
         (begun, resolved)
     }
@@ -425,5 +429,15 @@ mod tests {
         assert_eq!(firing.alerts(), [alert(1), alert(2)]);
         assert_eq!(firing.update(start + ALERT_DELAY * 4, vec![alert(2)]), (vec![], vec![alert(1)]));
         assert_eq!(firing.alerts(), [alert(2)]);
+    }
+
+    #[test]
+    fn a_lost_majority_does_not_resolve_late_rounds() {
+        let (mut tracker, start) = (AlertTracker::default(), Instant::now());
+        let only = |code| vec![Alert::new(code, "", "")];
+        tracker.update(start, only("no_rounds"));
+        tracker.update(start + ALERT_DELAY, only("no_rounds"));
+        assert!(tracker.update(start + ALERT_DELAY, only("no_majority")).1.is_empty());
+        assert_eq!(tracker.update(start + ALERT_DELAY, Vec::new()).1, only("no_rounds"));
     }
 }
