@@ -51,7 +51,7 @@ fn times_have_many_formats() {
         "1646114400.0",
         "1646114400000",
     ] {
-        let file = read_csv(&format!("time,a\n{time},1"), &options).unwrap();
+        let file = read_csv(&format!("time;a\n{time};1"), &options).unwrap();
         assert_eq!(file.trace.start_ms, 1_646_114_400_000, "{time}");
     }
 }

@@ -46,7 +46,7 @@ async fn every_invalid_request_gives_a_problem_with_a_code() {
         ("GET", "/v1/rounds/99".into(), "unknown_round", 404),
         ("GET", "/v1/rounds/0".into(), "unknown_round", 404),
         ("GET", "/v1/rounds/-1".into(), "bad_path", 400),
-        ("GET", format!("/v1/nodes/{node}/explain"), "unknown_route", 404),
+        ("GET", format!("/v1/nodes/{node}/nothing"), "unknown_route", 404),
     ] {
         let answer = rig.ask(Request::builder().method(method).uri(&path).body(Body::empty()).unwrap()).await;
         assert_eq!(
