@@ -25,6 +25,7 @@ use node::files;
 use serde_json::Value;
 
 use super::author::apply_settings;
+use super::duration::duration_ms;
 use super::operate::AdminOptions;
 use super::setup::assignment;
 use crate::failure::Failure;
@@ -64,7 +65,7 @@ pub struct Backtest {
     #[command(flatten)]
     period: PeriodOptions,
     /// An excluded node that is up within this time was back soon; the default is 1h, but at least 10 rounds
-    #[arg(long, value_name = "DURATION", value_parser = period::duration_ms)]
+    #[arg(long, value_name = "DURATION", value_parser = duration_ms)]
     soon: Option<u64>,
     /// Simulate an operator who accepts held moves at once, and in a trace also a lasting loss of many nodes
     #[arg(long)]
@@ -87,7 +88,7 @@ pub struct Backtest {
     #[arg(long, value_name = "CSV", help_heading = "Trace")]
     snapshots: Option<PathBuf>,
     /// The length of a round, such as 5m; the default is the usual time between two checks
-    #[arg(long, value_name = "DURATION", help_heading = "Trace", value_parser = period::duration_ms)]
+    #[arg(long, value_name = "DURATION", help_heading = "Trace", value_parser = duration_ms)]
     interval: Option<u64>,
     /// What a row with a time and a status means
     #[arg(long, value_enum, value_name = "KIND", help_heading = "Trace")]

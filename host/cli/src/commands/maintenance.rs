@@ -1,11 +1,12 @@
 //! `pingward maintenance`: declares, ends and shows planned maintenance.
 
 use clap::{Args, Subcommand};
-use jiff::{Span, SpanRelativeTo, Timestamp};
+use jiff::Timestamp;
 use kernel::envelope::{MAINTENANCE_END_TYPE, MAINTENANCE_TYPE};
 use kernel::text::trim_copied;
 use serde_json::{Value, json};
 
+use super::duration::duration_ms;
 use super::owner::OwnerOptions;
 use super::resolve;
 use super::source::{PageOptions, ReadOptions};
@@ -84,14 +85,6 @@ impl Maintenance {
         let answer = owner.connect().await?.send(route, payload_type, payload).await?;
         owner.source.output.print(&answer, node_text)
     }
-}
-
-/// Parses a duration with units, such as `90s` or `1h30m`.
-pub(super) fn duration_ms(text: &str) -> Result<u64, &'static str> {
-    let span = trim_copied(text).parse::<Span>();
-    let duration = span.and_then(|span| span.to_duration(SpanRelativeTo::days_are_24_hours())).ok();
-    let ms = duration.and_then(|duration| u64::try_from(duration.as_millis()).ok()).filter(|ms| *ms > 0);
-    ms.ok_or("write a duration with its unit, such as 90s, 30m or 1h30m")
 }
 
 /// Parses a time. It must have an offset: a guessed time zone would leave the node unprotected.

@@ -13,6 +13,7 @@ mod capture;
 mod cluster;
 mod compensate;
 mod demo;
+mod duration;
 mod events;
 mod explain;
 mod export;

@@ -1,12 +1,10 @@
-//! The options `--since` and `--until`, and durations.
+//! The options `--since` and `--until`.
 
 use clap::Args;
-use jiff::{Span, SpanRelativeTo};
 use node::rest::Period;
 use store::RoundFilter;
 
-/// Longest duration: a hundred years.
-const MAX_DURATION_MS: u64 = 36_500 * 86_400_000;
+use crate::commands::duration::duration_ms;
 
 /// The rounds to simulate.
 #[derive(Clone, Copy, Debug, Args)]
@@ -49,15 +47,6 @@ fn until(text: &str) -> Result<RoundFilter, &'static str> {
     Some(filter)
         .filter(|filter| *filter != RoundFilter::default())
         .ok_or("write it like 1200, 2026-01-31 or 2026-01-31T12:00:00Z")
-}
-
-/// Reads a duration such as `90s` or `1d 12h`.
-pub fn duration_ms(text: &str) -> Result<u64, &'static str> {
-    // `12:00:00` would be a valid duration, but people mean a time of day.
-    let span = text.parse::<Span>().ok().filter(|_| !text.contains(':'));
-    let duration = span.and_then(|span| span.to_duration(SpanRelativeTo::days_are_24_hours()).ok());
-    let ms = duration.and_then(|duration| u64::try_from(duration.as_millis()).ok());
-    ms.filter(|ms| (1..=MAX_DURATION_MS).contains(ms)).ok_or("write a duration like 30s, 5m, 12h or 7d")
 }
 
 #[cfg(test)]

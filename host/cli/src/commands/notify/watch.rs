@@ -21,9 +21,9 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use super::HookOptions;
 use crate::client::{ApiClient, DEFAULT_URL};
+use crate::commands::duration::duration_ms;
 use crate::commands::events::EventReader;
 use crate::commands::logs::Logs;
-use crate::commands::maintenance::duration_ms;
 use crate::commands::output::{Format, OutputOptions};
 use crate::commands::resolve;
 use crate::failure::Failure;
