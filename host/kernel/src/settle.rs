@@ -40,9 +40,11 @@ impl State {
         settlement.apply_observations(fx);
         settlement.judge(fx);
         settlement.pay(fx);
-        self.record_bans(Some(settle), fx);
+        if fx.mode != Mode::Simulated {
+            self.record_bans(Some(settle), fx);
+            self.count_uptime(&record, fx);
+        }
 
-        self.count_uptime(&record, fx);
         self.note_seats(&settle.report, round, fx);
         self.note_guard(&record, fx);
         self.note_settled(&record);

@@ -1,7 +1,7 @@
 //! Settles rounds in states that are never stored: those of [shadows](crate::shadow) and [backtests](crate::backtest).
 //!
 //! Invariant: a simulation runs the code of [`State::apply`], so its guard, guardrails and probation are those of a
-//! cluster. It leaves out only the work that serves the disk and other supers.
+//! cluster. It leaves out only the work that serves the disk, readers and other supers.
 
 use alloc::boxed::Box;
 use alloc::string::String;
@@ -30,7 +30,7 @@ pub(crate) enum Mode {
     Stored,
     /// The state is exact, but the writes are incomplete. The columns of a round's record have the order of the queue.
     Replayed,
-    /// Like `Replayed`, but no digests are computed, and changes of memory are not deflated.
+    /// Like `Replayed`, but no digests and uptimes are computed, and changes of memory are not deflated.
     Simulated,
 }
 
