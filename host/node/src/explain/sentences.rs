@@ -219,7 +219,8 @@ fn policy(slot: &str, part: &PolicyPart) -> Vec<String> {
 /// Describes a change of standing. `said` is a reason that needs no repetition.
 fn change(moved: &MoveView, said: Option<&String>) -> String {
     let until = moved.until_round.filter(|_| moved.to == "banned").map(|round| format!(" through round {round}"));
-    let change = format!("from {} to {}{}", moved.from, moved.to, until.unwrap_or_default());
+    let from = if moved.from == moved.to { String::new() } else { format!("from {} ", moved.from) };
+    let change = format!("{from}to {}{}", moved.to, until.unwrap_or_default());
     let reason = because(moved.reason.as_ref().filter(|reason| Some(*reason) != said));
     match moved.by {
         "policy" | "host" => format!("The standing changed automatically {change}{reason}"),
