@@ -26,6 +26,9 @@ const ROUNDS_READ: usize = 1_000;
 const EARNED_PART: u32 = u32::MAX - 2;
 /// The `part` of the line with the points that it lost in a day.
 const LOST_PART: u32 = u32::MAX - 1;
+/// This bit in the `part` of a position says that no sum covered the rounds on both sides of it. The parts of rewards
+/// always have the bit, and those of stored lines never do.
+const UNSUMMED: u32 = 1 << 31;
 
 /// A line of an account.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -227,16 +230,32 @@ impl Store {
         Ok((start, end))
     }
 
-    /// Whether the position is at the points of a round that has since become part of a sum. A reader that continued
-    /// there would count some points twice, or miss them.
+    /// Calls `read` for a page of an account, at a position from an earlier page. Returns `None` if the rounds around the
+    /// position have become a sum since then. A reader that continued there would count some points twice, or miss them.
     ///
     /// # Errors
     /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
-    pub fn splits_a_sum(&self, seek: Seek<LineKey>) -> Result<bool, StoreError> {
-        let days = self.database.begin_read().map_err(disk_error)?.open_table(DAYS).map_err(disk_error)?;
-        let Some(day) = day_at(&days, seek.key().index)? else { return Ok(false) };
-        let last_round = LineKey { index: day.last.index, part: u32::MAX };
-        Ok(seek == Seek::Before(last_round) || seek.key().part >= EARNED_PART && seek.key().index < day.last.index)
+    pub fn continue_account(
+        &self,
+        seek: Option<Seek<LineKey>>,
+        read: impl FnOnce(Option<Seek<LineKey>>) -> Result<Page<AccountLine, LineKey>, StoreError>,
+    ) -> Result<Option<Page<AccountLine, LineKey>>, StoreError> {
+        let days = || self.database.begin_read().map_err(disk_error)?.open_table(DAYS).map_err(disk_error);
+        let summed_until = day_at(&days()?, LogIndex(u64::MAX))?.map(|day| day.last.index);
+        let unmark =
+            |key: LineKey| if key.part < EARNED_PART { LineKey { part: key.part & !UNSUMMED, ..key } } else { key };
+        let page = read(seek.map(|seek| seek.map(unmark)))?;
+        if let Some(seek) = seek
+            && let Some(day) = day_at(&days()?, seek.key().index)?
+            && (seek == Seek::Before(LineKey { index: day.last.index, part: u32::MAX })
+                || seek.key().part & UNSUMMED != 0 && seek.key().index < day.last.index)
+        {
+            return Ok(None);
+        }
+        let mark = |key: LineKey| {
+            if Some(key.index) > summed_until { LineKey { part: key.part | UNSUMMED, ..key } } else { key }
+        };
+        Ok(Some(Page { next: page.next.map(mark), previous: page.previous.map(mark), ..page }))
     }
 }
 

@@ -155,14 +155,14 @@ impl Account {
         seek: Option<Seek<LineKey>>,
         limit: usize,
     ) -> Result<Result<Page<AccountLine, LineKey>, Problem>, StoreError> {
-        let page = self.read(store, period, seek, limit)?;
-        Ok(match seek {
-            Some(seek) if store.splits_a_sum(seek)? => {
-                Err(Problem::new(Code::BadQuery, "the position has expired: its round is now part of the sum of a day")
-                    .hint("read that day again, with `from` and `to`"))
-            }
-            _ => Ok(page),
-        })
+        let page = match self.owner {
+            AccountOwner::Treasury => Some(self.read(store, period, seek, limit)?),
+            AccountOwner::Key(_) => store.continue_account(seek, |seek| self.read(store, period, seek, limit))?,
+        };
+        Ok(page.ok_or_else(|| {
+            Problem::new(Code::BadQuery, "the position has expired: its round is now part of the sum of a day")
+                .hint("read that day again, with `from` and `to`")
+        }))
     }
 
     /// Reads a page of the lines in a period.

@@ -2,7 +2,7 @@
 
 use kernel::command::{Command, Leave, Operation, RaiseLevel};
 use kernel::features::FeatureLevel;
-use kernel::id::{LogIndex, NodeId, RoundId};
+use kernel::id::{NodeId, RoundId};
 use kernel::ledger::Account;
 use kernel::outcome::{LineKind, RowWrite};
 
@@ -35,8 +35,7 @@ fn stored(steps: &[Step], history_bytes: u64, limits: StatementLimits) -> Store 
 fn account(store: &Store, player: &Player, node: NodeId) -> Vec<AccountLine> {
     let number = player.state.members.get(&node).map(|member| member.profile.number);
     read_all_pages(BEFORE_ALL_LINES, |seek| {
-        assert!(seek.is_none_or(|seek| !store.splits_a_sum(seek).unwrap()), "{seek:?}");
-        store.lines(node, number, seek, 3).unwrap()
+        store.continue_account(seek, |seek| store.lines(node, number, seek, 3)).unwrap().unwrap()
     })
 }
 
@@ -77,15 +76,27 @@ fn each_day_has_the_same_points_after_its_rounds_are_deleted() {
 }
 
 #[test]
-fn a_position_expires_when_its_round_becomes_part_of_a_sum() {
+fn a_position_from_before_rounds_were_added_up_expires_or_gives_the_right_sum() {
     let (player, steps) = nine_days();
-    let store = stored(&steps, SMALL, StatementLimits::default());
-    let lines = account(&store, &player, richest(&player));
-    let sum = lines.iter().find(|item| item.first_round.is_some_and(|first| first < item.line.round)).unwrap();
-    let last_round = LineKey { index: sum.line.index, part: u32::MAX };
-    let earlier = LineKey { index: LogIndex(sum.line.index.0 - 1), ..last_round };
-    let seeks = [Seek::After(earlier), Seek::Before(earlier), Seek::Before(last_round), Seek::After(last_round)];
-    assert_eq!(seeks.map(|seek| store.splits_a_sum(seek).unwrap()), [true, true, true, false]);
+    let [before, after] = [PLENTY, SMALL].map(|bytes| stored(&steps, bytes, StatementLimits::default()));
+    let (mut expired_at_claims, mut continued) = (0, 0);
+    for (node, member) in player.state.members.iter().step_by(5) {
+        let page = |store: &Store, position, limit| {
+            let read = |seek| store.lines(*node, Some(member.profile.number), seek, limit);
+            store.continue_account(Some(Seek::After(position)), read).unwrap()
+        };
+        let (mut position, mut sum) = (BEFORE_ALL_LINES, 0);
+        while let Some(crate::Page { items, next: Some(next), .. }) = page(&before, position, 1) {
+            (position, sum) = (next, sum + earned(&items, *node));
+            if let Some(rest) = page(&after, position, 1_000) {
+                assert_eq!(sum + earned(&rest.items, *node), member.hot.earned.0);
+                continued += 1;
+            } else {
+                expired_at_claims += items.iter().filter(|item| item.line.part != u32::MAX).count();
+            }
+        }
+    }
+    assert!(expired_at_claims > 0 && continued > 0, "{expired_at_claims}, {continued}");
 }
 
 #[test]
