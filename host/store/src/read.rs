@@ -231,8 +231,7 @@ impl Store {
     /// # Errors
     /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn has_past_account(&self, node: NodeId) -> Result<bool, StoreError> {
-        let reader = self.database.begin_read().map_err(disk_error)?;
-        Ok(!past_member::numbers(&reader, &node)?.is_empty() || !self.lines(node, None, None, 1)?.items.is_empty())
+        Ok(!self.past_numbers(&node)?.is_empty() || !self.lines(node, None, None, 1)?.items.is_empty())
     }
 
     /// Ledger lines that move points from or to the treasury, of all keys. The points of rounds are not included,

@@ -7,7 +7,7 @@ use std::path::Path;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use kernel::columns::Inputs;
-use kernel::decide::{Fault, LimitSettings, Policy, Slot};
+use kernel::decide::{Fault, FaultKind, LimitSettings, Policy, Slot};
 use kernel::id::Digest;
 use kernel::standing::Standing;
 use node::files;
@@ -117,8 +117,13 @@ pub fn replay(file: &Path, output: OutputOptions) -> Result<(), Failure> {
             let [slot, name, round, members, decision, policy, input] =
                 ["slot", "name", "round", "members", "decision", "policy", "input"].map(|name| field(call, name));
             let members = pluralize(&members, "member", "members");
+            let result = if call.get("repeated") == Some(&Value::Bool(true)) {
+                format!("the same answer for {members}, byte for byte")
+            } else {
+                "there is no answer to compare".into()
+            };
             format!(
-                "round {round}, {slot} policy {name}: the same answer for {members}, byte for byte\n  \
+                "round {round}, {slot} policy {name}: {result}\n  \
                  decision  {decision}\n  policy    {policy}\n  input     {input}\n"
             )
         };
@@ -152,7 +157,10 @@ impl RecordedCall {
         let policy = policy::prepare(engine, inputs.slot, &component, &inputs.config, &limits)
             .map_err(|findings| findings.to_string())?;
         let own = view.members.iter().find(|row| row.node == node).ok_or("the node is not among its members")?;
+        // Whether a call ends in time depends on the machine.
+        let timed_out = view.fault.as_ref().is_some_and(|fault| fault.kind == FaultKind::Deadline.name());
         let decision = match (derive(&inputs, &policy), &view.fault) {
+            _ if timed_out => "none: the policy ran out of time on the super".into(),
             (Err(fault), Some(recorded)) if fault.kind.name() == recorded.kind => format!("none: it fails ({fault})"),
             (Err(fault), _) => return Err(format!("it fails here, but not in this way in the round: {fault}")),
             (Ok(_), Some(recorded)) => {
@@ -165,6 +173,7 @@ impl RecordedCall {
         };
         Ok(json!({
             "slot": view.slot, "round": view.round, "name": policy.description().name, "members": view.members.len(),
+            "repeated": !timed_out,
             "decision": decision, "answer": own.answer, "policy": view.policy, "input": view.input,
         }))
     }

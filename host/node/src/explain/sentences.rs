@@ -186,7 +186,7 @@ fn decided(explanation: &Explanation) -> Vec<String> {
         text.push(format!("The node {verb} {amount}{}", because(part.reason.as_ref())));
         let was_up = explanation.seen.as_ref().is_some_and(|seen| seen.presence == Some("up"));
         if points == 0 && was_up && part.fault.is_none() {
-            text.push("A node that ends a round suspended, banned or outdated is never paid for it.".into());
+            text.push("A node that ends a round suspended, banned, outdated or retired is never paid for it.".into());
         }
     }
     text

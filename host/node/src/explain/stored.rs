@@ -60,8 +60,10 @@ impl StoredRound {
             return Err(ExplainError::UnknownRound { round, settled });
         }
 
-        let number = member.profile.number;
-        let row = record.as_ref().and_then(|record| Some((record, record.members.binary_search(&number).ok()?)));
+        // A key that was removed and joined again has had several numbers.
+        let mut numbers = store.past_numbers(&node)?;
+        numbers.push(member.profile.number);
+        let row = record.as_ref().and_then(|record| Some((record, row_of(record, &numbers)?)));
         let ban = of_round().find(|ban| ban.grounds.is_some());
         let grounds = match (ban, row) {
             (Some(ban), _) => ban.grounds.clone(),
@@ -71,7 +73,7 @@ impl StoredRound {
         let reward = row.map(|(record, at)| {
             (record.points.get(at).copied().unwrap_or(0), record.reasons.get(at).copied().unwrap_or(0))
         });
-        let recent = read_recent(store, number, round)?;
+        let recent = read_recent(store, &numbers, round)?;
         let seen_up = recent.iter().rev().position(|word| *word == "up").map(|ago| RoundId(round.0 - ago as u64));
         let last_ups = of_round().map(|ban| ban.last_up).chain(seen_up).chain([member.hot.last_up]);
         let RoundMoves { count, hits, named } = read_others(store, node, round)?;
@@ -131,18 +133,22 @@ fn read_grounds(
     })
 }
 
+fn row_of(record: &RoundRecord, numbers: &[MemberNumber]) -> Option<usize> {
+    numbers.iter().find_map(|number| record.members.binary_search(number).ok())
+}
+
 fn presence(record: &RoundRecord, at: usize) -> Presence {
     record.presence.get(at).copied().map_or(Presence::Unknown, Presence::from_code)
 }
 
-fn read_recent(store: &Store, member: MemberNumber, last: RoundId) -> Result<Vec<&'static str>, StoreError> {
+fn read_recent(store: &Store, numbers: &[MemberNumber], last: RoundId) -> Result<Vec<&'static str>, StoreError> {
     let mut recent = Vec::new();
     for round in (last.0.saturating_sub(RECENT_ROUNDS - 1)..=last.0).rev() {
         let Some(record) = store.round(RoundId(round))? else { break };
-        recent.push(match record.members.binary_search(&member).map(|at| presence(&record, at)) {
-            Err(_) => "out",
-            Ok(Presence::Down) if record.guard_result.is_suspect() => "suspect",
-            Ok(presence) => presence.name().unwrap_or("unknown"),
+        recent.push(match row_of(&record, numbers).map(|at| presence(&record, at)) {
+            None => "out",
+            Some(Presence::Down) if record.guard_result.is_suspect() => "suspect",
+            Some(presence) => presence.name().unwrap_or("unknown"),
         });
     }
     recent.reverse();

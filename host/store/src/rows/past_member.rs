@@ -68,6 +68,14 @@ pub(crate) fn numbers(reader: &ReadTransaction, node: &NodeId) -> Result<Vec<Mem
 }
 
 impl Store {
+    /// The numbers that a key had before it was removed.
+    ///
+    /// # Errors
+    /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
+    pub fn past_numbers(&self, node: &NodeId) -> Result<Vec<MemberNumber>, StoreError> {
+        numbers(&self.database.begin_read().map_err(disk_error)?, node)
+    }
+
     /// The keys of removed members; `None` for a number that is not stored.
     ///
     /// # Errors

@@ -84,6 +84,9 @@ async fn each_member_gets_its_own_part_of_a_round_even_if_others_were_removed() 
         ]);
         assert_eq!(parts, expected);
     }
+    let rig = rig.with_followers(8).await;
+    let returned = rig.read(&path(removed, "?round=2")).await;
+    assert_eq!(returned["seen"]["supers"][0]["result"], "missed", "the key had another number in that round");
 }
 
 #[tokio::test]
