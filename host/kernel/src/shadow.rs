@@ -264,6 +264,13 @@ impl Shadow {
             Some(command) => drop(self.simulated.apply_in(Mode::Simulated, index, &command)),
             None => self.simulated.meta.applied = index,
         }
+        // The simulation refuses an objection of a member that it has not excluded, but the answer must find it.
+        if let Command::Owner(request) = command
+            && let Some(real) = self.real.members.get(&request.node)
+            && let Some(member) = self.simulated.members.get_mut(&request.node)
+        {
+            member.profile.owner.clone_from(&real.profile.owner);
+        }
     }
 
     fn is_about_the_slot(&self, operation: &Operation) -> bool {
@@ -324,12 +331,11 @@ impl Shadow {
         Some((round, simulated))
     }
 
-    /// Lets members join again, in the first round in which they are up, if their simulated ban is over or if they were
+    /// Lets members join again, in the first round in which they are up, if their simulated ban has ended or if they were
     /// removed only in the simulation. The log has no join for them, because they never left in reality.
     fn rejoin_members(&mut self, index: LogIndex, settle: &Settle, order: &[NodeId]) {
         let settled = self.simulated.meta.settled;
-        let is_over =
-            |member: &Member| member.hot.queue_state.is_out() && member.ban(settled).is_some_and(|ban| ban.is_over);
+        let is_over = |member: &Member| member.hot.queue_state.is_out() && member.active_ban(settled).is_none();
         let mut members = SortedLookup::new(self.simulated.members.iter());
         let up = order.iter().zip(&settle.report.presence).filter(|(_, code)| **code == presence::UP);
         let returning: Vec<&NodeId> =

@@ -70,8 +70,12 @@ impl State {
     pub(crate) fn complete_report(&self, report: &mut Report, real: &Self) {
         for (at, (node, member)) in self.queued().enumerate() {
             let (presence, real_member) = (report.presence(at), || real.members.get(node));
+            // If the same suspension is due in reality too, the report shows whether the follower asked.
+            let is_due_too = |other: &Member| {
+                other.hot.excluded_at == member.hot.excluded_at && other.asks_to_return(self.meta.settled, presence)
+            };
             if member.asks_to_return(self.meta.settled, presence)
-                && real_member().is_some_and(|other| other.hot.excluded_at != member.hot.excluded_at)
+                && real_member().is_some_and(|other| !is_due_too(other))
             {
                 report.return_requests.set(at);
             }

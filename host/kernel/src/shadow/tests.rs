@@ -2,8 +2,10 @@ use alloc::collections::{BTreeMap, BTreeSet};
 
 use super::*;
 use crate::columns::DecisionInputs;
-use crate::command::{Answer, AuthMethod, Leave, Operate};
+use crate::command::{Answer, AuthMethod, Leave, Operate, RaiseLevel};
 use crate::decide::{Call, Description, Evaluation, FaultKind, Judgement, Policy, Reward};
+use crate::features::FeatureLevel;
+use crate::owner::{OwnerAction, OwnerRequest};
 use crate::policies::{ShadowRun, inflate_delta};
 use crate::round::{Presence, cause, fixture};
 use crate::scripts::native_policies::{NativePolicy, Row};
@@ -355,4 +357,39 @@ fn a_shadow_of_a_reward_policy_differs_only_in_points() {
     cluster.apply(Command::Claim(claim));
     assert_eq!(cluster.shadow.simulated.members[&node("C")].hot.penalties, Points::ZERO);
     assert_eq!((cluster.shadow.simulated.sum(), cluster.shadow.real.sum()), (0, 0));
+}
+
+#[test]
+fn an_accepted_objection_restores_a_member_under_a_stricter_and_a_milder_policy() {
+    for candidate in ["strikes:1,1,2,50", "strikes:7,8,9,50"] {
+        let mut cluster = ShadowedCluster::new(&["flat", "strikes"], candidate, &[]);
+        cluster.apply(Command::RaiseLevel(RaiseLevel { level: FeatureLevel::NEWEST, now_ms: 0 }));
+        (0..3).for_each(|_| drop(cluster.round(&["A"])));
+        let (node, now_ms) = (node("A"), cluster.world.now_ms);
+        let action = OwnerAction::Object { reason: "a power cut".into() };
+        let request = OwnerRequest { node, sequence: 1, expires_ms: now_ms + 60_000, action, now_ms };
+        cluster.apply(Command::Owner(Box::new(request)));
+        cluster.operate(Operation::AnswerObjection { node, accepted: true, reason: "sorry".into() });
+        cluster.round(&[]);
+        let hot = &cluster.shadow.simulated.members[&node].hot;
+        assert_eq!((hot.strikes, hot.queue_state.is_queued()), (0, true), "{candidate}");
+    }
+}
+
+#[test]
+fn a_member_asks_to_return_when_only_its_simulated_suspension_is_due() {
+    let world = ShadowedCluster::new(&["strikes"], "strikes:7,8,9,50", &[]).world;
+    let with = |standing, until| {
+        let mut state = world.state.clone();
+        let hot = &mut state.members.get_mut(&node("A")).unwrap().hot;
+        (hot.standing, hot.until, hot.excluded_at) = (standing, RoundId(until), RoundId(1));
+        state
+    };
+    for (standing, until, asks) in
+        [(Standing::Good, 0, true), (Standing::Suspended, 9, true), (Standing::Suspended, 2, false)]
+    {
+        let mut report = world.settlement(&SimulatedRound::default()).report;
+        with(Standing::Suspended, 2).complete_report(&mut report, &with(standing, until));
+        assert_eq!(report.return_requests.get(0), asks, "{standing} until {until}");
+    }
 }
