@@ -378,9 +378,13 @@ pub fn explain(path: &Path, env: &[(String, String)]) -> Result<Vec<EffectiveVal
     let explained = keys.map(|entry| match reader.values.get(entry.name.as_str()) {
         Some((value, location)) => EffectiveValue {
             key: &entry.name,
-            text: match &config.notify.webhook {
-                Some(url) if entry.kind == schema::Kind::Webhook => format!("\"{url}\""),
-                Some(_) | None => value.to_string(),
+            text: match (&config.notify.webhook, value) {
+                (Some(url), _) if entry.kind == schema::Kind::Webhook => format!("\"{url}\""),
+                // The arguments of a command may contain a secret.
+                (_, value::Value::Texts(words)) if entry.kind == schema::Kind::Command && words.len() > 1 => {
+                    value::Value::Texts(words.iter().take(1).cloned().chain(["***".into()]).collect()).to_string()
+                }
+                _ => value.to_string(),
             },
             source: location.to_string().trim_end_matches(": ").into(),
         },

@@ -79,13 +79,13 @@ pub(super) fn parse_kind(text: &str) -> Result<String, String> {
     if Kind::NAMES.contains(&text) { Ok(text.into()) } else { Err(format!("the kinds are {}", Kind::NAMES.join(", "))) }
 }
 
-/// A line of the config file for an error message, which may be logged. If the line can contain the URL of a webhook,
+/// A line of the config file for an error message, which may be logged. If the line can contain a hook's secret,
 /// its value is masked. Columns stay the same. `before` is the text of the file up to the error.
 pub(super) fn hide_secrets(line: &str, before: &str) -> String {
     let section = before.lines().rfind(|line| line.trim_start().starts_with('[')).unwrap_or_default();
     let (key, value) = line.split_at(line.find(['=', ':', '"', '\'']).unwrap_or(0));
     let is_about_hooks = section.contains("notif") || key.contains("notif") || line.contains("hook");
-    if !(is_about_hooks && line.contains('/')) {
+    if !is_about_hooks || key.trim() == "kinds" || !line.contains(['/', '=', '"', '\'']) {
         return line.into();
     }
     key.chars().chain(value.chars().map(|c| if c.is_alphanumeric() { '*' } else { c })).collect()
@@ -113,6 +113,7 @@ mod tests {
             ("webhook = \"https://chat.example/SECRET", "not TOML"),
             ("url = \"https://chat.example/SECRET\"", "there is no key `url`"),
             ("command = \"curl https://chat.example/SECRET\"", "a program and its arguments"),
+            ("command = [\"curl\",\n\"-H\" \"Bearer SECRET\"]", "not TOML"),
             ("kinds = [\"ban\"]", "suspended, banned"),
         ] {
             let message = config(line).unwrap_err().to_string();

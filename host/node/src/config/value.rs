@@ -157,7 +157,9 @@ fn network_text(text: &str) -> Result<String, String> {
 
 /// Reads the text of an environment variable.
 pub fn from_text(kind: Kind, text: &str) -> Result<Value, (String, String)> {
-    let expected = || (format!("`{text}` is not valid, expected {}", kind.expected()), String::new());
+    // The arguments of a command may contain a secret.
+    let shown = if kind == Kind::Command { "the command".into() } else { format!("`{text}`") };
+    let expected = || (format!("{shown} is not valid, expected {}", kind.expected()), String::new());
     if is_text(kind) {
         return text_value(kind, text);
     }

@@ -46,6 +46,9 @@ impl Condition {
         let offline = match silent_ms {
             _ if text("/presence") == Some("up") => None,
             Some(ms) if is_silent && !is_excused => Some(format!("its last answer was {} ago", format_duration(ms))),
+            None if number("/last_answer_ago_ms").is_none() && text("/presence") == Some("down") && !is_excused => {
+                Some("it has never answered".into())
+            }
             Some(_) | None => self.offline.clone(),
         };
         let answer = number("/objection/answered_ms").and_then(|time_ms| {
