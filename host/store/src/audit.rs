@@ -156,7 +156,8 @@ impl Store {
     }
 }
 
-fn begins_with_creation(reader: &ReadTransaction) -> Result<bool, StoreError> {
+/// Whether history still begins with the command that created the cluster.
+pub(crate) fn begins_with_creation(reader: &ReadTransaction) -> Result<bool, StoreError> {
     let entries = reader.open_table(ENTRIES).map_err(disk_error)?;
     let Some((key, row)) = entries.first().map_err(disk_error)? else { return Ok(false) };
     Ok(matches!(entry::unpack(key.value(), row.value())?, Command::CreateCluster(_)))

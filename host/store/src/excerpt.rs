@@ -8,10 +8,11 @@ use kernel::settings::Settings;
 use kernel::state::State;
 use minicbor::bytes::ByteVec;
 use minicbor::{Decode, Encode};
-use redb::{ReadTransaction, ReadableDatabase, ReadableTable};
+use redb::{ReadableDatabase, ReadableTable};
 
 use crate::Store;
 use crate::account::first_round;
+use crate::audit::begins_with_creation;
 use crate::error::{StoreError, disk_error};
 use crate::rows::{decode, encode, entry, keyframe, meta, round};
 use crate::tables::{ENTRIES, KEYFRAMES, ROUNDS};
@@ -127,7 +128,7 @@ impl Store {
         };
         let end = first_round(&rounds, |record| filter.is_too_late(record.round.0, record.now_ms))?;
         let (Some(last), Some(meta)) = (head(end.0.saturating_sub(1))?, meta::read(&reader)?) else { return Ok(None) };
-        let oldest_state = if has_creation(&reader)? {
+        let oldest_state = if begins_with_creation(&reader)? {
             0
         } else {
             keyframes.first().map_err(disk_error)?.map_or(u64::MAX, |(index, _)| index.value())
@@ -160,7 +161,7 @@ impl Store {
         let reader = self.database.begin_read().map_err(disk_error)?;
         let keyframes = reader.open_table(KEYFRAMES).map_err(disk_error)?;
         let is_keyframe = keyframes.get(after.0).map_err(disk_error)?.is_some();
-        if !(is_keyframe || entry::is_stored(&reader, after)? || has_creation(&reader)?) {
+        if !(is_keyframe || entry::is_stored(&reader, after)? || begins_with_creation(&reader)?) {
             return Ok(None);
         }
         let entries = reader.open_table(ENTRIES).map_err(disk_error)?;
@@ -175,11 +176,4 @@ impl Store {
         }
         encode(NAME, &rows).map(Some)
     }
-}
-
-/// Whether history still begins with the command that created the cluster.
-fn has_creation(reader: &ReadTransaction) -> Result<bool, StoreError> {
-    let entries = reader.open_table(ENTRIES).map_err(disk_error)?;
-    let Some((index, row)) = entries.first().map_err(disk_error)? else { return Ok(false) };
-    Ok(matches!(entry::unpack(index.value(), row.value())?, Command::CreateCluster(_)))
 }
