@@ -85,7 +85,7 @@ async fn an_invalid_certificate_is_rejected_with_its_cause() {
     for (certificate, issuer, message, hint) in [
         (valid_for("localhost"), &authority("other"), "an authority that this machine does not trust", "SSL_CERT_FILE"),
         (valid_for("localhost"), &authority("ours"), "an authority that this machine does not trust", "SSL_CERT_FILE"),
-        (valid_for("ward.example"), &trusted, "valid for ward.example, but not for localhost", "--api"),
+        (valid_for("ward.example"), &trusted, "valid for ward.example, but not for localhost", "in the URL"),
         (expired, &trusted, "expired at 2001-02-03 00:00:00Z", "renew"),
         (early, &trusted, "valid only from 4000-02-03 00:00:00Z on", "clock"),
         (for_authority, &trusted, "is for an authority (CA:TRUE)", "CA:FALSE"),
