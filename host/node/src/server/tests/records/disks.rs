@@ -50,8 +50,9 @@ async fn a_disk_that_was_full_stores_records_again_without_a_restart() {
     }
     power.restart(&[&disks[0], &disks[1]], draw);
     for node in validators.iter().map(TestValidator::node).chain([&full, &follower]) {
-        wait_until_stored(node, waiting).await;
+        // Reads fail too until the node has opened its file again.
         wait_for_disk_failure(node, false).await;
+        wait_until_stored(node, waiting).await;
     }
 
     // A follower whose disk is full reports the failure until it stores records again.
@@ -63,8 +64,8 @@ async fn a_disk_that_was_full_stores_records_again_without_a_restart() {
     let ready = http::get(&full, "/readyz").await;
     assert!(ready["detail"].as_str().unwrap().contains("no records are stored"), "{ready}");
     follower_power.restart(&[&follower_disk], draw);
-    wait_until_stored(&full, missed).await;
     wait_for_disk_failure(&full, false).await;
+    wait_until_stored(&full, missed).await;
     http::get(&full, "/readyz").await;
     stop_all(cluster, validators, vec![full, follower]).await;
 }
