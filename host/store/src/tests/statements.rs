@@ -108,11 +108,18 @@ fn old_days_are_deleted_by_age_and_by_size() {
     let last_deleted = RoundId(three.lines_since().unwrap().unwrap().round.unwrap().0 - 1);
     let last_deleted = stored(&steps, PLENTY, defaults).round(last_deleted).unwrap().unwrap();
     assert!(age(&three) < 4 && player.state.meta.stamp_ms - last_deleted.now_ms >= 3 * DAY_MS);
-    assert!((1..6).contains(&age(&stored(&steps, SMALL, StatementLimits { max_bytes: 12_000, ..defaults }))));
+    let bytes = |store: &Store| {
+        let reader = redb::ReadableDatabase::begin_read(&store.database).unwrap();
+        crate::rows::file_format::read_history_size(&reader).unwrap().statements.unwrap()
+    };
+    let all = stored(&steps, SMALL, defaults);
+    let max_bytes = bytes(&all) / 2;
+    let half = stored(&steps, SMALL, StatementLimits { max_bytes, ..defaults });
+    assert!((max_bytes / 2..=max_bytes).contains(&bytes(&half)), "{} of {max_bytes}", bytes(&half));
+    assert!(age(&half) < age(&all));
     let none = stored(&steps, SMALL, StatementLimits { days: 0, ..defaults });
     assert_eq!(none.lines_since().unwrap(), none.rounds_since().unwrap());
-    let reader = redb::ReadableDatabase::begin_read(&none.database).unwrap();
-    assert_eq!(crate::rows::file_format::read_history_size(&reader).unwrap().statements, Some(0));
+    assert_eq!(bytes(&none), 0);
 }
 
 #[test]
