@@ -6,6 +6,7 @@
 //! Labels have few values. No label is a node's key, except for supers.
 
 use std::fmt;
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use kernel::round::cause;
@@ -20,6 +21,7 @@ use prometheus_client::registry::{Metric, Registry, Unit};
 use crate::config::Role;
 
 mod bootstrap;
+mod disk;
 mod follower;
 mod forecast;
 mod format;
@@ -28,6 +30,7 @@ mod records;
 mod supernode;
 mod validator;
 
+pub use disk::DiskFigures;
 pub use follower::FollowerMetrics;
 pub use format::Format;
 pub use records::RecordFigures;
@@ -63,6 +66,8 @@ pub struct Metrics {
     pub follower: FollowerMetrics,
     /// Requests for the directory that a bootstrap node received.
     pub directory_requests: Counter,
+    /// The folder whose disk space is exported; `None` if the node has no data folder.
+    pub data_dir: Option<PathBuf>,
 }
 
 impl fmt::Debug for Metrics {
@@ -89,7 +94,14 @@ impl Metrics {
             supernode: Arc::default(),
             follower: FollowerMetrics::default(),
             directory_requests: Counter::default(),
+            data_dir: None,
         }
+    }
+
+    /// Creates all metrics for a node that may have a data folder.
+    #[must_use]
+    pub fn with_data_dir(data_dir: Option<PathBuf>) -> Self {
+        Self { data_dir, ..Self::new() }
     }
 
     /// Counts an answered request. `route` is the pattern and not the path, because clients could create an unlimited

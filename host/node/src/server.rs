@@ -127,11 +127,12 @@ impl Node {
         };
         let rest = bind(config.rest, "listen.rest").await?;
         let rest_address = rest.local_addr()?;
+        let metrics = Arc::new(Metrics::with_data_dir(has_folder.then(|| config.data_dir.clone())));
         let base = Base {
             config,
             key,
             tasks: Tasks::new(),
-            metrics: Arc::new(Metrics::new()),
+            metrics,
             startup_router: StartupRouter::default(),
             rest_address,
             started,

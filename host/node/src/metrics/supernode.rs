@@ -74,6 +74,7 @@ pub struct SuperMetrics {
 
     /// Rounds settled since the start of this process.
     pub rounds: Counter,
+    round_members: Family<Label, Gauge>,
     suspect_rounds: Family<Label, Counter>,
     standing_changes: Family<Label, Counter>,
     policy_faults: Family<TwoLabels, Counter>,
@@ -108,7 +109,7 @@ impl SuperMetrics {
     /// Creates all metrics, at zero.
     #[must_use]
     pub fn new() -> Self {
-        Self {
+        let metrics = Self {
             pings: Counter::default(),
             pongs: Family::default(),
             streams: Gauge::default(),
@@ -117,6 +118,7 @@ impl SuperMetrics {
             loop_lag_ms: Gauge::default(),
             diverged: Gauge::default(),
             rounds: Counter::default(),
+            round_members: Family::default(),
             suspect_rounds: Family::default(),
             standing_changes: Family::default(),
             policy_faults: Family::default(),
@@ -133,6 +135,24 @@ impl SuperMetrics {
             claims: Family::default(),
             leading: Gauge::default(),
             open: Gauge::default(),
+        };
+        metrics.create_rare_counters();
+        metrics
+    }
+
+    /// Prometheus sees no increase in a series that begins at 1, so an alert would miss the first event.
+    fn create_rare_counters(&self) {
+        for cause in cause_names(u8::MAX) {
+            self.suspect_rounds.get_or_create(&[("cause", cause)]).inc_by(0);
+        }
+        for standing in Standing::ALL {
+            self.standing_changes.get_or_create(&[("to", standing.name())]).inc_by(0);
+        }
+        // Validators run the signing policy, so a super counts no faults for it.
+        for slot in [Slot::Reward, Slot::Ban] {
+            for kind in FaultKind::ALL {
+                self.policy_faults.get_or_create(&[("slot", slot.name()), ("kind", kind.name())]).inc_by(0);
+            }
         }
     }
 
@@ -151,6 +171,13 @@ impl SuperMetrics {
         self.rounds.inc();
         for cause in cause_names(causes) {
             self.suspect_rounds.get_or_create(&[("cause", cause)]).inc();
+        }
+    }
+
+    /// Records how many members were up, down and unknown in the last settled round.
+    pub fn record_presence(&self, up: u32, down: u32, unknown: u32) {
+        for (presence, members) in [("up", up), ("down", down), ("unknown", unknown)] {
+            self.round_members.get_or_create(&[("presence", presence)]).set(members.into());
         }
     }
 
@@ -209,6 +236,7 @@ impl SuperMetrics {
         let lag = ConstGauge::new(self.loop_lag_ms.get() as f64 / 1_000.0);
         series.add_seconds("loop_lag", "Longest delay of the ping loop in the last round", lag);
         series.add("rounds", "Rounds settled since the start of this process", self.rounds.clone());
+        series.add("round_members", "Members by presence in the last settled round", self.round_members.clone());
         series.add("suspect_rounds", "Suspect rounds by cause", self.suspect_rounds.clone());
         series.add("standing_changes", "Changes of standing by new standing", self.standing_changes.clone());
         series.add("policy_faults", "Policy faults by slot and kind", self.policy_faults.clone());
@@ -236,6 +264,14 @@ impl SuperMetrics {
 pub struct StateFigures {
     /// The last settled round.
     pub settled_round: u64,
+    /// The Raft term of the last leader. Elections without a winner do not change it.
+    pub leader_term: u64,
+    /// Suspect rounds in a row, up to the last settled round.
+    pub consecutive_suspect_rounds: u32,
+    /// Rounds from one statement to the next; `None` if the cluster makes no statements.
+    pub statement_interval: Option<u64>,
+    /// The round of the last sealed statement; `None` before the first one.
+    pub statement_round: Option<u64>,
     /// Members in the queue.
     pub queue: usize,
     /// All points issued so far.
@@ -257,6 +293,10 @@ impl StateFigures {
         }
         let mut figures = Self {
             settled_round: state.meta.settled.0,
+            leader_term: state.meta.term.0,
+            consecutive_suspect_rounds: state.meta.suspect_rounds,
+            statement_interval: state.statement_rounds(),
+            statement_round: state.meta.statement.map(|statement| statement.round.0),
             queue: state.queue.len(),
             issued: state.meta.issued.0,
             ..Self::default()
@@ -283,6 +323,13 @@ impl StateFigures {
     /// Adds the series of these figures.
     pub fn add_to(&self, series: &mut Series) {
         series.add_gauge("settled_round", "The last settled round", Some(self.settled_round));
+        let help = "Raft term of the last leader; it changes whenever a leader is elected";
+        series.add_gauge("leader_term", help, Some(self.leader_term));
+        let help = "Suspect rounds in a row, up to the last settled round";
+        series.add_gauge("consecutive_suspect_rounds", help, Some(self.consecutive_suspect_rounds));
+        series.add_gauge("statement_interval_rounds", "Rounds from one statement to the next", self.statement_interval);
+        let age = self.statement_round.map(|round| self.settled_round.saturating_sub(round));
+        series.add_gauge("statement_age_rounds", "Rounds settled since the round of the last sealed statement", age);
         series.add_gauge("queue", "Members in the queue", Some(self.queue));
         series.add_gauge("issued_points", "All points issued so far", Some(self.issued));
         let members = Family::<Label, Gauge>::default();
@@ -315,6 +362,9 @@ impl Health {
         series.add_gauge("group_members", "Supers in the cluster", Some(self.members.len()));
         series.add_gauge("group_voters", "Supers that vote", Some(voters));
         series.add_gauge("group_voters_answering", "Voting supers that answer", answering);
+        let has_leader = self.leader.is_some() && self.lost_majority().is_none();
+        let help = "1 if this super knows a leader that answers and has a majority";
+        series.add_gauge("has_leader", help, Some(u32::from(has_leader)));
         let (lags, answers) = (Family::<BySuper, Gauge>::default(), Family::<BySuper, Gauge>::default());
         for member in &self.members {
             let label = BySuper { node: member.key.to_string(), name: member.name.clone() };
@@ -343,6 +393,27 @@ impl Health {
         let help = "Difference between this clock and the cluster's time; 0 within the tolerance";
         let offset = ConstGauge::new(self.clock_off_ms.unwrap_or(0) as f64 / 1_000.0);
         series.add_seconds("clock_offset", help, offset);
+        series.add_seconds("round_interval", "Length of a round", ConstGauge::new(self.interval.as_secs_f64()));
+        let held = Family::<Label, Gauge>::default();
+        for slot in Slot::ALL {
+            held.get_or_create(&[("slot", slot.name())]).set(self.held_slots.contains(&slot).into());
+        }
+        series.add("moves_held", "1 while suspensions or bans by a slot's policy wait for an operator", held);
+        // Validators report only to the leader, so the reports on another super are outdated.
+        if self.leads {
+            self.add_statement_problems(series);
+        }
+    }
+
+    fn add_statement_problems(&self, series: &mut Series) {
+        let problems = Family::<Label, Gauge>::default();
+        for (kind, is_difference) in [("refused", true), ("unchecked", false)] {
+            let failed = self.audit_reports.iter().filter(|(_, report)| report.problem.is_some());
+            let count = failed.filter(|(_, report)| report.is_difference == is_difference).count();
+            problems.get_or_create(&[("kind", kind)]).set(gauge_value(count as u64));
+        }
+        let help = "Validators that derive other results than the leader (refused) or cannot check rounds (unchecked)";
+        series.add("statement_problems", help, problems);
     }
 }
 

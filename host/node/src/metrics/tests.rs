@@ -7,6 +7,7 @@ use kernel::id::RoundId;
 use kernel::members::HelloRejection;
 use kernel::standing::Standing;
 use raft::Member;
+use wire::statements::AuditReport;
 
 use super::*;
 use crate::alerts::Health;
@@ -35,6 +36,7 @@ fn counted_values_are_in_the_text() {
     metrics.count_rejection("banned");
     metrics.count_round(cause::LAG | cause::LEADER);
     metrics.count_round(0);
+    metrics.record_presence(5, 2, 1);
     metrics.count_standing_change(Standing::Banned);
     metrics.count_policy_fault(Slot::Ban, FaultKind::Fuel);
     metrics.observe_policy_call(Slot::Reward, 0.001);
@@ -47,7 +49,14 @@ fn counted_values_are_in_the_text() {
     let mut series = node.common_series(Role::Super);
     metrics.add_counts(&mut series);
     let policies = vec![(Slot::Ban, "active", 3, true), (Slot::Ban, "scheduled", 2, false)];
-    StateFigures { members: [5, 0, 0, 2, 0], policies, ..StateFigures::default() }.add_to(&mut series);
+    let figures = StateFigures {
+        members: [5, 0, 0, 2, 0],
+        policies,
+        settled_round: 400,
+        statement_round: Some(360),
+        ..StateFigures::default()
+    };
+    figures.add_to(&mut series);
     assert_lines(
         &series,
         &[
@@ -55,6 +64,8 @@ fn counted_values_are_in_the_text() {
             "pingward_pongs_total{outcome=\"kept\"} 1",
             "pingward_refusals_total{code=\"banned\"} 1",
             "pingward_rounds_total 2",
+            "pingward_round_members{presence=\"down\"} 2",
+            "pingward_statement_age_rounds 40",
             "pingward_suspect_rounds_total{cause=\"lag\"} 1",
             "pingward_suspect_rounds_total{cause=\"leader_change\"} 1",
             "pingward_standing_changes_total{to=\"banned\"} 1",
@@ -80,6 +91,20 @@ fn counted_values_are_in_the_text() {
 }
 
 #[test]
+fn counters_of_rare_events_begin_at_zero() {
+    let mut series = series();
+    SuperMetrics::new().add_counts(&mut series);
+    assert_lines(
+        &series,
+        &[
+            "pingward_policy_faults_total{slot=\"ban\",kind=\"trap\"} 0",
+            "pingward_standing_changes_total{to=\"banned\"} 0",
+            "pingward_suspect_rounds_total{cause=\"many_missing\"} 0",
+        ],
+    );
+}
+
+#[test]
 fn only_the_leader_reports_stuck_batches_and_unknown_supers_have_no_series() {
     let member = Member {
         replica: 1,
@@ -94,7 +119,15 @@ fn only_the_leader_reports_stuck_batches_and_unknown_supers_have_no_series() {
         since_answer: None,
         problem: None,
     };
+    let report = |problem: Option<&str>, is_difference| {
+        let problem = problem.map(str::to_owned);
+        (String::new(), AuditReport { checked: RoundId(1), problem, is_difference, signatures: Vec::new() })
+    };
     let health = Health {
+        leader: Some(member.key),
+        interval: Duration::from_millis(500),
+        held_slots: vec![Slot::Ban],
+        audit_reports: vec![report(None, false), report(Some("points differ"), true)],
         members: vec![member.clone()],
         validators: vec![("a".into(), true), ("b".into(), false)],
         quorum: 2,
@@ -108,6 +141,10 @@ fn only_the_leader_reports_stuck_batches_and_unknown_supers_have_no_series() {
         &follows,
         &[
             "pingward_group_voters 1",
+            "pingward_has_leader 1",
+            "pingward_round_interval_seconds 0.5",
+            "pingward_moves_held{slot=\"ban\"} 1",
+            "pingward_moves_held{slot=\"reward\"} 0",
             "pingward_validators 2",
             "pingward_validators_connected 1",
             "pingward_validators_quorum 2",
@@ -116,7 +153,7 @@ fn only_the_leader_reports_stuck_batches_and_unknown_supers_have_no_series() {
         ],
     );
     let text = follows.text(Format::Classic);
-    for unknown in ["voters_answering", "group_lag", "group_answers", "stuck", "diverged"] {
+    for unknown in ["voters_answering", "group_lag", "group_answers", "stuck", "diverged", "statement_problems"] {
         assert!(!text.contains(unknown), "{unknown} is unknown to this super: {text}");
     }
 
@@ -133,6 +170,9 @@ fn only_the_leader_reports_stuck_batches_and_unknown_supers_have_no_series() {
             &format!("pingward_group_answers{label} 0"),
             "pingward_records_stuck_batches 1",
             "pingward_diverged_supers 1",
+            "pingward_has_leader 0",
+            "pingward_statement_problems{kind=\"refused\"} 1",
+            "pingward_statement_problems{kind=\"unchecked\"} 0",
         ],
     );
 

@@ -12,7 +12,7 @@ use super::capacity::blocking;
 use super::response::Freshness;
 use crate::cluster_time::system_time_ms;
 use crate::context::{Part, RecordsPart, SuperPart};
-use crate::metrics::{Format, RecordFigures, Series, StateFigures};
+use crate::metrics::{DiskFigures, Format, RecordFigures, Series, StateFigures};
 use crate::problem::Problem;
 use crate::view::NetworkForecast;
 
@@ -26,6 +26,9 @@ use crate::view::NetworkForecast;
 pub async fn metrics(State(app): State<App>, headers: HeaderMap) -> Result<Response, Problem> {
     let context = app.context();
     let mut series = context.metrics.common_series(context.role);
+    if let Some(folder) = context.metrics.data_dir.clone() {
+        blocking(move || DiskFigures::of(&folder)).await?.add_to(&mut series);
+    }
     match &context.part {
         Part::Super(part) => add_super_series(&app, part, &mut series).await?,
         Part::Follower(part) => {

@@ -486,6 +486,7 @@ fn count_cluster_event(event: &ClusterEvent, metrics: &SuperMetrics) {
                 }
             }
             let (up, down, unknown) = record.counts;
+            metrics.record_presence(up, down, unknown);
             let suspect = record.guard_result.is_suspect();
             tracing::debug!(
                 round = record.round.0,

@@ -45,11 +45,12 @@ const ALL_ROLES: [&str; 10] = [
     "pingward_request_seconds",
     "pingward_requests_total",
 ];
-const SUPER: [&str; 44] = [
+const SUPER: [&str; 51] = [
     "pingward_claims_total",
     "pingward_clock_offset_seconds",
     "pingward_commit_commands",
     "pingward_commit_seconds",
+    "pingward_consecutive_suspect_rounds",
     "pingward_decisions_limited_total",
     "pingward_diverged_supers",
     "pingward_group_answers",
@@ -57,14 +58,17 @@ const SUPER: [&str; 44] = [
     "pingward_group_members",
     "pingward_group_voters",
     "pingward_group_voters_answering",
+    "pingward_has_leader",
     "pingward_history_bytes",
     "pingward_history_max_bytes",
     "pingward_issued_points",
+    "pingward_leader_term",
     "pingward_leading",
     "pingward_loop_lag_ms",
     "pingward_loop_lag_seconds",
     "pingward_members",
     "pingward_members_with_strikes",
+    "pingward_moves_held",
     "pingward_open",
     "pingward_pings_total",
     "pingward_policy_calls_total",
@@ -78,6 +82,8 @@ const SUPER: [&str; 44] = [
     "pingward_records_pending_batches",
     "pingward_records_stuck_batches",
     "pingward_refusals_total",
+    "pingward_round_interval_seconds",
+    "pingward_round_members",
     "pingward_rounds_total",
     "pingward_settle_seconds",
     "pingward_settled_age_seconds",
@@ -86,13 +92,17 @@ const SUPER: [&str; 44] = [
     "pingward_shadow_faults_total",
     "pingward_shadow_rounds_total",
     "pingward_standing_changes_total",
+    "pingward_statement_problems",
     "pingward_streams",
     "pingward_suspect_rounds_total",
     "pingward_validators",
     "pingward_validators_connected",
 ];
 /// Metrics of a super in a cluster with validators.
-const WITH_VALIDATORS: [&str; 1] = ["pingward_validators_quorum"];
+const WITH_VALIDATORS: [&str; 3] =
+    ["pingward_statement_age_rounds", "pingward_statement_interval_rounds", "pingward_validators_quorum"];
+/// Metrics of a node with a data folder.
+const DISK: [&str; 3] = ["pingward_data_bytes", "pingward_disk_free_bytes", "pingward_disk_size_bytes"];
 const FOLLOWER: [&str; 9] = [
     "pingward_follower_attached",
     "pingward_follower_ban_end_timestamp_seconds",
@@ -192,6 +202,7 @@ async fn a_super_exports_its_own_metrics() {
     metrics.count_ping(PingOutcome::Kept);
     metrics.count_rejection("banned");
     metrics.count_round(cause::LAG);
+    metrics.record_presence(2, 0, 0);
     metrics.count_standing_change(Standing::Banned);
     metrics.count_policy_fault(Slot::Ban, FaultKind::Fuel);
     metrics.count_policy_call(Slot::Ban, 7);
@@ -306,10 +317,20 @@ async fn a_bootstrap_node_exports_its_own_metrics() {
     assert_metrics(&bootstrap(Some(Arc::new(directory))), &[&BOOTSTRAP]).await;
 }
 
+#[tokio::test]
+async fn disk_space_is_exported_while_the_data_folder_exists() {
+    let folder = tempfile::tempdir().unwrap();
+    let part = BootstrapPart { directory: watch::channel(None).1, envelope: watch::channel(Vec::new()).1 };
+    let router = node(Role::Bootstrap, Metrics::with_data_dir(Some(folder.path().into())), Part::Bootstrap(part));
+    assert_metrics(&router, &[&BOOTSTRAP[1..], &DISK]).await;
+    folder.close().unwrap();
+    assert_metrics(&router, &[&BOOTSTRAP[1..]]).await;
+}
+
 #[test]
 fn no_metric_belongs_to_two_roles() {
-    let lists: [&[&str]; 8] =
-        [&ALL_ROLES, &SUPER, &WITH_VALIDATORS, &FOLLOWER, &RECORDS, &RECORDS_BEHIND, &VALIDATOR, &BOOTSTRAP];
+    let lists: [&[&str]; 9] =
+        [&ALL_ROLES, &DISK, &SUPER, &WITH_VALIDATORS, &FOLLOWER, &RECORDS, &RECORDS_BEHIND, &VALIDATOR, &BOOTSTRAP];
     let all: BTreeSet<&str> = lists.into_iter().flatten().copied().collect();
     assert_eq!(all.len(), lists.iter().map(|list| list.len()).sum::<usize>());
 }
