@@ -1,0 +1,452 @@
+# Generated from monitoring.toml by generate.py. Needs Prometheus 2.42 or later.
+groups:
+  - name: pingward-rounds
+    rules:
+      - alert: PingwardRoundsStalled
+        expr: |-
+          min by (cluster) (pingward_settled_age_seconds - 3 * pingward_round_interval_seconds) > 0
+          and on (cluster) pingward_has_leader == 1
+        for: 1m
+        keep_firing_for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The cluster has a leader, but its last round is older than three times the length of a round."
+          description: "Look for errors in the leader's log, and at its disk."
+      - alert: PingwardSuspectRounds
+        expr: |-
+          max by (cluster) ((pingward_consecutive_suspect_rounds and on (cluster, instance) pingward_leading == 1)) >= 3
+        for: 5m
+        keep_firing_for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Three or more rounds in a row are suspect, so nobody is judged."
+          description: "The log of a super names the cause. If the missing nodes are really gone: `pingward rounds accept --reason TEXT`."
+      - alert: PingwardManyBans
+        expr: |-
+          max by (cluster) (increase(pingward_standing_changes_total{to="banned"}[1h]) and on (cluster, instance) pingward_leading == 1) >= 5
+          # The average covers only the time with data, so a new Prometheus does not take missing hours for quiet ones.
+          > 3 * 3600 * max by (cluster) (avg_over_time(rate(pingward_standing_changes_total{to="banned"}[5m])[1d:5m] offset 1h))
+        for: 5m
+        keep_firing_for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The last hour had at least 5 bans, and more than three times the hourly average of the day before."
+          description: "See `pingward bans`. If the policy is wrong: `pingward policy rollback ban`, then `pingward bans lift`."
+  - name: pingward-group-of-supers
+    rules:
+      - alert: PingwardAllSupersDown
+        expr: |-
+          group by (cluster) (last_over_time(pingward_build_info{role="super"}[1d]))
+          and on (cluster) up{job=~".*pingward.*"}
+          unless on (cluster) pingward_build_info{role="super"}
+        for: 2m
+        keep_firing_for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Prometheus reaches no super of a cluster that had one in the last day."
+          description: "Start the supers again. If they run, check the network between them and Prometheus."
+      - alert: PingwardNoLeader
+        expr: |-
+          max by (cluster) (pingward_has_leader) == 0
+        for: 1m
+        keep_firing_for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "No super has a leader with a majority, so nothing is settled or changed."
+          description: "Start a majority again, and check the network between them. If they are lost for good, restore a backup (operations.md#back-up-and-restore)."
+      - alert: PingwardSuperSilent
+        expr: |-
+          max by (cluster, node, name) ((pingward_group_answers and on (cluster, instance) pingward_leading == 1)) == 0
+        for: 5m
+        keep_firing_for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The super {{ $labels.name }} does not answer the leader."
+          description: "Start it again. If it is lost, replace it (operations.md#replace-a-super)."
+      - alert: PingwardSuperBehind
+        expr: |-
+          max by (cluster, node, name) ((pingward_group_lag_entries and on (cluster, instance) pingward_leading == 1)) > 1000
+          and on (cluster, node) (pingward_group_answers and on (cluster, instance) pingward_leading == 1) == 1
+        for: 10m
+        keep_firing_for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The super {{ $labels.name }} answers, but lacks more than 1,000 log entries."
+          description: "Check its disk and its network. `pingward cluster members` shows whether it catches up."
+      - alert: PingwardSuperClosed
+        expr: |-
+          pingward_open == 0
+          and on (cluster) pingward_has_leader == 1
+        for: 15m
+        keep_firing_for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The super {{ $labels.instance }} takes no part in rounds, although the cluster has a leader."
+          description: "See its `/readyz` and its log. A new super must be added and promoted (operations.md#a-group-of-supers)."
+      - alert: PingwardLeaderFlapping
+        expr: |-
+          # A rolling restart can cause one change per voter.
+          max by (cluster) (changes(pingward_leader_term[15m]) - pingward_group_voters) > 1
+        for: 1m
+        keep_firing_for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "In 15 minutes, the leader changed more often than a rolling restart explains."
+          description: "Check the load and the disks of the supers. `cluster.heartbeat_ms` must be longer than a round trip between them."
+      - alert: PingwardStateDiverged
+        expr: |-
+          max by (cluster) (pingward_diverged_supers) > 0
+        for: 1m
+        keep_firing_for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "A super has computed another state than the others."
+          description: "The leader's log names the super. Replace it (operations.md#replace-a-super)."
+      - alert: PingwardSlowCommits
+        expr: |-
+          histogram_quantile(0.99, rate(pingward_commit_seconds_bucket[5m])) > 0.82
+        for: 10m
+        keep_firing_for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "More than 1 % of the commits on {{ $labels.instance }} take longer than 0.82 s."
+          description: "Move its data folder to a faster disk, or other programs away from this disk."
+      - alert: PingwardClockOff
+        expr: |-
+          pingward_clock_offset_seconds != 0
+        for: 5m
+        keep_firing_for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The clock of {{ $labels.instance }} differs from the cluster's time."
+          description: "Set the clock (operations.md#correct-a-clock) and switch on NTP."
+  - name: pingward-policies
+    rules:
+      - alert: PingwardPolicyFaults
+        expr: |-
+          # A super that catches up counts old faults, so only the leader's count is used.
+          max by (cluster, slot) (increase(pingward_policy_faults_total[15m]) and on (cluster, instance) pingward_leading == 1) > 0
+        keep_firing_for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The {{ $labels.slot }} policy failed in the last 15 minutes, so a round used the neutral decision."
+          description: "`pingward policy list` shows the fault. `pingward policy rollback {{ $labels.slot }}` returns to the previous policy."
+      - alert: PingwardPolicyNotPrepared
+        expr: |-
+          min by (cluster, instance, slot) (pingward_policy_prepared{place!="shadow"}) == 0
+        for: 5m
+        keep_firing_for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The active or scheduled {{ $labels.slot }} policy cannot run on {{ $labels.instance }}."
+          description: "Its log has the reason. Upgrade that super, or activate another policy."
+      - alert: PingwardMovesHeld
+        expr: |-
+          max by (cluster, slot) ((pingward_moves_held and on (cluster, instance) pingward_leading == 1)) == 1
+        for: 1m
+        keep_firing_for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The {{ $labels.slot }} policy wants to suspend or ban more members than the guardrails allow."
+          description: "`pingward policy accept {{ $labels.slot }}` if the policy is right, otherwise `pingward policy rollback {{ $labels.slot }}`."
+  - name: pingward-validators-and-statements
+    rules:
+      - alert: PingwardValidatorsMissing
+        expr: |-
+          max by (cluster) ((pingward_validators_connected and on (cluster, instance) pingward_leading == 1) < pingward_validators > pingward_validators_quorum)
+        for: 15m
+        keep_firing_for: 1m
+        labels:
+          severity: info
+        annotations:
+          summary: "Validators of the set have no connection, but more than a quorum remains."
+          description: "Start them again, or `pingward validators remove NODE`."
+      - alert: PingwardQuorumAtRisk
+        expr: |-
+          max by (cluster) ((pingward_validators_connected and on (cluster, instance) pingward_leading == 1) < pingward_validators == pingward_validators_quorum)
+        for: 10m
+        keep_firing_for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Validators are missing. If one more fails, no record is signed."
+          description: "`pingward validators list` names them. Start them again, and restart no other validator until then."
+      - alert: PingwardQuorumLost
+        expr: |-
+          max by (cluster) ((pingward_validators_connected and on (cluster, instance) pingward_leading == 1) < pingward_validators_quorum)
+        for: 2m
+        keep_firing_for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Fewer validators than a quorum are connected, so no record is signed."
+          description: "`pingward validators list` names the missing ones. Start them again, or `pingward validators remove NODE`."
+      - alert: PingwardBatchStuck
+        expr: |-
+          max by (cluster) (pingward_records_stuck_batches) > 0
+          unless max by (cluster) ((pingward_validators_connected and on (cluster, instance) pingward_leading == 1) < pingward_validators_quorum)
+        for: 2m
+        keep_firing_for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "A batch of records does not get enough signatures, although a quorum is connected."
+          description: "`pingward validators list` shows why. Correct it, then `pingward record retry BATCH`."
+      - alert: PingwardStatementRefused
+        expr: |-
+          max by (cluster) (pingward_statement_problems{kind="refused"}) > 0
+        for: 1m
+        keep_firing_for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "A validator derives other results than the leader."
+          description: "Run `pingward audit`; see When validators do not sign (audit.md#when-validators-do-not-sign)."
+      - alert: PingwardStatementUnchecked
+        expr: |-
+          max by (cluster) (pingward_statement_problems{kind="unchecked"}) > 0
+        for: 10m
+        keep_firing_for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A validator cannot check the rounds."
+          description: "`pingward statement status` shows why."
+      - alert: PingwardStatementOverdue
+        expr: |-
+          max by (cluster) ((pingward_statement_age_rounds and on (cluster, instance) pingward_leading == 1) - 2 * pingward_statement_interval_rounds) > 10
+        for: 10m
+        keep_firing_for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Two statements in a row are more than 10 rounds overdue."
+          description: "`pingward statement status` shows how far each validator has checked the rounds."
+  - name: pingward-follower
+    rules:
+      - alert: PingwardFollowerNotAttached
+        expr: |-
+          pingward_follower_attached == 0
+          unless on (cluster, instance) pingward_follower_standing{standing="banned"} == 1
+        for: 2m
+        keep_firing_for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The follower {{ $labels.instance }} is not banned, but is attached to no super."
+          description: "Its log names the reason, what to do, and the time of the next attempt."
+      - alert: PingwardFollowerNotPinged
+        expr: |-
+          pingward_follower_rounds_since_ping > 3 and pingward_follower_attached == 1
+        for: 2m
+        keep_firing_for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The follower {{ $labels.instance }} is attached, but got no ping for more than three rounds."
+          description: "Run `pingward status --api URL` for a super. If rounds stand still, contact its operator."
+      - alert: PingwardFollowerMissesRounds
+        expr: |-
+          increase(pingward_follower_rounds_missed_total[15m]) > 0
+        keep_firing_for: 1m
+        labels:
+          severity: info
+        annotations:
+          summary: "In the last 15 minutes, {{ $labels.instance }} was attached, but the supers got no answer. Strikes follow."
+          description: "Check the load and the network of its machine."
+      - alert: PingwardFollowerWarned
+        expr: |-
+          pingward_follower_standing{standing="warned"} == 1
+        keep_firing_for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The follower {{ $labels.instance }} is warned. It is still paid."
+          description: "`pingward explain NODE` shows why, and what comes next."
+      - alert: PingwardFollowerSuspended
+        expr: |-
+          pingward_follower_standing{standing="suspended"} == 1
+        keep_firing_for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The follower {{ $labels.instance }} is suspended and earns nothing."
+          description: "`pingward explain NODE` shows why. Correct the cause and leave the node running."
+      - alert: PingwardFollowerBanned
+        expr: |-
+          pingward_follower_standing{standing="banned"} == 1
+        keep_firing_for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The follower {{ $labels.instance }} is banned."
+          description: "`pingward explain NODE` shows why. Leave the node running, so that it returns after the ban, or object (owners.md#object-to-a-ban)."
+      - alert: PingwardRecordsBehind
+        expr: |-
+          pingward_records_behind_seconds > 60
+        for: 10m
+        keep_firing_for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The follower {{ $labels.instance }} is more than 60 s behind the validator that it reads records from."
+          description: "Check its log, its disk, and its connection to the validators."
+  - name: pingward-validator
+    rules:
+      - alert: PingwardValidatorNotInSet
+        expr: |-
+          pingward_validator_in_set == 0
+        for: 15m
+        keep_firing_for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The validator {{ $labels.instance }} is not in the set, so it signs nothing."
+          description: "An operator of the supers must add it (records.md#add-validators). If it was removed, `/v1/changes` of a super says why."
+      - alert: PingwardValidatorDisconnected
+        expr: |-
+          pingward_validator_supers_connected == 0
+          or pingward_validator_supers_connected
+            < on (cluster) group_left () max by (cluster) ((pingward_group_voters_answering and on (cluster, instance) pingward_leading == 1))
+        for: 15m
+        keep_firing_for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The validator {{ $labels.instance }} is connected to no super, or to fewer supers than answer the leader."
+          description: "Check its log, `cluster.supers` in its config, and the network."
+      - alert: PingwardValidatorPolicyFailed
+        expr: |-
+          pingward_validator_failed_policies > 0
+        for: 2m
+        keep_firing_for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A signing policy cannot run on {{ $labels.instance }}."
+          description: "Its log has the reason."
+      - alert: PingwardValidatorMissingRecords
+        expr: |-
+          pingward_validator_missing_entries > 0
+        for: 10m
+        keep_firing_for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The validator {{ $labels.instance }} lacks sealed records."
+          description: "Check its log and its connection to the other validators."
+  - name: pingward-stored-records
+    rules:
+      - alert: PingwardRecordsNotWritable
+        expr: |-
+          pingward_records_writable == 0
+        for: 1m
+        keep_firing_for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The node {{ $labels.instance }} cannot write records: its disk is full or broken."
+          description: "Free some space, or replace the disk. The log has the error."
+  - name: pingward-directory
+    rules:
+      - alert: PingwardDirectoryStale
+        expr: |-
+          max by (cluster, instance) (
+            pingward_bootstrap_directory_age_seconds > 3600
+            or (pingward_bootstrap_directory_requests_total unless pingward_bootstrap_directory_age_seconds)
+          )
+        for: 5m
+        keep_firing_for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The node {{ $labels.instance }} has no directory, or one that is older than an hour. After 7 days it is invalid."
+          description: "Check `cluster.supers` in its config, and its connection to the supers."
+  - name: pingward-process-and-disk
+    rules:
+      - alert: PingwardNoTargets
+        expr: |-
+          absent(up{job=~".*pingward.*"})
+        for: 10m
+        keep_firing_for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Prometheus has no target in a job whose name contains `pingward`."
+          description: "Add the nodes to its config, or rename the job."
+      - alert: PingwardNodeDown
+        expr: |-
+          up{job=~".*pingward.*"} == 0
+        for: 5m
+        keep_firing_for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Prometheus cannot read the metrics of {{ $labels.instance }}."
+          description: "Start the node again. If it runs, check `listen.rest` in its config, and the network."
+      - alert: PingwardRestartLoop
+        expr: |-
+          changes(process_start_time_seconds{job=~".*pingward.*"}[30m]) >= 3
+        keep_firing_for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The node {{ $labels.instance }} restarted three times or more in 30 minutes."
+          description: "Read its log before a restart, and check whether the system ended it for lack of memory."
+      - alert: PingwardVersionSkew
+        expr: |-
+          count by (cluster) (group by (cluster, version) (pingward_build_info)) > 1
+        for: 1h
+        keep_firing_for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The nodes of a cluster run different releases."
+          description: "Finish the upgrade (operations.md#upgrade)."
+      - alert: PingwardDiskFillingUp
+        expr: |-
+          # The short range prevents an alert after one large write, such as a backup.
+          predict_linear(pingward_disk_free_bytes[1h], 4 * 3600) < 0
+          and predict_linear(pingward_disk_free_bytes[15m], 4 * 3600) < 0
+        for: 20m
+        keep_firing_for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "At the current rate, the disk of {{ $labels.instance }} is full within four hours."
+          description: "If `pingward_data_bytes` grows, lower `history.max_bytes` or `records.keep_bytes`. Otherwise another program fills the disk."
+      - alert: PingwardDiskAlmostFull
+        expr: |-
+          pingward_disk_free_bytes < clamp_max(0.05 * pingward_disk_size_bytes, 5 * 1024 ^ 3)
+        for: 5m
+        keep_firing_for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The disk of {{ $labels.instance }} has less than 5 % and less than 5 GiB free."
+          description: "Free some space, or enlarge the disk. Do not delete files in the data folder."
+      - alert: PingwardOpenFilesHigh
+        expr: |-
+          process_open_fds{job=~".*pingward.*"} / process_max_fds{job=~".*pingward.*"} > 0.8
+        for: 5m
+        keep_firing_for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The node {{ $labels.instance }} uses more than 80 % of its limit of open files."
+          description: "Raise the hard limit (`LimitNOFILE` with systemd), then restart the node."

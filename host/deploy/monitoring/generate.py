@@ -1,0 +1,238 @@
+#!/usr/bin/env python3
+"""Generates alerts.yml, the dashboards and the table in operations.md from monitoring.toml. Needs Python 3.11."""
+
+import argparse
+import json
+import re
+import sys
+import textwrap
+import tomllib
+from pathlib import Path
+
+FOLDER = Path(__file__).resolve().parent
+MANUAL = FOLDER.parent.parent / "docs/operations.md"
+TABLE_HEADER = "| role | alert rule | severity | after | problem | what to do |\n|---|---|---|---|---|---|\n"
+ROLES = ["super", "follower", "validator", "bootstrap"]
+ABBREVIATIONS = {
+    r"\bleader\(([^()]+)\)": r"(\1 and on (cluster, instance) pingward_leading == 1)",
+    r"\bJOB\b": 'job=~".*pingward.*"',
+    r"\bCLUSTER\b": 'cluster="$cluster"',
+    r"\bNODES\b": 'cluster="$cluster", instance=~"$instance"',
+    r"\bRATE\b": "$__rate_interval",
+}
+LABEL = re.compile(r"\{(\w+)\}")
+# Without this delay, one failed scrape or a change of leader would resolve an alert that then fires again.
+KEEP_FIRING = "1m"
+DATASOURCE = {"type": "prometheus", "uid": "${datasource}"}
+GRID_WIDTH = 24
+LINK_TO_OTHER_ROLES = {
+    "type": "dashboards",
+    "title": "Roles",
+    "tags": ["pingward"],
+    "icon": "dashboard",
+    "tooltip": "",
+    "keepTime": True,
+    "includeVars": False,
+    "asDropdown": False,
+    "targetBlank": False,
+}
+
+
+def check_keys(table, required, optional):
+    """Exits if a table lacks a key or has an unknown one, because a misspelt `for` would change an alert."""
+    name = table.get("name") or table.get("title")
+    for problem, keys in [("lacks", required - table.keys()), ("has the unknown", table.keys() - required - optional)]:
+        if keys:
+            sys.exit(f"monitoring.toml: {name} {problem} key `{min(keys)}`; the keys are {sorted(required | optional)}")
+
+
+def read_rows():
+    """Reads and checks monitoring.toml."""
+    try:
+        rows = tomllib.loads((FOLDER / "monitoring.toml").read_text())["row"]
+    except tomllib.TOMLDecodeError as error:
+        sys.exit(f"monitoring.toml: {error}")
+    for row in rows:
+        check_keys(row, {"title", "roles", "panels", "alert"}, set())
+        if not set(row["roles"]) <= set(ROLES):
+            sys.exit(f"monitoring.toml: {row['title']} has an unknown role; the roles are {ROLES}")
+        for alert in row["alert"]:
+            check_keys(alert, {"name", "severity", "expr", "when", "action"}, {"for"})
+        for panel in row["panels"]:
+            check_keys(panel, {"title", "queries"}, {"unit", "stat"})
+    return rows
+
+
+def alerts_of(rows):
+    """The alerts of these rows, by name."""
+    return {alert["name"]: alert for row in rows for alert in row["alert"]}
+
+
+def expand(query):
+    """Replaces the abbreviations in a query."""
+    for pattern, replacement in ABBREVIATIONS.items():
+        query = re.sub(pattern, replacement, query)
+    return query
+
+
+def annotations(alert):
+    """The texts of a notification. A relative link would not work there, so the text names the page."""
+    action = re.sub(r"\[(.+?)\]\((.+?)\)", r"\1 (\2)", alert["action"].replace("](#", f"]({MANUAL.name}#"))
+    return {"summary": alert["when"], "description": action}
+
+
+def rule_file(rows):
+    """The text of alerts.yml."""
+    lines = ["# Generated from monitoring.toml by generate.py. Needs Prometheus 2.42 or later.", "groups:"]
+    for row in rows:
+        lines += [f"  - name: pingward-{row['title'].lower().replace(' ', '-')}", "    rules:"]
+        for alert in row["alert"]:
+            rule = [f"- alert: {alert['name']}", "  expr: |-", textwrap.indent(expand(alert["expr"]), "    ")]
+            if "for" in alert:
+                rule.append(f"  for: {alert['for']}")
+            rule += [f"  keep_firing_for: {KEEP_FIRING}", "  labels:", f"    severity: {alert['severity']}"]
+            rule.append("  annotations:")
+            for name, text in annotations(alert).items():
+                rule.append(f"    {name}: " + json.dumps(LABEL.sub(r"{{ $labels.\1 }}", text)))
+            lines.append(textwrap.indent("\n".join(rule), " " * 6))
+    return "\n".join(lines) + "\n"
+
+
+def manual(rows):
+    """The text of operations.md with a current table of alert rules."""
+    table = TABLE_HEADER
+    for row in rows:
+        roles = "all" if row["roles"] == ROLES else ", ".join(row["roles"])
+        for alert in row["alert"]:
+            texts = [LABEL.sub(lambda label: label[1].upper(), alert[key]) for key in ("when", "action")]
+            cells = [roles, f"`{alert['name']}`", alert["severity"], alert.get("for", "at once"), *texts]
+            table += f"| {' | '.join(cells)} |\n"
+            roles = ""
+    text, count = re.subn(re.escape(TABLE_HEADER) + r"(\|.*\n)*", lambda _: table, MANUAL.read_text())
+    if count != 1:
+        sys.exit(f"{MANUAL} must have exactly one table that begins with:\n{TABLE_HEADER}")
+    return text
+
+
+def metric_names(query):
+    """The metrics that a query reads."""
+    return set(re.findall(r"\b(?:pingward_\w+|process_\w+|up\b)", query))
+
+
+def grafana_panel(panel, alerts):
+    """A panel without its position. Its description explains the alerts that read the same metrics."""
+    is_stat = panel.get("stat", False)
+    defaults = {"unit": panel.get("unit", "short")}
+    if is_stat:
+        options = {"reduceOptions": {"calcs": ["lastNotNull"]}, "graphMode": "none", "colorMode": "none"}
+    else:
+        options = {"legend": {"showLegend": True, "displayMode": "list", "placement": "bottom"}}
+        options["tooltip"] = {"mode": "multi", "sort": "desc"}
+        defaults |= {"color": {"mode": "palette-classic"}, "custom": {"fillOpacity": 10, "axisSoftMin": 0}}
+    if defaults["unit"] == "bool_yes_no":
+        defaults |= {"min": 0, "max": 1, "decimals": 0}
+        if is_stat:
+            options["colorMode"] = "value"
+            steps = [{"color": "red", "value": None}, {"color": "green", "value": 1}]
+            defaults["thresholds"] = {"mode": "absolute", "steps": steps}
+        else:
+            defaults["custom"]["lineInterpolation"] = "stepAfter"
+    metrics = metric_names(" ".join(panel["queries"].values()))
+    notes = [f"**{alert['name']}**: {alert['when']}" for alert in alerts if metrics & metric_names(alert["expr"])]
+    return {
+        "type": "stat" if is_stat else "timeseries",
+        "title": panel["title"],
+        "description": LABEL.sub(lambda label: label[1].upper(), "\n\n".join(notes)),
+        "datasource": DATASOURCE,
+        "fieldConfig": {"defaults": defaults, "overrides": []},
+        "options": options,
+        "targets": [
+            {
+                "refId": chr(ord("A") + index),
+                "expr": expand(query),
+                "legendFormat": LABEL.sub(r"{{\1}}", legend),
+                # A range query would show the last value of a node that is down as its current one.
+                "instant": is_stat,
+                "range": not is_stat,
+            }
+            for index, (legend, query) in enumerate(panel["queries"].items())
+        ],
+    }
+
+
+def alert_table(rows):
+    """A table of the pending and firing alerts of the cluster and the selected nodes."""
+    query = f'ALERTS{{cluster="$cluster", instance=~"$instance|", alertname=~"{"|".join(alerts_of(rows))}"}}'
+    hidden = dict.fromkeys(["Time", "Value", "__name__", "cluster", "job", "node"], True)
+    return {
+        "type": "table",
+        "title": "Alerts",
+        "datasource": DATASOURCE,
+        "fieldConfig": {"defaults": {"noValue": "none"}, "overrides": []},
+        "targets": [{"refId": "A", "expr": query, "instant": True, "range": False, "format": "table"}],
+        "transformations": [{"id": "organize", "options": {"excludeByName": hidden}}],
+    }
+
+
+def variable(name, selector, **options):
+    """A dashboard variable with the values that the label `name` has in the selected time range."""
+    query = f"label_values(pingward_build_info{{{selector}}}, {name})"
+    return {"name": name, "type": "query", "datasource": DATASOURCE, "query": query, "refresh": 2, "sort": 1, **options}
+
+
+def dashboard(role, rows):
+    """The dashboard of a role."""
+    rows = [row for row in rows if role in row["roles"]]
+    lines = [(5, [alert_table(rows)])]
+    for row in rows:
+        lines.append((1, [{"type": "row", "title": row["title"], "collapsed": False, "panels": []}]))
+        panels = [grafana_panel(panel, row["alert"]) for panel in row["panels"]]
+        for kind, height, per_line in [("stat", 4, 4), ("timeseries", 8, 3)]:
+            same = [panel for panel in panels if panel["type"] == kind]
+            lines += [(height, same[start : start + per_line]) for start in range(0, len(same), per_line)]
+    placed, top = [], 0
+    for height, panels in lines:
+        width = GRID_WIDTH // len(panels)
+        for column, panel in enumerate(panels):
+            position = {"x": column * width, "y": top, "w": width, "h": height}
+            placed.append({"id": len(placed) + 1, **panel, "gridPos": position})
+        top += height
+    all_selected = {"multi": True, "includeAll": True, "current": {"text": "All", "value": "$__all"}}
+    variables = [
+        {"name": "datasource", "type": "datasource", "query": "prometheus"},
+        variable("cluster", f'role="{role}"'),
+        variable("instance", f'role="{role}", cluster="$cluster"', **all_selected),
+    ]
+    return {
+        "uid": f"pingward-{role}",
+        "title": f"pingward {role}",
+        "tags": ["pingward"],
+        "schemaVersion": 39,
+        "time": {"from": "now-3h", "to": "now"},
+        "refresh": "30s",
+        "graphTooltip": 1,
+        "links": [LINK_TO_OTHER_ROLES],
+        "templating": {"list": variables},
+        "panels": placed,
+    }
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--check", action="store_true", help="write nothing, and fail if a file is out of date")
+    check_only = parser.parse_args().check
+    rows = read_rows()
+    files = {FOLDER / "alerts.yml": rule_file(rows), MANUAL: manual(rows)}
+    for role in ROLES:
+        files[FOLDER / f"dashboards/{role}.json"] = json.dumps(dashboard(role, rows), indent=2) + "\n"
+    for path, text in files.items():
+        if path.exists() and path.read_text() == text:
+            continue
+        if check_only:
+            sys.exit(f"{path} differs from monitoring.toml; edit that file, then run: python3 {__file__}")
+        path.write_text(text)
+        print(f"wrote {path}")
+
+
+if __name__ == "__main__":
+    main()

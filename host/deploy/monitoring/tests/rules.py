@@ -1,0 +1,105 @@
+"""Converts scenarios.toml to unit tests for promtool, and runs them."""
+
+import json
+import re
+import subprocess
+import sys
+import tempfile
+import tomllib
+
+from generate import FOLDER, ROLES, alerts_of, annotations, read_rows
+
+HEALTHY = tomllib.loads((FOLDER / "tests/healthy.toml").read_text())
+NODES = ["super-1", "super-2", "super-3", "follower-1", "validator-1", "bootstrap-1"]
+OTHER_PROGRAM = {"up": "0", "process_start_time_seconds": "0+1x200", "process_open_fds": "9", "process_max_fds": "9"}
+
+
+def samples(text, minutes):
+    """One value for each minute from 0 to `minutes`."""
+    values = []
+    for word in text.split():
+        if run := re.fullmatch(r"(-?[\d.e]+)([+-][\d.e]+)?x(\d+)", word):
+            values += [f"{float(run[1]) + float(run[2] or 0) * step:.15g}" for step in range(int(run[3]) + 1)]
+        else:
+            values.append(word)
+    return (values + values[-1:] * minutes)[: minutes + 1]
+
+
+def input_series(series, labels, values):
+    """An entry of `input_series`, with the labels of its target."""
+    name, _, own_labels = series.rstrip("}").partition("{")
+    target_labels = "".join(f'{label}="{value}",' for label, value in labels.items())
+    return {"series": f"{name}{{{target_labels}{own_labels}}}", "values": " ".join(values)}
+
+
+def node_series(node, labels, changes, minutes, version="1"):
+    """Yields the series of a node, with the changes of a scenario."""
+    role = node.split("-")[0]
+    texts = HEALTHY["all"] | HEALTHY[role] | (HEALTHY["leader"] if node == "super-1" else {})
+    known = {series.split("{")[0] for series in texts}
+    texts |= changes.get(role, {}) | changes.get(node, {})
+    scrapes = samples(texts["up"], minutes)
+    for series, text in texts.items():
+        if series.split("{")[0] not in known:
+            sys.exit(f"scenarios.toml: {node} has no series {series} in healthy.toml")
+        values = samples(text, minutes)
+        if series != "up":
+            values = [value if up == "1" else "stale" for value, up in zip(values, scrapes)]
+        series = series.replace("ROLE", role).replace('version="1"', f'version="{version}"')
+        yield input_series(series, {"job": "pingward", "instance": node, **labels}, values)
+
+
+def unit_test(title, scenario, alerts):
+    """The promtool test of a scenario."""
+    minutes = scenario.get("minutes", 16)
+    cluster = {} if scenario.get("alone") else {"cluster": "lab"}
+    other_target = {"job": "database", "instance": "database-1", **cluster}
+    inputs = [input_series(name, other_target, samples(text, minutes)) for name, text in OTHER_PROGRAM.items()]
+    for node in scenario.get("nodes", NODES):
+        inputs += node_series(node, cluster, scenario, minutes)
+    if cluster:
+        # The names of the instances repeat, so that a rule that ignores the cluster fails.
+        for node in ["super-1", "follower-1"]:
+            inputs += node_series(node, {"cluster": "other"}, {}, minutes, version="9")
+
+    expected = {name: [] for name in scenario.get("resolved", [])}
+    for name, labels in scenario.get("fires", {}).items():
+        alert = alerts[f"Pingward{name}"]
+        texts = {key: text.format(**labels) for key, text in annotations(alert).items()}
+        expected[name] = [{"exp_labels": {"severity": alert["severity"], **cluster, **labels}, "exp_annotations": texts}]
+    end = f"{minutes}m"
+    ever_fired = {
+        "expr": f'count by (alertname) (count_over_time(ALERTS{{alertstate="firing"}}[1d])) # {title}',
+        "eval_time": end,
+        "exp_samples": [{"labels": f'{{alertname="Pingward{name}"}}', "value": 1} for name in expected],
+    }
+    at_end = [{"eval_time": end, "alertname": f"Pingward{name}", "exp_alerts": each} for name, each in expected.items()]
+    return {
+        "name": title,
+        "interval": "1m",
+        "input_series": inputs,
+        "alert_rule_test": at_end,
+        "promql_expr_test": [ever_fired],
+    }
+
+
+def main():
+    alerts = alerts_of(read_rows())
+    scenarios = tomllib.loads((FOLDER / "tests/scenarios.toml").read_text())
+    for title, scenario in scenarios.items():
+        if unknown := scenario.keys() - {"fires", "resolved", "minutes", "nodes", "alone", *NODES, *ROLES}:
+            sys.exit(f"scenarios.toml: `{title}` has unknown keys: {sorted(unknown)}")
+    tested = {f"Pingward{name}" for scenario in scenarios.values() for name in scenario.get("fires", {})}
+    if different := tested ^ alerts.keys():
+        sys.exit(f"scenarios.toml: these alerts fire in no scenario, or do not exist: {sorted(different)}")
+    tests = [unit_test(title, scenario, alerts) for title, scenario in scenarios.items()]
+    with tempfile.NamedTemporaryFile("w", prefix="scenarios-", suffix=".yml") as file:
+        json.dump({"rule_files": [str(FOLDER / "alerts.yml")], "evaluation_interval": "1m", "tests": tests}, file)
+        file.flush()
+        if subprocess.run(["promtool", "test", "rules", file.name]).returncode:
+            sys.exit(1)
+    print(f"{len(alerts)} alerts pass {len(tests)} scenarios")
+
+
+if __name__ == "__main__":
+    main()
