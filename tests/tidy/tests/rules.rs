@@ -76,9 +76,10 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
             "tor-flags",
         ],
     ),
+    ("host/profile", &[]),
     ("host/raft", &["kernel", "wire", "store"]),
-    ("host/node", &["kernel", "wire", "store", "policy", "raft"]),
-    ("host/cli", &["kernel", "store", "policy", "raft", "node"]),
+    ("host/node", &["kernel", "wire", "store", "policy", "profile", "raft"]),
+    ("host/cli", &["kernel", "store", "policy", "profile", "raft", "node"]),
     ("plugins/sdk", &[]),
     ("plugins/reward-flat", &["pingward-sdk"]),
     ("plugins/ban-strikes", &["pingward-sdk"]),
@@ -241,8 +242,9 @@ fn unsafe_code_is_forbidden_in_every_crate() {
         let path = root().join(&folder).join(library);
         let path = if path.exists() { path } else { root().join(&folder).join("src/main.rs") };
         let head = std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
-        // The generated bindings of wasmtime allow unsafe code for themselves, which `forbid` would prevent.
-        let level = if folder == "host/policy" { "deny" } else { "forbid" };
+        // The generated bindings of wasmtime allow unsafe code for themselves, which `forbid` would prevent. Profiles
+        // need a signal handler and an allocator.
+        let level = if ["host/policy", "host/profile"].contains(&folder.as_str()) { "deny" } else { "forbid" };
         let wanted = format!("#![{level}(unsafe_code)]");
         assert!(head.contains(&wanted), "{}: add {wanted} at the start", path.display());
     }
