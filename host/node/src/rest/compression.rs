@@ -20,8 +20,15 @@ pub fn layer() -> CompressionLayer<impl Predicate> {
 /// Whether the content is text that is complete. Compression would delay the events of a stream, and gains little for
 /// other content.
 fn is_compressible(_: StatusCode, _: Version, headers: &HeaderMap, _: &Extensions) -> bool {
-    let kinds =
-        ["application/json", "application/problem+json", "application/openmetrics-text", "text/plain", "text/html"];
+    let kinds = [
+        "application/json",
+        "application/problem+json",
+        "application/openmetrics-text",
+        "text/plain",
+        "text/html",
+        "text/css",
+        "text/javascript",
+    ];
     let content_type = headers.get(header::CONTENT_TYPE).map(HeaderValue::as_bytes).unwrap_or_default();
     kinds.iter().any(|kind| content_type.starts_with(kind.as_bytes()))
 }

@@ -1,9 +1,9 @@
-//! Health checks, the API's description, and a start page for browsers.
+//! Health checks and the API's description.
 
+use axum::Json;
 use axum::extract::State;
 use axum::http::header;
-use axum::response::{Html, IntoResponse, Response};
-use axum::{Extension, Json};
+use axum::response::{IntoResponse, Response};
 use serde::Serialize;
 use serde_json::Value;
 use utoipa::ToSchema;
@@ -14,7 +14,6 @@ use super::App;
 use super::capacity::blocking;
 use super::response::Freshness;
 use crate::context::{Part, RecordsPart};
-use crate::listen::proxy::ForwardedRequest;
 use crate::problem::{self, Code, Problem, ProblemTable};
 
 /// Routes that are not limited by the capacity for requests.
@@ -163,56 +162,4 @@ async fn super_checks(app: &App) -> Result<Vec<Check>, Problem> {
         // All supers pause the same moves. As a required check, this would take all of them out of service at once.
         optional_check("nothing_held", join(held.collect())),
     ])
-}
-
-/// Returns a start page for browsers, with links to the routes.
-#[utoipa::path(get, path = "/", tag = "health", responses((status = 200, description = "A page with links", content_type = "text/html", body = String)))]
-pub async fn index(forwarded: Option<Extension<ForwardedRequest>>, State(app): State<App>) -> Response {
-    let (name, role) = (&app.context().name, app.context().role.name());
-    // Behind a proxy, the page can have another path than `/`. If the proxy does not report it, links that are relative
-    // to the page are right.
-    let prefix = forwarded.map(|Extension(request)| request.prefix).filter(|prefix| !prefix.is_empty());
-    let prefix = prefix.as_deref().unwrap_or(".");
-    let links = |paths: &[&str]| {
-        let links = paths.iter().map(|path| format!("<li><a href=\"{prefix}{path}\">{path}</a></li>"));
-        links.collect::<Vec<_>>().join("\n")
-    };
-    let paths: &[&str] = match &app.context().part {
-        Part::Super(_) => &[
-            "/v1/status",
-            "/v1/followers/queue",
-            "/v1/nodes",
-            "/v1/rewards",
-            "/v1/forecast",
-            "/v1/bans",
-            "/v1/objections",
-            "/v1/maintenance",
-            "/v1/rounds",
-            "/v1/policies",
-            "/v1/settings",
-            "/v1/changes",
-            "/v1/validators",
-            "/v1/statements",
-            "/v1/records",
-            "/v1/directory",
-            "/v1/events",
-            "/v1/problems",
-            "/readyz",
-            "/metrics",
-            "/openapi.json",
-        ],
-        Part::Bootstrap(_) => &["/v1/status", "/v1/directory", "/v1/problems", "/readyz", "/metrics", "/openapi.json"],
-        Part::Follower(_) | Part::Validator(_) => {
-            &["/v1/status", "/v1/records", "/v1/events", "/v1/problems", "/readyz", "/metrics", "/openapi.json"]
-        }
-    };
-    let page = format!(
-        "<!doctype html>\n<html lang=\"en\"><meta charset=\"utf-8\"><title>pingward {name}</title>\n\
-         <h1>pingward: {role} {name}</h1>\n<p>This node serves JSON. Routes:</p>\n<ul>\n{}\n</ul>\n</html>\n",
-        links(paths)
-    );
-    // The page has no scripts. But people use its console and their own bookmarklets to read the API from here.
-    let policy = "default-src 'none'; connect-src 'self'; frame-ancestors 'none'";
-    let policy = [(header::CONTENT_SECURITY_POLICY, policy)];
-    (policy, Html(page)).into_response()
 }

@@ -19,6 +19,7 @@ mod capacity;
 mod claims;
 mod cluster;
 mod compression;
+mod console;
 mod cors;
 mod entries;
 mod event_stream;
@@ -52,6 +53,7 @@ mod records;
 mod response;
 mod rewards;
 mod rounds;
+mod series;
 mod settings;
 mod shadow;
 mod short_ids;
@@ -60,6 +62,7 @@ mod stage;
 pub(crate) mod startup;
 mod statements;
 mod status;
+mod summaries;
 mod tag;
 mod transfers;
 mod validators;
@@ -182,6 +185,7 @@ fn routes() -> OpenApiRouter<App> {
         .routes(routes!(validators::remove))
         .routes(routes!(validators::evidence))
         .routes(routes!(validators::directory))
+        .routes(routes!(validators::validator_keys))
         .routes(routes!(statements::statements))
         .routes(routes!(statements::node_statement))
         .routes(routes!(accounts::account))
@@ -191,6 +195,10 @@ fn routes() -> OpenApiRouter<App> {
         .routes(routes!(rounds::rounds))
         .routes(routes!(rounds::round))
         .routes(routes!(rounds::members))
+        .routes(routes!(series::round_series))
+        .routes(routes!(series::node_rounds))
+        .routes(routes!(summaries::member_summary))
+        .routes(routes!(summaries::record_summary))
         .routes(routes!(inputs::inputs))
         .routes(routes!(inputs::round_component))
         .routes(routes!(operate::accept_round))
@@ -207,6 +215,7 @@ fn routes() -> OpenApiRouter<App> {
         .routes(routes!(operate::class))
         .routes(routes!(settings::settings, operate::set))
         .routes(routes!(operate::preview))
+        .routes(routes!(settings::setting_keys))
         .routes(routes!(settings::changes))
         .routes(routes!(cluster::members, cluster::add))
         .routes(routes!(cluster::state))
@@ -219,7 +228,8 @@ fn routes() -> OpenApiRouter<App> {
         .routes(routes!(health::readyz))
         .routes(routes!(metrics::metrics))
         .routes(routes!(health::openapi_json))
-        .routes(routes!(health::index))
+        .routes(routes!(console::index))
+        .route(console::FILE_ROUTE, axum::routing::get(console::file))
 }
 
 impl App {

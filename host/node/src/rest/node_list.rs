@@ -1,5 +1,6 @@
 //! The list of nodes, with its filters and orders.
 
+use std::collections::BTreeSet;
 use std::ops::RangeBounds as _;
 
 use axum::extract::State;
@@ -44,6 +45,9 @@ pub struct NodesQuery {
     pub after: Option<String>,
     /// Return the items before this position, the `previous` of the page that follows.
     pub before: Option<String>,
+    /// Only nodes with these keys: up to 100, each of 64 hex digits, separated by commas.
+    #[param(value_type = Option<String>)]
+    pub keys: Option<KeyList>,
     /// Only nodes with this display name.
     pub name: Option<String>,
     /// Only nodes with this standing: `good`, `warned`, `suspended`, `banned`, `probation`.
@@ -62,6 +66,26 @@ pub struct NodesQuery {
     /// How fresh the data must be; the default is `linearizable`. The response header `Pingward-Read` has the level
     /// used and the applied log index.
     pub read: Option<ReadLevel>,
+}
+
+/// Maximum number of keys in a query. More would exceed the length of URLs that proxies accept.
+const MAX_KEYS: usize = 100;
+
+/// The keys that a query selects.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(try_from = "String")]
+pub struct KeyList(BTreeSet<NodeId>);
+
+impl TryFrom<String> for KeyList {
+    type Error = String;
+
+    fn try_from(text: String) -> Result<Self, String> {
+        if text.split(',').count() > MAX_KEYS {
+            return Err(format!("name at most {MAX_KEYS} keys"));
+        }
+        let keys = text.split(',').map(NodeId::parse).collect::<Result<_, _>>();
+        keys.map(Self).map_err(|error| error.to_string())
+    }
 }
 
 /// A node that can appear in the list.
@@ -112,6 +136,9 @@ impl Row<'_> {
 impl NodesQuery {
     /// Whether the row matches the filters. This runs before a view is created, because most rows may not match.
     pub fn matches(&self, node: &NodeId, row: Row<'_>, observations: &Observations, state: &Cluster) -> bool {
+        if self.keys.as_ref().is_some_and(|keys| !keys.0.contains(node)) {
+            return false;
+        }
         let standing = match row {
             Row::Member(member) => Some(member.hot.standing.name()),
             Row::Other(_) => None,
@@ -145,7 +172,7 @@ fn check_word(parameter: &str, value: Option<&str>, words: &[&str]) -> Result<()
 pub const STANDINGS: [&str; 5] = ["good", "probation", "warned", "suspended", "banned"];
 
 /// Maximum number of members that are read at once. This takes a few ms, during which commands wait.
-const MAX_ROWS_READ: usize = 20_000;
+pub const MAX_ROWS_READ: usize = 20_000;
 
 /// Lists the nodes of all roles that the cluster knows.
 ///

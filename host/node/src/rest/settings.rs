@@ -1,9 +1,11 @@
 //! The cluster's settings, and the log of changes.
 
+use axum::Json;
 use axum::extract::State;
 use serde::Serialize;
 use utoipa::ToSchema;
 
+use kernel::settings::{SettingKey, Settings};
 use kernel::state::State as Cluster;
 use store::LineKey;
 
@@ -57,4 +59,39 @@ pub async fn changes(
         },
     )
     .await
+}
+
+/// The settings that are numbers or booleans: all except `cluster.accept_versions`.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct SettingKeys {
+    /// One entry for each setting.
+    pub settings: Vec<SettingKeyView>,
+}
+
+/// The meaning and the bounds of a setting.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct SettingKeyView {
+    /// The key, such as `round.interval_ms`.
+    pub name: &'static str,
+    /// What it means, with its unit.
+    pub meaning: &'static str,
+    /// Smallest value; booleans are 0 and 1. If the default is 0, the value 0 is valid as well.
+    pub min: u64,
+    /// Largest value.
+    pub max: u64,
+    /// The value of a new cluster.
+    pub default: u64,
+}
+
+/// Lists the meaning, bounds and default of the settings.
+#[utoipa::path(get, path = "/v1/settings/keys", tag = "read", responses((status = 200, body = SettingKeys)))]
+pub async fn setting_keys() -> Json<SettingKeys> {
+    let view = |key: &SettingKey| SettingKeyView {
+        name: key.name,
+        meaning: key.doc,
+        min: key.min,
+        max: key.max,
+        default: key.default,
+    };
+    Json(SettingKeys { settings: Settings::KEYS.iter().map(view).collect() })
 }

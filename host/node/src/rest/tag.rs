@@ -53,6 +53,11 @@ impl From<LogIndex> for Tag {
 }
 
 impl Tag {
+    /// The value for the header `ETag`.
+    pub fn as_str(&self) -> &str {
+        &self.0
+    }
+
     /// The error for a change that is based on an outdated read.
     pub fn changed_problem(self, resource: &str) -> Problem {
         Problem::changed(self.0, resource)
@@ -138,7 +143,8 @@ impl TagList {
 pub struct IfNoneMatch(Option<TagList>);
 
 impl IfNoneMatch {
-    fn has(&self, tag: &Tag) -> bool {
+    /// Whether the client has the response with this tag.
+    pub fn has(&self, tag: &Tag) -> bool {
         match &self.0 {
             None => false,
             Some(TagList::Any) => true,

@@ -14,10 +14,11 @@ use kernel::records::validators::{Evidence, SignedAttestation, Validator};
 
 use super::input::{JsonBody as Body, PathParam, QueryParams, ReadQuery, parse_id};
 use super::operate::{Changed, Reason, apply_change};
-use super::response::ChangeResponse;
+use super::response::{ChangeResponse, Freshness};
 use super::tag::{ChangeAuthor, Tagged};
 use super::{App, unexpected_reply};
 use crate::config;
+use crate::context::Part;
 use crate::envelope::{Envelope, from_base64};
 use crate::problem::{Code, Problem};
 use crate::records::directory::Directory;
@@ -255,7 +256,7 @@ pub async fn evidence(
 #[utoipa::path(get, path = "/v1/directory", tag = "records", responses((status = 200, body = Envelope,
     description = "Signed by this super; a bootstrap node forwards a directory that a super signed")))]
 pub async fn directory(State(app): State<App>) -> Result<Response, Problem> {
-    if let crate::context::Part::Bootstrap(part) = &app.context().part {
+    if let Part::Bootstrap(part) = &app.context().part {
         let envelope = part.envelope.borrow().clone();
         if envelope.is_empty() {
             return Err(Problem::new(
@@ -269,4 +270,23 @@ pub async fn directory(State(app): State<App>) -> Result<Response, Problem> {
     let (key, now_ms) = (std::sync::Arc::clone(&part.key), part.group.now_ms());
     let read = app.read(app.await_linearizable().await?, move |state| Directory::of(state, now_ms).sign(&key)).await?;
     Ok(Json(read.body).into_response())
+}
+
+/// Returns the directory that this node uses to check certificates, without a signature.
+///
+/// Nodes of all roles answer, also without a leader. `pingward verify --keys` reads the answer.
+#[utoipa::path(get, path = "/v1/validators/keys", tag = "records", responses((status = 200, body = Directory)))]
+pub async fn validator_keys(State(app): State<App>) -> Result<Json<Directory>, Problem> {
+    let received = match &app.context().part {
+        Part::Super(part) => {
+            let now_ms = part.group.now_ms();
+            return Ok(Json(app.read(Freshness::LOCAL, move |state| Directory::of(state, now_ms)).await?.body));
+        }
+        Part::Bootstrap(part) => &part.directory,
+        Part::Follower(_) | Part::Validator(_) => &app.records()?.directory,
+    };
+    let directory = received.borrow().as_deref().cloned();
+    directory
+        .map(Json)
+        .ok_or_else(|| Problem::new(Code::NoSuper, "this node has not received a directory from a super yet"))
 }

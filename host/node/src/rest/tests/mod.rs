@@ -3,6 +3,7 @@
 mod backup;
 mod claims;
 mod cluster;
+mod console;
 mod decisions;
 mod entries;
 mod event_source;

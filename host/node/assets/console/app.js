@@ -1,0 +1,62 @@
+// Starts the console, and shows the screen that the address names.
+
+import { html, render, useEffect, useErrorBoundary } from "./vendor/preact.js";
+import { startLive, status } from "./lib/live.js";
+import { useResource } from "./lib/resource.js";
+import { route } from "./lib/router.js";
+import { useStore } from "./lib/store.js";
+import { Loaded, Notice, Page } from "./parts/basics.js";
+import { Shell } from "./parts/shell.js";
+
+// `screen` and `detail` are files in `screens`. `detail` shows one item, as in `#/nodes/KEY`.
+const RECORDS = { path: "records", title: "Records", screen: "records", detail: "record" };
+const SECTIONS = {
+  super: [
+    { path: "", title: "Network", screen: "network" },
+    { path: "nodes", title: "Nodes", screen: "nodes", detail: "node" },
+    { path: "policies", title: "Policies", screen: "policies", detail: "policies" },
+    { path: "supers", title: "Supers", screen: "group" },
+    RECORDS,
+    { path: "settings", title: "Settings", screen: "settings" },
+    { path: "changes", title: "Changes", screen: "changes" },
+  ],
+  follower: [{ path: "", title: "My node", screen: "follower" }, RECORDS],
+  validator: [{ path: "", title: "Validator", screen: "validator" }, RECORDS],
+  bootstrap: [{ path: "", title: "Directory", screen: "bootstrap" }],
+};
+
+function Screen({ file, ...props }) {
+  const module = useResource(file, { load: () => import(`./screens/${file}.js`), gapMs: Infinity });
+  const [crash] = useErrorBoundary(console.error);
+  const node = useStore(status);
+  // Browsers remember a failed import until the page is reloaded.
+  const error = crash ?? module.error;
+  if (error) {
+    return html`<${Notice} tone="bad" title="This screen cannot be shown" hint=${error.message}>
+      <button onClick=${() => location.reload()}>Reload</button>
+    <//>`;
+  }
+  return html`<${Loaded} from=${module.data ? node : module}>
+    ${(data) => html`<${module.data.default} status=${data} ...${props} />`}
+  <//>`;
+}
+
+function App({ role, name }) {
+  const { path, item, query } = useStore(route);
+  const cluster = useStore(status).data?.cluster;
+  const section = SECTIONS[role].find((section) => section.path === path);
+  const file = item ? section?.detail : section?.screen;
+  useEffect(() => {
+    document.title = `${section?.title ?? "Not found"} · ${name || role} · pingward`;
+  }, [section]);
+  // The key discards a screen's data when the cluster is restored or created again.
+  const content = file
+    ? html`<${Screen} key=${`${cluster}/${file}/${item}`} file=${file} item=${item} query=${query} />`
+    : html`<${Page} title="Not found"><p>A ${role} has no such screen. <a href="#/">Go to the first one.</a></p><//>`;
+  return html`<${Shell} role=${role} name=${name} sections=${SECTIONS[role]} current=${section}>${content}<//>`;
+}
+
+const root = document.getElementById("app");
+startLive();
+root.replaceChildren();
+render(html`<${App} role=${root.dataset.role} name=${root.dataset.name} />`, root);

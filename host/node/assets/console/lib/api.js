@@ -1,0 +1,59 @@
+// Requests to the public API of the node that served the page.
+
+import { createSavedStore } from "./store.js";
+
+/** The node's root, including the path prefix of a proxy. */
+export const ROOT = new URL("../../", import.meta.url);
+/** Longer than the node's own timeout, whose error says more. */
+const TIMEOUT_MS = 35_000;
+
+/** The operator's token; empty if nobody is signed in. One proxy can serve several nodes, each with its own token. */
+export const token = createSavedStore("sessionStorage", `pingward.token${ROOT.pathname}`, "");
+
+/** An error with the `code` and `hint` of the API's problems. */
+export class Problem extends Error {
+  constructor({ detail, hint, code }) {
+    super(detail);
+    Object.assign(this, { hint, code });
+  }
+}
+
+/** Sends a request, and returns the response if it succeeded. */
+export async function request(path, { bearer = token.get(), headers, timeoutMs = TIMEOUT_MS, ...options } = {}) {
+  const unreachable = (detail) => ({ code: "unreachable", detail, hint: "Check the node and your connection." });
+  const response = await fetch(new URL(path, ROOT), {
+    ...options,
+    headers: { ...headers, ...(bearer && { authorization: `Bearer ${bearer}` }) },
+    signal: AbortSignal.timeout(timeoutMs),
+  }).catch(() => {
+    throw new Problem(unreachable("The node does not answer"));
+  });
+  if (response.ok) return response;
+  const problem = await response.json().catch(() => null);
+  if (problem?.code === "bad_token" && bearer === token.get()) token.set("");
+  throw new Problem(problem?.detail ? problem : unreachable(`A proxy answered with status ${response.status}`));
+}
+
+/** Reads the node's own state. That needs no leader, so the console also works while the group does not. */
+export async function get(path, options) {
+  return (await request(`${path}${path.includes("?") ? "&" : "?"}read=local`, options)).json();
+}
+
+/** Reads the cluster's latest state, with the tag that makes a change depend on it. */
+export async function getTagged(path) {
+  const response = await request(path);
+  return { data: await response.json(), tag: response.headers.get("etag") };
+}
+
+/** Sends JSON. A request that is repeated with the same `key` takes effect once. */
+export async function send(method, path, body, { key, tag } = {}) {
+  const headers = {
+    "content-type": "application/json",
+    ...(key && { "idempotency-key": key }),
+    ...(tag && { "if-match": tag }),
+  };
+  return (await request(path, { method, headers, body: JSON.stringify(body) })).json();
+}
+
+/** A new idempotency key. Pages without TLS have no `crypto.randomUUID`. */
+export const createKey = () => crypto.getRandomValues(new Uint32Array(4)).join("-");

@@ -1,0 +1,52 @@
+// Numbers, times and keys as text.
+
+/** Stands for an unknown value. */
+export const NONE = "–";
+
+const NUMBER = new Intl.NumberFormat("en", { maximumFractionDigits: 2 });
+const PERCENT = new Intl.NumberFormat("en", { maximumFractionDigits: 2, roundingMode: "floor" });
+const COMPACT = new Intl.NumberFormat("en", { notation: "compact", maximumSignificantDigits: 3 });
+const optional = (format) => (value) => (value == null ? NONE : format(value));
+const pad = (value) => String(value).padStart(2, "0");
+
+export const number = optional(NUMBER.format);
+export const compact = optional(COMPACT.format);
+/** Rounds down, so that only a node without a miss has 100 %. */
+export const percent = optional((value) => `${PERCENT.format(value)} %`);
+export const roundTrip = optional((us) => `${(us / 1000).toFixed(1)} ms`);
+export const count = (value, one, many = `${one}s`) => `${number(value)} ${value === 1 ? one : many}`;
+export const capitalize = (text) => text.charAt(0).toUpperCase() + text.slice(1);
+
+/** The first 8 digits of a key or digest, which the API and the commands accept too. */
+export const short = optional((id) => id.replace("sha256:", "").slice(0, 8));
+export const nodeName = (node) => node.name || short(node.node);
+export const policyName = (policy) =>
+  policy?.digest ? `${policy.name ?? "unnamed"} (${short(policy.digest)})` : "no policy";
+
+/** Who made a change. The API's `console` is the demo's terminal, not this page. */
+export const actor = (by) =>
+  ["policy", "host", "cluster"].includes(by) ? by : `operator (${by === "console" ? "demo" : by})`;
+
+/** The time of day, in the browser's zone. */
+export function clock(ms) {
+  const date = new Date(ms);
+  return [date.getHours(), date.getMinutes(), date.getSeconds()].map(pad).join(":");
+}
+
+/** The time of day, with the date unless it is today. */
+export const time = optional((ms) => {
+  const date = new Date(ms);
+  if (date.toDateString() === new Date().toDateString()) return clock(ms);
+  return `${date.getFullYear()}-${pad(date.getMonth() + 1)}-${pad(date.getDate())} ${clock(ms)}`;
+});
+
+export const duration = optional((ms) => {
+  const units = Object.entries({ d: 86_400_000, h: 3_600_000, min: 60_000 });
+  const [unit, size] = units.find(([, size]) => ms >= 2 * size) ?? ["s", 1000];
+  return `${Math.max(0, Math.round(ms / size))} ${unit}`;
+});
+
+export const bytes = optional((value) => {
+  const power = Math.min(4, Math.floor(Math.log2(value || 1) / 10));
+  return `${number(value / 1024 ** power)} ${["B", "KiB", "MiB", "GiB", "TiB"][power]}`;
+});

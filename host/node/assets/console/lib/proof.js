@@ -1,0 +1,166 @@
+// Checks a record's proof, like `pingward verify`. Pages without TLS have no `crypto.subtle`, so this uses a library.
+
+import { bytesToHex, concatBytes, hexToBytes, sha256, verify } from "../vendor/noble.js";
+import { count, short } from "./format.js";
+
+const utf8 = (text) => new TextEncoder().encode(text);
+const hash = (...parts) => sha256(concatBytes(...parts));
+const digestBytes = (digest) => hexToBytes(digest.replace(/^sha256:/, ""));
+const digestText = (bytes) => `sha256:${bytesToHex(bytes)}`;
+const bigEndian = (value, size) =>
+  hexToBytes(
+    BigInt(value)
+      .toString(16)
+      .padStart(2 * size, "0"),
+  );
+export const fromBase64 = (text) => Uint8Array.from(atob(text), (character) => character.charCodeAt(0));
+
+function ensure(condition, failure) {
+  if (!condition) throw new Error(failure);
+}
+
+/** Encodes whole numbers, bytes, texts and arrays in their shortest CBOR form (RFC 8949). */
+function cbor(value) {
+  const head = (type, number) => {
+    if (number < 24) return Uint8Array.of((type << 5) | number);
+    const power = [2 ** 8, 2 ** 16, 2 ** 32, Infinity].findIndex((limit) => number < limit);
+    return concatBytes(Uint8Array.of((type << 5) | (24 + power)), bigEndian(number, 2 ** power));
+  };
+  if (value instanceof Uint8Array) return concatBytes(head(2, value.length), value);
+  if (typeof value === "string") return concatBytes(head(3, utf8(value).length), utf8(value));
+  if (Array.isArray(value)) return concatBytes(head(4, value.length), ...value.map(cbor));
+  ensure(Number.isSafeInteger(value) && value >= 0, "The certificate has an invalid number.");
+  return head(0, value);
+}
+
+/** Checks a DSSE signature, under the strict rules of RFC 8032. */
+function isSigned(key, kind, payload, signature) {
+  const type = `application/vnd.pingward.${kind}`;
+  const message = concatBytes(utf8(`DSSEv1 ${type.length} ${type} ${payload.length} `), payload);
+  return verify(fromBase64(signature), message, hexToBytes(key), { zip215: false });
+}
+
+/** The root of a Merkle tree (RFC 6962) with `size` leaves. The path goes from the leaf upwards. */
+function rootOf(leaf, index, size, path) {
+  ensure(size > 1 === path.length > 0, "The path does not fit the size of the batch.");
+  if (size === 1) return leaf;
+  const left = 2 ** (31 - Math.clz32(size - 1));
+  const [sibling, below] = [digestBytes(path.at(-1)), path.slice(0, -1)];
+  return index < left
+    ? hash(Uint8Array.of(1), rootOf(leaf, index, left, below), sibling)
+    : hash(Uint8Array.of(1), sibling, rootOf(leaf, index - left, size - left, below));
+}
+
+const passed = (text) => ({ result: "passed", text });
+const unchecked = (text) => ({ result: "not checked", text });
+const payloadOf = (record) => concatBytes(utf8(`${record.header}\n`), fromBase64(record.body));
+
+function checkDigest({ record, wanted }) {
+  const digits = wanted.toLowerCase().replace("sha256:", "");
+  ensure(record.digest.startsWith(`sha256:${digits}`), "The node returned another record than the requested one.");
+  if (record.body == null)
+    return unchecked("Supers do not store the content. Open this record on a follower or validator.");
+  const digest = digestText(hash(hexToBytes(record.author), payloadOf(record)));
+  ensure(record.author.length === 64 && !record.header.includes("\n"), "The author or the header is malformed.");
+  ensure(digest === record.digest, "Author, header and body do not match the digest.");
+  ensure(JSON.parse(record.header).cluster === record.certificate.cluster, "The record is for another cluster.");
+  return passed("Author, header and body give this digest.");
+}
+
+function checkAuthor({ record }) {
+  if (record.body == null) return unchecked("This check needs the content.");
+  if (record.signature == null) {
+    return {
+      result: "none",
+      text: "A node's own records have no signature. Only the validators vouch for the author.",
+    };
+  }
+  ensure(isSigned(record.author, "record", payloadOf(record), record.signature), "The signature is invalid.");
+  return passed(`${short(record.author)} signed header and body.`);
+}
+
+function checkPath({ record }) {
+  const { index, count: size, first_sequence, verdict, reason, path, root } = record.certificate;
+  ensure(Number.isInteger(index) && index >= 0 && index < size, "The position is outside of the batch.");
+  ensure(record.sequence === first_sequence + index, "The sequence number does not match the position.");
+  ensure(record.state === verdict && ["signed", "refused"].includes(verdict), "The state does not match the verdict.");
+  ensure(
+    [record.digest, ...path].every((text) => /^sha256:[0-9a-f]{64}$/.test(text)),
+    "A digest is malformed.",
+  );
+  const refused = Uint8Array.of(verdict === "refused" ? 1 : 0);
+  const leaf = hash(Uint8Array.of(0), bigEndian(record.sequence, 8), digestBytes(record.digest), refused, utf8(reason));
+  ensure(digestText(rootOf(leaf, index, size, path)) === root, "The path does not lead to the signed root.");
+  return passed(`Digest and verdict are leaf ${index + 1} of ${size} under the root ${short(root)}.`);
+}
+
+function checkSignatures({ record }) {
+  const { cluster, batch, attempt, set_version, policy, first_sequence, root, signatures } = record.certificate;
+  const [, id, genesis] = cluster.match(/^([^#]*)#(.*)$/s);
+  const payload = cbor([
+    [id, hexToBytes(genesis)],
+    batch,
+    attempt,
+    set_version,
+    digestBytes(policy),
+    first_sequence,
+    record.certificate.count,
+    digestBytes(root),
+  ]);
+  ensure(signatures.length > 0, "The certificate has no signature.");
+  for (const { validator, signature } of signatures) {
+    ensure(
+      isSigned(validator, "attestation+cbor", payload, signature),
+      `The signature of ${short(validator)} is invalid.`,
+    );
+  }
+  return passed(`The root has ${count(signatures.length, "valid Ed25519 signature")}.`);
+}
+
+function checkQuorum({ record, directory }) {
+  if (!directory) return unchecked("The validators' keys are not available, so the signers are unknown.");
+  const { cluster, set_version, signatures } = record.certificate;
+  const { validators } = directory;
+  const incarnation =
+    directory.cluster === cluster ? validators : validators.earlier?.find((old) => old.cluster === cluster);
+  ensure(incarnation, "The keys belong to another cluster.");
+  const keys = incarnation.sets.find((set) => set.version === set_version)?.keys;
+  ensure(keys, `The keys have no set of version ${set_version}. They may be too old.`);
+  const signers = new Set(signatures.map(({ validator }) => validator));
+  ensure(signers.size === signatures.length, "A validator signed twice.");
+  for (const signer of signers) ensure(keys.includes(signer), `${short(signer)} is not in the set of validators.`);
+  const quorum = Math.floor((2 * keys.length) / 3) + 1;
+  const text = `${signers.size} of ${count(keys.length, "validator")} signed; the quorum is ${quorum}.`;
+  ensure(signers.size >= quorum, text);
+  return passed(text);
+}
+
+const CHECKS = {
+  Digest: checkDigest,
+  "Author's signature": checkAuthor,
+  "Merkle path": checkPath,
+  "Validators' signatures": checkSignatures,
+  Quorum: checkQuorum,
+};
+
+/** Returns `{ name, result, text }` for each check. `wanted` is the requested digest, or its first digits. */
+export function checkProof(record, directory, wanted) {
+  return Object.entries(CHECKS).map(([name, check]) => {
+    try {
+      return { name, ...check({ record, directory, wanted }) };
+    } catch (error) {
+      return { name, result: "failed", text: error.message };
+    }
+  });
+}
+
+/** Reads the output of `pingward validators keys`, with or without its envelope; null if the text is something else. */
+export function parseKeys(text) {
+  try {
+    const outer = JSON.parse(text);
+    const directory = outer.payload ? JSON.parse(atob(outer.payload)) : outer;
+    return Array.isArray(directory.validators.sets) ? directory : null;
+  } catch {
+    return null;
+  }
+}

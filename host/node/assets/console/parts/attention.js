@@ -1,0 +1,73 @@
+// What needs attention now, each with the command or button that helps.
+
+import { html } from "../vendor/preact.js";
+import { capitalize, count, nodeName } from "../lib/format.js";
+import { useResource } from "../lib/resource.js";
+import { Loaded, Notice } from "./basics.js";
+import { actionButton } from "./dialog.js";
+import { acceptLoss, answerObjection } from "./node-actions.js";
+import { acceptMoves, rollBack } from "./policy-actions.js";
+
+const CAUSES = {
+  many_missing: "Many nodes went missing at once.",
+  cut_off: "A super could not reach the others.",
+  lag: "The supers were late: check their load.",
+  leader_change: "The leader changed.",
+  disagreement: "The supers disagree about many nodes: check their networks.",
+};
+
+export const alertNotice = ({ summary, hint }) =>
+  html`<${Notice} tone="bad" title=${capitalize(summary)} hint=${hint} />`;
+
+export const heldNotice = (slot) => html`
+  <${Notice} tone="bad" title="The ${slot} policy wants to exclude more nodes than the guardrails allow"
+    hint="Its moves are held. Accept them if the policy is right; otherwise roll it back.">
+    ${actionButton(acceptMoves(slot))}${actionButton(rollBack(slot))}
+  <//>`;
+
+export const objectionNotice = (objection) => html`
+  <${Notice} tone="warn" title="${nodeName(objection)} objects to a ban or suspension" quote=${objection.reason}>
+    ${actionButton(answerObjection(objection, true))}${actionButton(answerObjection(objection, false))}
+  <//>`;
+
+function Suspect({ rounds }) {
+  const causes = useResource("v1/rounds?limit=1").data?.rounds[0]?.causes ?? [];
+  const hint = [...causes.map((cause) => CAUSES[cause] ?? cause), "No node gets a strike meanwhile."].join(" ");
+  const title = rounds === 1 ? "The last round is suspect" : `The last ${rounds} rounds are suspect`;
+  return html`<${Notice} tone="warn" title=${title} hint=${hint}>
+    ${causes.includes("many_missing") && actionButton(acceptLoss)}
+  <//>`;
+}
+
+const faultNotice = ([slot, { faults }]) =>
+  faults.length > 0 &&
+  html`
+  <${Notice} tone="bad" title="The ${slot} policy failed ${count(faults.length, "time")} in the last 10 rounds"
+    quote=${faults.at(-1).message}>
+    <a href="#/policies/${slot}">Show the faults</a>${actionButton(rollBack(slot))}
+  <//>`;
+
+const limitNotice = (limit) => html`
+  <${Notice} tone="bad" title="A lowered limit rejects the answers of a policy" hint=${`Raise \`${limit}\` again.`}>
+    <a href="#/settings?q=policy_limits">Open the settings</a>
+  <//>`;
+
+export function Attention({ status }) {
+  const policies = useResource("v1/policies", { gapMs: 5_000 });
+  const objections = useResource("v1/objections?open=true&limit=3", { gapMs: 10_000 });
+  const notices = [
+    ...status.alerts.filter(({ code }) => code !== "moves_held").map(alertNotice),
+    ...status.held.map(heldNotice),
+    ...status.refused_by.map(limitNotice),
+    ...Object.entries(policies.data?.slots ?? {}).map(faultNotice),
+    status.suspect_rounds > 0 && html`<${Suspect} rounds=${status.suspect_rounds} />`,
+    ...(objections.data?.objections ?? []).map(objectionNotice),
+    status.members === 0 &&
+      html`<${Notice} tone="info" title="No follower has joined yet"
+      hint=${"Set one up with `pingward init --role follower --dir follower-1`."} />`,
+  ].filter(Boolean);
+  const allClear = html`<${Loaded} from=${policies.data ? objections : policies}>
+    ${() => html`<${Notice} tone="good" title="Nothing needs your attention" />`}
+  <//>`;
+  return html`<section class="stack" aria-label="Needs attention">${notices.length > 0 ? notices : allClear}</section>`;
+}

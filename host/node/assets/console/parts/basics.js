@@ -1,0 +1,80 @@
+// The building blocks of all screens.
+
+import { html } from "../vendor/preact.js";
+import { NONE, capitalize, nodeName } from "../lib/format.js";
+
+const TONES = {
+  good: ["good", "up", "ready", "signed", "passed", "connected", "active", "leader"],
+  warn: ["warned", "waiting", "ordered", "suspect", "not checked"],
+  severe: ["suspended"],
+  bad: ["banned", "down", "failed", "refused", "disconnected"],
+  info: ["probation", "scheduled", "shadow", "staged"],
+};
+export const STANDINGS = ["good", "probation", "warned", "suspended", "banned"];
+export const toneOf = (word) => Object.keys(TONES).find((tone) => TONES[tone].includes(word)) ?? "plain";
+
+/** A state as a word, a shape and a colour. */
+export const badge = (word) => (word ? html`<span class="badge ${toneOf(word)}">${word}</span>` : NONE);
+export const connection = (isConnected) => badge(isConnected ? "connected" : "disconnected");
+export const nodeLink = (node) => html`<a class="nowrap" href="#/nodes/${node.node}">${nodeName(node)}</a>`;
+/** A key or command, which one click selects. */
+export const code = (text) => text && html`<code>${text}</code>`;
+export const empty = (text) => html`<p class="empty">${withCode(text)}</p>`;
+/** Shows the parts between backticks as commands. It is only for our own texts, not for reasons. */
+export const withCode = (text) => text.split("`").map((part, at) => (at % 2 ? code(part) : part));
+
+export const Page = ({ title, about, actions, children }) => html`
+  <div class="page-head">
+    <div><h1>${title}</h1>${about && html`<p class="muted">${about}</p>`}</div>
+    <div class="actions">${actions}</div>
+  </div>
+  ${children}`;
+
+export const Card = ({ title, actions, children }) => html`<section class="card">
+  <div class="card-head"><h2>${title}</h2><div class="actions">${actions}</div></div>
+  ${children}
+</section>`;
+
+export const Stat = ({ label, value, note }) => html`<div class="stat">
+  <div class="muted">${label}</div><strong>${value}</strong><div class="muted">${note}</div>
+</div>`;
+
+/** Names with values. Missing values are left out. */
+export function Facts({ of }) {
+  const known = Object.entries(of).filter(([, value]) => value != null && value !== false && value !== NONE);
+  return html`<dl class="facts">${known.map(([name, value]) => html`<dt>${name}</dt><dd>${value}</dd>`)}</dl>`;
+}
+
+/** A message. Its children are the buttons that help. */
+export const Notice = ({ tone, title, hint, quote, children }) => html`
+  <div class="notice ${tone}">
+    <div>
+      <strong>${title}</strong>
+      ${quote && html`<p><q>${quote}</q></p>`}
+      ${hint && html`<p>${withCode(capitalize(hint))}</p>`}
+    </div>
+    ${children && html`<div class="actions">${children}</div>`}
+  </div>`;
+
+export const Failure = ({ error }) =>
+  error && html`<div role="alert"><${Notice} tone="bad" title=${error.message} hint=${error.hint} /></div>`;
+
+/** Shows a resource: a placeholder, its error, or what the child function makes of its data. */
+export function Loaded({ from: { data, error }, label = "Loading…", children }) {
+  if (data === undefined) {
+    return error ? html`<${Failure} error=${error} />` : html`<p class="empty" aria-busy="true">${label}</p>`;
+  }
+  // One banner reports a lost connection for the whole page.
+  return html`${error?.code !== "unreachable" && html`<${Failure} error=${error} />`}${children(data)}`;
+}
+
+/** `options` are pairs of a value and its text. */
+export const Select = ({ label, value, options, onChange }) => html`
+  <select aria-label=${label} value=${value} onChange=${(event) => onChange(event.target.value)}>
+    ${options.map(([option, text]) => html`<option value=${option}>${text}</option>`)}
+  </select>`;
+
+/** The search field of a screen. The key `/` leads to it. */
+export const Search = ({ label, ...props }) => html`
+  <input type="search" aria-label=${label} placeholder=${label} aria-keyshortcuts="/"
+    autocapitalize="off" autocomplete="off" spellcheck=${false} ...${props} />`;

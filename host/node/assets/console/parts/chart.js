@@ -1,0 +1,121 @@
+// Plots of rounds over time.
+
+import { html, useEffect, useRef } from "../vendor/preact.js";
+import uPlot from "../vendor/uplot.js";
+import { clock, compact, number, time } from "../lib/format.js";
+import { empty } from "./basics.js";
+import { theme } from "./shell.js";
+
+/** Lines differ in their dashes as well as in their colours. */
+const DASHES = [[], [7, 4], [2, 3]];
+const WHOLE_STEPS = Array.from({ length: 16 }, (_, power) => [1, 2, 5].map((digit) => digit * 10 ** power)).flat();
+
+/** A canvas cannot read CSS variables, so an element resolves them. */
+function resolveColor(element, name) {
+  element.style.outlineColor = `var(--${name})`;
+  return getComputedStyle(element).outlineColor;
+}
+
+function shadeSuspect(plot, rows, color) {
+  const { ctx, bbox } = plot;
+  const x = (row) => plot.valToPos(row.time_ms, "x", true);
+  ctx.save();
+  ctx.fillStyle = color;
+  rows.forEach((row, at) => {
+    if (!row.suspect_rounds) return;
+    const [from, to] = [rows[at - 1], rows[at + 1]].map((next) => Math.round((x(next ?? row) + x(row)) / 2));
+    ctx.fillRect(from, bbox.top, Math.max(to - from, 2), bbox.height);
+  });
+  ctx.restore();
+}
+
+function createPlot(element, lines, height, rows) {
+  const color = (name) => () => resolveColor(element, name);
+  const axis = { stroke: color("muted"), font: "12px system-ui", ticks: { show: false } };
+  // Without a cursor, the legend shows the latest round.
+  const legend = (format) => (_plot, _value, _series, at) => format(rows.current[at] ?? rows.current.at(-1));
+  const options = {
+    width: element.clientWidth,
+    height,
+    ms: 1,
+    padding: [10, 28, 0, 0],
+    cursor: { y: false, drag: { x: false } },
+    legend: {
+      markers: {
+        dash: (_, series) => ["solid", "dashed", "dotted"][series - 1],
+        stroke: (_, series) => `var(--${lines[series - 1].color})`,
+        fill: () => null,
+      },
+    },
+    scales: { y: { range: (_, min, max) => [Math.min(0, min), Math.max(1, max * 1.1)] } },
+    axes: [
+      {
+        ...axis,
+        size: 28,
+        space: 90,
+        grid: { show: false },
+        values: (_, ticks) => ticks.map((ms) => (ms % 1000 ? "" : clock(ms))),
+      },
+      {
+        ...axis,
+        size: 48,
+        incrs: WHOLE_STEPS,
+        grid: { stroke: color("line"), width: 1 },
+        values: (_, ticks) => ticks.map(compact),
+      },
+    ],
+    series: [
+      {
+        label: "Round",
+        value: legend((row) => `${row.round}, ${time(row.time_ms)}${row.suspect_rounds ? ", suspect" : ""}`),
+      },
+      ...lines.map((line, at) => ({
+        label: line.label,
+        stroke: color(line.color),
+        fill: at === 0 ? color(`${line.color}-soft`) : undefined,
+        width: 2,
+        dash: DASHES[at].map((length) => length * devicePixelRatio),
+        points: { show: false },
+        value: legend((row) => number(line.value(row))),
+      })),
+    ],
+    hooks: { draw: [(plot) => shadeSuspect(plot, rows.current, resolveColor(element, "shade"))] },
+  };
+  return new uPlot(options, [], element);
+}
+
+function Plot({ rows, lines, height = 180 }) {
+  const [element, plot, latest] = [useRef(), useRef(), useRef()];
+  latest.current = rows;
+  useEffect(() => {
+    plot.current = createPlot(element.current, lines, height, latest);
+    const resizes = new ResizeObserver(([{ contentRect }]) => {
+      requestAnimationFrame(() => plot.current.setSize({ width: contentRect.width, height }));
+    });
+    resizes.observe(element.current);
+    const redraw = () => plot.current.redraw();
+    const [system, unsubscribe] = [matchMedia("(prefers-color-scheme: dark)"), theme.subscribe(redraw)];
+    system.addEventListener("change", redraw);
+    return () => {
+      system.removeEventListener("change", redraw);
+      unsubscribe();
+      resizes.disconnect();
+      plot.current.destroy();
+    };
+  }, []);
+  useEffect(() => {
+    plot.current.setData([rows.map((row) => row.time_ms), ...lines.map((line) => rows.map(line.value))]);
+  }, [rows]);
+  const describe = ({ label, value }) => {
+    const values = rows.map(value);
+    return `${label}: ${number(Math.min(...values))} to ${number(Math.max(...values))}, latest ${number(values.at(-1))}.`;
+  };
+  return html`<div class="chart" ref=${element} role="img" aria-label=${lines.map(describe).join(" ")}></div>`;
+}
+
+/** `rows` have `round` and `time_ms`. Each of up to three `lines` has `label`, `color` and `value(row)`. */
+export const Chart = (props) =>
+  props.rows.length < 2 ? empty("There are too few rounds for a plot yet.") : html`<${Plot} ...${props} />`;
+
+/** A line with the mean per round of a field of `/v1/rounds/series`. */
+export const meanLine = (label, color, field) => ({ label, color, value: (bucket) => bucket[field] / bucket.rounds });

@@ -1,0 +1,75 @@
+// What an operator can decide about nodes. `dialog.js` describes the form of an action.
+
+import { html } from "../vendor/preact.js";
+import { get, send } from "../lib/api.js";
+import { count, nodeName, time } from "../lib/format.js";
+import { Facts, badge, code } from "./basics.js";
+
+/** Shows the key too, because names are not unique. */
+async function describeNode(key, effect) {
+  const node = await get(`v1/nodes/${key}`);
+  const facts = { Node: nodeName(node), Key: code(key), Standing: badge(node.standing), Because: node.reason };
+  return html`<${Facts} of=${facts} /><p>${effect}</p>`;
+}
+
+export const liftBan = (node) => ({
+  label: "Lift",
+  title: `Lift the ban or suspension of ${nodeName(node)}`,
+  preview: async () => ({
+    effect: await describeNode(node.node, "Only this node is affected. It returns to good standing, with no strikes."),
+    async apply(reason, key) {
+      const { changed } = await send("POST", "v1/bans/lift", { node: node.node, reason }, { key });
+      return changed ? `${nodeName(node)} is in good standing.` : "There was nothing to lift.";
+    },
+  }),
+});
+
+export const ban = (node) => ({
+  label: "Ban",
+  title: `Ban ${nodeName(node)}`,
+  isHarmful: true,
+  fields: html`<label>Length in rounds<input name="rounds" type="number" min="1" defaultValue="100" required /></label>`,
+  preview: async ({ rounds }) => ({
+    effect: await describeNode(
+      node.node,
+      `This node is neither pinged nor paid for ${count(Number(rounds), "round")}.`,
+    ),
+    async apply(reason, key) {
+      const done = await send("POST", "v1/bans", { node: node.node, rounds: Number(rounds), reason }, { key });
+      return `${nodeName(node)} is banned through round ${done.until_round}, until about ${time(done.until_ms)}.`;
+    },
+  }),
+});
+
+export const answerObjection = (node, accept) => ({
+  label: accept ? "Accept" : "Reject",
+  title: `${accept ? "Accept" : "Reject"} the objection of ${nodeName(node)}`,
+  preview: async () => ({
+    effect: await describeNode(node.node, accept ? "It returns to good standing." : "Its standing stays."),
+    async apply(reason, key) {
+      const { status } = await send("POST", `v1/objections/${node.node}/answer`, { accept, reason }, { key });
+      return `The objection is ${status}. The owner can read your reason.`;
+    },
+  }),
+});
+
+export const acceptLoss = {
+  label: "Accept the loss",
+  title: "Confirm that the missing nodes are really down",
+  isHarmful: true,
+  async preview() {
+    const [{ rounds }, { nodes, next }] = await Promise.all([
+      get("v1/rounds?limit=1"),
+      get("v1/nodes?role=follower&connected=false&sort=last_answer_ago_ms&limit=100"),
+    ]);
+    const names = nodes.filter((node) => node.queued).map(nodeName);
+    return {
+      effect: html`<p>The ban policy judges all nodes again. ${count(rounds[0].down, "missing node")} can get strikes.</p>
+        ${names.length > 0 && html`<p>Not connected: ${names.join(", ")}${next && " and others"}.</p>`}`,
+      async apply(reason, key) {
+        const { round, up } = await send("POST", "v1/rounds/accept", { reason }, { key });
+        return `Round ${round} is trusted, with ${count(up, "node")} up.`;
+      },
+    };
+  },
+};

@@ -1,0 +1,178 @@
+// What an operator can do with policies. `dialog.js` describes the form of an action.
+
+import { html } from "../vendor/preact.js";
+import { Problem, get, getTagged, request, send } from "../lib/api.js";
+import { count, nodeName, policyName } from "../lib/format.js";
+import { useOnce } from "../lib/resource.js";
+import { Loaded, withCode } from "./basics.js";
+import { Differences } from "./differences.js";
+import { Table } from "./table.js";
+
+const MAX_COMPONENT_BYTES = 4 << 20;
+const SIGNING_EFFECT =
+  "A signing policy judges new records only. `pingward policy stage signing FILE --dry-run` tries it on stored ones.";
+
+const download = async (policy) => (await request(`v1/history/components/${policy.component}`)).blob();
+
+async function upload(path, component, config) {
+  const body = new FormData();
+  body.set("component", component);
+  body.set("config", config);
+  return (await request(path, { method: "POST", body })).json();
+}
+
+async function dryRun(slot, component, config) {
+  if (slot === "signing") return html`<p>${withCode(SIGNING_EFFECT)}</p>`;
+  const { differences } = await upload(`v1/policies/${slot}?dry_run=true`, component, config);
+  return html`<${Differences} report=${differences} />`;
+}
+
+/** Runs beside the confirmation, so that a slow or failed dry run never blocks an urgent change. */
+function DryRun({ slot, policy, component, config = JSON.stringify(policy.config) }) {
+  const effect = useOnce(async () => dryRun(slot, component ?? (await download(policy)), config));
+  return html`<${Loaded} from=${effect} label="Repeating the latest rounds with this policy…">${(view) => view}<//>`;
+}
+
+/**
+ * Reads a slot for a preview. With the result of `readTag`, a change fails if the slot has other policies by then.
+ * The first tag alone would be too strict: it changes with each fault, so it would block the rollback of a faulty policy.
+ */
+async function readSlot(slot) {
+  const first = await getTagged("v1/policies");
+  const digests = ({ data }) =>
+    ["active", "previous", "scheduled"].map((part) => data.slots[slot][part]?.digest).join();
+  async function readTag() {
+    const latest = await getTagged("v1/policies");
+    return digests(latest) === digests(first) ? latest.tag : first.tag;
+  }
+  return { view: first.data.slots[slot], readTag };
+}
+
+function checkJson(config) {
+  try {
+    JSON.parse(config);
+    return config;
+  } catch (error) {
+    throw new Problem({ detail: "The config is not JSON", hint: error.message });
+  }
+}
+
+function describeResets({ strikes_reset, memory_empty }) {
+  const strikes = strikes_reset ? ` The switch resets the strikes of ${count(strikes_reset, "node")}.` : "";
+  return strikes + (memory_empty ? ` The memory of ${count(memory_empty, "node")} is not taken over.` : "");
+}
+
+export const stage = (slot, active) => ({
+  label: "Stage",
+  title: `Stage a ${slot} policy`,
+  hasNoReason: true,
+  fields: html`
+    <label>
+      Component${active && `; leave it empty to give ${active.name ?? "the active policy"} another config`}
+      <input name="file" type="file" accept=".wasm" required=${!active} />
+    </label>
+    <label>
+      Config, as JSON
+      <textarea name="config" rows="8" spellcheck=${false} defaultValue=${JSON.stringify(active?.config ?? {}, null, 2)} />
+    </label>`,
+  async preview({ file, config: text }) {
+    if (file.size > MAX_COMPONENT_BYTES) {
+      throw new Problem({
+        detail: `${file.name} is larger than 4 MiB`,
+        hint: "Choose the output of `pingward policy build`.",
+      });
+    }
+    const [component, config] = [file.name ? file : await download(active), checkJson(text.trim() || "{}")];
+    return {
+      effect: html`<p>Staging affects no node: each super only compiles and tests the policy.</p>
+        <${DryRun} slot=${slot} component=${component} config=${config} />`,
+      async apply() {
+        const staged = await upload(`v1/policies/${slot}`, component, config);
+        const removed = staged.removed ? ` It replaces the candidate ${policyName(staged.removed)}.` : "";
+        return `${policyName(staged)} is staged.${removed}${describeResets(staged)}`;
+      },
+    };
+  },
+});
+
+export const activate = (slot, policy) => ({
+  label: "Activate",
+  title: `Activate ${policyName(policy)}`,
+  async preview() {
+    const { view, readTag } = await readSlot(slot);
+    return {
+      effect: html`<p>It replaces ${policyName(view.active)} for all nodes, after the notice period.</p>
+        <${DryRun} slot=${slot} policy=${policy} />`,
+      async apply(reason, key) {
+        const from = await send(
+          "POST",
+          `v1/policies/${slot}/activate`,
+          { digest: policy.digest, reason },
+          { key, tag: await readTag() },
+        );
+        return `${policyName(policy)} decides from round ${from.round}.${describeResets(from)}`;
+      },
+    };
+  },
+});
+
+export const rollBack = (slot) => ({
+  label: "Roll back",
+  title: `Roll back the ${slot} policy`,
+  isHarmful: true,
+  async preview() {
+    const { view, readTag } = await readSlot(slot);
+    const { active, previous, scheduled } = view;
+    if (!scheduled && !previous) {
+      throw new Problem({ detail: "This slot has no previous policy", hint: "Stage and activate another one." });
+    }
+    return {
+      effect: !previous
+        ? html`<p>This cancels the switch to ${policyName(scheduled.policy)}. ${policyName(active)} stays active.</p>`
+        : html`<p>${policyName(previous)} replaces ${policyName(active)}. Past bans and payments stay.</p>
+            ${scheduled && scheduled.digest !== previous.digest && html`<p>The scheduled switch is cancelled.</p>`}
+            <${DryRun} slot=${slot} policy=${previous} />`,
+      async apply(reason, key) {
+        const from = await send("POST", `v1/policies/${slot}/rollback`, { reason }, { key, tag: await readTag() });
+        return `The rollback applies from round ${from.round}.${describeResets(from)}`;
+      },
+    };
+  },
+});
+
+/** Without a policy, this ends the slot's shadow. */
+export const shadow = (slot, policy) => ({
+  label: policy ? "Run as shadow" : "End shadow",
+  title: policy ? `Run ${policyName(policy)} as a shadow` : `End the shadow of the ${slot} policy`,
+  preview: () => ({
+    effect: html`<p>No node is affected: a shadow decides beside the active policy, without effect.</p>`,
+    async apply(reason, key) {
+      const from = await send(
+        "POST",
+        `v1/policies/${slot}/shadow`,
+        { digest: policy?.digest ?? null, reason },
+        { key },
+      );
+      return policy ? `The shadow runs from round ${from.round}.` : "The shadow has ended.";
+    },
+  }),
+});
+
+export const acceptMoves = (slot) => ({
+  label: "Accept",
+  title: `Accept the held moves of the ${slot} policy`,
+  isHarmful: true,
+  async preview() {
+    const [{ held }, status] = await Promise.all([get("v1/followers/summary"), get("v1/status")]);
+    const round = await get(`v1/rounds/${status.trusted_round}`);
+    return {
+      effect: html`<p>The policy suspends or bans ${count(round.held, "node")} in the next round, if it decides as before.</p>
+        <${Table} rows=${held} columns=${{ Node: nodeName, Strikes: (node) => node.strikes }} />
+        ${round.held > held.length && html`<p>And ${count(round.held - held.length, "other")}.</p>`}`,
+      async apply(reason, key) {
+        await send("POST", `v1/policies/${slot}/accept`, { reason }, { key });
+        return "The held moves take effect with the next round.";
+      },
+    };
+  },
+});

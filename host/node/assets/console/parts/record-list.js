@@ -1,0 +1,25 @@
+// The records that this node has.
+
+import { html } from "../vendor/preact.js";
+import { bytes, number, short, time } from "../lib/format.js";
+import { Notice, Stat, badge, code } from "./basics.js";
+import { History } from "./table.js";
+
+const COLUMNS = {
+  Record: (record) => html`<a class="mono" href="#/records/${record.digest}">${short(record.digest)}</a>`,
+  Sequence: (record) => record.sequence,
+  Ordered: (record) => time(record.ordered_ms),
+  Author: (record) => code(short(record.author)),
+  State: (record) => html`${badge(record.state)} ${record.certificate?.reason}`,
+};
+
+export const RecordList = ({ moreColumns }) => html`
+  <${History} path="v1/records" field="records" columns=${{ ...COLUMNS, ...moreColumns }}
+    none=${"This node has no records. Submit one with `pingward record submit FILE`."} />`;
+
+export const storedStat = (status) =>
+  html`<${Stat} label="Records stored" value=${number(status.records_kept)} note=${bytes(status.records_bytes)} />`;
+
+export const storageNotice = ({ records_failure }) =>
+  records_failure &&
+  html`<${Notice} tone="bad" title="Records cannot be stored" quote=${records_failure} hint="Free disk space to continue." />`;

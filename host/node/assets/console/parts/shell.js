@@ -1,0 +1,64 @@
+// The frame around every screen: navigation, state of the connection, theme and sign-in.
+
+import { html } from "../vendor/preact.js";
+import { ROOT, token } from "../lib/api.js";
+import { time } from "../lib/format.js";
+import { status, streaming } from "../lib/live.js";
+import { createSavedStore, useStore } from "../lib/store.js";
+import { Notice, Select } from "./basics.js";
+import { Dialogs, openSignIn } from "./dialog.js";
+
+export const theme = createSavedStore("localStorage", "pingward.theme", "system");
+theme.subscribe((name) => (document.documentElement.dataset.theme = name));
+const THEMES = Object.entries({ system: "Auto", light: "Light", dark: "Dark" });
+
+addEventListener("keydown", (event) => {
+  const search = document.querySelector("input[type=search]");
+  if (event.key !== "/" || !search || event.target.closest("input, textarea, dialog")) return;
+  event.preventDefault();
+  search.focus();
+});
+
+function ConnectionState({ error }) {
+  const isStreaming = useStore(streaming);
+  const [tone, text] = error ? ["bad", "Offline"] : isStreaming ? ["good", "Live"] : ["warn", "Connecting"];
+  return html`<span role="status" class="badge ${tone}">${text}</span>`;
+}
+
+function Staleness({ data, error, readMs }) {
+  if (data && error) {
+    const hint = `This page shows data from ${time(readMs)}. It reconnects automatically.`;
+    return html`<${Notice} tone="bad" title=${error.message} hint=${hint} />`;
+  }
+  const isCutOff = data?.role === "super" && (!data.leader || data.alerts?.some(({ code }) => code === "no_majority"));
+  const hint = "Its data may be old, and it accepts no changes.";
+  return isCutOff && html`<${Notice} tone="warn" title="This super has no working leader" hint=${hint} />`;
+}
+
+function SignInButton() {
+  return useStore(token)
+    ? html`<button onClick=${() => token.set("")}>Sign out</button>`
+    : html`<button onClick=${openSignIn}>Sign in</button>`;
+}
+
+export function Shell({ role, name, sections, current, children }) {
+  const node = useStore(status);
+  const link = (section) =>
+    html`<a href="#/${section.path}" aria-current=${section === current && "page"}>${section.title}</a>`;
+  return html`
+    <header>
+      <button class="skip" onClick=${() => document.querySelector("main").focus()}>Skip to content</button>
+      <a class="brand" href="#/">
+        <img src=${new URL("console/icon.svg", ROOT).href} alt="" width="28" height="28" />
+        <span><strong>pingward</strong><small>${name || role}</small></span>
+      </a>
+      <nav aria-label="Screens">${sections.map(link)}</nav>
+      <div class="actions">
+        <${ConnectionState} error=${node.error} />
+        <${Select} label="Theme" value=${useStore(theme)} options=${THEMES} onChange=${theme.set} />
+        ${role === "super" && html`<${SignInButton} />`}
+      </div>
+    </header>
+    <main tabindex="-1" class=${node.error ? "offline" : ""}><${Staleness} ...${node} />${children}</main>
+    <${Dialogs} />`;
+}

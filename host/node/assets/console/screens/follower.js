@@ -1,0 +1,109 @@
+// A follower's own screen: how it is doing, what it earned, and what is wrong.
+
+import { html } from "../vendor/preact.js";
+import { request } from "../lib/api.js";
+import { capitalize, count, duration, nodeName, number, percent, policyName, short, time } from "../lib/format.js";
+import { useResource } from "../lib/resource.js";
+import { Card, Facts, Loaded, Notice, Page, Stat, badge, code, toneOf } from "../parts/basics.js";
+import { Chart } from "../parts/chart.js";
+import { storageNotice } from "../parts/record-list.js";
+import { Strip } from "../parts/strip.js";
+
+const ROUNDS = 100;
+const POINTS = [
+  { label: "Earned", color: "info", value: (round) => round.earned },
+  { label: "Wallet", color: "good", value: (round) => round.wallet },
+];
+const STANDING_TEXTS = {
+  warned: ["Your node has been warned", "It is still paid. Check its connection and its load."],
+  probation: ["Your node is on probation", "It is paid. Keep it running to return to good standing."],
+  suspended: ["Your node is suspended", "It earns nothing. Keep it running, so that it can recover."],
+  banned: ["Your node is banned", "It earns nothing. Keep it running: it reconnects when the ban is over."],
+};
+
+/** A follower has no history, but it stores its latest events. Rounds without an event are filled in as unknown. */
+async function readRounds(path) {
+  const lines = (await (await request(path)).text()).split("\n").filter((line) => line.startsWith("data:"));
+  const reported = lines.map((line) => JSON.parse(line.slice("data:".length))).filter((event) => event.round);
+  const byRound = new Map(reported.map((event) => [event.round, event]));
+  const last = reported.at(-1)?.round ?? 0;
+  const numbers = Array.from({ length: ROUNDS }, (_, at) => last - ROUNDS + 1 + at);
+  return numbers.filter((round) => round >= reported[0]?.round).map((round) => byRound.get(round) ?? { round });
+}
+
+function Problems({ status }) {
+  const { standing, refused, clock_off_ms: offMs } = status;
+  const [title, advice] = STANDING_TEXTS[standing] ?? [];
+  const back = status.earliest_return ? ` It can return at about ${time(status.earliest_return)}.` : "";
+  const isConnected = status.connected_to.length > 0;
+  const notices = [
+    title && html`<${Notice} tone=${toneOf(standing)} title=${title} quote=${status.reason} hint=${advice + back} />`,
+    refused &&
+      refused.code !== standing &&
+      html`<${Notice} tone="bad" title="A super refuses your node" quote=${refused.detail} hint=${refused.hint} />`,
+    !isConnected &&
+      !refused &&
+      standing !== "banned" &&
+      html`<${Notice} tone="bad" title="Your node is not connected to a super" quote=${status.failed}
+      hint=${"Check the network, and `cluster.supers` in its config. The figures below may be old."} />`,
+    isConnected &&
+      status.presence === "down" &&
+      html`<${Notice} tone="warn" title="Your node missed the last round" />`,
+    status.warning && html`<${Notice} tone="warn" title=${capitalize(status.warning)} />`,
+    offMs &&
+      html`<${Notice} tone="warn" title="The clock is off by ${duration(Math.abs(offMs))}" hint="Synchronise it with NTP." />`,
+    storageNotice(status),
+  ].filter(Boolean);
+  if (notices.length > 0) return notices;
+  return standing
+    ? html`<${Notice} tone="good" title="Your node is doing well" />`
+    : html`<${Notice} tone="info" title="Your node is connected, and waits for its first round" />`;
+}
+
+function policyFact([slot, rules]) {
+  const next = rules?.scheduled;
+  const change = next && html`<p>${badge("scheduled")} ${policyName(next)} from round ${next.round}</p>`;
+  return [`${capitalize(slot)} policy`, rules && html`${policyName(rules.active)}${change}`];
+}
+
+export default function Follower({ status }) {
+  const rounds = useResource(`v1/events?kinds=round&recent=${ROUNDS}&follow=false`, { load: readRounds, gapMs: 500 });
+  const all = rounds.data ?? [];
+  const up = all.filter(({ presence }) => presence === "up").length;
+  const facts = {
+    "Connected to": status.connected_to.map((address) => address.split("@").at(-1)).join(", ") || "no super",
+    Cluster: code(status.cluster),
+    ...Object.fromEntries(Object.entries(status.rules ?? {}).map(policyFact)),
+    Version: status.version,
+    "Running for": duration(status.uptime_ms),
+  };
+  const commands = {
+    "Claim points": code("pingward claim --key node.key --amount all"),
+    "Ask why": code(`pingward explain ${short(status.node)}`),
+    "Plan a break": code("pingward maintenance declare --key node.key --for 30m"),
+    "Contest a ban": code("pingward object --key node.key --reason TEXT"),
+  };
+  return html`<${Page} title=${nodeName(status)} about=${code(status.node)}>
+    <${Problems} status=${status} />
+    <div class="stats">
+      <${Stat} label="Standing" value=${badge(status.standing)} note=${status.round > 0 && `after round ${status.round}`} />
+      <${Stat} label="Seen up" value=${percent(all.length ? (100 * up) / all.length : null)}
+        note="${up} of ${count(all.length, "round")}" />
+      <${Stat} label="Earned, not claimed" value=${number(status.earned)} note="points" />
+      <${Stat} label="Wallet" value=${number(status.wallet)} note="points" />
+    </div>
+    <${Card} title="Latest rounds">
+      <${Loaded} from=${rounds}>${() => html`<${Strip} rounds=${all} />`}<//>
+      <p class="muted">Rounds without a connection are unknown here. The console of a super shows how they counted.</p>
+    <//>
+    <${Card} title="Points">
+      <${Loaded} from=${rounds}>${() => html`<${Chart} rows=${all.filter((round) => round.time_ms)} lines=${POINTS} />`}<//>
+    <//>
+    <div class="columns">
+      <${Card} title="Details"><${Facts} of=${facts} /><//>
+      <${Card} title="What you can do">
+        <${Facts} of=${commands} /><p class="muted">Add ${code("--api URL")} with the address of a super.</p>
+      <//>
+    </div>
+  <//>`;
+}

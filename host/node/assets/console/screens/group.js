@@ -1,0 +1,68 @@
+// The group of supers.
+
+import { html } from "../vendor/preact.js";
+import { token } from "../lib/api.js";
+import { NONE, count, duration, nodeName, number, short } from "../lib/format.js";
+import { useResource } from "../lib/resource.js";
+import { useStore } from "../lib/store.js";
+import { alertNotice } from "../parts/attention.js";
+import { Card, Facts, Loaded, Notice, Page, Stat, badge, code, connection, nodeLink } from "../parts/basics.js";
+import { openSignIn } from "../parts/dialog.js";
+import { Table } from "../parts/table.js";
+
+const GROUP_ALERTS = ["super_silent", "no_majority", "no_rounds", "state_diverged", "clock_off"];
+const OPERATOR_COLUMNS = {
+  Lag: (row) => (row.lag == null ? NONE : count(row.lag, "entry", "entries")),
+  Address: (row) => code(row.address),
+};
+
+export default function Group({ status }) {
+  const isOperator = Boolean(useStore(token));
+  const supers = useResource("v1/nodes?role=super&sort=name");
+  const group = useResource(isOperator ? "v1/cluster/members" : null);
+  const nodes = supers.data?.nodes ?? [];
+  const nodeOf = (key) => nodes.find(({ node }) => node === key) ?? { node: key };
+  const rows = group.data?.members.map((member) => ({ ...nodeOf(member.node), ...member })) ?? nodes;
+  const versions = [...new Set(nodes.map((node) => node.software).filter(Boolean))];
+  const majority = Math.floor(status.voters / 2) + 1;
+  const answering = status.voters_answering;
+  // A super that does not lead may not know whether the others answer.
+  const isKnown = (row) => row.connected || row.reachable != null || answering != null;
+  const columns = {
+    Super: nodeLink,
+    Key: (row) => code(short(row.node)),
+    Role: (row) => badge(row.node === status.leader ? "leader" : (row.state ?? "member")),
+    Connection: (row) =>
+      html`${isKnown(row) ? connection(row.reachable ?? row.connected) : badge("unknown")} ${row.problem}`,
+    Version: (row) => row.software ?? "not reported yet",
+    ...(isOperator && OPERATOR_COLUMNS),
+  };
+  const own = {
+    Key: code(status.node),
+    Cluster: code(status.cluster),
+    "Running for": duration(status.uptime_ms),
+    "Connected followers": number(status.connected),
+    Storage: status.storage === "memory" ? "memory: no data survives a restart" : status.storage,
+  };
+  return html`<${Page} title="Supers" about="The group that pings the followers and settles the rounds.">
+    ${status.alerts.filter(({ code }) => GROUP_ALERTS.includes(code)).map(alertNotice)}
+    ${
+      versions.length > 1 &&
+      html`<${Notice} tone="warn" title="The supers run different versions"
+      hint="Finish the upgrade, one super at a time." />`
+    }
+    <div class="stats">
+      <${Stat} label="Leader" value=${status.leader ? nodeName(nodeOf(status.leader)) : "none"} note="term ${status.term}" />
+      <${Stat} label="Voters that answer" value="${number(answering)} of ${status.voters}" note="the majority is ${majority}" />
+      <${Stat} label="Failures tolerated" value=${number(answering && Math.max(0, answering - majority))} note="before rounds stop" />
+      <${Stat} label="Version" value=${versions.join(", ") || status.version} note="protocol ${status.protocol}" />
+    </div>
+    <${Card} title="Members" actions=${!isOperator && html`<button onClick=${openSignIn}>Sign in to see the lag</button>`}>
+      <${Loaded} from=${isOperator ? group : supers}>
+        ${() => html`<${Table} rows=${rows} columns=${columns} none="This super has not joined a group yet." />`}
+      <//>
+      ${isOperator && rows.some((row) => row.lag == null) && html`<p class="muted">Only the leader knows every lag.</p>`}
+    <//>
+    <${Card} title="This super"><${Facts} of=${own} /><//>
+  <//>`;
+}

@@ -1,0 +1,86 @@
+// The whole network at a glance.
+
+import { html } from "../vendor/preact.js";
+import { actor, count, duration, number, percent, time } from "../lib/format.js";
+import { useResource } from "../lib/resource.js";
+import { setQuery } from "../lib/router.js";
+import { Attention } from "../parts/attention.js";
+import { Card, Loaded, Page, STANDINGS, Select, Stat, badge, nodeLink, toneOf } from "../parts/basics.js";
+import { Chart, meanLine } from "../parts/chart.js";
+import { actionButton } from "../parts/dialog.js";
+import { liftBan } from "../parts/node-actions.js";
+import { History } from "../parts/table.js";
+
+const BUCKETS = 120;
+/** Rounds per bucket. With rounds of 10 s, a plot covers 20 minutes, 1 hour, 6 hours or a day. */
+const STEPS = [1, 3, 18, 72];
+const PRESENCE = [
+  meanLine("Up", "good", "up"),
+  meanLine("Down", "bad", "down"),
+  meanLine("Unknown", "muted", "unknown"),
+];
+const BAN_COLUMNS = {
+  Node: nodeLink,
+  Time: (ban) => time(ban.time_ms),
+  Reason: (ban) => ban.reason,
+  By: (ban) => actor(ban.by),
+  "Through round": (ban) => ban.until_round,
+  Action: (ban) =>
+    ban.active && !ban.over ? actionButton(liftBan(ban), "link") : html`<span class="muted">ended</span>`,
+};
+
+function Stats({ status }) {
+  const round = useResource("v1/rounds?limit=1", { gapMs: 500 }).data?.rounds[0];
+  const treasury = useResource("v1/accounts/treasury").data;
+  const uptime = useResource("v1/forecast", { gapMs: 60_000 }).data?.uptime.find(({ period }) => period === "day");
+  return html`<div class="stats">
+    <${Stat} label="Nodes up" value=${number(round?.up)}
+      note=${round && `${number(round.down)} down, ${number(round.unknown)} unknown`} />
+    <${Stat} label="Round" value=${status.round} note=${status.settled_ms && `settled at ${time(status.settled_ms)}`} />
+    <${Stat} label="Points issued" value=${number(treasury && 0 - treasury.balance)}
+      note=${round && `${number(round.issued)} in the last round`} />
+    <${Stat} label="Median uptime" value=${percent(uptime?.median_percent)} note="over the last day" />
+  </div>`;
+}
+
+function Standings({ total }) {
+  const row = (name, members) => html`<a href="#/nodes?standing=${name}">
+    <span>${badge(name)}</span>
+    <span class="bar ${toneOf(name)}"><i style=${{ width: `${(100 * members) / (total || 1)}%` }}></i></span>
+    <strong>${number(members)}</strong>
+  </a>`;
+  return html`<${Loaded} from=${useResource("v1/followers/summary")}>
+    ${({ standings }) => html`<div class="bars">${STANDINGS.map((name) => row(name, standings[name]))}</div>`}
+  <//>`;
+}
+
+export default function Network({ status, query }) {
+  const step = STEPS.find((step) => step === Number(query.step)) ?? 1;
+  const series = useResource(`v1/rounds/series?step=${step}&limit=${BUCKETS}`, { gapMs: step * 1_000 });
+  const roundMs = useResource("v1/settings", { gapMs: 60_000 }).data?.settings["round.interval_ms"];
+  const length = (rounds) => (roundMs ? duration(rounds * roundMs) : count(rounds, "round"));
+  const period = html`<${Select} label="Period" value=${step} onChange=${(step) => setQuery({ step })}
+    options=${STEPS.map((step) => [step, `Last ${length(step * BUCKETS)}`])} />`;
+  const chart = (lines, height) => html`<${Loaded} from=${series}>
+    ${({ buckets }) => html`<${Chart} rows=${buckets} lines=${lines} height=${height} />`}
+  <//>`;
+  const sizes = [
+    count(status.members, "follower"),
+    count(status.voters, "super"),
+    count(status.validators, "validator"),
+  ];
+  const about = status.cluster
+    ? `Cluster ${status.cluster.split("#")[0]}: ${sizes.join(", ")}`
+    : "Not in a cluster yet";
+  const legend = html`<div class="legend"><span><i class="shade"></i>suspect rounds</span></div>`;
+  return html`<${Page} title="Network" about=${about} actions=${period}>
+    <${Attention} status=${status} />
+    <${Stats} status=${status} />
+    <${Card} title="Presence" actions=${legend}>${chart(PRESENCE, 200)}<//>
+    <div class="columns">
+      <${Card} title="Points issued per round">${chart([meanLine("Points", "info", "issued")], 150)}<//>
+      <${Card} title="Standing"><${Standings} total=${status.members} /><//>
+    </div>
+    <${Card} title="Bans"><${History} path="v1/bans" field="bans" columns=${BAN_COLUMNS} none="No node has been banned." /><//>
+  <//>`;
+}

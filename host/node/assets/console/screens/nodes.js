@@ -1,0 +1,123 @@
+// The table of all nodes. Only the rows in view are in the document.
+
+import { html, useLayoutEffect, useMemo, useRef, useState } from "../vendor/preact.js";
+import { NONE, count, nodeName, number, percent, roundTrip, short, time } from "../lib/format.js";
+import { reload } from "../lib/live.js";
+import { MAX_NODES, useFreshRows, useNodeList } from "../lib/node-list.js";
+import { setQuery } from "../lib/router.js";
+import { Loaded, Notice, Page, STANDINGS, Search, Select, badge, empty, nodeLink } from "../parts/basics.js";
+
+/** The height of a row in `components.css`, px. */
+const ROW_HEIGHT = 40;
+/** Rows above and below the view. They also let the Tab key move through the whole table. */
+const SPARE_ROWS = 6;
+const ROLES = ["follower", "super", "validator", "bootstrap"];
+const compareTexts = new Intl.Collator("en", { numeric: true }).compare;
+
+function presenceOf(node) {
+  if (node.role !== "follower") return node.connected ? "up" : "down";
+  if (node.retired) return "retired";
+  return node.queued ? (node.presence ?? "unknown") : "not pinged";
+}
+
+const field = (title, name, format, style) => ({
+  title,
+  style,
+  value: (node) => node[name],
+  cell: (node) => format(node[name]),
+});
+const COLUMNS = {
+  name: { title: "Node", value: nodeName, cell: nodeLink },
+  key: field("Key", "node", short, "wide mono"),
+  role: field("Role", "role", String, "wide"),
+  standing: {
+    ...field("Standing", "standing", badge),
+    value: (node) => node.standing && STANDINGS.indexOf(node.standing),
+  },
+  presence: { title: "Presence", value: presenceOf, cell: (node) => badge(presenceOf(node)) },
+  uptime: field("Uptime, day", "uptime_day_percent", percent, "wide number"),
+  risk: field("Risk, 24 h", "down_24h_percent", percent, "wide number"),
+  rtt: field("Round trip", "rtt_us", roundTrip, "wide number"),
+  version: field("Version", "software", (text) => text ?? NONE, "wide number"),
+};
+
+/** Nodes without a value come last in both directions. Equal nodes stay in their order. */
+function sortNodes(nodes, sort) {
+  const value = COLUMNS[sort.replace("-", "")]?.value ?? nodeName;
+  const direction = sort.startsWith("-") ? -1 : 1;
+  const compare = ([a], [b]) => {
+    if (a == null || b == null) return (a == null) - (b == null);
+    return direction * (typeof a === "string" ? compareTexts(a, b) : a - b);
+  };
+  return nodes
+    .map((node) => [value(node), node])
+    .sort(compare)
+    .map(([, node]) => node);
+}
+
+function filterNodes(nodes, search, role, standing) {
+  const text = search.trim().toLowerCase();
+  const isFound = (node) =>
+    node.node.startsWith(text) || [node.name, node.ip, node.software].some((field) => field?.includes(text));
+  return nodes.filter(
+    (node) => (!role || node.role === role) && (!standing || node.standing === standing) && isFound(node),
+  );
+}
+
+function Heading({ name, sort }) {
+  const order = sort === name ? "ascending" : sort === `-${name}` ? "descending" : undefined;
+  return html`<div role="columnheader" class=${COLUMNS[name].style} aria-sort=${order}>
+    <button onClick=${() => setQuery({ sort: sort === name ? `-${name}` : name })}>${COLUMNS[name].title}</button>
+  </div>`;
+}
+
+function NodeTable({ rows, total, sort, query }) {
+  const [topRow, setTopRow] = useState(0);
+  const scroller = useRef();
+  useLayoutEffect(() => void scroller.current.scrollTo(0, 0), [query]);
+  const first = Math.max(0, topRow - SPARE_ROWS);
+  const shown = rows.slice(first, topRow + Math.ceil(innerHeight / ROW_HEIGHT) + SPARE_ROWS);
+  useFreshRows(shown, total);
+  const row = (node, at) => html`
+    <div role="row" key=${node.node} aria-rowindex=${first + at + 2} style=${{ top: `${(first + at) * ROW_HEIGHT}px` }}>
+      ${Object.values(COLUMNS).map(({ style, cell }) => html`<div role="cell" class=${style}>${cell(node)}</div>`)}
+    </div>`;
+  return html`
+    <div class="node-table" ref=${scroller} role="table" aria-label="Nodes" aria-rowcount=${rows.length + 1} tabindex="0"
+      onScroll=${(event) => setTopRow(Math.floor(event.target.scrollTop / ROW_HEIGHT))}>
+      <div role="row" aria-rowindex="1">
+        ${Object.keys(COLUMNS).map((name) => html`<${Heading} name=${name} sort=${sort} />`)}
+      </div>
+      <div role="rowgroup" style=${{ height: `${rows.length * ROW_HEIGHT}px` }}>${shown.map(row)}</div>
+    </div>`;
+}
+
+export default function Nodes({ query }) {
+  const { q = "", role = "", standing = "", sort = "-standing" } = query;
+  const list = useNodeList();
+  const { data, version } = list;
+  const byName = useMemo(() => sortNodes([...(data?.nodes.values() ?? [])], "name"), [data]);
+  const rows = useMemo(() => sortNodes(filterNodes(byName, q, role, standing), sort), [byName, version, query]);
+  const filter = (name, value, words) => html`<${Select} label="Filter by ${name}" value=${value}
+    options=${[["", `Any ${name}`], ...words.map((word) => [word, word])]} onChange=${(word) => setQuery({ [name]: word })} />`;
+  const actions = html`
+    <${Search} label="Name, key, IP or version" value=${q} onInput=${(event) => setQuery({ q: event.target.value })} />
+    ${filter("role", role, ROLES)}${filter("standing", standing, STANDINGS)}`;
+  const age = data?.isLoading
+    ? "loading more…"
+    : html`listed at ${time(data?.readMs)} · <button class="link" onClick=${reload}>Refresh</button>`;
+  const about = data && html`${number(rows.length)} of ${count(byName.length, "node")} · ${age}`;
+  return html`<${Page} title="Nodes" about=${about} actions=${actions}>
+    ${
+      data?.isCut &&
+      html`<${Notice} tone="warn" title="This table has only the first ${number(MAX_NODES)} nodes"
+      hint=${"`pingward nodes` finds the others."} />`
+    }
+    <${Loaded} from=${list}>
+      ${() =>
+        rows.length > 0
+          ? html`<${NodeTable} rows=${rows} total=${byName.length} sort=${sort} query=${query} />`
+          : html`<div class="card">${empty("No node matches.")}<a href="#/nodes">Show all nodes</a></div>`}
+    <//>
+  <//>`;
+}

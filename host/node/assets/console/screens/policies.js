@@ -1,0 +1,122 @@
+// The policies of one slot: what decides, what comes next, and what it costs.
+
+import { html } from "../vendor/preact.js";
+import { capitalize, compact, count, nodeName, policyName, short } from "../lib/format.js";
+import { useResource } from "../lib/resource.js";
+import { heldNotice } from "../parts/attention.js";
+import { Card, Facts, Loaded, Page, badge, code, empty, nodeLink } from "../parts/basics.js";
+import { Chart, meanLine } from "../parts/chart.js";
+import { actionButton } from "../parts/dialog.js";
+import { Differences } from "../parts/differences.js";
+import { activate, rollBack, shadow, stage } from "../parts/policy-actions.js";
+import { Table } from "../parts/table.js";
+
+const SLOTS = {
+  ban: "who is warned, suspended and banned",
+  reward: "points and fees",
+  signing: "which records validators sign",
+};
+const FAULT_COLUMNS = { Round: (fault) => fault.round, Kind: (fault) => fault.kind, Message: (fault) => fault.message };
+
+const readiness = (replicas) =>
+  replicas.length > 0 &&
+  html`<div class="inline-list">
+  ${replicas.map((replica) => html`<span>${nodeName(replica)} ${badge(replica.state)} ${replica.why}</span>`)}
+</div>`;
+
+function Policy({ policy, state, note, actions, children }) {
+  const title = html`${badge(state)} ${policy ? (policy.name ?? "Unnamed") : "No policy"} ${policy?.version}`;
+  const facts = policy && {
+    Digest: code(short(policy.digest)),
+    Config: html`<pre>${JSON.stringify(policy.config, null, 1).replace(/\n\s*/g, " ")}</pre>`,
+    Supers: readiness(policy.replicas),
+    Validators: readiness(policy.validators),
+  };
+  return html`<${Card} title=${title} actions=${actions}>
+    ${note && html`<p>${note}</p>`}
+    ${policy ? html`<${Facts} of=${facts} />` : empty("The slot is neutral: it decides nothing.")}
+    ${children}
+  <//>`;
+}
+
+const ShadowReport = ({ slot }) => html`<${Loaded} from=${useResource(`v1/policies/${slot}/shadow`, { gapMs: 4_000 })}>
+  ${({ shadow }) => html`<${Differences} report=${shadow} showNode=${nodeLink} />`}
+<//>`;
+
+function Cost({ slot, members }) {
+  const series = useResource("v1/rounds/series");
+  const settings = useResource("v1/settings", { gapMs: 60_000 }).data?.settings;
+  const limit = settings && settings["policy_limits.fuel_base"] + members * settings["policy_limits.fuel_member"];
+  return html`<${Card} title="Cost per round">
+    <${Loaded} from=${series}>
+      ${({ buckets }) => html`<${Chart} rows=${buckets} lines=${[meanLine("Fuel", "info", `${slot}_fuel`)]} height=${140} />`}
+    <//>
+    <p class="muted">Fuel counts WebAssembly instructions. The limit is ${compact(limit)}.</p>
+  <//>`;
+}
+
+function Slot({ slot, view, status }) {
+  const { active, scheduled, previous } = view;
+  const decidesRounds = slot !== "signing";
+  const activateButton = (policy) => actionButton(activate(slot, policy), policy.builtin ? "" : "primary");
+  const cause = scheduled?.returned ? ", because the active policy failed too often" : "";
+  const candidate = (
+    policy,
+  ) => html`<${Policy} key=${policy.digest} policy=${policy} state=${policy.builtin ? "built in" : "staged"}
+    note=${policy.builtin && "The cluster returns to this policy as a last resort."}
+    actions=${[decidesRounds && actionButton(shadow(slot, policy)), activateButton(policy)]} />`;
+  return html`
+    ${view.held && heldNotice(slot)}
+    <${Policy} policy=${active} state="active" />
+    ${
+      scheduled &&
+      html`<${Policy} policy=${scheduled.policy} state="scheduled"
+      actions=${!previous && actionButton(rollBack(slot))}
+      note="It decides from round ${scheduled.round}${cause}. The last settled round is ${status.round}." />`
+    }
+    ${
+      view.shadow &&
+      html`<${Policy} policy=${view.shadow} state="shadow"
+      actions=${[actionButton(shadow(slot)), activateButton(view.shadow)]}><${ShadowReport} slot=${slot} /><//>`
+    }
+    ${view.staged.toSorted((a, b) => a.builtin - b.builtin).map(candidate)}
+    ${previous && html`<${Policy} policy=${previous} state="previous" actions=${actionButton(rollBack(slot))} />`}
+    <div class="columns">
+      ${decidesRounds && html`<${Cost} slot=${slot} members=${status.queue} />`}
+      <${Card} title="Faults">
+        <${Table} rows=${view.faults} columns=${FAULT_COLUMNS} none="No fault in the last 10 rounds." />
+        <p class="muted">${count(view.faults_total, "fault")} since the cluster was created.</p>
+      <//>
+    </div>`;
+}
+
+function SlotLink({ slot, view, isCurrent }) {
+  const states = {
+    waiting: view.held,
+    failed: view.faults.length,
+    scheduled: view.scheduled,
+    shadow: view.shadow,
+    staged: view.staged.some((policy) => !policy.builtin),
+  };
+  return html`<a class="stat" href="#/policies/${slot}" aria-current=${isCurrent && "page"}>
+    <div class="actions"><b>${capitalize(slot)}</b>${Object.keys(states)
+      .filter((state) => states[state])
+      .map(badge)}</div>
+    <div class="muted">${policyName(view.active)}</div>
+  </a>`;
+}
+
+export default function Policies({ status, item }) {
+  const slot = Object.hasOwn(SLOTS, item) ? item : "ban";
+  const policies = useResource("v1/policies", { gapMs: 500 });
+  const actions = policies.data && actionButton(stage(slot, policies.data.slots[slot].active), "primary");
+  return html`<${Page} title="Policies" about="The ${slot} policy decides ${SLOTS[slot]}." actions=${actions}>
+    <${Loaded} from=${policies}>
+      ${({ slots }) => html`
+        <nav class="slots" aria-label="Slots">
+          ${Object.keys(SLOTS).map((name) => html`<${SlotLink} slot=${name} view=${slots[name]} isCurrent=${name === slot} />`)}
+        </nav>
+        <${Slot} slot=${slot} view=${slots[slot]} status=${status} />`}
+    <//>
+  <//>`;
+}

@@ -1,0 +1,101 @@
+// One record, with the check of its proof.
+
+import { html, useMemo, useState } from "../vendor/preact.js";
+import { ROOT } from "../lib/api.js";
+import { bytes, short, time } from "../lib/format.js";
+import { checkProof, fromBase64, parseKeys } from "../lib/proof.js";
+import { useResource } from "../lib/resource.js";
+import { Card, Facts, Failure, Loaded, Notice, Page, badge, code, empty, withCode } from "../parts/basics.js";
+import { Table } from "../parts/table.js";
+
+const MAX_KEYS_BYTES = 4 << 20;
+const CHECK_COLUMNS = {
+  Check: (check) => check.name,
+  Result: (check) => badge(check.result),
+  Detail: (check) => check.text,
+};
+
+function Verdict({ checks, state }) {
+  const has = (wanted) => checks.some(({ result }) => result === wanted);
+  if (has("failed")) {
+    return html`<${Notice} tone="bad" title="The proof is invalid" hint="Do not trust this record. Get it from another node." />`;
+  }
+  return has("not checked")
+    ? html`<${Notice} tone="warn" title="The proof is only partly checked" hint="No check failed, but this node lacks the data for some." />`
+    : html`<${Notice} tone="good" title="The proof is valid" hint="A quorum of the validators ${state} this record." />`;
+}
+
+function Proof({ record, wanted }) {
+  const served = useResource("v1/validators/keys", { gapMs: 30_000 });
+  const [own, setOwn] = useState(null);
+  const directory = own ? own.directory : served.data;
+  const isReady = Boolean(directory || own || served.error);
+  const checks = useMemo(
+    () => (isReady ? checkProof(record, directory, wanted) : undefined),
+    [record, directory, isReady],
+  );
+  async function chooseKeys({ target }) {
+    const [file] = target.files;
+    setOwn(file && { name: file.name, directory: parseKeys(await file.slice(0, MAX_KEYS_BYTES).text()) });
+  }
+  const badFile = own && !directory && { message: `${own.name} has no keys of validators` };
+  const trusted = own
+    ? "this page's code, and your file for the validators' keys"
+    : "this page's code and the validators' keys";
+  return html`<${Card} title="Proof">
+    <${Loaded} from=${{ data: checks }}>
+      ${() => html`<${Verdict} checks=${checks} state=${record.state} /><${Table} rows=${checks} columns=${CHECK_COLUMNS} />`}
+    <//>
+    <h3>What this check trusts</h3>
+    <p>
+      ${`It runs in your browser, but trusts this node for ${trusted}. `}
+      ${!isSecureContext && "Without TLS, it also trusts the network in between. "}
+      ${withCode("For an independent check, download the record and run `pingward verify record.json --keys keys.json`.")}
+    </p>
+    <label>
+      <span>${withCode("Use your own keys, from `pingward validators keys`")}</span>
+      <input type="file" accept=".json" onChange=${chooseKeys} />
+    </label>
+    <${Failure} error=${own ? badFile : served.error} />
+  <//>`;
+}
+
+function Body({ base64 }) {
+  try {
+    const body = fromBase64(base64);
+    const text = new TextDecoder("utf-8", { fatal: true }).decode(body);
+    return html`<${Card} title="Body, ${bytes(body.length)}">${text ? html`<pre>${text}</pre>` : empty("The body is empty.")}<//>`;
+  } catch {
+    return html`<${Card} title="Body, in base64"><pre>${base64}</pre><//>`;
+  }
+}
+
+const factsOf = ({ certificate, ...record }) => ({
+  State: html`${badge(record.state)} ${certificate?.reason}`,
+  Digest: code(record.digest),
+  Author: code(record.author),
+  Sequence: record.sequence,
+  Batch: certificate?.batch ?? record.batch,
+  Ordered: `${time(record.ordered_ms)} (not part of the proof)`,
+  "Signing policy": code(certificate?.policy),
+  Header: code(record.header),
+});
+
+export default function Record({ item }) {
+  const path = `v1/records/${item}`;
+  const resource = useResource(path, { gapMs: (record) => (record.certificate ? Infinity : 1_000) });
+  const download =
+    resource.data && html`<a href=${new URL(path, ROOT).href} download="record.json">Download as JSON</a>`;
+  return html`<${Page} title="Record ${short(item)}" actions=${download}>
+    <${Loaded} from=${resource}>
+      ${(record) => html`
+        ${
+          record.certificate
+            ? html`<${Proof} record=${record} wanted=${item} />`
+            : html`<${Notice} tone="warn" title="This record has no proof yet" quote=${record.unsealed_reason} />`
+        }
+        <${Card} title="Details"><${Facts} of=${factsOf(record)} /><//>
+        ${record.body != null && html`<${Body} base64=${record.body} />`}`}
+    <//>
+  <//>`;
+}

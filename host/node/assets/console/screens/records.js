@@ -1,0 +1,67 @@
+// The flow of records, and the search for one.
+
+import { html } from "../vendor/preact.js";
+import { count, nodeName, number, short } from "../lib/format.js";
+import { useResource } from "../lib/resource.js";
+import { alertNotice } from "../parts/attention.js";
+import { Card, Loaded, Notice, Page, Search, Stat, code, connection, nodeLink } from "../parts/basics.js";
+import { RecordList, storageNotice, storedStat } from "../parts/record-list.js";
+import { Table } from "../parts/table.js";
+
+const RECORD_ALERTS = ["validators_missing", "batch_stuck"];
+const VALIDATOR_COLUMNS = {
+  Validator: nodeLink,
+  Key: (row) => code(short(row.node)),
+  Connection: (row) => connection(row.connected),
+};
+const REFUSAL_COLUMNS = { Reason: (row) => row.reason, Records: (row) => number(row.records) };
+
+const byName = (a, b) => nodeName(a).localeCompare(nodeName(b));
+
+function Flow({ status }) {
+  const [validators, summary] = [useResource("v1/validators"), useResource("v1/records/summary")];
+  const [set, flow] = [validators.data, summary.data];
+  const unsealed = set?.unsealed[0];
+  const note = (text) => html`<span class="muted">${text}</span>`;
+  return html`
+    ${status.alerts.filter(({ code }) => RECORD_ALERTS.includes(code)).map(alertNotice)}
+    ${unsealed && html`<${Notice} tone="warn" title="Batch ${unsealed.batch} is not sealed yet" quote=${unsealed.reason} />`}
+    <div class="stats">
+      <${Stat} label="Waiting" value=${number(flow?.waiting)} note="in ${count(set?.pending_batches, "batch", "batches")}" />
+      <${Stat} label="Sealed per second" value=${number(flow?.sealed_per_second)} note="over up to a minute" />
+      <${Stat} label="Signed" value=${number(set?.signed)} note="in all" />
+      <${Stat} label="Refused" value=${number(set?.refused)} note="in all" />
+    </div>
+    <div class="columns">
+      <${Card} title="Refused, by reason" actions=${flow && note(`among the latest ${count(flow.examined, "record")}`)}>
+        <${Loaded} from=${summary}>
+          ${() => html`<${Table} rows=${flow.refusals} columns=${REFUSAL_COLUMNS} none="No recent record was refused." />`}
+        <//>
+      <//>
+      <${Card} title="Validators" actions=${status.validators > 0 && note(`quorum: ${status.quorum} of ${status.validators}`)}>
+        <${Loaded} from=${validators}>
+          ${() => html`<${Table} rows=${set.validators.toSorted(byName)} columns=${VALIDATOR_COLUMNS}
+            none=${"Records need validators. Add them with `pingward validators add`."} />`}
+        <//>
+      <//>
+    </div>`;
+}
+
+const Stored = ({ status }) => html`
+  ${storageNotice(status)}
+  <div class="stats">${storedStat(status)}<${Stat} label="Latest sequence" value=${number(status.last_sequence)} /></div>`;
+
+function lookUp(event) {
+  event.preventDefault();
+  location.hash = `#/records/${event.target.elements.digest.value.trim()}`;
+}
+
+export default function Records({ status }) {
+  const search = html`<form class="actions" role="search" onSubmit=${lookUp}>
+    <${Search} name="digest" label="Digest, or its first 8 digits" required /><button>Look up</button>
+  </form>`;
+  return html`<${Page} title="Records" about="Open a record to check its proof in this browser." actions=${search}>
+    <${status.role === "super" ? Flow : Stored} status=${status} />
+    <${Card} title="Latest records"><${RecordList} /><//>
+  <//>`;
+}
