@@ -34,7 +34,7 @@ use node::server::{Node, StartOptions};
 use member::DemoNode;
 
 /// The super that creates the cluster.
-const FOUNDER: &str = "super-1";
+pub(super) const FOUNDER: &str = "super-1";
 /// Timeout for a new super to catch up and become a voter.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(60);
 /// Interval between two attempts to make a new super a voter.

@@ -78,7 +78,7 @@ pub async fn run(options: Options) -> Result<(), Failure> {
     let end = options.duration.map(|duration| tokio::time::Instant::now() + duration);
     let mut cluster = Box::pin(Cluster::start_super(&options)).await?;
     let screen = Screen::new(io::stdout().is_terminal());
-    screen.print_url(&cluster.rest_url())?;
+    screen.print_url(&cluster.rest_url(), options.data_dir.as_deref())?;
     let starting = async {
         Box::pin(cluster.start_supers(&options)).await?;
         Box::pin(cluster.start_validators(&options)).await?;

@@ -2,7 +2,11 @@
 //! and each event is printed as a plain line.
 
 use std::collections::VecDeque;
+use std::path::Path;
 
+use node::rest::access::TOKEN_FILE;
+
+use super::cluster::FOUNDER;
 use crate::client::printable;
 use crate::failure::Failure;
 use crate::text::{Columns, print};
@@ -92,8 +96,12 @@ impl Screen {
     }
 
     /// Prints the first line: the URL of the REST API.
-    pub fn print_url(&self, url: &str) -> Result<(), Failure> {
-        print(&format!("{url}\n"))
+    pub fn print_url(&self, url: &str, data_dir: Option<&Path>) -> Result<(), Failure> {
+        let token = match data_dir {
+            Some(folder) => format!("the operator's token is in {}", folder.join(FOUNDER).join(TOKEN_FILE).display()),
+            None => "to get an operator's token for it, start with --data-dir DIR".into(),
+        };
+        print(&format!("{url}\nopen it in a browser for the console; {token}\n"))
     }
 
     /// Shows an event.
