@@ -20,6 +20,7 @@ mod backup;
 mod bans_and_claims;
 mod capture;
 mod cli;
+mod console;
 mod demo;
 mod event_streams;
 mod explain;

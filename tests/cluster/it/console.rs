@@ -1,0 +1,273 @@
+//! The console in a real browser, over plain HTTP.
+
+mod browser;
+mod tab;
+
+use std::path::Path;
+
+use kernel::id::{ClusterId, Digest};
+use kernel::records::certificate::{Attestation, Certificate, Proof, Verdict, leaves};
+use kernel::records::tree::Tree;
+use node::keys::NodeKey;
+use node::view::CertificateView;
+use serde_json::json;
+
+use crate::support::{Process, Site, find_member, free_port, get, request, run_ok, until, wait_for_round};
+use tab::Tab;
+
+/// A text of another person, which must stay text.
+const MARKUP: &str = "<img src=x><b>bold</b>";
+const ROW: &str = "[role=rowgroup] [role=row]";
+
+/// A demo in which slow followers get no strikes that matter, and validators refuse long records.
+fn start_demo(folder: &Path) -> (Process, String) {
+    let arguments = r#"demo --rest 127.0.0.1:0 --data-dir data --followers 3 --flaky 0
+        --policy-config ban={"warn":900,"suspend":901,"ban":902} --policy-config signing={"max_bytes":200}"#;
+    let demo = Process::start("demo", folder, &arguments.split_whitespace().collect::<Vec<_>>());
+    let api = demo.wait_for_line("its address", |line| line.starts_with("http://"));
+    demo.wait_for_line("the token's file", |line| line.contains("data/super-1/admin.token"));
+    demo.wait_for_line("all followers", |line| line.contains("3 of 3 followers running"));
+    (demo, api)
+}
+
+/// A field of a node, once the super knows it.
+fn node_field(api: &str, name: &str, field: &str) -> String {
+    until(field, || get(api, &format!("/v1/nodes?name={name}"))["nodes"][0][field].as_str().map(str::to_owned))
+}
+
+fn api_of(api: &str, name: &str) -> String {
+    format!("http://{}", node_field(api, name, "rest").trim_start_matches("http://"))
+}
+
+#[test]
+fn console_shows_and_changes_a_running_demo() {
+    let Some(mut tab) = Tab::start() else { return };
+    let folder = tempfile::tempdir().unwrap();
+    let (_demo, api) = start_demo(folder.path());
+    every_screen_fits_a_phone(&mut tab, &api);
+    nodes_are_found_by_keyboard(&mut tab, &api);
+    policy_is_changed(&mut tab, &api, &folder.path().join("data/super-1"));
+    setting_is_changed(&mut tab, &api);
+    proof_is_checked(&mut tab, &api, folder.path());
+    paths_and_large_numbers_agree_with_the_kernel(
+        &mut tab,
+        &get(&api, "/v1/status")["cluster"].as_str().unwrap().parse().unwrap(),
+    );
+    tab.assert_no_problems(&[]);
+}
+
+fn every_screen_fits_a_phone(tab: &mut Tab, api: &str) {
+    let phone = json!({ "width": 360, "height": 740, "deviceScaleFactor": 1, "mobile": false });
+    tab.call("Emulation.setDeviceMetricsOverride", &phone);
+    let (follower, validator) = (api_of(api, "follower-1"), api_of(api, "validator-1"));
+    let node = format!("nodes/{}", node_field(api, "follower-1", "node"));
+    for (api, screen, selector, text) in [
+        (api, "", ".chart", "Unknown"),
+        (api, "nodes", ROW, "validator-4"),
+        (api, &node, "#explanation", "follower-1 is"),
+        (api, "policies/reward", ".card", "points_per_round"),
+        (api, "supers", "td", "leader"),
+        (api, "records", "td", "signed"),
+        (api, "settings", ".setting", "Length of a round"),
+        (api, "changes", "td", "validator"),
+        (&follower, "", ".notice", "Your node is doing well"),
+        (&follower, "records", "td", "signed"),
+        (&follower, "settings", "h1", "Not found"),
+        (&validator, "", "td", "in the certificate"),
+    ] {
+        tab.open(api, screen);
+        tab.see(selector, text);
+        tab.wait_for("!document.querySelector('[aria-busy], [role=alert]')");
+        tab.wait_for("document.documentElement.scrollWidth <= innerWidth");
+    }
+    tab.call("Emulation.clearDeviceMetricsOverride", &json!({}));
+    tab.assert_no_problems(&[]);
+}
+
+fn nodes_are_found_by_keyboard(tab: &mut Tab, api: &str) {
+    tab.open(api, "nodes?sort=-name");
+    tab.see("[aria-rowindex='2']", "validator-4");
+    tab.click("[role=columnheader] button", "Node");
+    tab.see("[aria-rowindex='2']", "follower-1");
+    tab.press("/", "/");
+    tab.call("Input.insertText", &json!({ "text": "follower-2" }));
+    tab.see(".page-head", "1 of 8 nodes");
+    tab.click(&format!("{ROW} a"), "follower-2");
+    tab.wait_for("(document.querySelector('.strip button + button').focus(), true)");
+    tab.press("ArrowLeft", "");
+    tab.press("Enter", "\r");
+    let first_round = find_member(api, "follower-2").unwrap()["joined_round"].as_u64().unwrap_or(0) + 1;
+    tab.wait_for(&format!("Number(location.hash.split('round=')[1]) >= {first_round}"));
+    tab.see("h2", "Explanation of round");
+}
+
+fn policy_is_changed(tab: &mut Tab, api: &str, data_dir: &Path) {
+    let wait_for_points = |points: u64| {
+        let active = || get(api, "/v1/policies")["slots"]["reward"]["active"].take();
+        until("the policy to be active", || (active()["config"]["points_per_round"] == points).then_some(()));
+    };
+    tab.open(api, "policies/reward");
+    tab.click("button", "Stage…");
+    tab.fill("[name=token]", &"0".repeat(64));
+    tab.press("Enter", "\r");
+    tab.see("dialog [role=alert]", "token");
+    tab.sign_in(data_dir);
+    tab.wait_for("sessionStorage.length === 1 && localStorage.length === 0 && !document.cookie");
+    tab.assert_no_problems(&["status of 401"]);
+
+    tab.fill("[name=config]", r#"{"points_per_round": 25}"#);
+    tab.click("dialog button", "Preview");
+    tab.see(".preview td", "follower-1");
+    tab.click("dialog button", "Stage");
+    tab.close_dialog();
+    tab.see(".card:has(h2 .info)", "super-1 ready");
+    tab.click("button", "Run as shadow…");
+    tab.confirm("No node is affected", "try it");
+    tab.see(".card td a", "follower-1");
+    tab.click("button", "Activate…");
+    tab.confirm("follower-1", "pay more");
+    wait_for_points(25);
+    tab.see("h2", "previous");
+    tab.click("button", "Roll back…");
+    tab.confirm("replaces reward-flat", "too much");
+    wait_for_points(10);
+    tab.open(api, "supers");
+    tab.see("th", "Lag");
+}
+
+fn setting_is_changed(tab: &mut Tab, api: &str) {
+    tab.open(api, "settings?q=points_member");
+    tab.click("button", "Change…");
+    tab.fill("[name=text]", "900");
+    tab.press("Enter", "\r");
+    tab.confirm("900", MARKUP);
+    tab.see(".setting", "900");
+    tab.open(api, "changes");
+    tab.see("td", MARKUP);
+    tab.see("td", "pay more");
+}
+
+fn proof_is_checked(tab: &mut Tab, api: &str, folder: &Path) {
+    let follower = api_of(api, "follower-1");
+    request(&follower, "POST", "/v1/records", &[], &[b'x'; 201]).unwrap();
+    std::fs::write(folder.join("note.txt"), MARKUP).unwrap();
+    run_ok(folder, &["key", "new", "author.key"]);
+    let receipt = run_ok(folder, &["record", "submit", "note.txt", "--key", "author.key", "--api", &follower]);
+    let digest = &receipt[receipt.find("sha256:").unwrap()..][..71];
+
+    tab.open(api, "records");
+    tab.see("[data-label=Reason]", "more than 200 bytes");
+    let summary = get(api, "/v1/records/summary");
+    assert!(summary["refusals"][0]["records"] == 1 && summary["sealed_per_second"].as_f64() > Some(0.0), "{summary}");
+    tab.fill("[name=digest]", &digest[7..15]);
+    tab.press("Enter", "\r");
+    tab.see(".notice", "The proof is only partly checked");
+
+    tab.open(&follower, &format!("records/{digest}"));
+    tab.wait_for("crypto.subtle === undefined");
+    tab.see(".notice", "The proof is valid");
+    tab.see("pre", MARKUP);
+    let missed = tab.0.evaluate(&format!("({})('{digest}')", include_str!("console/tamper.js"))).unwrap();
+    assert_eq!(missed, json!(["ordered_ms"]), "only the time is outside of the proof");
+
+    // The page gets another body from now on, as from a node that lies.
+    tab.wait_for(
+        "Response.prototype.json = async function () { return { ...JSON.parse(await this.text()), body: 'bGll' } }, true",
+    );
+    tab.open(&follower, &format!("records/{}", &digest[7..]));
+    tab.see(".notice", "The proof is invalid");
+}
+
+/// The demo's batches have one record and small numbers, so this builds a batch of seven with all sizes of numbers.
+fn paths_and_large_numbers_agree_with_the_kernel(tab: &mut Tab, cluster: &ClusterId) {
+    let (key, digest, first_sequence) = (NodeKey::generate().unwrap(), Digest::of(b"record"), 1 << 40);
+    let verdict = Verdict::Refused("zu groß".into());
+    let tree = Tree::new(leaves(first_sequence, [(digest, &verdict); 7]));
+    let attestation = Attestation {
+        cluster: cluster.clone(),
+        batch: 65_536,
+        attempt: 24,
+        set_version: 256,
+        policy: digest,
+        first_sequence,
+        count: 7,
+        root: tree.root(),
+    };
+    let signatures = vec![(key.id(), key.sign(kernel::envelope::ATTESTATION_TYPE, &attestation.payload()))];
+    let certificate = Certificate { attestation, signatures };
+    for index in 0..7 {
+        let proof = Proof {
+            certificate: certificate.clone(),
+            index,
+            verdict: verdict.clone(),
+            path: tree.path(index as usize).unwrap(),
+        };
+        let (sequence, view) = (proof.sequence(), CertificateView::of(&proof));
+        let record =
+            json!({ "digest": digest.to_string(), "sequence": sequence, "state": "refused", "certificate": view });
+        let check = format!("import('./console/lib/proof.js').then(proof => proof.checkProof({record}, null, ''))");
+        let checks = tab.0.evaluate(&check).unwrap();
+        assert_eq!([&checks[2]["result"], &checks[3]["result"]], ["passed"; 2], "{checks}");
+    }
+}
+
+#[test]
+fn console_shows_a_ban_live_and_reconnects() {
+    let Some(mut tab) = Tab::start() else { return };
+    let folder = tempfile::tempdir().unwrap();
+    let site = Site::of_super(folder.path(), "super-1", 500, "");
+    let process = site.start();
+    wait_for_round(&site.api, 1);
+    tab.open(&site.api, "");
+    tab.see(".notice", "No follower has joined yet");
+    let follower = Site::of_follower(folder.path(), "follower-1", &site);
+    let _follower = follower.start();
+    tab.open(&site.api, "nodes");
+    tab.see(ROW, "follower-1");
+    tab.assert_no_problems(&[]);
+
+    process.kill();
+    tab.see("[role=status]", "Offline");
+    tab.see(ROW, "follower-1");
+    let _process = site.start();
+    tab.see("[role=status]", "Live");
+    // Without the list, only an event can change the row.
+    tab.call("Network.setBlockedURLs", &json!({ "urls": ["*limit=1000*"] }));
+    site.run_ok(&["bans", "add", "follower-1", "--rounds", "10000", "--reason", MARKUP]);
+    tab.see(ROW, "banned");
+
+    tab.open(&follower.api, "");
+    tab.see(".notice", MARKUP);
+    tab.assert_no_problems(&["net::ERR_"]);
+    tab.open(&site.api, "");
+    tab.see("td", MARKUP);
+    tab.click("button", "Lift…");
+    tab.sign_in(&site.folder.join("data"));
+    tab.confirm("follower-1", "a mistake");
+    tab.click("td a", "follower-1");
+    tab.see("td", "banned → good");
+
+    // A tab in the background closes its stream.
+    tab.call("Target.createTarget", &json!({ "url": "about:blank" }));
+    tab.wait_for("document.hidden");
+    tab.see("[role=status]", "Connecting");
+    tab.call("Page.bringToFront", &json!({}));
+    tab.see("[role=status]", "Live");
+
+    let (api, _bootstrap) = start_bootstrap(folder.path(), &site);
+    tab.open(&api, "");
+    tab.see("td", &site.grpc);
+    tab.assert_no_problems(&[]);
+}
+
+fn start_bootstrap(folder: &Path, to: &Site) -> (String, Process) {
+    let [grpc, rest] = [free_port(), free_port()].map(|port| format!("127.0.0.1:{port}"));
+    let config = format!(
+        "[node]\nrole = \"bootstrap\"\n[listen]\ngrpc = \"{grpc}\"\nrest = \"{rest}\"\n[cluster]\nsupers = [\"{}\"]\n",
+        to.grpc
+    );
+    std::fs::write(folder.join("node.toml"), config).unwrap();
+    let site = Site { name: "bootstrap".into(), folder: folder.into(), api: format!("http://{rest}"), grpc };
+    let process = site.start();
+    (site.api, process)
+}

@@ -1,0 +1,114 @@
+//! What a user does in the console, and what must never happen there.
+
+use std::path::Path;
+
+use serde_json::{Value, json};
+
+use super::browser::{Browser, HOST, find_chromium};
+
+pub struct Tab(pub Browser);
+
+impl Tab {
+    /// Starts a browser, or reports that the test is skipped.
+    pub fn start() -> Option<Self> {
+        let Some(chromium) = find_chromium() else {
+            eprintln!("!!! SKIPPED: the console was NOT tested in a browser: run apt-get install chromium");
+            return None;
+        };
+        let mut tab = Self(Browser::start(&chromium).unwrap());
+        for method in ["Runtime.enable", "Log.enable", "Network.enable"] {
+            tab.call(method, &json!({}));
+        }
+        Some(tab)
+    }
+
+    pub fn call(&mut self, method: &str, params: &Value) -> Value {
+        self.0.call(method, params).unwrap()
+    }
+
+    pub fn open(&mut self, api: &str, screen: &str) {
+        self.0.open(&format!("{api}/#/{screen}")).unwrap();
+    }
+
+    #[track_caller]
+    pub fn wait_for(&mut self, expression: &str) {
+        if let Err(error) = self.0.wait_for(expression) {
+            panic!("{error}\n{:#?}", self.problems());
+        }
+    }
+
+    /// Waits until a visible element has the text.
+    #[track_caller]
+    pub fn see(&mut self, selector: &str, text: &str) {
+        self.wait_for(&format!("Boolean({})", element(selector, text)));
+    }
+
+    #[track_caller]
+    pub fn click(&mut self, selector: &str, text: &str) {
+        self.wait_for(&format!("({}.click(), true)", element(selector, text)));
+    }
+
+    /// Replaces the text of a field.
+    #[track_caller]
+    pub fn fill(&mut self, selector: &str, text: &str) {
+        self.wait_for(&format!("(field => (field.focus(), field.select(), true))({})", element(selector, "")));
+        self.call("Input.insertText", &json!({ "text": text }));
+    }
+
+    /// Presses a key, which types `text`.
+    pub fn press(&mut self, key: &str, text: &str) {
+        self.call("Input.dispatchKeyEvent", &json!({ "type": "keyDown", "key": key, "text": text }));
+        self.call("Input.dispatchKeyEvent", &json!({ "type": "keyUp", "key": key }));
+    }
+
+    pub fn sign_in(&mut self, data_dir: &Path) {
+        self.fill("[name=token]", std::fs::read_to_string(data_dir.join("admin.token")).unwrap().trim());
+        self.press("Enter", "\r");
+        self.see("header button", "Sign out");
+    }
+
+    /// Confirms the open dialog once it shows the preview.
+    #[track_caller]
+    pub fn confirm(&mut self, preview: &str, reason: &str) {
+        self.see(".preview", preview);
+        self.fill("[name=reason]", reason);
+        self.press("Enter", "\r");
+        self.close_dialog();
+    }
+
+    #[track_caller]
+    pub fn close_dialog(&mut self) {
+        self.click("dialog button", "Done");
+        self.wait_for("!document.querySelector('dialog')");
+    }
+
+    /// Exceptions, logged errors, violations of the security policy, and requests to other hosts.
+    fn problems(&self) -> Vec<String> {
+        let is_problem = |event: &&Value| match event["method"].as_str().unwrap_or_default() {
+            "Runtime.exceptionThrown" | "Runtime.consoleAPICalled" => true,
+            "Log.entryAdded" => event["params"]["entry"]["level"] == "error",
+            "Network.requestWillBeSent" => {
+                !event["params"]["request"]["url"].as_str().unwrap().starts_with(&format!("http://{HOST}:"))
+            }
+            _ => false,
+        };
+        self.0.events.iter().filter(is_problem).map(Value::to_string).collect()
+    }
+
+    /// Fails on any problem since the last call, except for those with an `expected` text.
+    #[track_caller]
+    pub fn assert_no_problems(&mut self, expected: &[&str]) {
+        let mut problems = self.problems();
+        // On a loaded machine, a node may answer `busy`. The page then repeats its read.
+        problems.retain(|problem| !expected.iter().chain(&["status of 503"]).any(|text| problem.contains(text)));
+        assert!(problems.is_empty(), "{problems:#?}");
+        self.0.events.clear();
+    }
+}
+
+fn element(selector: &str, text: &str) -> String {
+    let (selector, text) = (json!(selector), json!(text));
+    format!(
+        "[...document.querySelectorAll({selector})].find(e => e.checkVisibility() && e.textContent.includes({text}))"
+    )
+}

@@ -1,0 +1,27 @@
+// Changes each value that a record's proof covers, and returns the changes that the console does not detect.
+async (digest) => {
+  const { checkProof } = await import("./console/lib/proof.js");
+  const read = async (path) => (await fetch(path)).json();
+  const [record, keys] = [await read(`v1/records/${digest}`), await read("v1/validators/keys")];
+  const isAccepted = () => checkProof(record, keys, digest).every(({ result }) => result !== "failed");
+  const missed = [];
+  function tryValue(object, name, value) {
+    const original = object[name];
+    object[name] = value;
+    if (isAccepted()) missed.push(name);
+    object[name] = original;
+  }
+  function changeEach(object) {
+    for (const [name, value] of Object.entries(object)) {
+      if (typeof value === "object") changeEach(value);
+      else if (typeof value === "number") tryValue(object, name, value + 1);
+      else tryValue(object, name, value.slice(0, 9) + (value[9] === "0" ? "1" : "0") + value.slice(10));
+    }
+  }
+  changeEach(record);
+  const [first, second] = record.certificate.signatures;
+  tryValue(record.certificate, "signatures", [first, second]);
+  tryValue(record.certificate, "signatures", [first, second, first]);
+  tryValue(keys.validators.sets.at(-1), "keys", [first.validator, second.validator, record.author]);
+  return missed;
+}
