@@ -71,6 +71,23 @@ function Heading({ name, sort }) {
   </div>`;
 }
 
+function Row({ node, index }) {
+  const build = () => html`
+    <div role="row" aria-rowindex=${index + 2} style=${{ top: `${index * ROW_HEIGHT}px` }}>
+      ${Object.values(COLUMNS).map(({ style, cell }) => html`<div role="cell" class=${style}>${cell(node)}</div>`)}
+    </div>`;
+  // Scrolling builds only the rows that come into view. Nodes change in place, so their values are compared.
+  return useMemo(build, [index, ...Object.values(node)]);
+}
+
+/** A row keeps its element while it is in view. After a jump, the new rows reuse the elements of the old ones. */
+function useFirstKey(first, rowCount) {
+  const last = useRef({ first, key: 0 }).current;
+  if (Math.abs(first - last.first) < rowCount) last.key += first - last.first;
+  last.first = first;
+  return last.key;
+}
+
 function NodeTable({ rows, total, sort, query }) {
   const [topRow, setTopRow] = useState(0);
   const scroller = useRef();
@@ -78,10 +95,8 @@ function NodeTable({ rows, total, sort, query }) {
   const first = Math.max(0, topRow - SPARE_ROWS);
   const shown = rows.slice(first, topRow + Math.ceil(innerHeight / ROW_HEIGHT) + SPARE_ROWS);
   useFreshRows(shown, total);
-  const row = (node, at) => html`
-    <div role="row" key=${node.node} aria-rowindex=${first + at + 2} style=${{ top: `${(first + at) * ROW_HEIGHT}px` }}>
-      ${Object.values(COLUMNS).map(({ style, cell }) => html`<div role="cell" class=${style}>${cell(node)}</div>`)}
-    </div>`;
+  const firstKey = useFirstKey(first, shown.length);
+  const row = (node, at) => html`<${Row} key=${firstKey + at} node=${node} index=${first + at} />`;
   return html`
     <div class="node-table" ref=${scroller} role="table" aria-label="Nodes" aria-rowcount=${rows.length + 1} tabindex="0"
       onScroll=${(event) => setTopRow(Math.floor(event.target.scrollTop / ROW_HEIGHT))}>

@@ -81,13 +81,16 @@ const factsOf = ({ certificate, ...record }) => ({
   Header: code(record.header),
 });
 
-export default function Record({ item }) {
+export default function Record({ item, status }) {
   const path = `v1/records/${item}`;
   const resource = useResource(path, { gapMs: (record) => (record.certificate ? Infinity : 1_000) });
+  const mayBeExpired = status.role === "super" && resource.error?.code === "unknown_record";
+  const hint = "Supers forget a record when it expires. Check the digest, or look it up on a follower or validator.";
+  const error = mayBeExpired ? { message: "This super does not have the record", hint } : resource.error;
   const download =
     resource.data && html`<a href=${new URL(path, ROOT).href} download="record.json">Download as JSON</a>`;
   return html`<${Page} title="Record ${short(item)}" actions=${download}>
-    <${Loaded} from=${resource}>
+    <${Loaded} from=${{ ...resource, error }}>
       ${(record) => html`
         ${
           record.certificate
