@@ -32,7 +32,7 @@ use crate::process::{Round, SuperProcess};
 /// Rounds between the last join and the measurement. After them, every member has been pinged at least once.
 const FIRST_TURNS: u64 = 3;
 /// Timeout for all followers to attach and join.
-const ATTACH_TIMEOUT: Duration = Duration::from_secs(900);
+pub(crate) const ATTACH_TIMEOUT: Duration = Duration::from_secs(900);
 /// Interval for checking a condition.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -151,12 +151,12 @@ fn measure(options: &Options, group: &[SuperProcess], follower_processes: Vec<Fo
 
 /// A process of this program that runs followers. It gets commands on standard input and prints its result to standard
 /// output. It is killed when this is dropped.
-struct FollowerProcess {
+pub(crate) struct FollowerProcess {
     child: Child,
 }
 
 impl FollowerProcess {
-    fn start(count: u64, group: &[SuperProcess]) -> Result<Self> {
+    pub(crate) fn start(count: u64, group: &[SuperProcess]) -> Result<Self> {
         let supers: Vec<_> = group.iter().map(|process| process.grpc.to_string()).collect();
         let child = std::process::Command::new(std::env::current_exe()?)
             .env(AS_FOLLOWERS, format!("{count} {} {}", SuperProcess::CLUSTER, supers.join(" ")))
@@ -274,7 +274,7 @@ async fn count_losses(mut view: watch::Receiver<FollowerView>, lost: Arc<AtomicU
 }
 
 /// Calls `condition` repeatedly until it is true. `what` completes the error message "waiting until …".
-fn until(timeout: Duration, what: &str, mut condition: impl FnMut() -> Result<bool>) -> Result<()> {
+pub(crate) fn until(timeout: Duration, what: &str, mut condition: impl FnMut() -> Result<bool>) -> Result<()> {
     let since = Instant::now();
     while !condition()? {
         if since.elapsed() > timeout {

@@ -12,6 +12,7 @@
 //! cargo run --release --bin bench -- records
 //! cargo run --release --bin bench -- audit
 //! cargo run --release --bin bench -- forecast
+//! cargo run --release --bin bench -- console
 //! cargo run --release --bin bench -- followers --count 1000 --seconds 60
 //! ```
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "this is a command line tool")]
@@ -22,6 +23,7 @@ mod audit;
 mod backtest;
 mod cluster;
 mod commits;
+mod console;
 mod explain;
 mod figures;
 mod followers;
@@ -73,6 +75,8 @@ enum Command {
     Forecast(forecast::Options),
     /// Measure the resources of one or more supers with many followers, and check that all pongs are counted.
     Followers(followers::Options),
+    /// Measure the console in Chromium: first paint, scrolling through many nodes, and what a viewer costs a super.
+    Console(console::Options),
 }
 
 fn main() -> anyhow::Result<ExitCode> {
@@ -96,6 +100,7 @@ fn main() -> anyhow::Result<ExitCode> {
         Command::Records(options) => records::run(&options)?,
         Command::Audit(options) => audit::run(&options)?,
         Command::Forecast(options) => forecast::run(&options)?,
+        Command::Console(options) => console::run(&options)?,
         Command::Followers(options) => followers::run(&options)?,
     };
     Ok(if met { ExitCode::SUCCESS } else { ExitCode::from(MISSED) })

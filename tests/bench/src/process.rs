@@ -25,7 +25,8 @@ pub(crate) struct SuperProcess {
     child: Child,
     /// Address for followers.
     pub(crate) grpc: SocketAddr,
-    rest: SocketAddr,
+    /// Address of the API.
+    pub(crate) rest: SocketAddr,
     /// Path of the admin token.
     token: PathBuf,
 }
