@@ -24,3 +24,7 @@ pub mod text;
 mod trace;
 
 pub use commands::main;
+
+/// Lets `pingward profile heap` sample allocations.
+#[global_allocator]
+static ALLOCATOR: profile::Allocator<std::alloc::System> = profile::Allocator(std::alloc::System);

@@ -31,6 +31,7 @@ mod languages;
 mod log_and_shutdown;
 mod owners;
 mod policies;
+mod profile;
 mod readme;
 mod rejections;
 mod settings;

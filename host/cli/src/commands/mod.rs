@@ -30,6 +30,7 @@ mod output;
 mod owner;
 mod pay;
 mod policy;
+mod profile;
 mod read;
 mod record;
 mod reproduce;
@@ -120,6 +121,7 @@ enum Command {
     Compensate(pay::Compensate),
     #[command(subcommand)]
     Cluster(cluster::Cluster),
+    Profile(profile::Profile),
     /// Internal: compile one component for the parent process, over pipes
     #[command(name = policy_compiler::COMMAND, hide = true)]
     CompileComponent,
@@ -227,6 +229,7 @@ impl Command {
             Self::Policy(policy) => policy.run().map(done),
             Self::Compensate(compensate) => block_on(compensate.run()).map(done),
             Self::Cluster(cluster) => block_on(cluster.run()).map(done),
+            Self::Profile(profile) => block_on(profile.run()).map(done),
             Self::CompileComponent => Ok(::policy::compile_for_parent()),
         }
     }

@@ -23,13 +23,13 @@ const TOKEN_BYTES: u64 = 4 << 10;
 /// The options to reach a super as its operator.
 #[derive(Clone, Debug, Args)]
 pub struct AdminOptions {
-    /// The super's config file, which locates its admin socket
+    /// The node's config file, which locates its admin socket
     #[arg(long, value_name = "FILE", default_value = "node.toml")]
     config: PathBuf,
     /// Connect to --api with the token in this file; PINGWARD_TOKEN can hold the token itself
     #[arg(long, value_name = "FILE")]
     token_file: Option<PathBuf>,
-    /// URL of the super's API, used with a token; the default is http://127.0.0.1:8080
+    /// URL of the node's API, used with a token; the default is http://127.0.0.1:8080
     #[arg(long, value_name = "URL")]
     api: Option<String>,
     #[command(flatten)]

@@ -304,6 +304,8 @@ codes! {
         "give it an empty data_dir, the group's cluster.id, and supers of the group in cluster.supers";
     ChangeRefused "change_refused" 409 "the group was not changed",
         "the group rejected the change", "see `detail`";
+    CannotProfile "cannot_profile" 409 "no profile can be recorded",
+        "another profile is being recorded, or the node cannot read /proc/self", "see `detail`";
     NotReady "not_ready" 503 "this node is not ready",
         "see `checks`", "see the hint of each check";
 }

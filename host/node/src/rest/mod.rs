@@ -46,6 +46,7 @@ mod owner;
 mod paging;
 mod period;
 mod policies;
+mod profile;
 mod queue;
 mod queue_order;
 pub(crate) mod record_keys;
@@ -90,6 +91,7 @@ use access::{AdminAuth, Caller};
 use capacity::{Capacity, ReadLimiter, blocking};
 use input::ReadLevel;
 pub use period::Period;
+pub use profile::MAX_PROFILE_SECONDS;
 use queue_order::QueueOrders;
 use record_keys::RecordKeys;
 use response::{Freshness, ReadResponse};
@@ -220,6 +222,7 @@ fn routes() -> OpenApiRouter<App> {
         .routes(routes!(cluster::members, cluster::add))
         .routes(routes!(cluster::state))
         .routes(routes!(backup::backup))
+        .routes(routes!(profile::record_profile))
         .routes(routes!(cluster::remove))
         .routes(routes!(cluster::promote))
         .routes(routes!(events::events))

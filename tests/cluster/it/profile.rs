@@ -1,0 +1,35 @@
+//! An operator profiles a running node.
+
+use serde_json::Value;
+
+use crate::support::{Process, Site, get, request, run_err, until};
+
+#[test]
+fn a_busy_node_is_profiled_without_a_restart() {
+    let folder = tempfile::tempdir().unwrap();
+    let site = Site::of_super(folder.path(), "super-1", 500, "");
+    let node = site.start();
+    assert_eq!(request(&site.api, "GET", "/v1/profile", &[], b"").unwrap().status, 401);
+    assert!(run_err(&site.folder, &["profile", "cpu", "--out", "missing/cpu"]).1.contains("writable folder"));
+
+    let abandoned = Process::start("profile", &site.folder, &["profile", "cpu", "--seconds", "600"]);
+    node.wait_for_line("the start of the recording", |line| line.contains("recording a profile"));
+    assert!(run_err(&site.folder, &["profile", "heap"]).1.contains("another profile is being recorded"));
+    abandoned.kill();
+
+    for (kind, graph) in [("cpu", "p.svg"), ("heap", "p-allocated.svg")] {
+        until("a profile that shows the requests", || {
+            let arguments = ["profile", kind, "--seconds", "1", "--out", "p.svg", "--output", "json"];
+            let output = std::thread::scope(|threads| {
+                let command = threads.spawn(|| crate::support::run(&site.folder, &arguments));
+                while !command.is_finished() {
+                    get(&site.api, "/v1/settings");
+                }
+                command.join().unwrap()
+            });
+            let summary: Value = serde_json::from_slice(&output.stdout).ok()?;
+            assert_eq!((&summary["measures"][0]["flame_graph"], &summary["pprof"]), (&graph.into(), &"p.pprof".into()));
+            std::fs::read_to_string(site.folder.join(graph)).unwrap().contains("node::rest::").then_some(())
+        });
+    }
+}
