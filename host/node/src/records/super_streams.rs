@@ -38,6 +38,7 @@ const OUTBOUND_CAPACITY: usize = 256;
 /// After this time without a message, the validator sends a heartbeat. If no answer arrives within the same time, it
 /// disconnects.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(5);
+const LEADER_SEARCH_INTERVAL: Duration = Duration::from_secs(2);
 const NO_ANSWER: &str = "the super does not answer";
 
 /// Connects to other nodes.
@@ -140,6 +141,13 @@ pub struct ValidatorView {
     pub refused: Option<String>,
 }
 
+impl ValidatorView {
+    fn disconnect(&mut self, address: &str) {
+        self.supers.retain(|known| known != address);
+        self.leader.take_if(|_| self.leader_address.as_deref() == Some(address));
+    }
+}
+
 /// Everything that a validator's streams need.
 #[derive(Clone)]
 pub struct SuperStreams {
@@ -190,7 +198,7 @@ impl SuperStreams {
                 let is_needed = wanted.contains_key(address) && !task.is_finished();
                 if !is_needed {
                     task.abort();
-                    self.view.send_modify(|view| view.supers.retain(|known| known != address));
+                    self.view.send_modify(|view| view.disconnect(address));
                 }
                 is_needed
             });
@@ -201,6 +209,10 @@ impl SuperStreams {
             }
             tokio::select! {
                 () = stop.cancelled() => return,
+                // The leader may be a super that has joined since the directory was fetched.
+                () = sleep(LEADER_SEARCH_INTERVAL) => if self.view.borrow().leader.is_none() {
+                    self.stale.notify_one();
+                },
                 changed = directory.changed() => if changed.is_err() {
                     stop.cancelled().await;
                     return;
@@ -221,7 +233,7 @@ impl SuperStreams {
                 },
                 Err(why) => Err(why),
             };
-            self.view.send_modify(|view| view.supers.retain(|known| *known != address));
+            self.view.send_modify(|view| view.disconnect(&address));
             match result {
                 Ok(_) => retry.reset(),
                 Err(why) => {
