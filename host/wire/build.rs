@@ -2,11 +2,12 @@
 
 use std::error::Error;
 
-const PROTO: [&str; 6] = [
+const PROTO: [&str; 7] = [
     "proto/pingward/v1/node.proto",
     "proto/pingward/v1/raft.proto",
     "proto/pingward/v1/super.proto",
     "proto/pingward/v1/records.proto",
+    "proto/pingward/v1/setup.proto",
     "proto/pingward/v1/statements.proto",
     "proto/pingward/v1/watch.proto",
 ];

@@ -23,8 +23,13 @@ mod table;
 pub mod text;
 mod trace;
 
+#[cfg(not(target_env = "musl"))]
+use std::alloc::System as Heap;
+
 pub use commands::main;
+#[cfg(target_env = "musl")]
+use mimalloc::MiMalloc as Heap;
 
 /// Lets `pingward profile heap` sample allocations.
 #[global_allocator]
-static ALLOCATOR: profile::Allocator<std::alloc::System> = profile::Allocator(std::alloc::System);
+static ALLOCATOR: profile::Allocator<Heap> = profile::Allocator(Heap);

@@ -11,6 +11,7 @@
 //! | 1 | release 0.2.0, see below |
 //! | 2 | release 0.3.0, see below |
 //! | 3 | release 0.4.0, see below |
+//! | 4 | release 0.5.0, see below |
 //!
 //! To add a level: add its constant and make it [`FeatureLevel::NEWEST`], test for it with [`State::has_level`] wherever
 //! `apply` changes its behaviour, and describe it here. The stored state then gets a new format automatically, which
@@ -45,6 +46,10 @@
 //! - The log stores statements that a quorum of the validators has signed. See [`statement`](crate::statement).
 //! - Settlements count each member's uptime and failures. See [`reliability`](crate::reliability).
 //! - Owners can declare maintenance, retire a member and object to a ban. See [`owner`](crate::owner).
+//!
+//! From level 4 on:
+//!
+//! - Operators can issue permits, with which supers and validators join. See [`permits`](crate::permits).
 
 use core::fmt;
 
@@ -65,8 +70,10 @@ impl FeatureLevel {
     pub const TWO: Self = Self(2);
     /// The first level after release 0.3.0.
     pub const THREE: Self = Self(3);
+    /// The first level after release 0.4.0.
+    pub const FOUR: Self = Self(4);
     /// The highest level that this release supports.
-    pub const NEWEST: Self = Self::THREE;
+    pub const NEWEST: Self = Self::FOUR;
 }
 
 impl fmt::Display for FeatureLevel {

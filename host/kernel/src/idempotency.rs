@@ -77,6 +77,7 @@ impl State {
             Operation::AddValidator(_)
                 | Operation::RemoveValidator(_)
                 | Operation::StoreGroupChange { .. }
+                | Operation::IssuePermit { .. }
                 | Operation::RetryBatch(_)
         );
         let answered = AnsweredRequest {

@@ -66,6 +66,7 @@ pub mod ledger;
 
 pub mod stage;
 
+pub mod permits;
 pub mod policies;
 
 pub mod compensate;

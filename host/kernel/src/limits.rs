@@ -1,6 +1,10 @@
 //! Fixed limits that are part of the protocol, each with the reason for it. Limits that an operator can change are in
 //! [`settings`](crate::settings). Limits of one machine, such as its connections, are in the node's config.
 
+/// Permits that have not expired: more than all supers and validators together.
+pub const PERMITS: usize = 100;
+/// The longest validity of a permit, ms: 30 days.
+pub const PERMIT_MS: u64 = 30 * 86_400_000;
 /// Most supers in a group. Each super has one bit in the byte that stores which supers pinged a member.
 pub const SEATS: u8 = 8;
 /// Longest `address` in a pong and longest REST address in a hello, printable characters. Both are stored and shown,

@@ -66,6 +66,11 @@ impl State {
             Operation::RemoveMember(node) => self.remove_member(*node, decision, fx),
             Operation::RemoveAbsentMembers { days } => self.remove_absent_members(*days, decision, fx),
             Operation::StoreGroupChange { replica } => Ok(Reply::Changed { count: *replica }),
+            Operation::IssuePermit { digest, role, valid_ms } => {
+                self.issue_permit((*digest, *role, *valid_ms), decision, fx)
+            }
+            Operation::RevokePermit(digest) => self.revoke_permit(*digest, decision, fx),
+            Operation::UsePermit { digest, applicant } => self.use_permit(*digest, applicant, decision, fx),
             Operation::RetryBatch(batch) => self.retry_batch(*batch, (operate.by, &operate.reason), fx),
         }
     }

@@ -95,6 +95,8 @@ impl State {
         self.meta.leader = None;
         self.meta.membership_index = LogIndex(0);
         self.meta.removed_seats.clear();
+        // A permit may have been used or revoked after the backup was made.
+        self.meta.permits = None;
         self.meta.seats = Vec::from([SeatRow {
             seat: Seat(0),
             holder: restore.founder.clone(),

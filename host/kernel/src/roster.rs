@@ -34,6 +34,7 @@ impl State {
             let reason = roster.reason.clone().filter(|_| self.has_level(FeatureLevel::ONE)).unwrap_or_default();
             fx.add_change(ChangeLogEntry { reason, ..seat_change(now_ms, "removed", row) });
             self.forget_readiness(row.seat, fx);
+            self.spend_permits(row.holder.node);
         }
         // The order of removal matters: if no other seat is free, the seat of the super that was removed first is
         // freed.
@@ -65,6 +66,7 @@ impl State {
             };
             fx.add_change(seat_change(now_ms, "promoted", &row));
             remaining.push(row);
+            self.spend_permits(holder.node);
         }
         remaining.sort_unstable_by_key(|row| row.seat);
         self.meta.seats = remaining;

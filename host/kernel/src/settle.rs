@@ -50,6 +50,7 @@ impl State {
         self.note_settled(&record);
         self.update_queue(round, fx);
         self.drop_empty_wallets(now_ms, fx);
+        self.drop_expired_permits();
         self.store_policy_usage(settle);
         for part in record.slots.iter().filter(|part| part.called) {
             self.count_fault(part.slot, round, part.fault.as_ref(), fx);

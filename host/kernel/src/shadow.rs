@@ -297,6 +297,9 @@ impl Shadow {
             | Operation::RemoveMember(_)
             | Operation::RemoveAbsentMembers { .. }
             | Operation::StoreGroupChange { .. }
+            | Operation::IssuePermit { .. }
+            | Operation::RevokePermit(_)
+            | Operation::UsePermit { .. }
             | Operation::RetryBatch(_) => false,
         }
     }

@@ -21,6 +21,7 @@ use crate::ledger::Wallet;
 use crate::limits::BLOCK_MEMBERS;
 use crate::members::{Hot, Member, network};
 use crate::outcome::{ChangeLogEntry, ClusterEvent, LedgerLine, Move, Outcome, Rejection, Reply, RowWrite};
+use crate::permits::Permit;
 use crate::policies::{PolicyRow, SlotState};
 use crate::records::order::{Batch, BatchContents, Counters, RecordIndex};
 use crate::records::validators::Validators;
@@ -152,6 +153,9 @@ pub struct Meta {
     /// The trusted rounds of the last month; `None` before the first settlement at [`FeatureLevel::THREE`].
     #[n(37)]
     pub calendar: Option<Calendar>,
+    /// The permits of join tokens; `None` if there are none, as always below [`FeatureLevel::FOUR`].
+    #[n(38)]
+    pub permits: Option<Vec<Permit>>,
 }
 
 /// Resources that the policies last needed. They show whether a lower limit would stop the policies.

@@ -72,6 +72,9 @@ impl State {
             | Operation::RemoveMember(_)
             | Operation::RemoveAbsentMembers { .. }
             | Operation::StoreGroupChange { .. }
+            | Operation::IssuePermit { .. }
+            | Operation::RevokePermit(_)
+            | Operation::UsePermit { .. }
             | Operation::RetryBatch(_) => None,
             Operation::AddValidator(_) | Operation::RemoveValidator(_) => Some(self.validators_tag()),
         }

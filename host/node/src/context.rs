@@ -15,6 +15,7 @@ use crate::connected_followers::ConnectedFollowers;
 use crate::early_warnings::LatestWarnings;
 use crate::events::Events;
 use crate::group::Group;
+use crate::joining::service::ListedNodes;
 use crate::keys::NodeKey;
 use crate::metrics::Metrics;
 use crate::policy_manager::PolicyManager;
@@ -64,6 +65,8 @@ pub enum Part {
 
 /// The parts of a super.
 pub struct SuperPart {
+    /// The nodes that this super admits without a token.
+    pub listed: ListedNodes,
     /// The cluster's replicated state, to read and to change.
     pub group: Group,
     /// The stored history.

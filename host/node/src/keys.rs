@@ -10,7 +10,7 @@ use std::borrow::Cow;
 use std::fmt;
 use std::fs::{File, Permissions};
 use std::io::{self, Read as _};
-use std::os::unix::fs::PermissionsExt as _;
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::path::Path;
 
 use base64::Engine as _;
@@ -139,8 +139,9 @@ impl NodeKey {
     pub fn load(path: &Path) -> Result<Self, KeyError> {
         let disk = |source| KeyError::Disk { what: "read", path: path_text(path), source };
         let file = File::open(path).map_err(disk)?;
-        let mode = file.metadata().map_err(disk)?.permissions().mode() & 0o777;
-        if mode & 0o077 != 0 {
+        let metadata = file.metadata().map_err(disk)?;
+        let mode = metadata.mode() & 0o777;
+        if !is_private(mode, metadata.uid(), rustix::process::geteuid().as_raw()) {
             return Err(KeyError::FileNotPrivate { path: path_text(path), mode });
         }
         // Allocate once: a buffer that grows would leave copies of the key in memory.
@@ -170,8 +171,7 @@ impl NodeKey {
     /// # Errors
     /// [`KeyError`], whose message says how to fix it.
     pub fn load_or_create_for(path: &Path, data_dir: &Path) -> Result<(Self, bool), KeyError> {
-        let had_a_key = || JOINED_NODE_FILES.iter().any(|file| data_dir.join(file).exists());
-        if !path.exists() && had_a_key() {
+        if !path.exists() && has_node_data(data_dir) {
             return Err(KeyError::KeyMissing { path: path_text(path), data_dir: path_text(data_dir) });
         }
         Self::load_or_create(path)
@@ -265,6 +265,19 @@ impl NodeKey {
     }
 }
 
+/// Whether a folder has the data of a node that has joined a cluster.
+#[must_use]
+pub fn has_node_data(data_dir: &Path) -> bool {
+    JOINED_NODE_FILES.iter().any(|file| data_dir.join(file).exists())
+}
+
+/// Whether a key file is private enough. Kubernetes and systemd provide secrets as files of root, which the service
+/// reads through its group.
+const fn is_private(mode: u32, owner: u32, user: u32) -> bool {
+    let forbidden = if owner == 0 && user != 0 { 0o037 } else { 0o077 };
+    mode & forbidden == 0
+}
+
 fn io_hint(error: &io::Error) -> &'static str {
     let kind = error.kind();
     if kind == io::ErrorKind::NotFound {
@@ -305,6 +318,14 @@ mod tests {
     use kernel::envelope::{CLAIM_TYPE, verify};
 
     use super::*;
+
+    #[test]
+    fn only_a_key_that_root_provides_may_be_readable_by_its_group() {
+        assert!(is_private(0o440, 0, 1_000));
+        for (mode, owner, user) in [(0o444, 0, 1_000), (0o660, 0, 1_000), (0o440, 1_000, 1_000), (0o440, 0, 0)] {
+            assert!(!is_private(mode, owner, user), "{mode:o} {owner} {user}");
+        }
+    }
 
     #[test]
     fn a_key_file_is_private_and_can_be_read_again() {

@@ -130,6 +130,13 @@ impl KnownPeers {
         Ok(Self { path: Some(path), data: Arc::new(Mutex::new(data)), ..Self::in_memory() })
     }
 
+    /// A copy in memory of the file in a data folder; empty if the file is missing or invalid.
+    #[must_use]
+    pub fn read_only(data_dir: &Path) -> Self {
+        let data = std::fs::read(data_dir.join(FILE)).ok().and_then(|bytes| KnownData::parse(&bytes).ok());
+        Self { data: Arc::new(Mutex::new(data.unwrap_or_default())), ..Self::in_memory() }
+    }
+
     /// Sets a token that is cancelled when the node must restart, because its cluster was restored from a backup.
     #[must_use]
     pub fn with_restart(self, restart: Option<CancellationToken>) -> Self {

@@ -32,6 +32,7 @@ pub mod files;
 pub mod forecast_fit;
 pub mod group;
 pub mod grpc;
+pub mod joining;
 pub mod json_input;
 pub mod keys;
 pub mod known_peers;

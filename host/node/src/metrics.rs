@@ -33,6 +33,7 @@ mod validator;
 pub use disk::DiskFigures;
 pub use follower::FollowerMetrics;
 pub use format::Format;
+pub use process::COMMIT;
 pub use records::RecordFigures;
 pub use supernode::{PingOutcome, StateFigures, SuperMetrics};
 pub use validator::{SignerFigures, SignerMetrics};

@@ -13,12 +13,10 @@ use kernel::decide::Slot;
 use policy::Compiler;
 use store::Disk;
 use tokio::net::TcpListener;
-use tokio::signal::unix::{SignalKind, signal};
-use tokio::task::JoinHandle;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
-use crate::config::{self, Config, PolicySource, Role, Storage};
+use crate::config::{Config, PolicySource, Role, Storage};
 use crate::context::{Context, Part, SuperPart};
 use crate::events::Events;
 use crate::group::Disks;
@@ -38,19 +36,24 @@ use crate::tasks::Tasks;
 
 mod addresses;
 mod bootstrap;
+mod cluster_events;
+mod config_watch;
 mod follower;
+mod process;
 mod supernode;
+mod systemd;
 mod validator;
 
 #[cfg(test)]
 mod tests;
 
+pub use addresses::only_ip;
+pub use process::run;
+
 /// How long a failed start waits for the root cause, such as a disk that refused a write.
 const CAUSE_TIMEOUT: Duration = Duration::from_millis(200);
 /// How long a draining node waits for work in progress.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(15);
-/// The same limit for a node that restarts at once.
-const RESTART_DRAIN_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Options for starting a node, besides its config.
 #[derive(Default)]
@@ -77,6 +80,8 @@ pub struct StartOptions {
     pub compiler: Compiler,
     /// Receives the notifications of a super or follower.
     pub notifications: Option<Sink>,
+    /// Whether [`run`] reloads the config file when it changes, and applies its edits also in a group of supers.
+    pub watches_config: bool,
 }
 
 /// A running node. Dropping it does not stop the node: call [`Node::stop`] or [`Node::kill`].
@@ -251,119 +256,6 @@ impl Node {
     }
 }
 
-/// Runs one node as its own process, until a signal or a failure stops it. `SIGTERM` and `SIGINT` drain, a second one
-/// stops at once, `SIGHUP` reloads the config file.
-///
-/// # Errors
-/// When the node cannot start, or stops without a signal. The message contains the reason.
-pub async fn run(config: Config, options: StartOptions) -> anyhow::Result<()> {
-    let initial_config = config.clone();
-    let mut terminate = signal(SignalKind::terminate())?;
-    let mut interrupt = signal(SignalKind::interrupt())?;
-    let mut hang_up = signal(SignalKind::hangup())?;
-    let (stop_at_first_failure, compiler) = (options.stop_at_first_failure, options.compiler.clone());
-    let notifications = options.notifications.clone();
-    let mut restart = CancellationToken::new();
-    let options = StartOptions { restart: Some(restart.clone()), ..options };
-    // In a separate task, so that a hanging disk does not block signals.
-    let mut starting = tokio::spawn(Node::start(config, options));
-    let mut node = tokio::select! {
-        node = &mut starting => node.context("the start panicked")??,
-        _ = terminate.recv() => return abort_start(&starting),
-        _ = interrupt.recv() => return abort_start(&starting),
-    };
-    loop {
-        tokio::select! {
-            () = restart.cancelled() => {
-                // The cluster was restored from a backup. This node must start again to join the restored incarnation.
-                if let Err(error) = node.stop_within(RESTART_DRAIN_TIMEOUT).await {
-                    tracing::debug!(%error, "not everything ended in time before the restart");
-                }
-                restart = CancellationToken::new();
-                let options = StartOptions {
-                    stop_at_first_failure,
-                    compiler: compiler.clone(),
-                    notifications: notifications.clone(),
-                    restart: Some(restart.clone()),
-                    ..StartOptions::default()
-                };
-                node = Node::start(initial_config.clone(), options).await?;
-            }
-            _ = terminate.recv() => break,
-            _ = interrupt.recv() => break,
-            why = node.wait_until_failed() => {
-                node.kill().await;
-                bail!("the node stopped: {why}");
-            }
-            // Compiling the policies of the file may take a minute; stopping a node must not wait for that.
-            _ = hang_up.recv() => tokio::select! {
-                () = reload_config(&node, &initial_config) => {}
-                _ = terminate.recv() => break,
-                _ = interrupt.recv() => break,
-            },
-        }
-    }
-    tracing::info!("draining; a second signal stops the node at once");
-    tokio::select! {
-        ended = node.stop() => {
-            ended?;
-            tracing::info!("stopped");
-            Ok(())
-        }
-        _ = terminate.recv() => bail!("stopped before everything was finished"),
-        _ = interrupt.recv() => bail!("stopped before everything was finished"),
-    }
-}
-
-/// Stops a start that has not finished. Everything that was acknowledged is on disk.
-fn abort_start(starting: &JoinHandle<anyhow::Result<Node>>) -> anyhow::Result<()> {
-    starting.abort();
-    tracing::info!("stopped before the node had started");
-    Ok(())
-}
-
-/// Reloads the config file. Logs which changes apply and which need a restart.
-async fn reload_config(node: &Node, initial_config: &Config) {
-    let file = &initial_config.file;
-    if file.as_os_str().is_empty() {
-        tracing::warn!("no config file to reload");
-        return;
-    }
-    let config = match config::load(file, &config::environment()) {
-        Ok(config) => config,
-        Err(error) => {
-            tracing::error!(%error, "invalid config file; nothing changes");
-            return;
-        }
-    };
-    let changed_keys = initial_config.changed_node_settings(&config);
-    if !changed_keys.is_empty() {
-        let keys = changed_keys.join(", ");
-        tracing::warn!(keys, "config file changed; restart the node to apply these changes");
-    }
-    if initial_config.role != Role::Super {
-        let role = initial_config.role;
-        tracing::info!("a {role} reads its config file only at the start; nothing to reload");
-        return;
-    }
-    match node.reload(&config).await {
-        Ok(reload) => {
-            for change in &reload.settings {
-                tracing::info!(change, "cluster setting changed; it applies from the round after the next one");
-            }
-            let slots_with = |matches: fn(&ProposalResult) -> bool| {
-                let slots = reload.slots.iter().filter(|(_, outcome)| matches(outcome)).map(|(slot, _)| slot.name());
-                slots.collect::<Vec<_>>().join(", ")
-            };
-            let scheduled = slots_with(|outcome| matches!(outcome, ProposalResult::Scheduled(_)));
-            let refused = slots_with(|outcome| matches!(outcome, ProposalResult::Refused { .. }));
-            let (settings, settings_refused) = (reload.settings.len(), reload.settings_refused.is_some());
-            tracing::info!(scheduled, refused, settings, settings_refused, "config file reloaded");
-        }
-        Err(error) => tracing::error!(%error, "cannot apply the config file"),
-    }
-}
-
 impl Base {
     /// Creates the data that the node's API shows.
     fn context(&self, events: Events, part: Part) -> Arc<Context> {
@@ -394,13 +286,9 @@ impl Base {
         self.tasks.spawn("REST", infallible(served));
     }
 
-    /// Opens the REST routes. If the node has an operator and a data folder, this also creates its admin token and its
-    /// admin socket.
+    /// Opens the REST routes. If the node has a data folder, this also creates its admin token and its admin socket.
     fn open_rest_routes(self, context: &Arc<Context>) -> anyhow::Result<()> {
-        // Followers and validators also have an operator, because only an operator may submit records in the node's
-        // name.
-        let has_operator = self.config.role != Role::Bootstrap;
-        let folder = Some(&self.config.data_dir).filter(|_| self.has_folder && has_operator);
+        let folder = Some(&self.config.data_dir).filter(|_| self.has_folder);
         let admin = folder.map_or_else(|| Ok(AdminAuth::none()), |folder| AdminAuth::load_or_create(folder))?;
         let routes = rest::create_routers(Arc::clone(context), admin).allow_origins(&self.config.allowed_origins);
         let socket = folder.map(|folder| rest::admin_socket::bind_socket(folder)).transpose()?;
@@ -417,6 +305,13 @@ impl Base {
 async fn infallible(work: impl Future<Output = ()>) -> Result<(), std::convert::Infallible> {
     work.await;
     Ok(())
+}
+
+async fn run_until(stop: CancellationToken, work: impl Future<Output = ()>) {
+    tokio::select! {
+        () = stop.cancelled() => {}
+        () = work => {}
+    }
 }
 
 /// Opens a listener. `key` is the config key that contains the address.

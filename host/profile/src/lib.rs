@@ -22,7 +22,7 @@ use std::time::Duration;
 
 pub use allocator::Allocator;
 pub use flame_graph::flame_graph;
-pub use sampling::Recording;
+pub use sampling::{IS_SUPPORTED, Recording};
 
 /// What a recording samples.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -15,6 +15,9 @@ use crate::{Kind, Measure, Profile, StartError};
 use code::LoadedCode;
 use unwind::Unwinder;
 
+/// Whether this system can record profiles.
+pub const IS_SUPPORTED: bool = true;
+
 /// Timers and the allocator belong to the whole process, so there is only one recording at a time.
 static IS_RECORDING: AtomicBool = AtomicBool::new(false);
 

@@ -2,6 +2,9 @@
 
 use crate::{Kind, Profile, StartError};
 
+/// Whether this system can record profiles.
+pub const IS_SUPPORTED: bool = false;
+
 /// A recording, which cannot exist on this system.
 #[derive(Debug)]
 pub enum Recording {}

@@ -28,6 +28,7 @@ pub mod raft;
 pub mod records;
 pub mod rejection;
 pub mod rounds;
+pub mod setup;
 pub mod statements;
 pub mod version;
 

@@ -66,8 +66,12 @@ impl Process {
 
     /// Starts the program with the given standard error.
     pub fn start_with_log(name: &str, folder: &Path, arguments: &[&str], log: Stdio) -> Self {
-        let mut child = Command::new(program())
-            .args(arguments)
+        Self::spawn(name, folder, Command::new(program()).args(arguments), log)
+    }
+
+    /// Starts any command.
+    pub fn spawn(name: &str, folder: &Path, command: &mut Command, log: Stdio) -> Self {
+        let mut child = command
             .current_dir(folder)
             .env("NO_COLOR", "1")
             .env("RUST_BACKTRACE", "0")
@@ -358,7 +362,8 @@ impl Site {
         self.run_ok(&["validators", "add", &format!("{}@{}", key.trim(), validator.grpc), "--name", &validator.name]);
     }
 
-    fn new(parent: &Path, name: &str) -> Self {
+    /// Creates the folder, without a config, and chooses addresses.
+    pub fn new(parent: &Path, name: &str) -> Self {
         let folder = parent.join(name);
         std::fs::create_dir_all(&folder).unwrap();
         let (api, grpc) = (format!("http://127.0.0.1:{}", free_port()), format!("127.0.0.1:{}", free_port()));

@@ -11,9 +11,9 @@ use policy::FailedCall;
 use serde_json::Value;
 
 use super::fault::explain_fault;
+use super::init::assignment;
 use super::operate::slot;
 use super::output::OutputOptions;
-use super::setup::assignment;
 use crate::failure::Failure;
 use crate::files::read_text;
 use crate::text::{Columns, NONE, note, pairs, pluralize};

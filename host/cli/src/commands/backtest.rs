@@ -26,8 +26,8 @@ use serde_json::Value;
 
 use super::author::apply_settings;
 use super::duration::duration_ms;
+use super::init::assignment;
 use super::operate::AdminOptions;
-use super::setup::assignment;
 use crate::failure::Failure;
 use crate::text::note;
 use crate::trace::{self, RowKind, TraceOptions};

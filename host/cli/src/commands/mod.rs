@@ -13,15 +13,21 @@ mod capture;
 mod cluster;
 mod compensate;
 mod demo;
+mod doctor;
 mod duration;
 mod events;
 mod explain;
 mod export;
 mod fault;
 mod forecast;
+mod health;
+mod init;
+mod join;
 mod log_writer;
 mod logs;
+mod machine;
 mod maintenance;
+mod manpages;
 mod nodes;
 mod notify;
 mod objections;
@@ -43,8 +49,10 @@ mod source;
 mod stage;
 mod statement;
 mod test_policy;
+mod token;
 mod validators;
 mod verify;
+mod version;
 
 use std::ffi::OsString;
 use std::future::Future;
@@ -52,7 +60,6 @@ use std::process::ExitCode;
 
 use clap::error::ErrorKind;
 use clap::{ArgMatches, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
-use serde_json::json;
 
 use crate::failure::Failure;
 use node::policy_compiler;
@@ -65,6 +72,7 @@ use output::Format;
 #[command(
     name = "pingward",
     version,
+    long_version = version::text(),
     max_term_width = 100,
     subcommand_required = true,
     arg_required_else_help = true,
@@ -72,6 +80,7 @@ use output::Format;
   pingward demo                                  run a whole cluster in one process
   pingward init --role super --dir super-1       write a config and a key for your own node
   pingward run --config super-1/node.toml        start that node
+  pingward join TOKEN                            run a node in somebody else's cluster
 
 Commands read from http://127.0.0.1:8080 unless you set --api. Exit codes: 0 done, 1 rejected or failed, 2 wrong usage."
 )]
@@ -84,12 +93,18 @@ struct Cli {
 enum Command {
     Demo(demo::Demo),
     Run(run::Run),
-    Init(setup::Init),
+    Init(init::Init),
+    Join(join::Join),
+    #[command(subcommand, visible_alias = "tokens")]
+    Token(token::Token),
+    Doctor(doctor::Doctor),
+    Health(health::Health),
     #[command(subcommand)]
     Key(setup::Key),
     #[command(subcommand)]
     Config(setup::ConfigCommand),
     Completions(setup::Completions),
+    Manpages(manpages::Manpages),
     Status(read::Status),
     Queue(read::Queue),
     Nodes(nodes::Nodes),
@@ -130,12 +145,15 @@ enum Command {
 /// Runs the command line and returns the exit code.
 #[must_use]
 pub fn main() -> ExitCode {
+    if let Some(commit) = version::COMMIT {
+        node::metrics::COMMIT.get_or_init(|| commit);
+    }
     let arguments: Vec<OsString> = std::env::args_os().collect();
     let done = |()| ExitCode::SUCCESS;
     let (outcome, format) = match parse(&arguments) {
         Ok((cli, format)) => (cli.command.run(), format),
         Err(error) if asks_for_json(&arguments) && error.kind() == ErrorKind::DisplayVersion => {
-            (crate::text::print(&format!("{:#}\n", version())).map(done), Format::Json)
+            (crate::text::print(&format!("{:#}\n", version::facts())).map(done), Format::Json)
         }
         Err(error) if asks_for_json(&arguments) && error.use_stderr() => {
             usage_failure(&error).print(true);
@@ -189,11 +207,6 @@ fn usage_failure(error: &clap::Error) -> Failure {
     Failure::usage(text, "`pingward --help` lists the commands, and COMMAND --help the options of one")
 }
 
-/// The facts about this program, for `--version --output json`.
-fn version() -> serde_json::Value {
-    json!({ "version": env!("CARGO_PKG_VERSION"), "engine": ::policy::engine_name() })
-}
-
 impl Command {
     fn run(self) -> Result<ExitCode, Failure> {
         let done = |()| ExitCode::SUCCESS;
@@ -201,6 +214,11 @@ impl Command {
             Self::Demo(demo) => demo.run().map(done),
             Self::Run(run) => run.run().map(done),
             Self::Init(init) => init.run().map(done),
+            Self::Join(join) => join.run().map(done),
+            Self::Token(token) => block_on(token.run()).map(done),
+            Self::Doctor(doctor) => block_on(Box::pin(doctor.run())),
+            Self::Health(health) => block_on(health.run()).map(done),
+            Self::Manpages(pages) => pages.run(Cli::command().long_version(None)).map(done),
             Self::Key(key) => key.run().map(done),
             Self::Config(config) => config.run().map(done),
             Self::Completions(completions) => completions.run(&mut Cli::command()).map(done),
@@ -281,6 +299,7 @@ mod tests {
             "pingward demo",
             "pingward run",
             "pingward completions",
+            "pingward manpages",
             "pingward validators keys",
             "pingward compile-component",
         ];
@@ -316,7 +335,7 @@ mod tests {
         let json = usage_failure(&error).to_json();
         let detail = json["detail"].as_str().unwrap();
         assert!(detail.starts_with("unexpected argument") && detail.contains("--output"), "{json}");
-        assert_eq!(version()["version"], env!("CARGO_PKG_VERSION"));
+        assert_eq!(version::facts()["version"], env!("CARGO_PKG_VERSION"));
     }
 
     #[test]

@@ -8,7 +8,7 @@ use clap::Args;
 use super::logs::Logs;
 use crate::failure::Failure;
 use crate::hooks::Notifier;
-use node::config;
+use node::config::{self, Config};
 use node::policy_compiler;
 use node::server::{self, StartOptions};
 
@@ -35,6 +35,10 @@ pub struct Run {
     /// Exit with code 1 when a follower is rejected or cannot connect, instead of retrying
     #[arg(long)]
     once: bool,
+    /// Reload when the config file or its components change; edits of cluster settings and policies then apply in a
+    /// group of supers too
+    #[arg(long)]
+    watch_config: bool,
     #[command(flatten)]
     logs: Logs,
 }
@@ -42,23 +46,29 @@ pub struct Run {
 impl Run {
     pub fn run(self) -> Result<(), Failure> {
         let config = config::load(&self.config, &config::environment())?;
-        let _flush_guard = self.logs.start("info")?;
-        let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
-        let runtime = runtime.map_err(|error| {
-            Failure::new(format!("cannot start the runtime: {error}"), "check this process's limits")
-        })?;
         let options = StartOptions {
             stop_at_first_failure: self.once,
-            compiler: policy_compiler::node_compiler(),
+            watches_config: self.watch_config,
             ..StartOptions::default()
         };
-        let ended = runtime.block_on(async {
-            let notifier = Notifier::start(&config.notify);
-            let ended = Box::pin(server::run(config, StartOptions { notifications: notifier.sink(), ..options })).await;
-            notifier.finish().await;
-            ended
-        });
-        runtime.shutdown_timeout(SHUTDOWN_TIMEOUT);
-        ended.map_err(|error| Failure::plain(format!("{error:#}")).at(self.config.display().to_string()))
+        run_node(config, &self.logs, options)
     }
+}
+
+/// Runs a node until it is stopped.
+pub fn run_node(config: Config, logs: &Logs, options: StartOptions) -> Result<(), Failure> {
+    let file = config.file.display().to_string();
+    let _flush_guard = logs.start("info")?;
+    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
+    let runtime = runtime
+        .map_err(|error| Failure::new(format!("cannot start the runtime: {error}"), "check this process's limits"))?;
+    let options = StartOptions { compiler: policy_compiler::node_compiler(), ..options };
+    let ended = runtime.block_on(async {
+        let notifier = Notifier::start(&config.notify);
+        let ended = Box::pin(server::run(config, StartOptions { notifications: notifier.sink(), ..options })).await;
+        notifier.finish().await;
+        ended
+    });
+    runtime.shutdown_timeout(SHUTDOWN_TIMEOUT);
+    ended.map_err(|error| Failure::plain(format!("{error:#}")).at(file))
 }

@@ -72,7 +72,7 @@ async fn warnings(api: &ApiClient, body: &Value) -> Vec<String> {
     list(&answer, "warnings").iter().map(warning).collect()
 }
 
-fn is_yes(input: &mut impl std::io::BufRead) -> bool {
+pub(super) fn is_yes(input: &mut impl std::io::BufRead) -> bool {
     let mut line = String::new();
     input.read_line(&mut line).is_ok() && matches!(line.trim().to_lowercase().as_str(), "y" | "yes")
 }

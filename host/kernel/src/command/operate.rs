@@ -9,6 +9,7 @@ use super::Super;
 use crate::decide::Slot;
 use crate::features::FeatureLevel;
 use crate::id::{Digest, Genesis, NodeId, RoundId};
+use crate::permits::{Applicant, TrustedRole};
 use crate::records::validators::Validator;
 use crate::units::Points;
 
@@ -257,6 +258,32 @@ pub enum Operation {
         /// The text for the owner. It may be longer than the reason of other decisions.
         #[n(2)]
         reason: String,
+    },
+    /// Lets one node that knows a secret join. From feature level 4 on.
+    #[n(81)]
+    IssuePermit {
+        /// SHA-256 of the secret.
+        #[n(0)]
+        digest: Digest,
+        /// The role that the node gets.
+        #[n(1)]
+        role: TrustedRole,
+        /// How long the permit is valid, ms.
+        #[n(2)]
+        valid_ms: u64,
+    },
+    /// Deletes the permit with this digest. From feature level 4 on.
+    #[n(82)]
+    RevokePermit(#[n(0)] Digest),
+    /// Gives a permit to a node that has shown its secret to a super. From feature level 4 on.
+    #[n(83)]
+    UsePermit {
+        /// SHA-256 of the secret.
+        #[n(0)]
+        digest: Digest,
+        /// The node.
+        #[n(1)]
+        applicant: Applicant,
     },
 }
 

@@ -120,12 +120,16 @@ impl State {
     /// default.
     #[must_use]
     pub fn changed_file_settings(&self, file_settings: &[SettingChange]) -> Vec<SettingChange> {
-        let (current, last) = (normalize(file_settings), &self.meta.file_settings);
-        let defaults = Settings::default();
-        let removed = last.iter().filter(|(key, _)| current.iter().all(|(other, _)| other != key));
-        let removed = removed.map(|(key, _)| (key.clone(), defaults.value(key).unwrap_or_default()));
-        let new = current.iter().filter(|setting| !last.contains(setting)).cloned();
-        new.chain(removed).map(|(key, value)| SettingChange { key, value }).collect()
+        differences(&self.meta.file_settings, &normalize(file_settings))
+    }
+
+    /// The changes between two versions of a config file, without those that the cluster has made or scheduled.
+    #[must_use]
+    pub fn edited_settings(&self, before: &[SettingChange], after: &[SettingChange]) -> Vec<SettingChange> {
+        let coming = self.meta.settings_next.as_ref().map_or(&self.meta.settings, |(_, next)| next);
+        let mut changes = differences(&normalize(before), &normalize(after));
+        changes.retain(|change| coming.value(&change.key).as_ref() != Some(&change.value));
+        changes
     }
 
     /// Applies the changes of the config file since it was last read.
@@ -166,4 +170,13 @@ fn normalize(file_settings: &[SettingChange]) -> Vec<(String, String)> {
     all.sort();
     all.dedup_by(|a, b| a.0 == b.0);
     all
+}
+
+/// The settings that are new or changed, and the defaults of those that were removed.
+fn differences(last: &[(String, String)], current: &[(String, String)]) -> Vec<SettingChange> {
+    let defaults = Settings::default();
+    let removed = last.iter().filter(|(key, _)| current.iter().all(|(other, _)| other != key));
+    let removed = removed.map(|(key, _)| (key.clone(), defaults.value(key).unwrap_or_default()));
+    let new = current.iter().filter(|setting| !last.contains(setting)).cloned();
+    new.chain(removed).map(|(key, value)| SettingChange { key, value }).collect()
 }

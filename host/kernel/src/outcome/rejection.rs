@@ -8,6 +8,7 @@ use minicbor::{Decode, Encode};
 use crate::id::{Digest, NodeId, RoundId, Seat, Term};
 use crate::owner::maintenance::MaintenanceError;
 use crate::owner::objection::ObjectionError;
+use crate::permits::PermitError;
 use crate::units::Points;
 
 /// Why a command was refused. Every replica gives the same refusal. An over-claim is refused, but still costs its
@@ -288,4 +289,7 @@ pub enum Rejection {
     /// An objection cannot be made or answered.
     #[n(82)]
     Objection(#[n(0)] ObjectionError),
+    /// A node may not become a super or a validator.
+    #[n(83)]
+    Permit(#[n(0)] PermitError),
 }

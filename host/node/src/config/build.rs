@@ -1,7 +1,7 @@
 //! Builds a [`Config`] from the values by key: applies defaults, resolves paths, and checks keys against each other.
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 
 use ipnet::IpNet;
@@ -11,7 +11,7 @@ use toml::de::DeValue;
 
 use super::problem::{ConfigProblem, SourceLocation};
 use super::schema::{ConfigKey, JOINING_ROLES, Scope, schema};
-use super::value::{Value, from_toml};
+use super::value::{Value, from_toml, parse_address};
 use super::web::parse_network;
 use super::{Component, Config, NotifyConfig, PeerAddress, PolicySource, RecordsConfig, Role, Storage, WebhookUrl};
 
@@ -97,9 +97,12 @@ impl ConfigBuilder<'_> {
             storage: if text("node.storage") == "memory" { Storage::Memory } else { Storage::Disk },
             key_file: self.folder.join(text("node.key_file")),
             grpc: listen_address(values, "listen.grpc"),
+            advertise: self.advertise(),
             rest: listen_address(values, "listen.rest"),
             cluster_id: text("cluster.id"),
             supers,
+            auto_join: get(values, "cluster.auto_join") == Some(Value::Switch(true)),
+            validators: addresses(values, "cluster.validators"),
             bootstrap: addresses(values, "cluster.bootstrap"),
             settings,
             configured_settings,
@@ -162,6 +165,23 @@ impl ConfigBuilder<'_> {
         (settings, configured)
     }
 
+    fn advertise(&mut self) -> Option<PeerAddress> {
+        let text = Some(text(self.values, "listen.advertise")).filter(|text| !text.is_empty())?;
+        let hint = match parse_address(&text) {
+            Ok(address) if address.host.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified()) => {
+                "write the name or the IP address that other machines use for this one".into()
+            }
+            Ok(address) => return Some(PeerAddress { key: None, ..address }),
+            Err(hint) => hint,
+        };
+        self.problem(
+            &self.location("listen.advertise"),
+            "`listen.advertise` is not an address to connect to".into(),
+            &hint,
+        );
+        None
+    }
+
     fn problem(&mut self, location: &SourceLocation, message: String, hint: &str) {
         self.problems.push(ConfigProblem { location: location.clone(), message, hint: hint.into() });
     }
@@ -191,6 +211,14 @@ impl ConfigBuilder<'_> {
     }
 
     fn check_listen_addresses(&mut self, config: &Config) {
+        if config.auto_join && config.grpc.ip().is_unspecified() && text(self.values, "listen.advertise").is_empty() {
+            let message = "`cluster.auto_join` needs the address at which other nodes reach this one".into();
+            self.problem(
+                &self.location("cluster.auto_join"),
+                message,
+                "set listen.advertise, such as \"super-1:7001\"",
+            );
+        }
         if ports_conflict(config.grpc, config.rest) {
             let name = if self.values.contains_key("listen.rest") { "listen.rest" } else { "listen.grpc" };
             let location = self.location(name);

@@ -27,6 +27,7 @@ use std::path::{Path, PathBuf};
 use ipnet::IpNet;
 use kernel::decide::Slot;
 use kernel::id::NodeId;
+use kernel::permits::TrustedRole;
 use kernel::settings::Settings;
 use kernel::text::decode;
 
@@ -62,6 +63,16 @@ impl Role {
             Self::Follower => "follower",
             Self::Validator => "validator",
             Self::Bootstrap => "bootstrap",
+        }
+    }
+
+    /// `None` for the roles that anybody may take.
+    #[must_use]
+    pub const fn trusted(self) -> Option<TrustedRole> {
+        match self {
+            Self::Super => Some(TrustedRole::Super),
+            Self::Validator => Some(TrustedRole::Validator),
+            Self::Follower | Self::Bootstrap => None,
         }
     }
 }
@@ -170,12 +181,18 @@ pub struct Config {
     pub key_file: PathBuf,
     /// gRPC address, for other nodes.
     pub grpc: SocketAddr,
+    /// The address at which other nodes reach `grpc`, if the config names one. It has no key.
+    pub advertise: Option<PeerAddress>,
     /// REST address, for people and programs.
     pub rest: SocketAddr,
     /// Name of the cluster.
     pub cluster_id: String,
     /// The supers. Empty if a super's config does not name any, or if a node gets them from `bootstrap`.
     pub supers: Vec<PeerAddress>,
+    /// Whether the nodes in `supers` and `validators` join without a token or a command.
+    pub auto_join: bool,
+    /// The validators that a super admits with `auto_join`.
+    pub validators: Vec<PeerAddress>,
     /// Bootstrap nodes, which send the addresses of the supers, so that `supers` may be empty.
     pub bootstrap: Vec<PeerAddress>,
     /// Cluster settings: the defaults with the file's values applied.
@@ -229,9 +246,12 @@ impl Config {
             storage: Storage::Memory,
             key_file: data_dir.join("node.key"),
             grpc: free,
+            advertise: None,
             rest: free,
             cluster_id: "lab".into(),
             supers: Vec::new(),
+            auto_join: false,
+            validators: Vec::new(),
             bootstrap: Vec::new(),
             settings: Settings::default(),
             configured_settings: Vec::new(),
@@ -265,6 +285,8 @@ impl Config {
             ("node.storage", self.storage == new.storage),
             ("node.key_file", self.key_file == new.key_file),
             ("listen.grpc", self.grpc == new.grpc),
+            ("listen.advertise", self.advertise == new.advertise),
+            ("cluster.auto_join", self.auto_join == new.auto_join),
             ("listen.rest", self.rest == new.rest),
             ("cluster.id", self.cluster_id == new.cluster_id),
             ("cluster.supers", self.supers == new.supers),

@@ -152,6 +152,8 @@ const VALIDATOR: &[Role] = &[Role::Validator];
 const LISTENING_ROLES: &[Role] = &[Role::Super, Role::Validator, Role::Bootstrap];
 /// Roles that accept users' records and store sealed ones.
 const RECORD_ROLES: &[Role] = &[Role::Follower, Role::Validator];
+/// Roles whose addresses the cluster stores.
+const TRUSTED_ROLES: &[Role] = &[Role::Super, Role::Validator];
 /// Roles that send notifications.
 const NOTIFYING_ROLES: &[Role] = &[Role::Super, Role::Follower];
 /// Roles that may join through a bootstrap node.
@@ -218,6 +220,13 @@ fn build() -> Vec<ConfigKey> {
         "private key of this node, created at the first start with mode 0600; relative to this file",
     );
     node("listen.grpc", Kind::Listen, Some("\"127.0.0.1:7001\""), LISTENING_ROLES, "gRPC address, for other nodes");
+    node(
+        "listen.advertise",
+        Kind::Printable(kernel::limits::REASON_BYTES),
+        Some("\"\""),
+        TRUSTED_ROLES,
+        "`host:port` at which other nodes reach listen.grpc; empty = a super's own entry in cluster.supers, or listen.grpc",
+    );
     node("listen.rest", Kind::Listen, Some("\"127.0.0.1:8080\""), ALL, "REST address, for people and programs");
     node("cluster.id", Kind::Name, Some("\"lab\""), ALL, "name of the cluster; nodes of other clusters are rejected");
     node(
@@ -227,6 +236,21 @@ fn build() -> Vec<ConfigKey> {
         ALL,
         "the supers, each `host:port` or `<64 hex>@host:port` to pin its key. A super without data \
          creates a cluster if this key is missing or lists only that super; otherwise it waits to be added",
+    );
+    node(
+        "cluster.auto_join",
+        Kind::Switch,
+        Some("false"),
+        TRUSTED_ROLES,
+        "the nodes in cluster.supers and cluster.validators join without a token or a command. If all supers are \
+         empty, the first one in the list creates the cluster",
+    );
+    node(
+        "cluster.validators",
+        Kind::Addresses,
+        Some("[]"),
+        SUPER,
+        "the validators that cluster.auto_join admits, each as its listen.advertise, or with `<64 hex>@` before it",
     );
     node(
         "cluster.bootstrap",

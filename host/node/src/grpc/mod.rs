@@ -23,6 +23,7 @@ use tonic::body::Body;
 use tower::Service as _;
 
 use crate::cluster_time;
+use crate::joining::service::SetupServer;
 use crate::listen::http::http2_bounded;
 use crate::listen::{CLOSE_WITHIN, Gate, accept, first_byte};
 use crate::mailbox::FollowerEvent;
@@ -46,6 +47,7 @@ const NODE_PATH: &str = "/pingward.v1.Node/";
 const INTAKE_PATH: &str = "/pingward.v1.Intake/";
 const KEEPER_PATH: &str = "/pingward.v1.Keeper/";
 
+const SETUP_PATH: &str = "/pingward.v1.Setup/";
 const STATEMENTS_PATH: &str = "/pingward.v1.Statements/";
 /// Maximum number of concurrent calls on a node's connection. A node needs up to three: its stream, its records, and a
 /// request for the directory.
@@ -78,7 +80,7 @@ pub struct SuperServices {
 }
 
 /// The services of a node for nodes other than supers.
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub struct NodeServices {
     /// On a super: the streams of followers.
     pub attach: Option<NodeServer>,
@@ -86,6 +88,8 @@ pub struct NodeServices {
     pub intake: Option<IntakeServer>,
     /// On a super: history for validators, and their signatures of statements.
     pub statements: Option<StatementsServer>,
+    /// On a super: describes the cluster to new nodes, and admits them.
+    pub setup: Option<SetupServer>,
     /// On a validator: signatures and sealed records.
     pub keeper: Option<KeeperServer>,
     /// On a bootstrap node: the directory.
@@ -98,25 +102,18 @@ impl NodeServices {
     /// The services of a super. Streams are passed to `mailbox`.
     #[must_use]
     pub fn of_super(mailbox: mpsc::Sender<FollowerEvent>, intake: Option<IntakeServer>) -> Self {
-        Self {
-            attach: Some(stream::server(mailbox)),
-            intake,
-            keeper: None,
-            directory: None,
-            statements: None,
-            time: None,
-        }
+        Self { attach: Some(stream::server(mailbox)), intake, ..Self::default() }
     }
 
     /// The services of a validator.
     #[must_use]
-    pub const fn of_validator(keeper: KeeperServer) -> Self {
-        Self { attach: None, intake: None, keeper: Some(keeper), directory: None, statements: None, time: None }
+    pub fn of_validator(keeper: KeeperServer) -> Self {
+        Self { keeper: Some(keeper), ..Self::default() }
     }
 
     /// The services of a bootstrap node.
-    pub(crate) const fn of_bootstrap(directory: DirectoryServer) -> Self {
-        Self { attach: None, intake: None, keeper: None, directory: Some(directory), statements: None, time: None }
+    pub(crate) fn of_bootstrap(directory: DirectoryServer) -> Self {
+        Self { directory: Some(directory), ..Self::default() }
     }
 
     const fn max_calls(&self) -> u32 {
@@ -158,6 +155,11 @@ impl NodeServices {
         }
         if path.starts_with(STATEMENTS_PATH)
             && let Some(server) = &mut self.statements
+        {
+            return server.call(request).await;
+        }
+        if path.starts_with(SETUP_PATH)
+            && let Some(server) = &mut self.setup
         {
             return server.call(request).await;
         }

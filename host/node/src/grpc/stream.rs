@@ -71,6 +71,12 @@ impl Peer {
         self.node
     }
 
+    /// The address from which the node has connected.
+    #[must_use]
+    pub const fn address(&self) -> SocketAddr {
+        self.from
+    }
+
     /// Waits until the stream has ended.
     pub async fn wait_until_stream_ended(&self) {
         self.stream_ended.cancelled().await;

@@ -11,8 +11,8 @@ use rustix::process::{Resource, getrlimit};
 use super::Series;
 use crate::config::Role;
 
-/// The commit of this program, if the build has set it.
-const COMMIT: Option<&str> = option_env!("PINGWARD_COMMIT");
+/// The commit of this program, which sets it at its start. As a constant, it would rebuild this crate at each commit.
+pub static COMMIT: std::sync::OnceLock<&str> = std::sync::OnceLock::new();
 
 /// Adds the series about the process. Values that the system does not provide are left out.
 pub(super) fn add_process(registry: &mut Registry) {
@@ -46,7 +46,7 @@ pub(super) fn add_build(series: &mut Series, role: Role) {
         ("protocol", ProtocolVersion::OURS.to_string()),
         ("role", role.name().to_owned()),
     ];
-    labels.extend(COMMIT.map(|commit| ("commit", commit.to_owned())));
+    labels.extend(COMMIT.get().copied().map(|commit| ("commit", commit.to_owned())));
     series.add("build", "Release and role of this node", Info::new(labels));
 }
 

@@ -3,7 +3,7 @@
 //! Policies and settings belong to the cluster. A file changes them only if its content differs from the last time that
 //! this super read it, and only in a group of one super. Otherwise the super only logs how the file differs from the
 //! cluster. So a restored cluster, or a group that shrank to one super, preserves its policies and settings. See
-//! `protocol.md#policy-changes` and `protocol.md#settings`.
+//! `protocol.md#policy-changes` and `protocol.md#settings`. With `run --watch-config`, edits also apply in a group.
 
 use kernel::command::{AuthMethod, Operation, SettingChange};
 use kernel::decide::Slot;
@@ -11,6 +11,7 @@ use kernel::id::Digest;
 use kernel::state::State;
 
 use std::sync::PoisonError;
+use std::time::Duration;
 
 use super::{
     PolicyError, PolicyManager, ProposalResult, ReloadResult, describe_memory_reset, describe_rejection, digest_of,
@@ -59,6 +60,45 @@ impl PolicyManager {
             self.stage_builtin(*slot).await?;
         }
         Ok(ReloadResult { slots, settings, settings_refused })
+    }
+
+    /// Applies the edits of the config file since this process last read it, in a group of any size. Other supers may
+    /// apply the same edits at the same time.
+    ///
+    /// # Errors
+    /// The same as for [`PolicyManager::swap`]. The next call then applies these edits too.
+    pub async fn apply_file_edits(&self, config: &Config) -> Result<ReloadResult, PolicyError> {
+        let content = self.read_file_content(config).await?;
+        let last = self.inner.last_file.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let last = last.as_ref().unwrap_or(&content);
+        self.inner.group.linearizable().await?;
+        let changes = self.inner.group.read(|state| state.edited_settings(&last.settings, &content.settings));
+        let settings = changes.iter().map(|change| format!("{} = {}", change.key, change.value)).collect();
+        if !changes.is_empty() {
+            self.operate(AuthMethod::File, "config file", Operation::ChangeSettings(changes)).await?;
+        }
+        let mut slots = Vec::new();
+        for (slot, source) in &config.policies {
+            let policy = |file: &FileContent| file.policies.iter().find(|(named, _)| named == slot).copied();
+            if policy(last) != policy(&content) {
+                let outcome = self.swap_when_ready(*slot, source).await?;
+                log_result(*slot, source, &outcome);
+                slots.push((*slot, outcome));
+            }
+        }
+        *self.inner.last_file.lock().unwrap_or_else(PoisonError::into_inner) = Some(content);
+        Ok(ReloadResult { slots, settings, settings_refused: None })
+    }
+
+    /// The cluster rejects an activation until enough nodes have compiled the policy.
+    async fn swap_when_ready(&self, slot: Slot, source: &PolicySource) -> Result<ProposalResult, PolicyError> {
+        for seconds in [1, 2, 4, 8, 16, 32] {
+            match self.swap(slot, source, AuthMethod::File).await {
+                Err(PolicyError::Rejected { .. }) => tokio::time::sleep(Duration::from_secs(seconds)).await,
+                result => return result,
+            }
+        }
+        self.swap(slot, source, AuthMethod::File).await
     }
 
     async fn read_file_content(&self, config: &Config) -> Result<FileContent, PolicyError> {

@@ -304,6 +304,8 @@ codes! {
         "give it an empty data_dir, the group's cluster.id, and supers of the group in cluster.supers";
     ChangeRefused "change_refused" 409 "the group was not changed",
         "the group rejected the change", "see `detail`";
+    NoPermit "no_permit" 409 "there is no such permit",
+        "the join token was used or revoked, or has expired", "`pingward token list` shows the valid tokens";
     CannotProfile "cannot_profile" 409 "no profile can be recorded",
         "another profile is being recorded, or the node cannot read /proc/self", "see `detail`";
     NotReady "not_ready" 503 "this node is not ready",

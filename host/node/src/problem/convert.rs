@@ -2,6 +2,7 @@
 
 use kernel::members::HelloRejection;
 use kernel::outcome::Rejection;
+use kernel::permits::PermitError;
 use kernel::units::Points;
 
 use wire::rejection::{RecordRejection, RejectionCode};
@@ -9,6 +10,17 @@ use wire::rejection::{RecordRejection, RejectionCode};
 use super::{Code, Problem};
 use crate::group::GroupError;
 use crate::text::{format_utc, pluralize};
+
+fn describe_permit_error(error: PermitError) -> String {
+    match error {
+        PermitError::Unknown => "the token was revoked or has expired".into(),
+        PermitError::Used(node) => format!("the token was used already, by the node {node}"),
+        PermitError::Removed => "this validator was removed; `pingward validators add` adds it again".into(),
+        PermitError::AddressTaken(node) => {
+            format!("this address belongs to the key {node}; put that key back, or remove that node from the cluster")
+        }
+    }
+}
 
 impl From<GroupError> for Problem {
     fn from(error: GroupError) -> Self {
@@ -81,6 +93,7 @@ impl From<Rejection> for Problem {
             Rejection::Retired => Self::of(Code::Retired),
             Rejection::Maintenance(error) => error.into(),
             Rejection::Objection(error) => error.into(),
+            Rejection::Permit(error) => Self::new(Code::NoPermit, describe_permit_error(error)),
             Rejection::NotRemovable { why } => Self::new(Code::NotRemovable, why),
             Rejection::KeyUsed { now_ms } => {
                 let at = format_utc(now_ms);

@@ -17,7 +17,7 @@ use crate::context::{Part, RecordsPart};
 use crate::problem::{self, Code, Problem, ProblemTable};
 
 /// Routes that are not limited by the capacity for requests.
-pub const UNLIMITED_ROUTES: [&str; 3] = ["/livez", "/readyz", "/metrics"];
+pub const UNLIMITED_ROUTES: [&str; 4] = ["/startupz", "/livez", "/readyz", "/metrics"];
 
 /// Returns the OpenAPI 3.1 description of this API.
 #[utoipa::path(get, path = "/openapi.json", tag = "health",
@@ -30,6 +30,12 @@ pub async fn openapi_json(State(app): State<App>) -> Response {
 #[utoipa::path(get, path = "/v1/problems", tag = "health", responses((status = 200, body = ProblemTable)))]
 pub async fn problems() -> Json<ProblemTable> {
     Json(problem::table())
+}
+
+/// Returns 200 once the node has opened its data and prepared its policies, and 503 before.
+#[utoipa::path(get, path = "/startupz", tag = "health", responses((status = 200, description = "`ok`", content_type = "text/plain", body = String)))]
+pub async fn startupz() -> &'static str {
+    "ok\n"
 }
 
 /// Returns 200 while the process is alive.
@@ -122,8 +128,8 @@ async fn super_checks(app: &App) -> Result<Vec<Check>, Problem> {
         return Ok(vec![check("in_group", Some(why.to_string()))]);
     }
     if part.group.replica().is_none() {
-        let why = "this super has not joined a group yet: run the `pingward cluster add` command from its log on a \
-                   super of the group";
+        let why = "this super has not joined a group yet: its log says what it waits for, such as a \
+                   `pingward cluster add` on a super of the group";
         return Ok(vec![check("in_group", Some(why.into()))]);
     }
     let alerts = part.alerts.clone();

@@ -12,10 +12,8 @@ use utoipa::openapi::{ObjectBuilder, RefOr, Required};
 
 use kernel::features::FeatureLevel;
 use kernel::id::Digest;
-use kernel::state::State as Cluster;
 
 use super::App;
-use super::response::Freshness;
 use crate::problem::{Code, Problem};
 
 /// Name of the header.
@@ -66,14 +64,7 @@ impl IdempotencyKey {
 /// # Errors
 /// `keys_unsupported`, or no leader can be reached.
 pub async fn require_support(app: &App) -> Result<(), Problem> {
-    let supports_keys = |state: &Cluster| state.has_level(FeatureLevel::TWO);
-    // A feature level never falls, so an old state can confirm it.
-    if app.read(Freshness::LOCAL, supports_keys).await?.body
-        || app.read(app.await_linearizable().await?, supports_keys).await?.body
-    {
-        return Ok(());
-    }
-    Err(Problem::of(Code::KeysUnsupported))
+    app.require_level(FeatureLevel::TWO, Code::KeysUnsupported).await
 }
 
 /// Adds the header to the description of a route.

@@ -45,6 +45,7 @@ mod operate;
 mod owner;
 mod paging;
 mod period;
+mod permits;
 mod policies;
 mod profile;
 mod queue;
@@ -76,6 +77,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
+use kernel::features::FeatureLevel;
 use kernel::state::State;
 use store::{Store, StoreError};
 use utoipa::openapi::OpenApi;
@@ -225,8 +227,11 @@ fn routes() -> OpenApiRouter<App> {
         .routes(routes!(profile::record_profile))
         .routes(routes!(cluster::remove))
         .routes(routes!(cluster::promote))
+        .routes(routes!(permits::list_permits, permits::issue_permit))
+        .routes(routes!(permits::revoke_permit))
         .routes(routes!(events::events))
         .routes(routes!(health::problems))
+        .routes(routes!(health::startupz))
         .routes(routes!(health::livez))
         .routes(routes!(health::readyz))
         .routes(routes!(metrics::metrics))
@@ -282,6 +287,15 @@ impl App {
         let waited = tokio::time::timeout(self.inner.response_timeout / 6, waiting).await;
         waited.unwrap_or(Err(GroupError::NoLeader))?;
         Ok(Freshness::LINEARIZABLE)
+    }
+
+    /// Fails with `code` unless all supers support a feature level. An older one could not apply the log entry.
+    async fn require_level(&self, level: FeatureLevel, code: Code) -> Result<(), Problem> {
+        let has_level = move |state: &State| state.has_level(level);
+        // A feature level never falls, so an old state can confirm it.
+        let is_supported = self.read(Freshness::LOCAL, has_level).await?.body
+            || self.read(self.await_linearizable().await?, has_level).await?.body;
+        if is_supported { Ok(()) } else { Err(Problem::of(code)) }
     }
 
     /// Reads a few rows of the state. This runs on a blocking thread, because a commit locks the state until its data

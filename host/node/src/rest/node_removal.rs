@@ -13,7 +13,7 @@ use kernel::state::State as Cluster;
 use super::App;
 use super::input::{JsonBody, PathParam};
 use super::operate::{Changed, Reason, apply_change};
-use super::response::{ChangeResponse, Freshness};
+use super::response::ChangeResponse;
 use super::tag::ChangeAuthor;
 use crate::problem::{Code, Problem};
 
@@ -29,7 +29,7 @@ pub async fn remove(
     PathParam(node): PathParam<NodeId>,
     JsonBody(body): JsonBody<Reason>,
 ) -> Result<ChangeResponse<Changed>, Problem> {
-    require_support(&app).await?;
+    app.require_level(FeatureLevel::TWO, Code::Unsupported).await?;
     apply_change(&app, by, body.reason, Operation::RemoveMember(node)).await
 }
 
@@ -71,23 +71,11 @@ pub async fn remove_absent(
     let removed = if body.dry_run {
         0
     } else {
-        require_support(&app).await?;
+        app.require_level(FeatureLevel::TWO, Code::Unsupported).await?;
         let operation = Operation::RemoveAbsentMembers { days };
         apply_change(&app, by, body.reason, operation).await?.1.changed
     };
     let count = move |state: &Cluster| state.absent_members(days).count() as u64;
     let remaining = app.read_limited(app.await_linearizable().await?, &app.capacity.lists, count).await?.body;
     Ok(ChangeResponse(StatusCode::OK, Removed { removed, remaining }))
-}
-
-/// Checks that all supers know these operations. A super of an older release could not apply the log entry.
-async fn require_support(app: &App) -> Result<(), Problem> {
-    let is_supported = |state: &Cluster| state.has_level(FeatureLevel::TWO);
-    // A feature level never falls, so an old state can confirm it.
-    if app.read(Freshness::LOCAL, is_supported).await?.body
-        || app.read(app.await_linearizable().await?, is_supported).await?.body
-    {
-        return Ok(());
-    }
-    Err(Problem::of(Code::Unsupported))
 }

@@ -1,8 +1,8 @@
 //! Serves the REST address as soon as it is bound, even while the node is starting.
 //!
 //! A start can take minutes, because the node compiles policies or looks for a bootstrap node. Meanwhile, `/livez`
-//! reports that the process is alive, and `/readyz` reports what the start waits for. All other requests wait until the
-//! node has started, for at most 30 s.
+//! reports that the process is alive, and `/readyz` and `/startupz` report what the start waits for. All other requests
+//! wait until the node has started, for at most 30 s.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -59,7 +59,7 @@ impl StartupRouter {
         if self.inner.routes.get().is_none() {
             match request.uri().path() {
                 "/livez" => return super::health::livez().await.into_response(),
-                "/readyz" => return self.starting(),
+                "/readyz" | "/startupz" => return self.starting(),
                 _ => {}
             }
         }
@@ -94,6 +94,7 @@ mod tests {
     async fn a_starting_node_is_alive_but_not_ready_and_delays_other_requests() {
         let router = StartupRouter::default();
         assert_eq!(ask(&router, "/livez").await, StatusCode::OK);
+        assert_eq!(ask(&router, "/startupz").await, StatusCode::SERVICE_UNAVAILABLE);
         assert_eq!(ask(&router, "/readyz").await, StatusCode::SERVICE_UNAVAILABLE);
         assert_eq!(
             ask(&router, "/v1/status").await,

@@ -69,6 +69,8 @@ pub struct Status {
 pub struct GroupStatus {
     /// `disk`, or `memory` if no data survives a restart.
     pub storage: &'static str,
+    /// The version of the rules and of the stored data. It rises when all supers run a release that supports it.
+    pub feature_level: u32,
     /// The current Raft term.
     pub term: u64,
     /// Time of the last settlement, ms since 1970; null before the first.
@@ -207,6 +209,7 @@ pub async fn status(State(app): State<App>, QueryParams(_): QueryParams<StatusQu
                     suspect: settled.map(|_| meta.suspect),
                     group: Some(GroupStatus {
                         storage: if in_memory { "memory" } else { "disk" },
+                        feature_level: meta.level.0,
                         term: meta.term.0,
                         settled_ms: settled.map(|_| meta.settled_ms),
                         suspect_rounds: meta.suspect_rounds,

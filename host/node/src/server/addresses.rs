@@ -1,7 +1,7 @@
 //! Determines the address of a super, the other supers, and whether an empty super may create a cluster.
 //!
-//! An empty super that creates a second cluster splits the network. It may create one only if its config names no other
-//! super, and no file beside its key names a cluster.
+//! An empty super that creates a second cluster splits the network. It may create one only if no other super of its config
+//! can have a cluster, and no file beside its key names a cluster.
 
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
@@ -10,20 +10,25 @@ use anyhow::bail;
 use kernel::id::NodeId;
 
 use crate::config::{Config, PeerAddress};
+use crate::dial::host_port;
 use crate::files;
 use crate::group::Group;
+use crate::joining::applicant::others_are_empty;
+use crate::keys::NodeKey;
 
 /// The address at which others reach this super, and the other supers in its config.
 pub(super) struct SuperAddresses {
     pub(super) address: String,
     pub(super) others: Vec<PeerAddress>,
+    /// Whether the config names this super before all others.
+    is_first: bool,
 }
 
 impl SuperAddresses {
     pub(super) async fn of(config: &Config, node: NodeId, grpc: SocketAddr) -> Self {
-        let (mut others, mut own) = (Vec::new(), None);
+        let (mut others, mut own) = (Vec::new(), config.advertise.as_ref().map(host_port));
         for address in &config.supers {
-            if is_own_address(address, node, grpc).await {
+            if config.advertise.as_ref() == Some(address) || is_own_address(address, node, grpc).await {
                 own.get_or_insert_with(|| PeerAddress { key: None, ..address.clone() }.to_string());
             } else {
                 others.push(address.clone());
@@ -32,15 +37,21 @@ impl SuperAddresses {
         if own.is_none() && grpc.ip().is_unspecified() {
             tracing::warn!(
                 %grpc,
-                "other nodes cannot use the address on which this super listens. Add its public address to \
-                 cluster.supers, with this super's key if no interface of this machine has that address"
+                "other nodes cannot use the address on which this super listens. Set listen.advertise to its \
+                 public address"
             );
         }
-        Self { address: own.unwrap_or_else(|| grpc.to_string()), others }
+        let is_first = config.supers.first() != others.first();
+        Self { address: own.unwrap_or_else(|| grpc.to_string()), others, is_first }
     }
 
-    /// Whether the config names no other super. Only then may an empty super create a cluster: one that lost its disk
-    /// must not create a second one. See `protocol.md#identity`.
+    /// Whether this super, which is empty, may create a cluster. One that lost its disk must not create a second one.
+    /// With `cluster.auto_join`, this waits for the other supers. See `protocol.md#identity`.
+    pub(super) async fn may_create_cluster(&self, config: &Config, key: &NodeKey) -> bool {
+        self.is_alone() || config.auto_join && self.is_first && others_are_empty(key, &self.others).await
+    }
+
+    /// Whether the config names no other super.
     pub(super) const fn is_alone(&self) -> bool {
         self.others.is_empty()
     }
@@ -101,6 +112,14 @@ pub(super) async fn is_own_address(address: &PeerAddress, node: NodeId, grpc: So
         }
     };
     resolved.any(|to| is_local_ip(to.ip(), &interfaces))
+}
+
+/// The IPv4 address of this machine, if it has exactly one that other machines can use.
+#[must_use]
+pub fn only_ip() -> Option<IpAddr> {
+    let interfaces = if_addrs::get_if_addrs().ok()?;
+    let mut usable = interfaces.iter().filter(|it| it.ip().is_ipv4() && !it.is_loopback() && !it.is_link_local());
+    usable.next().filter(|_| usable.next().is_none()).map(if_addrs::Interface::ip)
 }
 
 /// Whether an address belongs to this machine. Binding it proves nothing: with `ip_nonlocal_bind` a process can bind

@@ -8,18 +8,16 @@ use std::time::Duration;
 use anyhow::bail;
 use kernel::command::{CreateCluster, Super};
 use kernel::decide::Slot;
-use kernel::id::{ClusterId, Digest, Genesis, NodeId};
-use kernel::outcome::ClusterEvent;
-use kernel::round::cause;
+use kernel::id::{ClusterId, Genesis, NodeId};
+use kernel::permits::TrustedRole;
 use kernel::state::State;
 use raft::Roster as _;
 use store::{Store, StoreError};
-use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::{mpsc, watch};
-use tokio_util::sync::CancellationToken;
 
 use super::addresses::{self, ClusterMarker, SuperAddresses};
-use super::{Base, Node, StartOptions, bind, infallible, super_part};
+use super::cluster_events::publish_cluster_events;
+use super::{Base, Node, StartOptions, bind, infallible, run_until, super_part};
 use crate::alerts::Alerts;
 use crate::announce::{self, AnnouncedNodes};
 use crate::config::{Config, ConfigError, PeerAddress, Storage, parse_address};
@@ -29,10 +27,11 @@ use crate::early_warnings;
 use crate::events::Events;
 use crate::group::{self, Disks, Group, GroupSetup, StartError, SuperConnector};
 use crate::grpc::{NodeServices, SuperServices, rounds};
+use crate::joining::applicant::Application;
+use crate::joining::service::{self as setup, ListedNodes};
 use crate::known_peers::KnownPeers;
 use crate::listen::Gate;
 use crate::mailbox::RoundMessage;
-use crate::metrics::{SuperMetrics, cause_names};
 use crate::policy_manager::{PolicyManager, ProposalResult, ReloadResult};
 use crate::records::hub::Hub;
 use crate::records::ordering::RecordOrderer;
@@ -40,7 +39,6 @@ use crate::records::super_streams::Dialer;
 use crate::roles::peers::Peers;
 use crate::roles::supernode::{PingOrder, Supernode, SupernodeParts};
 use crate::shadow::{self, Shadows};
-use crate::text::capture_hint;
 use crate::{disk_space, grpc, notify, policy_compiler, statements, tls};
 
 /// Maximum number of followers' messages that wait for the super's loop. If there are more, the streams wait.
@@ -68,12 +66,15 @@ pub(super) async fn start(base: Base, options: StartOptions) -> anyhow::Result<N
     let node = base.key.id();
     let is_empty = !store.load()?.is_created();
     let addresses = SuperAddresses::of(config, node, grpc_address).await;
-    if is_empty && addresses.is_alone() && !config.missing_components.is_empty() {
+    base.startup_router.set_waiting_for("the super waits until all supers in cluster.supers answer");
+    let creates_cluster = is_empty && addresses.may_create_cluster(config, &base.key).await;
+    base.startup_router.set_waiting_for("the super is opening its log");
+    if creates_cluster && !config.missing_components.is_empty() {
         return Err(ConfigError::new(config.missing_components.clone()).into());
     }
     let has_marker = base.has_folder && !in_memory;
     let marker = has_marker.then(|| ClusterMarker::beside(&config.key_file));
-    if let Some(marker) = marker.as_ref().filter(|_| is_empty && addresses.is_alone()) {
+    if let Some(marker) = marker.as_ref().filter(|_| creates_cluster) {
         marker.check_unused(&config.data_dir)?;
     }
     let connector = SuperConnector::new(base.key.clone(), &config.supers, options.network_faults.clone());
@@ -82,7 +83,7 @@ pub(super) async fn start(base: Base, options: StartOptions) -> anyhow::Result<N
         store: Arc::clone(&store),
         is_empty,
         create_cluster: new_cluster(config, node, &addresses.address)?,
-        may_create_cluster: addresses.is_alone(),
+        may_create_cluster: creates_cluster,
         connector: connector.clone(),
         heartbeat: Duration::from_millis(config.heartbeat_ms),
         metrics: Arc::clone(&base.metrics.supernode),
@@ -117,6 +118,7 @@ pub(super) async fn start(base: Base, options: StartOptions) -> anyhow::Result<N
         metrics: Arc::clone(&base.metrics.supernode),
         shadows: shadows.clone(),
     });
+    let listed = ListedNodes::default();
     let context = base.context(
         events.clone(),
         Part::Super(SuperPart {
@@ -133,6 +135,7 @@ pub(super) async fn start(base: Base, options: StartOptions) -> anyhow::Result<N
             audit_reports,
             alerts: alerts.clone(),
             key: Arc::new(base.key.clone()),
+            listed: listed.clone(),
             in_memory,
         }),
     );
@@ -169,7 +172,8 @@ pub(super) async fn start(base: Base, options: StartOptions) -> anyhow::Result<N
     let records = grpc::records::server(record_orderer, hub, group.clone(), Arc::new(base.key.clone()), announced);
     let clock = group.clone();
     let services = NodeServices::of_super(mailbox_tx, Some(records)).with_time(move || clock.now_ms());
-    let services = NodeServices { statements: Some(statements), ..services };
+    let setup = Some(setup::server(group.clone(), connector.clone(), listed));
+    let services = NodeServices { statements: Some(statements), setup, ..services };
     let served = grpc::serve(
         grpc,
         Arc::clone(&gate),
@@ -186,6 +190,13 @@ pub(super) async fn start(base: Base, options: StartOptions) -> anyhow::Result<N
             "learning keys",
             run_until(draining.clone(), connector.clone().learn_keys(Arc::new(known), without_key)),
         );
+    }
+    let application = Application::of(config, &base.key, TrustedRole::Super, addresses.address.clone());
+    let waits_for_operator = application.is_none();
+    if let Some(application) = application {
+        let applying =
+            application.run(KnownPeers::read_only(&config.data_dir), addresses.others.clone(), Some(group.clone()));
+        base.tasks.spawn_connection("asking to join", run_until(draining.clone(), applying));
     }
 
     let dialer =
@@ -242,7 +253,9 @@ pub(super) async fn start(base: Base, options: StartOptions) -> anyhow::Result<N
         tasks.spawn("preparing policies", startup.policies.run(draining));
         tasks.spawn("the super's loop", Box::pin(supernode.run()));
     } else {
-        addresses.log_waiting(config, node);
+        if waits_for_operator {
+            addresses.log_waiting(config, node);
+        }
         let (config, joining_tasks) = (config.clone(), tasks.clone());
         base.open_rest_routes(&context)?;
         tasks.spawn("joining", async move {
@@ -292,6 +305,7 @@ impl Startup {
         let reload = self.policies.apply_file(config).await?;
         check_founder_policies(&self.group, &reload)?;
         self.update_own_address().await;
+        super_part(&self.context)?.listed.set(config);
         if self.is_alone {
             addresses::warn_missing_supers(&self.group, self.context.node);
         }
@@ -339,13 +353,6 @@ fn super_services(
         rounds: rounds::server(super_messages_tx),
         is_super: Arc::new(move |key| connector.admits(key) || members.has_member(key)),
         stop: group.stopped(),
-    }
-}
-
-async fn run_until(stop: CancellationToken, work: impl Future<Output = ()>) {
-    tokio::select! {
-        () = stop.cancelled() => {}
-        () = work => {}
     }
 }
 
@@ -422,123 +429,4 @@ fn log_start(
         );
     }
     Ok(())
-}
-
-/// Publishes the cluster's events in the node's event stream, and counts them in the metrics.
-async fn publish_cluster_events(group: Group, events: Events, metrics: Arc<SuperMetrics>, draining: CancellationToken) {
-    let mut cluster_events = group.events();
-    let mut causes = 0;
-    loop {
-        let event = tokio::select! {
-            () = draining.cancelled() => return,
-            event = cluster_events.recv() => event,
-        };
-        match event {
-            Ok(event) => {
-                if let ClusterEvent::Round(record) = &*event {
-                    causes = record.guard_result.causes;
-                }
-                if let ClusterEvent::AskOperator { round, rounds } = &*event {
-                    let causes_text = cause_names(causes).collect::<Vec<_>>().join(", ");
-                    tracing::warn!(
-                        round = round.0,
-                        causes = causes_text,
-                        "{rounds} suspect rounds in a row: {}",
-                        suspect_hint(causes)
-                    );
-                }
-                count_cluster_event(&event, &metrics);
-                group.read(|state| events.publish_cluster_event(&event, state));
-            }
-            Err(RecvError::Lagged(missed)) => {
-                tracing::warn!(missed, "some events were not published; the history contains them")
-            }
-            Err(RecvError::Closed) => return,
-        }
-    }
-}
-
-fn count_cluster_event(event: &ClusterEvent, metrics: &SuperMetrics) {
-    match event {
-        ClusterEvent::Round(record) => {
-            metrics.count_round(record.guard_result.causes);
-            for (kind, decisions) in [("held", record.held), ("deferred", record.deferred), ("clamped", record.clamped)]
-            {
-                metrics.count_limited_decisions(kind, decisions);
-            }
-            for slot in &record.slots {
-                if slot.called {
-                    metrics.count_policy_call(slot.slot, slot.fuel);
-                }
-                if let Some(fault) = &slot.fault {
-                    metrics.count_policy_fault(slot.slot, fault.kind);
-                    let policy = slot.policy.as_ref().map(Digest::to_string).unwrap_or_default();
-                    let hint = capture_hint(slot.slot, record.round);
-                    tracing::warn!(
-                        slot = slot.slot.name(),
-                        round = record.round.0,
-                        policy,
-                        kind = fault.kind.name(),
-                        fault.message,
-                        hint,
-                        "policy failed; using the neutral decision for this round"
-                    );
-                }
-            }
-            let (up, down, unknown) = record.counts;
-            metrics.record_presence(up, down, unknown);
-            let suspect = record.guard_result.is_suspect();
-            tracing::debug!(
-                round = record.round.0,
-                up,
-                down,
-                unknown,
-                suspect,
-                issued = record.issued.0,
-                "round settled"
-            );
-        }
-        ClusterEvent::Moved(moved) => {
-            metrics.count_standing_change(moved.to);
-            tracing::info!(
-                node = %moved.node, round = moved.round.0, from = moved.from.name(), to = moved.to.name(),
-                until = moved.until.map(|until| until.0), reason = moved.reason, "standing changed"
-            );
-        }
-        ClusterEvent::Policy { slot, policy, kind, round, detail } => {
-            let policy = policy.as_ref().map_or_else(|| "none".to_owned(), Digest::to_string);
-            tracing::info!(slot = slot.name(), policy, what = kind, round = round.0, detail, "policy event");
-        }
-        ClusterEvent::Changed(change) => {
-            tracing::info!(
-                what = change.subject,
-                from = change.from,
-                to = change.to,
-                reason = change.reason,
-                "cluster changed"
-            );
-        }
-        ClusterEvent::Validators { version } => tracing::info!(version, "the set of validators changed"),
-        ClusterEvent::AskOperator { .. }
-        | ClusterEvent::Owner { .. }
-        | ClusterEvent::Claimed { .. }
-        | ClusterEvent::Leader { .. }
-        | ClusterEvent::Disconnect(_)
-        | ClusterEvent::Ordered(_)
-        | ClusterEvent::Sealed(_) => {}
-    }
-}
-
-/// A remedy for suspect rounds, by the cause of the last one.
-const fn suspect_hint(causes: u8) -> &'static str {
-    if causes & cause::MISSING != 0 {
-        "many nodes are missing. If they are really gone, run `pingward rounds accept`"
-    } else if causes & cause::LAG != 0 {
-        "this machine is too slow for its rounds. Give it more CPU time, or make rounds longer with `pingward cluster \
-         set round.interval_ms`"
-    } else if causes & cause::DISAGREEMENT != 0 {
-        "the supers reach different nodes. Check the network between the supers and the nodes"
-    } else {
-        "the leader changes in each round. `pingward cluster members` shows which supers answer"
-    }
 }

@@ -5,16 +5,18 @@ use std::sync::Arc;
 
 use anyhow::{Context as _, bail};
 use kernel::id::{ClusterId, RoundId};
+use kernel::permits::TrustedRole;
 use store::Disk;
 use store::Records;
 use tokio::sync::{Notify, watch};
 
-use super::{Base, Node, StartOptions, bind, infallible};
+use super::{Base, Node, StartOptions, bind, infallible, run_until};
 use crate::announce;
 use crate::config::{PeerAddress, Storage};
 use crate::context::{Part, RecordsPart, ValidatorPart};
 use crate::events::Events;
 use crate::grpc::NodeServices;
+use crate::joining::applicant::Application;
 use crate::known_peers::KnownPeers;
 use crate::listen::Gate;
 use crate::records::archive::{self, Archive};
@@ -162,6 +164,12 @@ pub(super) async fn start(base: Base, options: StartOptions) -> anyhow::Result<N
     let services = NodeServices::of_validator(record_service);
     let served = grpc::serve(listener, gate, tls::server_config(&base.key)?, services, None, draining.clone());
     tasks.spawn("gRPC", infallible(served));
+    let address = config.advertise.as_ref().map_or_else(|| grpc_address.to_string(), ToString::to_string);
+    if let Some(application) = Application::of(config, &base.key, TrustedRole::Validator, address) {
+        let in_directory = directory_cache.directory().borrow().as_ref().map(|directory| directory.super_addresses());
+        let supers = config.supers.iter().cloned().chain(in_directory.unwrap_or_default()).collect();
+        tasks.spawn_connection("asking to join", run_until(draining.clone(), application.run(known, supers, None)));
+    }
 
     let (node, rest) = (base.key.id(), base.rest_address);
     let events = Events::new(now_ms());

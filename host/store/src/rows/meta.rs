@@ -131,6 +131,7 @@ mod tests {
             holdings_digest: None,
             statement: None,
             calendar: None,
+            permits: None,
         }
     }
 

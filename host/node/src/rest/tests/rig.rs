@@ -319,6 +319,7 @@ pub fn super_context(
         events: Events::new(RUN),
         public_addresses: false,
         part: Part::Super(SuperPart {
+            listed: Default::default(),
             policies: PolicyManager::new(group.clone(), node, policy::Engine::new().unwrap()),
             shadows: Shadows::default(),
             warnings: watch::channel(Arc::default()).1,

@@ -1,0 +1,74 @@
+//! Checks the modes and owners of a node's key, data folder and admin token.
+
+use std::os::unix::fs::MetadataExt as _;
+use std::path::Path;
+
+use node::config::Config;
+use node::keys::{self, KeyError, NodeKey};
+use node::rest::access::TOKEN_FILE;
+use rustix::fs::{Access, access};
+
+use super::Finding;
+
+pub(super) fn check(config: &Config) -> Vec<Finding> {
+    let token = config.data_dir.join(TOKEN_FILE);
+    let token = open_mode(&token).map(|mode| not_private("token", &token, mode, 0o600));
+    [check_key(config), check_data(&config.data_dir)].into_iter().chain(token).collect()
+}
+
+fn check_key(config: &Config) -> Finding {
+    let file = &config.key_file;
+    match NodeKey::load(file) {
+        Ok(key) => Finding::ok("key", key.id().to_string()),
+        Err(KeyError::FileNotPrivate { mode, .. }) => not_private("key", file, mode, 0o600),
+        Err(_) if matches!(file.try_exists(), Ok(false)) && !keys::has_node_data(&config.data_dir) => {
+            Finding::ok("key", "the first start creates it")
+        }
+        Err(error) => Finding { hint: None, ..Finding::problem("key", error.to_string(), "") },
+    }
+}
+
+fn check_data(folder: &Path) -> Finding {
+    let existing = existing_folder(folder);
+    if let Err(error) = access(existing, Access::WRITE_OK) {
+        let detail = format!("cannot write to {}: {error}", existing.display());
+        return Finding::problem("data", detail, "run as the node's user, or correct node.data_dir");
+    }
+    let Ok(entries) = folder.read_dir() else { return Finding::ok("data", "the first start creates the folder") };
+    let entries: Vec<_> = entries.flatten().collect();
+    if let Some(mode) = open_mode(folder).filter(|_| !entries.is_empty()) {
+        let finding = not_private("data", folder, mode, 0o700);
+        // A folder such as /tmp must keep its mode.
+        let is_ours = keys::has_node_data(folder) || folder.join(TOKEN_FILE).exists();
+        let hint = Some("set node.data_dir to a folder that does not exist yet".into());
+        return if is_ours { finding } else { Finding { repair: None, hint, ..finding } };
+    }
+    // A start or a restore with sudo leaves files that the service cannot open.
+    let owner = folder.metadata().map_or(0, |metadata| metadata.uid());
+    let is_foreign =
+        |entry: &&std::fs::DirEntry| entry.metadata().is_ok_and(|file| file.is_file() && file.uid() != owner);
+    match entries.iter().find(is_foreign).filter(|_| owner != 0) {
+        Some(entry) => Finding::problem(
+            "data",
+            format!("{} belongs to another user than its folder", entry.path().display()),
+            format!("run as root: chown -R {owner} {}", folder.display()),
+        ),
+        None => Finding::ok("data", format!("{} is private and writable", folder.display())),
+    }
+}
+
+/// The folder itself, or the one in which it will be created.
+pub(super) fn existing_folder(folder: &Path) -> &Path {
+    folder.ancestors().find(|folder| folder.is_dir()).unwrap_or(Path::new("."))
+}
+
+/// The mode of a file, if it gives access to other users.
+fn open_mode(path: &Path) -> Option<u32> {
+    path.metadata().ok().map(|metadata| metadata.mode() & 0o777).filter(|mode| mode & 0o077 != 0)
+}
+
+fn not_private(check: &'static str, path: &Path, mode: u32, wanted: u32) -> Finding {
+    let detail = format!("other users can access {} (mode {mode:04o})", path.display());
+    let hint = format!("add --fix, which runs: chmod {wanted:o} {}", path.display());
+    Finding { repair: Some((path.into(), wanted)), ..Finding::problem(check, detail, hint) }
+}

@@ -1,0 +1,138 @@
+//! Passes the events of the cluster to a super's event stream, metrics and log.
+
+use std::sync::Arc;
+
+use kernel::id::Digest;
+use kernel::outcome::ClusterEvent;
+use kernel::round::cause;
+use tokio::sync::broadcast::error::RecvError;
+use tokio_util::sync::CancellationToken;
+
+use crate::events::Events;
+use crate::group::Group;
+use crate::metrics::{SuperMetrics, cause_names};
+use crate::text::capture_hint;
+
+/// Publishes the cluster's events in the node's event stream, and counts them in the metrics.
+pub(super) async fn publish_cluster_events(
+    group: Group,
+    events: Events,
+    metrics: Arc<SuperMetrics>,
+    draining: CancellationToken,
+) {
+    let mut cluster_events = group.events();
+    let mut causes = 0;
+    loop {
+        let event = tokio::select! {
+            () = draining.cancelled() => return,
+            event = cluster_events.recv() => event,
+        };
+        match event {
+            Ok(event) => {
+                if let ClusterEvent::Round(record) = &*event {
+                    causes = record.guard_result.causes;
+                }
+                if let ClusterEvent::AskOperator { round, rounds } = &*event {
+                    let causes_text = cause_names(causes).collect::<Vec<_>>().join(", ");
+                    tracing::warn!(
+                        round = round.0,
+                        causes = causes_text,
+                        "{rounds} suspect rounds in a row: {}",
+                        suspect_hint(causes)
+                    );
+                }
+                count_cluster_event(&event, &metrics);
+                group.read(|state| events.publish_cluster_event(&event, state));
+            }
+            Err(RecvError::Lagged(missed)) => {
+                tracing::warn!(missed, "some events were not published; the history contains them")
+            }
+            Err(RecvError::Closed) => return,
+        }
+    }
+}
+
+fn count_cluster_event(event: &ClusterEvent, metrics: &SuperMetrics) {
+    match event {
+        ClusterEvent::Round(record) => {
+            metrics.count_round(record.guard_result.causes);
+            for (kind, decisions) in [("held", record.held), ("deferred", record.deferred), ("clamped", record.clamped)]
+            {
+                metrics.count_limited_decisions(kind, decisions);
+            }
+            for slot in &record.slots {
+                if slot.called {
+                    metrics.count_policy_call(slot.slot, slot.fuel);
+                }
+                if let Some(fault) = &slot.fault {
+                    metrics.count_policy_fault(slot.slot, fault.kind);
+                    let policy = slot.policy.as_ref().map(Digest::to_string).unwrap_or_default();
+                    let hint = capture_hint(slot.slot, record.round);
+                    tracing::warn!(
+                        slot = slot.slot.name(),
+                        round = record.round.0,
+                        policy,
+                        kind = fault.kind.name(),
+                        fault.message,
+                        hint,
+                        "policy failed; using the neutral decision for this round"
+                    );
+                }
+            }
+            let (up, down, unknown) = record.counts;
+            metrics.record_presence(up, down, unknown);
+            let suspect = record.guard_result.is_suspect();
+            tracing::debug!(
+                round = record.round.0,
+                up,
+                down,
+                unknown,
+                suspect,
+                issued = record.issued.0,
+                "round settled"
+            );
+        }
+        ClusterEvent::Moved(moved) => {
+            metrics.count_standing_change(moved.to);
+            tracing::info!(
+                node = %moved.node, round = moved.round.0, from = moved.from.name(), to = moved.to.name(),
+                until = moved.until.map(|until| until.0), reason = moved.reason, "standing changed"
+            );
+        }
+        ClusterEvent::Policy { slot, policy, kind, round, detail } => {
+            let policy = policy.as_ref().map_or_else(|| "none".to_owned(), Digest::to_string);
+            tracing::info!(slot = slot.name(), policy, what = kind, round = round.0, detail, "policy event");
+        }
+        ClusterEvent::Changed(change) => {
+            tracing::info!(
+                what = change.subject,
+                from = change.from,
+                to = change.to,
+                reason = change.reason,
+                "cluster changed"
+            );
+        }
+        ClusterEvent::Validators { version } => tracing::info!(version, "the set of validators changed"),
+        ClusterEvent::AskOperator { .. }
+        | ClusterEvent::Owner { .. }
+        | ClusterEvent::Claimed { .. }
+        | ClusterEvent::Leader { .. }
+        | ClusterEvent::Disconnect(_)
+        | ClusterEvent::Ordered(_)
+        | ClusterEvent::Sealed(_) => {}
+    }
+}
+
+/// A remedy for suspect rounds, by the cause of the last one.
+const fn suspect_hint(causes: u8) -> &'static str {
+    if causes & cause::MISSING != 0 {
+        "many nodes are missing. If they are really gone, run `pingward rounds accept`"
+    } else if causes & cause::LAG != 0 {
+        "this machine is too slow for its rounds. Give it more CPU time, or make rounds longer with `pingward cluster \
+         set round.interval_ms`"
+    } else if causes & cause::DISAGREEMENT != 0 {
+        "the supers reach different nodes. Check the network between the supers and the nodes"
+    } else {
+        "the leader changes in each round. `pingward cluster members` shows which supers answer"
+    }
+}

@@ -1,0 +1,88 @@
+//! Nodes of every role join with one command, and `doctor` finds what keeps a node from working.
+
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::Path;
+
+use crate::support::{Process, Site, find_member, free_port, get, run, run_err, run_ok, try_get, until};
+
+fn address() -> String {
+    format!("127.0.0.1:{}", free_port())
+}
+
+fn join(folder: &Path, name: &str, token: &str, more: &[&str]) -> Process {
+    Process::start(name, folder, &[&["join", token, "--dir", name, "--rest", &address()], more].concat())
+}
+
+#[test]
+fn each_role_joins_with_a_token_and_a_permit_works_once() {
+    let folder = tempfile::tempdir().unwrap();
+    let folder = folder.path();
+    let site = Site::of_super(folder, "super-1", 500, "");
+    let _first = site.start();
+    let token = |arguments: &[&str]| site.run_ok(&[&["token", "create"], arguments].concat());
+    let refusal = |token: &str| run_err(folder, &["join", token, "--dir", "refused", "--no-run"]).1;
+
+    let _follower = join(folder, "anna", &token(&["follower"]), &[]);
+    // An address at which the supers cannot reach the node does not cost the token.
+    let for_validator = token(&["validator"]);
+    let hidden = join(folder, "hidden", &for_validator, &["--grpc", &address(), "--advertise", &address()]);
+    hidden.wait_for_line("the failed call back", |line| line.contains("cannot reach this node at"));
+    let report = String::from_utf8(run(folder, &["doctor", "--config", "hidden/node.toml"]).stdout).unwrap();
+    assert!(report.contains("cannot reach this node at"), "{report}");
+    hidden.kill();
+    let validator = join(folder, "val", &for_validator, &["--grpc", &address()]);
+    validator.wait_for_line("the admission", |line| line.contains("has joined the cluster"));
+    assert!(get(&site.api, "/v1/validators").to_string().contains("\"val\""));
+
+    assert!(refusal(&for_validator).contains("was used already"));
+    assert!(refusal(&for_validator[..80]).contains("incomplete"));
+    let revoked = token(&["super"]);
+    site.run_ok(&["token", "revoke", &revoked]);
+    assert!(refusal(&revoked).contains("was revoked"));
+    assert!(!folder.join("refused").exists(), "a refused token leaves no files");
+
+    // The same command starts the node again.
+    validator.kill();
+    let _validator = join(folder, "val", &for_validator, &[]);
+    until("the validator", || run(&folder.join("val"), &["health"]).status.success().then_some(()));
+    until("points", || find_member(&site.api, "anna").filter(|member| member["earned"].as_i64() > Some(0)));
+
+    let _second = join(folder, "super-2", &token(&["super"]), &["--grpc", &address()]);
+    until("the second seat", || {
+        try_get(&site.api, "/v1/validators/keys").filter(|keys| keys["supers"][1]["name"] == "super-2")
+    });
+    until("the deletion of the secret", || (!folder.join("super-2/data/join.token").exists()).then_some(()));
+
+    // The validator has joined before the second super, and must find it when it leads.
+    let first = site.run_ok(&["key", "show"]);
+    site.run_ok(&["cluster", "remove", first.trim()]);
+    let second = run_ok(&folder.join("super-2"), &["key", "show"]);
+    let config = node::config::load(&folder.join("val/node.toml"), &[]).unwrap();
+    until("the new leader", || {
+        try_get(&config.rest.to_string(), "/v1/status").filter(|status| status["leader"] == second.trim())
+    });
+}
+
+#[test]
+fn init_asks_a_super_and_doctor_repairs_modes_after_showing_them() {
+    let folder = tempfile::tempdir().unwrap();
+    let (folder, grpc) = (folder.path(), address());
+    run_ok(folder, &["init", "--dir", "super-1", "--cluster", "north", "--grpc", &grpc, "--rest", &address()]);
+    assert_eq!(run_err(&folder.join("super-1"), &["health", "live"]).0, 1);
+    let _super = Process::start("super-1", &folder.join("super-1"), &["run"]);
+    until("the start", || run(&folder.join("super-1"), &["health", "started"]).status.success().then_some(()));
+
+    let own = address();
+    run_ok(folder, &["init", "--dir", "validator-1", "--super", &grpc, "--grpc", &own, "--rest", &address()]);
+    let (folder, key) = (folder.join("validator-1"), folder.join("validator-1/node.key"));
+    std::fs::set_permissions(&key, std::fs::Permissions::from_mode(0o644)).unwrap();
+    assert_eq!(run_err(&folder, &["doctor"]).0, 1);
+    assert_eq!(key.metadata().unwrap().permissions().mode() & 0o777, 0o644, "nothing changes without consent");
+    let repaired = run(&folder, &["doctor", "--fix"]);
+    let (report, notes) = (String::from_utf8_lossy(&repaired.stdout), String::from_utf8_lossy(&repaired.stderr));
+    assert!(repaired.status.success() && notes.contains("chmod 600 node.key"), "{notes}{report}");
+    assert!(
+        report.contains("a validator of `north`") && report.contains(&format!("reaches this node at {own}")),
+        "{report}"
+    );
+}

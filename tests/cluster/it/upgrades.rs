@@ -1,0 +1,82 @@
+//! A rolling upgrade from the release whose program `PINGWARD_OLD` names. `.ci/upgrade` builds the first release and
+//! runs this test. Without the variable, only `formats.rs` tests upgrades, with the data that earlier releases stored.
+
+use std::io::Write as _;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+
+use kernel::features::FeatureLevel;
+
+use crate::support::{Process, Site, find_member, get, last_round, program, run, try_get, until, wait_for_round};
+
+fn start(program: &Path, site: &Site) -> Process {
+    Process::spawn(&site.name, &site.folder, Command::new(program).arg("run"), Stdio::piped())
+}
+
+fn start_group(old: &Path, sites: &[Site; 3]) -> Vec<Process> {
+    let keys = sites.each_ref().map(|site| site.run_ok(&["key", "new"]).trim().to_owned());
+    let addresses: Vec<_> = keys.iter().zip(sites).map(|(key, site)| format!("{key}@{}", site.grpc)).collect();
+    let mut running = Vec::new();
+    for (at, site) in sites.iter().enumerate() {
+        let (file, named) = (site.folder.join("node.toml"), if at == 0 { &addresses[..1] } else { &addresses });
+        let text = std::fs::read_to_string(&file).unwrap();
+        std::fs::write(file, text.replace(&format!("[{:?}]", site.grpc), &format!("{named:?}\nheartbeat_ms = 200")))
+            .unwrap();
+        running.push(start(old, site));
+        until("the start", || try_get(&site.api, "/v1/problems"));
+        if at > 0 {
+            sites[0].run_ok(&["cluster", "add", &addresses[at]]);
+            until("the promotion", || {
+                run(&sites[0].folder, &["cluster", "promote", &keys[at]]).status.success().then_some(())
+            });
+        }
+    }
+    running
+}
+
+#[test]
+fn a_group_works_with_mixed_releases_and_changes_its_format_after_the_last_upgrade() {
+    let Some(old) = std::env::var_os("PINGWARD_OLD").map(PathBuf::from) else {
+        // The test harness would hide the output of `eprintln!`.
+        return writeln!(std::io::stderr(), "SKIPPED: the rolling upgrade needs an old program; run .ci/upgrade")
+            .unwrap();
+    };
+    let (folder, new) = (tempfile::tempdir().unwrap(), program());
+    let sites = ["super-0", "super-1", "super-2"].map(|name| Site::of_super(folder.path(), name, 1_000, ""));
+    let mut running = start_group(&old, &sites);
+    let _followers = [("old", &old), ("new", &new)]
+        .map(|(name, with)| start(with, &Site::of_follower(folder.path(), name, &sites[0])));
+    let mut replace = |at: usize, with: &Path| {
+        let api = &sites[at].api;
+        running.remove(at).stop();
+        running.insert(at, start(with, &sites[at]));
+        until("the restarted super", || try_get(api, "/readyz"));
+        wait_for_round(api, last_round(api) + 3);
+        for name in ["old", "new"] {
+            let earned = || find_member(api, name)?["earned"].as_i64();
+            let before = until("the follower", earned);
+            until("more points", || earned().filter(|now| *now > before));
+        }
+        get(api, "/v1/status")["feature_level"].as_u64()
+    };
+    let newest = Some(u64::from(FeatureLevel::NEWEST.0));
+    assert!(replace(2, &new) < newest);
+    assert!(replace(0, &new) < newest);
+    // While one super is old, an upgraded one can go back.
+    replace(0, &old);
+    replace(0, &new);
+    replace(1, &new);
+    let api = &sites[0].api;
+    until("the newest level", || {
+        try_get(api, "/v1/status").filter(|status| status["feature_level"].as_u64() == newest)
+    });
+    assert_eq!(get(api, "/v1/bans")["bans"], serde_json::json!([]));
+    assert!(sites[0].run_ok(&["audit"]).contains("confirmed: no"));
+
+    running.remove(0).stop();
+    let mut downgraded = start(&old, &sites[0]);
+    downgraded.wait_for_line("the reason", |line| line.contains("format") && line.contains(env!("CARGO_PKG_VERSION")));
+    assert_eq!(downgraded.wait_for_exit().code(), Some(1));
+    let _again = start(&new, &sites[0]);
+    until("the super after the refused downgrade", || try_get(api, "/readyz"));
+}
