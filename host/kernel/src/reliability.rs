@@ -75,18 +75,19 @@ impl Uptime {
 pub struct Tally {
     /// The presence in all trusted rounds of this hour after the first `since` ones.
     #[n(0)]
-    presence: Presence,
+    pub presence: Presence,
+    /// Number of trusted rounds of this hour before the presence last changed.
     #[n(1)]
-    since: u32,
+    pub since: u32,
     /// Number of those first rounds in which the member was up.
     #[n(2)]
-    up: u32,
+    pub up: u32,
     /// Number of those first rounds in which it was down.
     #[n(3)]
-    down: u32,
+    pub down: u32,
     /// Its last known presence in those first rounds.
     #[n(4)]
-    last_known: Presence,
+    pub last_known: Presence,
 }
 
 impl Tally {

@@ -245,11 +245,13 @@ impl Settle {
 
 /// Sorts a record's columns by member number. They were built in the order of the queue.
 fn sort_by_number(record: &mut RoundRecord) {
-    fn sorted<T: Copy>(column: &[T], order: &[usize]) -> Vec<T> {
-        order.iter().filter_map(|at| column.get(*at).copied()).collect()
+    fn sorted<T: Copy>(column: &[T], order: &[u64]) -> Vec<T> {
+        order.iter().filter_map(|at| column.get(*at as u32 as usize).copied()).collect()
     }
-    let mut order: Vec<usize> = (0..record.members.len()).collect();
-    order.sort_unstable_by_key(|at| record.members.get(*at).copied());
+    // Number and position are one integer, which is sorted much faster than a pair.
+    let mut order: Vec<u64> =
+        record.members.iter().zip(0..).map(|(number, at)| u64::from(number.0) << 32 | at).collect();
+    order.sort_unstable();
     record.members = sorted(&record.members, &order);
     record.presence = sorted(&record.presence, &order);
     record.points = sorted(&record.points, &order);

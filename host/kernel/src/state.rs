@@ -457,15 +457,14 @@ impl State {
         // Members are ordered by key, and blocks by number. If most members are needed, one pass over all of them is
         // much faster than a lookup of each.
         if wanted.len() * BLOCK_MEMBERS as usize >= self.members.len() {
-            let mut blocks: BTreeMap<_, Vec<_>> = wanted.iter().map(|block| (*block, Vec::new())).collect();
-            for member in self.members.values() {
-                let number = member.profile.number;
-                if let Some(rows) = blocks.get_mut(&(number.0 / BLOCK_MEMBERS)) {
-                    rows.push((number, member.hot.clone()));
-                }
-            }
-            blocks.values_mut().for_each(|rows| rows.sort_unstable_by_key(|(number, _)| *number));
-            return blocks;
+            // References are sorted, because the rows are large.
+            let mut all: Vec<_> = self.members.values().map(|member| (member.profile.number, &member.hot)).collect();
+            all.sort_unstable_by_key(|(number, _)| *number);
+            let rows_of = |block: u32| {
+                let [first, end] = [block, block + 1].map(|at| all.partition_point(|row| row.0.0 / BLOCK_MEMBERS < at));
+                all.get(first..end).unwrap_or_default().iter().map(|(number, hot)| (*number, (*hot).clone())).collect()
+            };
+            return wanted.iter().map(|block| (*block, rows_of(*block))).collect();
         }
         wanted.iter().map(|block| (*block, self.block(*block))).collect()
     }
