@@ -50,6 +50,7 @@
 //! From level 4 on:
 //!
 //! - Operators can issue permits, with which supers and validators join. See [`permits`](crate::permits).
+//! - The values of members that change in each round are stored as columns.
 
 use core::fmt;
 

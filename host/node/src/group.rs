@@ -5,6 +5,7 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use kernel::command::CreateCluster;
@@ -109,7 +110,7 @@ pub async fn open(setup: GroupSetup, tasks: &Tasks) -> Result<(Group, bool), Sta
         timing: Timing::from_heartbeat(heartbeat),
         log_retention: LogRetention::default(),
         blocking: BlockingMode::OnThreads,
-        watcher: Arc::new(CommitMetrics(metrics)),
+        watcher: Arc::new(CommitMetrics { metrics, commands_since_checkpoint: AtomicUsize::new(0) }),
         create_cluster,
         may_create_cluster,
     };
@@ -140,13 +141,20 @@ async fn supervise(group: Group, tasks: Tasks, folder: Option<PathBuf>) {
 }
 
 /// Records the duration and the size of commits in the metrics.
-struct CommitMetrics(Arc<SuperMetrics>);
+struct CommitMetrics {
+    metrics: Arc<SuperMetrics>,
+    commands_since_checkpoint: AtomicUsize,
+}
 
 impl Watcher for CommitMetrics {
     fn on_applied(&self, batch: &Batch) {
-        if batch.commands > 0 {
-            self.0.commit_seconds.observe(batch.duration.as_secs_f64());
-            self.0.commit_commands.observe(batch.commands as f64);
+        self.commands_since_checkpoint.fetch_add(batch.commands, Ordering::Relaxed);
+    }
+
+    fn on_checkpoint(&self, duration: Duration) {
+        if let commands @ 1.. = self.commands_since_checkpoint.swap(0, Ordering::Relaxed) {
+            self.metrics.commit_seconds.observe(duration.as_secs_f64());
+            self.metrics.commit_commands.observe(commands as f64);
         }
     }
 

@@ -5,6 +5,7 @@
 //! Invariants: a command is answered only when a majority has it on disk, and an unknown result is reported as unknown.
 //! A leader opens rounds only after it has applied an entry of its own term: by then it has every earlier settlement.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -28,6 +29,7 @@ use crate::introduce::Introducer;
 use crate::log::LogEnd;
 use crate::machine::Machine;
 use crate::network::{Calls, Network};
+use crate::propose::Forward;
 use crate::service::{self, Caller, RaftServer, Roster};
 use crate::start::{StartError, UnstartedReplica};
 use crate::time::ClusterClock;
@@ -35,6 +37,7 @@ use crate::types::{StoredMembership, Types};
 use crate::view::StateView;
 
 mod addresses;
+mod checkpoints;
 mod disk;
 mod exclusion;
 mod health;
@@ -66,6 +69,8 @@ pub(crate) struct Inner {
     pub(crate) spool_location: SpoolLocation,
     pub(crate) view: Arc<StateView>,
     pub(crate) calls: Calls,
+    /// Commands that are about to be forwarded together, by the replica id of their leader.
+    pub(crate) forwards: Mutex<BTreeMap<u64, Vec<Forward>>>,
     pub(crate) timing: Timing,
     pub(crate) blocking: BlockingMode,
     pub(crate) leadership: watch::Sender<Leadership>,
@@ -323,7 +328,7 @@ impl Core {
 
 impl Inner {
     /// Returns this replica's core if `id` is its own. The first message for an invited replica starts it.
-    pub(crate) async fn core_for(&self, caller: Caller, id: u64) -> Result<&Core, Status> {
+    pub(crate) async fn core_for(self: &Arc<Self>, caller: Caller, id: u64) -> Result<&Core, Status> {
         if self.stopping.is_cancelled() {
             return Err(Status::unavailable("this replica is stopping"));
         }
@@ -333,15 +338,17 @@ impl Inner {
         if !self.roster.admits(&caller.0) {
             return Err(Status::permission_denied(format!("{} is not among the supers that this one knows", caller.0)));
         }
-        let invited = self
-            .unstarted
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .as_ref()
-            .and_then(UnstartedReplica::invitation);
-        match invited {
+        let invited =
+            self.unstarted.lock().unwrap_or_else(PoisonError::into_inner).as_ref().map(UnstartedReplica::invitation);
+        match invited.ok_or_else(|| Status::unavailable("this replica is starting"))? {
             Some(invited) if invited.replica == id => {
-                self.start(&invited).await.map_err(|error| Status::unavailable(error.to_string()))
+                // The start has its own task. If it were dropped with the caller's request, its files would be gone.
+                let inner = Arc::clone(self);
+                let start = tokio::spawn(async move { inner.start(&invited).await.map(drop) });
+                if let Ok(Err(error)) = start.await {
+                    return Err(Status::unavailable(error.to_string()));
+                }
+                self.core.get().ok_or_else(|| Status::unavailable("this replica is stopping"))
             }
             Some(invited) => Err(wrong_replica(invited.replica, id)),
             None => Err(Status::failed_precondition("this super is empty and was not invited")),

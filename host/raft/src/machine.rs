@@ -1,20 +1,16 @@
-//! The state machine of a replica, for openraft: applies committed entries, on disk and in memory.
+//! The state machine of a replica, for openraft: applies committed entries in memory, and queues their results in the
+//! store. Proposers get their answers at once, because the log is durable. A checkpoint follows in the background.
 //!
-//! Entries that arrive together are applied and stored in one durable transaction, with the index of the last one. Only
-//! then can readers see their effects, and only then do their proposers get an answer. So the state on disk is never
-//! behind an answer, and the log can be purged up to the last applied entry.
+//! openraft passes a few entries at a time, as they are committed, and waits for each answer. [`Machine`] applies all
+//! committed entries together. When openraft passes the later ones, their answers are ready.
 //!
-//! openraft passes a few entries at a time, as they are committed, and waits for each answer. On a slow disk every few
-//! entries would cost a flush. So [`Machine`] applies all committed entries together. When openraft passes the later
-//! ones, their answers are ready.
-//!
-//! Invariants: nothing can be read before it is on disk. After a failed write the state in memory is loaded from the
-//! disk again, and nothing more is applied.
+//! Invariants: an entry is applied only when this replica's own log has it on disk. The log is purged only up to a
+//! checkpoint. After a failed checkpoint, nothing more is applied.
 
 use std::collections::VecDeque;
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::time::{Duration, Instant};
 
 use kernel::command::Command;
@@ -24,6 +20,7 @@ use kernel::state::State;
 use openraft::storage::{ApplyResponder, EntryResponder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder};
 use store::{Identity, LastApplied, LogPosition, Spool, SpoolLocation, Store};
+use tokio::sync::Notify;
 use tokio_stream::{Stream, StreamExt};
 
 use crate::blocking::BlockingMode;
@@ -34,19 +31,29 @@ use crate::types::{
     raft_last_applied,
 };
 
-/// Maximum number of entries in one transaction. After a long absence many entries arrive at once. This number is large
-/// enough to share the cost of a flush, and small enough that no answer waits long.
+/// Maximum number of entries that are applied together, so that no reader waits long.
 const MAX_BATCH: usize = 4_096;
+/// The backlog counts each entry with its size in the log, and with this estimate for the rows that it changes.
+const ENTRY_BYTES: u64 = 1 << 10;
+/// A checkpoint starts early at this backlog: about 3,000 small commands.
+pub(crate) const CHECKPOINT_BYTES: u64 = 4 << 20;
+/// At this backlog, entries wait for the disk. It limits memory, and the work of a start after a crash.
+pub(crate) const MAX_BACKLOG_BYTES: u64 = 32 << 20;
+/// A batch up to this size is applied on openraft's task. Waking another thread would take longer than most of them.
+const SMALL_BATCH_BYTES: u64 = 128 << 10;
 
 /// Receives notifications of applied entries. The thread that applies entries calls these methods one at a time, in log
 /// order: they must not block.
 pub trait Watcher: Send + Sync + 'static {
-    /// Called when entries are applied and on disk, before their proposers get an answer.
+    /// Called when entries are applied, before their proposers get an answer.
     fn on_applied(&self, batch: &AppliedBatch);
 
     /// Called after [`Watcher::on_applied`], with the events of the same entries. Entries that were replayed at a
     /// start, arrived in a snapshot, or were left by the leader of an earlier term cause no call.
     fn on_events(&self, events: Vec<ClusterEvent>);
+
+    /// Called on any thread when the applied entries are stored in the state's file.
+    fn on_checkpoint(&self, _duration: Duration) {}
 }
 
 /// A watcher that ignores everything.
@@ -68,7 +75,7 @@ pub struct AppliedBatch {
     pub stamp_ms: u64,
     /// Number of commands in this batch.
     pub commands: usize,
-    /// How long applying and storing took.
+    /// How long applying took.
     pub duration: Duration,
     /// Whether the entries arrived as a snapshot. Their number is then unknown, and `commands` is 0.
     pub from_snapshot: bool,
@@ -94,6 +101,32 @@ struct Shared {
     early_replies: Mutex<VecDeque<(u64, Result<Reply, Rejection>)>>,
     /// Number of writes to the store that have started, and number that have finished.
     writes: (AtomicU64, AtomicU64),
+    /// The backlog at which `backlog_reached` wakes the task that writes checkpoints.
+    awaited_backlog: AtomicU64,
+    backlog_reached: Notify,
+}
+
+/// Committed entries that are applied together.
+struct EntryBatch {
+    entries: Vec<EntryResponder<Types>>,
+    /// How many of them openraft has passed.
+    requested: usize,
+    /// What they add to the backlog.
+    bytes: u64,
+    /// Whether their answers wait for a checkpoint.
+    needs_checkpoint: bool,
+}
+
+/// Whether a start depends on this entry before it has applied the log: it decides on the cluster, the group or the
+/// storage format.
+fn is_read_at_start(entry: &RaftEntry) -> bool {
+    match &entry.payload {
+        EntryPayload::Blank => false,
+        EntryPayload::Membership(_) => true,
+        EntryPayload::Normal(Proposal(command)) => {
+            matches!(**command, Command::CreateCluster(_) | Command::RaiseLevel(_))
+        }
+    }
 }
 
 impl std::fmt::Debug for Machine {
@@ -106,23 +139,7 @@ impl std::fmt::Debug for Machine {
 type PendingReply = (u64, Option<ApplyResponder<Types>>, Result<Reply, Rejection>);
 
 impl Machine {
-    /// Opens the state in a store, and reads all of it.
-    ///
-    /// # Errors
-    /// [`store::StoreError`].
-    pub fn open(
-        store: Arc<Store>,
-        spool_location: SpoolLocation,
-        identity: Identity,
-        blocking: BlockingMode,
-        watcher: Arc<dyn Watcher>,
-        log: LogView,
-    ) -> Result<Self, store::StoreError> {
-        let state = store.load()?;
-        Self::with_state(store, state, spool_location, identity, blocking, watcher, log)
-    }
-
-    /// The same as [`Machine::open`], with a state that is already loaded.
+    /// Starts with the state that was loaded from the store.
     pub(crate) fn with_state(
         store: Arc<Store>,
         state: State,
@@ -148,12 +165,13 @@ impl Machine {
             last_applied,
             early_replies,
             writes,
+            awaited_backlog: AtomicU64::new(0),
+            backlog_reached: Notify::new(),
         };
         Ok(Self { shared: Arc::new(shared) })
     }
 
-    /// Reads the state after the last entry that is applied and on disk. Keep `f` short: no entry is applied while it
-    /// runs.
+    /// Reads the state after the last entry that is applied. Keep `f` short: no entry is applied while it runs.
     pub fn read<T>(&self, f: impl FnOnce(&State) -> T) -> T {
         f(&self.shared.state())
     }
@@ -183,6 +201,26 @@ impl Machine {
             checked.map_err(|error| io::Error::other(error_chain(&error)))
         };
         self.shared.blocking.run(check).await
+    }
+
+    /// Makes the state durable. Entries are applied meanwhile.
+    pub(crate) async fn checkpoint(&self) -> io::Result<()> {
+        // When the end of the log is reported, nothing may write to the store any more.
+        let (shared, open) = (Arc::clone(&self.shared), self.shared.log.keep_open());
+        let write = move || {
+            let written = shared.checkpoint();
+            drop((shared, open));
+            written
+        };
+        self.shared.blocking.run(write).await
+    }
+
+    /// Waits until the results that are not durable yet have reached a size. Only one task may call this.
+    pub(crate) async fn wait_for_backlog(&self, bytes: u64) {
+        self.shared.awaited_backlog.store(bytes, Ordering::SeqCst);
+        while self.shared.store.backlog() < bytes {
+            self.shared.backlog_reached.notified().await;
+        }
     }
 
     /// The identity of the replica that has this state.
@@ -253,23 +291,47 @@ impl Shared {
         Ok(())
     }
 
-    /// Applies these entries, and later ones that are already committed, in one transaction. Then answers the
-    /// proposers.
-    fn apply(&self, batch: VecDeque<EntryResponder<Types>>) -> io::Result<()> {
+    /// Adds later entries that are already committed to a batch.
+    fn complete_batch(&self, batch: VecDeque<EntryResponder<Types>>) -> EntryBatch {
+        let (requested, mut entries) = (batch.len(), Vec::from(batch));
+        let index = |entry: Option<&EntryResponder<Types>>| entry.map_or(0, |(entry, _)| entry.log_id.index);
+        let more = self.log.committed_after(index(entries.last()), MAX_BATCH.saturating_sub(requested));
+        entries.extend(more.into_iter().map(|entry| (entry, None)));
+        let bytes = self.log.bytes_from(index(entries.first()), entries.len()) + entries.len() as u64 * ENTRY_BYTES;
+        let needs_checkpoint = self.store.backlog() + bytes >= MAX_BACKLOG_BYTES
+            || entries.iter().any(|(entry, _)| is_read_at_start(entry));
+        EntryBatch { entries, requested, bytes, needs_checkpoint }
+    }
+
+    /// Applies a batch here if that neither waits nor takes long. Otherwise returns it.
+    fn try_apply(&self, batch: EntryBatch) -> io::Result<Option<EntryBatch>> {
+        let is_settlement = |entry: &RaftEntry| matches!(&entry.payload, EntryPayload::Normal(Proposal(command)) if matches!(**command, Command::Settle(_)));
+        if batch.bytes <= SMALL_BATCH_BYTES
+            && !batch.needs_checkpoint
+            && !batch.entries.iter().any(|(entry, _)| is_settlement(entry))
+            && let Ok(state) = self.state.try_write()
+        {
+            return self.apply(batch, state).map(|()| None);
+        }
+        Ok(Some(batch))
+    }
+
+    fn checkpoint(&self) -> io::Result<()> {
+        let began = Instant::now();
+        self.count_write(|| self.store.checkpoint()).map_err(|error| io::Error::other(error_chain(&error)))?;
+        self.watcher.on_checkpoint(began.elapsed());
+        Ok(())
+    }
+
+    /// Applies entries, and answers their proposers.
+    fn apply(&self, batch: EntryBatch, mut state: RwLockWriteGuard<'_, State>) -> io::Result<()> {
         let began = Instant::now();
         let mut last_applied = self.last_applied();
-        let requested = batch.len();
-        let mut batch = Vec::from(batch);
-        if let Some(last) = batch.last().map(|(entry, _)| entry.log_id.index) {
-            let more = self.log.committed_after(last, MAX_BATCH.saturating_sub(requested));
-            batch.extend(more.into_iter().map(|entry| (entry, None)));
-        }
+        let EntryBatch { entries: batch, requested, bytes, needs_checkpoint } = batch;
         let mut commands: Vec<(LogIndex, Arc<Command>)> = Vec::new();
         let mut waiting: VecDeque<PendingReply> = VecDeque::with_capacity(batch.len());
         let mut writes: Vec<RowWrite> = Vec::new();
         let mut events = Vec::new();
-        // Locked until everything is on disk: no reader may see changes that can still be lost.
-        let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
         for (entry, responder) in batch {
             let at = place(&entry.log_id);
             last_applied.applied = Some(at);
@@ -291,14 +353,18 @@ impl Shared {
             };
             waiting.push_back((at.index, responder, reply));
         }
-        let entries: Vec<_> = commands.iter().map(|(index, command)| (*index, &**command)).collect();
-        if let Err(error) = self.store.commit_log(&entries, &writes, &last_applied) {
-            // This error stops the replica. If the disk cannot even be read, readers see an empty state.
-            *state = self.store.load().unwrap_or_default();
-            return Err(io::Error::other(error_chain(&error)));
-        }
-        let applied = self.applied_batch(&state, last_applied, commands.len(), began, false);
+        let count = commands.len();
+        // The state is still locked, so a reader that sees these entries also finds them in history.
+        self.store
+            .queue(commands, writes, &last_applied, bytes)
+            .map_err(|error| io::Error::other(error_chain(&error)))?;
+        let applied = self.applied_batch(&state, last_applied, count, began, false);
         drop(state);
+        if needs_checkpoint {
+            self.checkpoint()?;
+        } else if self.store.backlog() >= self.awaited_backlog.load(Ordering::SeqCst) {
+            self.backlog_reached.notify_one();
+        }
         self.publish(&applied);
         // Events are published before the answers, so that a proposer that has its answer also finds the events.
         if !events.is_empty() {
@@ -349,10 +415,15 @@ impl Shared {
         self.watcher.on_applied(applied);
     }
 
-    /// A snapshot of the state on disk.
-    fn snapshot(&self) -> io::Result<Snapshot> {
-        let (last_applied, snapshot) =
-            self.store.snapshot(&self.spool_location).map_err(|error| io::Error::other(error_chain(&error)))?;
+    /// A snapshot of the state. It is made durable here, so that the purge that follows does not delay the Raft core.
+    async fn snapshot(self: &Arc<Self>) -> io::Result<Snapshot> {
+        let (shared, open) = (Arc::clone(self), self.log.keep_open());
+        let take = move || {
+            let taken = shared.count_write(|| shared.store.snapshot(&shared.spool_location));
+            drop((shared, open));
+            taken.map_err(|error| io::Error::other(error_chain(&error)))
+        };
+        let (last_applied, snapshot) = self.blocking.run(take).await?;
         let (last_log_id, last_membership) = raft_last_applied(last_applied).map_err(io::Error::other)?;
         Ok(Snapshot { meta: SnapshotMeta { last_log_id, last_membership }, snapshot })
     }
@@ -374,7 +445,7 @@ impl RaftSnapshotBuilder<Types> for SnapshotBuilder {
     type SnapshotData = Spool;
 
     async fn build_snapshot(&mut self) -> Result<Snapshot, io::Error> {
-        self.shared.snapshot()
+        self.shared.snapshot().await
     }
 }
 
@@ -403,8 +474,11 @@ impl RaftStateMachine<Types> for Machine {
             self.shared.answer_applied(&mut batch)?;
             let Some(last) = batch.back().map(|(entry, _)| place(&entry.log_id)) else { continue };
             self.shared.log.wait_until_flushed(last).await?;
-            let shared = Arc::clone(&self.shared);
-            self.shared.blocking.run(move || shared.count_write(|| shared.apply(batch))).await?;
+            if let Some(batch) = self.shared.try_apply(self.shared.complete_batch(batch))? {
+                let shared = Arc::clone(&self.shared);
+                let apply = move || shared.apply(batch, shared.state.write().unwrap_or_else(PoisonError::into_inner));
+                self.shared.blocking.run(apply).await?;
+            }
         }
     }
 
@@ -419,6 +493,6 @@ impl RaftStateMachine<Types> for Machine {
     }
 
     async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot>, io::Error> {
-        Ok(Some(self.shared.snapshot()?).filter(|snapshot| snapshot.meta.last_log_id.is_some()))
+        Ok(Some(self.shared.snapshot().await?).filter(|snapshot| snapshot.meta.last_log_id.is_some()))
     }
 }

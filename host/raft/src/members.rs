@@ -272,16 +272,19 @@ impl Editor<'_> {
         if learner.voter {
             return refuse("already_member", format!("{key} is a voter already"));
         }
-        let voters: Vec<&Member> = members.iter().filter(|member| member.voter).collect();
+        let voters = members.iter().filter(|member| member.voter);
         // Two replicas with one key share one seat.
-        let seated: BTreeSet<NodeId> = voters.iter().map(|member| member.key).filter(|seated| *seated != key).collect();
+        let seated: BTreeSet<NodeId> = voters.map(|member| member.key).filter(|seated| *seated != key).collect();
         if seated.len() >= usize::from(SEATS) {
             return refuse("full", format!("all {SEATS} seats are taken; remove a voter first"));
         }
         self.wait_until_stable(learner.replica).await?;
         let id = learner.replica;
-        let after: Vec<&Member> = voters.iter().copied().chain([learner]).collect();
-        check_majority(&voters, &after)?;
+        // Which members answer may have changed during the wait.
+        let members = self.members();
+        let before: Vec<&Member> = members.iter().filter(|member| member.voter).collect();
+        let after: Vec<&Member> = members.iter().filter(|member| member.voter || member.replica == id).collect();
+        check_majority(&before, &after)?;
         self.change(ChangeMembers::AddVoterIds(BTreeSet::from([id]))).await?;
         Ok(id)
     }

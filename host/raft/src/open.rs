@@ -138,6 +138,11 @@ impl ReplicaFiles {
         &self.state
     }
 
+    /// The index of the last entry in the log or in the state; 0 on a new disk.
+    pub(crate) fn last_index(&self) -> u64 {
+        self.head.last.map_or(0, |last| last.index).max(self.state.meta.applied.0)
+    }
+
     /// The identity of the log's owner; `None` on a new disk.
     #[must_use]
     pub const fn identity(&self) -> Option<&Identity> {
@@ -199,8 +204,8 @@ impl ReplicaFiles {
             self.bind(&identity)?;
         }
         let progress = Arc::new(self.count_start(identity.replica)?);
-        let (log, end) =
-            Log::start(self.log, &self.head, blocking, Arc::clone(&progress)).map_err(OpenError::Thread)?;
+        let (log, end) = Log::start(self.log, Arc::clone(&self.store), &self.head, blocking, Arc::clone(&progress))
+            .map_err(OpenError::Thread)?;
         let machine =
             Machine::with_state(self.store, self.state, spool_location, identity, blocking, watcher, log.view())?;
         Ok(OpenReplica { log, machine, log_end: end, progress })

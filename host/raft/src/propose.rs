@@ -6,7 +6,7 @@
 //! failure.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
+use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use futures_util::StreamExt as _;
@@ -16,6 +16,7 @@ use kernel::outcome::{Rejection, Reply};
 use openraft::ReadPolicy;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::errors::{ClientWriteError, Fatal, ForwardToLeader, LinearizableReadError, RaftError};
+use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep_until, timeout_at};
 use wire::raft::{CommandResult, FORWARD_BYTES, FORWARD_COMMANDS, LeaderAnswer, LogPosition};
 
@@ -37,6 +38,12 @@ enum Attempt<T> {
     /// The command was not accepted, so nothing was done. Contains the leader's replica id, if it is known: then retry
     /// there at once, otherwise after a pause.
     NotLeader(Option<u64>),
+}
+
+/// A command that waits to be forwarded.
+pub(crate) struct Forward {
+    command: Arc<Command>,
+    result: oneshot::Sender<Attempt<ProposeResult>>,
 }
 
 impl Inner {
@@ -69,7 +76,7 @@ impl Inner {
             }
             let batch: Vec<_> = pending.iter().filter_map(|at| commands.get(*at).cloned()).collect();
             let attempts = match known_leader.take() {
-                Some(leader) if leader != core.id => inner.forward_commands(core, leader, &batch, deadline).await,
+                Some(leader) if leader != core.id => Self::forward(inner, core, leader, batch, deadline).await,
                 _ => write_commands(core, &batch, deadline).await,
             };
             let mut next = None;
@@ -106,6 +113,51 @@ impl Inner {
             }
         }
         answers.into_iter().map(|answer| answer.unwrap_or(Err(GroupError::Unknown))).collect()
+    }
+
+    /// Forwards commands. Single commands that are proposed at the same moment share one call, which costs much more
+    /// than a command. No command waits for another call, because that one may go to a leader that has failed.
+    async fn forward(
+        inner: &Arc<Self>,
+        core: &Core,
+        leader: u64,
+        commands: Vec<Arc<Command>>,
+        deadline: Instant,
+    ) -> Vec<Attempt<ProposeResult>> {
+        let command = match commands.as_slice() {
+            // The leader refuses a whole call if it has a command that only a leader may propose.
+            [command] if !command.is_leader_only() => Arc::clone(command),
+            _ => return inner.forward_commands(core, leader, &commands, deadline).await,
+        };
+        let (result, attempt) = oneshot::channel();
+        let is_first = {
+            let mut forwards = inner.forwards.lock().unwrap_or_else(PoisonError::into_inner);
+            let waiting = forwards.entry(leader).or_default();
+            waiting.push(Forward { command, result });
+            waiting.len() == 1
+        };
+        if is_first {
+            tokio::spawn(Self::forward_waiting(Arc::clone(inner), leader));
+        }
+        vec![
+            timeout_at(deadline, attempt)
+                .await
+                .ok()
+                .and_then(Result::ok)
+                .unwrap_or(Attempt::Done(Err(GroupError::Unknown))),
+        ]
+    }
+
+    async fn forward_waiting(inner: Arc<Self>, leader: u64) {
+        // Tasks that are ready to run add their commands first.
+        tokio::task::yield_now().await;
+        let waiting = inner.forwards.lock().unwrap_or_else(PoisonError::into_inner).remove(&leader).unwrap_or_default();
+        let (commands, results): (Vec<_>, Vec<_>) = waiting.into_iter().map(|one| (one.command, one.result)).unzip();
+        let Some(core) = inner.core.get() else { return };
+        let attempts = inner.forward_commands(core, leader, &commands, Instant::now() + PROPOSE_TIMEOUT).await;
+        for (result, attempt) in results.into_iter().zip(attempts) {
+            let _has_given_up = result.send(attempt);
+        }
     }
 
     /// Forwards commands to the presumed leader, in calls of limited size.

@@ -199,7 +199,7 @@ impl Group {
         let creates_cluster = !state.is_created()
             && options.may_create_cluster
             && identity.as_ref().is_some_and(|identity| identity.replica == 0);
-        let time = Arc::new(ClusterClock::new(state.meta.stamp_ms, wall));
+        let time = Arc::new(ClusterClock::new(state.meta.stamp_ms, files.last_index(), wall));
         let view = Arc::new(StateView::new(Arc::clone(&time), options.watcher));
         let create_cluster = identity
             .as_ref()
@@ -225,6 +225,7 @@ impl Group {
             spool_location: options.spool_location,
             view,
             calls: Calls::new(dialer),
+            forwards: Mutex::default(),
             timing: options.timing,
             blocking: options.blocking,
             leadership: watch::Sender::new(Leadership::default()),
@@ -246,6 +247,7 @@ impl Group {
         tokio::spawn(Inner::watch_joint(Arc::clone(&group.inner)));
         tokio::spawn(Inner::watch_members(Arc::clone(&group.inner)));
         tokio::spawn(Inner::watch_log(Arc::clone(&group.inner), options.log_retention.max_bytes));
+        tokio::spawn(Inner::write_checkpoints(Arc::clone(&group.inner)));
         tokio::spawn(Inner::watch_exclusion(Arc::clone(&group.inner)));
         tokio::spawn(Inner::watch_disk(Arc::clone(&group.inner), log_disk));
         tokio::spawn(Inner::watch_health(Arc::clone(&group.inner)));

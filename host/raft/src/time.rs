@@ -40,11 +40,13 @@ pub(crate) struct ClusterClock {
     clock: Mutex<Clock>,
     /// The latest timestamp in the state.
     last_ms: AtomicU64,
+    /// The last log index on this machine's disks at the start.
+    stored_until: u64,
 }
 
 impl ClusterClock {
-    pub(crate) fn new(last_ms: u64, wall: Arc<dyn WallClock>) -> Self {
-        Self { wall, started: Instant::now(), clock: Mutex::default(), last_ms: AtomicU64::new(last_ms) }
+    pub(crate) fn new(last_ms: u64, stored_until: u64, wall: Arc<dyn WallClock>) -> Self {
+        Self { wall, started: Instant::now(), clock: Mutex::default(), last_ms: AtomicU64::new(last_ms), stored_until }
     }
 
     fn now_us(&self) -> u64 {
@@ -57,12 +59,16 @@ impl ClusterClock {
         clock.stamp(last_ms, self.wall.now_ms(), self.now_us())
     }
 
-    /// Records the latest timestamp in the state. It is 0 before the cluster exists.
-    pub(crate) fn observe(&self, stamp_ms: u64) {
+    /// Records the latest timestamp in the state after the command at `index`. It is 0 before the cluster exists.
+    pub(crate) fn observe(&self, index: u64, stamp_ms: u64) {
         if stamp_ms == 0 {
             return;
         }
         self.last_ms.fetch_max(stamp_ms, Ordering::AcqRel);
+        // Commands from before the start do not show how long the cluster was down.
+        if index <= self.stored_until {
+            return;
+        }
         let mut clock = self.clock.lock().unwrap_or_else(PoisonError::into_inner);
         clock.observe(stamp_ms, self.now_us());
     }

@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::sync::{Arc, OnceLock, Weak};
+use std::time::Duration;
 
 use kernel::outcome::ClusterEvent;
 use kernel::state::State;
@@ -82,11 +83,17 @@ impl Watcher for ViewWatcher {
             view.publish_events(events);
         }
     }
+
+    fn on_checkpoint(&self, duration: Duration) {
+        if let Some(view) = self.0.upgrade() {
+            view.watcher.on_checkpoint(duration);
+        }
+    }
 }
 
 impl StateView {
     fn publish_applied(&self, batch: &machine::AppliedBatch) {
-        self.time.observe(batch.stamp_ms);
+        self.time.observe(batch.index.0, batch.stamp_ms);
         self.applied.send_replace(Applied { index: batch.index, settled: batch.settled });
         self.watcher.on_applied(batch);
     }

@@ -8,7 +8,7 @@ use kernel::id::{LogIndex, MemberNumber, NodeId, RoundId};
 use kernel::ledger::Account;
 use kernel::outcome::{LedgerLine, LineKind, RoundRecord};
 use kernel::units::Points;
-use redb::{Range, ReadTransaction, ReadableDatabase, ReadableTable, StorageError};
+use redb::{Range, ReadTransaction, ReadableTable, StorageError};
 
 use crate::Store;
 use crate::error::{StoreError, disk_error};
@@ -206,7 +206,7 @@ impl Store {
     /// # Errors
     /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn line_keys_between(&self, from_ms: u64, to_ms: u64) -> Result<(LineKey, LineKey), StoreError> {
-        let reader = self.database.begin_read().map_err(disk_error)?;
+        let reader = self.reader()?;
         let rounds = reader.open_table(ROUNDS).map_err(disk_error)?;
         let key_of = |round: u64| {
             let row = rounds.get(round).map_err(disk_error)?;
@@ -240,7 +240,7 @@ impl Store {
         seek: Option<Seek<LineKey>>,
         read: impl FnOnce(Option<Seek<LineKey>>) -> Result<Page<AccountLine, LineKey>, StoreError>,
     ) -> Result<Option<Page<AccountLine, LineKey>>, StoreError> {
-        let days = || self.database.begin_read().map_err(disk_error)?.open_table(DAYS).map_err(disk_error);
+        let days = || self.reader()?.open_table(DAYS).map_err(disk_error);
         let summed_until = day_at(&days()?, LogIndex(u64::MAX))?.map(|day| day.last.index);
         let unmark =
             |key: LineKey| if key.part < EARNED_PART { LineKey { part: key.part & !UNSUMMED, ..key } } else { key };

@@ -11,7 +11,7 @@ use kernel::id::{LogIndex, RoundId};
 use kernel::outcome::{ChangeLogEntry, LedgerLine, Move};
 use kernel::state::State;
 use kernel::statement::{SignedStatement, StatementLink};
-use redb::{ReadTransaction, ReadableDatabase, ReadableTable};
+use redb::{ReadTransaction, ReadableTable};
 
 use crate::Store;
 use crate::error::{StoreError, disk_error};
@@ -54,7 +54,7 @@ impl Store {
     /// # Errors
     /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn replay_starts(&self) -> Result<Vec<LogIndex>, StoreError> {
-        let reader = self.database.begin_read().map_err(disk_error)?;
+        let reader = self.reader()?;
         let mut starts = Vec::from_iter(begins_with_creation(&reader)?.then_some(LogIndex(0)));
         for row in reader.open_table(KEYFRAMES).map_err(disk_error)?.iter().map_err(disk_error)? {
             starts.push(LogIndex(row.map_err(disk_error)?.0.value()));
@@ -67,7 +67,7 @@ impl Store {
     /// # Errors
     /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn packed_state(&self, latest: LogIndex) -> Result<Option<(LogIndex, Vec<u8>)>, StoreError> {
-        let reader = self.database.begin_read().map_err(disk_error)?;
+        let reader = self.reader()?;
         let keyframes = reader.open_table(KEYFRAMES).map_err(disk_error)?;
         Ok(match keyframes.range(..=latest.0).map_err(disk_error)?.next_back().transpose().map_err(disk_error)? {
             Some((key, row)) => Some((LogIndex(key.value()), row.value().to_vec())),
@@ -86,7 +86,7 @@ impl Store {
         round: RoundId,
         max_bytes: usize,
     ) -> Result<Option<PackedRound>, StoreError> {
-        let reader = self.database.begin_read().map_err(disk_error)?;
+        let reader = self.reader()?;
         let get = |table, key: u64| reader.open_table(table).map_err(disk_error)?.get(key).map_err(disk_error);
         let reaches_back = get(ENTRIES, after.0)?.is_some()
             || get(KEYFRAMES, after.0)?.is_some()
@@ -125,7 +125,7 @@ impl Store {
         latest: StatementLink,
         round: RoundId,
     ) -> Result<Option<SignedStatement>, StoreError> {
-        let reader = self.database.begin_read().map_err(disk_error)?;
+        let reader = self.reader()?;
         let mut next = Some(latest);
         while let Some(link) = next
             && let Some(Command::SealStatement(seal)) = entry::read(&reader, link.sealed_at)?
@@ -143,7 +143,7 @@ impl Store {
     /// # Errors
     /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn history_rows(&self, after: LogIndex) -> Result<HistoryRows, StoreError> {
-        let reader = self.database.begin_read().map_err(disk_error)?;
+        let reader = self.reader()?;
         let mut lines = Cursor::open(&reader, LINES, line::decode_row, |row| row.index)?;
         let mut moves = Cursor::open(&reader, MOVES, moved::decode_row, |row| row.index)?;
         let mut changes = Cursor::open(&reader, CHANGES, change::decode_row, |row| row.index)?;

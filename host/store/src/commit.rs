@@ -9,7 +9,7 @@ use kernel::features::FeatureLevel;
 use kernel::id::{ClusterId, Digest, LogIndex, NodeId};
 use kernel::outcome::RowWrite;
 use kernel::state::Meta;
-use redb::{Database, Durability, ReadableDatabase, WriteTransaction};
+use redb::{Database, Durability, WriteTransaction};
 
 use crate::Store;
 use crate::error::{StoreError, disk_error};
@@ -26,7 +26,7 @@ use crate::{deleted, history};
 /// The row of the state that a write changes. Several commands may write the same row; only the last write is encoded
 /// and stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Row {
+pub(crate) enum Row {
     Meta,
     Profile(NodeId),
     Hot(u32),
@@ -53,7 +53,12 @@ impl Store {
     pub fn commit(&self, entries: &[Entry], writes: &[RowWrite]) -> Result<(), StoreError> {
         let entries: Vec<_> = entries.iter().map(|entry| (entry.index, &entry.command)).collect();
         let last_applied = metas(writes).next().and_then(LastApplied::without_log);
-        self.commit_rows(&entries, writes, last_applied.map(|last_applied| (last_applied, true)))
+        self.commit_rows(
+            begin(&self.database)?,
+            &entries,
+            writes,
+            last_applied.map(|last_applied| (last_applied, true)),
+        )
     }
 
     /// Stores the result of log entries: their commands as history, and `writes` as in [`Store::commit`]. Also stores
@@ -68,16 +73,17 @@ impl Store {
         writes: &[RowWrite],
         last_applied: &LastApplied,
     ) -> Result<(), StoreError> {
-        self.commit_rows(commands, writes, Some((last_applied.clone(), false)))
+        self.checkpoint()?;
+        self.commit_rows(begin(&self.database)?, commands, writes, Some((last_applied.clone(), false)))
     }
 
-    fn commit_rows(
+    pub(crate) fn commit_rows(
         &self,
+        transaction: WriteTransaction,
         entries: &[(LogIndex, &Command)],
         writes: &[RowWrite],
         last_applied: Option<(LastApplied, bool)>,
     ) -> Result<(), StoreError> {
-        let transaction = begin(&self.database)?;
         check(entries, writes, meta::applied(&transaction)?)?;
         if let Some((last_applied, without_log)) = last_applied {
             last_applied::write(&transaction, last_applied, without_log)?;
@@ -102,12 +108,15 @@ impl Store {
                 None => audit_rows += write_history_row(&transaction, packer, write, &mut bytes)?,
             }
         }
+        let level = meta.map(|meta| meta.level).unwrap_or_default();
+        profile::write_all(&transaction, packer, level, writes)?;
         for write in rows.into_values() {
-            write_state_row(&transaction, write)?;
+            write_state_row(&transaction, level, write)?;
         }
-        for (index, command) in entries {
-            bytes.span += entry::write(&transaction, packer, *index, command)?;
-        }
+        let changes =
+            writes.iter().filter_map(|write| if let RowWrite::Change(row) = write { Some(row) } else { None });
+        bytes.audit += change::write_all(&transaction, changes)?;
+        bytes.span += entry::write_all(&transaction, packer, entries)?;
         history::trim(&transaction, packer, &mut bytes, self.history_max_bytes, entries.len() + audit_rows)?;
         if let (Some(meta), Some(space)) = (meta, &mut bytes.statements) {
             self.statement_limits.trim(&transaction, space, meta.stamp_ms, history::max_deletions(writes.len()))?;
@@ -121,7 +130,7 @@ impl Store {
     /// # Errors
     /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn last_applied(&self) -> Result<LastApplied, StoreError> {
-        let reader = self.database.begin_read().map_err(disk_error)?;
+        let reader = self.reader()?;
         Ok(last_applied::read(&reader.open_table(LAST_APPLIED).map_err(disk_error)?)?
             .map(|row| row.last_applied)
             .unwrap_or_default())
@@ -132,7 +141,7 @@ impl Store {
     /// # Errors
     /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn cluster(&self) -> Result<ClusterId, StoreError> {
-        let reader = self.database.begin_read().map_err(disk_error)?;
+        let reader = self.reader()?;
         Ok(meta::read(&reader)?.map(|meta| meta.cluster).unwrap_or_default())
     }
 
@@ -142,7 +151,7 @@ impl Store {
     /// # Errors
     /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn is_without_log(&self) -> Result<bool, StoreError> {
-        let reader = self.database.begin_read().map_err(disk_error)?;
+        let reader = self.reader()?;
         Ok(last_applied::read(&reader.open_table(LAST_APPLIED).map_err(disk_error)?)?
             .is_some_and(|row| row.without_log))
     }
@@ -178,7 +187,7 @@ fn metas(writes: &[RowWrite]) -> impl Iterator<Item = &Meta> {
 }
 
 /// The row of the state that a write changes; `None` for history.
-fn row(write: &RowWrite) -> Option<Row> {
+pub(crate) fn row(write: &RowWrite) -> Option<Row> {
     match write {
         RowWrite::Meta(_) => Some(Row::Meta),
         RowWrite::Profile(node, _) => Some(Row::Profile(*node)),
@@ -199,11 +208,12 @@ fn row(write: &RowWrite) -> Option<Row> {
 }
 
 /// Stores a row of the state.
-fn write_state_row(transaction: &WriteTransaction, write: &RowWrite) -> Result<(), StoreError> {
+fn write_state_row(transaction: &WriteTransaction, level: FeatureLevel, write: &RowWrite) -> Result<(), StoreError> {
     match write {
         RowWrite::Meta(row) => meta::write(transaction, row),
-        RowWrite::Profile(node, row) => profile::write(transaction, node, row.as_deref()),
-        RowWrite::Hot(block, rows) => hot::write(transaction, *block, rows),
+        // The caller writes all profiles together.
+        RowWrite::Profile(..) => Ok(()),
+        RowWrite::Hot(block, rows) => hot::write(transaction, level, *block, rows),
         RowWrite::Pasts(block, rows) => pasts::write(transaction, *block, rows.as_deref()),
         RowWrite::Wallet(key, row) => wallet::write(transaction, key, row.as_ref()),
         RowWrite::Slot(slot, row) => slot::write(transaction, *slot, row),
@@ -236,10 +246,8 @@ fn write_history_row(
             bytes.audit += moved::write(transaction, row)?;
             return Ok(1);
         }
-        RowWrite::Change(row) => {
-            bytes.audit += change::write(transaction, row)?;
-            return Ok(1);
-        }
+        // A commit can have thousands of changes, so the caller writes them together.
+        RowWrite::Change(_) => return Ok(1),
         RowWrite::Meta(_)
         | RowWrite::Profile(..)
         | RowWrite::Hot(..)

@@ -8,7 +8,7 @@ use kernel::settings::Settings;
 use kernel::state::State;
 use minicbor::bytes::ByteVec;
 use minicbor::{Decode, Encode};
-use redb::{ReadableDatabase, ReadableTable};
+use redb::ReadableTable;
 
 use crate::Store;
 use crate::account::first_round;
@@ -120,7 +120,7 @@ impl Store {
     /// # Errors
     /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn excerpt(&self, filter: &RoundFilter) -> Result<Option<Vec<u8>>, StoreError> {
-        let reader = self.database.begin_read().map_err(disk_error)?;
+        let reader = self.reader()?;
         let rounds = reader.open_table(ROUNDS).map_err(disk_error)?;
         let keyframes = reader.open_table(KEYFRAMES).map_err(disk_error)?;
         let head = |number: u64| {
@@ -158,7 +158,7 @@ impl Store {
     /// # Errors
     /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn excerpt_page(&self, after: LogIndex) -> Result<Option<Vec<u8>>, StoreError> {
-        let reader = self.database.begin_read().map_err(disk_error)?;
+        let reader = self.reader()?;
         let keyframes = reader.open_table(KEYFRAMES).map_err(disk_error)?;
         let is_keyframe = keyframes.get(after.0).map_err(disk_error)?.is_some();
         if !(is_keyframe || entry::is_stored(&reader, after)? || begins_with_creation(&reader)?) {

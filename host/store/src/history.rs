@@ -8,7 +8,8 @@
 //! Invariant: the span has no gaps. Its oldest entry is deleted together with all rows that resulted from it. Only
 //! its movements of points stay, within [limits of their own](crate::statement_limits).
 
-use redb::WriteTransaction;
+use kernel::id::LogIndex;
+use redb::{StorageError, WriteTransaction};
 
 use crate::Store;
 use crate::error::{StoreError, disk_error};
@@ -27,6 +28,33 @@ const ROW_BYTES: u64 = 16;
 /// After the limit is lowered, the surplus is therefore deleted over several commits, and none of them stalls the
 /// cluster.
 const MAX_DELETIONS: usize = 64;
+const NO_END: LogIndex = LogIndex(u64::MAX);
+
+/// How much one step of [`trim`] may delete.
+pub(crate) struct Quota<'a> {
+    /// The bytes above the limit.
+    excess: u64,
+    /// The rows that this commit may still delete.
+    rows: &'a mut usize,
+}
+
+impl Quota<'_> {
+    /// Takes keys with the space of their rows until the quota is used up. Returns the last key and the whole space.
+    pub(crate) fn take<K>(
+        self,
+        mut oldest_first: impl Iterator<Item = Result<(K, u64), StorageError>>,
+    ) -> Result<Option<(K, u64)>, StoreError> {
+        let (mut last, mut space) = (None, 0);
+        while space < self.excess
+            && *self.rows > 0
+            && let Some(row) = oldest_first.next()
+        {
+            let (key, size) = row.map_err(disk_error)?;
+            (last, space, *self.rows) = (Some(key), space + size, *self.rows - 1);
+        }
+        Ok(last.map(|last| (last, space)))
+    }
+}
 
 impl Store {
     /// The limit of [`Store::history_bytes`].
@@ -79,19 +107,20 @@ pub(crate) fn trim(
     added: usize,
 ) -> Result<(), StoreError> {
     let audit_max = max_bytes / AUDIT_DIVISOR;
-    let max_deletions = max_deletions(added);
-    let mut sums = day::Sums::default();
-    for _ in 0..max_deletions {
-        if bytes.span <= max_bytes - audit_max {
+    let (mut sums, mut rows) = (day::Sums::default(), max_deletions(added));
+    while let excess @ 1.. = bytes.span.saturating_sub(max_bytes - audit_max) {
+        // One step ends at the next round, because its columns may free all the space that is needed.
+        let up_to = round::oldest_index(transaction)?.unwrap_or(NO_END);
+        let Some((indexes, freed)) = entry::drop_oldest(transaction, up_to, Quota { excess, rows: &mut rows })? else {
             break;
-        }
-        let Some((index, freed)) = entry::drop_oldest(transaction)? else { break };
+        };
+        let index = *indexes.end();
         let lines = match &mut bytes.statements {
             Some(statements) => {
                 if let Some(record) = round::read_oldest_up_to(transaction, index)? {
                     sums.add(transaction, &record)?;
                 }
-                let lines = line::space_at(transaction, index)?;
+                let lines = line::space_at(transaction, &indexes)?;
                 *statements += lines;
                 lines
             }
@@ -107,16 +136,20 @@ pub(crate) fn trim(
     if let Some(statements) = &mut bytes.statements {
         sums.write(transaction, packer, statements)?;
     }
-    for _ in 0..max_deletions {
-        if bytes.audit <= audit_max {
-            break;
-        }
-        let freed = match (moved::oldest(transaction)?, change::oldest(transaction)?) {
-            (None, None) => break,
-            (Some(moved), Some(change)) if change < moved => change::drop_oldest(transaction)?,
-            (Some(_), _) => moved::drop_oldest(transaction)?,
-            (None, Some(_)) => change::drop_oldest(transaction)?,
-        };
+    let mut rows = max_deletions(added);
+    while rows > 0
+        && let excess @ 1.. = bytes.audit.saturating_sub(audit_max)
+    {
+        let oldest_move = moved::oldest(transaction)?;
+        let freed =
+            match change::drop_oldest(transaction, oldest_move.unwrap_or(NO_END), Quota { excess, rows: &mut rows })? {
+                0 if oldest_move.is_none() => break,
+                0 => {
+                    rows -= 1;
+                    moved::drop_oldest(transaction)?
+                }
+                freed => freed,
+            };
         bytes.audit = bytes.audit.saturating_sub(freed);
     }
     Ok(())

@@ -5,13 +5,14 @@
 //! the change log. History is deflated and limited in size: its oldest part is deleted first.
 //!
 //! [`LogFile`] is the log of a replica. The log has its own file because each file has only one writer, and commits of
-//! the state must not wait until the log is flushed. [`Store::commit_log`] stores the result of log entries and the
-//! position of the last applied one. [`Store::snapshot`] and [`Store::install`] copy a whole store to another replica.
+//! the state must not wait until the log is flushed. [`Store::queue`] accepts the result of log entries, and
+//! [`Store::checkpoint`] stores it with the position of the last applied one.
+//! [`Store::snapshot`] and [`Store::install`] copy a whole store to another replica.
 //!
 //! [`Records`] is the file in which validators and followers store users' records.
 //!
-//! Invariants: after a crash the file has the state of the last committed transaction, and no acknowledged data is
-//! lost. A log index is never stored twice. Lists of history are returned in pages of limited size.
+//! Invariants: after a crash the file has the state of the last commit or checkpoint, and the log has the rest.
+//! A log index is never stored twice. Lists of history are returned in pages of limited size.
 //!
 //! Not here, on purpose: decisions, which the kernel makes. There is no second engine for memory mode: the same code
 //! runs on an in-memory backend. There is no cache of decoded rows: the kernel has the state in memory.
@@ -39,6 +40,7 @@ mod log;
 #[cfg(any(test, feature = "lossy"))]
 pub mod lossy;
 mod page;
+mod pending;
 mod read;
 mod records;
 mod replay;
@@ -55,7 +57,7 @@ mod tests;
 use std::sync::Mutex;
 
 use kernel::state::State;
-use redb::{Database, ReadableDatabase};
+use redb::Database;
 
 pub use account::AccountLine;
 pub use audit::{HistoryRows, PackedCommand, PackedRound, unpack_command, unpack_state};
@@ -94,6 +96,7 @@ pub struct Store {
     history_max_bytes: u64,
     statement_limits: StatementLimits,
     packer: Mutex<Packer>,
+    pending: pending::Pending,
 }
 
 impl Store {
@@ -108,6 +111,7 @@ impl Store {
             history_max_bytes,
             statement_limits: StatementLimits::default(),
             packer: Mutex::new(Packer::new()),
+            pending: pending::Pending::default(),
         };
         match store.read_format()? {
             Some(format) => {
@@ -130,7 +134,7 @@ impl Store {
     /// # Errors
     /// [`StoreError::Damaged`] when a row cannot be read, [`StoreError::MustReopen`] when the disk fails.
     pub fn load(&self) -> Result<State, StoreError> {
-        let reader = self.database.begin_read().map_err(disk_error)?;
+        let reader = self.reader()?;
         let mut state = State::default();
         rows::load_all(&reader, &mut |row| state.load(row))?;
         state.finish_loading();
@@ -139,7 +143,7 @@ impl Store {
 
     /// The format and release in the file; `None` when nothing was ever written.
     fn read_format(&self) -> Result<Option<FileFormat>, StoreError> {
-        let reader = self.database.begin_read().map_err(disk_error)?;
+        let reader = self.reader()?;
         if reader.list_tables().map_err(disk_error)?.next().is_none() {
             return Ok(None);
         }
@@ -157,7 +161,7 @@ impl Store {
     /// Creates the tables that a file of an earlier release lacks, and raises the oldest format to that of a new file.
     /// Writes nothing if neither is necessary.
     fn upgrade(&self, format: &FileFormat) -> Result<(), StoreError> {
-        let reader = self.database.begin_read().map_err(disk_error)?;
+        let reader = self.reader()?;
         if tables::all_exist(&reader)? && !format.is_old() {
             return Ok(());
         }

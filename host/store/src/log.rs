@@ -144,9 +144,9 @@ impl LogFile {
     /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn bind(&self, identity: &Identity, vote: Option<Vote>) -> Result<(), StoreError> {
         let transaction = self.begin()?;
-        write_meta(&transaction, IDENTITY, identity)?;
+        write_meta(&mut open_meta(&transaction)?, IDENTITY, identity)?;
         if let Some(vote) = vote {
-            write_meta(&transaction, VOTE, &vote)?;
+            write_meta(&mut open_meta(&transaction)?, VOTE, &vote)?;
         }
         transaction.commit().map_err(disk_error)
     }
@@ -160,7 +160,7 @@ impl LogFile {
         let before: Option<u64> = read_meta(&reader.open_table(LOG_META).map_err(disk_error)?, STARTS)?;
         let starts = before.unwrap_or(0).saturating_add(1);
         let transaction = self.begin()?;
-        write_meta(&transaction, STARTS, &starts)?;
+        write_meta(&mut open_meta(&transaction)?, STARTS, &starts)?;
         transaction.commit().map_err(disk_error)?;
         Ok(starts)
     }
@@ -172,7 +172,7 @@ impl LogFile {
     /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn exclude(&self, exclusion: &Exclusion) -> Result<(), StoreError> {
         let transaction = self.begin()?;
-        write_meta(&transaction, EXCLUSION, exclusion)?;
+        write_meta(&mut open_meta(&transaction)?, EXCLUSION, exclusion)?;
         set_format(&transaction, &FileFormat::log_with_exclusion())?;
         transaction.commit().map_err(disk_error)
     }
@@ -191,6 +191,7 @@ impl LogFile {
     ) -> Result<(), StoreError> {
         let transaction = self.begin()?;
         {
+            let mut meta = open_meta(&transaction)?;
             let mut log = transaction.open_table(LOG).map_err(disk_error)?;
             for change in changes {
                 match change {
@@ -199,22 +200,22 @@ impl LogFile {
                             log.insert(index, encode_row(*index, bytes).as_slice()).map_err(disk_error)?;
                         }
                     }
-                    LogChange::Vote(vote) => write_meta(&transaction, VOTE, vote)?,
+                    LogChange::Vote(vote) => write_meta(&mut meta, VOTE, vote)?,
                     LogChange::Truncate(after) => {
                         let first = after.map_or(0, |after| after.saturating_add(1));
                         log.retain_in(first.., |_, _| false).map_err(disk_error)?;
                     }
                     LogChange::Purge(place) => {
                         log.retain_in(..=place.index, |_, _| false).map_err(disk_error)?;
-                        write_meta(&transaction, PURGED, place)?;
+                        write_meta(&mut meta, PURGED, place)?;
                     }
-                    LogChange::Progress(progress) => write_meta(&transaction, PROGRESS, progress)?,
+                    LogChange::Progress(progress) => write_meta(&mut meta, PROGRESS, progress)?,
                 }
             }
             if let Some(committed) = committed {
-                write_meta(&transaction, COMMITTED, &committed)?;
+                write_meta(&mut meta, COMMITTED, &committed)?;
             }
-            write_meta(&transaction, LAST, &last)?;
+            write_meta(&mut meta, LAST, &last)?;
         }
         transaction.commit().map_err(disk_error)
     }
@@ -323,13 +324,15 @@ fn decode_row(index: u64, row: &[u8]) -> Result<LogEntry, StoreError> {
     }
 }
 
-fn write_meta(transaction: &WriteTransaction, key: u64, value: &impl Encode<()>) -> Result<(), StoreError> {
+type MetaTable<'a> = redb::Table<'a, u64, &'static [u8]>;
+
+fn open_meta(transaction: &WriteTransaction) -> Result<MetaTable<'_>, StoreError> {
+    transaction.open_table(LOG_META).map_err(disk_error)
+}
+
+fn write_meta(table: &mut MetaTable<'_>, key: u64, value: &impl Encode<()>) -> Result<(), StoreError> {
     let bytes = encode(META_TABLE, value)?;
-    transaction
-        .open_table(LOG_META)
-        .map_err(disk_error)?
-        .insert(key, encode_row(key, &bytes).as_slice())
-        .map_err(disk_error)?;
+    table.insert(key, encode_row(key, &bytes).as_slice()).map_err(disk_error)?;
     Ok(())
 }
 

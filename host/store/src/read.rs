@@ -8,7 +8,7 @@ use kernel::id::{LogIndex, MemberNumber, NodeId, RoundId};
 use kernel::ledger::Account;
 use kernel::outcome::{ChangeLogEntry, LedgerLine, Move, RoundRecord};
 use kernel::standing::Standing;
-use redb::{AccessGuard, Range, ReadOnlyTable, ReadableDatabase, ReadableTable, StorageError};
+use redb::{AccessGuard, Range, ReadOnlyTable, ReadableDatabase as _, ReadableTable, StorageError};
 
 use crate::Store;
 use crate::account::{AccountLine, RewardQuery};
@@ -71,7 +71,7 @@ impl Store {
     /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn rounds(&self, seek: Option<Seek<RoundId>>, limit: usize) -> Result<Page<RoundRecord, RoundId>, StoreError> {
         let limit = limit.clamp(1, PAGE);
-        let table = self.database.begin_read().map_err(disk_error)?.open_table(ROUNDS).map_err(disk_error)?;
+        let table = self.reader()?.open_table(ROUNDS).map_err(disk_error)?;
         let (range, others) = match seek {
             None => (table.range::<u64>(..), None),
             Some(Seek::After(round)) => (table.range(round.next().0..), Some(table.range(..=round.0))),
@@ -93,7 +93,7 @@ impl Store {
     /// # Errors
     /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn round(&self, round: RoundId) -> Result<Option<RoundRecord>, StoreError> {
-        round::read(&self.database.begin_read().map_err(disk_error)?, round)
+        round::read(&self.reader()?, round)
     }
 
     /// The oldest round that is stored.
@@ -101,7 +101,7 @@ impl Store {
     /// # Errors
     /// [`StoreError::MustReopen`].
     pub fn oldest_round(&self) -> Result<Option<RoundId>, StoreError> {
-        let table = self.database.begin_read().map_err(disk_error)?.open_table(ROUNDS).map_err(disk_error)?;
+        let table = self.reader()?.open_table(ROUNDS).map_err(disk_error)?;
         Ok(table.first().map_err(disk_error)?.map(|(key, _)| RoundId(key.value())))
     }
 
@@ -110,7 +110,7 @@ impl Store {
     /// # Errors
     /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn settlement(&self, round: RoundId) -> Result<Option<Settle>, StoreError> {
-        let reader = self.database.begin_read().map_err(disk_error)?;
+        let reader = self.reader()?;
         let Some(row) = reader.open_table(ROUNDS).map_err(disk_error)?.get(round.0).map_err(disk_error)? else {
             return Ok(None);
         };
@@ -126,7 +126,7 @@ impl Store {
     /// # Errors
     /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn entry(&self, index: LogIndex) -> Result<Option<Command>, StoreError> {
-        entry::read(&self.database.begin_read().map_err(disk_error)?, index)
+        entry::read(&self.reader()?, index)
     }
 
     /// Changes of standing of one node, or of all nodes.
@@ -140,7 +140,7 @@ impl Store {
         limit: usize,
     ) -> Result<Page<Move, MoveKey>, StoreError> {
         let limit = limit.clamp(1, PAGE);
-        let reader = self.database.begin_read().map_err(disk_error)?;
+        let reader = self.reader()?;
         let moves = reader.open_table(MOVES).map_err(disk_error)?;
         let Some(node) = node else {
             let rows = scan(&moves, &[], seek.map(|seek| seek.map(MoveKey::to_bytes)), limit)?;
@@ -170,7 +170,7 @@ impl Store {
         seek: Option<Seek<MoveKey>>,
         limit: usize,
     ) -> Result<Page<Move, MoveKey>, StoreError> {
-        let moves = self.database.begin_read().map_err(disk_error)?.open_table(MOVES).map_err(disk_error)?;
+        let moves = self.reader()?.open_table(MOVES).map_err(disk_error)?;
         let seek = seek.map(|seek| seek.map(MoveKey::to_bytes));
         filtered_page(&moves, seek, limit.clamp(1, PAGE), moved::decode_row, |row| row.to == to, MoveKey::of)
     }
@@ -185,7 +185,7 @@ impl Store {
         limit: usize,
     ) -> Result<Page<ChangeLogEntry, LineKey>, StoreError> {
         let limit = limit.clamp(1, PAGE);
-        let table = self.database.begin_read().map_err(disk_error)?.open_table(CHANGES).map_err(disk_error)?;
+        let table = self.reader()?.open_table(CHANGES).map_err(disk_error)?;
         let rows = scan(&table, &[], seek.map(|seek| seek.map(LineKey::to_bytes)), limit)?;
         rows.page(limit, |(key, row)| change::decode_row(key, row), LineKey::of_change)
     }
@@ -205,7 +205,7 @@ impl Store {
         limit: usize,
     ) -> Result<Page<AccountLine, LineKey>, StoreError> {
         let limit = limit.clamp(1, PAGE);
-        let reader = self.database.begin_read().map_err(disk_error)?;
+        let reader = self.reader()?;
         let by_key = reader.open_table(LINES_BY_KEY).map_err(disk_error)?;
         let seek_bytes = seek.map(|seek| seek.map(|key| [node.0.as_slice(), &key.to_bytes()].concat()));
         let Rows { rows, direction, has_others } = scan(&by_key, &node.0, seek_bytes, limit)?;
@@ -245,13 +245,14 @@ impl Store {
         seek: Option<Seek<LineKey>>,
         limit: usize,
     ) -> Result<Page<LedgerLine, LineKey>, StoreError> {
-        let lines = self.database.begin_read().map_err(disk_error)?.open_table(LINES).map_err(disk_error)?;
+        let lines = self.reader()?.open_table(LINES).map_err(disk_error)?;
         let is_treasury_line = |line: &LedgerLine| line.from == Account::Treasury || line.to == Account::Treasury;
         let seek = seek.map(|seek| seek.map(LineKey::to_bytes));
         filtered_page(&lines, seek, limit.clamp(1, PAGE), line::decode_row, is_treasury_line, LineKey::of_line)
     }
 
-    /// The space that history takes in the file, in bytes.
+    /// The space that history takes in the file, in bytes. Queued results are left out, so that metrics do not wait
+    /// for a slow disk.
     ///
     /// # Errors
     /// [`StoreError::MustReopen`].

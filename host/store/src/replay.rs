@@ -6,7 +6,6 @@
 use kernel::command::Command;
 use kernel::id::{LogIndex, RoundId};
 use kernel::state::State;
-use redb::ReadableDatabase;
 
 use crate::Store;
 use crate::error::{StoreError, disk_error};
@@ -30,7 +29,7 @@ impl Store {
     /// # Errors
     /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn store_keyframe(&self) -> Result<Option<LogIndex>, StoreError> {
-        let reader = self.database.begin_read().map_err(disk_error)?;
+        let reader = self.reader()?;
         let index = meta::read_applied(&reader)?;
         if index == LogIndex(0) {
             return Ok(None);
@@ -55,7 +54,7 @@ impl Store {
     /// # Errors
     /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn state_at(&self, index: LogIndex) -> Result<Option<State>, StoreError> {
-        let reader = self.database.begin_read().map_err(disk_error)?;
+        let reader = self.reader()?;
         if index > meta::read_applied(&reader)? {
             return Ok(None);
         }
@@ -91,7 +90,7 @@ impl Store {
         last: LogIndex,
         take: impl FnMut(LogIndex, Command) -> bool,
     ) -> Result<bool, StoreError> {
-        let reader = self.database.begin_read().map_err(disk_error)?;
+        let reader = self.reader()?;
         // The oldest commands are deleted first. If `after` is still stored, all commands after it are stored too.
         if after > LogIndex(0) && !entry::is_stored(&reader, after)? {
             return Ok(false);

@@ -1,7 +1,7 @@
 //! Since when history is complete. Its oldest part is deleted when it reaches its limit.
 
 use kernel::id::{LogIndex, RoundId};
-use redb::{ReadableDatabase, ReadableTable};
+use redb::ReadableTable;
 
 use crate::Store;
 use crate::account::first_round;
@@ -24,7 +24,7 @@ impl Store {
     /// # Errors
     /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn rounds_since(&self) -> Result<Option<Since>, StoreError> {
-        let table = self.database.begin_read().map_err(disk_error)?.open_table(ROUNDS).map_err(disk_error)?;
+        let table = self.reader()?.open_table(ROUNDS).map_err(disk_error)?;
         let Some((key, row)) = table.first().map_err(disk_error)? else { return Ok(None) };
         let record = round::decode_head(key.value(), row.value())?;
         Ok(Some(Since { round: Some(record.round), now_ms: record.now_ms }))
@@ -35,7 +35,7 @@ impl Store {
     /// # Errors
     /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn lines_since(&self) -> Result<Option<Since>, StoreError> {
-        match day::oldest(&self.database.begin_read().map_err(disk_error)?.open_table(DAYS).map_err(disk_error)?)? {
+        match day::oldest(&self.reader()?.open_table(DAYS).map_err(disk_error)?)? {
             Some(day) => Ok(Some(Since { round: Some(day.first.round), now_ms: day.first.now_ms })),
             None => self.rounds_since(),
         }
@@ -46,7 +46,7 @@ impl Store {
     /// # Errors
     /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn moves_since(&self) -> Result<Option<Since>, StoreError> {
-        let table = self.database.begin_read().map_err(disk_error)?.open_table(MOVES).map_err(disk_error)?;
+        let table = self.reader()?.open_table(MOVES).map_err(disk_error)?;
         let Some((key, row)) = table.first().map_err(disk_error)? else { return Ok(None) };
         let moved = moved::decode_row(key.value(), row.value())?;
         Ok(Some(Since { round: Some(moved.round).filter(|round| round.0 != 0), now_ms: moved.now_ms }))
@@ -57,7 +57,7 @@ impl Store {
     /// # Errors
     /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn changes_since(&self) -> Result<Option<Since>, StoreError> {
-        let reader = self.database.begin_read().map_err(disk_error)?;
+        let reader = self.reader()?;
         let changes = reader.open_table(CHANGES).map_err(disk_error)?;
         let Some((key, row)) = changes.first().map_err(disk_error)? else { return Ok(None) };
         let change = change::decode_row(key.value(), row.value())?;

@@ -14,19 +14,19 @@ use std::io::{self, Read};
 use kernel::features::FeatureLevel;
 use kernel::id::ClusterId;
 use minicbor::{Decode, Encode};
-use redb::{ReadTransaction, ReadableDatabase};
+use redb::{ReadTransaction, ReadableDatabase as _, TableHandle as _};
 use sha2::{Digest as _, Sha256};
 
 use crate::Store;
 use crate::error::{StoreError, disk_error};
 use crate::rows::file_format::{self, HistoryBytes};
 use crate::rows::last_applied::{self, LastApplied, LogPosition};
-use crate::rows::{decode, each_bytes_row, each_u64_row, encode, meta};
+use crate::rows::{decode, each_bytes_row, each_u64_row, encode, hot, meta};
 use crate::spool::{Spool, SpoolLocation, SpoolReader};
 use crate::tables::{
     ANSWERED, BANS, BATCHES, BytesTable, CHANGES, COLUMNS, COMPONENTS, CONTENTS, DAY_POINTS, DAYS, ENTRIES, HOT,
     KEYFRAMES, LAST_APPLIED, LINES, LINES_BY_KEY, MEMORY, META, MOVES, MOVES_BY_NODE, PAST_COMPONENTS, PAST_MEMBERS,
-    PAST_POLICIES, PASTS, POLICIES, PROFILES, ROUNDS, SLOTS, U64Table, UPLOADS, VALIDATORS, WALLETS,
+    PAST_POLICIES, PASTS, POLICIES, PROFILE_UPDATES, PROFILES, ROUNDS, SLOTS, U64Table, UPLOADS, VALIDATORS, WALLETS,
 };
 
 const TABLE: &str = "snapshot";
@@ -114,12 +114,13 @@ pub(crate) struct SnapshotView {
 }
 
 impl Store {
-    /// A snapshot of the committed data, and the position of the last applied log entry in it. The snapshot is packed
+    /// A snapshot of a new checkpoint, and the position of the last applied log entry in it. The snapshot is packed
     /// only when it is first read.
     ///
     /// # Errors
     /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn snapshot(&self, location: &SpoolLocation) -> Result<(LastApplied, Spool), StoreError> {
+        self.checkpoint()?;
         let reader = self.database.begin_read().map_err(disk_error)?;
         let row = last_applied::read(&reader.open_table(LAST_APPLIED).map_err(disk_error)?)?;
         let last_applied = row.map(|row| row.last_applied).unwrap_or_default();
@@ -170,6 +171,8 @@ impl Store {
     }
 
     fn replace(&self, spool: &Spool, head: Head) -> Result<LastApplied, StoreError> {
+        // Queued results are older than the snapshot, and must not be written after it.
+        self.checkpoint()?;
         let transaction = crate::commit::begin(&self.database)?;
         let stored = last_applied::read(&transaction.open_table(LAST_APPLIED).map_err(disk_error)?)?
             .and_then(|row| row.last_applied.applied);
@@ -183,6 +186,7 @@ impl Store {
             }
             .map_err(disk_error)?;
         }
+        transaction.delete_table(PROFILE_UPDATES).map_err(disk_error)?;
         crate::tables::create_all(&transaction)?;
         for_each_row(spool, &mut |table, key, value| {
             match TABLES.get(table).ok_or_else(unknown_table)? {
@@ -210,11 +214,15 @@ impl Store {
     /// # Errors
     /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn state_digest(&self) -> Result<kernel::id::Digest, StoreError> {
-        let reader = self.database.begin_read().map_err(disk_error)?;
+        let reader = self.reader()?;
         let mut digest = Sha256::new();
         for table in [META, HOT, SLOTS, MEMORY] {
             digest.update([0]);
-            each_u64_row(&reader, table, |key, value| hash_row(&mut digest, &key.to_be_bytes(), value))?;
+            each_u64_row(&reader, table, |key, value| {
+                // The encoding of a block depends on the feature level at the time of its checkpoint.
+                let plain = (table.name() == HOT.name()).then(|| encode(TABLE, &hot::decode_block(key, value)?));
+                hash_row(&mut digest, &key.to_be_bytes(), plain.transpose()?.as_deref().unwrap_or(value))
+            })?;
         }
         for table in [PROFILES, WALLETS, POLICIES, COMPONENTS, UPLOADS] {
             digest.update([0]);

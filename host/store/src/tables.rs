@@ -51,6 +51,8 @@ pub(crate) const CONTENTS: U64Table = TableDefinition::new("14 contents");
 pub(crate) const ANSWERED: U64Table = TableDefinition::new("15 answered");
 /// Member number / 256 → numbers and `Past` of those members.
 pub(crate) const PASTS: U64Table = TableDefinition::new("61 pasts");
+/// Number of changes up to and including this row → profiles that replace those in `PROFILES`, deflated.
+pub(crate) const PROFILE_UPDATES: U64Table = TableDefinition::new("62 profile updates");
 
 // History. These tables are read page by page.
 
@@ -116,7 +118,7 @@ pub(crate) const DIGESTS: TableDefinition<'_, (u64, u64, u32), ()> = TableDefini
 pub(crate) const UNINDEXED: U64Table = TableDefinition::new("60 not indexed");
 
 /// The tables of a state with numbers as keys.
-const NUMBERED: [U64Table; 16] = [
+const NUMBERED: [U64Table; 17] = [
     ABOUT,
     META,
     HOT,
@@ -133,6 +135,7 @@ const NUMBERED: [U64Table; 16] = [
     ANSWERED,
     DAYS,
     PASTS,
+    PROFILE_UPDATES,
 ];
 /// The tables of a state with byte strings as keys.
 const NAMED: [BytesTable; 15] = [

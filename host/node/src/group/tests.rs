@@ -110,8 +110,8 @@ async fn acknowledged_commands_survive_a_kill_during_a_burst() {
 async fn a_failed_commit_stops_the_node_with_a_message() {
     let disks = Disks::memory();
     let (group, _, tasks) = start(&disks, new_cluster("lab", 1)).await.unwrap();
-    // After a second opening, every operation of the first store fails.
-    let _second_store = disks.open(1 << 20).unwrap();
+    // After a second opening, every operation of the first log fails.
+    let _second_log = store::LogFile::open(&disks.log).unwrap();
     assert_eq!(group.propose(join(1, &group)).await, Err(GroupError::Stopped));
     group.read(|state| {
         assert!(state.members.is_empty(), "uncommitted changes cannot be read");
@@ -120,6 +120,24 @@ async fn a_failed_commit_stops_the_node_with_a_message() {
     let why = tasks.wait_until_failed().await;
     assert!(why.starts_with("a commit failed"), "{why}");
     assert_eq!(group.propose(join(2, &group)).await, Err(GroupError::Stopped));
+}
+
+#[tokio::test]
+async fn a_failed_checkpoint_stops_the_node_and_loses_nothing() {
+    let disks = Disks::memory();
+    let (group, _, tasks) = start(&disks, new_cluster("lab", 1)).await.unwrap();
+    drop(disks.open(1 << 20).unwrap());
+    // The log accepts commands until a checkpoint has failed.
+    let mut is_acknowledged = false;
+    while group.propose(join(1, &group)).await.is_ok() {
+        is_acknowledged = true;
+    }
+    let why = tasks.wait_until_failed().await;
+    assert!(why.starts_with("a commit failed"), "{why}");
+    group.stopped().cancelled().await;
+    let (reopened, _, tasks) = start(&disks, new_cluster("lab", 1)).await.unwrap();
+    assert!(reopened.read(|state| state.members.len()) >= usize::from(is_acknowledged));
+    kill(&reopened, &tasks).await;
 }
 
 #[tokio::test]

@@ -27,12 +27,12 @@ impl Group {
                 ),
             }
         }
-        Inner::shut_down(inner).await;
+        Inner::shut_down(inner, true).await;
     }
 
     /// Stops at once, as if the machine had failed: the others elect a leader after the election timeout.
     pub async fn kill(&self) {
-        Inner::shut_down(&self.inner).await;
+        Inner::shut_down(&self.inner, false).await;
     }
 }
 
@@ -82,19 +82,26 @@ fn error_chain(error: &dyn std::error::Error) -> String {
 }
 
 impl Inner {
-    async fn shut_down(inner: &Arc<Self>) {
+    async fn shut_down(inner: &Arc<Self>, writes_checkpoint: bool) {
         inner.stopping.cancel();
+        // If the replica was never started, this closes its files.
+        drop(inner.unstarted.lock().unwrap_or_else(std::sync::PoisonError::into_inner).take());
+        // This waits for a start that is under way.
+        let _never_started = inner.core.get_or_try_init(|| async { Err(()) }).await;
         if let Some(core) = inner.core.get()
             && let Err(error) = core.raft.shutdown().await
         {
             tracing::error!(%error, "the Raft core did not stop cleanly");
         }
+        if let Some(core) = inner.core.get().filter(|_| writes_checkpoint)
+            && let Err(error) = core.machine.checkpoint().await
+        {
+            tracing::warn!(%error, "cannot store the state; the next start restores it from the log");
+        }
         let end = inner.log_end.lock().unwrap_or_else(std::sync::PoisonError::into_inner).take();
         if let Some(end) = end {
             end.wait().await;
         }
-        // If the replica was never started, this closes its files.
-        drop(inner.unstarted.lock().unwrap_or_else(std::sync::PoisonError::into_inner).take());
         inner.stopped.cancel();
     }
 }

@@ -20,7 +20,7 @@ use std::task::{Context, Poll};
 
 use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
 use openraft::{OptionalSend, RaftLogReader};
-use store::{Exclusion, LogChange, LogFile, LogHead, LogPosition};
+use store::{Exclusion, LogChange, LogFile, LogHead, LogPosition, Store};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio_stream::Stream;
 
@@ -46,6 +46,8 @@ pub struct Log {
 #[derive(Debug)]
 struct Shared {
     file: LogFile,
+    /// The state that follows from this log. Entries are needed until it has stored their results.
+    store: Arc<Store>,
     tail: Mutex<Tail>,
     live_entries: Mutex<LiveEntries>,
     /// The id of this replica; `None` if the log belongs to no replica yet.
@@ -108,6 +110,7 @@ impl Log {
     /// The log's thread cannot be started.
     pub fn start(
         file: LogFile,
+        store: Arc<Store>,
         head: &LogHead,
         blocking: BlockingMode,
         progress: Arc<ProgressTable>,
@@ -119,6 +122,7 @@ impl Log {
         let applied_end = AtomicU64::new(0);
         let shared = Arc::new(Shared {
             file,
+            store,
             tail,
             live_entries,
             own_id,
@@ -252,6 +256,11 @@ impl LogView {
     /// Size of all entries, bytes.
     pub(crate) fn bytes(&self) -> u64 {
         self.0.upgrade().map_or(0, |shared| shared.tail().total_bytes())
+    }
+
+    /// Size of `count` entries from an index on, bytes.
+    pub(crate) fn bytes_from(&self, first: u64, count: usize) -> u64 {
+        self.0.upgrade().map_or(0, |shared| shared.tail().bytes_from(first, count))
     }
 
     /// Records that the state contains all entries up to this one.
@@ -459,6 +468,11 @@ impl RaftLogStorage<Types> for Log {
 
     async fn purge(&mut self, to: RaftPlace) -> Result<(), io::Error> {
         let to = place(&to);
+        if self.shared.store.needs_checkpoint(to.index) {
+            let shared = Arc::clone(&self.shared);
+            let checkpoint = move || shared.store.checkpoint().map_err(|error| io::Error::other(error_chain(&error)));
+            self.shared.blocking.run(checkpoint).await?;
+        }
         let last = {
             let mut tail = self.shared.tail();
             tail.purge(to);

@@ -87,6 +87,12 @@ impl Tail {
         self.total_bytes
     }
 
+    /// Size of `count` entries from an index on, bytes.
+    pub(super) fn bytes_from(&self, first: u64, count: usize) -> u64 {
+        let skip = usize::try_from(first.saturating_sub(self.first)).unwrap_or(usize::MAX);
+        self.sizes.iter().skip(skip).take(count).map(|size| u64::from(*size)).sum()
+    }
+
     /// Index of the last entry to purge so that the rest has at most `bytes` bytes; `None` if nothing has to be purged.
     pub(super) fn last_to_purge(&self, bytes: u64) -> Option<u64> {
         let mut excess = self.total_bytes.checked_sub(bytes).filter(|over| *over > 0)?;

@@ -28,6 +28,8 @@ struct Driver {
     committed: usize,
     /// Number of applied entries.
     applied: usize,
+    /// Number of entries in the last checkpoint that was reported as complete.
+    checkpointed: usize,
     vote: Option<Vote>,
     /// A vote that was sent to the log, but not acknowledged.
     pending_vote: Option<Vote>,
@@ -46,6 +48,7 @@ impl Driver {
             flushed: 0,
             committed: 0,
             applied: 0,
+            checkpointed: 0,
             vote: None,
             pending_vote: None,
             purged: None,
@@ -72,7 +75,7 @@ impl Driver {
     /// Runs random operations until the power fails, or for this number of steps.
     async fn run(&mut self, opened: &mut OpenReplica, steps: u64) -> std::io::Result<()> {
         for _ in 0..steps {
-            match self.random.below(12) {
+            match self.random.below(13) {
                 0 => {
                     let new_vote = Vote { term: self.term + 1, replica: self.random.below(3), committed: false };
                     self.pending_vote = Some(new_vote);
@@ -82,7 +85,14 @@ impl Driver {
                 1 => self.truncate(opened).await?,
                 2 => self.purge(opened).await?,
                 3..7 => self.append(opened).await?,
-                7 => drop(opened.machine.get_snapshot_builder().await.build_snapshot().await?),
+                7 => {
+                    opened.machine.get_snapshot_builder().await.build_snapshot().await?;
+                    self.checkpointed = self.applied;
+                }
+                8 => {
+                    let stored = opened.machine.store().load().map_err(std::io::Error::other)?;
+                    assert!(opened.machine.read(|state| *state == stored), "readers see all applied entries");
+                }
                 _ => self.apply(opened).await?,
             }
         }
@@ -170,7 +180,7 @@ impl Driver {
         let ensure = |holds: bool, message: &str| if holds { Ok(()) } else { Err(message.to_owned()) };
         let (applied, _) = opened.machine.applied_state().await.map_err(|error| error.to_string())?;
         let applied = applied.map_or(0, |place| place.index as usize + 1);
-        ensure(applied >= self.applied, "an entry that was applied before the power cut is lost")?;
+        ensure(applied >= self.checkpointed, "a checkpoint is lost")?;
         ensure(applied <= self.committed, "more is applied than was committed")?;
         let read =
             opened.log.get_log_reader().await.try_get_log_entries(0..).await.map_err(|error| error.to_string())?;
@@ -188,6 +198,10 @@ impl Driver {
         let matching = candidates.into_iter().rev().find(|entries| matches(entries));
         self.entries = matching.unwrap_or_default();
         ensure(matches(&self.entries), "the entries differ from those that were appended")?;
+        // The leader reports again what is committed. The replica's own disks must then be enough.
+        let last_applied = self.entries.get(..self.applied).ok_or("applied entries are missing")?.last();
+        let committed = opened.log.read_committed().await.unwrap().max(last_applied.map(|entry| entry.log_id));
+        opened.log.save_committed(committed).await.unwrap();
         let mut machine = opened.machine.clone();
         StorageHelper::new(&mut opened.log, &mut machine)
             .with_id(0)
@@ -197,6 +211,7 @@ impl Driver {
         let (applied, _) = machine.applied_state().await.unwrap();
         let applied = applied.map_or(0, |place| place.index as usize + 1);
         ensure(applied <= self.committed, "more is applied than was committed")?;
+        ensure(applied >= self.applied, "an entry that was applied before the power cut is lost")?;
         ensure(machine.read(|state| *state == self.replay(applied)), "the state does not match the log")?;
         self.entries.truncate(end);
         (self.flushed, self.applied) = (end, applied);

@@ -1,6 +1,7 @@
 //! Tests the guarantees of the log and the state, with openraft's own suite, a group of one, and machines that lose
 //! power.
 
+mod checkpoints;
 mod cuts;
 mod open;
 mod order;

@@ -1,5 +1,5 @@
 //! Tests the order of writes. An entry is written to the log before the state, and the committed position only together
-//! with its entry or later. All committed entries are applied in one transaction.
+//! with its entry or later. All committed entries are applied together.
 
 use std::sync::{Arc, Mutex};
 
@@ -16,21 +16,21 @@ use super::{Disks, create_cluster, identity, join};
 use crate::types::{RaftEntry, raft_place};
 use crate::{Batch, BlockingMode, OpenReplica, Watcher};
 
-fn entry(index: u64) -> RaftEntry {
+pub(super) fn entry(index: u64) -> RaftEntry {
     let command = if index == 1 { create_cluster() } else { join(index) };
     let payload = if index == 0 { EntryPayload::Blank } else { EntryPayload::Normal(command.into()) };
     RaftEntry { log_id: raft_place(LogPosition { term: 1, index }), payload }
 }
 
-async fn append(opened: &mut OpenReplica, indexes: std::ops::Range<u64>) {
+pub(super) async fn append(opened: &mut OpenReplica, indexes: std::ops::Range<u64>) {
     opened.log.append(indexes.map(entry), IOFlushed::noop()).await.unwrap();
 }
 
-async fn commit(opened: &mut OpenReplica, index: u64) {
+pub(super) async fn commit(opened: &mut OpenReplica, index: u64) {
     opened.log.save_committed(Some(entry(index).log_id)).await.unwrap();
 }
 
-async fn apply(opened: &mut OpenReplica, indexes: std::ops::Range<u64>) -> std::io::Result<()> {
+pub(super) async fn apply(opened: &mut OpenReplica, indexes: std::ops::Range<u64>) -> std::io::Result<()> {
     opened.machine.apply(tokio_stream::iter(indexes.map(|index| Ok((entry(index), None))))).await
 }
 
@@ -45,7 +45,7 @@ impl Watcher for Recorder {
     fn on_events(&self, _: Vec<ClusterEvent>) {}
 }
 
-fn index(opened: &OpenReplica) -> Option<u64> {
+pub(super) fn index(opened: &OpenReplica) -> Option<u64> {
     opened.machine.last_applied().applied.map(|place| place.index)
 }
 

@@ -143,6 +143,8 @@ async fn a_start_continues_from_the_files_and_the_log_stays_short() {
     for run in 0..3 {
         let (raft, machine, end) = start(&disks, Arc::default()).await;
         if let Some(before) = states.last() {
+            // Like a node, wait until the entries after the last checkpoint are committed again.
+            raft.write_blank().await.unwrap();
             assert_eq!(&machine.read(Clone::clone), before, "run {run}");
         } else {
             write(&raft, create_cluster()).await.unwrap();

@@ -2,7 +2,7 @@
 
 use kernel::grounds::BanRecord;
 use kernel::id::NodeId;
-use redb::{ReadableDatabase, ReadableTable, WriteTransaction};
+use redb::{ReadableTable, WriteTransaction};
 
 use crate::Store;
 use crate::error::{StoreError, disk_error};
@@ -43,7 +43,7 @@ impl Store {
     /// # Errors
     /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn bans_of(&self, node: &NodeId) -> Result<Vec<BanRecord>, StoreError> {
-        let table = self.database.begin_read().map_err(disk_error)?.open_table(BANS).map_err(disk_error)?;
+        let table = self.reader()?.open_table(BANS).map_err(disk_error)?;
         let rows = table.range(node.0.as_slice()..=key(node, u64::MAX).as_slice()).map_err(disk_error)?;
         rows.map(|row| decode(TABLE, node, row.map_err(disk_error)?.1.value())).collect()
     }

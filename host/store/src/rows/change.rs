@@ -6,39 +6,45 @@ use kernel::outcome::ChangeLogEntry;
 use redb::{ReadableTable, WriteTransaction};
 
 use crate::error::{StoreError, disk_error};
-use crate::history::{put_named, row_space};
+use crate::history::{Quota, row_space};
 use crate::read::LineKey;
 use crate::rows::{decode, encode, hex};
 use crate::tables::CHANGES;
 
 const TABLE: &str = "changes";
 
-/// Stores a change; returns the space that it takes.
-pub(crate) fn write(transaction: &WriteTransaction, row: &ChangeLogEntry) -> Result<u64, StoreError> {
-    let key = LineKey { index: row.index, part: row.part };
-    put_named(transaction, CHANGES, &key.to_bytes(), &encode(TABLE, row)?)
+/// Stores changes; returns the space that they take.
+pub(crate) fn write_all<'a>(
+    transaction: &WriteTransaction,
+    rows: impl Iterator<Item = &'a ChangeLogEntry>,
+) -> Result<u64, StoreError> {
+    let (mut table, mut space) = (transaction.open_table(CHANGES).map_err(disk_error)?, 0);
+    for row in rows {
+        let (key, value) = (LineKey { index: row.index, part: row.part }.to_bytes(), encode(TABLE, row)?);
+        table.insert(key.as_slice(), value.as_slice()).map_err(disk_error)?;
+        space += row_space(key.len(), value.len());
+    }
+    Ok(space)
 }
 
 pub(crate) fn decode_row(key: &[u8], row: &[u8]) -> Result<ChangeLogEntry, StoreError> {
     decode(TABLE, hex(key), row)
 }
 
-/// The log index of the oldest change.
-pub(crate) fn oldest(transaction: &WriteTransaction) -> Result<Option<LogIndex>, StoreError> {
-    let table = transaction.open_table(CHANGES).map_err(disk_error)?;
-    let first = table.first().map_err(disk_error)?;
-    let index = |key: &[u8]| {
-        let key = LineKey::from_bytes(key);
-        key.map(|key| key.index).ok_or_else(|| StoreError::damaged(TABLE, "first", "its key has the wrong length"))
-    };
-    first.map(|(key, _)| index(key.value())).transpose()
-}
-
-/// Deletes the oldest change; returns the space that it took.
-pub(crate) fn drop_oldest(transaction: &WriteTransaction) -> Result<u64, StoreError> {
+/// Deletes the oldest changes before a log index, as many as `quota` allows. Returns the space that they took.
+pub(crate) fn drop_oldest(
+    transaction: &WriteTransaction,
+    before: LogIndex,
+    quota: Quota<'_>,
+) -> Result<u64, StoreError> {
     let mut table = transaction.open_table(CHANGES).map_err(disk_error)?;
-    let oldest = table.pop_first().map_err(disk_error)?;
-    Ok(oldest.map_or(0, |(key, row)| row_space(key.value().len(), row.value().len())))
+    let end = LineKey { index: before, part: 0 }.to_bytes();
+    let rows = table.range(..end.as_slice()).map_err(disk_error)?;
+    let sizes =
+        rows.map(|row| row.map(|(key, value)| (key.value().to_vec(), row_space(end.len(), value.value().len()))));
+    let Some((last, space)) = quota.take(sizes)? else { return Ok(0) };
+    table.retain_in(..=last.as_slice(), |_, _| false).map_err(disk_error)?;
+    Ok(space)
 }
 
 #[cfg(test)]

@@ -184,7 +184,10 @@ mod tests {
     fn the_encoding_is_fixed() {
         let settled = |n| Settled { round: RoundId(n), index: LogIndex(n + 1), now_ms: n + 2 };
         let day = Day { first: settled(1), last: settled(4), policy: None };
-        assert_eq!(hex(&encode(TABLE, &day).unwrap()), "828301020383040506");
-        assert_eq!(hex(&encode(TABLE, &Block { earned: vec![0, 7], lost: vec![1] }).unwrap()), "828200078101");
+        assert_eq!(hex(&encode(TABLE, &day).unwrap()).to_string(), "828301020383040506");
+        assert_eq!(
+            hex(&encode(TABLE, &Block { earned: vec![0, 7], lost: vec![1] }).unwrap()).to_string(),
+            "828200078101"
+        );
     }
 }

@@ -3,14 +3,16 @@
 //! A settlement has the round-trip times of each super twice: in the report, and in the partial report that the super
 //! signed. They are nearly random and hardly deflate, so they are stored once, and restored when the entry is read.
 
+use std::ops::RangeInclusive;
+
 use kernel::command::{Command, Settle};
 use kernel::id::{LogIndex, Seat};
 use kernel::round::PartialReport;
 use minicbor::{Decode, Encode};
-use redb::{ReadTransaction, WriteTransaction};
+use redb::{ReadTransaction, ReadableTable as _, WriteTransaction};
 
 use crate::error::{StoreError, disk_error};
-use crate::history::{put_numbered, row_space};
+use crate::history::{Quota, row_space};
 use crate::rows::pack::{self, Packer};
 use crate::rows::{decode, encode};
 use crate::tables::ENTRIES;
@@ -76,14 +78,19 @@ fn round_trips(settle: &Settle, seat: Seat) -> Option<Vec<u16>> {
     partials.filter(|partial| partial.seat == seat).map(|partial| partial.rtt).next()
 }
 
-/// Stores an entry; returns the space that it takes.
-pub(crate) fn write(
+/// Stores entries; returns the space that they take.
+pub(crate) fn write_all(
     transaction: &WriteTransaction,
     packer: &mut Packer,
-    index: LogIndex,
-    command: &Command,
+    entries: &[(LogIndex, &Command)],
 ) -> Result<u64, StoreError> {
-    put_numbered(transaction, ENTRIES, index.0, &pack(packer, command)?)
+    let (mut table, mut space) = (transaction.open_table(ENTRIES).map_err(disk_error)?, 0);
+    for (index, command) in entries {
+        let row = pack(packer, command)?;
+        table.insert(index.0, row.as_slice()).map_err(disk_error)?;
+        space += row_space(8, row.len());
+    }
+    Ok(space)
 }
 
 /// The command of an entry; `None` if it is not stored.
@@ -119,11 +126,19 @@ pub(crate) fn each(
     Ok(true)
 }
 
-/// Deletes the oldest entry; returns its index and the space that it took.
-pub(crate) fn drop_oldest(transaction: &WriteTransaction) -> Result<Option<(LogIndex, u64)>, StoreError> {
+/// Deletes the oldest entries up to a log index, as many as `quota` allows. Returns their indexes and their space.
+pub(crate) fn drop_oldest(
+    transaction: &WriteTransaction,
+    up_to: LogIndex,
+    quota: Quota<'_>,
+) -> Result<Option<(RangeInclusive<LogIndex>, u64)>, StoreError> {
     let mut table = transaction.open_table(ENTRIES).map_err(disk_error)?;
-    let oldest = table.pop_first().map_err(disk_error)?;
-    Ok(oldest.map(|(key, row)| (LogIndex(key.value()), row_space(8, row.value().len()))))
+    let first = table.first().map_err(disk_error)?.map_or(0, |(key, _)| key.value());
+    let rows = table.range(..=up_to.0.max(first)).map_err(disk_error)?;
+    let sizes = rows.map(|row| row.map(|(key, value)| (key.value(), row_space(8, value.value().len()))));
+    let Some((last, space)) = quota.take(sizes)? else { return Ok(None) };
+    table.retain_in(..=last, |_, _| false).map_err(disk_error)?;
+    Ok(Some((LogIndex(first)..=LogIndex(last), space)))
 }
 
 #[cfg(test)]

@@ -1,13 +1,14 @@
 //! The values of a member that can change in every round. One row has 256 members, so a settlement of ten thousand
 //! members rewrites only a few dozen rows.
 
+use kernel::features::FeatureLevel;
 use kernel::id::MemberNumber;
 use kernel::members::Hot;
 use kernel::outcome::RowWrite;
 use redb::{ReadTransaction, WriteTransaction};
 
 use crate::error::{StoreError, disk_error};
-use crate::rows::{decode, each_u64_row, encode};
+use crate::rows::{decode, each_u64_row, encode, hot_columns};
 use crate::tables::HOT;
 
 const TABLE: &str = "hot";
@@ -15,13 +16,21 @@ const TABLE: &str = "hot";
 pub(crate) fn load(reader: &ReadTransaction, take: &mut dyn FnMut(RowWrite)) -> Result<(), StoreError> {
     each_u64_row(reader, HOT, |key, bytes| {
         let block = u32::try_from(key).map_err(|error| StoreError::damaged(TABLE, key, error))?;
-        take(RowWrite::Hot(block, decode(TABLE, key, bytes)?));
+        take(RowWrite::Hot(block, decode_block(key, bytes)?));
         Ok(())
     })
 }
 
+pub(crate) fn decode_block(key: u64, bytes: &[u8]) -> Result<Vec<(MemberNumber, Hot)>, StoreError> {
+    if bytes.first() != Some(&hot_columns::MARKER) {
+        return decode(TABLE, key, bytes);
+    }
+    hot_columns::decode(bytes).ok_or_else(|| StoreError::damaged(TABLE, key, "its columns are invalid"))
+}
+
 pub(crate) fn write(
     transaction: &WriteTransaction,
+    level: FeatureLevel,
     block: u32,
     rows: &[(MemberNumber, Hot)],
 ) -> Result<(), StoreError> {
@@ -29,7 +38,8 @@ pub(crate) fn write(
     if rows.is_empty() {
         table.remove(u64::from(block)).map_err(disk_error)?;
     } else {
-        table.insert(u64::from(block), encode(TABLE, &rows)?.as_slice()).map_err(disk_error)?;
+        let bytes = if level >= FeatureLevel::FOUR { hot_columns::encode(rows) } else { encode(TABLE, &rows)? };
+        table.insert(u64::from(block), bytes.as_slice()).map_err(disk_error)?;
     }
     Ok(())
 }
@@ -37,7 +47,8 @@ pub(crate) fn write(
 #[cfg(test)]
 mod tests {
     use kernel::id::RoundId;
-    use kernel::members::QueueState;
+    use kernel::members::{PendingBan, QueueState};
+    use kernel::reliability::Tally;
     use kernel::round::Presence;
     use kernel::standing::Standing;
     use kernel::units::Points;
@@ -74,6 +85,36 @@ mod tests {
             pending_ban: None,
             tally: None,
         }
+    }
+
+    #[test]
+    fn columns_round_trip() {
+        let any = |draw: &mut Draw| -> Vec<(MemberNumber, Hot)> {
+            let mut rows = Vec::new();
+            for _ in 0..=draw.below(4) {
+                let [since, up, down, rounds] = [(); 4].map(|()| draw.number() as u32);
+                let tally = Tally { presence: hot(draw).presence, since, up, down, last_known: hot(draw).presence };
+                let pending_ban = draw.coin().then_some(PendingBan { rounds, reason: 3 });
+                let row = Hot { tally: draw.coin().then_some(tally), pending_ban, ..hot(draw) };
+                rows.extend(std::iter::repeat_n(row, 1 + draw.below(4) as usize));
+            }
+            rows.into_iter().zip(0..).map(|(row, at)| (MemberNumber(512 + at * 3 / 2), row)).collect()
+        };
+        check::round_trip(
+            any,
+            |rows| Ok(hot_columns::encode(rows)),
+            |bytes| decode_block(0, bytes),
+            "573fc4a9fab2f954",
+        );
+    }
+
+    #[test]
+    fn equal_members_take_almost_no_space() {
+        let row = Hot { held_by: None, ..hot(&mut Draw::new(1)) };
+        let rows: Vec<_> = (256..512).map(|number| (MemberNumber(number), row.clone())).collect();
+        let bytes = hot_columns::encode(&rows);
+        assert!(bytes.len() < 256, "{}", bytes.len());
+        assert_eq!(decode_block(1, &bytes).unwrap(), rows);
     }
 
     #[test]

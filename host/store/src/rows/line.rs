@@ -1,6 +1,8 @@
 //! A line of the ledger, with an index row for each key whose accounts it changes. The points of a round are not lines;
 //! they are in the round's columns.
 
+use std::ops::RangeInclusive;
+
 use kernel::id::{LogIndex, NodeId};
 use kernel::ledger::Account;
 use kernel::outcome::LedgerLine;
@@ -26,7 +28,8 @@ impl LineKey {
         bytes
     }
 
-    pub(crate) fn from_bytes(bytes: &[u8]) -> Option<Self> {
+    #[cfg(test)]
+    fn from_bytes(bytes: &[u8]) -> Option<Self> {
         let (index, part) = bytes.split_first_chunk()?;
         Some(Self { index: LogIndex(u64::from_be_bytes(*index)), part: u32::from_be_bytes(part.try_into().ok()?) })
     }
@@ -65,9 +68,10 @@ fn space(line: &LedgerLine, row: &[u8]) -> u64 {
     row_space(KEY_BYTES, row.len()) + holders(line).count() as u64 * row_space(32 + KEY_BYTES, 0)
 }
 
-/// The space that the lines of a log entry take.
-pub(crate) fn space_at(transaction: &WriteTransaction, index: LogIndex) -> Result<u64, StoreError> {
-    let [first, last] = [0, u32::MAX].map(|part| LineKey { index, part }.to_bytes());
+/// The space that the lines of some log entries take.
+pub(crate) fn space_at(transaction: &WriteTransaction, indexes: &RangeInclusive<LogIndex>) -> Result<u64, StoreError> {
+    let [first, last] =
+        [(*indexes.start(), 0), (*indexes.end(), u32::MAX)].map(|(index, part)| LineKey { index, part }.to_bytes());
     let (lines, mut sum) = (transaction.open_table(LINES).map_err(disk_error)?, 0);
     for row in lines.range(first.as_slice()..=last.as_slice()).map_err(disk_error)? {
         let (key, row) = row.map_err(disk_error)?;

@@ -9,11 +9,13 @@ pub(crate) mod batch;
 pub(crate) mod component;
 pub(crate) mod contents;
 pub(crate) mod hot;
+mod hot_columns;
 pub(crate) mod memory;
 pub(crate) mod meta;
 pub(crate) mod pasts;
 pub(crate) mod policy;
 pub(crate) mod profile;
+pub(crate) mod profile_updates;
 pub(crate) mod slot;
 pub(crate) mod upload;
 pub(crate) mod validators;
@@ -37,10 +39,10 @@ pub(crate) mod round;
 
 use kernel::outcome::RowWrite;
 use minicbor::{Decode, Encode};
-use redb::{ReadTransaction, ReadableTable};
+use redb::{ReadTransaction, ReadableTable, TableHandle as _};
 
 use crate::error::{StoreError, disk_error};
-use crate::tables::{BytesTable, U64Table};
+use crate::tables::{BytesTable, PROFILE_UPDATES, PROFILES, U64Table};
 
 /// Passes every row of the state to `take`, in the order in which they can be loaded.
 pub(crate) fn load_all(reader: &ReadTransaction, take: &mut dyn FnMut(RowWrite)) -> Result<(), StoreError> {
@@ -62,7 +64,10 @@ pub(crate) fn load_all(reader: &ReadTransaction, take: &mut dyn FnMut(RowWrite))
 
 /// Encodes a value as CBOR.
 pub(crate) fn encode<T: Encode<()>>(table: &'static str, value: &T) -> Result<Vec<u8>, StoreError> {
-    minicbor::to_vec(value).map_err(|error| StoreError::damaged(table, "(new)", error))
+    // Most rows fit, so the buffer is allocated once.
+    let mut bytes = Vec::with_capacity(384);
+    minicbor::encode(value, &mut bytes).map_err(|error| StoreError::damaged(table, "(new)", error))?;
+    Ok(bytes)
 }
 
 /// Decodes a value, which must use all the bytes.
@@ -79,9 +84,9 @@ pub(crate) fn decode<T: for<'b> Decode<'b, ()>>(
     Ok(value)
 }
 
-/// Bytes as hex digits, for messages.
-pub(crate) fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+/// Bytes as hex digits, for messages. They are formatted only if a message is needed.
+pub(crate) fn hex(bytes: &[u8]) -> impl std::fmt::Display {
+    std::fmt::from_fn(|f| bytes.iter().try_for_each(|byte| write!(f, "{byte:02x}")))
 }
 
 /// The 32 bytes of a key.
@@ -102,15 +107,18 @@ pub(crate) fn each_u64_row(
     Ok(())
 }
 
-/// Calls `take_row` for every row of a table with byte strings as keys.
+/// Calls `take_row` for every row of a table with byte strings as keys. Profiles include their
+/// [updates](profile_updates).
 pub(crate) fn each_bytes_row(
     reader: &ReadTransaction,
     table: BytesTable,
     mut take_row: impl FnMut(&[u8], &[u8]) -> Result<(), StoreError>,
 ) -> Result<(), StoreError> {
+    let read_updates = || profile_updates::latest(&reader.open_table(PROFILE_UPDATES).map_err(disk_error)?);
+    let updates = (table.name() == PROFILES.name()).then(read_updates).transpose()?.unwrap_or_default();
     for entry in reader.open_table(table).map_err(disk_error)?.iter().map_err(disk_error)? {
         let (key, value) = entry.map_err(disk_error)?;
-        take_row(key.value(), value.value())?;
+        take_row(key.value(), updates.get(key.value()).map_or(value.value(), Vec::as_slice))?;
     }
     Ok(())
 }

@@ -4,7 +4,7 @@
 //! One table has three rows per member. The first byte of a row's key says by what it is sorted.
 
 use kernel::id::{LogIndex, MemberNumber, NodeId};
-use redb::{ReadTransaction, ReadableDatabase, ReadableTable, WriteTransaction};
+use redb::{ReadTransaction, ReadableTable, WriteTransaction};
 
 use crate::Store;
 use crate::error::{StoreError, disk_error};
@@ -73,7 +73,7 @@ impl Store {
     /// # Errors
     /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn past_numbers(&self, node: &NodeId) -> Result<Vec<MemberNumber>, StoreError> {
-        numbers(&self.database.begin_read().map_err(disk_error)?, node)
+        numbers(&self.reader()?, node)
     }
 
     /// The keys of removed members; `None` for a number that is not stored.
@@ -81,7 +81,7 @@ impl Store {
     /// # Errors
     /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn past_members(&self, numbers: &[MemberNumber]) -> Result<Vec<Option<NodeId>>, StoreError> {
-        let table = self.database.begin_read().map_err(disk_error)?.open_table(PAST_MEMBERS).map_err(disk_error)?;
+        let table = self.reader()?.open_table(PAST_MEMBERS).map_err(disk_error)?;
         let node = |number: &MemberNumber| {
             let key = [&[BY_NUMBER], number.0.to_be_bytes().as_slice()].concat();
             let row = table.get(key.as_slice()).map_err(disk_error)?;

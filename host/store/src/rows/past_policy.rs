@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use kernel::id::{Digest, LogIndex};
 use kernel::policies::PolicyRow;
-use redb::{ReadableDatabase, ReadableTable, ReadableTableMetadata, WriteTransaction};
+use redb::{ReadableTable, ReadableTableMetadata, WriteTransaction};
 
 use crate::Store;
 use crate::error::{StoreError, disk_error};
@@ -68,7 +68,7 @@ impl Store {
     /// # Errors
     /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn past_policy(&self, digest: Digest) -> Result<Option<PolicyRow>, StoreError> {
-        let (reader, key) = (self.database.begin_read().map_err(disk_error)?, digest.0.as_slice());
+        let (reader, key) = (self.reader()?, digest.0.as_slice());
         if let Some(row) = reader.open_table(POLICIES).map_err(disk_error)?.get(key).map_err(disk_error)? {
             return decode(TABLE, digest, row.value()).map(Some);
         }
@@ -82,7 +82,7 @@ impl Store {
     /// # Errors
     /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn past_component(&self, digest: Digest) -> Result<Option<Arc<[u8]>>, StoreError> {
-        let (reader, key) = (self.database.begin_read().map_err(disk_error)?, digest.0.as_slice());
+        let (reader, key) = (self.reader()?, digest.0.as_slice());
         let checked = |bytes: &[u8]| {
             if Digest::of(bytes) == digest {
                 Ok(Some(bytes.into()))

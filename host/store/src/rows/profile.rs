@@ -1,12 +1,15 @@
 //! The values of a member that rarely change. The key is the node, because a deletion names only the node.
 
+use std::collections::BTreeMap;
+
+use kernel::features::FeatureLevel;
 use kernel::id::NodeId;
-use kernel::members::Profile;
 use kernel::outcome::RowWrite;
 use redb::{ReadTransaction, WriteTransaction};
 
 use crate::error::{StoreError, disk_error};
-use crate::rows::{decode, each_bytes_row, encode, hex, key32};
+use crate::rows::pack::Packer;
+use crate::rows::{decode, each_bytes_row, encode, hex, key32, profile_updates};
 use crate::tables::PROFILES;
 
 const TABLE: &str = "profiles";
@@ -19,12 +22,35 @@ pub(crate) fn load(reader: &ReadTransaction, take: &mut dyn FnMut(RowWrite)) -> 
     })
 }
 
-pub(crate) fn write(transaction: &WriteTransaction, key: &NodeId, row: Option<&Profile>) -> Result<(), StoreError> {
+/// Stores the profiles among the writes of one commit.
+pub(crate) fn write_all(
+    transaction: &WriteTransaction,
+    packer: &mut Packer,
+    level: FeatureLevel,
+    writes: &[RowWrite],
+) -> Result<(), StoreError> {
+    let (mut rows, mut deletes) = (BTreeMap::new(), false);
+    for write in writes {
+        if let RowWrite::Profile(node, row) = write {
+            deletes |= row.is_none();
+            rows.insert(node, row.as_deref());
+        }
+    }
+    if rows.is_empty() {
+        return Ok(());
+    }
+    if level >= FeatureLevel::FOUR && !deletes {
+        let rows: Vec<_> = rows.into_iter().filter_map(|(node, row)| Some((node, row?))).collect();
+        return profile_updates::append(transaction, packer, &rows);
+    }
+    profile_updates::merge(transaction)?;
     let mut table = transaction.open_table(PROFILES).map_err(disk_error)?;
-    match row {
-        Some(row) => table.insert(key.0.as_slice(), encode(TABLE, row)?.as_slice()).map_err(disk_error)?,
-        None => table.remove(key.0.as_slice()).map_err(disk_error)?,
-    };
+    for (key, row) in rows {
+        match row {
+            Some(row) => table.insert(key.0.as_slice(), encode(TABLE, row)?.as_slice()).map_err(disk_error)?,
+            None => table.remove(key.0.as_slice()).map_err(disk_error)?,
+        };
+    }
     Ok(())
 }
 
@@ -32,13 +58,16 @@ pub(crate) fn write(transaction: &WriteTransaction, key: &NodeId, row: Option<&P
 mod tests {
     use kernel::command::{Amount, Ip};
     use kernel::id::{MemberNumber, ProtocolVersion, RoundId};
-    use kernel::members::{ClaimAnswer, LastClaim};
+    use kernel::members::{ClaimAnswer, LastClaim, Profile};
     use kernel::outcome::{Claimed, Rejection};
     use kernel::units::Points;
+    use redb::ReadableTableMetadata as _;
 
     use super::*;
     use crate::rows::check;
+    use crate::tables::PROFILE_UPDATES;
     use crate::tests::draw::Draw;
+    use crate::{Disk, SpoolLocation, Store};
 
     fn claim(draw: &mut Draw) -> LastClaim {
         let points = |draw: &mut Draw| Points(draw.number() as i64);
@@ -81,6 +110,47 @@ mod tests {
             hellos: (RoundId(draw.number()), draw.number() as u32),
             owner: None,
         }
+    }
+
+    #[test]
+    fn the_journal_changes_nothing_for_readers() {
+        let [direct, journaled] = [(); 2].map(|()| Store::open(&Disk::memory(), 1 << 20).unwrap());
+        let journal_rows = |store: &Store| store.reader().unwrap().open_table(PROFILE_UPDATES).unwrap().len().unwrap();
+        let copy = |from: &Store, to: &Store| {
+            let (_, snapshot) = from.snapshot(&SpoolLocation::memory()).unwrap();
+            to.install(&snapshot, &from.cluster().unwrap(), None).unwrap();
+        };
+        let (draw, packer, mut longest) = (&mut Draw::new(1), &mut Packer::new(), 0);
+        for step in 0..300 {
+            let writes = [(); 3].map(|()| {
+                let row = (draw.below(60) > 0).then(|| Box::new(any(draw)));
+                RowWrite::Profile(NodeId([draw.below(10) as u8; 32]), row)
+            });
+            let write = |store: &Store, packer: &mut Packer, level| {
+                let transaction = crate::commit::begin(&store.database).unwrap();
+                write_all(&transaction, packer, level, &writes).unwrap();
+                transaction.commit().unwrap();
+            };
+            // At times, one of the stores gets the change by a snapshot of the other.
+            match step % 40 {
+                19 => {
+                    write(&direct, packer, FeatureLevel::THREE);
+                    copy(&direct, &journaled);
+                }
+                39 => {
+                    write(&journaled, packer, FeatureLevel::FOUR);
+                    copy(&journaled, &direct);
+                }
+                _ => {
+                    write(&direct, packer, FeatureLevel::THREE);
+                    write(&journaled, packer, FeatureLevel::FOUR);
+                }
+            }
+            assert_eq!(direct.state_digest().unwrap(), journaled.state_digest().unwrap(), "step {step}");
+            assert_eq!(journal_rows(&direct), 0, "earlier releases would miss these rows");
+            longest = longest.max(journal_rows(&journaled));
+        }
+        assert!((5..=10).contains(&longest), "the journal is used, and merged when it is full: {longest}");
     }
 
     #[test]

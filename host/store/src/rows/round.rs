@@ -89,6 +89,12 @@ pub(crate) fn read(reader: &ReadTransaction, round: RoundId) -> Result<Option<Ro
     read_from(&rounds, &reader.open_table(COLUMNS).map_err(disk_error)?, round)
 }
 
+/// The log index at which the oldest round was settled.
+pub(crate) fn oldest_index(transaction: &WriteTransaction) -> Result<Option<LogIndex>, StoreError> {
+    let rounds = transaction.open_table(ROUNDS).map_err(disk_error)?;
+    rounds.first().map_err(disk_error)?.map(|(key, row)| Ok(decode_head(key.value(), row.value())?.index)).transpose()
+}
+
 /// The oldest round with its columns, if it was settled up to a log index.
 pub(crate) fn read_oldest_up_to(
     transaction: &WriteTransaction,

@@ -44,7 +44,8 @@ pub(crate) struct Machine {
     log: Arc<LossyDisk>,
     state: Arc<LossyDisk>,
     clock: Arc<Clock>,
-    /// The highest reported applied index.
+    /// The highest applied index that any process has reported, and that of the current process.
+    ever_applied: u64,
     applied: u64,
 }
 
@@ -106,6 +107,8 @@ pub(super) fn address(id: Id) -> String {
 pub(crate) struct StartedProcess {
     pub(crate) replica: Replica,
     pub(crate) applied: u64,
+    /// The index of the last entry in its state or its log.
+    stored: u64,
     /// Index of the last membership entry.
     pub(crate) membership_index: u64,
     pub(crate) state: State,
@@ -117,7 +120,7 @@ impl RealRaft {
         let power = Arc::new(Power::default());
         let (log, state) = (LossyDisk::new(&power), LossyDisk::new(&power));
         let clock = Arc::new(Clock { begin: self.begin, offset_ms: AtomicI64::new(0) });
-        self.machines.push(Machine { key, power, log, state, clock, applied: 0 });
+        self.machines.push(Machine { key, power, log, state, clock, ever_applied: 0, applied: 0 });
     }
 
     pub(crate) fn set_clock(&self, id: Id, offset_ms: i64) {
@@ -171,6 +174,8 @@ impl RealRaft {
         let mark = store.last_applied().expect("its own mark");
         let index = |place: Option<LogPosition>| place.map_or(0, |place| place.index);
         let (applied, membership_index) = (index(mark.applied), index(mark.membership_at));
+        let log_end = LogFile::open(&Disk::lossy(&machine.log)).ok().and_then(|(_, head)| head.last);
+        let stored = applied.max(index(log_end));
         let founder = Holder { node: machine.key, name: String::new(), address: address(id) };
         let settings = kernel::settings::Settings::default();
         let parts = GroupOptions {
@@ -193,7 +198,7 @@ impl RealRaft {
             let opened = Group::open_with_clock(parts, clock).await.map_err(|error| error.to_string());
             let _ = notify_tx.send(Notification::Opened { id, run_number, group: Box::new(opened) });
         });
-        StartedProcess { replica: Replica::new(machine.key, store), applied, membership_index, state }
+        StartedProcess { replica: Replica::new(machine.key, store), applied, stored, membership_index, state }
     }
 
     /// Connects an opened replica to the network, and watches its leadership and failures.
@@ -234,14 +239,6 @@ impl RealRaft {
             tokio::spawn(async move { group.kill().await });
         }
     }
-
-    /// Records a replica's applied index and returns the previous one. `None` if the index decreased.
-    pub(super) fn record_applied(&mut self, id: Id, applied: u64) -> Option<u64> {
-        let before = &mut self.machines[usize::from(id)].applied;
-        let at = *before;
-        *before = applied.max(at);
-        (applied >= at).then_some(at)
-    }
 }
 
 async fn report_leadership(
@@ -279,10 +276,20 @@ fn settle_again(disk: &Disk) {
 }
 
 impl World {
-    /// Checks that the applied index of a replica never decreases.
-    pub(crate) fn check_applied_index(&mut self, id: Id, applied: u64) {
-        let real = self.real.as_mut().expect("it is real");
-        if real.record_applied(id, applied).is_none() {
+    /// Checks that a machine still has every entry that it has ever applied, in its state or in its log.
+    pub(crate) fn check_start(&mut self, id: Id, started: &StartedProcess) {
+        let machine = &mut self.real.as_mut().expect("it is real").machines[usize::from(id)];
+        machine.applied = started.applied;
+        if started.stored < machine.ever_applied {
+            self.oracle.report_violation(format!("super {id} lost applied entries: it is at entry {}", started.stored));
+        }
+    }
+
+    /// Checks that the applied index of a running process never decreases.
+    pub(crate) fn check_applied_index(&mut self, id: Id, applied: u64, is_running: bool) {
+        let machine = &mut self.real.as_mut().expect("it is real").machines[usize::from(id)];
+        machine.ever_applied = machine.ever_applied.max(applied);
+        if is_running && applied < std::mem::replace(&mut machine.applied, applied) {
             self.oracle.report_violation(format!("super {id} lost applied entries: it is at entry {applied}"));
         }
     }

@@ -15,7 +15,7 @@ use crate::world::World;
 pub(crate) enum Notification {
     /// The replica was opened, or failed to open.
     Opened { id: Id, run_number: u32, group: Box<Result<Group, String>> },
-    /// Entries were applied and are on the disk. `membership_index` is the index of the last membership entry.
+    /// Entries were applied. `membership_index` is the index of the last membership entry.
     /// `installed`: the replica installed a snapshot instead.
     Applied { id: Id, run_number: u32, index: u64, membership_index: u64, installed: bool },
     /// The leadership changed.
@@ -73,7 +73,7 @@ impl World {
             },
             Notification::Applied { id, run_number, index, membership_index, installed } => {
                 self.update_digest([11, id.into(), index << 1 | u64::from(installed)]);
-                self.check_applied_index(id, index);
+                self.check_applied_index(id, index, is_current(id, run_number, self));
                 if is_current(id, run_number, self) {
                     self.handle_applied(id, index, membership_index, installed);
                     self.drive(id);

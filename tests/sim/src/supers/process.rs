@@ -99,7 +99,7 @@ impl World {
                 let cluster = self.oracle.state.meta.cluster.clone();
                 let real = self.real.as_mut().expect("it is real");
                 let started = real.start(id, run_number, bug, cluster);
-                self.check_applied_index(id, started.applied);
+                self.check_start(id, &started);
                 (
                     Replica::Real(started.replica),
                     started.applied,

@@ -2,7 +2,7 @@
 
 use openraft::async_runtime::WatchReceiver as _;
 
-use wire::raft::{ChangeRequest, MembershipChange};
+use wire::raft::{ChangeRequest, Invitation, MembershipChange};
 
 use super::*;
 use crate::Connector as _;
@@ -48,6 +48,29 @@ async fn a_super_is_added_promoted_and_removed() {
     assert_eq!(first.group.members().unwrap().len(), 1);
     let (code, detail) = refused(in_time(first.group.remove(key(0))).await.unwrap_err());
     assert_eq!((code.as_str(), detail.starts_with("0 of 0")), ("quorum", true), "{detail}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_super_can_be_promoted_before_its_first_answer() {
+    let (network, nodes) = group(1).await;
+    let second = Node::start(&network, &SuperSetup::new(1), false).await;
+    let id = in_time(nodes[0].group.add(key(1), second.setup.address())).await.unwrap();
+    assert_eq!(in_time(nodes[0].group.promote(key(1))).await, Ok(id));
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_invited_super_starts_even_if_the_first_message_is_cancelled() {
+    let (network, nodes) = group(1).await;
+    let second = Node::start(&network, &SuperSetup::new(1), false).await;
+    let (inner, caller) = (&second.group.inner, crate::Caller(key(0)));
+    let cluster = nodes[0].group.read(|state| state.meta.cluster.clone());
+    inner.handle_invitation(caller, &Invitation { cluster, replica: 9, check_only: false }).await.unwrap();
+    tokio::select! {
+        biased;
+        _ = inner.core_for(caller, 9) => panic!("the start has ended before it could be cancelled"),
+        () = async {} => {}
+    }
+    assert_eq!(in_time(inner.running()).await.map(|core| core.id), Some(9));
 }
 
 #[tokio::test(start_paused = true)]

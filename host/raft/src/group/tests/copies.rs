@@ -43,6 +43,7 @@ async fn group_with_copyable_disks() -> (Arc<TestNetwork>, Vec<Node>, CopyableDi
 #[tokio::test(start_paused = true)]
 async fn a_super_with_an_older_copy_of_its_disk_is_excluded_and_reports_the_reason() {
     let (network, mut nodes, disks) = group_with_copyable_disks().await;
+    nodes[2].group.inner.core().unwrap().machine.checkpoint().await.unwrap();
     let copy = disks.copy();
     for n in 1..5 {
         in_time(nodes[0].group.propose(join(n))).await.unwrap().unwrap();

@@ -41,3 +41,27 @@ async fn a_leader_whose_disk_does_not_answer_steps_down() {
         node.wait_for_members(2).await;
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn commands_and_heartbeats_continue_while_a_checkpoint_waits_for_the_disk() {
+    let (network, power) = (Arc::new(TestNetwork::default()), Arc::new(Power::default()));
+    let setup = SuperSetup { state: Disk::lossy(&LossyDisk::new(&power)), ..SuperSetup::new(0) };
+    let options = |options: &mut crate::GroupOptions| {
+        options.blocking = BlockingMode::OnThreads;
+        options.timing = crate::Timing::from_heartbeat(Duration::from_millis(200));
+    };
+    let first = Node::start_with(&network, &setup, true, options).await;
+    let second = Node::start_with(&network, &SuperSetup::new(1), false, options).await;
+    add_voter(&first, &second).await;
+    power.freeze();
+    in_time(first.group.propose(join(0))).await.unwrap().unwrap();
+    let machine = &first.group.inner.core().unwrap().machine;
+    // A linearizable read needs a heartbeat that both supers take part in.
+    while machine.writes().1 == 0 {
+        in_time(second.group.linearizable()).await.unwrap();
+    }
+    let (answer, read) = (first.group.propose(join(1)).await, second.group.linearizable().await);
+    power.thaw();
+    assert!(matches!((&answer, &read), (Ok(Ok(_)), Ok(_))), "{answer:?}, {read:?}");
+    second.wait_for_members(2).await;
+}

@@ -167,3 +167,25 @@ async fn the_only_voter_leads_at_once_whether_learners_answer_or_not() {
     let node = Node::start(&network, &setup, false).await;
     assert!(node.group.leadership().borrow().ready, "a learner that is in the state is not waited for");
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_cluster_time_is_current_after_a_crash_and_a_long_downtime() {
+    #[derive(Debug)]
+    struct StoppedClock(u64);
+    impl crate::WallClock for StoppedClock {
+        fn now_ms(&self) -> u64 {
+            self.0
+        }
+    }
+    let setup = SuperSetup::new(0);
+    for (day, now_ms) in [(0, 1_700_000_000_000), (1, 1_700_086_400_000)] {
+        let options = group_options(&setup, rig::connector(&Arc::default(), &setup), true);
+        let group = Group::open_with_clock(options, Arc::new(StoppedClock(now_ms))).await.unwrap();
+        assert_eq!(group.now_ms(), now_ms);
+        // These commands are in the log, but in no checkpoint.
+        for number in 0..3 {
+            group.propose(join(3 * day + number)).await.unwrap().unwrap();
+        }
+        group.kill().await;
+    }
+}

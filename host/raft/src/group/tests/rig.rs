@@ -284,8 +284,7 @@ impl Node {
         may_create_cluster: bool,
         change: impl FnOnce(&mut GroupOptions),
     ) -> Self {
-        let connector = Arc::new(TestConnector { me: setup.key(), network: Arc::clone(network) });
-        let mut options = group_options(setup, connector, may_create_cluster);
+        let mut options = group_options(setup, connector(network, setup), may_create_cluster);
         change(&mut options);
         let group = in_time(Group::open(options)).await.unwrap();
         let (listener, pipes) = mpsc::channel(64);
@@ -403,4 +402,8 @@ pub(crate) async fn leader(nodes: &[Node]) -> usize {
         }
     })
     .await
+}
+
+pub(crate) fn connector(network: &Arc<TestNetwork>, setup: &SuperSetup) -> Arc<dyn Connector> {
+    Arc::new(TestConnector { me: setup.key(), network: Arc::clone(network) })
 }

@@ -154,11 +154,20 @@ async fn three_supers_over_sockets_lose_nothing_when_the_leader_is_killed() {
         in_time(node.group.linearizable()).await.unwrap();
         assert_eq!(node.group.read(|state| state.members.len()), 260);
     }
-    // The killed super restarts at a new address, at which the others cannot reach it yet. So it has only the entries
-    // from before it was killed.
+    // The killed super has every acknowledged command on its own disk, also those after its last checkpoint.
+    let log =
+        store::LogFile::open(&Disk::file(folders[0].path().join("log.redb"))).unwrap().0.read(0, u64::MAX, usize::MAX);
+    let mut state = kernel::state::State::default();
+    for entry in log.unwrap() {
+        if let store::Payload::Command(command) = &entry.payload {
+            let _outcome = state.apply(kernel::id::LogIndex(entry.place.index), command);
+        }
+    }
+    assert!(state.members.len() >= 200);
+    // It restarts at a new address, which it reports to the others.
     let restarted = start(folders[0].path(), 0, false, listen().await).await;
     assert_eq!(restarted.group.replica(), Some(0));
-    assert!(restarted.group.read(|state| state.members.len()) >= 200);
+    wait_for_members(&restarted.group, 260).await;
     for node in supers {
         node.kill().await;
     }
