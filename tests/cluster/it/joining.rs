@@ -3,7 +3,9 @@
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
-use crate::support::{Process, Site, find_member, free_port, get, run, run_err, run_ok, try_get, until};
+use crate::support::{
+    Process, Site, find_member, free_port, get, last_round, run, run_err, run_ok, try_get, until, wait_for_round,
+};
 
 fn address() -> String {
     format!("127.0.0.1:{}", free_port())
@@ -85,4 +87,21 @@ fn init_asks_a_super_and_doctor_repairs_modes_after_showing_them() {
         report.contains("a validator of `north`") && report.contains(&format!("reaches this node at {own}")),
         "{report}"
     );
+}
+
+#[test]
+fn a_validator_has_one_stream_to_a_super_with_two_names() {
+    let folder = tempfile::tempdir().unwrap();
+    let site = Site::of_super(folder.path(), "super-1", 500, "");
+    let _super = site.start();
+    let validator = Site::of_validator(folder.path(), "validator-1", &site);
+    let file = validator.folder.join("node.toml");
+    let config = std::fs::read_to_string(&file).unwrap();
+    std::fs::write(&file, config.replace(&site.grpc, &site.grpc.replace("127.0.0.1", "localhost"))).unwrap();
+    let running = validator.start();
+    site.add_validator(&validator);
+    let is_connection = |line: &str| line.contains("connected to a super");
+    running.wait_for_line("the first stream", is_connection);
+    wait_for_round(&site.api, last_round(&site.api) + 8);
+    assert_eq!(running.printed().iter().filter(|line| is_connection(line)).count(), 1);
 }

@@ -174,6 +174,9 @@ impl Hub {
             let validator = state.validators.get(&node).cloned();
             (state.meta.cluster.clone(), validator, state.meta.records.batch)
         });
+        if cluster.id.is_empty() {
+            return refused(RejectionCode::NoLeader, "this super has not joined a group yet".into());
+        }
         if !same_cluster(&hello.cluster, &cluster) {
             return refused(RejectionCode::WrongCluster, format!("this super belongs to {cluster}"));
         }

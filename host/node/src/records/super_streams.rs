@@ -148,6 +148,19 @@ impl ValidatorView {
     }
 }
 
+/// One lock for each super, held by the stream to it. A super can be known under two addresses, and two streams to it
+/// would replace each other for ever.
+#[derive(Clone, Default)]
+struct StreamLocks(Arc<Mutex<BTreeMap<NodeId, Arc<tokio::sync::Mutex<()>>>>>);
+
+impl StreamLocks {
+    fn of(&self, key: NodeId) -> Arc<tokio::sync::Mutex<()>> {
+        let mut locks = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        locks.retain(|_, lock| Arc::strong_count(lock) > 1);
+        Arc::clone(locks.entry(key).or_default())
+    }
+}
+
 /// Everything that a validator's streams need.
 #[derive(Clone)]
 pub struct SuperStreams {
@@ -180,7 +193,7 @@ impl SuperStreams {
     /// Maintains a stream to every super until `stop`.
     pub async fn run(self, stop: CancellationToken) {
         let mut streams: BTreeMap<String, tokio::task::AbortHandle> = BTreeMap::new();
-        let mut tasks = JoinSet::new();
+        let (mut tasks, locks) = (JoinSet::new(), StreamLocks::default());
         let mut directory = self.directory.clone();
         loop {
             let mut wanted: BTreeMap<String, PeerAddress> = BTreeMap::new();
@@ -203,9 +216,9 @@ impl SuperStreams {
                 is_needed
             });
             for (address, to) in wanted {
-                streams
-                    .entry(address)
-                    .or_insert_with_key(|address| tasks.spawn(self.clone().maintain(address.clone(), to)));
+                streams.entry(address).or_insert_with_key(|address| {
+                    tasks.spawn(self.clone().maintain(address.clone(), to, locks.clone()))
+                });
             }
             tokio::select! {
                 () = stop.cancelled() => return,
@@ -222,20 +235,24 @@ impl SuperStreams {
     }
 
     /// Maintains a stream to one super, and reconnects after errors.
-    async fn maintain(self, address: String, to: PeerAddress) {
+    async fn maintain(self, address: String, to: PeerAddress, locks: StreamLocks) {
         let mut retry = RetryDelay::new(FIRST_RETRY_DELAY, MAX_RETRY_DELAY);
         let mut last_error = None;
         loop {
             let result = match self.dialer.connect(&to).await {
-                Ok((channel, key)) => match self.stream(&address, channel, key).await {
-                    Ok(()) => Ok(true),
-                    Err(why) => Err(why),
+                Ok((channel, key)) => match locks.of(key).try_lock_owned() {
+                    Ok(_guard) => self.stream(&address, channel, key).await,
+                    Err(_) => {
+                        drop(channel);
+                        drop(locks.of(key).lock_owned().await);
+                        Ok(())
+                    }
                 },
                 Err(why) => Err(why),
             };
             self.view.send_modify(|view| view.disconnect(&address));
             match result {
-                Ok(_) => retry.reset(),
+                Ok(()) => retry.reset(),
                 Err(why) => {
                     if last_error.as_ref() != Some(&why) {
                         tracing::warn!(%address, why, "stream to a super failed; reconnecting");
