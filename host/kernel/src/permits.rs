@@ -210,7 +210,7 @@ impl State {
         Ok(Reply::Done)
     }
 
-    /// Ends the permits of a super that gets or loses its seat.
+    /// Ends the permits of a super that gets its seat.
     pub(crate) fn spend_permits(&mut self, node: NodeId) {
         for permit in self.meta.permits.iter_mut().flatten() {
             permit.is_spent |= permit.used_by == Some(node);

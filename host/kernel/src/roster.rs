@@ -34,7 +34,6 @@ impl State {
             let reason = roster.reason.clone().filter(|_| self.has_level(FeatureLevel::ONE)).unwrap_or_default();
             fx.add_change(ChangeLogEntry { reason, ..seat_change(now_ms, "removed", row) });
             self.forget_readiness(row.seat, fx);
-            self.spend_permits(row.holder.node);
         }
         // The order of removal matters: if no other seat is free, the seat of the super that was removed first is
         // freed.

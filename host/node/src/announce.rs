@@ -91,13 +91,18 @@ pub async fn run(
     let announcing = async {
         loop {
             let (targets, mut all_answered) = (supers(), true);
-            for to in targets {
-                if let Err(why) = announce(&dialer, &cluster_id, &to, &info).await {
+            for to in &targets {
+                if let Err(why) = announce(&dialer, &cluster_id, to, &info).await {
                     tracing::debug!(%to, why, "cannot announce this node");
                     all_answered = false;
                 }
             }
-            sleep(if all_answered { INTERVAL } else { RETRY_INTERVAL }).await;
+            let supers_changed = async {
+                while supers() == targets {
+                    sleep(RETRY_INTERVAL).await;
+                }
+            };
+            let _is_early = timeout(if all_answered { INTERVAL } else { RETRY_INTERVAL }, supers_changed).await;
         }
     };
     tokio::select! {

@@ -295,7 +295,8 @@ pub async fn accept<F>(
                     let Some(permit) = gate.admit(from.ip()) else { continue };
                     // Send small messages at once, because the peer waits for each of them.
                     let _best_effort = socket.set_nodelay(true);
-                    let serving = serve(socket, from);
+                    // Without the box, the task would have room for this large future twice.
+                    let serving = Box::pin(serve(socket, from));
                     connections.spawn(async move {
                         serving.await;
                         drop(permit);

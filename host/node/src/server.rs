@@ -47,7 +47,7 @@ mod validator;
 #[cfg(test)]
 mod tests;
 
-pub use addresses::only_ip;
+pub use addresses::{is_own_address, only_ip};
 pub use process::run;
 
 /// How long a failed start waits for the root cause, such as a disk that refused a write.
@@ -82,6 +82,8 @@ pub struct StartOptions {
     pub notifications: Option<Sink>,
     /// Whether [`run`] reloads the config file when it changes, and applies its edits also in a group of supers.
     pub watches_config: bool,
+    /// The admin token of a node without a data folder.
+    pub admin_token: Option<String>,
 }
 
 /// A running node. Dropping it does not stop the node: call [`Node::stop`] or [`Node::kill`].
@@ -104,6 +106,8 @@ struct Base {
     started: Instant,
     /// Whether the node has its own data folder, which contains its admin token and socket.
     has_folder: bool,
+    /// The admin token if it has no such folder.
+    admin: AdminAuth,
     /// Maximum number of files that the process may open.
     descriptors: u64,
 }
@@ -142,6 +146,7 @@ impl Node {
             rest_address,
             started,
             has_folder,
+            admin: options.admin_token.as_deref().map_or(AdminAuth::none(), AdminAuth::with_token),
             descriptors: crate::listen::raise_descriptor_limit(),
         };
         let tasks = base.tasks.clone();
@@ -289,7 +294,7 @@ impl Base {
     /// Opens the REST routes. If the node has a data folder, this also creates its admin token and its admin socket.
     fn open_rest_routes(self, context: &Arc<Context>) -> anyhow::Result<()> {
         let folder = Some(&self.config.data_dir).filter(|_| self.has_folder);
-        let admin = folder.map_or_else(|| Ok(AdminAuth::none()), |folder| AdminAuth::load_or_create(folder))?;
+        let admin = folder.map_or(Ok(self.admin), |folder| AdminAuth::load_or_create(folder))?;
         let routes = rest::create_routers(Arc::clone(context), admin).allow_origins(&self.config.allowed_origins);
         let socket = folder.map(|folder| rest::admin_socket::bind_socket(folder)).transpose()?;
         if let Some(socket) = socket {

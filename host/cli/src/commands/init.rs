@@ -5,6 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use futures_util::future::join_all;
 use kernel::id::is_name;
 use node::config::{self, Config, PeerAddress, Role, parse_address, template};
 use node::files::write_new;
@@ -118,12 +119,12 @@ impl Init {
         let config = new.config()?;
         let lacks_address = config.grpc.ip().is_unspecified() && self.node.advertise.is_none();
         if !self.supers.is_empty() && (self.cluster.is_none() || lacks_address) {
-            block_on(self.ask_supers(&config.supers, &mut new))?;
+            block_on(self.ask_supers(&config, &mut new))?;
         }
         let key = if new.write_key()? { "the key" } else { "kept the existing key" };
         new.write_config()?;
-        let (file, key_file) = (file.display(), config.key_file.display());
-        note(&format!("wrote {file} and {key} {key_file}\nstart it: pingward run --config {file}"));
+        let (start, file, key_file) = (start_command(&file), file.display(), config.key_file.display());
+        note(&format!("wrote {file} and {key} {key_file}\nstart it: {start}"));
         print_files(&config, self.output)
     }
 
@@ -140,10 +141,13 @@ impl Init {
     }
 
     /// Learns the cluster's id and this machine's address. People also prepare nodes before any super runs.
-    async fn ask_supers(&self, supers: &[PeerAddress], new: &mut NewNode) -> Result<(), Failure> {
-        match machine::first_answer(&NodeKey::generate().map_err(anyhow::Error::new)?, supers).await {
+    async fn ask_supers(&self, config: &Config, new: &mut NewNode) -> Result<(), Failure> {
+        let key = NodeKey::generate().map_err(anyhow::Error::new)?;
+        match machine::first_answer(&key, &config.supers).await {
             Ok((_, description)) => {
-                new.own_ip = Some(description.seen_as.ip());
+                let entries = config.supers.iter().map(|to| node::server::is_own_address(to, key.id(), config.grpc));
+                let names_itself = join_all(entries).await.contains(&true);
+                new.own_ip = (!names_itself).then_some(description.seen_as.ip());
                 if let Some(cluster) = description.cluster.filter(|_| self.cluster.is_none()) {
                     note(&format!("the super belongs to the cluster `{}`", cluster.id));
                     new.cluster = cluster.id;
@@ -275,6 +279,18 @@ impl NewNode {
 pub fn folder_name(dir: &Path) -> Option<String> {
     let name = dir.file_name()?.to_str()?;
     is_name(name).then(|| name.to_string())
+}
+
+/// The command that starts the node of a config file. The Debian package has a service for each folder of its own.
+pub(super) fn start_command(file: &Path) -> String {
+    let is_packaged = |folder: &&Path| {
+        folder.parent() == Some(Path::new("/var/lib/pingward"))
+            && ["/lib", "/usr/lib"].iter().any(|root| Path::new(root).join("systemd/system/pingward@.service").exists())
+    };
+    match file.parent().filter(is_packaged).and_then(Path::file_name) {
+        Some(name) => format!("sudo systemctl enable --now pingward@{}", name.display()),
+        None => format!("pingward run --config {}", file.display()),
+    }
 }
 
 #[cfg(test)]

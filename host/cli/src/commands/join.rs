@@ -71,7 +71,7 @@ impl Join {
         if !self.no_run {
             return run::run_node(config, &self.logs, node::server::StartOptions::default());
         }
-        note(&format!("start it: pingward run --config {}", file.display()));
+        note(&format!("start it: {}", super::init::start_command(&file)));
         print_files(&config, self.output)
     }
 }
@@ -99,8 +99,9 @@ async fn create_node(mut options: NodeOptions, token: &JoinToken) -> Result<Conf
     if token.role == Role::Follower {
         options.connect_port.get_or_insert(port);
     } else {
-        let port = options.advertise.as_ref().map_or(port, |address| address.port);
-        options.grpc.get_or_insert_with(|| machine::free_address(machine::listen_ip(seen), port).to_string());
+        let (ip, advertised) = (machine::listen_ip(seen), options.advertise.as_ref().map(|address| address.port));
+        let grpc = advertised.map_or_else(|| machine::free_address(ip, port), |port| (ip, port).into());
+        options.grpc.get_or_insert(grpc.to_string());
     }
     let supers = description.supers.iter().map(ToString::to_string).collect();
     let new = NewNode { role: token.role, cluster: token.cluster.id.clone(), supers, own_ip: Some(seen), options };
@@ -164,6 +165,13 @@ fn continue_node(file: &Path, token: &JoinToken) -> Result<Config, Failure> {
     // Without a pinned key, the secret could reach a stranger, or an empty super could create a cluster of its own.
     let keys: Vec<_> = config.supers.iter().map(|address| address.key).collect();
     if keys.contains(&None) || !token.supers.iter().any(|address| keys.contains(&address.key)) {
+        if keys::has_node_data(&config.data_dir) && token_file(&config.data_dir).try_exists().is_ok_and(|waits| !waits)
+        {
+            note(
+                "note: ignoring the token: this node has run before, and its config names other supers or lacks their keys",
+            );
+            return Ok(config);
+        }
         let supers: Vec<_> = token.supers.iter().map(ToString::to_string).collect();
         let hint = format!("name another folder with --dir DIR, or write in [cluster]: supers = {supers:?}");
         return Err(Failure::new("this config does not name the token's supers with their keys", hint)

@@ -6,7 +6,7 @@ mod show;
 
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use kernel::command::{Amount, AuthMethod, Command, Operate, Operation};
@@ -35,6 +35,8 @@ use member::DemoNode;
 
 /// The super that creates the cluster.
 pub(super) const FOUNDER: &str = "super-1";
+/// The admin token of all nodes of a demo without a data folder.
+pub(super) static ADMIN_TOKEN: LazyLock<Option<String>> = LazyLock::new(|| node::rest::access::generate_token().ok());
 /// Timeout for a new super to catch up and become a voter.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(60);
 /// Interval between two attempts to make a new super a voter.

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use node::rest::access::TOKEN_FILE;
 
-use super::cluster::FOUNDER;
+use super::cluster::{ADMIN_TOKEN, FOUNDER};
 use crate::client::printable;
 use crate::failure::Failure;
 use crate::text::{Columns, print};
@@ -99,7 +99,7 @@ impl Screen {
     pub fn print_url(&self, url: &str, data_dir: Option<&Path>) -> Result<(), Failure> {
         let token = match data_dir {
             Some(folder) => format!("the operator's token is in {}", folder.join(FOUNDER).join(TOKEN_FILE).display()),
-            None => "to get an operator's token for it, start with --data-dir DIR".into(),
+            None => format!("the operator's token is {}", ADMIN_TOKEN.as_deref().unwrap_or("missing")),
         };
         print(&format!("{url}\nopen it in a browser for the console; {token}\n"))
     }

@@ -408,7 +408,7 @@ fn every_changed_node_setting_is_reported() {
         let value = match key {
             "node.role" => "\"follower\"",
             "node.storage" => "\"memory\"",
-            "listen.grpc" | "listen.rest" => "\"127.0.0.1:9\"",
+            "listen.grpc" | "listen.rest" | "listen.advertise" => "\"127.0.0.1:9\"",
             "cluster.supers" => "[\"127.0.0.1:7001\"]",
             "cluster.bootstrap" => "[\"127.0.0.1:7001\"]",
             "records.keep" => "\"none\"",
@@ -422,6 +422,9 @@ fn every_changed_node_setting_is_reported() {
             "rest.allowed_origins" => "[\"https://dash.example.org\"]",
             "rest.trusted_proxies" => "[\"10.0.0.5\"]",
             "cluster.heartbeat_ms" => "100",
+            "cluster.auto_join" => "true\nsupers = [\"127.0.0.1:7001\"]",
+            // A reload applies it.
+            "cluster.validators" => continue,
             "history.max_bytes" | "history.statements_max_bytes" => "2000000000",
             "history.statements_days" => "30",
             _ => "\"other\"",

@@ -55,7 +55,7 @@ impl SuperConnector {
     }
 
     /// Adds an address at which a super is expected.
-    fn add_address(&self, key: NodeId, at: &PeerAddress) {
+    pub(crate) fn add_address(&self, key: NodeId, at: &PeerAddress) {
         let address = PeerAddress { key: None, ..at.clone() }.to_string();
         self.configured.write().unwrap_or_else(PoisonError::into_inner).entry(key).or_default().insert(address);
     }

@@ -189,11 +189,12 @@ pub async fn serve(
         let (gate, acceptor) = (Arc::clone(&shared_gate), acceptor.clone());
         let (server, super_services, stop) = (services.clone(), super_services.clone(), stop.clone());
         async move {
-            let Some((tls, node)) = handshake(&gate, &acceptor, socket).await else { return };
+            // The boxes keep the future of a follower small: a super has thousands of them.
+            let Some((tls, node)) = Box::pin(handshake(&gate, &acceptor, socket)).await else { return };
             match super_services.filter(|services| (services.is_super)(&node)) {
                 Some(super_services) => {
                     gate.add_super_address(from.ip());
-                    super_connection(tls, Peer::new(node, from), server, super_services).await;
+                    Box::pin(super_connection(tls, Peer::new(node, from), server, super_services)).await;
                 }
                 None if stop.is_cancelled() => {}
                 None => connection(&gate, tls, node, from, server, stop).await,
@@ -205,7 +206,12 @@ pub async fn serve(
 
 /// Serves a connection of another super, with many concurrent calls. A super may also call the services for
 /// other nodes.
-async fn super_connection(tls: TlsStream<TcpStream>, peer: Peer, server: NodeServices, super_services: SuperServices) {
+async fn super_connection(
+    tls: Box<TlsStream<TcpStream>>,
+    peer: Peer,
+    server: NodeServices,
+    super_services: SuperServices,
+) {
     let node = peer.node();
     let stop = super_services.stop.clone();
     let service = service_fn(move |mut request: Request<Incoming>| {
@@ -238,7 +244,11 @@ async fn super_connection(tls: TlsStream<TcpStream>, peer: Peer, server: NodeSer
     }
 }
 
-async fn handshake(gate: &Gate, acceptor: &TlsAcceptor, socket: TcpStream) -> Option<(TlsStream<TcpStream>, NodeId)> {
+async fn handshake(
+    gate: &Gate,
+    acceptor: &TlsAcceptor,
+    socket: TcpStream,
+) -> Option<(Box<TlsStream<TcpStream>>, NodeId)> {
     // Wait for the first byte before taking a handshake slot, so that silent connections do not occupy all slots.
     if !first_byte(&socket, gate.limits().first_bytes_timeout).await {
         gate.count_rejected();
@@ -247,7 +257,7 @@ async fn handshake(gate: &Gate, acceptor: &TlsAcceptor, socket: TcpStream) -> Op
     let _permit = gate.acquire_handshake().await?;
     match timeout(gate.limits().handshake_timeout, acceptor.accept(socket)).await {
         Ok(Ok(tls)) => match tls::peer(tls.get_ref().1) {
-            Ok(node) => return Some((tls, node)),
+            Ok(node) => return Some((Box::new(tls), node)),
             Err(error) => tracing::debug!(%error, "TLS handshake without a valid key"),
         },
         Ok(Err(error)) => tracing::debug!(%error, "TLS handshake failed"),
@@ -259,7 +269,7 @@ async fn handshake(gate: &Gate, acceptor: &TlsAcceptor, socket: TcpStream) -> Op
 
 async fn connection(
     gate: &Gate,
-    tls: TlsStream<TcpStream>,
+    tls: Box<TlsStream<TcpStream>>,
     node: NodeId,
     from: SocketAddr,
     server: NodeServices,

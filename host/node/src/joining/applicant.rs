@@ -13,7 +13,7 @@ use super::client::{SetupClient, SetupError, admit_request};
 use super::token::JoinToken;
 use crate::config::{Config, PeerAddress};
 use crate::dial::host_port;
-use crate::group::Group;
+use crate::group::{Group, SuperConnector};
 use crate::keys::NodeKey;
 use crate::known_peers::KnownPeers;
 use crate::retry::RetryDelay;
@@ -44,15 +44,27 @@ impl Application {
         Some(Self { key: key.clone(), request: admit_request(&config.cluster_id, &applicant, &secret), token_file })
     }
 
-    /// Asks the supers in turn until the node has joined, or its token is refused. A super passes its own `group`.
-    pub(crate) async fn run(self, known: KnownPeers, supers: Vec<PeerAddress>, group: Option<Group>) {
+    /// Asks the supers in turn until the node has joined, or its token is refused. A super passes its own group and
+    /// connector.
+    pub(crate) async fn run(self, known: KnownPeers, supers: Vec<PeerAddress>, own: Option<(Group, SuperConnector)>) {
+        let (group, connector) = own.unzip();
         let (mut delay, mut log) = (RetryDelay::new(FIRST_DELAY, MAX_DELAY), ErrorLog::default());
         for to in supers.iter().cycle() {
             if group.as_ref().is_some_and(|group| group.is_voter() || group.exclusion().is_some()) {
                 break;
             }
             let request = pb::AdmitRequest { replica: group.as_ref().and_then(Group::replica), ..self.request.clone() };
-            match async { SetupClient::connect(&self.key, &known, to, 0).await?.admit(request).await }.await {
+            let ask = async {
+                let mut client = SetupClient::connect(&self.key, &known, to, 0).await?;
+                // The invitation comes from the leader, which may have joined after this node's config was written.
+                if let Some(connector) = connector.as_ref().filter(|_| to.key.is_some()) {
+                    for address in client.describe(None).await?.supers {
+                        address.key.inspect(|key| connector.add_address(*key, &address));
+                    }
+                }
+                client.admit(request).await
+            };
+            match ask.await {
                 Ok(()) => {
                     tracing::info!(address = self.request.address, "this node has joined the cluster");
                     break;

@@ -106,7 +106,7 @@ impl pb::setup_server::Setup for SetupService {
         if cluster != own_cluster {
             return Err(Status::permission_denied(format!("the super belongs to `{own_cluster}`; correct cluster.id")));
         }
-        if !self.has_joined(&applicant, replica, secret.is_empty())? {
+        if !self.has_joined(&applicant, replica, &secret)? {
             let consent = self.find_consent(&applicant, &secret)?;
             if !check_only {
                 self.add(&applicant, replica, consent).await?;
@@ -118,7 +118,7 @@ impl pb::setup_server::Setup for SetupService {
 
 impl SetupService {
     /// Whether an earlier call has succeeded. Its answer may have been lost, and its permit is spent.
-    fn has_joined(&self, applicant: &Applicant, replica: Option<u64>, is_listed: bool) -> Result<bool, Status> {
+    fn has_joined(&self, applicant: &Applicant, replica: Option<u64>, secret: &[u8]) -> Result<bool, Status> {
         Ok(match applicant.role {
             TrustedRole::Super => {
                 let members = self.group.members().map_err(unavailable)?;
@@ -126,9 +126,12 @@ impl SetupService {
                     .iter()
                     .any(|member| member.key == applicant.node && member.voter && Some(member.replica) == replica)
             }
-            // A listed validator that has moved is added again, which changes its address.
+            // A validator that has moved is added again if it is listed or has a new token. That changes its address.
             TrustedRole::Validator => self.group.read(|state| {
-                state.validators.get(&applicant.node).is_some_and(|row| !is_listed || row.address == applicant.address)
+                state.validators.get(&applicant.node).is_some_and(|row| match secret {
+                    [] => row.address == applicant.address,
+                    _ => state.check_permit(Digest::of(secret), applicant, state.meta.stamp_ms).is_err(),
+                })
             }),
         })
     }

@@ -86,7 +86,7 @@ impl FromStr for JoinToken {
 
 #[cfg(test)]
 mod tests {
-    use kernel::id::{Genesis, NodeId};
+    use kernel::id::Genesis;
 
     use super::*;
 
@@ -95,7 +95,11 @@ mod tests {
         let token = JoinToken {
             role: Role::Validator,
             cluster: ClusterId { id: "lab".into(), genesis: Genesis([3; 16]) },
-            supers: vec![PeerAddress { key: Some(NodeId([7; 32])), host: "2001:db8::1".into(), port: 7_001 }],
+            supers: vec![PeerAddress {
+                key: Some(crate::keys::NodeKey::from_seed(&[7; 32]).id()),
+                host: "2001:db8::1".into(),
+                port: 7_001,
+            }],
             secret: vec![9; 24],
             expires_ms: Some(5),
         };

@@ -68,14 +68,20 @@ impl PolicyManager {
     /// # Errors
     /// The same as for [`PolicyManager::swap`]. The next call then applies these edits too.
     pub async fn apply_file_edits(&self, config: &Config) -> Result<ReloadResult, PolicyError> {
-        let content = self.read_file_content(config).await?;
+        let mut content = self.read_file_content(config).await?;
         let last = self.inner.last_file.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        let last = last.as_ref().unwrap_or(&content);
+        let last = &last.unwrap_or_else(|| content.clone());
         self.inner.group.linearizable().await?;
         let changes = self.inner.group.read(|state| state.edited_settings(&last.settings, &content.settings));
         let settings = changes.iter().map(|change| format!("{} = {}", change.key, change.value)).collect();
-        if !changes.is_empty() {
-            self.operate(AuthMethod::File, "config file", Operation::ChangeSettings(changes)).await?;
+        let (settings, settings_refused) = if changes.is_empty() {
+            (settings, None)
+        } else {
+            self.propose_settings(Operation::ChangeSettings(changes), settings).await?
+        };
+        if settings_refused.is_some() {
+            // Once the file is corrected, its valid edits must count as edits too.
+            content.settings.clone_from(&last.settings);
         }
         let mut slots = Vec::new();
         for (slot, source) in &config.policies {
@@ -87,7 +93,7 @@ impl PolicyManager {
             }
         }
         *self.inner.last_file.lock().unwrap_or_else(PoisonError::into_inner) = Some(content);
-        Ok(ReloadResult { slots, settings, settings_refused: None })
+        Ok(ReloadResult { slots, settings, settings_refused })
     }
 
     /// The cluster rejects an activation until enough nodes have compiled the policy.
@@ -210,7 +216,16 @@ impl PolicyManager {
             let (setting, members) = (effect.setting, effect.members);
             tracing::warn!(setting, members, "the config file changes a setting: {}", effect.text);
         }
-        match self.operate(AuthMethod::File, "config file", Operation::ApplyFileSettings(file_settings)).await {
+        self.propose_settings(Operation::ApplyFileSettings(file_settings), new).await
+    }
+
+    /// Returns `new` if the cluster accepts the operation, and otherwise its reason.
+    async fn propose_settings(
+        &self,
+        operation: Operation,
+        new: Vec<String>,
+    ) -> Result<(Vec<String>, Option<String>), PolicyError> {
+        match self.operate(AuthMethod::File, "config file", operation).await {
             Ok(_) => Ok((new, None)),
             Err(PolicyError::Rejected { reject, .. }) => {
                 let why = describe_rejection(&reject);

@@ -124,7 +124,11 @@ impl AdminAuth {
     }
 }
 
-fn generate_token() -> Result<String, TokenError> {
+/// Creates a random admin token.
+///
+/// # Errors
+/// [`TokenError::Random`].
+pub fn generate_token() -> Result<String, TokenError> {
     let mut bytes = [0; 32];
     getrandom::fill(&mut bytes).map_err(|_| TokenError::Random)?;
     Ok(bytes.iter().map(|byte| format!("{byte:02x}")).collect())

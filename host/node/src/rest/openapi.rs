@@ -227,7 +227,7 @@ fn pattern(place: Place<'_>, name: &str) -> Option<&'static str> {
             "digest" | "component" | "config_digest" | "policy" | "decided_by" | "reward" | "ban" | "input" | "claim"
             | "transfer" | "root" | "path" | "settlement",
         ) => DIGEST,
-        (Place::Field("SetEntry"), "keys") => KEY,
+        (Place::Field("SetEntry"), "keys") | (Place::Field("PermitView"), "used_by") => KEY,
         (Place::Field(_), "cluster" | "ancestors") => CLUSTER,
         (Place::Field(_), _) => return None,
     };

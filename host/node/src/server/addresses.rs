@@ -89,7 +89,7 @@ pub(super) fn warn_missing_supers(group: &Group, node: NodeId) {
 }
 
 /// Whether an address belongs to this super.
-pub(super) async fn is_own_address(address: &PeerAddress, node: NodeId, grpc: SocketAddr) -> bool {
+pub async fn is_own_address(address: &PeerAddress, node: NodeId, grpc: SocketAddr) -> bool {
     if let Some(key) = address.key {
         return key == node;
     }

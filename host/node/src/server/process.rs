@@ -13,7 +13,8 @@ use tokio_util::task::AbortOnDropHandle;
 use super::config_watch::ConfigWatch;
 use super::{Node, StartOptions, systemd};
 use crate::config::{self, Config};
-use crate::policy_manager::ProposalResult;
+use crate::group::GroupError;
+use crate::policy_manager::{PolicyError, ProposalResult};
 
 /// How long a node that restarts at once waits for work in progress.
 const RESTART_DRAIN_TIMEOUT: Duration = Duration::from_secs(3);
@@ -109,7 +110,7 @@ async fn wait_for_reload(hang_up: &mut Signal, config_watch: Option<&mut ConfigW
 }
 
 /// Reloads the config file. Logs which changes apply and which need a restart.
-async fn reload_config(node: &Node, initial_config: &Config, config_watch: Option<&mut ConfigWatch>) {
+async fn reload_config(node: &Node, initial_config: &Config, mut config_watch: Option<&mut ConfigWatch>) {
     if let Ok(now) = NotifyState::monotonic_usec_now() {
         systemd::notify(&[NotifyState::Reloading, now]);
     }
@@ -125,7 +126,7 @@ async fn reload_config(node: &Node, initial_config: &Config, config_watch: Optio
             return;
         }
     };
-    let is_watched = config_watch.map(|watch| watch.follow(&config)).is_some();
+    let is_watched = config_watch.as_mut().map(|watch| watch.follow(&config)).is_some();
     let changed_keys = initial_config.changed_node_settings(&config);
     if !changed_keys.is_empty() {
         let keys = changed_keys.join(", ");
@@ -143,6 +144,11 @@ async fn reload_config(node: &Node, initial_config: &Config, config_watch: Optio
     } else {
         node.reload(&config).await
     };
+    if let (Err(PolicyError::Group(GroupError::NoLeader | GroupError::Unknown)), Some(watch)) =
+        (&reloaded, config_watch)
+    {
+        watch.repeat();
+    }
     match reloaded {
         Ok(reload) => {
             for change in &reload.settings {

@@ -64,7 +64,7 @@ pub(super) async fn start(base: Base, options: StartOptions) -> anyhow::Result<N
     let opened = open(&disks, config).await;
     let store = Arc::new(opened.map_err(|error| disk_space::explain(error, &config.data_dir))?);
     let node = base.key.id();
-    let is_empty = !store.load()?.is_created();
+    let is_empty = store.cluster()?.id.is_empty();
     let addresses = SuperAddresses::of(config, node, grpc_address).await;
     base.startup_router.set_waiting_for("the super waits until all supers in cluster.supers answer");
     let creates_cluster = is_empty && addresses.may_create_cluster(config, &base.key).await;
@@ -194,8 +194,11 @@ pub(super) async fn start(base: Base, options: StartOptions) -> anyhow::Result<N
     let application = Application::of(config, &base.key, TrustedRole::Super, addresses.address.clone());
     let waits_for_operator = application.is_none();
     if let Some(application) = application {
-        let applying =
-            application.run(KnownPeers::read_only(&config.data_dir), addresses.others.clone(), Some(group.clone()));
+        let applying = application.run(
+            KnownPeers::read_only(&config.data_dir),
+            addresses.others.clone(),
+            Some((group.clone(), connector.clone())),
+        );
         base.tasks.spawn_connection("asking to join", run_until(draining.clone(), applying));
     }
 

@@ -424,11 +424,11 @@ async fn a_super_that_listens_on_all_addresses_recognizes_its_own_address() {
     ] {
         let (host, port) = text.split_once(':').unwrap();
         let mut address = PeerAddress { key: None, host: host.into(), port: port.parse().unwrap() };
-        assert_eq!(addresses::is_own_address(&address, node, all).await, is_own, "{text}");
+        assert_eq!(is_own_address(&address, node, all).await, is_own, "{text}");
         address.key = Some(node);
-        assert!(addresses::is_own_address(&address, node, all).await, "{text} with our key");
+        assert!(is_own_address(&address, node, all).await, "{text} with our key");
         address.key = Some(NodeKey::from_seed(&[2; 32]).id());
-        assert!(!addresses::is_own_address(&address, node, all).await, "{text} with another's key");
+        assert!(!is_own_address(&address, node, all).await, "{text} with another's key");
     }
 }
 

@@ -95,6 +95,7 @@ impl DemoNode {
             follower_faults: Arc::clone(&self.faults),
             compiler: self.compiler.clone(),
             network_faults: self.network_faults.clone(),
+            admin_token: super::ADMIN_TOKEN.clone(),
             ..StartOptions::default()
         };
         let node = Node::start(self.config.clone(), options).await.map_err(|error| {
