@@ -29,7 +29,7 @@ pub(crate) mod child;
 
 /// Largest machine code of one component, bytes. The largest legitimate component that was tested needs a tenth of it.
 pub const ARTEFACT_BYTES: usize = 64 << 20;
-/// The only environment variable of a child. It sets the number of threads of the engine's thread pool.
+/// The environment variable that sets the number of threads in a child's thread pool.
 pub(crate) const THREADS: &str = "RAYON_NUM_THREADS";
 /// Maximum number of bytes of a child's standard error that are kept for the error message.
 const STDERR_BYTES: u64 = 4 << 10;
@@ -170,6 +170,8 @@ impl Child {
         let mut command = Command::new(&self.program);
         command.args(&self.arguments).env_clear().current_dir("/");
         command.env(THREADS, self.limits.threads.to_string());
+        // By default, the allocator mimalloc reserves as much address space as the child may have in total.
+        command.env("MIMALLOC_ARENA_RESERVE", "32M");
         // With a process group of its own, the child gets no Ctrl-C, and `kill` also ends processes that it started.
         command.process_group(0).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut running = ChildProcess(command.spawn().map_err(host)?);
