@@ -25,8 +25,8 @@ const REWARD_CONFIG: &str = r#"{"points_per_round":10}"#;
 /// A config that never suspends members, so that the queue and the work stay the same in all rounds.
 const BAN_CONFIG: &str = r#"{"ban":10000,"ban_rounds":60,"suspend":10000,"warn":2}"#;
 
-/// Commands per commit during the setup.
-const BATCH: usize = 256;
+/// Commands per commit during the setup, as in the checkpoints of a busy super.
+const BATCH: usize = 3_000;
 /// In each round, about one in this many members is absent.
 const MISSING: u64 = 100;
 

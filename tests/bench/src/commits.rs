@@ -4,18 +4,25 @@
 //! The replicas run in this process without TLS. Clients propose commands on the leader, and in the rows `another` on
 //! another super, which forwards them to the leader. The output also shows the duration of an append with fdatasync,
 //! because all figures depend on it.
+//!
+//! Where etcd is installed, it is measured in turn. The comparison favours pingward: the clients of etcd also pay for
+//! gRPC, and its members are separate processes.
 
 use std::fs::File;
 use std::io::Write as _;
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::sync::Arc;
+use std::time::Duration;
 
-use anyhow::{Context as _, Result, anyhow, ensure};
+use anyhow::{Context as _, Result, ensure};
 use clap::Args;
 use kernel::command::{AuthMethod, Command, Operate, Operation};
+use kernel::id::NodeId;
 use raft::Group;
 
-use crate::figures::Samples;
+use crate::clients::{Throughput, run_clients};
+use crate::etcd::Etcd;
+use crate::figures::{Samples, print_minimum, print_target};
 use crate::group::{NOW_MS, SUPERS, form_group, member, populate, propose};
 
 /// Number of members that the commands refer to.
@@ -32,34 +39,55 @@ pub(crate) struct Options {
     #[arg(long, value_delimiter = ',', default_values_t = [1, 64, 512])]
     clients: Vec<usize>,
     /// Duration of each measurement in seconds.
-    #[arg(long, default_value_t = 5)]
+    #[arg(long, default_value_t = 3)]
     seconds: u64,
+    /// How often the systems take turns. The median turn counts.
+    #[arg(long, default_value_t = 3)]
+    turns: u64,
 }
 
-/// Runs the benchmark.
-pub(crate) fn run(options: &Options) -> Result<()> {
+/// Runs the benchmark. Returns whether all targets were met.
+pub(crate) fn run(options: &Options) -> Result<bool> {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     runtime.block_on(measure(options))
 }
 
-async fn measure(options: &Options) -> Result<()> {
+async fn measure(options: &Options) -> Result<bool> {
     let folder = tempfile::tempdir()?;
     let supers = tokio::time::timeout(TIMEOUT, form_group(folder.path(), Vec::new())).await;
     let supers = supers.context("the group was not formed in time")??;
     populate(&supers.first().context("no super")?.group, MEMBERS).await?;
     println!("{SUPERS} supers, files in {}, entries of about 256 bytes", folder.path().display());
-    println!(
-        "{:>8} {:>8} {:>10} {:>9} {:>9} {:>14}",
-        "super", "clients", "commits/s", "p50 ms", "p99 ms", "fdatasync us"
-    );
-    for (name, group) in [("leader", supers.first()), ("another", supers.last())] {
-        let group = &group.ok_or_else(|| anyhow!("no super"))?.group;
-        for clients in &options.clients {
-            let fdatasync = measure_fdatasync(folder.path())?;
-            let (rate, times) = load(group, *clients, Duration::from_secs(options.seconds)).await?;
-            let (p50, p99) = (times.ms(50), times.ms(99));
-            println!("{name:>8} {clients:>8} {rate:>10.0} {p50:>9.3} {p99:>9.3} {fdatasync:>14.0}");
+    let (etcd, time, mut met) = (Etcd::start().await?, Duration::from_secs(options.seconds), true);
+    for &clients in &options.clients {
+        println!("\nclients: {clients}; fdatasync takes {:.0} us", measure_fdatasync(folder.path())?);
+        let [mut leader, mut another, mut peer]: [Vec<Throughput>; 3] = Default::default();
+        for _ in 0..options.turns {
+            for (leads, turns) in [(true, &mut leader), (false, &mut another)] {
+                let asked = supers.iter().find(|one| one.group.leadership().borrow().ready == leads).or(supers.first());
+                turns.push(load(&asked.context("no super")?.group, clients, time).await?);
+            }
+            if let Some(etcd) = &etcd {
+                peer.push(etcd.load(clients, time).await?);
+            }
         }
+        let leader = print_median("leader", leader).context("no turn")?;
+        let (another, peer) = (print_median("another", another).context("no turn")?, print_median("etcd", peer));
+        let against_etcd = format!("commands of {clients} clients, against etcd");
+        met &= match (clients, peer) {
+            (1, Some(peer)) => {
+                print_target("latency of 1 client, against etcd", leader.times.ms(50) / peer.times.ms(50), 1.2, "x")
+            }
+            (64, Some(peer)) => print_minimum(&against_etcd, leader.per_second / peer.per_second, 1.5),
+            (512, Some(peer)) => print_minimum(&against_etcd, leader.per_second / peer.per_second, 2.0),
+            _ => true,
+        };
+        met &= clients != 512
+            || print_minimum(
+                "commands at another super, against the leader",
+                another.per_second / leader.per_second,
+                0.8,
+            );
     }
     // All supers must have all acknowledged commands.
     for running_super in &supers {
@@ -68,46 +96,37 @@ async fn measure(options: &Options) -> Result<()> {
     let digests = supers.iter().map(|seat| seat.store.state_digest()).collect::<Result<Vec<_>, _>>()?;
     ensure!(digests.iter().all(|digest| Some(digest) == digests.first()), "the supers' states differ");
     println!("all states are equal");
-    Ok(())
+    Ok(met)
 }
 
-/// Proposes commands for some time. Returns the commits per second, and the duration of each commit.
-async fn load(group: &Group, clients: usize, time: Duration) -> Result<(f64, Samples)> {
-    let began = Instant::now();
-    let tasks: Vec<_> = (0..clients)
-        .map(|client| {
-            let group = group.clone();
-            tokio::spawn(async move {
-                let (mut samples, mut number) = (Vec::new(), client);
-                while began.elapsed() < time {
-                    let started = Instant::now();
-                    propose(&group, command(number)).await?;
-                    samples.push(started.elapsed());
-                    number += clients;
-                }
-                anyhow::Ok(samples)
-            })
-        })
-        .collect();
-    let mut all = Samples::default();
-    let mut count = 0_usize;
-    for task in tasks {
-        for sample in task.await?? {
-            all.push(sample);
-            count += 1;
+fn print_median(name: &str, mut turns: Vec<Throughput>) -> Option<Throughput> {
+    turns.sort_by(|a, b| a.per_second.total_cmp(&b.per_second));
+    let median = turns.get(turns.len() / 2)?.clone();
+    println!(
+        "  {name:<8} {:>7.0}/s, p50 {:.2} ms, p99 {:.2} ms",
+        median.per_second,
+        median.times.ms(50),
+        median.times.ms(99)
+    );
+    Some(median)
+}
+
+async fn load(group: &Group, clients: usize, time: Duration) -> Result<Throughput> {
+    let (group, nodes): (_, Arc<[NodeId]>) = (group.clone(), (0..MEMBERS).map(member).collect());
+    let set_class = move |number: usize| {
+        let (group, node) = (group.clone(), nodes.get(number % nodes.len()).copied());
+        async move {
+            let operation = Operation::SetClass { node: node.context("no member")?, class: number as u32 };
+            let operate =
+                Operate { by: AuthMethod::Token, reason: "x".repeat(REASON_BYTES), now_ms: NOW_MS, operation };
+            propose(&group, Command::Operate(operate)).await.map(drop)
         }
-    }
-    Ok((count as f64 / began.elapsed().as_secs_f64(), all))
-}
-
-fn command(number: usize) -> Command {
-    let node = member((number % usize::from(MEMBERS)) as u16);
-    let operation = Operation::SetClass { node, class: number as u32 };
-    Command::Operate(Operate { by: AuthMethod::Token, reason: "x".repeat(REASON_BYTES), now_ms: NOW_MS, operation })
+    };
+    run_clients(clients, time, set_class).await
 }
 
 /// Median duration of 200 appends of 256 bytes with fdatasync, µs.
-fn measure_fdatasync(folder: &Path) -> Result<f64> {
+pub(crate) fn measure_fdatasync(folder: &Path) -> Result<f64> {
     let mut file = File::create(folder.join("probe"))?;
     let mut samples = Samples::default();
     for _ in 0..200 {

@@ -1,5 +1,6 @@
 //! Collects and prints measured durations.
 
+use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 /// Durations of repeated measurements.
@@ -46,9 +47,27 @@ pub(crate) fn print_head(title: &str) {
     println!("\n{title:<48} {:>8} {:>8} {:>8}", "p50 ms", "p99 ms", "max ms");
 }
 
-/// Prints a figure with its target. Returns whether the target was met.
+/// The lines of all targets so far, for the summary of `bench all`.
+static TARGETS: Mutex<String> = Mutex::new(String::new());
+
+/// Prints a figure with its highest acceptable value. Returns whether the target was met.
 pub(crate) fn print_target(name: &str, value: f64, target: f64, unit: &str) -> bool {
-    let met = value <= target;
-    println!("  {name:<46} {value:>8.2} {unit:<4} target {target} {unit}: {}", if met { "met" } else { "MISSED" });
+    print_verdict(&format!("{name:<46} {value:>8.2} {unit:<4} target {target} {unit}"), value <= target)
+}
+
+/// Prints a ratio with its lowest acceptable value. Returns whether the target was met.
+pub(crate) fn print_minimum(name: &str, ratio: f64, target: f64) -> bool {
+    print_verdict(&format!("{name:<46} {ratio:>8.2} x    target at least {target} x"), ratio >= target)
+}
+
+fn print_verdict(figure: &str, met: bool) -> bool {
+    let line = format!("  {figure}: {}\n", if met { "met" } else { "MISSED" });
+    print!("{line}");
+    TARGETS.lock().unwrap_or_else(PoisonError::into_inner).push_str(&line);
     met
+}
+
+/// The lines of the targets since the last call.
+pub(crate) fn take_targets() -> String {
+    std::mem::take(&mut TARGETS.lock().unwrap_or_else(PoisonError::into_inner))
 }

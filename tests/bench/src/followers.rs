@@ -315,12 +315,7 @@ fn print(options: &Options, measured: &Measurement) -> bool {
         print_target("times that a follower had no stream", measured.lost as f64, 0.0, ""),
         print_target("ping to pong, 99th percentile", measured.round_trip_p99, 50.0, "ms"),
         print_target("processor of a super, highest", cores, 1.0, "cores"),
-        print_target(
-            "peak memory of a super, highest",
-            peak,
-            if options.count > 1_000 { 1_024.0 } else { 256.0 },
-            "MiB",
-        ),
+        print_target("peak memory of a super, highest", peak, if options.count > 1_000 { 400.0 } else { 256.0 }, "MiB"),
     ];
     // Without settled rounds, the figures mean nothing.
     !measured.rounds.is_empty() && targets.into_iter().all(|met| met)

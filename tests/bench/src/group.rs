@@ -29,7 +29,8 @@ use tonic::transport::server::Connected;
 pub(crate) const SUPERS: u8 = 3;
 /// Timestamp of all commands.
 pub(crate) const NOW_MS: u64 = 1_767_225_600_000;
-const CACHE_BYTES: u64 = 64 << 20;
+/// Small enough that old history is deleted during a measurement, as in a cluster that has run for long.
+const HISTORY_BYTES: u64 = 64 << 20;
 
 /// A running super.
 pub(crate) struct RunningSuper {
@@ -136,7 +137,7 @@ async fn open(identity: SuperIdentity, listener: TcpListener) -> Result<RunningS
     let cluster = ClusterId { id: "bench".into(), genesis: Genesis([1; 16]) };
     // The default limit of joins in a round is too low for the benchmarks.
     let settings = Settings { joins_round: 1_000_000, ..Settings::default() };
-    let store = Arc::new(Store::open(&Disk::file(identity.folder.join("state.redb")), CACHE_BYTES)?);
+    let store = Arc::new(Store::open(&Disk::file(identity.folder.join("state.redb")), HISTORY_BYTES)?);
     let options = GroupOptions {
         key,
         address,

@@ -21,14 +21,17 @@
 mod absent;
 mod audit;
 mod backtest;
+mod clients;
 mod cluster;
 mod commits;
 mod console;
+mod etcd;
 mod explain;
 mod figures;
 mod followers;
 mod forecast;
 mod group;
+mod growth;
 mod load;
 mod native;
 mod process;
@@ -53,6 +56,10 @@ struct Cli {
 
 #[derive(Subcommand)]
 enum Command {
+    /// Run the benchmarks of speed and scale, beside etcd where it is installed, and list all their targets.
+    All,
+    /// Measure joins, rounds, snapshots and restarts with up to a million simulated members.
+    Growth(growth::Options),
     /// Measure a round of a large cluster: both policy calls, in WebAssembly and natively, and the settlement on disk.
     Settle(settle::Options),
     /// Compare a policy in WebAssembly with a native build and, with `--features bench/scripts`, with Lua and Rhai.
@@ -89,19 +96,37 @@ fn main() -> anyhow::Result<ExitCode> {
     if let Ok(arguments) = std::env::var(followers::AS_FOLLOWERS) {
         return followers::run_followers(&arguments).map(|()| ExitCode::SUCCESS);
     }
-    let met = match Cli::parse().command {
+    let met = run(Cli::parse().command)?;
+    Ok(if met { ExitCode::SUCCESS } else { ExitCode::from(MISSED) })
+}
+
+/// Returns whether all targets were met.
+fn run(command: Command) -> anyhow::Result<bool> {
+    Ok(match command {
+        Command::All => run_all()?,
+        Command::Growth(options) => growth::run(&options)?,
         Command::Settle(options) => settle::run(&options)?,
         Command::Rules(options) => rules::run(&options)?,
         Command::Load => load::run()?,
         Command::Explain(options) => explain::run(&options)?,
         Command::Backtest(options) => backtest::run(&options)?,
-        Command::Commits(options) => commits::run(&options).map(|()| true)?,
+        Command::Commits(options) => commits::run(&options)?,
         Command::Absent(options) => absent::run(&options)?,
         Command::Records(options) => records::run(&options)?,
         Command::Audit(options) => audit::run(&options)?,
         Command::Forecast(options) => forecast::run(&options)?,
         Command::Console(options) => console::run(&options)?,
         Command::Followers(options) => followers::run(&options)?,
-    };
-    Ok(if met { ExitCode::SUCCESS } else { ExitCode::from(MISSED) })
+    })
+}
+
+fn run_all() -> anyhow::Result<bool> {
+    let (mut met, mut summary) = (true, String::new());
+    for line in ["commits", "records", "settle", "load", "followers --count 10000 --seconds 20", "growth"] {
+        println!("\n== bench {line}");
+        met &= run(Cli::parse_from(["bench"].into_iter().chain(line.split(' '))).command)?;
+        summary += &format!("bench {line}\n{}", figures::take_targets());
+    }
+    print!("\n== summary\n{summary}");
+    Ok(met)
 }

@@ -8,8 +8,6 @@
 //! verification and of an append with fdatasync.
 
 use std::collections::BTreeMap;
-use std::fs::File;
-use std::io::Write as _;
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -30,7 +28,9 @@ use node::records::header::{Header, create_record, random_nonce};
 use node::server::{Node, StartOptions};
 use tokio::sync::oneshot;
 
-use crate::figures::Samples;
+use crate::commits::measure_fdatasync;
+use crate::etcd::Etcd;
+use crate::figures::{Samples, print_minimum};
 
 const BODY_BYTES: usize = 256;
 const TIMEOUT: Duration = Duration::from_secs(120);
@@ -72,6 +72,7 @@ pub(crate) fn run(options: &Options) -> Result<bool> {
 async fn measure(options: &Options) -> Result<bool> {
     let folder = tempfile::tempdir()?;
     let mut cluster = TestCluster::start(folder.path(), options).await?;
+    let (etcd, mut met) = (Etcd::start().await?, true);
     println!(
         "{} supers, {} validators, {} followers in one process, files in {}, records of {BODY_BYTES} bytes",
         options.supers,
@@ -104,9 +105,18 @@ async fn measure(options: &Options) -> Result<bool> {
             println!(
                 "{authors:>8} {clients:>8} {rate:>10.0} {p50:>9.2} {p99:>9.2} {ordered:>11.2} {per_batch:>14.1} {verification:>10.1} {fdatasync:>14.0}"
             );
+            if let Some(etcd) = etcd.as_ref().filter(|_| *clients == 512) {
+                let ratio = rate / etcd.load(*clients, Duration::from_secs(options.seconds)).await?.per_second;
+                met &= print_minimum(
+                    &format!("sealed records ({authors}), against etcd's puts"),
+                    ratio,
+                    if signed { 0.6 } else { 1.0 },
+                );
+            }
         }
     }
-    let met = cluster.measure_with_failure(options).await?;
+    drop(etcd);
+    met &= cluster.measure_with_failure(options).await?;
     cluster.wait_until_stored().await?;
     println!("every record is sealed once, verified and stored on every follower and validator");
     Ok(met)
@@ -122,16 +132,6 @@ fn verify_us() -> Result<f64> {
         ensure!(verify(&key.id(), RECORD_TYPE, &payload, &signature), "a valid signature was rejected");
     }
     Ok(began.elapsed().as_secs_f64() * 1e6 / 200.0)
-}
-
-/// Median duration of 200 appends of 256 bytes with fdatasync, µs.
-fn measure_fdatasync(folder: &Path) -> Result<f64> {
-    let mut file = File::create(folder.join("probe"))?;
-    let mut samples = Samples::default();
-    for _ in 0..200 {
-        samples.time(|| file.write_all(&[7; 256]).and_then(|()| file.sync_data()))?;
-    }
-    Ok(samples.ms(50) * 1_000.0)
 }
 
 /// Results of a measurement.

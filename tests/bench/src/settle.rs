@@ -162,7 +162,7 @@ fn print(options: &Options, times: &Times, path: &Path, history: u64) -> Result<
     println!("  size of the file afterwards: {} MB", std::fs::metadata(path)?.len() / 1_000_000);
     println!("\ntargets");
     let targets = [
-        print_target("both policies against native, in a round", times.wasm.ms(50) / times.native.ms(50), 4.0, "x"),
+        print_target("both policies against native, in a round", times.wasm.ms(50) / times.native.ms(50), 3.0, "x"),
         print_target("  repeated calls, caches warm", warm.0 / warm.1, 4.0, "x"),
         print_target(
             "  with a copy of the columns for each",
@@ -171,7 +171,13 @@ fn print(options: &Options, times: &Times, path: &Path, history: u64) -> Result<
             "x",
         ),
         print_target("both policies, median", times.wasm.ms(50), 3.0, "ms"),
-        print_target("settlement with its commit, median", times.settle.ms(50), 20.0, "ms"),
+        print_target("settlement with its commit, median", times.settle.ms(50), 10.0, "ms"),
+        print_target(
+            "state and history written per member",
+            (times.written / rounds) as f64 / f64::from(options.members),
+            20.0,
+            "B",
+        ),
         print_target("settlement with its commit, 99 %", times.settle.ms(99), 20.0, "ms"),
     ];
     Ok(targets.into_iter().all(|met| met))

@@ -1,0 +1,44 @@
+//! Clients that each wait for an answer before their next request.
+
+use std::time::{Duration, Instant};
+
+use anyhow::Result;
+use tokio::task::JoinSet;
+
+use crate::figures::Samples;
+
+/// The result of a measurement.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Throughput {
+    pub(crate) per_second: f64,
+    /// The duration of each request.
+    pub(crate) times: Samples,
+}
+
+/// Sends requests for some time. Each request gets a number of its own.
+pub(crate) async fn run_clients<F>(
+    clients: usize,
+    time: Duration,
+    request: impl Fn(usize) -> F + Clone + Send + 'static,
+) -> Result<Throughput>
+where
+    F: Future<Output = Result<()>> + Send,
+{
+    let (began, mut tasks) = (Instant::now(), JoinSet::new());
+    for client in 0..clients {
+        let request = request.clone();
+        tasks.spawn(async move {
+            let mut times = Vec::new();
+            while began.elapsed() < time {
+                let started = Instant::now();
+                request(client + times.len() * clients).await?;
+                times.push(started.elapsed());
+            }
+            anyhow::Ok(times)
+        });
+    }
+    let all = tasks.join_all().await.into_iter().collect::<Result<Vec<_>>>()?.concat();
+    let mut result = Throughput { per_second: all.len() as f64 / began.elapsed().as_secs_f64(), ..Default::default() };
+    all.into_iter().for_each(|time| result.times.push(time));
+    Ok(result)
+}

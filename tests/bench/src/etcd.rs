@@ -1,0 +1,119 @@
+//! The peer of the benchmarks of commits and records: three members of etcd on loopback, with default settings.
+
+use std::process::{Child, Command, Stdio};
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, bail};
+use prost::Message;
+use tempfile::TempDir;
+use tonic::client::Grpc;
+use tonic::codegen::http::uri::PathAndQuery;
+use tonic::transport::{Channel, Endpoint};
+
+use crate::clients::{Throughput, run_clients};
+use crate::process::free_address;
+
+const VALUE_BYTES: usize = 256;
+const KEYS: usize = 10_000;
+const START_TIMEOUT: Duration = Duration::from_secs(60);
+
+#[derive(Message)]
+struct PutRequest {
+    #[prost(string, tag = 1)]
+    key: String,
+    #[prost(bytes, tag = 2)]
+    value: Vec<u8>,
+}
+
+#[derive(Message)]
+struct StatusResponse {
+    #[prost(message, tag = 1)]
+    header: Option<ResponseHeader>,
+    #[prost(string, tag = 2)]
+    version: String,
+    #[prost(uint64, tag = 4)]
+    leader: u64,
+}
+
+#[derive(Message)]
+struct ResponseHeader {
+    #[prost(uint64, tag = 2)]
+    member: u64,
+}
+
+/// A running cluster. Dropping it kills its members.
+pub(crate) struct Etcd {
+    members: Vec<(Child, Channel)>,
+    folder: TempDir,
+}
+
+impl Etcd {
+    /// `None` if etcd is not installed.
+    pub(crate) async fn start() -> Result<Option<Self>> {
+        if Command::new("etcd").arg("--version").output().is_err() {
+            println!("etcd is not installed (Debian: etcd-server), so there is no comparison with it");
+            return Ok(None);
+        }
+        let url = || free_address().map(|address| format!("http://{address}"));
+        let peers = [("a", url()?), ("b", url()?), ("c", url()?)];
+        let cluster = peers.each_ref().map(|(name, url)| format!("{name}={url}")).join(",");
+        let mut etcd = Self { members: Vec::new(), folder: tempfile::tempdir()? };
+        for (name, peer) in &peers {
+            let client = url()?;
+            let mut command = Command::new("etcd");
+            command.current_dir(etcd.folder.path()).args(["--name", name, "--initial-cluster", &cluster]);
+            command.args(["--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer]);
+            command.args(["--listen-client-urls", &client, "--advertise-client-urls", &client]);
+            let channel = Endpoint::from_shared(client)?.timeout(START_TIMEOUT).connect_lazy();
+            etcd.members.push((command.stdout(Stdio::null()).stderr(Stdio::null()).spawn()?, channel));
+        }
+        println!("etcd {}: three processes, puts of {VALUE_BYTES} bytes over gRPC", etcd.leader().await?.1);
+        Ok(Some(etcd))
+    }
+
+    /// Measures puts at the leader.
+    pub(crate) async fn load(&self, clients: usize, time: Duration) -> Result<Throughput> {
+        let (channel, _) = self.leader().await?;
+        let put = move |number: usize| {
+            let request = PutRequest { key: format!("key-{}", number % KEYS), value: vec![b'x'; VALUE_BYTES] };
+            call(channel.clone(), "/etcdserverpb.KV/Put", request)
+        };
+        run_clients(clients, time, put).await
+    }
+
+    /// The connection to the leader, and its version.
+    async fn leader(&self) -> Result<(Channel, String)> {
+        let began = Instant::now();
+        while began.elapsed() < START_TIMEOUT {
+            for (_, channel) in &self.members {
+                if let Ok(StatusResponse { header: Some(header), version, leader }) =
+                    call(channel.clone(), "/etcdserverpb.Maintenance/Status", ()).await
+                    && header.member == leader
+                {
+                    return Ok((channel.clone(), version));
+                }
+            }
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+        bail!("etcd has no leader after {} s", START_TIMEOUT.as_secs())
+    }
+}
+
+impl Drop for Etcd {
+    fn drop(&mut self) {
+        for (child, _) in &mut self.members {
+            let _has_ended = child.kill().and_then(|()| child.wait());
+        }
+    }
+}
+
+async fn call<T: Message + Default + 'static>(
+    channel: Channel,
+    path: &'static str,
+    request: impl Message + 'static,
+) -> Result<T> {
+    let mut client = Grpc::new(channel);
+    client.ready().await?;
+    let (request, path) = (tonic::Request::new(request), PathAndQuery::from_static(path));
+    Ok(client.unary(request, path, tonic_prost::ProstCodec::default()).await?.into_inner())
+}
