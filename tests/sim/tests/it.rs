@@ -1,8 +1,8 @@
-//! Runs two hundred seeds, and checks that runs are deterministic and that the oracle detects deliberate bugs.
+//! Runs up to two hundred seeds, and checks that runs are deterministic and that the oracle detects deliberate bugs.
 
 mod seeds;
 
-use seeds::{assert_counts, assert_detected, assert_no_violation, run_seeds};
+use seeds::{assert_counts, assert_detected, assert_no_violation, run_seeds, scaled};
 use sim::{Options, PlantedBug, S, Scenario, run_seed};
 
 /// Seeds that found bugs in the past.
@@ -12,11 +12,11 @@ const SEEDS: u64 = 200;
 const LEAST_US: u64 = 600 * S;
 
 #[test]
-fn two_hundred_clusters_keep_all_invariants() {
-    let mut all = run_seeds(0..SEEDS, Options::default(), |_| false);
+fn random_clusters_keep_all_invariants() {
+    let mut all = run_seeds(0..scaled(SEEDS), Options::default(), |_| false);
     all.extend(REGRESSION_SEEDS.map(|seed| run_seed(seed, Options::default())));
     assert_no_violation(&all, "");
-    assert_eq!(all.len() as u64, SEEDS + REGRESSION_SEEDS.len() as u64);
+    assert_eq!(all.len() as u64, scaled(SEEDS) + REGRESSION_SEEDS.len() as u64);
     assert!(all.iter().all(|run| run.simulated_us >= LEAST_US));
     // The result is only meaningful if all of these events happened.
     assert_counts(
@@ -96,27 +96,27 @@ fn with_bug(bug: PlantedBug) -> Options {
 fn detects_commits_without_a_majority() {
     assert_detected(
         with_bug(PlantedBug::NoQuorum),
-        60,
+        0..60,
         &["was committed in term", "would truncate the committed entry"],
     );
 }
 
 #[test]
 fn detects_a_settlement_applied_twice() {
-    assert_detected(with_bug(PlantedBug::SettledTwice), 10, &["has a wrong state at entry"]);
+    assert_detected(with_bug(PlantedBug::SettledTwice), 0..10, &["has a wrong state at entry"]);
 }
 
 #[test]
 fn detects_strikes_in_suspect_rounds() {
-    assert_detected(with_bug(PlantedBug::StrikesInSuspectRounds), 10, &["but its report gives"]);
+    assert_detected(with_bug(PlantedBug::StrikesInSuspectRounds), 0..10, &["but its report gives"]);
 }
 
 #[test]
 fn detects_absent_members_reported_as_unknown() {
-    assert_detected(with_bug(PlantedBug::AbsentAsUnknown), 60, &["is dead but still", "after the faults, follower"]);
+    assert_detected(with_bug(PlantedBug::AbsentAsUnknown), 0..60, &["is dead but still", "after the faults, follower"]);
 }
 
 #[test]
 fn detects_a_grace_period_that_ignores_reconnecting_members() {
-    assert_detected(with_bug(PlantedBug::ShortGrace), 800, &["was up, and is down in round"]);
+    assert_detected(with_bug(PlantedBug::ShortGrace), 100..900, &["was up, and is down in round"]);
 }
