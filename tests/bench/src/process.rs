@@ -91,7 +91,8 @@ impl SuperProcess {
             format!(
                 "[node]\nrole = \"super\"\nname = \"super-{number}\"\n\n[listen]\ngrpc = \"{grpc}\"\nrest = \"{rest}\"\n\n\
                  [cluster]\nid = \"{cluster}\"\nsupers = [\"{super_address}\"]\n\n\
-                 [round]\ninterval_ms = {round_ms}\nrequire_declared_port = true\n"
+                 [round]\ninterval_ms = {round_ms}\nrequire_declared_port = true\n\n\
+                 [guardrails]\njoins_round = 1000000\n"
             ),
         )?;
         let binary = binary.map_or_else(std::env::current_exe, |path| Ok(path.to_owned()))?;
