@@ -21,6 +21,9 @@ const CONTROL_PINGS: usize = 8;
 /// Maximum number of queue positions that are searched for members to send control pings to. This limits the work if
 /// only few members of a long queue are followers of this super.
 const SEARCHED_MEMBERS: usize = 256;
+/// Maximum number of other pings that are compared with a silent member's. If there are more, they are sampled evenly.
+/// Otherwise the work of an outage would grow with the square of the number of members.
+const SAMPLED_PINGS: usize = 1_024;
 /// If at least one in this many other members answers, a member's silence is confirmed.
 const ANSWER_SHARE: usize = 3;
 
@@ -87,7 +90,7 @@ impl Walk {
                 PingState::Waiting | PingState::Answered | PingState::Missed | PingState::Void => false,
             };
             if is_silent {
-                let pinged = self.answers_since(&ping).count();
+                let pinged = self.answers_since(&ping).take(CONTROL_PINGS).count();
                 self.ping_others(&ping, CONTROL_PINGS.saturating_sub(pinged), now_us, pings);
             }
         }
@@ -148,7 +151,8 @@ impl Walk {
         let is_other = move |position: u32| position != silent.position && self.expected.get(position as usize);
         let past = self.schedule.get(..self.next).unwrap_or_default();
         let first = past.partition_point(|ping| ping.sent_us < from_us);
-        let scheduled = past.get(first..).unwrap_or_default().iter().take_while(move |ping| ping.sent_us <= to_us);
+        let scheduled = past.get(first..past.partition_point(|ping| ping.sent_us <= to_us)).unwrap_or_default();
+        let scheduled = scheduled.iter().step_by(scheduled.len().div_ceil(SAMPLED_PINGS).max(1));
         let scheduled = scheduled.filter(move |ping| is_other(ping.position)).filter_map(|ping| match ping.state {
             PingState::Answered => Some(Some(ping.answered_us)),
             PingState::Live | PingState::Missed | PingState::Absent => Some(None),
