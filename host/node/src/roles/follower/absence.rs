@@ -100,9 +100,10 @@ impl PauseDetector {
 
 /// Time since the machine started, including sleep; zero if the system does not provide it.
 fn since_boot() -> Duration {
-    let text = std::fs::read_to_string("/proc/uptime").unwrap_or_default();
-    let seconds = text.split(' ').next().and_then(|seconds| seconds.parse::<f64>().ok());
-    seconds.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok()).unwrap_or_default()
+    #[cfg(target_os = "linux")]
+    return rustix::time::clock_gettime(rustix::time::ClockId::Boottime).try_into().unwrap_or_default();
+    #[cfg(not(target_os = "linux"))]
+    Duration::ZERO
 }
 
 #[cfg(test)]

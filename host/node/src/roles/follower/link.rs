@@ -194,13 +194,15 @@ pub async fn run(shared: Arc<SharedState>) -> Result<(), FollowerError> {
                 report_rejection(&shared, &answer.refusal, wait)?;
             }
             StreamEnd::Unreachable(error) => {
-                let wait = shared.update_selector(|selector| selector.handle_failure(&to, error.needs_operator()));
+                // If the port was chosen automatically, another one may replace it, and no operator is needed.
+                let needs_new_port = shared.settings.connect_port == 0 && matches!(error, dial::DialError::Port { .. });
+                let needs_operator = error.needs_operator() && !needs_new_port;
+                let wait = shared.update_selector(|selector| selector.handle_failure(&to, needs_operator));
                 let why = with_source(&error);
                 if shared.settings.stop_at_first_failure {
                     return Err(FollowerError::Unreachable(Box::new(error)));
                 }
-                if shared.settings.connect_port == 0 && matches!(error, dial::DialError::Port { .. }) {
-                    // The port was chosen automatically, so another one may replace it.
+                if needs_new_port {
                     shared.port.send_replace(dial::free_port().map_err(FollowerError::System)?);
                 }
                 report_failure(&shared, &address, why, wait);
