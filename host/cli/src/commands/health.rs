@@ -60,8 +60,10 @@ impl Health {
 
 /// The API of the node that runs on this machine with a config.
 pub fn local_api(config: &Config) -> Result<ApiClient, Failure> {
+    if config.rest.port() == 0 {
+        return Ok(ApiClient::socket(&config.data_dir.join(SOCKET_FILE)));
+    }
     let address = match config.rest {
-        rest if rest.port() == 0 => return Ok(ApiClient::socket(&config.data_dir.join(SOCKET_FILE))),
         SocketAddr::V4(rest) if rest.ip().is_unspecified() => (Ipv4Addr::LOCALHOST, rest.port()).into(),
         SocketAddr::V6(rest) if rest.ip().is_unspecified() => (Ipv6Addr::LOCALHOST, rest.port()).into(),
         rest @ (SocketAddr::V4(_) | SocketAddr::V6(_)) => rest,
