@@ -127,7 +127,7 @@ impl State {
         if nodes.is_empty() || nodes.len() > LIFTED_NODES {
             return Err(Rejection::OutOfBounds { what: "nodes".into(), min: 1, max: LIFTED_NODES as u64 });
         }
-        if let Some(node) = nodes.iter().find(|node| !self.members.contains_key(*node)) {
+        if let Some(node) = nodes.iter().find(|node| !self.members.contains_key(node)) {
             return Err(self.no_member(node));
         }
         for node in &nodes {

@@ -18,9 +18,9 @@ impl State {
         }
         let mut all = Vec::with_capacity(1 << 14);
         add(&mut all, &self.meta);
-        for (node, member) in &self.members {
+        for (node, member) in self.members.iter() {
             add(&mut all, node);
-            add(&mut all, &member.profile);
+            add(&mut all, &*member.profile);
             add(&mut all, &member.hot);
         }
         self.wallets.iter().for_each(|(node, wallet)| add(&mut all, &(*node, *wallet)));

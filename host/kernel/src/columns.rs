@@ -303,7 +303,7 @@ fn columns(state: &State, report: &Report, now_ms: u64) -> Members {
     for (at, ((_, member), (((presence, facts), (pinged, answered)), data))) in
         state.queued().zip(observations).enumerate()
     {
-        let (profile, hot) = (&member.profile, &member.hot);
+        let (profile, hot) = (member.profile.summary(), &member.hot);
         if suspect && *presence != presence::UP {
             m.presence.push(presence::UNKNOWN);
             m.facts.push(0);
@@ -336,7 +336,7 @@ impl PolicySnapshot {
         let row_bytes = description.memory_bytes as usize;
         let mut memory = Vec::with_capacity(row_bytes * report.len());
         if row_bytes > 0 {
-            let numbers = state.queued().map(|(_, member)| member.profile.number);
+            let numbers = state.queued().map(|(_, member)| member.profile.summary().number);
             numbers.for_each(|number| state.slot(slot).memory.read(number, &mut memory));
         }
         memory.resize(row_bytes * report.len(), 0);

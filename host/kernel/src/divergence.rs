@@ -30,15 +30,22 @@ impl State {
         for number in [self.meta.treasury.0, self.meta.issued.0] {
             hasher.update(number.to_le_bytes());
         }
+        // One update for many members is several times faster than one for each field.
+        let mut bytes = Vec::new();
         for member in self.members.values() {
             let hot = &member.hot;
-            hasher.update(member.profile.number.0.to_le_bytes());
-            hasher.update([hot.queue_state as u8, hot.standing.code()]);
-            hasher.update(hot.strikes.to_le_bytes());
+            bytes.extend(member.profile.summary().number.0.to_le_bytes());
+            bytes.extend([hot.queue_state as u8, hot.standing.code()]);
+            bytes.extend(hot.strikes.to_le_bytes());
             for number in [hot.until.0, hot.earned.0 as u64, hot.claimed.0 as u64] {
-                hasher.update(number.to_le_bytes());
+                bytes.extend(number.to_le_bytes());
+            }
+            if bytes.len() >= 8 << 10 {
+                hasher.update(&bytes);
+                bytes.clear();
             }
         }
+        hasher.update(&bytes);
         for (key, wallet) in &self.wallets {
             hasher.update(key.0);
             hasher.update(wallet.balance.0.to_le_bytes());

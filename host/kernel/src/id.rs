@@ -106,7 +106,29 @@ fn from_copied<const N: usize>(digits: &str) -> Result<[u8; N], ParseIdError> {
 }
 
 fn write_hex(f: &mut fmt::Formatter<'_>, bytes: &[u8]) -> fmt::Result {
-    bytes.iter().try_for_each(|byte| write!(f, "{byte:02x}"))
+    let (words, rest) = bytes.as_chunks();
+    words.iter().try_for_each(|word| write!(f, "{:016x}", u64::from_be_bytes(*word)))?;
+    rest.iter().try_for_each(|byte| write!(f, "{byte:02x}"))
+}
+
+/// Orders a newtype by its random bytes. The first eight nearly always decide, and need no call of `memcmp`.
+macro_rules! byte_order {
+    ($name:ident) => {
+        impl Ord for $name {
+            #[inline]
+            fn cmp(&self, other: &Self) -> core::cmp::Ordering {
+                let start = |id: &Self| id.0.first_chunk().copied().map(u64::from_be_bytes);
+                start(self).cmp(&start(other)).then_with(|| self.0.cmp(&other.0))
+            }
+        }
+
+        impl PartialOrd for $name {
+            #[inline]
+            fn partial_cmp(&self, other: &Self) -> Option<core::cmp::Ordering> {
+                Some(self.cmp(other))
+            }
+        }
+    };
 }
 
 /// Implements CBOR for a newtype around a byte array, as a byte string of exactly that length.
@@ -137,10 +159,11 @@ macro_rules! cbor_bytes {
 ///
 /// A value made by [`NodeId::parse`] or [`NodeId::checked`] is a usable key. Decoding from CBOR does not check the
 /// key again, because stored and replicated keys were checked when they arrived.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub struct NodeId(pub [u8; 32]);
 
 cbor_bytes!(NodeId, 32);
+byte_order!(NodeId);
 
 impl NodeId {
     /// Reads 64 hex digits, as people copy them, and checks the key.
@@ -190,10 +213,11 @@ impl fmt::Debug for NodeId {
 }
 
 /// A SHA-256, written `sha256:` and 64 hex digits. `sha256:` may be left out in text that is parsed.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub struct Digest(pub [u8; 32]);
 
 cbor_bytes!(Digest, 32);
+byte_order!(Digest);
 
 impl Digest {
     /// The digest of some bytes.

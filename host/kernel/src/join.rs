@@ -117,7 +117,7 @@ impl State {
     }
 
     /// Whether the member has used up its hellos for this round.
-    const fn is_over_hello_limit(&self, member: &Member) -> bool {
+    fn is_over_hello_limit(&self, member: &Member) -> bool {
         let (round, hellos) = member.profile.hellos;
         round.0 == self.meta.settled.0 && hellos >= HELLOS_ROUND
     }
@@ -269,9 +269,10 @@ impl State {
             }
             self.leave_network_group(from);
         }
-        let next_index = self.network_groups.values().map(|group| group.index.saturating_add(1)).max().unwrap_or(0);
+        let next_index = self.group_indexes.last().map_or(0, |index| index.saturating_add(1));
         let group = self.network_groups.entry(to).or_insert(NetworkGroup { index: next_index, members: 0 });
         group.members += 1;
+        self.group_indexes.insert(group.index);
         group.index
     }
 
@@ -286,6 +287,7 @@ impl State {
         if let Some(group) = self.network_groups.get_mut(&network) {
             group.members -= 1;
             if group.members == 0 {
+                self.group_indexes.remove(&group.index);
                 self.network_groups.remove(&network);
             }
         }

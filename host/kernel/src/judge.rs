@@ -107,7 +107,7 @@ impl<'a> Settlement<'a> {
             return member.hot.strikes > 0 && answer.columns.strikes.get(at) == Some(&0);
         }
         let mut before = Vec::with_capacity(bytes);
-        self.ban.memory.read(member.profile.number, &mut before);
+        self.ban.memory.read(member.profile.summary().number, &mut before);
         // The change is the XOR of before and after, so it equals `before` when the result is all zeros.
         before.iter().any(|byte| *byte != 0) && answer.memory_change.get(at * bytes..(at + 1) * bytes) == Some(&before)
     }
@@ -122,8 +122,8 @@ impl<'a> Settlement<'a> {
         }
         let mut changed_blocks = BTreeSet::new();
         for (_, member) in self.rows.iter().filter(|(_, member)| member.hot.presence == Presence::Up) {
-            if self.ban.saved_memory.clear(member.profile.number) {
-                changed_blocks.insert(member.profile.number.0 / BLOCK_MEMBERS);
+            if self.ban.saved_memory.clear(member.profile.summary().number) {
+                changed_blocks.insert(member.profile.summary().number.0 / BLOCK_MEMBERS);
             }
         }
         for block in changed_blocks {
@@ -278,7 +278,7 @@ impl<'a> Settlement<'a> {
             MoveCause::Policy(policy) => Some(policy),
             MoveCause::Host | MoveCause::Operator(_) => None,
         };
-        let has_new_reason = decision.updates_reason && has_changed && profile.reason != decision.reason;
+        let has_new_reason = decision.updates_reason && has_changed && !profile.has_reason(decision.reason);
         let has_new_author = decision.updates_reason && decision.to.is_excluded() && profile.decided_by != decided_by;
         if moves || has_new_reason || has_new_author {
             if moves || has_new_reason {

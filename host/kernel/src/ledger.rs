@@ -248,7 +248,8 @@ impl State {
         let earlier_ms = member.profile.claim.as_ref().filter(|_| keeps_latest).map_or(0, |last| last.expires_ms);
         let expires_ms = expires_ms.max(earlier_ms);
         let since_round = before.saturating_add(1);
-        member.profile.claim = Some(LastClaim { sequence, digest, answer, round, since_round, expires_ms, request });
+        member.profile.claim =
+            Some(LastClaim { sequence, digest, answer, round, since_round, expires_ms, request }.into());
         fx.store_hot(member.profile.number);
         fx.store_profile(claim.node, member);
     }

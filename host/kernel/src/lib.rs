@@ -84,12 +84,14 @@ pub mod random;
 
 pub mod round;
 
+pub mod cbor;
 pub mod columns;
 pub mod decide;
 pub mod outlook;
 
 pub mod backtest;
 pub mod shadow;
+pub mod shared;
 pub mod simulation;
 
 pub mod audit;

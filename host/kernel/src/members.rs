@@ -18,6 +18,12 @@ use crate::round::Presence;
 use crate::standing::Standing;
 use crate::units::Points;
 
+mod profile;
+mod table;
+
+pub use profile::SharedProfile;
+pub use table::NodeTable;
+
 /// Whether a member is in the queue, and how that changes at the next settlement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default, Encode, Decode)]
 #[cbor(index_only)]
@@ -108,7 +114,7 @@ pub struct Profile {
     pub decided_by: Option<Digest>,
     /// Its last claim.
     #[n(15)]
-    pub claim: Option<LastClaim>,
+    pub claim: Option<Box<LastClaim>>,
     /// Counter for the limit of hellos per round: the last settled round at its last hello, and the number of hellos
     /// committed since that settlement.
     #[n(16)]
@@ -262,7 +268,7 @@ pub const REMOVED_BY_RESTORE: u16 = u16::MAX - 1;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Member {
     /// Changes only with some events, such as a join, a claim or a new standing.
-    pub profile: Profile,
+    pub profile: SharedProfile,
     /// Changes each round.
     pub hot: Hot,
 }
@@ -271,7 +277,7 @@ impl Member {
     /// A new member, out of the queue.
     #[must_use]
     pub fn new(profile: Profile) -> Self {
-        Self { profile, hot: Hot::default() }
+        Self { profile: profile.into(), hot: Hot::default() }
     }
 }
 

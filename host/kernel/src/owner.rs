@@ -144,7 +144,7 @@ impl Member {
     /// The member's retirement; `None` if it is not retired.
     #[must_use]
     pub fn retirement(&self) -> Option<&Retirement> {
-        self.profile.owner.as_ref()?.retirement.as_ref()
+        self.profile.owner()?.retirement.as_ref()
     }
 
     /// The lowest sequence that the owner's next request can have.

@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 use crate::decide::Slot;
 use crate::id::{MemberNumber, NodeId, RoundId};
 use crate::limits::BLOCK_MEMBERS;
-use crate::members::{QueueState, network};
+use crate::members::{Hot, QueueState, network};
 use crate::outcome::{ClusterEvent, MemberStatus, RowWrite};
 use crate::policies::Memory;
 use crate::round::Presence;
@@ -25,7 +25,13 @@ impl State {
         let mut queue = Vec::with_capacity(self.queue.len() + self.meta.joins as usize);
         let mut disconnected = Vec::new();
         let mut forgotten = Vec::new();
-        for (node, member) in &mut self.members {
+        for (node, member) in self.members.iter_mut() {
+            // Nearly all members simply stay. Their profiles need not be read.
+            let Hot { queue_state, standing, is_overridden, .. } = member.hot;
+            if queue_state == QueueState::Queued && standing != Standing::Banned && !is_overridden {
+                queue.push(*node);
+                continue;
+            }
             let rounds_absent = member.rounds_absent(round);
             let has_unexpired_request = member.has_unexpired_request(stamp_ms);
             let hot = &mut member.hot;

@@ -194,7 +194,7 @@ impl State {
                 if tally.presence != presence {
                     let (Uptime { up, down }, last_known) = tally.total(calendar.rounds);
                     member.hot.tally = Some(Tally { presence, since: calendar.rounds, up, down, last_known });
-                    fx.store_hot(member.profile.number);
+                    fx.store_hot(member.profile.summary().number);
                 }
             }
             calendar.rounds = calendar.rounds.saturating_add(1);
@@ -207,10 +207,10 @@ impl State {
         let mut totals = Vec::with_capacity(self.members.len());
         for member in self.members.values_mut() {
             let Some(tally) = &mut member.hot.tally else { continue };
-            totals.push((member.profile.number, tally.total(calendar.rounds)));
+            totals.push((member.profile.summary().number, tally.total(calendar.rounds)));
             let empty = Tally { presence: tally.presence, ..Tally::default() };
             if core::mem::replace(tally, empty) != empty {
-                fx.store_hot(member.profile.number);
+                fx.store_hot(member.profile.summary().number);
             }
         }
         totals.sort_unstable_by_key(|(number, _)| *number);

@@ -191,7 +191,7 @@ mod tests {
         assert_eq!((&new.settings, new.settings_version), (&old.settings, old.settings_version));
         assert_eq!((new.seats.len(), new.seats[0].holder.node, new.leader), (1, node("new"), None));
         assert_eq!((world.state.sum(), world.state.wallets.clone()), (0, before.wallets.clone()));
-        for (key, member) in &world.state.members {
+        for (key, member) in world.state.members.iter() {
             let was = &before.members[key].hot;
             assert_eq!(
                 (member.hot.earned, member.hot.standing, member.hot.strikes),

@@ -136,7 +136,8 @@ impl State {
             at > accepted && round.since(at) < span
         };
         let (mut rows, mut excluded_count) = (Vec::with_capacity(self.queue.len()), 0);
-        for (node, member) in &mut self.members {
+        for (node, member) in self.members.iter_mut() {
+            member.profile.cache_summary();
             excluded_count += usize::from(is_counted(member));
             if member.hot.queue_state.is_queued() {
                 rows.push((node, member));
@@ -239,7 +240,7 @@ impl Settle {
     #[must_use]
     pub fn digest(&self) -> Digest {
         // Encoding into memory does not fail.
-        Digest::of(&minicbor::to_vec(self).unwrap_or_default())
+        Digest::of(&crate::cbor::to_vec(self).unwrap_or_default())
     }
 }
 
@@ -332,9 +333,9 @@ impl<'a> Settlement<'a> {
                 }
                 Presence::Unknown => unknown += 1,
             }
-            self.record.members.push(member.profile.number);
+            self.record.members.push(member.profile.summary().number);
             self.record.presence.push(hot.presence.code());
-            fx.store_hot(member.profile.number);
+            fx.store_hot(member.profile.summary().number);
         }
         self.record.counts = (up, down, unknown);
         for reported in &report.addresses {
@@ -436,7 +437,7 @@ pub(crate) fn apply_memory_change(
         if xor.iter().fold(0, |bits, byte| bits | byte) == 0 || !applies_to(member) {
             continue;
         }
-        let number = member.profile.number;
+        let number = member.profile.summary().number;
         for (byte, xor) in memory.row_mut(number).unwrap_or_default().iter_mut().zip(xor) {
             *byte ^= xor;
         }

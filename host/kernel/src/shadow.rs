@@ -343,6 +343,7 @@ impl Shadow {
         let up = order.iter().zip(&settle.report.presence).filter(|(_, code)| **code == presence::UP);
         let returning: Vec<&NodeId> =
             up.map(|(node, _)| node).filter(|node| members.get(node).is_none_or(is_over)).collect();
+        drop(members);
         for node in returning {
             let Some(profile) = self.real.members.get(node).map(|member| &member.profile) else { continue };
             let join = Join {

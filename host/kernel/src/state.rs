@@ -19,8 +19,8 @@ use crate::id::{ClusterId, Digest, LogIndex, MemberNumber, NodeId, RoundId, Seat
 use crate::idempotency::AnsweredRequest;
 use crate::ledger::Wallet;
 use crate::limits::BLOCK_MEMBERS;
-use crate::members::{Hot, Member, network};
-use crate::outcome::{ChangeLogEntry, ClusterEvent, LedgerLine, Move, Outcome, Rejection, Reply, RowWrite};
+use crate::members::{Member, NodeTable, network};
+use crate::outcome::{ClusterEvent, Outcome, Rejection, Reply, RowWrite};
 use crate::permits::Permit;
 use crate::policies::{PolicyRow, SlotState};
 use crate::records::order::{Batch, BatchContents, Counters, RecordIndex};
@@ -29,9 +29,14 @@ use crate::reliability::{Calendar, PastBlock};
 use crate::restore::RestoreHistory;
 use crate::round::SeatRow;
 use crate::settings::Settings;
+use crate::shared::Shared;
 use crate::simulation::Mode;
 use crate::statement::StatementLink;
 use crate::units::Points;
+
+mod effects;
+
+pub(crate) use effects::Effects;
 
 /// The single row of cluster-wide values.
 #[derive(Clone, Debug, PartialEq, Eq, Default, Encode, Decode)]
@@ -190,9 +195,9 @@ pub struct State {
     /// Cluster-wide values.
     pub meta: Meta,
     /// All known members, by key.
-    pub members: BTreeMap<NodeId, Member>,
+    pub members: NodeTable<Member>,
     /// The key of each member, by its number.
-    pub numbers: BTreeMap<MemberNumber, NodeId>,
+    pub numbers: Shared<BTreeMap<MemberNumber, NodeId>>,
     /// The queue since the last settlement, in ascending order of key.
     pub queue: Arc<[NodeId]>,
     /// The uptime and failures of the members in the last month, by member number / 256.
@@ -209,6 +214,8 @@ pub struct State {
     pub uploads: BTreeMap<Digest, (u32, Vec<u8>)>,
     /// Network groups, derived from the members.
     pub network_groups: BTreeMap<Ip, NetworkGroup>,
+    /// The indexes of these groups, so that a new group finds the highest one without a search.
+    pub group_indexes: BTreeSet<u32>,
     /// The validators, which sign records.
     pub validators: Validators,
     /// Batches of records that are still needed.
@@ -221,63 +228,6 @@ pub struct State {
     pub answered_requests: BTreeMap<LogIndex, AnsweredRequest>,
 }
 
-/// Collects the effects of one command, apart from the change of the state.
-#[derive(Debug, Default)]
-pub(crate) struct Effects {
-    pub(crate) index: LogIndex,
-    pub(crate) mode: Mode,
-    pub(crate) writes: Vec<RowWrite>,
-    pub(crate) events: Vec<ClusterEvent>,
-    /// Blocks with members that [`Effects::store_hot`] marked as changed.
-    changed_blocks: BTreeSet<u32>,
-    /// Blocks of policy memory in which rows were cleared: slot, whether it is saved memory, and the block's number.
-    /// They are stored once, at the end, because one command can clear many rows of a block.
-    pub(crate) cleared_blocks: BTreeSet<(Slot, bool, u32)>,
-    line_count: u32,
-    change_count: u32,
-}
-
-impl Effects {
-    /// Marks a member as changed, so that the part of it that changes each round is stored.
-    pub(crate) fn store_hot(&mut self, number: MemberNumber) {
-        if self.mode == Mode::Stored {
-            self.changed_blocks.insert(number.0 / BLOCK_MEMBERS);
-        }
-    }
-
-    /// Stores the part of a member that does not change in every round.
-    pub(crate) fn store_profile(&mut self, node: NodeId, member: &Member) {
-        self.writes.push(RowWrite::Profile(node, Some(Box::new(member.profile.clone()))));
-    }
-
-    /// Adds a line to the ledger. A line without points is skipped.
-    pub(crate) fn add_line(&mut self, mut line: LedgerLine) {
-        if line.points == Points::ZERO {
-            return;
-        }
-        line.index = self.index;
-        line.part = self.line_count;
-        self.line_count += 1;
-        self.writes.push(RowWrite::Line(line));
-    }
-
-    /// Adds a line to the change log.
-    pub(crate) fn add_change(&mut self, mut change: ChangeLogEntry) {
-        change.index = self.index;
-        change.part = self.change_count;
-        self.change_count += 1;
-        self.events.push(ClusterEvent::Changed(change.clone()));
-        self.writes.push(RowWrite::Change(change));
-    }
-
-    /// Adds a change of standing.
-    pub(crate) fn add_move(&mut self, mut moved: Move) {
-        moved.index = self.index;
-        self.events.push(ClusterEvent::Moved(Box::new(moved.clone())));
-        self.writes.push(RowWrite::Move(Box::new(moved)));
-    }
-}
-
 impl State {
     /// Applies one command of the log. Every command has an outcome.
     pub fn apply(&mut self, index: LogIndex, command: &Command) -> Outcome {
@@ -285,7 +235,7 @@ impl State {
     }
 
     pub(crate) fn apply_in(&mut self, mode: Mode, index: LogIndex, command: &Command) -> Outcome {
-        let mut fx = Effects { index, mode, ..Effects::default() };
+        let mut fx = Effects::new(index, mode);
         let is_created = self.is_created();
         let reply = match command {
             Command::CreateCluster(create) if !is_created => self.create_cluster(create),
@@ -317,13 +267,7 @@ impl State {
             Command::OperateOnce(once) => self.operate_once(once, &mut fx),
         };
         self.meta.applied = index;
-        fx.writes.extend(self.blocks(&fx.changed_blocks).into_iter().map(|(block, rows)| RowWrite::Hot(block, rows)));
-        for (slot, saved, block) in core::mem::take(&mut fx.cleared_blocks) {
-            let state = self.slot(slot);
-            let memory = if saved { &state.saved_memory } else { &state.memory };
-            let bytes = memory.blocks.get(&block).cloned();
-            fx.writes.push(RowWrite::Memory { slot, saved, block, bytes });
-        }
+        self.store_blocks(&mut fx);
         fx.writes.push(RowWrite::Meta(Box::new(self.meta.clone())));
         Outcome { reply, writes: fx.writes, events: fx.events }
     }
@@ -336,8 +280,10 @@ impl State {
             RowWrite::Profile(node, Some(profile)) => {
                 let number = profile.number;
                 self.numbers.insert(number, node);
-                let member = self.members.entry(node).or_insert_with(|| Member::new((*profile).clone()));
-                member.profile = *profile;
+                match self.members.get_mut(&node) {
+                    Some(member) => *member.profile = *profile,
+                    None => drop(self.members.insert(node, Member::new(*profile))),
+                }
             }
             RowWrite::Profile(node, None) => {
                 if let Some(member) = self.members.remove(&node) {
@@ -391,6 +337,7 @@ impl State {
                 .or_insert(NetworkGroup { index: member.profile.network_group, members: 0 });
             group.members += 1;
         }
+        self.group_indexes = self.network_groups.values().map(|group| group.index).collect();
         self.queue =
             self.members.iter().filter(|(_, m)| m.hot.queue_state.is_queued()).map(|(node, _)| *node).collect();
         for slot in Slot::ALL {
@@ -450,30 +397,6 @@ impl State {
     pub(crate) fn advance_time(&mut self, now_ms: u64) -> u64 {
         self.meta.stamp_ms = self.meta.stamp_ms.max(now_ms);
         self.meta.stamp_ms
-    }
-
-    /// The rows of these blocks, in order of number.
-    fn blocks(&self, wanted: &BTreeSet<u32>) -> BTreeMap<u32, Vec<(MemberNumber, Hot)>> {
-        // Members are ordered by key, and blocks by number. If most members are needed, one pass over all of them is
-        // much faster than a lookup of each.
-        if wanted.len() * BLOCK_MEMBERS as usize >= self.members.len() {
-            // References are sorted, because the rows are large.
-            let mut all: Vec<_> = self.members.values().map(|member| (member.profile.number, &member.hot)).collect();
-            all.sort_unstable_by_key(|(number, _)| *number);
-            let rows_of = |block: u32| {
-                let [first, end] = [block, block + 1].map(|at| all.partition_point(|row| row.0.0 / BLOCK_MEMBERS < at));
-                all.get(first..end).unwrap_or_default().iter().map(|(number, hot)| (*number, (*hot).clone())).collect()
-            };
-            return wanted.iter().map(|block| (*block, rows_of(*block))).collect();
-        }
-        wanted.iter().map(|block| (*block, self.block(*block))).collect()
-    }
-
-    fn block(&self, block: u32) -> Vec<(MemberNumber, Hot)> {
-        let first = block.saturating_mul(BLOCK_MEMBERS);
-        let range = MemberNumber(first)..MemberNumber(first.saturating_add(BLOCK_MEMBERS));
-        let nodes = self.numbers.range(range);
-        nodes.filter_map(|(number, node)| self.members.get(node).map(|m| (*number, m.hot.clone()))).collect()
     }
 
     fn create_cluster(&mut self, create: &CreateCluster) -> Result<Reply, Rejection> {

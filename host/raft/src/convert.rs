@@ -83,7 +83,7 @@ pub(crate) fn decode_entry(bytes: &[u8]) -> Result<RaftEntry, InvalidEntry> {
 
 /// Encodes a command.
 pub(crate) fn encode_command(from: &Command) -> Result<Vec<u8>, InvalidEntry> {
-    minicbor::to_vec(from).map_err(InvalidEntry::new)
+    kernel::cbor::to_vec(from).map_err(InvalidEntry::new)
 }
 
 /// Decodes a command.

@@ -10,7 +10,7 @@
 use std::collections::VecDeque;
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
 use kernel::command::Command;
@@ -26,6 +26,7 @@ use tokio_stream::{Stream, StreamExt};
 use crate::blocking::BlockingMode;
 use crate::keyframes::KeyframeWriter;
 use crate::log::{LogView, error_chain};
+use crate::state_lock::{StateLock, StateUpdate};
 use crate::types::{
     Proposal, RaftEntry, RaftPlace, Snapshot, SnapshotMeta, StoredMembership, Types, membership, place,
     raft_last_applied,
@@ -95,7 +96,7 @@ struct Shared {
     watcher: Arc<dyn Watcher>,
     log: LogView,
     keyframes: KeyframeWriter,
-    state: RwLock<State>,
+    state: StateLock,
     last_applied: RwLock<LastApplied>,
     /// Log index and result of entries that were applied before openraft passed them. At most [`MAX_BATCH`].
     early_replies: Mutex<VecDeque<(u64, Result<Reply, Rejection>)>>,
@@ -115,6 +116,14 @@ struct EntryBatch {
     bytes: u64,
     /// Whether their answers wait for a checkpoint.
     needs_checkpoint: bool,
+}
+
+impl EntryBatch {
+    fn has_settlement(&self) -> bool {
+        self.entries.iter().any(|(entry, _)| {
+            matches!(&entry.payload, EntryPayload::Normal(Proposal(command)) if matches!(**command, Command::Settle(_)))
+        })
+    }
 }
 
 /// Whether a start depends on this entry before it has applied the log: it decides on the cluster, the group or the
@@ -150,7 +159,7 @@ impl Machine {
         log: LogView,
     ) -> Result<Self, store::StoreError> {
         let (last_applied, early_replies) = (RwLock::new(store.last_applied()?), Mutex::default());
-        let (keyframes, state) = (KeyframeWriter::new(state.meta.settled), RwLock::new(state));
+        let (keyframes, state) = (KeyframeWriter::new(state.meta.settled), StateLock::new(state));
         log.set_applied(store.last_applied()?.applied);
         let writes = Default::default();
         let shared = Shared {
@@ -173,7 +182,7 @@ impl Machine {
 
     /// Reads the state after the last entry that is applied. Keep `f` short: no entry is applied while it runs.
     pub fn read<T>(&self, f: impl FnOnce(&State) -> T) -> T {
-        f(&self.shared.state())
+        f(&self.shared.state.read())
     }
 
     /// The last applied entry, and the members at that point.
@@ -254,10 +263,6 @@ impl Machine {
 }
 
 impl Shared {
-    fn state(&self) -> RwLockReadGuard<'_, State> {
-        self.state.read().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn last_applied(&self) -> LastApplied {
         self.last_applied.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
@@ -305,13 +310,12 @@ impl Shared {
 
     /// Applies a batch here if that neither waits nor takes long. Otherwise returns it.
     fn try_apply(&self, batch: EntryBatch) -> io::Result<Option<EntryBatch>> {
-        let is_settlement = |entry: &RaftEntry| matches!(&entry.payload, EntryPayload::Normal(Proposal(command)) if matches!(**command, Command::Settle(_)));
         if batch.bytes <= SMALL_BATCH_BYTES
             && !batch.needs_checkpoint
-            && !batch.entries.iter().any(|(entry, _)| is_settlement(entry))
-            && let Ok(state) = self.state.try_write()
+            && !batch.has_settlement()
+            && let Some(update) = self.state.try_update()
         {
-            return self.apply(batch, state).map(|()| None);
+            return self.apply(batch, update).map(|()| None);
         }
         Ok(Some(batch))
     }
@@ -324,7 +328,7 @@ impl Shared {
     }
 
     /// Applies entries, and answers their proposers.
-    fn apply(&self, batch: EntryBatch, mut state: RwLockWriteGuard<'_, State>) -> io::Result<()> {
+    fn apply(&self, batch: EntryBatch, mut update: StateUpdate<'_>) -> io::Result<()> {
         let began = Instant::now();
         let mut last_applied = self.last_applied();
         let EntryBatch { entries: batch, requested, bytes, needs_checkpoint } = batch;
@@ -342,7 +346,7 @@ impl Shared {
                     Ok(Reply::Done)
                 }
                 EntryPayload::Normal(Proposal(command)) => {
-                    let outcome = state.apply(LogIndex(at.index), &command);
+                    let outcome = update.state().apply(LogIndex(at.index), &command);
                     writes.extend(outcome.writes);
                     if !outcome.events.is_empty() && self.log.is_live(at) {
                         events.extend(outcome.events);
@@ -355,11 +359,11 @@ impl Shared {
         }
         let count = commands.len();
         // The state is still locked, so a reader that sees these entries also finds them in history.
-        self.store
-            .queue(commands, writes, &last_applied, bytes)
-            .map_err(|error| io::Error::other(error_chain(&error)))?;
-        let applied = self.applied_batch(&state, last_applied, count, began, false);
-        drop(state);
+        let applied = update.finish(|state| {
+            let queued = self.store.queue(commands, writes, &last_applied, bytes);
+            queued.map(|()| self.applied_batch(state, last_applied, count, began, false))
+        });
+        let applied = applied.map_err(|error| io::Error::other(error_chain(&error)))?;
         if needs_checkpoint {
             self.checkpoint()?;
         } else if self.store.backlog() >= self.awaited_backlog.load(Ordering::SeqCst) {
@@ -385,13 +389,12 @@ impl Shared {
     fn install(&self, meta: &SnapshotMeta, spool: &Spool) -> io::Result<()> {
         let began = Instant::now();
         let failed = |error: store::StoreError| io::Error::other(error_chain(&error));
-        let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
+        let mut update = self.state.update();
         let last = meta.last_log_id.as_ref().map(place);
         let last_applied = self.store.install(spool, &self.identity.cluster, last).map_err(failed)?;
-        *state = self.store.load().map_err(failed)?;
+        *update.state() = self.store.load().map_err(failed)?;
         self.early_replies().clear();
-        let applied = self.applied_batch(&state, last_applied, 0, began, true);
-        drop(state);
+        let applied = update.finish(|state| self.applied_batch(state, last_applied, 0, began, true));
         self.publish(&applied);
         Ok(())
     }
@@ -476,7 +479,11 @@ impl RaftStateMachine<Types> for Machine {
             self.shared.log.wait_until_flushed(last).await?;
             if let Some(batch) = self.shared.try_apply(self.shared.complete_batch(batch))? {
                 let shared = Arc::clone(&self.shared);
-                let apply = move || shared.apply(batch, shared.state.write().unwrap_or_else(PoisonError::into_inner));
+                let apply = move || {
+                    let state = &shared.state;
+                    let update = if batch.has_settlement() { state.update_all_members() } else { state.update() };
+                    shared.apply(batch, update)
+                };
                 self.shared.blocking.run(apply).await?;
             }
         }

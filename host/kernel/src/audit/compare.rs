@@ -147,7 +147,7 @@ fn account(recorded: &State, derived: &State, key: NodeId) -> Compared {
     if recorded == derived {
         return Ok(());
     }
-    let profile = |member: &Member| Profile { reason: String::new(), ..member.profile.clone() };
+    let profile = |member: &Member| Profile { reason: String::new(), ..(*member.profile).clone() };
     fields("member", &recorded.hot, &derived.hot)?;
     fields("member", &profile(recorded), &profile(derived))
 }

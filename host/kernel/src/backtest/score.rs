@@ -247,7 +247,7 @@ impl Score {
         let meta = &state.meta;
         let (round, now_ms, interval_ms) = (meta.settled, meta.settled_ms, meta.settings.interval_ms);
         let (mut up, mut is_observed, mut excluded, mut excluded_up) = (0, false, 0, 0);
-        for (node, member) in &state.members {
+        for (node, member) in state.members.iter() {
             let Some(row) = self.row(node, member) else { continue };
             let hot = &member.hot;
             let seen = if hot.presence == Presence::Unknown { sighting(node) } else { hot.presence.into() };
@@ -298,7 +298,7 @@ impl Score {
 
     /// A member's row, which is created if necessary.
     fn row(&mut self, node: &NodeId, member: &Member) -> Option<&mut MemberScore> {
-        let number = member.profile.number.0 as usize;
+        let number = member.profile.summary().number.0 as usize;
         if self.row_of_number.len() <= number {
             self.row_of_number.resize(number + 1, NO_ROW);
         }

@@ -80,7 +80,7 @@ impl Member {
     /// The member's stored maintenance windows, in ascending order.
     #[must_use]
     pub fn windows(&self) -> &[Window] {
-        self.profile.owner.as_ref().map_or(&[], |owner| &owner.windows)
+        self.profile.owner().map_or(&[], |owner| &owner.windows)
     }
 }
 

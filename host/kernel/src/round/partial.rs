@@ -81,7 +81,7 @@ impl PartialReport {
     #[must_use]
     pub fn payload(&self) -> Vec<u8> {
         // Writing to memory cannot fail.
-        minicbor::to_vec(self).unwrap_or_default()
+        crate::cbor::to_vec(self).unwrap_or_default()
     }
 }
 

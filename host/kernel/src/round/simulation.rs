@@ -487,7 +487,7 @@ impl Sim {
     }
 
     fn check_balances(&self) {
-        for (node, member) in &self.state.members {
+        for (node, member) in self.state.members.iter() {
             let number = member.profile.number;
             let points_of =
                 |record: &RoundRecord| record.members.iter().position(|m| *m == number).map(|at| record.points[at]);

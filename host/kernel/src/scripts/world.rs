@@ -142,7 +142,7 @@ impl World {
         assert_eq!(seats.len(), state.meta.seats.len() + state.meta.removed_seats.len(), "two supers on one seat");
         assert_eq!(supers.len(), state.meta.seats.len(), "a super on two seats");
         assert!(!supers.is_empty() && seats.iter().all(|seat| *seat < SEATS));
-        for (node, member) in &state.members {
+        for (node, member) in state.members.iter() {
             let hot = &member.hot;
             assert!(!supers.contains(node) || hot.queue_state.is_out(), "{} has two roles", name(*node));
             assert!(hot.earned >= Points::ZERO, "{}", name(*node));

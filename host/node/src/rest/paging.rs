@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
 use kernel::id::{LogIndex, NodeId, RoundId};
+use kernel::members::NodeTable;
 use kernel::state::State as Cluster;
 use store::{Direction, LineKey, MoveKey, Page, Seek, Since};
 
@@ -165,8 +166,45 @@ impl SinceView {
     }
 }
 
+/// A map that can be read in pages.
+pub trait OrderedMap<K> {
+    /// The type of the map's values.
+    type Value;
+
+    /// The entries of a range, in ascending order of key.
+    fn range<'a>(&'a self, keys: KeyRange<K>) -> impl DoubleEndedIterator<Item = (&'a K, &'a Self::Value)>
+    where
+        K: 'a;
+}
+
+impl<K: Ord, V> OrderedMap<K> for BTreeMap<K, V> {
+    type Value = V;
+
+    fn range<'a>(&'a self, keys: KeyRange<K>) -> impl DoubleEndedIterator<Item = (&'a K, &'a V)>
+    where
+        K: 'a,
+    {
+        Self::range(self, keys)
+    }
+}
+
+impl<V> OrderedMap<NodeId> for NodeTable<V> {
+    type Value = V;
+
+    fn range<'a>(&'a self, keys: KeyRange<NodeId>) -> impl DoubleEndedIterator<Item = (&'a NodeId, &'a V)>
+    where
+        NodeId: 'a,
+    {
+        Self::range(self, keys)
+    }
+}
+
 /// A page of a map. Without a position, it is the first page.
-pub fn page_of_map<K: Copy + Ord, V>(map: &BTreeMap<K, V>, seek: Option<Seek<K>>, limit: usize) -> Page<(&K, &V), K> {
+pub fn page_of_map<K: Copy + Ord, M: OrderedMap<K>>(
+    map: &M,
+    seek: Option<Seek<K>>,
+    limit: usize,
+) -> Page<(&K, &M::Value), K> {
     let direction = seek.map_or(Direction::Forward, |seek| seek.direction());
     let (range, others) = ranges(seek);
     let has_others = others.is_some_and(|others| map.range(others).next().is_some());
@@ -174,11 +212,11 @@ pub fn page_of_map<K: Copy + Ord, V>(map: &BTreeMap<K, V>, seek: Option<Seek<K>>
 }
 
 /// A page of the items that `select` returns for the entries of a map.
-pub fn filtered_page_of_map<K: Copy + Ord + Cursor, V, T>(
-    map: &BTreeMap<K, V>,
+pub fn filtered_page_of_map<K: Copy + Ord + Cursor, M: OrderedMap<K>, T>(
+    map: &M,
     seek: Option<Seek<K>>,
     limit: usize,
-    select: impl Fn(&K, &V) -> Option<T>,
+    select: impl Fn(&K, &M::Value) -> Option<T>,
 ) -> (Vec<T>, PageLinks) {
     let direction = seek.map_or(Direction::Forward, |seek| seek.direction());
     let (range, others) = ranges(seek);

@@ -123,7 +123,7 @@ async fn all_earn(super_1: &Node, followers: &[Node], more_than: i64) {
 }
 
 fn assert_no_strikes(state: &State) {
-    for (node, member) in &state.members {
+    for (node, member) in state.members.iter() {
         assert_eq!((member.hot.standing, member.hot.strikes), (Standing::Good, 0), "{node:?}");
     }
     assert_eq!(state.sum(), 0, "the sum of all points is zero");

@@ -30,15 +30,18 @@ type RareFields = (usize, Option<Digest>, Option<PendingBan>);
 
 pub(super) fn encode(rows: &[(MemberNumber, Hot)]) -> Vec<u8> {
     let numbers: Vec<_> = rows.iter().zip(0..).map(|(row, position)| to_numbers(row, position)).collect();
-    let mut bytes = vec![MARKER];
+    let mut bytes = Vec::with_capacity(rows.len() * 8);
+    bytes.push(MARKER);
     put(&mut bytes, rows.len() as u64);
     for column in 0..COLUMNS {
-        let (mut values, mut before) = (numbers.iter().filter_map(|row| row.get(column).copied()).peekable(), 0);
-        while let Some(value) = values.next() {
+        let (mut rest, mut before) = (numbers.as_slice(), 0);
+        while let Some(&value) = rest.split_off_first().and_then(|row| row.get(column)) {
             let difference = value.wrapping_sub(before).cast_signed();
             put(&mut bytes, (difference << 1 ^ difference >> 63).cast_unsigned());
             if difference == 0 {
-                put(&mut bytes, std::iter::from_fn(|| values.next_if_eq(&value)).count() as u64);
+                let repeats = rest.iter().position(|row| row.get(column) != Some(&value)).unwrap_or(rest.len());
+                put(&mut bytes, repeats as u64);
+                rest = rest.get(repeats..).unwrap_or_default();
             }
             before = value;
         }

@@ -64,10 +64,7 @@ pub(crate) fn load_all(reader: &ReadTransaction, take: &mut dyn FnMut(RowWrite))
 
 /// Encodes a value as CBOR.
 pub(crate) fn encode<T: Encode<()>>(table: &'static str, value: &T) -> Result<Vec<u8>, StoreError> {
-    // Most rows fit, so the buffer is allocated once.
-    let mut bytes = Vec::with_capacity(384);
-    minicbor::encode(value, &mut bytes).map_err(|error| StoreError::damaged(table, "(new)", error))?;
-    Ok(bytes)
+    kernel::cbor::to_vec(value).map_err(|error| StoreError::damaged(table, "(new)", error))
 }
 
 /// Decodes a value, which must use all the bytes.

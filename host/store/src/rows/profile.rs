@@ -106,7 +106,7 @@ mod tests {
             goodbyes: draw.some(Draw::number),
             reason: draw.text(),
             decided_by: draw.maybe(Draw::digest),
-            claim: draw.maybe(claim),
+            claim: draw.maybe(claim).map(Box::new),
             hellos: (RoundId(draw.number()), draw.number() as u32),
             owner: None,
         }

@@ -154,7 +154,7 @@ fn changes_are_read_in_pages() {
 fn the_lines_of_an_account_add_up_to_its_balance() {
     let (store, model, player) = store_and_model();
     let mut rewards = 0;
-    for (node_id, member) in &player.state.members {
+    for (node_id, member) in player.state.members.iter() {
         let number = Some(member.profile.number);
         let lines = read_all_pages(BEFORE_ALL_LINES, |seek| store.lines(*node_id, number, seek, 3).unwrap());
         assert!(lines.is_sorted_by_key(|item| LineKey::of_line(&item.line)));

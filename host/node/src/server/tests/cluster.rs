@@ -209,7 +209,7 @@ fn all_up(state: &State, count: usize) -> bool {
 /// Checks that all members have a good standing and no strikes.
 fn assert_all_good(group: &Group) {
     group.read(|state| {
-        for (node, member) in &state.members {
+        for (node, member) in state.members.iter() {
             assert_eq!((member.hot.standing, member.hot.strikes), (Standing::Good, 0), "{node}");
         }
     });
