@@ -1,5 +1,7 @@
 //! The peer of the benchmarks of commits and records: three members of etcd on loopback, with default settings.
 
+use std::collections::BTreeMap;
+use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
@@ -11,7 +13,7 @@ use tonic::codegen::http::uri::PathAndQuery;
 use tonic::transport::{Channel, Endpoint};
 
 use crate::clients::{Throughput, run_clients};
-use crate::process::free_address;
+use crate::process::{cpu_seconds, free_address};
 
 const VALUE_BYTES: usize = 256;
 const KEYS: usize = 10_000;
@@ -79,6 +81,12 @@ impl Etcd {
             call(channel.clone(), "/etcdserverpb.KV/Put", request)
         };
         run_clients(clients, time, put).await
+    }
+
+    /// The processor time of each member so far, seconds.
+    pub(crate) fn cpu_seconds(&self) -> Result<BTreeMap<String, f64>> {
+        let pids = self.members.iter().map(|(child, _)| child.id().to_string());
+        pids.map(|pid| cpu_seconds(&Path::new("/proc").join(&pid)).map(|seconds| (pid, seconds))).collect()
     }
 
     /// The connection to the leader, and its version.

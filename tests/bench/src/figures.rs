@@ -21,6 +21,11 @@ impl Samples {
         self.0.push(time);
     }
 
+    /// The number of durations.
+    pub(crate) const fn count(&self) -> usize {
+        self.0.len()
+    }
+
     /// A percentile in ms.
     pub(crate) fn ms(&self, percent: usize) -> f64 {
         let mut sorted = self.0.clone();

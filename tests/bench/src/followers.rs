@@ -22,7 +22,7 @@ use node::metrics::FollowerMetrics;
 use node::network_faults::NetworkFaults;
 use node::roles::follower::{FollowerFaults, FollowerSettings, FollowerView, run as run_follower};
 use node::text::pluralize;
-use tokio::sync::watch;
+use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
@@ -38,6 +38,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Maximum number of connections of a follower process, because the number of its file descriptors is limited.
 const CONNECTIONS: u64 = 15_000;
+/// Number of followers that connect at the same time. Unlike real followers, these share their cores, so thousands of
+/// simultaneous handshakes would all time out.
+const STARTING: usize = 64;
 /// Number of times that round-trip times are read during the measurement.
 const SAMPLES: u32 = 5;
 /// Environment variable that starts this program as a follower process.
@@ -212,9 +215,15 @@ pub(crate) fn run_followers(arguments: &str) -> Result<()> {
         // so one for each follower would need much memory.
         let events = Events::new(0);
         let mut tasks = JoinSet::new();
+        let starting = Arc::new(Semaphore::new(STARTING));
         for _ in 0..count {
-            let (view, watched) = watch::channel(FollowerView::default());
-            tasks.spawn(count_losses(watched, Arc::clone(&lost), stop.clone()));
+            let (view, mut watched) = watch::channel(FollowerView::default());
+            tasks.spawn(count_losses(watched.clone(), Arc::clone(&lost), stop.clone()));
+            let permit = Arc::clone(&starting).acquire_owned().await?;
+            tasks.spawn(async move {
+                let _has_ended = watched.wait_for(FollowerView::is_attached).await.is_err();
+                drop(permit);
+            });
             let follower = run_follower(follower(cluster, &supers, &events)?, view, stop.clone());
             tasks.spawn(async move {
                 if let Err(error) = follower.await {
@@ -314,7 +323,7 @@ fn print(options: &Options, measured: &Measurement) -> bool {
         print_target("members not seen up", expected.abs_diff(up) as f64, 0.0, ""),
         print_target("times that a follower had no stream", measured.lost as f64, 0.0, ""),
         print_target("ping to pong, 99th percentile", measured.round_trip_p99, 50.0, "ms"),
-        print_target("processor of a super, highest", cores, 1.0, "cores"),
+        print_target("processor time of a super per round, highest", cores * options.round_ms as f64, 1_000.0, "ms"),
         print_target("peak memory of a super, highest", peak, if options.count > 1_000 { 400.0 } else { 256.0 }, "MiB"),
     ];
     // Without settled rounds, the figures mean nothing.

@@ -37,6 +37,7 @@ mod native;
 mod process;
 mod records;
 mod rules;
+mod runtimes;
 mod scripts;
 mod settle;
 
@@ -122,7 +123,10 @@ fn run(command: Command) -> anyhow::Result<bool> {
 
 fn run_all() -> anyhow::Result<bool> {
     let (mut met, mut summary) = (true, String::new());
-    for line in ["commits", "records", "settle", "load", "followers --count 10000 --seconds 20", "growth"] {
+    // The followers need more processor time than their super, so a small machine cannot ping them every second.
+    let round_ms = if std::thread::available_parallelism()?.get() < 4 { 2_000 } else { 1_000 };
+    let followers = format!("followers --count 10000 --seconds 20 --round-ms {round_ms}");
+    for line in ["settle", "load", "commits", "records", &followers, "growth"] {
         println!("\n== bench {line}");
         met &= run(Cli::parse_from(["bench"].into_iter().chain(line.split(' '))).command)?;
         summary += &format!("bench {line}\n{}", figures::take_targets());

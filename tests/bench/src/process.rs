@@ -174,12 +174,7 @@ impl SuperProcess {
 
     /// Used processor time in seconds.
     pub(crate) fn cpu_seconds(&self) -> Result<f64> {
-        let stat = std::fs::read_to_string(format!("/proc/{}/stat", self.child.id()))?;
-        // The second field, the name in parentheses, may contain spaces, so count from the third field. The times are
-        // fields 14 and 15 of the line.
-        let (_, rest) = stat.rsplit_once(") ").context("unexpected format of /proc/PID/stat")?;
-        let ticks: u64 = rest.split(' ').skip(11).take(2).filter_map(|field| field.parse::<u64>().ok()).sum();
-        Ok(ticks as f64 / rustix::param::clock_ticks_per_second() as f64)
+        cpu_seconds(&Path::new("/proc").join(self.child.id().to_string()))
     }
 
     /// Peak memory in MiB.
@@ -265,4 +260,14 @@ pub(crate) fn peak_mib(pid: u32) -> Result<f64> {
     let status = std::fs::read_to_string(format!("/proc/{pid}/status"))?;
     let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).context("no VmHWM in /proc/PID/status")?;
     Ok(line.trim().trim_end_matches(" kB").parse::<f64>()? / 1_024.0)
+}
+
+/// The processor time of the process or thread with this folder in `/proc`, seconds.
+pub(crate) fn cpu_seconds(folder: &Path) -> Result<f64> {
+    let stat = std::fs::read_to_string(folder.join("stat"))?;
+    // The second field, the name in parentheses, may contain spaces, so count from the third field. The times are
+    // fields 14 and 15 of the line.
+    let (_, rest) = stat.rsplit_once(") ").context("unexpected format of /proc/PID/stat")?;
+    let ticks: u64 = rest.split(' ').skip(11).take(2).filter_map(|field| field.parse::<u64>().ok()).sum();
+    Ok(ticks as f64 / rustix::param::clock_ticks_per_second() as f64)
 }

@@ -25,12 +25,13 @@ use node::config::{Config, PeerAddress, Role, Storage};
 use node::context::RecordsPart;
 use node::keys::NodeKey;
 use node::records::header::{Header, create_record, random_nonce};
-use node::server::{Node, StartOptions};
+use node::server::Node;
 use tokio::sync::oneshot;
 
 use crate::commits::measure_fdatasync;
 use crate::etcd::Etcd;
-use crate::figures::{Samples, print_minimum};
+use crate::figures::{Samples, print_minimum, print_target};
+use crate::runtimes::NodeRuntimes;
 
 const BODY_BYTES: usize = 256;
 const TIMEOUT: Duration = Duration::from_secs(120);
@@ -95,7 +96,7 @@ async fn measure(options: &Options) -> Result<bool> {
     for signed in [false, true] {
         for clients in &options.clients {
             let (verification, fdatasync) = (verify_us()?, measure_fdatasync(folder.path())?);
-            let before = cluster.batches();
+            let (before, cpu_before) = (cluster.batches(), cluster.runtimes.cpu_seconds()?);
             let LoadResult { count, rate, times, ordered } =
                 cluster.load(*clients, signed, Duration::from_secs(options.seconds)).await?;
             let batches = cluster.batches().saturating_sub(before).max(1);
@@ -106,7 +107,18 @@ async fn measure(options: &Options) -> Result<bool> {
                 "{authors:>8} {clients:>8} {rate:>10.0} {p50:>9.2} {p99:>9.2} {ordered:>11.2} {per_batch:>14.1} {verification:>10.1} {fdatasync:>14.0}"
             );
             if let Some(etcd) = etcd.as_ref().filter(|_| *clients == 512) {
-                let ratio = rate / etcd.load(*clients, Duration::from_secs(options.seconds)).await?.per_second;
+                let (node, record_us) = busiest(&cpu_before, cluster.runtimes.cpu_seconds()?, count)?;
+                let etcd_before = etcd.cpu_seconds()?;
+                let puts = etcd.load(*clients, Duration::from_secs(options.seconds)).await?;
+                let (_, put_us) = busiest(&etcd_before, etcd.cpu_seconds()?, puts.times.count())?;
+                println!("  processor time: {record_us:.0} us per record on {node}, {put_us:.0} us per put on etcd");
+                met &= print_target(
+                    &format!("busiest node's time ({authors}), against etcd"),
+                    record_us / put_us,
+                    0.5,
+                    "x",
+                );
+                let ratio = rate / puts.per_second;
                 met &= print_minimum(
                     &format!("sealed records ({authors}), against etcd's puts"),
                     ratio,
@@ -120,6 +132,13 @@ async fn measure(options: &Options) -> Result<bool> {
     cluster.wait_until_stored().await?;
     println!("every record is sealed once, verified and stored on every follower and validator");
     Ok(met)
+}
+
+/// The node that has used most processor time between two readings, and its time per request, µs.
+fn busiest(before: &BTreeMap<String, f64>, after: BTreeMap<String, f64>, requests: usize) -> Result<(String, f64)> {
+    let used = after.into_iter().zip(before.values()).map(|((name, after), before)| (name, after - before));
+    let (name, seconds) = used.max_by(|a, b| a.1.total_cmp(&b.1)).context("no node")?;
+    Ok((name, seconds * 1e6 / requests as f64))
 }
 
 /// Average duration of a signature verification, µs.
@@ -151,6 +170,7 @@ struct TestCluster {
     validators: Vec<Node>,
     followers: Vec<Arc<RecordFollower>>,
     nodes: Vec<Node>,
+    runtimes: NodeRuntimes,
 }
 
 /// A follower that accepts records. Clients submit records to it and wait until it has stored the seals.
@@ -171,12 +191,13 @@ fn config(role: Role, name: &str, folder: &Path) -> Config {
 
 impl TestCluster {
     async fn start(folder: &Path, options: &Options) -> Result<Self> {
+        let mut runtimes = NodeRuntimes::default();
         let (mut supers, mut addresses): (Vec<Node>, Vec<PeerAddress>) = (Vec::new(), Vec::new());
         for number in 1..=options.supers {
             let mut config = config(Role::Super, &format!("super-{number}"), folder);
             config.settings.interval_ms = 1_000;
             config.supers.clone_from(&addresses);
-            let node = Node::start(config, StartOptions::default()).await?;
+            let node = runtimes.start(config).await?;
             addresses.push(peer_address(&node)?);
             if let Some(first) = supers.first() {
                 let leader = &group(first)?;
@@ -198,7 +219,7 @@ impl TestCluster {
             let name = format!("validator-{number}");
             let mut config = config(Role::Validator, &name, folder);
             config.supers.clone_from(&addresses);
-            let node = Node::start(config, StartOptions::default()).await?;
+            let node = runtimes.start(config).await?;
             let address = node.grpc_address().context("the node has no gRPC address")?.to_string();
             let validator = Validator { node: node.context().node, name, address, has_connected: false };
             let operation = Operation::AddValidator(validator);
@@ -211,7 +232,7 @@ impl TestCluster {
         for number in 1..=options.followers {
             let mut config = config(Role::Follower, &format!("follower-{number}"), folder);
             config.supers.clone_from(&addresses);
-            let node = Node::start(config, StartOptions::default()).await?;
+            let node = runtimes.start(config).await?;
             let part = node.context().records().context("the follower does not accept records")?.clone();
             let mut store = part.store.clone();
             tokio::time::timeout(TIMEOUT, store.wait_for(Option::is_some))
@@ -228,7 +249,7 @@ impl TestCluster {
             let attached = view.wait_for(|view| view.supers.len() >= options.supers && view.leader.is_some());
             tokio::time::timeout(TIMEOUT, attached).await.context("a validator is not attached")??;
         }
-        let cluster = Self { supers, validators, followers, nodes };
+        let cluster = Self { supers, validators, followers, nodes, runtimes };
         // The first record is slow, because the nodes are still opening connections to each other.
         cluster.load(1, false, Duration::from_millis(200)).await?;
         Ok(cluster)

@@ -82,7 +82,7 @@ impl Oracle {
         if self.state.sum() != 0 {
             self.report_violation(format!("the sum of all accounts is {}", self.state.sum()));
         }
-        for (node, member) in &self.state.members {
+        for (node, member) in self.state.members.iter() {
             let expected = self.ledger.earned.get(node).copied().unwrap_or_default();
             if member.hot.earned != Points(expected) {
                 let violation =
