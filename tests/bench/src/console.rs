@@ -1,6 +1,6 @@
 //! The console in Chromium, on a super with many real followers: first paint, scrolling, and the cost of a viewer.
 
-#[path = "../../cluster/it/console/browser.rs"]
+// The file is a link to that of the end-to-end tests. A packed crate gets a copy.
 mod browser;
 
 use std::path::Path;

@@ -170,9 +170,12 @@ fn broken_compiler_causes_a_finding_and_leaves_no_process() {
         "compile",
         "its machine code has 72057594037927935 bytes; the limit is 67108864",
     );
-    // The child's environment contains only the number of threads, and variables that the shell adds.
+    // The child's environment contains only the limits of threads and memory, and variables that the shell adds.
     assert_rejected(
-        &sh("env | grep -v -e ^RAYON_NUM_THREADS=1$ -e ^PWD= -e ^SHLVL= -e ^_= >&2; exit 4", AMPLE.wall),
+        &sh(
+            "env | grep -v -e ^RAYON_NUM_THREADS=1$ -e ^MIMALLOC_ARENA_RESERVE=32M$ -e ^PWD= -e ^SHLVL= -e ^_= >&2; exit 4",
+            AMPLE.wall,
+        ),
         BAN_STRIKES,
         "compile",
         "it sent no answer: exit status: 4;",
