@@ -73,6 +73,10 @@ fn init_asks_a_super_and_doctor_repairs_modes_after_showing_them() {
     assert_eq!(run_err(&folder.join("super-1"), &["health", "live"]).0, 1);
     let _super = Process::start("super-1", &folder.join("super-1"), &["run"]);
     until("the start", || run(&folder.join("super-1"), &["health", "started"]).status.success().then_some(()));
+    until("the limit of the running node", || {
+        let report = run(&folder.join("super-1"), &["doctor"]).stdout;
+        String::from_utf8_lossy(&report).contains("the running node can open").then_some(())
+    });
 
     let own = address();
     run_ok(folder, &["init", "--dir", "validator-1", "--super", &grpc, "--grpc", &own, "--rest", &address()]);

@@ -95,7 +95,7 @@ impl Doctor {
             vec![Finding::ok("config", format!("{}, a {} of `{}`", config.name, config.role, config.cluster_id))];
         findings.extend(config.warnings.iter().map(|warning| Finding::warning("config", warning, "remove the key")));
         findings.extend(files::check(&config));
-        findings.extend(system::check(&config));
+        findings.extend(system::check(&config).await);
         findings.extend(network::check(&config).await?);
 
         let count = |verdict| findings.iter().filter(|finding| finding.verdict == verdict).count();

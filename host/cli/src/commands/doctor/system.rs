@@ -10,6 +10,7 @@ use rustix::process::{Resource, getrlimit};
 
 use super::Finding;
 use super::files::existing_folder;
+use crate::commands::health::local_api;
 
 /// Below this, the next growth of a file can fail.
 const MIN_FREE_BYTES: u64 = 64 << 20;
@@ -18,8 +19,9 @@ const BASE_BYTES: u64 = 512 << 20;
 /// Open files for the API, other nodes and the node's own files, beside one for each follower.
 const BASE_FILES: u64 = 1_024;
 const FLUSHES: usize = 9;
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 
-pub(super) fn check(config: &Config) -> Vec<Finding> {
+pub(super) async fn check(config: &Config) -> Vec<Finding> {
     let folder = existing_folder(&config.data_dir);
     let mut findings = Vec::new();
     if config.storage == Storage::Disk {
@@ -34,9 +36,24 @@ pub(super) fn check(config: &Config) -> Vec<Finding> {
         findings.extend(flush.map(|flush| judge_flush(flush, config.heartbeat_ms)));
     }
     let followers = if config.role == Role::Super { config.settings.members } else { 0 };
-    // A node raises its limit to the maximum when it starts.
-    findings.push(judge_open_files(getrlimit(Resource::Nofile).maximum.unwrap_or(u64::MAX), BASE_FILES + followers));
+    let (subject, limit) = match file_limit_of_running_node(config).await {
+        Some(limit) => ("the running node", limit),
+        // A node raises its limit to the maximum when it starts.
+        None => ("programs of this shell", getrlimit(Resource::Nofile).maximum.unwrap_or(u64::MAX)),
+    };
+    findings.push(judge_open_files(subject, limit, BASE_FILES + followers));
     findings
+}
+
+/// A service has another limit than the operator's shell.
+async fn file_limit_of_running_node(config: &Config) -> Option<u64> {
+    let (api, mut metrics) = (local_api(config).ok()?, Vec::new());
+    let mut collect = |chunk: &[u8]| {
+        metrics.extend_from_slice(chunk);
+        Ok(())
+    };
+    tokio::time::timeout(ANSWER_TIMEOUT, api.download("/metrics", &mut collect)).await.ok()?.ok()?;
+    String::from_utf8_lossy(&metrics).lines().find_map(|line| line.strip_prefix("process_max_fds ")?.parse().ok())
 }
 
 fn judge_space(free: u64, growth: u64) -> Finding {
@@ -61,8 +78,8 @@ fn judge_flush(flush: Duration, heartbeat_ms: u64) -> Finding {
     )
 }
 
-fn judge_open_files(limit: u64, needed: u64) -> Finding {
-    let detail = format!("programs of this shell can open {limit} files; the node needs up to {needed}");
+fn judge_open_files(subject: &str, limit: u64, needed: u64) -> Finding {
+    let detail = format!("{subject} can open {limit} files; the node needs up to {needed}");
     if limit >= needed {
         return Finding::ok("limits", detail);
     }
@@ -100,7 +117,7 @@ mod tests {
             [Verdict::Ok, Verdict::Warning]
         );
         assert_eq!(
-            [65_536, 4_096].map(|limit| judge_open_files(limit, 21_024).verdict),
+            [65_536, 4_096].map(|limit| judge_open_files("the running node", limit, 21_024).verdict),
             [Verdict::Ok, Verdict::Warning]
         );
     }
