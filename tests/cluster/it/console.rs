@@ -260,6 +260,26 @@ fn console_shows_a_ban_live_and_reconnects() {
     tab.assert_no_problems(&[]);
 }
 
+#[test]
+fn console_shows_faults_of_a_policy_and_a_missing_leader() {
+    let Some(mut tab) = Tab::start() else { return };
+    let folder = tempfile::tempdir().unwrap();
+    let arguments = "demo --rest 127.0.0.1:0 --supers 3 --followers 4 --flaky 0 --validators 0";
+    let mut demo = Process::start("demo", folder.path(), &arguments.split(' ').collect::<Vec<_>>());
+    let api = demo.wait_for_line("its address", |line| line.starts_with("http://"));
+    demo.wait_for_line("all followers", |line| line.contains("4 of 4 followers running"));
+    tab.open(&api, "policies/ban");
+    tab.see(".card", "No fault");
+    std::fs::copy(concat!(env!("CARGO_MANIFEST_DIR"), "/../misbehave/misbehave.wasm"), folder.path().join("bad.wasm"))
+        .unwrap();
+    demo.type_line(r#"swap ban bad.wasm {"act":"refuse"}"#);
+    tab.see("td", "it does not want to");
+    tab.assert_no_problems(&[]);
+
+    demo.type_line("partition super-1");
+    tab.see(".notice", "This super has no working leader");
+}
+
 fn start_bootstrap(folder: &Path, to: &Site) -> (String, Process) {
     let [grpc, rest] = [free_port(), free_port()].map(|port| format!("127.0.0.1:{port}"));
     let config = format!(
