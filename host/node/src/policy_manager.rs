@@ -37,6 +37,8 @@ mod tests;
 const FIRST_WAIT: Duration = Duration::from_secs(1);
 /// Longest wait between two retries.
 const LONGEST_WAIT: Duration = Duration::from_secs(300);
+/// How long a swap waits until enough supers and validators have compiled its policy.
+const READY_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Compiles the cluster's policies on one super, and proposes new policies to the group. Clones share the compiled
 /// policies.
@@ -238,7 +240,17 @@ impl PolicyManager {
             row.map(|row| format!("{} {}", row.description.name, row.description.version)).unwrap_or_default()
         });
         let operation = Operation::Activate { slot, policy, round: None };
-        let reply = self.operate(by, &source.component.to_string(), operation).await?;
+        let began = Instant::now();
+        let reply = loop {
+            match self.operate(by, &source.component.to_string(), operation.clone()).await {
+                // Other nodes are still compiling the policy. A config file must not delay a start or a reload.
+                Err(PolicyError::Rejected {
+                    reject: Rejection::NotReady { .. } | Rejection::ValidatorsNotReady { .. },
+                    ..
+                }) if by != AuthMethod::File && began.elapsed() < READY_TIMEOUT => tokio::time::sleep(FIRST_WAIT).await,
+                reply => break reply?,
+            }
+        };
         let Reply::From { round: first_round, memory_empty, strikes_reset } = reply else {
             return Err(unexpected_reply("activating", &reply));
         };
