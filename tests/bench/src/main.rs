@@ -126,7 +126,8 @@ fn run_all() -> anyhow::Result<bool> {
     // The followers need more processor time than their super, so a small machine cannot ping them every second.
     let round_ms = if std::thread::available_parallelism()?.get() < 4 { 2_000 } else { 1_000 };
     let followers = format!("followers --count 10000 --seconds 20 --round-ms {round_ms}");
-    for line in ["settle", "load", "commits", "records", &followers, "growth"] {
+    // `growth` reads the peak memory of this process, so it comes first.
+    for line in ["growth", "settle", "load", "commits", "records", &followers] {
         println!("\n== bench {line}");
         met &= run(Cli::parse_from(["bench"].into_iter().chain(line.split(' '))).command)?;
         summary += &format!("bench {line}\n{}", figures::take_targets());
