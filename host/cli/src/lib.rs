@@ -23,13 +23,9 @@ mod table;
 pub mod text;
 mod trace;
 
-#[cfg(not(target_env = "musl"))]
-use std::alloc::System as Heap;
-
 pub use commands::main;
-#[cfg(target_env = "musl")]
-use mimalloc::MiMalloc as Heap;
+use mimalloc::MiMalloc;
 
 /// Lets `pingward profile heap` sample allocations.
 #[global_allocator]
-static ALLOCATOR: profile::Allocator<Heap> = profile::Allocator(Heap);
+static ALLOCATOR: profile::Allocator<MiMalloc> = profile::Allocator(MiMalloc);

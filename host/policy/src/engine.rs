@@ -234,6 +234,8 @@ fn config(pool: Option<PoolingAllocationConfig>, parallel: bool) -> wasmtime::Co
     config.parallel_compilation(parallel);
     // The messages of traps name functions, so the map from machine code to instructions is not needed.
     config.generate_address_map(false);
+    // The engine walks a guest's stack by frame pointers. Only debuggers would read these tables.
+    config.native_unwind_info(false);
     // Processors create NaNs with different bits. Normalize them, so that results are the same on every machine.
     config.cranelift_nan_canonicalization(true);
     // Relaxed SIMD may give different results on different processors.

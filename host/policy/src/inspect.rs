@@ -4,6 +4,7 @@ use kernel::decide::{Description, LimitSettings, Slot};
 use kernel::id::Digest;
 
 use crate::admit::{check_is_component, check_size, decode, empty_call_limits, imports, slots};
+use crate::annotations;
 use crate::engine::Engine;
 use crate::finding::Findings;
 use crate::prepared::Program;
@@ -74,9 +75,8 @@ pub fn inspect(engine: &Engine, bytes: &[u8], config: &str, limits: &LimitSettin
             Err(error) => Err(escape(&format!("{error:#}"), SHOWN_BYTES)),
         },
     };
-    let metadata = wasm_metadata::Payload::from_binary(bytes).ok();
-    let metadata = metadata.as_ref().map(wasm_metadata::Payload::metadata);
-    let text = |text: Option<String>| text.map(|text| escape(&text, SHOWN_BYTES));
+    let text = |text: &str| escape(text, SHOWN_BYTES);
+    let annotation = |name| annotations::read(bytes, name).map(text);
     let component_type = component.component_type();
     let exports = component_type.exports(engine.wasmtime()).take(MAX_NAMES);
     Ok(Inspection {
@@ -87,11 +87,11 @@ pub fn inspect(engine: &Engine, bytes: &[u8], config: &str, limits: &LimitSettin
         wit_versions: crate::admit::WIT_VERSIONS,
         imports: imports(engine, &component).into_iter().take(MAX_NAMES).collect(),
         exports: exports.map(|(name, _)| escape(name, SHOWN_BYTES)).collect(),
-        name: text(metadata.and_then(|metadata| metadata.name.clone())),
-        version: text(metadata.and_then(|metadata| metadata.version.as_ref().map(ToString::to_string))),
-        description: text(metadata.and_then(|metadata| metadata.description.as_ref().map(ToString::to_string))),
-        authors: text(metadata.and_then(|metadata| metadata.authors.as_ref().map(ToString::to_string))),
-        revision: text(metadata.and_then(|metadata| metadata.revision.as_ref().map(ToString::to_string))),
+        name: annotations::name(bytes).map(text),
+        version: annotation("version"),
+        description: annotation("description"),
+        authors: annotation("authors"),
+        revision: annotation("revision"),
         describe_result,
     })
 }

@@ -33,6 +33,7 @@ mod sandbox;
 mod convert;
 mod text;
 
+mod annotations;
 mod build;
 mod cases;
 mod measure;

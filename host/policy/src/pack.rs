@@ -2,6 +2,8 @@
 
 use wasm_metadata::{AddMetadata, AddMetadataField};
 
+use crate::annotations;
+
 /// Metadata in a component, for people only: pingward does not evaluate it.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct Label {
@@ -51,12 +53,13 @@ pub fn pack(module: &[u8], label: &Label) -> Result<Vec<u8>, PackError> {
 pub(crate) fn label_component(component: &[u8], label: &Label, revision: Option<&str>) -> Result<Vec<u8>, PackError> {
     let mut metadata = AddMetadata::default();
     metadata.name = AddMetadataField::Set(label.name.clone());
-    metadata.version = AddMetadataField::Set(wasm_metadata::Version::new(label.version.clone()));
-    if !label.description.is_empty() {
-        metadata.description = AddMetadataField::Set(wasm_metadata::Description::new(label.description.clone()));
+    let mut labelled = metadata.to_wasm(component).map_err(|error| PackError::Wrap { reason: format!("{error:#}") })?;
+    let description = Some(label.description.as_str()).filter(|text| !text.is_empty());
+    // The order of the annotations is part of the component's digest.
+    for (name, text) in [("description", description), ("revision", revision), ("version", Some(&label.version))] {
+        if let Some(text) = text {
+            annotations::append(&mut labelled, name, text);
+        }
     }
-    if let Some(revision) = revision {
-        metadata.revision = AddMetadataField::Set(wasm_metadata::Revision::new(revision.to_string()));
-    }
-    metadata.to_wasm(component).map_err(|error| PackError::Wrap { reason: format!("{error:#}") })
+    Ok(labelled)
 }

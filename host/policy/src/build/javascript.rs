@@ -286,12 +286,8 @@ mod tests {
         let (manifest, slot) = Manifest::read(&root.join("plugins/cookbook/ripe-atlas-js")).unwrap();
         let sources = sources(&root.join("plugins/cookbook/ripe-atlas-js"), &manifest, slot).unwrap();
         let bytes = fs::read(root.join("plugins/prebuilt/cookbook/ripe-atlas-js.wasm")).unwrap();
-        let wasm_metadata::Payload::Component { metadata, .. } = wasm_metadata::Payload::from_binary(&bytes).unwrap()
-        else {
-            panic!("not a component")
-        };
         assert_eq!(
-            metadata.revision.map(|revision| revision.to_string()),
+            crate::annotations::read(&bytes, "revision").map(str::to_owned),
             Some(revision(&manifest.tools.componentize.unwrap(), &sources)),
             "its source, the SDK or the contract changed: run `.ci/components --update` with node installed, and commit"
         );
