@@ -14,6 +14,8 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
+use futures_util::TryFutureExt as _;
+use futures_util::future::BoxFuture;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -33,6 +35,13 @@ struct Inner {
     drained: CancellationToken,
     killed: CancellationToken,
     failure: watch::Sender<Option<String>>,
+}
+
+/// Gives all tasks one type, because tokio's code is compiled again for each type of future.
+fn with_error_text<E: std::fmt::Display>(
+    task: impl Future<Output = Result<(), E>> + Send + 'static,
+) -> BoxFuture<'static, Result<(), String>> {
+    Box::pin(task.map_err(|error| error.to_string()))
 }
 
 impl Default for Tasks {
@@ -62,7 +71,7 @@ impl Tasks {
         name: &'static str,
         task: impl Future<Output = Result<(), E>> + Send + 'static,
     ) {
-        self.spawn_in(&self.inner.tracker, name, task);
+        self.spawn_in(&self.inner.tracker, name, with_error_text(task));
     }
 
     /// Runs a task that the others depend on. Draining does not wait for it, because it must serve the others until
@@ -72,15 +81,10 @@ impl Tasks {
         name: &'static str,
         task: impl Future<Output = Result<(), E>> + Send + 'static,
     ) {
-        self.spawn_in(&self.inner.dependencies, name, task);
+        self.spawn_in(&self.inner.dependencies, name, with_error_text(task));
     }
 
-    fn spawn_in<E: std::fmt::Display>(
-        &self,
-        tracker: &TaskTracker,
-        name: &'static str,
-        task: impl Future<Output = Result<(), E>> + Send + 'static,
-    ) {
+    fn spawn_in(&self, tracker: &TaskTracker, name: &'static str, task: BoxFuture<'static, Result<(), String>>) {
         let tasks = self.clone();
         let killed = self.inner.killed.clone();
         tracker.spawn(async move {
@@ -99,6 +103,10 @@ impl Tasks {
 
     /// Runs work for one peer, request or stream. If it panics, the panic is logged and ends only this task.
     pub fn spawn_connection(&self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
+        self.spawn_boxed_connection(name, Box::pin(task));
+    }
+
+    fn spawn_boxed_connection(&self, name: &'static str, task: BoxFuture<'static, ()>) {
         let killed = self.inner.killed.clone();
         self.inner.tracker.spawn(async move {
             tokio::select! {

@@ -56,6 +56,7 @@ mod version;
 
 use std::ffi::OsString;
 use std::future::Future;
+use std::pin::Pin;
 use std::process::ExitCode;
 
 use clap::error::ErrorKind;
@@ -216,7 +217,7 @@ impl Command {
             Self::Init(init) => init.run().map(done),
             Self::Join(join) => join.run().map(done),
             Self::Token(token) => block_on(token.run()).map(done),
-            Self::Doctor(doctor) => block_on(Box::pin(doctor.run())),
+            Self::Doctor(doctor) => block_on(doctor.run()),
             Self::Health(health) => block_on(health.run()).map(done),
             Self::Manpages(pages) => pages.run(Cli::command().long_version(None)).map(done),
             Self::Key(key) => key.run().map(done),
@@ -258,6 +259,8 @@ fn block_on<T>(work: impl Future<Output = Result<T, Failure>>) -> Result<T, Fail
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime
         .map_err(|error| Failure::new(format!("cannot start the runtime: {error}"), "check this process's limits"))?;
+    // As a trait object, all commands share one copy of the runtime's code.
+    let work: Pin<Box<dyn Future<Output = _>>> = Box::pin(work);
     let result = runtime.block_on(work);
     // A pending DNS lookup must not delay the end of the process.
     runtime.shutdown_background();

@@ -106,10 +106,16 @@ impl ReadLimiter {
 /// # Errors
 /// `internal` if it panicked.
 pub async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, Problem> {
-    tokio::task::spawn_blocking(work).await.map_err(|error| {
+    let (sender, result) = tokio::sync::oneshot::channel();
+    run_blocking(Box::new(move || drop(sender.send(work())))).await;
+    result.await.map_err(|_| Problem::of(Code::Internal))
+}
+
+/// Takes a trait object, because tokio's code is compiled again for each type of closure.
+async fn run_blocking(work: Box<dyn FnOnce() + Send>) {
+    if let Err(error) = tokio::task::spawn_blocking(work).await {
         tracing::error!(%error, "read failed: it panicked, or the node is stopping");
-        Problem::of(Code::Internal)
-    })
+    }
 }
 
 /// The capacity that a request uses until its response is ready. A request without a body takes the capacity
