@@ -29,6 +29,7 @@
 )]
 
 mod account;
+mod append;
 mod audit;
 mod commit;
 mod deleted;

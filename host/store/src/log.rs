@@ -14,6 +14,7 @@ use redb::{
 };
 
 use crate::Disk;
+use crate::append::append;
 use crate::error::{StoreError, disk_error};
 use crate::rows::file_format::{FileFormat, set_format};
 use crate::rows::last_applied::{LogPosition, Membership, Vote};
@@ -196,9 +197,7 @@ impl LogFile {
             for change in changes {
                 match change {
                     LogChange::Append(entries) => {
-                        for (index, bytes) in entries {
-                            log.insert(index, encode_row(*index, bytes).as_slice()).map_err(disk_error)?;
-                        }
+                        append(&mut log, entries.iter().map(|(index, bytes)| Ok((*index, encode_row(*index, bytes)))))?;
                     }
                     LogChange::Vote(vote) => write_meta(&mut meta, VOTE, vote)?,
                     LogChange::Truncate(after) => {

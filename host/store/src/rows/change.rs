@@ -5,6 +5,7 @@ use kernel::id::LogIndex;
 use kernel::outcome::ChangeLogEntry;
 use redb::{ReadableTable, WriteTransaction};
 
+use crate::append::append;
 use crate::error::{StoreError, disk_error};
 use crate::history::{Quota, row_space};
 use crate::read::LineKey;
@@ -19,11 +20,13 @@ pub(crate) fn write_all<'a>(
     rows: impl Iterator<Item = &'a ChangeLogEntry>,
 ) -> Result<u64, StoreError> {
     let (mut table, mut space) = (transaction.open_table(CHANGES).map_err(disk_error)?, 0);
-    for row in rows {
-        let (key, value) = (LineKey { index: row.index, part: row.part }.to_bytes(), encode(TABLE, row)?);
-        table.insert(key.as_slice(), value.as_slice()).map_err(disk_error)?;
+    let keyed: Vec<_> = rows.map(|row| (LineKey { index: row.index, part: row.part }.to_bytes(), row)).collect();
+    let rows = keyed.iter().map(|(key, row)| {
+        let value = encode(TABLE, row)?;
         space += row_space(key.len(), value.len());
-    }
+        Ok((key.as_slice(), value))
+    });
+    append(&mut table, rows)?;
     Ok(space)
 }
 

@@ -11,6 +11,7 @@ use kernel::round::PartialReport;
 use minicbor::{Decode, Encode};
 use redb::{ReadTransaction, ReadableTable as _, WriteTransaction};
 
+use crate::append::append;
 use crate::error::{StoreError, disk_error};
 use crate::history::{Quota, row_space};
 use crate::rows::pack::{self, Packer};
@@ -23,26 +24,29 @@ const TABLE: &str = "entries";
 const SEATS: usize = 64;
 
 #[derive(Clone, Debug, PartialEq, Encode, Decode)]
-struct StoredCommand {
+struct StoredCommand<C> {
     /// Bit i is set if the round-trip times of the report's i-th seat are stored only in the partial report.
     #[n(0)]
     deduplicated: u64,
     #[n(1)]
-    command: Command,
+    command: C,
 }
 
 /// Encodes the row of an entry.
 fn pack(packer: &mut Packer, command: &Command) -> Result<Vec<u8>, StoreError> {
-    let mut stored = StoredCommand { deduplicated: 0, command: command.clone() };
-    if let Command::Settle(settle) = &mut stored.command {
-        stored.deduplicated = deduplicate_round_trips(settle);
-    }
-    encode(TABLE, &stored).map(|bytes| packer.pack(&bytes))
+    let bytes = if let Command::Settle(settle) = command {
+        let mut settle = settle.clone();
+        let deduplicated = deduplicate_round_trips(&mut settle);
+        encode(TABLE, &StoredCommand { deduplicated, command: &Command::Settle(settle) })
+    } else {
+        encode(TABLE, &StoredCommand { deduplicated: 0, command })
+    };
+    bytes.map(|bytes| packer.pack(&bytes))
 }
 
 /// Decodes the command of a row.
 pub(crate) fn unpack(key: u64, row: &[u8]) -> Result<Command, StoreError> {
-    let mut stored: StoredCommand = decode(TABLE, key, &pack::unpack(TABLE, key, row)?)?;
+    let mut stored: StoredCommand<Command> = decode(TABLE, key, &pack::unpack(TABLE, key, row)?)?;
     if let Command::Settle(settle) = &mut stored.command {
         restore_round_trips(settle, stored.deduplicated);
     }
@@ -85,11 +89,12 @@ pub(crate) fn write_all(
     entries: &[(LogIndex, &Command)],
 ) -> Result<u64, StoreError> {
     let (mut table, mut space) = (transaction.open_table(ENTRIES).map_err(disk_error)?, 0);
-    for (index, command) in entries {
+    let rows = entries.iter().map(|(index, command)| {
         let row = pack(packer, command)?;
-        table.insert(index.0, row.as_slice()).map_err(disk_error)?;
         space += row_space(8, row.len());
-    }
+        Ok((index.0, row))
+    });
+    append(&mut table, rows)?;
     Ok(space)
 }
 
