@@ -234,7 +234,25 @@ impl State {
         self.apply_in(Mode::Stored, index, command)
     }
 
+    /// Like [`State::apply`], for a command that is stored together with others. Its writes lack [`State::meta_row`],
+    /// which the caller adds once, after the last command. For a small command, that row costs more than all others.
+    pub fn apply_without_meta_row(&mut self, index: LogIndex, command: &Command) -> Outcome {
+        self.execute(Mode::Stored, index, command)
+    }
+
+    /// The row that every command changes.
+    #[must_use]
+    pub fn meta_row(&self) -> RowWrite {
+        RowWrite::Meta(Box::new(self.meta.clone()))
+    }
+
     pub(crate) fn apply_in(&mut self, mode: Mode, index: LogIndex, command: &Command) -> Outcome {
+        let mut outcome = self.execute(mode, index, command);
+        outcome.writes.push(self.meta_row());
+        outcome
+    }
+
+    fn execute(&mut self, mode: Mode, index: LogIndex, command: &Command) -> Outcome {
         let mut fx = Effects::new(index, mode);
         let is_created = self.is_created();
         let reply = match command {
@@ -268,7 +286,6 @@ impl State {
         };
         self.meta.applied = index;
         self.store_blocks(&mut fx);
-        fx.writes.push(RowWrite::Meta(Box::new(self.meta.clone())));
         Outcome { reply, writes: fx.writes, events: fx.events }
     }
 

@@ -37,7 +37,7 @@ use crate::types::{StoredMembership, Types};
 use crate::view::StateView;
 
 mod addresses;
-mod checkpoints;
+pub(crate) mod checkpoints;
 mod disk;
 mod exclusion;
 mod health;

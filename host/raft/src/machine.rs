@@ -7,6 +7,8 @@
 //! Invariants: an entry is applied only when this replica's own log has it on disk. The log is purged only up to a
 //! checkpoint. After a failed checkpoint, nothing more is applied.
 
+mod snapshots;
+
 use std::collections::VecDeque;
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -18,7 +20,7 @@ use kernel::id::{LogIndex, RoundId};
 use kernel::outcome::{ClusterEvent, Rejection, Reply, RowWrite};
 use kernel::state::State;
 use openraft::storage::{ApplyResponder, EntryResponder, RaftStateMachine};
-use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder};
+use openraft::{EntryPayload, OptionalSend};
 use store::{Identity, LastApplied, LogPosition, Spool, SpoolLocation, Store};
 use tokio::sync::Notify;
 use tokio_stream::{Stream, StreamExt};
@@ -31,6 +33,8 @@ use crate::types::{
     Proposal, RaftEntry, RaftPlace, Snapshot, SnapshotMeta, StoredMembership, Types, membership, place,
     raft_last_applied,
 };
+
+pub use snapshots::SnapshotBuilder;
 
 /// Maximum number of entries that are applied together, so that no reader waits long.
 const MAX_BATCH: usize = 4_096;
@@ -197,21 +201,6 @@ impl Machine {
         &self.shared.spool_location
     }
 
-    /// Checks that a received snapshot is complete, belongs to this cluster, and ends at the entry that `meta` names.
-    /// Reads the whole snapshot. Call this before installing it: an invalid snapshot stops the replica.
-    ///
-    /// # Errors
-    /// The snapshot is invalid or cannot be read.
-    pub async fn check_snapshot(&self, meta: &SnapshotMeta, spool: &Spool) -> io::Result<()> {
-        let (shared, spool) = (Arc::clone(&self.shared), spool.clone());
-        let last = meta.last_log_id.as_ref().map(place);
-        let check = move || {
-            let checked = shared.store.check_snapshot(&spool, &shared.identity.cluster, last);
-            checked.map_err(|error| io::Error::other(error_chain(&error)))
-        };
-        self.shared.blocking.run(check).await
-    }
-
     /// Makes the state durable. Entries are applied meanwhile.
     pub(crate) async fn checkpoint(&self) -> io::Result<()> {
         // When the end of the log is reported, nothing may write to the store any more.
@@ -346,7 +335,7 @@ impl Shared {
                     Ok(Reply::Done)
                 }
                 EntryPayload::Normal(Proposal(command)) => {
-                    let outcome = update.state().apply(LogIndex(at.index), &command);
+                    let outcome = update.state().apply_without_meta_row(LogIndex(at.index), &command);
                     writes.extend(outcome.writes);
                     if !outcome.events.is_empty() && self.log.is_live(at) {
                         events.extend(outcome.events);
@@ -358,6 +347,9 @@ impl Shared {
             waiting.push_back((at.index, responder, reply));
         }
         let count = commands.len();
+        if count > 0 {
+            writes.push(update.state().meta_row());
+        }
         // The state is still locked, so a reader that sees these entries also finds them in history.
         let applied = update.finish(|state| {
             let queued = self.store.queue(commands, writes, &last_applied, bytes);
@@ -386,19 +378,6 @@ impl Shared {
         Ok(())
     }
 
-    fn install(&self, meta: &SnapshotMeta, spool: &Spool) -> io::Result<()> {
-        let began = Instant::now();
-        let failed = |error: store::StoreError| io::Error::other(error_chain(&error));
-        let mut update = self.state.update();
-        let last = meta.last_log_id.as_ref().map(place);
-        let last_applied = self.store.install(spool, &self.identity.cluster, last).map_err(failed)?;
-        *update.state() = self.store.load().map_err(failed)?;
-        self.early_replies().clear();
-        let applied = update.finish(|state| self.applied_batch(state, last_applied, 0, began, true));
-        self.publish(&applied);
-        Ok(())
-    }
-
     fn applied_batch(
         &self,
         state: &State,
@@ -416,39 +395,6 @@ impl Shared {
         self.log.set_applied(applied.last_applied.applied);
         self.last_applied.write().unwrap_or_else(PoisonError::into_inner).clone_from(&applied.last_applied);
         self.watcher.on_applied(applied);
-    }
-
-    /// A snapshot of the state. It is made durable here, so that the purge that follows does not delay the Raft core.
-    async fn snapshot(self: &Arc<Self>) -> io::Result<Snapshot> {
-        let (shared, open) = (Arc::clone(self), self.log.keep_open());
-        let take = move || {
-            let taken = shared.count_write(|| shared.store.snapshot(&shared.spool_location));
-            drop((shared, open));
-            taken.map_err(|error| io::Error::other(error_chain(&error)))
-        };
-        let (last_applied, snapshot) = self.blocking.run(take).await?;
-        let (last_log_id, last_membership) = raft_last_applied(last_applied).map_err(io::Error::other)?;
-        Ok(Snapshot { meta: SnapshotMeta { last_log_id, last_membership }, snapshot })
-    }
-}
-
-/// Makes snapshots: views of the store, which become bytes when they are first read.
-#[derive(Clone)]
-pub struct SnapshotBuilder {
-    shared: Arc<Shared>,
-}
-
-impl std::fmt::Debug for SnapshotBuilder {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("SnapshotBuilder")
-    }
-}
-
-impl RaftSnapshotBuilder<Types> for SnapshotBuilder {
-    type SnapshotData = Spool;
-
-    async fn build_snapshot(&mut self) -> Result<Snapshot, io::Error> {
-        self.shared.snapshot().await
     }
 }
 

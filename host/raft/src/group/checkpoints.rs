@@ -8,8 +8,9 @@ use tokio::time::timeout;
 use super::Inner;
 use crate::machine::CHECKPOINT_BYTES;
 
-/// The longest time between applying an entry and the start of its checkpoint.
-const CHECKPOINT_DELAY: Duration = Duration::from_secs(1);
+/// The longest time between applying an entry and the start of its checkpoint. Every round changes the rows of all
+/// members, so a checkpoint that covers several rounds writes hardly more than that of one.
+pub const CHECKPOINT_DELAY: Duration = Duration::from_secs(30);
 
 impl Inner {
     /// Runs until the group stops, or a write fails. The replica then stops at its next entry.

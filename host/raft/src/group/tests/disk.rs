@@ -56,6 +56,10 @@ async fn commands_and_heartbeats_continue_while_a_checkpoint_waits_for_the_disk(
     power.freeze();
     in_time(first.group.propose(join(0))).await.unwrap().unwrap();
     let machine = &first.group.inner.core().unwrap().machine;
+    let checkpoint = tokio::spawn({
+        let machine = machine.clone();
+        async move { machine.checkpoint().await }
+    });
     // A linearizable read needs a heartbeat that both supers take part in.
     while machine.writes().1 == 0 {
         in_time(second.group.linearizable()).await.unwrap();
@@ -64,4 +68,5 @@ async fn commands_and_heartbeats_continue_while_a_checkpoint_waits_for_the_disk(
     power.thaw();
     assert!(matches!((&answer, &read), (Ok(Ok(_)), Ok(_))), "{answer:?}, {read:?}");
     second.wait_for_members(2).await;
+    in_time(checkpoint).await.unwrap().unwrap();
 }

@@ -189,3 +189,17 @@ async fn the_cluster_time_is_current_after_a_crash_and_a_long_downtime() {
         group.kill().await;
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_few_commands_wait_for_their_checkpoint_until_its_delay_has_passed() {
+    let node = Node::start(&Arc::default(), &SuperSetup::new(0), true).await;
+    let store = node.group.inner.core().unwrap().machine.store();
+    tokio::time::sleep(2 * crate::CHECKPOINT_DELAY).await;
+    for number in 0..3 {
+        node.group.propose(join(number)).await.unwrap().unwrap();
+        tokio::time::sleep(crate::CHECKPOINT_DELAY / 4).await;
+        assert!(store.needs_checkpoint(u64::MAX), "after command {number}");
+    }
+    tokio::time::sleep(crate::CHECKPOINT_DELAY / 2).await;
+    assert!(!store.needs_checkpoint(u64::MAX));
+}

@@ -1,0 +1,77 @@
+//! Takes, checks and installs snapshots of the state.
+
+use std::io;
+use std::sync::Arc;
+use std::time::Instant;
+
+use openraft::RaftSnapshotBuilder;
+use store::Spool;
+
+use super::{Machine, Shared};
+use crate::log::error_chain;
+use crate::types::{Snapshot, SnapshotMeta, Types, place, raft_last_applied};
+
+impl Machine {
+    /// Checks that a received snapshot is complete, belongs to this cluster, and ends at the entry that `meta` names.
+    /// Reads the whole snapshot. Call this before installing it: an invalid snapshot stops the replica.
+    ///
+    /// # Errors
+    /// The snapshot is invalid or cannot be read.
+    pub async fn check_snapshot(&self, meta: &SnapshotMeta, spool: &Spool) -> io::Result<()> {
+        let (shared, spool) = (Arc::clone(&self.shared), spool.clone());
+        let last = meta.last_log_id.as_ref().map(place);
+        let check = move || {
+            let checked = shared.store.check_snapshot(&spool, &shared.identity.cluster, last);
+            checked.map_err(|error| io::Error::other(error_chain(&error)))
+        };
+        self.shared.blocking.run(check).await
+    }
+}
+
+impl Shared {
+    pub(super) fn install(&self, meta: &SnapshotMeta, spool: &Spool) -> io::Result<()> {
+        let began = Instant::now();
+        let failed = |error: store::StoreError| io::Error::other(error_chain(&error));
+        let mut update = self.state.update();
+        let last = meta.last_log_id.as_ref().map(place);
+        let last_applied = self.store.install(spool, &self.identity.cluster, last).map_err(failed)?;
+        *update.state() = self.store.load().map_err(failed)?;
+        self.early_replies().clear();
+        let applied = update.finish(|state| self.applied_batch(state, last_applied, 0, began, true));
+        self.publish(&applied);
+        Ok(())
+    }
+
+    /// A snapshot of the state. It is made durable here, so that the purge that follows does not delay the Raft core.
+    pub(super) async fn snapshot(self: &Arc<Self>) -> io::Result<Snapshot> {
+        let (shared, open) = (Arc::clone(self), self.log.keep_open());
+        let take = move || {
+            let taken = shared.count_write(|| shared.store.snapshot(&shared.spool_location));
+            drop((shared, open));
+            taken.map_err(|error| io::Error::other(error_chain(&error)))
+        };
+        let (last_applied, snapshot) = self.blocking.run(take).await?;
+        let (last_log_id, last_membership) = raft_last_applied(last_applied).map_err(io::Error::other)?;
+        Ok(Snapshot { meta: SnapshotMeta { last_log_id, last_membership }, snapshot })
+    }
+}
+
+/// Makes snapshots: views of the store, which become bytes when they are first read.
+#[derive(Clone)]
+pub struct SnapshotBuilder {
+    pub(super) shared: Arc<Shared>,
+}
+
+impl std::fmt::Debug for SnapshotBuilder {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("SnapshotBuilder")
+    }
+}
+
+impl RaftSnapshotBuilder<Types> for SnapshotBuilder {
+    type SnapshotData = Spool;
+
+    async fn build_snapshot(&mut self) -> Result<Snapshot, io::Error> {
+        self.shared.snapshot().await
+    }
+}
