@@ -44,7 +44,7 @@ impl PastBatch {
     /// # Errors
     /// A fault that depends on this machine.
     pub fn judge(&self, policy: &dyn Policy, config: &str) -> Result<Vec<Verdict>, Fault> {
-        let records = self.contents.reviewed(self.batch.first_sequence);
+        let records = self.contents.reviewed(&self.batch);
         let codes = judge(policy, &Review { config, context: self.batch.context(), records: &records }).0?;
         verdicts(&codes, &policy.description().reasons)
             .ok_or_else(|| Fault::new(FaultKind::Code, "a code has no reason"))

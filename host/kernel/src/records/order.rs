@@ -140,36 +140,43 @@ pub struct BatchContents {
 
 impl BatchContents {
     /// Whether the records have exactly these digests, in this order.
-    #[must_use]
-    pub fn is_of(&self, digests: impl ExactSizeIterator<Item = Digest>) -> bool {
+    fn is_of(&self, digests: impl ExactSizeIterator<Item = Digest>) -> bool {
         digests.len() == self.records.len()
             && digests.zip(&self.records).all(|(digest, submitted)| submitted.record.digest() == digest)
     }
 
     /// The records that an honest leader would not order. They are malformed, or nothing proves their author: neither
     /// the author's signature nor a valid forward of the author. A validator does not sign a batch with such a record.
-    pub fn unproven(&self, cluster: &ClusterId) -> impl Iterator<Item = &Record> {
-        let forwarded: Vec<Option<Vec<Digest>>> = self
-            .forwards
-            .iter()
-            .map(|forward| {
-                let payload = forward.decode_payload().ok().filter(|payload| payload.cluster == *cluster)?;
-                let valid = verify(&forward.ingress, FORWARD_TYPE, &forward.payload, &forward.signature);
-                valid.then_some(payload.digests)
+    ///
+    /// `None` if these are not the records of `batch`.
+    #[must_use]
+    pub fn unproven(&self, cluster: &ClusterId, batch: &Batch) -> Option<Vec<&Record>> {
+        let digests = || batch.records.iter().map(|entry| entry.digest);
+        if !self.is_of(digests()) {
+            return None;
+        }
+        let forwarded_digests = |forward: &Forward| {
+            let payload = forward.decode_payload().ok().filter(|payload| payload.cluster == *cluster)?;
+            let valid = verify(&forward.ingress, FORWARD_TYPE, &forward.payload, &forward.signature);
+            valid.then(|| BTreeSet::from_iter(payload.digests))
+        };
+        // Only records without a signature need their forward, so it is verified at its first use.
+        let mut forwarded = BTreeMap::new();
+        let mut is_proven = |submitted: &SubmittedRecord, digest: &Digest| {
+            let record = &submitted.record;
+            if record.signature.is_some() {
+                return record.is_signed();
+            }
+            let forward = self.forwards.get(usize::from(submitted.forward));
+            forward.filter(|forward| forward.ingress == record.author).is_some_and(|forward| {
+                let digests = forwarded.entry(submitted.forward).or_insert_with(|| forwarded_digests(forward));
+                digests.as_ref().is_some_and(|digests| digests.contains(digest))
             })
-            .collect();
-        self.records.iter().map(|submitted| (&submitted.record, usize::from(submitted.forward))).filter_map(
-            move |(record, at)| {
-                let proven = if record.signature.is_some() {
-                    record.is_signed()
-                } else {
-                    let is_author = self.forwards.get(at).is_some_and(|forward| forward.ingress == record.author);
-                    let digests = forwarded.get(at).and_then(Option::as_ref);
-                    is_author && digests.is_some_and(|digests| digests.contains(&record.digest()))
-                };
-                (!proven || !record.is_well_formed()).then_some(record)
-            },
-        )
+        };
+        let records = self.records.iter().zip(digests());
+        let unproven =
+            records.filter(|(submitted, digest)| !submitted.record.is_well_formed() || !is_proven(submitted, digest));
+        Some(unproven.map(|(submitted, _)| &submitted.record).collect())
     }
 }
 
@@ -264,6 +271,7 @@ impl State {
         let number = self.meta.records.batch + 1;
         let first_sequence = self.meta.records.sequence + 1;
         let mut entries: Vec<BatchEntry> = Vec::new();
+        let mut sequences = BTreeMap::new();
         let mut contents = BatchContents::default();
         let mut results = Vec::with_capacity(order.records.len());
         let mut expires_ms = 0;
@@ -271,13 +279,16 @@ impl State {
         let mut forward_indexes: Vec<Option<u16>> = alloc::vec![None; order.forwards.len()];
         for submitted in &order.records {
             let digest = submitted.record.digest();
-            if let Some((sequence, batch)) = self.find_ordered(&digest, &entries, number, first_sequence) {
+            let repeated = sequences.get(&digest).map(|sequence| (*sequence, number));
+            if let Some((sequence, batch)) = repeated.or_else(|| self.find_ordered(&digest)) {
                 results.push(OrderResult::At { sequence, batch });
                 continue;
             }
             match self.admit(submitted, now_ms, fx) {
                 Ok(cost) => {
-                    results.push(OrderResult::At { sequence: first_sequence + entries.len() as u64, batch: number });
+                    let sequence = first_sequence + entries.len() as u64;
+                    sequences.insert(digest, sequence);
+                    results.push(OrderResult::At { sequence, batch: number });
                     entries.push(BatchEntry { digest, author: submitted.record.author, fee: cost });
                     expires_ms = expires_ms.max(submitted.expires_ms);
                     let forward = usize::from(submitted.forward);
@@ -322,11 +333,8 @@ impl State {
         Ok(Reply::Ordered(results))
     }
 
-    /// Sequence number and batch of a record that was ordered before, by an earlier command or by this one.
-    fn find_ordered(&self, digest: &Digest, entries: &[BatchEntry], number: u64, first: u64) -> Option<(u64, u64)> {
-        if let Some(at) = entries.iter().position(|entry| entry.digest == *digest) {
-            return Some((first + at as u64, number));
-        }
+    /// Sequence number and batch of a record that an earlier command has ordered.
+    fn find_ordered(&self, digest: &Digest) -> Option<(u64, u64)> {
         let (batch, at) = self.record_index.digests.get(digest)?;
         Some((self.batches.get(batch)?.first_sequence + u64::from(*at), *batch))
     }

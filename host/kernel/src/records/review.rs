@@ -75,15 +75,15 @@ impl Batch {
 }
 
 impl BatchContents {
-    /// The records as the signing policy sees them.
+    /// The records as the signing policy sees them. They must be those of `batch`, whose digests are used.
     #[must_use]
-    pub fn reviewed(&self, first_sequence: u64) -> Vec<ReviewedRecord<'_>> {
-        (first_sequence..)
-            .zip(&self.records)
-            .map(|(sequence, submitted)| ReviewedRecord {
+    pub fn reviewed(&self, batch: &Batch) -> Vec<ReviewedRecord<'_>> {
+        (batch.first_sequence..)
+            .zip(self.records.iter().zip(&batch.records))
+            .map(|(sequence, (submitted, entry))| ReviewedRecord {
                 sequence,
                 author: submitted.record.author,
-                digest: submitted.record.digest(),
+                digest: entry.digest,
                 expires_ms: submitted.expires_ms,
                 body: submitted.record.body(),
             })

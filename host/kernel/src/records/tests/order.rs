@@ -134,12 +134,16 @@ fn records_forged_by_a_leader_are_detected() {
     let order = Order { now_ms: world.now_ms, forwards: vec![unused, forward], records };
     world.apply(Command::Order(Box::new(order))).reply.unwrap();
     let contents = world.state.contents[&1].clone();
-    let unproven: Vec<_> = contents.unproven(&cluster()).cloned().collect();
-    assert_eq!(unproven, [other, unsigned]);
-    assert_eq!(contents.unproven(&ClusterId::default()).count(), 3, "a forward for another cluster proves nothing");
-    let digests = world.state.batches[&1].records.iter().map(|entry| entry.digest);
-    assert!(contents.is_of(digests.clone()));
-    assert!(!contents.is_of(digests.take(3).collect::<Vec<_>>().into_iter()));
+    let batch = (*world.state.batches[&1]).clone();
+    assert_eq!(contents.unproven(&cluster(), &batch).unwrap(), [&other, &unsigned]);
+    let unproven = contents.unproven(&ClusterId::default(), &batch).unwrap();
+    assert_eq!(unproven.len(), 3, "a forward for another cluster proves nothing");
+    let (mut shorter, mut reordered) = (batch.clone(), batch);
+    shorter.records.pop();
+    reordered.records.swap(0, 1);
+    for other_batch in [shorter, reordered] {
+        assert_eq!(contents.unproven(&cluster(), &other_batch), None);
+    }
 }
 
 #[test]

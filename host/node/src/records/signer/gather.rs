@@ -144,14 +144,15 @@ impl Signer {
             return Err(format!("attempt {attempt} has ended; the batch is in attempt {}", batch.attempt));
         }
         let attestation = self.attestation(&batch, root);
-        let mut signatures = vec![(self.inner.key.id(), self.sign(&attestation))];
+        let signature = self.sign(&attestation);
+        let mut signatures = vec![(self.inner.key.id(), signature)];
         self.inner.metrics.signatures.inc();
-        let sent_attestation = if self.inner.faults.sends_wrong_root.load(std::sync::atomic::Ordering::Relaxed) {
-            Attestation { root: Digest::of(b"wrong root"), ..attestation.clone() }
+        let request = if self.inner.faults.sends_wrong_root.load(std::sync::atomic::Ordering::Relaxed) {
+            let wrong = Attestation { root: Digest::of(b"wrong root"), ..attestation.clone() };
+            AttestRequest { signature: self.sign(&wrong), attestation: wrong }
         } else {
-            attestation.clone()
+            AttestRequest { signature, attestation: attestation.clone() }
         };
-        let request = AttestRequest { signature: self.sign(&sent_attestation), attestation: sent_attestation };
         let others = set.into_iter().filter(|other| other.node != self.inner.key.id());
         let mut answers: FuturesUnordered<_> = others
             .map(|other| {

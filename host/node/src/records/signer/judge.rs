@@ -108,11 +108,9 @@ impl Signer {
         let (batch, contents, cluster) = (Arc::clone(batch), Arc::clone(contents), self.inner.cluster.clone());
         let _permit = self.inner.evaluation_permits.acquire().await;
         let checked = tokio::task::spawn_blocking(move || {
-            let digests: Vec<Digest> = batch.records.iter().map(|record| record.digest).collect();
-            if !contents.is_of(digests.into_iter()) {
-                return Err("the records differ from the ones that were ordered".to_owned());
-            }
-            if let Some(record) = contents.unproven(&cluster).next() {
+            let unproven =
+                contents.unproven(&cluster, &batch).ok_or("the records differ from the ones that were ordered")?;
+            if let Some(record) = unproven.first() {
                 return Err(format!("the author of the record {} is not proven", record.digest()));
             }
             for submitted in &contents.records {
@@ -125,17 +123,16 @@ impl Signer {
     }
 
     /// Runs the policy and returns its codes and the texts of its reasons. Retries until the policy succeeds.
-    async fn run_policy(&self, batch: &Batch, contents: &Arc<BatchContents>) -> (Vec<u16>, Vec<String>) {
+    async fn run_policy(&self, batch: &Arc<Batch>, contents: &Arc<BatchContents>) -> (Vec<u16>, Vec<String>) {
         let mut is_logged = false;
         loop {
             let Ready { policy, config } = self.prepared(&batch.policy).await;
             let (limits, contents) = (self.lock().limits, Arc::clone(contents));
-            let context = batch.context();
-            let first = batch.first_sequence;
+            let (context, evaluated_batch) = (batch.context(), Arc::clone(batch));
             let reasons = policy.description().reasons.clone();
             let permit = self.inner.evaluation_permits.acquire().await;
             let judged = tokio::task::spawn_blocking(move || {
-                let records = contents.reviewed(first);
+                let records = contents.reviewed(&evaluated_batch);
                 let policy = policy.with_limits(limits);
                 judge(&policy, &Review { config: &config, context, records: &records })
             });
