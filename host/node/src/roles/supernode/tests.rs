@@ -94,7 +94,13 @@ impl Rig {
     async fn run(&self, supernode: Supernode) {
         self.tasks.spawn("loop", supernode.run());
         let settled = timeout(HANG_TIMEOUT, async {
-            while self.group.applied().borrow().settled != RoundId(1) {
+            // The command that raises the feature level follows the settlement.
+            let is_done = || {
+                let (level, index) = self.group.read(|state| (state.meta.level, state.meta.applied));
+                let applied = self.group.applied().borrow().index;
+                level == kernel::features::FeatureLevel::NEWEST && applied == index
+            };
+            while !is_done() {
                 // A message from an unknown stream wakes the loop up, so that it checks the round again.
                 self.send(77, FromFollower::Return).await;
                 tokio::task::yield_now().await;
