@@ -24,8 +24,13 @@ impl ClusterTime {
     /// Stores the time from a super's answer, if the answer contains it.
     pub fn update_from(&self, answer: &MetadataMap) {
         let time = answer.get(HEADER).and_then(|value| value.to_str().ok()).and_then(|text| text.parse().ok());
-        if let Some(time) = time {
-            *self.last.lock().unwrap_or_else(PoisonError::into_inner) = Some((Instant::now(), time));
+        self.update(time);
+    }
+
+    /// Stores the time that a super has just sent, if it sent one.
+    pub fn update(&self, time_ms: Option<u64>) {
+        if let Some(time_ms) = time_ms {
+            *self.last.lock().unwrap_or_else(PoisonError::into_inner) = Some((Instant::now(), time_ms));
         }
     }
 

@@ -8,9 +8,11 @@ use std::time::Duration;
 use http::Uri;
 use hyper_util::rt::TokioIo;
 use kernel::id::NodeId;
+use raft::Io;
 use tokio::net::{TcpSocket, TcpStream, lookup_host};
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
+use tokio_rustls::client::TlsStream;
 use tonic::transport::{Channel, Endpoint};
 use tower::service_fn;
 
@@ -23,7 +25,8 @@ use crate::tls::{self, ClientTls, TlsError};
 // The server uses the same values, see `listen::http`.
 const KEEP_ALIVE: Duration = Duration::from_secs(20);
 const KEEP_ALIVE_ANSWER: Duration = Duration::from_secs(10);
-const WINDOW_BYTES: u32 = 64 << 10;
+/// Flow-control window, bytes. A whole batch of records fits into it, so its transfer takes one round trip.
+const WINDOW_BYTES: u32 = 1 << 20;
 
 /// Why a super could not be reached.
 #[derive(Debug, thiserror::Error)]
@@ -122,11 +125,55 @@ pub async fn dial(
     from: LocalEndpoint,
     within: Duration,
 ) -> Result<(Channel, NodeId), DialError> {
+    let (stream, presented) = open_tls(key, known, network_faults, to, from, within, |_| ()).await?;
+    Ok((open_channel(stream, to).await?, presented))
+}
+
+/// A TLS connection to another node.
+pub type TlsConnection = TlsStream<Box<dyn Io>>;
+
+/// The connection for a follower's stream.
+pub enum SuperConnection {
+    /// A [direct connection](crate::frames).
+    Direct(Box<TlsConnection>),
+    /// The peer offers only gRPC: it runs an earlier release, or is no super.
+    Grpc(Channel),
+}
+
+/// Like [`dial`], for a follower's stream.
+///
+/// # Errors
+/// [`DialError`] with the step that failed.
+pub async fn dial_for_stream(
+    key: &NodeKey,
+    known: &KnownPeers,
+    network_faults: &NetworkFaults,
+    to: &PeerAddress,
+    from: LocalEndpoint,
+    within: Duration,
+) -> Result<(SuperConnection, NodeId), DialError> {
+    let (stream, presented) = open_tls(key, known, network_faults, to, from, within, ClientTls::offer_direct).await?;
+    if tls::is_direct(stream.get_ref().1) {
+        return Ok((SuperConnection::Direct(stream), presented));
+    }
+    Ok((SuperConnection::Grpc(open_channel(stream, to).await?), presented))
+}
+
+async fn open_tls(
+    key: &NodeKey,
+    known: &KnownPeers,
+    network_faults: &NetworkFaults,
+    to: &PeerAddress,
+    from: LocalEndpoint,
+    within: Duration,
+    adjust: fn(&mut ClientTls),
+) -> Result<(Box<TlsConnection>, NodeId), DialError> {
     let address = host_port(to);
     let socket = connect(to, &address, from, within).await?;
     let known_key = known.key(&address);
     let socket = network_faults.wrap(socket, key.id(), to.key.or(known_key));
-    let client_tls = ClientTls::new(key, to.key.or(known_key))?;
+    let mut client_tls = ClientTls::new(key, to.key.or(known_key))?;
+    adjust(&mut client_tls);
     let handshake =
         timeout(within, TlsConnector::from(client_tls.config.clone()).connect(client_tls.name.clone(), socket)).await;
     let unreachable = |source| DialError::Connect { address: address.clone(), source };
@@ -148,6 +195,10 @@ pub async fn dial(
     if to.key.is_none() {
         known.pin_key(&address, presented)?;
     }
+    Ok((Box::new(stream), presented))
+}
+
+async fn open_channel(stream: Box<TlsConnection>, to: &PeerAddress) -> Result<Channel, DialError> {
     // When the connection ends, the channel tries to reconnect. That must fail, because each new connection must start
     // with a new hello.
     let mut io = Some(TokioIo::new(stream));
@@ -155,7 +206,7 @@ pub async fn dial(
         let io = io.take();
         async move { io.ok_or_else(|| io::Error::from(io::ErrorKind::NotConnected)) }
     });
-    let channel = Endpoint::from_static("http://pingward.node")
+    Endpoint::from_static("http://pingward.node")
         .http2_keep_alive_interval(KEEP_ALIVE)
         .keep_alive_timeout(KEEP_ALIVE_ANSWER)
         .keep_alive_while_idle(true)
@@ -164,8 +215,7 @@ pub async fn dial(
         .buffer_size(4)
         .connect_with_connector(connector)
         .await
-        .map_err(|source| DialError::Grpc { address, source })?;
-    Ok((channel, presented))
+        .map_err(|source| DialError::Grpc { address: host_port(to), source })
 }
 
 /// Finds a free port, for a node without a configured one.

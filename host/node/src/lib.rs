@@ -30,6 +30,7 @@ pub mod events;
 pub mod explain;
 pub mod files;
 pub mod forecast_fit;
+pub mod frames;
 pub mod group;
 pub mod grpc;
 pub mod joining;

@@ -60,6 +60,22 @@ pub fn server_config(key: &NodeKey) -> Result<Arc<ServerConfig>, TlsError> {
     Ok(Arc::new(config))
 }
 
+/// Like [`server_config`], but prefers a [direct connection](crate::frames) if the peer offers one.
+///
+/// # Errors
+/// [`TlsError`].
+pub fn super_config(key: &NodeKey) -> Result<Arc<ServerConfig>, TlsError> {
+    let mut config = server_config(key)?;
+    Arc::make_mut(&mut config).alpn_protocols.insert(0, wire::frames::ALPN.to_vec());
+    Ok(config)
+}
+
+/// Whether a completed handshake has selected a direct connection instead of HTTP/2.
+#[must_use]
+pub fn is_direct(connection: &CommonState) -> bool {
+    connection.alpn_protocol() == Some(wire::frames::ALPN)
+}
+
 /// The TLS settings for one outgoing connection.
 #[derive(Clone, Debug)]
 pub struct ClientTls {
@@ -91,6 +107,11 @@ impl ClientTls {
         config.resumption = Resumption::disabled();
         let name = ServerName::try_from(NAME).map_err(|_| TlsError::Setup(Error::General("server name".into())))?;
         Ok(Self { config: Arc::new(config), name, verifier })
+    }
+
+    /// Offers a [direct connection](crate::frames) beside HTTP/2.
+    pub fn offer_direct(&mut self) {
+        Arc::make_mut(&mut self.config).alpn_protocols.insert(0, wire::frames::ALPN.to_vec());
     }
 
     /// The key in the server's certificate, even if it was rejected; `None` before the handshake.

@@ -1,7 +1,8 @@
 //! The messages between nodes, as protobuf.
 //!
 //! [`message`] has the plain types that the other crates use. [`convert`] converts them to protobuf and back, [`codec`]
-//! frames messages, and [`version`] has this release's protocol version. Other modules have the types and conversions
+//! frames them for gRPC, [`frames`] for direct connections, and [`version`] has this release's protocol version.
+//! Other modules have the types and conversions
 //! of other messages: [`raft`] for the log of the supers, [`rounds`] for rounds, and [`records`] for records. [`pb`] is
 //! generated from `proto/`; only this crate and the gRPC servers and clients use it.
 //!
@@ -24,6 +25,7 @@ pub mod message;
 pub mod convert;
 
 pub mod codec;
+pub mod frames;
 pub mod raft;
 pub mod records;
 pub mod rejection;

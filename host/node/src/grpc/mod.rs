@@ -30,6 +30,7 @@ use crate::mailbox::FollowerEvent;
 use crate::statements::service::StatementsServer;
 use crate::tls;
 
+mod direct;
 pub mod directory;
 pub mod records;
 pub mod rounds;
@@ -37,7 +38,7 @@ pub mod stream;
 
 use raft::{Caller, RaftServer};
 use rounds::RoundsServer;
-use stream::{NodeServer, Peer};
+use stream::{AttachService, Peer};
 
 use crate::grpc::directory::DirectoryServer;
 use crate::records::record_server::KeeperServer;
@@ -83,7 +84,7 @@ pub struct SuperServices {
 #[derive(Clone, Default)]
 pub struct NodeServices {
     /// On a super: the streams of followers.
-    pub attach: Option<NodeServer>,
+    pub attach: Option<AttachService>,
     /// On a super: new records, the streams of validators, and the directory.
     pub intake: Option<IntakeServer>,
     /// On a super: history for validators, and their signatures of statements.
@@ -102,7 +103,7 @@ impl NodeServices {
     /// The services of a super. Streams are passed to `mailbox`.
     #[must_use]
     pub fn of_super(mailbox: mpsc::Sender<FollowerEvent>, intake: Option<IntakeServer>) -> Self {
-        Self { attach: Some(stream::server(mailbox)), intake, ..Self::default() }
+        Self { attach: Some(AttachService::new(mailbox)), intake, ..Self::default() }
     }
 
     /// The services of a validator.
@@ -138,9 +139,9 @@ impl NodeServices {
     async fn route(mut self, request: Request<Incoming>, peer: &Peer) -> Result<http::Response<Body>, Infallible> {
         let path = request.uri().path();
         if path.starts_with(NODE_PATH)
-            && let Some(server) = &mut self.attach
+            && let Some(service) = self.attach
         {
-            return server.call(request).await;
+            return service.into_server().call(request).await;
         }
         peer.mark_used();
         if path.starts_with(INTAKE_PATH)
@@ -184,20 +185,29 @@ pub async fn serve(
     let acceptor = TlsAcceptor::from(tls);
     let accept_stop =
         super_services.as_ref().map_or_else(|| stop.clone(), |super_services| super_services.stop.clone());
-    let shared_gate = Arc::clone(&gate);
+    let (shared_gate, services) = (Arc::clone(&gate), Arc::new((services, super_services)));
     accept(listener, gate, accept_stop, move |socket, from| {
         let (gate, acceptor) = (Arc::clone(&shared_gate), acceptor.clone());
-        let (server, super_services, stop) = (services.clone(), super_services.clone(), stop.clone());
+        let (services, stop) = (Arc::clone(&services), stop.clone());
         async move {
             // The boxes keep the future of a follower small: a super has thousands of them.
             let Some((tls, node)) = Box::pin(handshake(&gate, &acceptor, socket)).await else { return };
-            match super_services.filter(|services| (services.is_super)(&node)) {
+            let (server, super_services) = &*services;
+            if tls::is_direct(tls.get_ref().1) {
+                if let Some(service) = server.attach.clone().filter(|_| !stop.is_cancelled()) {
+                    let time_ms = || server.time.as_ref().map(|time| time());
+                    Box::pin(direct::serve(tls, Peer::new(node, from), service, time_ms, stop)).await;
+                }
+                return;
+            }
+            match super_services.as_ref().filter(|services| (services.is_super)(&node)) {
                 Some(super_services) => {
                     gate.add_super_address(from.ip());
-                    Box::pin(super_connection(tls, Peer::new(node, from), server, super_services)).await;
+                    Box::pin(super_connection(tls, Peer::new(node, from), server.clone(), super_services.clone()))
+                        .await;
                 }
                 None if stop.is_cancelled() => {}
-                None => connection(&gate, tls, node, from, server, stop).await,
+                None => Box::pin(connection(&gate, tls, node, from, server.clone(), stop)).await,
             }
         }
     })

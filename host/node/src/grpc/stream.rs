@@ -3,8 +3,9 @@
 //!
 //! This module makes no decisions. A session reads the next message only after the mailbox has accepted the last one,
 //! so a node that floods the super fills only its own flow-control window.
+//!
+//! A stream is a gRPC call or a [direct connection](super::direct).
 
-use std::future::Future as _;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -12,18 +13,18 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
 
+use futures_util::stream::{Map, Stream, StreamExt as _};
 use kernel::id::NodeId;
 use kernel::members::HelloRejection;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
-use tokio_stream::Stream;
 use tokio_util::sync::{CancellationToken, DropGuard, WaitForCancellationFutureOwned};
 use tonic::{Request, Response, Status, Streaming};
 use wire::codec::MESSAGE_BYTES;
 use wire::convert;
 use wire::message::{FromFollower, Hello, ToFollower};
 use wire::pb;
-use wire::pb::node_server::Node;
+use wire::pb::node_server::{Node, NodeServer};
 
 use crate::mailbox::{AttachRequest, FollowerEvent, FollowerSender, StreamId};
 
@@ -32,18 +33,6 @@ use crate::mailbox::{AttachRequest, FollowerEvent, FollowerSender, StreamId};
 const OUTBOUND_CAPACITY: usize = 16;
 /// Timeout for the hello, from the opening of the stream.
 const HELLO_WITHIN: Duration = Duration::from_secs(5);
-
-/// The gRPC service.
-pub type NodeServer = pb::node_server::NodeServer<AttachService>;
-
-/// Creates the service, which passes all messages to `mailbox`.
-#[must_use]
-pub fn server(mailbox: mpsc::Sender<FollowerEvent>) -> NodeServer {
-    let streams = Arc::new(AtomicU64::new(1));
-    NodeServer::new(AttachService { mailbox, streams })
-        .max_decoding_message_size(MESSAGE_BYTES)
-        .max_encoding_message_size(MESSAGE_BYTES)
-}
 
 /// One connection: its node and the state of its stream. Clones share the state.
 #[derive(Clone, Debug)]
@@ -106,22 +95,27 @@ impl Peer {
     }
 }
 
-/// The gRPC service for streams of followers.
-#[derive(Debug)]
+/// The service for streams of followers. Clones share the numbers of streams.
+#[derive(Clone, Debug)]
 pub struct AttachService {
     mailbox: mpsc::Sender<FollowerEvent>,
     streams: Arc<AtomicU64>,
 }
 
-#[tonic::async_trait]
-impl Node for AttachService {
-    type AttachStream = Outbound;
+impl AttachService {
+    /// Creates the service, which passes all messages to `mailbox`.
+    #[must_use]
+    pub fn new(mailbox: mpsc::Sender<FollowerEvent>) -> Self {
+        Self { mailbox, streams: Arc::new(AtomicU64::new(1)) }
+    }
 
-    async fn attach(&self, request: Request<Streaming<pb::FromFollower>>) -> Result<Response<Outbound>, Status> {
-        let peer = request.extensions().get::<Peer>().cloned().ok_or_else(|| Status::internal("no connection"))?;
-        if !peer.claim_stream() {
-            return Err(Status::resource_exhausted("a connection carries one stream; open another connection"));
-        }
+    /// The service for gRPC.
+    pub(super) fn into_server(self) -> NodeServer<Self> {
+        NodeServer::new(self).max_decoding_message_size(MESSAGE_BYTES).max_encoding_message_size(MESSAGE_BYTES)
+    }
+
+    /// Opens a stream. The caller runs the session and sends the outgoing messages.
+    pub(super) fn open(&self, peer: Peer) -> (Session, Outbound) {
         let (out, messages, overflowed) = FollowerSender::new(OUTBOUND_CAPACITY);
         let (answer_tx, answer_rx) = oneshot::channel();
         let (outbound_ended, session_ended) = (CancellationToken::new(), CancellationToken::new());
@@ -129,26 +123,59 @@ impl Node for AttachService {
             stream: StreamId(self.streams.fetch_add(1, Ordering::Relaxed)),
             peer,
             mailbox: self.mailbox.clone(),
+            senders: Some((out, answer_tx)),
             overflowed,
             outbound_ended: outbound_ended.clone(),
             _ended: session_ended.clone().drop_guard(),
         };
-        // The session must send `Detached` to the mailbox even if the request is dropped, so it runs as its own task.
-        tokio::spawn(session.run(request.into_inner(), out, answer_tx));
-        Ok(Response::new(Outbound {
+        let outbound = Outbound {
             hello_answer: Some(answer_rx),
             messages,
             session_ended: Box::pin(session_ended.cancelled_owned()),
             session_guard: Some(outbound_ended.drop_guard()),
-        }))
+        };
+        (session, outbound)
+    }
+}
+
+#[tonic::async_trait]
+impl Node for AttachService {
+    type AttachStream = Map<Outbound, fn(pb::ToFollower) -> Result<pb::ToFollower, Status>>;
+
+    async fn attach(
+        &self,
+        request: Request<Streaming<pb::FromFollower>>,
+    ) -> Result<Response<Self::AttachStream>, Status> {
+        let peer = request.extensions().get::<Peer>().cloned().ok_or_else(|| Status::internal("no connection"))?;
+        if !peer.claim_stream() {
+            return Err(Status::resource_exhausted("a connection carries one stream; open another connection"));
+        }
+        let ((session, outbound), mut inbound) = (self.open(peer), request.into_inner());
+        // The session must send `Detached` to the mailbox even if the request is dropped, so it runs as its own task.
+        tokio::spawn(async move { session.run(&mut inbound).await });
+        Ok(Response::new(outbound.map(Ok)))
+    }
+}
+
+/// Incoming messages of one stream.
+pub(super) trait Inbound {
+    /// The next message; `None` if the stream has ended or failed.
+    fn receive(&mut self) -> impl Future<Output = Option<pb::FromFollower>> + Send;
+}
+
+impl Inbound for Streaming<pb::FromFollower> {
+    async fn receive(&mut self) -> Option<pb::FromFollower> {
+        self.message().await.ok()?
     }
 }
 
 /// Reads the messages of one stream.
-struct Session {
+pub(super) struct Session {
     stream: StreamId,
     peer: Peer,
     mailbox: mpsc::Sender<FollowerEvent>,
+    /// The senders of messages and of the answer to the hello, until the session runs.
+    senders: Option<(FollowerSender, oneshot::Sender<ToFollower>)>,
     /// Cancelled when the node does not read its messages.
     overflowed: CancellationToken,
     outbound_ended: CancellationToken,
@@ -157,17 +184,14 @@ struct Session {
 }
 
 impl Session {
-    async fn run(
-        self,
-        mut inbound: Streaming<pb::FromFollower>,
-        out: FollowerSender,
-        answer_tx: oneshot::Sender<ToFollower>,
-    ) {
-        match self.hello(&mut inbound).await {
+    /// Runs until the stream ends.
+    pub(super) async fn run(mut self, inbound: &mut impl Inbound) {
+        let Some((out, answer_tx)) = self.senders.take() else { return };
+        match self.hello(inbound).await {
             Some(Ok(hello)) => {
                 let (stream, node) = (self.stream, self.peer.node);
                 if self.attach(hello, out, answer_tx).await {
-                    self.read(&mut inbound).await;
+                    self.read(inbound).await;
                 }
                 let _closed = self.mailbox.send(FollowerEvent::Detached { stream, node }).await;
             }
@@ -184,12 +208,12 @@ impl Session {
         self.peer.stream_ended.cancel();
     }
 
-    async fn hello(&self, inbound: &mut Streaming<pb::FromFollower>) -> Option<Result<Hello, &'static str>> {
+    async fn hello(&self, inbound: &mut impl Inbound) -> Option<Result<Hello, &'static str>> {
         let first = tokio::select! {
             () = self.outbound_ended.cancelled() => return None,
-            first = timeout(HELLO_WITHIN, inbound.message()) => first,
+            first = timeout(HELLO_WITHIN, inbound.receive()) => first,
         };
-        match convert::read_follower_message(first.ok()?.ok()??) {
+        match convert::read_follower_message(first.ok()??) {
             FromFollower::Hello(hello) => Some(Ok(hello)),
             FromFollower::Malformed(reason) => Some(Err(reason.0)),
             FromFollower::Pong(_)
@@ -229,16 +253,16 @@ impl Session {
         }
     }
 
-    async fn read(&self, inbound: &mut Streaming<pb::FromFollower>) {
+    async fn read(&self, inbound: &mut impl Inbound) {
         loop {
             let message = tokio::select! {
                 biased;
                 () = self.outbound_ended.cancelled() => return,
                 () = self.overflowed.cancelled() => return,
-                message = inbound.message() => message,
+                message = inbound.receive() => message,
             };
             let at = Instant::now();
-            let Ok(Some(message)) = message else { return };
+            let Some(message) = message else { return };
             let message = convert::read_follower_message(message);
             let event = FollowerEvent::Message { stream: self.stream, node: self.peer.node, at, message };
             if self.mailbox.send(event).await.is_err() {
@@ -259,7 +283,7 @@ pub struct Outbound {
 }
 
 impl Stream for Outbound {
-    type Item = Result<pb::ToFollower, Status>;
+    type Item = pb::ToFollower;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         let this = &mut *self;
@@ -283,6 +307,6 @@ impl Stream for Outbound {
         if matches!(next, None | Some(ToFollower::Refused(_))) {
             this.session_guard = None;
         }
-        Poll::Ready(next.map(|next| Ok(convert::write_super_message(next))))
+        Poll::Ready(next.map(convert::write_super_message))
     }
 }

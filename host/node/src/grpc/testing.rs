@@ -23,6 +23,9 @@ use crate::tls;
 /// A test fails if it waits longer than this.
 const TEST_TIMEOUT: Duration = Duration::from_secs(30);
 
+/// The cluster's time on a stub, far from that of any machine.
+pub(crate) const CLUSTER_TIME_MS: u64 = 1 << 50;
+
 pub(crate) struct StubSuper {
     pub address: SocketAddr,
     pub key: NodeKey,
@@ -40,18 +43,32 @@ impl StubSuper {
     }
 
     pub fn on(listener: TcpListener, seed: u8, limits: Limits) -> Self {
+        Self::serve(listener, seed, limits, tls::super_config)
+    }
+
+    /// A super of a release without direct connections.
+    pub async fn with_grpc_only() -> Self {
+        Self::serve(TcpListener::bind("127.0.0.1:0").await.unwrap(), 1, Limits::GRPC, tls::server_config)
+    }
+
+    fn serve(
+        listener: TcpListener,
+        seed: u8,
+        limits: Limits,
+        tls_config: fn(&NodeKey) -> Result<Arc<rustls::ServerConfig>, tls::TlsError>,
+    ) -> Self {
         let address = listener.local_addr().unwrap();
         let key = NodeKey::from_seed(&[seed; 32]);
         let rejected = Counter::default();
         let gate = Gate::new(limits, rejected.clone());
         let (mailbox, events) = mpsc::channel(4);
         let stop = CancellationToken::new();
-        let tls = tls::server_config(&key).unwrap();
+        let tls = tls_config(&key).unwrap();
         let serving = tokio::spawn(super::serve(
             listener,
             Arc::clone(&gate),
             tls,
-            super::NodeServices::of_super(mailbox, None),
+            super::NodeServices::of_super(mailbox, None).with_time(|| CLUSTER_TIME_MS),
             None,
             stop.clone(),
         ));

@@ -3,13 +3,14 @@
 use std::time::Duration;
 
 use bytes::BufMut as _;
+use futures_util::stream::{BoxStream, StreamExt as _, TryStreamExt as _, try_unfold};
 use kernel::id::{ProtocolVersion, RoundId, Term};
 use kernel::members::HelloRejection;
 use kernel::outcome::MemberStatus;
 use kernel::round::Presence;
 use kernel::standing::Standing;
 use kernel::units::Points;
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::io::{AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::sync::mpsc;
 use tokio_rustls::TlsConnector;
@@ -23,6 +24,7 @@ use wire::pb;
 
 use super::testing::{StubSuper, in_time, ping, welcome};
 use crate::dial;
+use crate::frames::FrameReader;
 use crate::keys::NodeKey;
 use crate::known_peers::KnownPeers;
 use crate::listen::Limits;
@@ -70,23 +72,73 @@ impl Encoder for RawCodec {
     }
 }
 
+#[derive(Clone, Copy)]
+enum Transport {
+    Grpc,
+    Direct,
+}
+
+/// Runs each of these tests with both transports.
+macro_rules! with_both_transports {
+    ($($test:ident),*) => {$(
+        mod $test {
+            #[tokio::test]
+            async fn grpc() {
+                super::$test(super::Transport::Grpc).await;
+            }
+
+            #[tokio::test]
+            async fn direct() {
+                super::$test(super::Transport::Direct).await;
+            }
+        }
+    )*};
+}
+
+with_both_transports!(
+    a_stream_from_hello_to_end,
+    a_refusal_arrives_before_the_stream_ends,
+    the_super_ends_a_stream_by_dropping_its_sender,
+    an_invalid_message_is_reported_and_the_stream_stays_open,
+    a_stream_that_begins_without_a_hello_is_refused,
+    a_message_over_the_size_limit_ends_only_its_own_stream,
+    a_node_that_does_not_read_loses_its_stream_and_its_connection,
+    a_flood_fills_only_the_window_of_its_sender,
+    a_stopping_super_can_still_send_its_last_messages
+);
+
 /// A client that sends the messages of the test.
 struct Client {
     key: NodeKey,
     to: mpsc::Sender<ClientMessage>,
-    from: Streaming<pb::ToFollower>,
-    _channel: Channel,
+    from: BoxStream<'static, anyhow::Result<pb::ToFollower>>,
+    channel: Option<Channel>,
 }
 
 impl Client {
-    async fn open(stub: &StubSuper, seed: u8) -> Self {
+    async fn open(stub: &StubSuper, transport: Transport, seed: u8) -> Self {
         let key = NodeKey::from_seed(&[seed; 32]);
         let (known, network_faults, peer) = (KnownPeers::in_memory(), NetworkFaults::default(), stub.peer(None));
-        let dialled =
-            dial::dial(&key, &known, &network_faults, &peer, dial::LocalEndpoint::ANY, Duration::from_secs(5));
-        let (channel, _) = in_time(Box::pin(dialled)).await.unwrap();
-        let (to, from) = open_stream(&channel).await.unwrap();
-        Self { key, to, from, _channel: channel }
+        let (local, within) = (dial::LocalEndpoint::ANY, Duration::from_secs(5));
+        match transport {
+            Transport::Grpc => {
+                let dialled = dial::dial(&key, &known, &network_faults, &peer, local, within);
+                let (channel, _) = in_time(Box::pin(dialled)).await.unwrap();
+                let (to, from) = open_stream(&channel).await.unwrap();
+                Self { key, to, from: from.err_into().boxed(), channel: Some(channel) }
+            }
+            Transport::Direct => {
+                let dialled = dial::dial_for_stream(&key, &known, &network_faults, &peer, local, within);
+                let (connection, _) = in_time(Box::pin(dialled)).await.unwrap();
+                let dial::SuperConnection::Direct(tls) = connection else { panic!("no direct connection") };
+                let ((reads, writes), (to, messages)) = (tokio::io::split(tls), mpsc::channel(4));
+                tokio::spawn(write_frames(messages, writes));
+                let from = try_unfold(FrameReader::<_, pb::SuperFrame>::new(reads), |mut reader| async move {
+                    anyhow::Ok(reader.next().await?.map(|frame| (frame.message.unwrap(), reader)))
+                });
+                Self { key, to, from: from.boxed(), channel: None }
+            }
+        }
     }
 
     async fn send(&self, message: FromFollower) {
@@ -98,16 +150,39 @@ impl Client {
     }
 
     async fn receive(&mut self) -> Option<ToFollower> {
-        let message = in_time(self.from.message()).await.unwrap()?;
+        let message = in_time(self.from.try_next()).await.unwrap()?;
         Some(convert::read_super_message(message, self.key.id()).unwrap())
     }
 
     /// Expects the end of the stream, with or without an error, and no further message.
     async fn expect_end(&mut self) {
-        if let Ok(Some(message)) = in_time(self.from.message()).await {
+        if let Ok(Some(message)) = in_time(self.from.try_next()).await {
             panic!("{message:?}");
         }
     }
+}
+
+/// Sends messages on a direct connection. Raw bytes become the message of a frame.
+async fn write_frames(
+    mut messages: mpsc::Receiver<ClientMessage>,
+    mut io: impl AsyncWrite + Unpin,
+) -> std::io::Result<()> {
+    while let Some(message) = messages.recv().await {
+        let mut frame = Vec::new();
+        match message {
+            ClientMessage::Message(message) => {
+                wire::frames::put(&pb::FollowerFrame { message: convert::write_follower_message(message) }, &mut frame)
+                    .unwrap();
+            }
+            ClientMessage::Bytes(bytes) => {
+                frame.put_u16(u16::try_from(bytes.len() + 2).unwrap_or(u16::MAX));
+                frame.extend([0x0a, bytes.len() as u8].into_iter().chain(bytes));
+            }
+        }
+        io.write_all(&frame).await?;
+        io.flush().await?;
+    }
+    io.shutdown().await
 }
 
 async fn open_stream(channel: &Channel) -> Result<(mpsc::Sender<ClientMessage>, Streaming<pb::ToFollower>), Status> {
@@ -146,10 +221,9 @@ fn short_timeouts() -> Limits {
     Limits { first_bytes_timeout: Duration::from_millis(100), ..Limits::GRPC }
 }
 
-#[tokio::test]
-async fn a_stream_from_hello_to_end() {
+async fn a_stream_from_hello_to_end(transport: Transport) {
     let mut stub = StubSuper::start(1, Limits::GRPC).await;
-    let mut client = Client::open(&stub, 2).await;
+    let mut client = Client::open(&stub, transport, 2).await;
     client.send(hello()).await;
     let attach = stub.hello().await;
     assert_eq!((attach.node, attach.ip), (client.key.id(), stub.address.ip()));
@@ -166,21 +240,20 @@ async fn a_stream_from_hello_to_end() {
     drop(to);
     assert_eq!(stub.message().await, FromFollower::Goodbye);
     assert_eq!(stub.detached().await, attach.stream);
-    assert!(in_time(from.message()).await.unwrap().is_none(), "both sides end");
+    assert!(in_time(from.try_next()).await.unwrap().is_none(), "both sides end");
     stub.stop_without_events().await;
 }
 
-#[tokio::test]
-async fn a_refusal_arrives_before_the_stream_ends() {
+async fn a_refusal_arrives_before_the_stream_ends(transport: Transport) {
     let mut stub = StubSuper::start(1, Limits::GRPC).await;
-    let mut client = Client::open(&stub, 2).await;
+    let mut client = Client::open(&stub, transport, 2).await;
     client.send(hello()).await;
     stub.refuse(HelloRejection::PortTaken).await;
     assert_eq!(client.receive().await, Some(ToFollower::Refused(HelloRejection::PortTaken.into())));
     client.expect_end().await;
 
     // The same on an accepted stream; messages sent before the refusal still arrive.
-    let mut client = Client::open(&stub, 2).await;
+    let mut client = Client::open(&stub, transport, 2).await;
     client.send(hello()).await;
     let attached = stub.welcome().await;
     attached.out.send(ToFollower::Ping(ping(1))).unwrap();
@@ -193,10 +266,9 @@ async fn a_refusal_arrives_before_the_stream_ends() {
     stub.stop_without_events().await;
 }
 
-#[tokio::test]
-async fn the_super_ends_a_stream_by_dropping_its_sender() {
+async fn the_super_ends_a_stream_by_dropping_its_sender(transport: Transport) {
     let mut stub = StubSuper::start(1, Limits::GRPC).await;
-    let (mut old, mut new) = (Client::open(&stub, 2).await, Client::open(&stub, 2).await);
+    let (mut old, mut new) = (Client::open(&stub, transport, 2).await, Client::open(&stub, transport, 2).await);
     old.send(hello()).await;
     let first = stub.welcome().await;
     old.receive().await.unwrap();
@@ -211,10 +283,9 @@ async fn the_super_ends_a_stream_by_dropping_its_sender() {
     assert_eq!(stub.message().await, pong(2), "the newer stream stays open");
 }
 
-#[tokio::test]
-async fn an_invalid_message_is_reported_and_the_stream_stays_open() {
+async fn an_invalid_message_is_reported_and_the_stream_stays_open(transport: Transport) {
     let mut stub = StubSuper::start(1, Limits::GRPC).await;
-    let client = Client::open(&stub, 2).await;
+    let client = Client::open(&stub, transport, 2).await;
     client.send(hello()).await;
     let _attached = stub.welcome().await;
     for bytes in [vec![0xff; 40], vec![], vec![0x12, 0x7f, 1], vec![0xf8, 0x07, 1]] {
@@ -225,11 +296,10 @@ async fn an_invalid_message_is_reported_and_the_stream_stays_open() {
     assert_eq!(stub.message().await, pong(1));
 }
 
-#[tokio::test]
-async fn a_stream_that_begins_without_a_hello_is_refused() {
+async fn a_stream_that_begins_without_a_hello_is_refused(transport: Transport) {
     let stub = StubSuper::start(1, Limits::GRPC).await;
     for first in [ClientMessage::Bytes(vec![0xff; 9]), ClientMessage::Message(pong(1))] {
-        let mut client = Client::open(&stub, 2).await;
+        let mut client = Client::open(&stub, transport, 2).await;
         client.to.send(first).await.unwrap();
         assert!(matches!(
             client.receive().await,
@@ -240,10 +310,9 @@ async fn a_stream_that_begins_without_a_hello_is_refused() {
     stub.stop_without_events().await;
 }
 
-#[tokio::test]
-async fn a_message_over_the_size_limit_ends_only_its_own_stream() {
+async fn a_message_over_the_size_limit_ends_only_its_own_stream(transport: Transport) {
     let mut stub = StubSuper::start(1, Limits::GRPC).await;
-    let (mut long, other) = (Client::open(&stub, 2).await, Client::open(&stub, 3).await);
+    let (mut long, other) = (Client::open(&stub, transport, 2).await, Client::open(&stub, transport, 3).await);
     long.send(hello()).await;
     let long_stream = stub.welcome().await;
     other.send(hello()).await;
@@ -256,10 +325,9 @@ async fn a_message_over_the_size_limit_ends_only_its_own_stream() {
     assert_eq!(stub.message().await, pong(1));
 }
 
-#[tokio::test]
-async fn a_node_that_does_not_read_loses_its_stream_and_its_connection() {
+async fn a_node_that_does_not_read_loses_its_stream_and_its_connection(transport: Transport) {
     let mut stub = StubSuper::start(1, Limits::GRPC).await;
-    let client = Client::open(&stub, 2).await;
+    let client = Client::open(&stub, transport, 2).await;
     client.send(hello()).await;
     let attached = stub.welcome().await;
     let status = MemberStatus {
@@ -291,11 +359,11 @@ async fn a_node_that_does_not_read_loses_its_stream_and_its_connection() {
 #[tokio::test]
 async fn a_connection_carries_one_stream() {
     let mut stub = StubSuper::start(1, Limits::GRPC).await;
-    let client = Client::open(&stub, 2).await;
+    let client = Client::open(&stub, Transport::Grpc, 2).await;
     client.send(hello()).await;
     let attached = stub.welcome().await;
     let second = tokio::spawn({
-        let channel = client._channel.clone();
+        let channel = client.channel.clone().unwrap();
         async move { open_stream(&channel).await.is_err() }
     });
     client.send(pong(1)).await;
@@ -306,10 +374,9 @@ async fn a_connection_carries_one_stream() {
     stub.stop_without_events().await;
 }
 
-#[tokio::test]
-async fn a_flood_fills_only_the_window_of_its_sender() {
+async fn a_flood_fills_only_the_window_of_its_sender(transport: Transport) {
     let mut stub = StubSuper::start(1, Limits::GRPC).await;
-    let (loud, calm) = (Client::open(&stub, 2).await, Client::open(&stub, 3).await);
+    let (loud, calm) = (Client::open(&stub, transport, 2).await, Client::open(&stub, transport, 3).await);
     loud.send(hello()).await;
     let _loud_stream = stub.welcome().await;
     calm.send(hello()).await;
@@ -367,10 +434,9 @@ async fn silent_connections_are_closed_before_and_after_the_handshake() {
     stub.stop_without_events().await;
 }
 
-#[tokio::test]
-async fn a_stopping_super_can_still_send_its_last_messages() {
+async fn a_stopping_super_can_still_send_its_last_messages(transport: Transport) {
     let mut stub = StubSuper::start(1, Limits::GRPC).await;
-    let mut client = Client::open(&stub, 2).await;
+    let mut client = Client::open(&stub, transport, 2).await;
     client.send(hello()).await;
     let attached = stub.welcome().await;
     client.receive().await.unwrap();

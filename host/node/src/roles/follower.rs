@@ -36,6 +36,7 @@ pub mod messages;
 pub mod policies;
 mod super_selector;
 mod super_stream;
+mod transport;
 
 use crate::dial;
 pub use crate::dial::DialError;

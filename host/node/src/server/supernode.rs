@@ -177,7 +177,7 @@ pub(super) async fn start(base: Base, options: StartOptions) -> anyhow::Result<N
     let served = grpc::serve(
         grpc,
         Arc::clone(&gate),
-        tls::server_config(&base.key)?,
+        tls::super_config(&base.key)?,
         services,
         Some(super_services),
         draining.clone(),

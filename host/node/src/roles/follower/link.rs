@@ -240,15 +240,15 @@ async fn attempt(shared: &SharedState, to: &PeerAddress, dialing: SemaphorePermi
     // can prove that the cluster was restored.
     let known_keys: BTreeSet<NodeId> = settings.known.keys().into_iter().chain(to.key).collect();
     let from = dial::LocalEndpoint { address: settings.connect_from, port };
-    let within = shared.dial_timeout();
+    let (FollowerSettings { key, known, network_faults, .. }, within) = (settings, shared.dial_timeout());
     let dialled = tokio::select! {
-        dialled = dial::dial(&settings.key, &settings.known, &settings.network_faults, to, from, within) => dialled,
+        dialled = dial::dial_for_stream(key, known, network_faults, to, from, within) => dialled,
         () = shared.stop.cancelled() => return StreamEnd::Stopped,
     };
     match dialled {
-        Ok((channel, key)) => {
+        Ok((connection, key)) => {
             shared.update_selector(|selector| selector.record_key(to, key));
-            let mut ended = super_stream::run(shared, to, channel, port, dialing).await;
+            let mut ended = super_stream::run(shared, to, connection, port, dialing).await;
             if let StreamEnd::Refused(RefusalMessage {
                 refusal: HelloRejection::WrongCluster { ancestors, .. }, ..
             }) = &mut ended

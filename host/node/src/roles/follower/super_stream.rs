@@ -7,21 +7,17 @@ use kernel::round::Presence;
 use kernel::standing::Standing;
 use tokio::sync::{SemaphorePermit, mpsc};
 use tokio::time::{Instant, sleep_until, timeout};
-use tokio_stream::wrappers::ReceiverStream;
-use tonic::Streaming;
-use tonic::transport::Channel;
-use wire::codec::MESSAGE_BYTES;
 use wire::convert;
 use wire::message::{FollowerStatus, FromFollower, Hello, Ping, Pong, RefusalMessage, Role, ToFollower, Welcome};
 use wire::pb;
-use wire::pb::node_client::NodeClient;
 use wire::version;
 
 use super::absence::PauseDetector;
 use super::link::SharedState;
+use super::transport::Transport;
 use super::{messages, system_time_ms};
 use crate::config::PeerAddress;
-use crate::dial::{self, DialError};
+use crate::dial::{self, DialError, SuperConnection};
 use crate::known_peers::KnownPeersError;
 use crate::text::format_duration;
 
@@ -76,7 +72,7 @@ pub enum StreamEnd {
 pub async fn run(
     shared: &SharedState,
     to: &PeerAddress,
-    channel: Channel,
+    connection: SuperConnection,
     port: u16,
     dialing: SemaphorePermit<'_>,
 ) -> StreamEnd {
@@ -84,14 +80,10 @@ pub async fn run(
     let (out, outbound) = mpsc::channel(OUTBOUND_CAPACITY);
     let mut stream = SuperStream { shared, to, is_welcomed: false, out };
     stream.send(FromFollower::Hello(hello(shared, port)));
-    let mut client =
-        NodeClient::new(channel).max_decoding_message_size(MESSAGE_BYTES).max_encoding_message_size(MESSAGE_BYTES);
     let opening = async {
-        let answer = client.attach(ReceiverStream::new(outbound)).await?;
-        shared.settings.known.time().update_from(answer.metadata());
-        let mut inbound = answer.into_inner();
+        let mut inbound = Transport::open(connection, outbound, shared.settings.known.time()).await?;
         let first = inbound.message().await?;
-        Ok::<_, tonic::Status>((inbound, first))
+        Ok((inbound, first))
     };
     let has_others = shared.update_selector(|selector| selector.has_others());
     let within = if has_others { shared.dial_timeout().max(MIN_WELCOME_TIMEOUT) } else { WELCOME_TIMEOUT };
@@ -102,7 +94,7 @@ pub async fn run(
     let (mut inbound, first) = match opened {
         Ok(Ok((inbound, Some(first)))) => (inbound, first),
         Ok(Ok((_, None))) => return lost("the super closed the stream without an answer".into()),
-        Ok(Err(status)) => return lost(status_text(&status)),
+        Ok(Err(why)) => return lost(why),
         Err(_) => return lost(format!("no answer to the hello within {} ms", within.as_millis())),
     };
     match convert::read_super_message(first, shared.settings.key.id()) {
@@ -195,7 +187,7 @@ impl SuperStream<'_> {
         Ok(())
     }
 
-    async fn serve(mut self, inbound: &mut Streaming<pb::ToFollower>) -> StreamEnd {
+    async fn serve(mut self, inbound: &mut Transport) -> StreamEnd {
         let lost = |why: String| StreamEnd::Lost { why, welcomed: true };
         let (mut last_message, mut checked_at) = (Instant::now(), None::<Instant>);
         let (mut last_ping, mut max_unpinged_rounds) = (Instant::now(), UNPINGED_ROUNDS_AT_START);
@@ -237,7 +229,7 @@ impl SuperStream<'_> {
             let message = match next {
                 Ok(Some(message)) => message,
                 Ok(None) => return lost("the super closed it".into()),
-                Err(status) => return lost(status_text(&status)),
+                Err(why) => return lost(why),
             };
             match convert::read_super_message(message, self.shared.settings.key.id()) {
                 Ok(ToFollower::Ping(ping)) => {
@@ -324,7 +316,7 @@ impl SuperStream<'_> {
     }
 
     /// Says goodbye and waits until the super has read it.
-    async fn leave(self, inbound: &mut Streaming<pb::ToFollower>) -> StreamEnd {
+    async fn leave(self, inbound: &mut Transport) -> StreamEnd {
         self.send(FromFollower::Goodbye);
         drop(self.out);
         let read = async { while let Ok(Some(_)) = inbound.message().await {} };
@@ -335,13 +327,4 @@ impl SuperStream<'_> {
         }
         StreamEnd::Stopped
     }
-}
-
-/// The reason why a stream broke: the super's own message, unless the connection failed.
-fn status_text(status: &tonic::Status) -> String {
-    if let Some(cause) = std::error::Error::source(status) {
-        tracing::debug!(%status, cause, "the connection broke");
-        return "the connection broke: the super or the network failed".into();
-    }
-    if status.message().is_empty() { status.code().description().to_owned() } else { status.message().to_owned() }
 }

@@ -15,7 +15,7 @@ use wire::message::{
 use wire::version;
 
 use super::*;
-use crate::grpc::testing::{StubSuper, in_time, ping, welcome};
+use crate::grpc::testing::{CLUSTER_TIME_MS, StubSuper, in_time, ping, welcome};
 use crate::listen::Limits;
 use crate::mailbox::FollowerEvent;
 
@@ -82,8 +82,18 @@ async fn start_stub() -> StubSuper {
 
 #[tokio::test]
 async fn a_follower_attaches_answers_and_says_goodbye() {
-    let mut stub = start_stub().await;
-    let mut follower = start(settings(2, stub.peer(Some(stub.key.id()))));
+    attach_answer_and_say_goodbye(start_stub().await).await;
+}
+
+#[tokio::test]
+async fn a_follower_uses_grpc_with_an_earlier_release() {
+    attach_answer_and_say_goodbye(StubSuper::with_grpc_only().await).await;
+}
+
+async fn attach_answer_and_say_goodbye(mut stub: StubSuper) {
+    let settings = settings(2, stub.peer(Some(stub.key.id())));
+    let time = settings.known.time().clone();
+    let mut follower = start(settings);
     let attach = stub.hello().await;
     let hello = attach.hello;
     assert_eq!(
@@ -102,6 +112,7 @@ async fn a_follower_attaches_answers_and_says_goodbye() {
     let view = follower.wait_for_view(|view| view.status.is_some()).await;
     assert!(view.is_attached() && view.cluster == Some(welcome().cluster) && view.refused.is_none());
     assert_eq!(view.status.unwrap().status.node, follower.id);
+    assert!(time.now_ms() >= CLUSTER_TIME_MS);
 
     follower.stop.cancel();
     assert_eq!(stub.message().await, FromFollower::Goodbye);
