@@ -78,6 +78,8 @@ struct Measurement {
     cpu_seconds: Vec<f64>,
     /// Peak memory of each super.
     peak_mib: Vec<f64>,
+    /// Bytes that the first super wrote to its disk, with its log.
+    disk_bytes: u64,
     /// How often a follower lost all its streams.
     lost: u64,
     rounds: Vec<Round>,
@@ -127,7 +129,7 @@ fn measure(options: &Options, group: &[SuperProcess], follower_processes: Vec<Fo
     };
     // While the followers connect, the machine is busy with handshakes and may miss answers. Members that were excluded
     // for that reason are reported separately. The measurement of processor time, pongs and rounds starts here.
-    let queue = first.queue()?;
+    let (queue, disk_before) = (first.queue()?, first.disk_bytes()?);
     let (settled, cpu_before, pongs_before, since) = (first.settled()?, cpu()?, pongs()?, Instant::now());
     follower_processes.iter().try_for_each(FollowerProcess::reset_count)?;
     let mut trips = Vec::new();
@@ -139,6 +141,7 @@ fn measure(options: &Options, group: &[SuperProcess], follower_processes: Vec<Fo
     }
     let seconds = since.elapsed().as_secs_f64();
     let cpu_seconds = cpu()?.iter().zip(&cpu_before).map(|(after, before)| after - before).collect();
+    let disk_bytes = first.disk_bytes()? - disk_before;
     let rounds = first.rounds(settled, first.settled()?)?;
     let counted = pongs()?.into_iter().map(|(outcome, now)| {
         let before = pongs_before.get(&outcome).copied().unwrap_or(0);
@@ -149,7 +152,7 @@ fn measure(options: &Options, group: &[SuperProcess], follower_processes: Vec<Fo
     let lost = follower_processes.into_iter().map(FollowerProcess::finish).sum::<Result<u64>>()?;
     trips.sort_unstable_by(f64::total_cmp);
     let round_trip_p99 = trips.get((trips.len() * 99).div_ceil(100).saturating_sub(1)).copied().unwrap_or(0.0);
-    Ok(Measurement { queue, seconds, cpu_seconds, peak_mib, lost, rounds, pongs, round_trip_p99 })
+    Ok(Measurement { queue, seconds, cpu_seconds, peak_mib, disk_bytes, lost, rounds, pongs, round_trip_p99 })
 }
 
 /// A process of this program that runs followers. It gets commands on standard input and prints its result to standard
@@ -315,6 +318,7 @@ fn print(options: &Options, measured: &Measurement) -> bool {
     for (at, (cpu, mib)) in measured.cpu_seconds.iter().zip(&measured.peak_mib).enumerate() {
         println!("  super-{}: {:.3} cores, {mib:.0} MiB at most", at + 1, cpu / measured.seconds);
     }
+    println!("  super-1 wrote {} bytes per member and round, with its log", measured.disk_bytes / expected.max(1));
     let cores = measured.cpu_seconds.iter().copied().fold(0.0, f64::max) / measured.seconds;
     let peak = measured.peak_mib.iter().copied().fold(0.0, f64::max);
     println!("\ntargets");

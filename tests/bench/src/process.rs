@@ -177,6 +177,11 @@ impl SuperProcess {
         cpu_seconds(&Path::new("/proc").join(self.child.id().to_string()))
     }
 
+    /// Bytes that the process has sent to the disk.
+    pub(crate) fn disk_bytes(&self) -> Result<u64> {
+        io_counter(&self.child.id().to_string(), "write_bytes")
+    }
+
     /// Peak memory in MiB.
     pub(crate) fn peak_mib(&self) -> Result<f64> {
         peak_mib(self.child.id())
@@ -253,6 +258,14 @@ impl Drop for SuperProcess {
 /// A free local address.
 pub(crate) fn free_address() -> Result<SocketAddr> {
     Ok(TcpListener::bind("127.0.0.1:0")?.local_addr()?)
+}
+
+/// A counter in the file `io` of the process with this name in `/proc`.
+pub(crate) fn io_counter(process: &str, name: &str) -> Result<u64> {
+    let path = format!("/proc/{process}/io");
+    let io = std::fs::read_to_string(&path).with_context(|| format!("reading {path}"))?;
+    let value = io.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(": "));
+    Ok(value.with_context(|| format!("no `{name}` in {path}"))?.parse()?)
 }
 
 /// The most memory that a process has used.

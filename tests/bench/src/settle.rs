@@ -22,6 +22,11 @@ const WARM_UP: u32 = 5;
 /// Number of consecutive calls to measure warm caches.
 const WARM_CALLS: u32 = 200;
 
+/// Length of a round, ms.
+const ROUND_MS: u64 = 10_000;
+/// Number of rounds that a checkpoint of a super covers.
+const CHECKPOINT_ROUNDS: u64 = (raft::CHECKPOINT_DELAY.as_millis() as u64).div_ceil(ROUND_MS);
+
 /// Options of the benchmark.
 #[derive(Debug, Args)]
 pub(crate) struct Options {
@@ -54,6 +59,8 @@ struct Times {
     differences: u32,
     /// Bytes that all settlements wrote.
     written: u64,
+    /// Bytes per round if rounds share a checkpoint.
+    written_with_checkpoints: u64,
     /// Number of additional calls, and their medians in WebAssembly and natively.
     warm_calls: u32,
     warm: (Duration, Duration),
@@ -80,12 +87,30 @@ pub(crate) fn run(options: &Options) -> Result<bool> {
     let mut warm = Times { warm_calls: WARM_CALLS, ..Times::default() };
     round(&mut cluster, &policies.reward, &policies.ban, &mut raw_file, &mut warm)?;
     times.warm = warm.warm;
+    let history = cluster.store.history_bytes()?.saturating_sub(history);
+    times.written_with_checkpoints = written_with_checkpoints(&mut cluster, &policies, options.rounds)?;
     ensure!(
         cluster.state.queue.len() == options.members as usize,
         "some members left the queue, so the figures are invalid"
     );
     ensure!(times.differences == 0, "{} results differ from those of the native builds", times.differences);
-    print(options, &times, &path, cluster.store.history_bytes()?.saturating_sub(history))
+    print(options, &times, &path, history)
+}
+
+/// Settles rounds, and stores them only as often as a super does. Returns the bytes written per round.
+fn written_with_checkpoints(cluster: &mut BenchCluster, policies: &DefaultPolicies, rounds: u32) -> Result<u64> {
+    let (before, rounds) = (bytes_written()?, u64::from(rounds.max(1)).next_multiple_of(CHECKPOINT_ROUNDS));
+    for round in 1..=rounds {
+        let (report, partials) = cluster.observe()?;
+        cluster.now_ms += ROUND_MS;
+        let inputs = DecisionInputs::gather(&cluster.state, report, partials, cluster.now_ms);
+        let (settle, _) = inputs.run(Some(&policies.ban.policy), Some(&policies.reward.policy), policy::engine_name());
+        cluster.apply(Command::Settle(Box::new(settle)))?;
+        if round % CHECKPOINT_ROUNDS == 0 {
+            cluster.commit()?;
+        }
+    }
+    Ok((bytes_written()? - before) / rounds)
 }
 
 /// Observes, decides, applies and commits one round.
@@ -97,7 +122,7 @@ fn round(
     times: &mut Times,
 ) -> Result<()> {
     let (report, partials) = cluster.observe()?;
-    cluster.now_ms += 10_000;
+    cluster.now_ms += ROUND_MS;
     let inputs = times.gather.time(|| DecisionInputs::gather(&cluster.state, report, partials, cluster.now_ms));
     let (ban, reward) =
         (ComparedPolicy::new(&ban.policy, times.warm_calls), ComparedPolicy::new(&reward.policy, times.warm_calls));
@@ -132,9 +157,7 @@ fn round(
 
 /// Bytes that this process has written.
 fn bytes_written() -> Result<u64> {
-    let io = std::fs::read_to_string("/proc/self/io").context("reading /proc/self/io")?;
-    let line = io.lines().find_map(|line| line.strip_prefix("wchar: ")).context("no `wchar` in /proc/self/io")?;
-    Ok(line.trim().parse()?)
+    crate::process::io_counter("self", "wchar")
 }
 
 fn print(options: &Options, times: &Times, path: &Path, history: u64) -> Result<bool> {
@@ -155,7 +178,11 @@ fn print(options: &Options, times: &Times, path: &Path, history: u64) -> Result<
     times.commit.print("  commit, durable");
     times.raw_append.print("plain append and fdatasync of the same bytes");
     println!(
-        "\n  written per round: {} kB; of it history: {} kB",
+        "\n  written per round: {} kB with a checkpoint every {CHECKPOINT_ROUNDS} rounds, as on a super",
+        times.written_with_checkpoints / 1_000
+    );
+    println!(
+        "  with one in every round: {} kB; of it history: {} kB",
         times.written / rounds / 1_000,
         history / rounds / 1_000
     );
@@ -174,7 +201,7 @@ fn print(options: &Options, times: &Times, path: &Path, history: u64) -> Result<
         print_target("settlement with its commit, median", times.settle.ms(50), 10.0, "ms"),
         print_target(
             "state and history written per member",
-            (times.written / rounds) as f64 / f64::from(options.members),
+            times.written_with_checkpoints as f64 / f64::from(options.members),
             20.0,
             "B",
         ),
