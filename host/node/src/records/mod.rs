@@ -17,7 +17,6 @@ pub mod ordering;
 pub mod record_server;
 pub mod recovery;
 pub mod retention;
-mod seal_wait;
 pub mod signer;
 pub mod submit;
 pub mod super_streams;

@@ -14,13 +14,13 @@ use kernel::outcome::Reply;
 use kernel::records::order::{Order, OrderResult, SubmittedRecord};
 use kernel::records::record::Forward;
 use tokio::sync::{Semaphore, mpsc, oneshot};
+use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use wire::records::{ForwardedRecords, ForwardedRecordsAnswer};
 use wire::rejection::{RecordRejection, RejectionCode};
 
 use super::batching::{BatchLimits, Batcher};
 use super::header;
-use super::seal_wait::SealWait;
 use crate::group::{Group, GroupError};
 use crate::problem::Problem;
 
@@ -29,6 +29,9 @@ const QUEUE_CAPACITY: usize = 256;
 /// Maximum number of batches that one super has in flight. Records that arrive meanwhile fill the next batch, because a
 /// full batch costs hardly more than a small one.
 const IN_FLIGHT: usize = 2;
+/// A batch is in flight until it is sealed, but at most for this time after it was ordered. Missing validators
+/// therefore do not stop the ordering.
+const MAX_SEAL_WAIT: Duration = Duration::from_millis(50);
 /// Maximum number of threads that check signatures.
 const MAX_CHECKS: usize = 2;
 
@@ -151,7 +154,6 @@ impl RecordOrderer {
 /// Groups the parts into batches and orders them.
 async fn order_all(group: Group, parts: mpsc::Receiver<BatchPart>, stop: CancellationToken) {
     let mut batcher = Batcher::new(parts, IN_FLIGHT, |part| (part.records.len(), part.bytes));
-    let seal_wait = Arc::new(SealWait::default());
     let limits = || {
         group.read(|state| {
             let settings = &state.meta.settings;
@@ -163,11 +165,12 @@ async fn order_all(group: Group, parts: mpsc::Receiver<BatchPart>, stop: Cancell
         })
     };
     while let Some(Some((parts, permit))) = stop.run_until_cancelled(batcher.next(limits)).await {
-        let (group, seal_wait) = (group.clone(), Arc::clone(&seal_wait));
+        let group = group.clone();
         tokio::spawn(async move {
             if let Some(batch) = order_batch(&group, parts).await {
-                seal_wait.hold(permit, wait_until_sealed(&group, batch)).await;
+                let _is_sealed = timeout(MAX_SEAL_WAIT, wait_until_sealed(&group, batch)).await;
             }
+            drop(permit);
         });
     }
 }
