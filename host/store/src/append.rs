@@ -6,12 +6,19 @@ use redb::{CursorError, Key, Table};
 
 use crate::error::{StoreError, disk_error};
 
+/// Fewer rows are inserted one by one. A cursor always rewrites the table's last page, even if that has only one large
+/// row, such as a settlement.
+const MIN_CURSOR_ROWS: usize = 16;
+
 /// Stores rows with the same result as an `insert` of each. Rows with ascending keys after the table's last one are
 /// packed into pages together, without a search and a copy of the last page for each.
 pub(crate) fn append<'k, K: Key + 'static>(
     table: &mut Table<'_, K, &'static [u8]>,
-    rows: impl IntoIterator<Item = Result<(K::SelfType<'k>, Vec<u8>), StoreError>>,
+    rows: impl ExactSizeIterator<Item = Result<(K::SelfType<'k>, Vec<u8>), StoreError>>,
 ) -> Result<(), StoreError> {
+    if rows.len() < MIN_CURSOR_ROWS {
+        return insert_each(table, rows);
+    }
     let mut end = table.upper_bound_mut(Bound::<K::SelfType<'k>>::Unbounded).map_err(disk_error)?;
     let mut unordered = Vec::new();
     for row in rows {
@@ -23,7 +30,15 @@ pub(crate) fn append<'k, K: Key + 'static>(
         }
     }
     end.close().map_err(disk_error)?;
-    for (key, value) in unordered {
+    insert_each(table, unordered.into_iter().map(Ok))
+}
+
+fn insert_each<'k, K: Key + 'static>(
+    table: &mut Table<'_, K, &'static [u8]>,
+    rows: impl Iterator<Item = Result<(K::SelfType<'k>, Vec<u8>), StoreError>>,
+) -> Result<(), StoreError> {
+    for row in rows {
+        let (key, value) = row?;
         table.insert(key, value.as_slice()).map_err(disk_error)?;
     }
     Ok(())
