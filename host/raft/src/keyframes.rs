@@ -2,7 +2,7 @@
 //! cannot be stored, later rounds are replayed from the keyframe before it. A failing disk is detected when the next
 //! commands are applied.
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use kernel::id::RoundId;
@@ -16,13 +16,13 @@ use crate::log::LogView;
 pub(crate) struct KeyframeWriter {
     /// The last settled round when a keyframe was last requested.
     last_keyframe: Mutex<RoundId>,
-    /// Whether a keyframe is being stored.
-    busy: Arc<AtomicBool>,
+    /// Number of requests that no stored keyframe has followed yet. A writer runs while there are any.
+    requests: Arc<AtomicUsize>,
 }
 
 impl KeyframeWriter {
     pub(crate) fn new(settled: RoundId) -> Self {
-        Self { last_keyframe: Mutex::new(settled), busy: Arc::default() }
+        Self { last_keyframe: Mutex::new(settled), requests: Arc::default() }
     }
 
     /// Stores a keyframe if one is due. The log stays open until the keyframe is stored: when the end of the log is
@@ -30,21 +30,21 @@ impl KeyframeWriter {
     pub(crate) fn store_if_due(&self, settled: RoundId, store: &Arc<Store>, log: &LogView, blocking: BlockingMode) {
         {
             let mut last_keyframe = self.last_keyframe.lock().unwrap_or_else(PoisonError::into_inner);
-            if !store::keyframe_is_due(settled, *last_keyframe) || self.busy.swap(true, Ordering::AcqRel) {
+            if !store::keyframe_is_due(settled, *last_keyframe) {
                 return;
             }
             *last_keyframe = settled;
         }
-        let (store, busy, open) = (Arc::clone(store), Arc::clone(&self.busy), log.keep_open());
+        if self.requests.fetch_add(1, Ordering::AcqRel) > 0 {
+            return;
+        }
+        let (store, requests, open) = (Arc::clone(store), Arc::clone(&self.requests), log.keep_open());
         let write = move || {
-            match store.store_keyframe() {
-                Ok(index) => {
-                    tracing::debug!(round = settled.0, index = index.map(|index| index.0), "stored a keyframe")
-                }
-                Err(error) => tracing::warn!(%error, round = settled.0, "storing a keyframe of the state failed"),
-            }
+            serve(&requests, || match store.store_keyframe() {
+                Ok(index) => tracing::debug!(index = index.map(|index| index.0), "stored a keyframe"),
+                Err(error) => tracing::warn!(%error, "storing a keyframe of the state failed"),
+            });
             drop(store);
-            busy.store(false, Ordering::Release);
             drop(open);
         };
         match blocking {
@@ -52,9 +52,36 @@ impl KeyframeWriter {
             BlockingMode::OnThreads => {
                 if let Err(error) = std::thread::Builder::new().name("keyframe".into()).spawn(write) {
                     tracing::warn!(%error, "cannot start a thread for a keyframe");
-                    self.busy.store(false, Ordering::Release);
+                    self.requests.store(0, Ordering::Release);
                 }
             }
+        }
+    }
+}
+
+/// Calls `write` until a call has started after the last request. A replica that catches up can pass the next interval
+/// during a write, and no later entry may come to start another writer.
+fn serve(requests: &AtomicUsize, mut write: impl FnMut()) {
+    let mut waiting = requests.load(Ordering::Acquire);
+    while waiting > 0 {
+        write();
+        waiting = requests.fetch_sub(waiting, Ordering::AcqRel) - waiting;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn requests_during_a_write_share_one_more_write() {
+        for (during_first_write, expected_writes) in [(0, 1), (1, 2), (3, 2)] {
+            let (requests, mut writes) = (AtomicUsize::new(1), 0);
+            serve(&requests, || {
+                writes += 1;
+                requests.fetch_add(if writes == 1 { during_first_write } else { 0 }, Ordering::AcqRel);
+            });
+            assert_eq!((writes, requests.into_inner()), (expected_writes, 0));
         }
     }
 }
