@@ -3,42 +3,32 @@
 //!
 //! These steps are the same for all sources: the API, the config file at a start or SIGHUP, and the demo's `swap`. If a
 //! policy fails admission, the active policy stays and the caller gets the findings.
-//!
-//! Compiled policies are cached by digest as long as the `State` contains them. The log only shows that a super has
-//! acknowledged a policy at some time; this cache shows whether the policy can run now. A failed compilation is retried
-//! after increasing waits. Until it succeeds, the slot may be neutral in the rounds that this super leads.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
-use kernel::command::{AuthMethod, Chunk, Command, Operate, Operation, Ready, Stage, Unready};
+use kernel::command::{AuthMethod, Chunk, Command, Operate, Operation, Ready, Stage};
 use kernel::decide::{LimitSettings, Slot};
 use kernel::id::{Digest, NodeId, RoundId, Seat};
 use kernel::limits::{CHUNK_BYTES, COMPONENT_BYTES};
-use kernel::outcome::{ClusterEvent, Rejection, Removed, Reply};
-use policy::{Admitted, Engine, Findings, PreparedPolicy, admit, prepare};
-use tokio::sync::broadcast::error::RecvError;
-use tokio_util::sync::CancellationToken;
+use kernel::outcome::{Rejection, Removed, Reply};
+use policy::{Admitted, Engine, Findings, PreparedPolicy, admit};
 
 use crate::builtin;
 use crate::config::{Component, PolicySource};
 use crate::group::{Group, GroupError};
 use crate::problem::Problem;
-use crate::retry::doubled;
 use crate::text::pluralize;
 
+mod compiling;
 mod config_file;
-#[cfg(test)]
-mod tests;
 
-/// Wait before the first retry of a failed compilation. It doubles with each retry.
-const FIRST_WAIT: Duration = Duration::from_secs(1);
-/// Longest wait between two retries.
-const LONGEST_WAIT: Duration = Duration::from_secs(300);
 /// How long a swap waits until enough supers and validators have compiled its policy.
 const READY_TIMEOUT: Duration = Duration::from_secs(60);
+/// How often it checks that.
+const READY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Compiles the cluster's policies on one super, and proposes new policies to the group. Clones share the compiled
 /// policies.
@@ -247,7 +237,9 @@ impl PolicyManager {
                 Err(PolicyError::Rejected {
                     reject: Rejection::NotReady { .. } | Rejection::ValidatorsNotReady { .. },
                     ..
-                }) if by != AuthMethod::File && began.elapsed() < READY_TIMEOUT => tokio::time::sleep(FIRST_WAIT).await,
+                }) if by != AuthMethod::File && began.elapsed() < READY_TIMEOUT => {
+                    tokio::time::sleep(READY_INTERVAL).await
+                }
                 reply => break reply?,
             }
         };
@@ -359,17 +351,6 @@ impl PolicyManager {
         Ok(())
     }
 
-    /// Reports to the group that a policy cannot run on this super, unless the state already contains this report.
-    async fn report_unready(&self, policy: Digest, why: &str) -> Result<(), PolicyError> {
-        let Some(seat) = self.seat() else { return Ok(()) };
-        let unready = Unready { seat, policy, reason: why.to_string() };
-        let is_known = self.inner.group.read(|state| state.is_known_report(&unready));
-        if !is_known {
-            self.propose("reporting that a policy cannot run here", Command::Unready(unready)).await?;
-        }
-        Ok(())
-    }
-
     /// Reports to the group that a policy can run on this super, unless the state already contains this
     /// acknowledgement.
     async fn acknowledge(&self, policy: Digest) -> Result<(), PolicyError> {
@@ -425,170 +406,6 @@ impl PolicyManager {
             }
         }
     }
-
-    /// Compiles the policies of the state that are not compiled on this super. Removes compiled policies that the state
-    /// no longer contains. `known` contains the state's policies at the last call; this function updates it.
-    ///
-    /// # Errors
-    /// [`PolicyError`] when the node stops.
-    pub async fn compile_missing(&self, known: &mut BTreeSet<Digest>) -> Result<(), PolicyError> {
-        let (now, seat) = (Instant::now(), self.seat());
-        let needs_no_work = |preparation: &Preparation| match preparation {
-            Preparation::Ready(_) => true,
-            Preparation::Failed { retry_at, .. } => *retry_at > now,
-        };
-        let up_to_date: BTreeSet<Digest> = self.read_prepared(|all| {
-            all.iter().filter(|(_, preparation)| needs_no_work(preparation)).map(|(digest, _)| *digest).collect()
-        });
-        let (all, missing, limits) = self.inner.group.read(|state| {
-            let all: BTreeSet<Digest> = state.policies.keys().copied().collect();
-            let mut missing: Vec<_> = state
-                .policies
-                .iter()
-                .filter(|(digest, _)| !up_to_date.contains(digest))
-                .filter_map(|(digest, row)| {
-                    let bytes = state.components.get(&row.component)?;
-                    let was_admitted = seat.is_some_and(|seat| row.ready_seats.contains(&seat));
-                    Some((*digest, row.slot, Arc::clone(bytes), row.config.clone(), was_admitted))
-                })
-                .collect();
-            // Compile active policies first, then scheduled ones, then candidates. A leader whose active policies are
-            // not compiled delays its rounds.
-            missing.sort_by_key(|(digest, slot, ..)| {
-                let row = &state.slot(*slot).row;
-                (row.active != Some(*digest), row.scheduled.is_none_or(|next| next.policy != Some(*digest)))
-            });
-            (all, missing, state.meta.settings.policy_limits())
-        });
-        for removed in known.difference(&all) {
-            self.update_prepared(|prepared| prepared.remove(removed));
-        }
-        *known = all;
-        // Remove failed policies that are not compiled again, because the state no longer contains them. Otherwise
-        // their retry would stay due forever.
-        let to_compile: BTreeSet<Digest> = missing.iter().map(|(digest, ..)| *digest).collect();
-        self.update_prepared(|prepared| {
-            prepared.retain(|digest, preparation| needs_no_work(preparation) || to_compile.contains(digest))
-        });
-        for (digest, slot, bytes, config, was_admitted) in missing {
-            match self.compile(slot, bytes, config, limits, was_admitted).await {
-                Ok(policy) => {
-                    self.update_prepared(|all| all.insert(digest, Preparation::Ready(policy)));
-                    tracing::debug!(slot = slot.name(), policy = %digest, "policy compiled");
-                    ignore_retryable(self.acknowledge(digest).await)?;
-                }
-                Err(why) => {
-                    let wait = self.update_prepared(|all| record_failure(all, digest));
-                    tracing::error!(
-                        slot = slot.name(), policy = %digest, why, again_ms = wait.as_millis() as u64,
-                        "a policy of the cluster cannot run on this super; retrying later, or at once on SIGHUP"
-                    );
-                    // If there is no leader, the failure is reported after the next attempt.
-                    ignore_retryable(self.report_unready(digest, &why).await)?;
-                }
-            }
-        }
-        // Repeat acknowledgements that the group did not accept earlier.
-        for policy in self.unacknowledged() {
-            ignore_retryable(self.acknowledge(policy).await)?;
-        }
-        Ok(())
-    }
-
-    /// Policies that can run on this super, although it has not acknowledged them to the group yet.
-    fn unacknowledged(&self) -> Vec<Digest> {
-        let Some(seat) = self.seat() else { return Vec::new() };
-        self.inner.group.read(|state| {
-            let unacknowledged = state.policies.iter().filter(|(_, row)| !row.ready_seats.contains(&seat));
-            unacknowledged.map(|(digest, _)| *digest).filter(|digest| self.prepared(digest).is_some()).collect()
-        })
-    }
-
-    /// Compiles a policy. If this super admitted it before, admission is skipped: a limit that was lowered since then
-    /// must not stop an active policy. The error is a message for users.
-    async fn compile(
-        &self,
-        slot: Slot,
-        bytes: Arc<[u8]>,
-        config: String,
-        limits: LimitSettings,
-        was_admitted: bool,
-    ) -> Result<PreparedPolicy, String> {
-        let engine = self.inner.engine.clone();
-        let run = move || match was_admitted {
-            true => prepare(&engine, slot, &bytes, &config, &limits),
-            false => admit(&engine, slot, &bytes, &config, &limits).map(|admitted| admitted.policy),
-        };
-        match tokio::task::spawn_blocking(run).await {
-            Ok(prepared) => prepared.map_err(|findings| lines(&findings).join("; ")),
-            Err(_) => Err(PolicyError::Compiler.to_string()),
-        }
-    }
-
-    /// Retries all failed compilations at once.
-    ///
-    /// # Errors
-    /// [`PolicyError`] when the node stops.
-    pub async fn retry_failed(&self) -> Result<(), PolicyError> {
-        self.update_prepared(|all| all.retain(|_, preparation| matches!(preparation, Preparation::Ready(_))));
-        self.compile_missing(&mut BTreeSet::new()).await
-    }
-
-    /// When the next retry of a compilation or an acknowledgement is due; `None` = nothing must be retried.
-    fn next_retry(&self) -> Option<Instant> {
-        let unacknowledged = (!self.unacknowledged().is_empty()).then(|| Instant::now() + FIRST_WAIT);
-        let failed = self.read_prepared(|all| {
-            let failed = all.values().filter_map(|preparation| match preparation {
-                Preparation::Ready(_) => None,
-                Preparation::Failed { retry_at, .. } => Some(*retry_at),
-            });
-            failed.min()
-        });
-        failed.into_iter().chain(unacknowledged).min()
-    }
-
-    /// Keeps the compiled policies up to date with the state until the node drains.
-    ///
-    /// # Errors
-    /// [`PolicyError`] when the group has ended.
-    pub async fn run(self, draining: CancellationToken) -> Result<(), PolicyError> {
-        let mut cluster_events = self.inner.group.events();
-        let mut applied = self.inner.group.applied();
-        let mut known = BTreeSet::new();
-        loop {
-            self.compile_missing(&mut known).await?;
-            loop {
-                let next_retry = self.next_retry();
-                let retry_due = async {
-                    match next_retry {
-                        Some(at) => tokio::time::sleep_until(at.into()).await,
-                        None => std::future::pending().await,
-                    }
-                };
-                let event = tokio::select! {
-                    () = draining.cancelled() => return Ok(()),
-                    () = retry_due => break,
-                    changed = applied.changed() => {
-                        // A starting super receives the state as a snapshot, for which there are no events.
-                        if changed.is_err() {
-                            return Ok(());
-                        }
-                        if self.inner.group.read(|state| state.policies.keys().ne(&known)) {
-                            break;
-                        }
-                        continue;
-                    }
-                    event = cluster_events.recv() => event,
-                };
-                match event {
-                    Ok(event) if matches!(*event, ClusterEvent::Policy { .. } | ClusterEvent::Changed(_)) => break,
-                    Ok(_) => {}
-                    Err(RecvError::Lagged(_)) => break,
-                    Err(RecvError::Closed) => return Ok(()),
-                }
-            }
-        }
-    }
 }
 
 /// Ignores errors after which the caller retries, for example because the group has no leader. Only the end of the
@@ -602,19 +419,6 @@ fn ignore_retryable(result: Result<(), PolicyError>) -> Result<(), PolicyError> 
         }
         Ok(()) => Ok(()),
     }
-}
-
-/// Records a failed compilation, and returns the wait until the next retry.
-fn record_failure(all: &mut BTreeMap<Digest, Preparation>, policy: Digest) -> Duration {
-    let before = match all.get(&policy) {
-        // The policy was staged on this super meanwhile, and is therefore already compiled.
-        Some(Preparation::Ready(_)) => return Duration::ZERO,
-        Some(Preparation::Failed { tries, .. }) => *tries,
-        None => 0,
-    };
-    let wait = doubled(FIRST_WAIT, before, LONGEST_WAIT);
-    all.insert(policy, Preparation::Failed { tries: before.saturating_add(1), retry_at: Instant::now() + wait });
-    wait
 }
 
 /// Describes what happens to members' memory and strikes when the policy changes.

@@ -1,13 +1,16 @@
 //! Tests how a super compiles the policies of the state, and how it retries failures.
 
+use std::path::Path;
+
 use kernel::command::{CreateCluster, Super};
 use kernel::id::{ClusterId, Genesis};
 use kernel::settings::Settings;
+use policy::Engine;
 use tokio::time::timeout;
 
 use super::*;
 use crate::config::Config;
-use crate::group::{self, Disks};
+use crate::group::{self, Disks, Group};
 use crate::keys::NodeKey;
 use crate::tasks::Tasks;
 
