@@ -188,11 +188,24 @@ fn not_a_member(caller: Caller) -> Status {
     Status::permission_denied(format!("{} is not a replica of this group", caller.0))
 }
 
-#[tonic::async_trait]
-impl pb::raft_server::Raft for RaftService {
-    type AppendStream = AppendAnswers;
+wire::service! {
+    impl pb::raft_server::Raft => RaftService {
+        type AppendStream = AppendAnswers;
+        fn append(Streaming<pb::Append>) -> AppendAnswers;
+        fn vote(pb::VoteRequest) -> pb::VoteAnswer;
+        fn pre_vote(pb::VoteRequest) -> pb::VoteAnswer;
+        fn hand_over(pb::HandOverRequest) -> pb::HandOverAnswer;
+        fn snapshot(Streaming<pb::SnapshotPart>) -> pb::SnapshotAnswer;
+        fn forward(pb::ForwardRequest) -> pb::ForwardAnswer;
+        fn read_index(pb::ReadIndexRequest) -> pb::ReadIndexAnswer;
+        fn change(pb::ChangeRequest) -> pb::ChangeAnswer;
+        fn removed(pb::RemovedRequest) -> pb::RemovedAnswer;
+        fn invite(pb::InviteRequest) -> pb::InviteAnswer;
+    }
+}
 
-    async fn append(&self, request: Request<Streaming<pb::Append>>) -> Result<Response<Self::AppendStream>, Status> {
+impl RaftService {
+    async fn append(&self, request: Request<Streaming<pb::Append>>) -> Result<Response<AppendAnswers>, Status> {
         let caller = caller(&request)?;
         let (service, inbound) = (self.clone(), request.into_inner());
         // The call itself is answered at once; its first append may come later.

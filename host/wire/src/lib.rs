@@ -30,6 +30,7 @@ pub mod raft;
 pub mod records;
 pub mod rejection;
 pub mod rounds;
+pub mod service;
 pub mod setup;
 pub mod statements;
 pub mod version;

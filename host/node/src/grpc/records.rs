@@ -68,11 +68,17 @@ fn caller<T>(request: &Request<T>) -> Result<NodeId, Status> {
 
 type ResponseStream<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 
-#[tonic::async_trait]
-impl Service for RecordsService {
-    type ForwardStream = ResponseStream<pb::OrderedRecords>;
-    type SignStream = ResponseStream<pb::ToValidator>;
+wire::service! {
+    impl Service => RecordsService {
+        type ForwardStream = ResponseStream<pb::OrderedRecords>;
+        type SignStream = ResponseStream<pb::ToValidator>;
+        fn directory(pb::DirectoryRequest) -> pb::DirectoryAnswer;
+        fn forward(Streaming<pb::ForwardRecords>) -> ResponseStream<pb::OrderedRecords>;
+        fn sign(Streaming<pb::FromValidator>) -> ResponseStream<pb::ToValidator>;
+    }
+}
 
+impl RecordsService {
     async fn directory(&self, request: Request<pb::DirectoryRequest>) -> Result<Response<pb::DirectoryAnswer>, Status> {
         let node = caller(&request)?;
         let now_ms = self.group.now_ms();
@@ -94,7 +100,7 @@ impl Service for RecordsService {
     async fn forward(
         &self,
         request: Request<Streaming<pb::ForwardRecords>>,
-    ) -> Result<Response<Self::ForwardStream>, Status> {
+    ) -> Result<Response<ResponseStream<pb::OrderedRecords>>, Status> {
         let node = caller(&request)?;
         let mut inbound = request.into_inner();
         // Calls are processed concurrently, and their answers are sent in the order of the calls.
@@ -129,7 +135,10 @@ impl Service for RecordsService {
         Ok(Response::new(Box::pin(stream)))
     }
 
-    async fn sign(&self, request: Request<Streaming<pb::FromValidator>>) -> Result<Response<Self::SignStream>, Status> {
+    async fn sign(
+        &self,
+        request: Request<Streaming<pb::FromValidator>>,
+    ) -> Result<Response<ResponseStream<pb::ToValidator>>, Status> {
         let node = caller(&request)?;
         let mut inbound = request.into_inner();
         let (out, outbound) = mpsc::channel(OUTBOUND_CAPACITY);

@@ -39,8 +39,14 @@ fn caller<T>(request: &Request<T>) -> Result<NodeId, Status> {
     caller.map(|caller| caller.0).ok_or_else(|| Status::internal("the caller's key is unknown"))
 }
 
-#[tonic::async_trait]
-impl Super for RoundsService {
+wire::service! {
+    impl Super => RoundsService {
+        fn open(pb::OpenRequest) -> pb::OpenAnswer;
+        fn report(pb::ReportRequest) -> pb::ReportAnswer;
+    }
+}
+
+impl RoundsService {
     async fn open(&self, request: Request<pb::OpenRequest>) -> Result<Response<pb::OpenAnswer>, Status> {
         let from = caller(&request)?;
         let open = rounds::read_open_round(request.get_ref());

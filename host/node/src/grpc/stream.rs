@@ -138,14 +138,17 @@ impl AttachService {
     }
 }
 
-#[tonic::async_trait]
-impl Node for AttachService {
-    type AttachStream = Map<Outbound, fn(pb::ToFollower) -> Result<pb::ToFollower, Status>>;
+type AttachStream = Map<Outbound, fn(pb::ToFollower) -> Result<pb::ToFollower, Status>>;
 
-    async fn attach(
-        &self,
-        request: Request<Streaming<pb::FromFollower>>,
-    ) -> Result<Response<Self::AttachStream>, Status> {
+wire::service! {
+    impl Node => AttachService {
+        type AttachStream = AttachStream;
+        fn attach(Streaming<pb::FromFollower>) -> AttachStream;
+    }
+}
+
+impl AttachService {
+    async fn attach(&self, request: Request<Streaming<pb::FromFollower>>) -> Result<Response<AttachStream>, Status> {
         let peer = request.extensions().get::<Peer>().cloned().ok_or_else(|| Status::internal("no connection"))?;
         if !peer.claim_stream() {
             return Err(Status::resource_exhausted("a connection carries one stream; open another connection"));

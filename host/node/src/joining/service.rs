@@ -69,8 +69,14 @@ pub fn server(group: Group, connector: SuperConnector, listed: ListedNodes) -> S
         .max_decoding_message_size(REQUEST_BYTES)
 }
 
-#[tonic::async_trait]
-impl pb::setup_server::Setup for SetupService {
+wire::service! {
+    impl pb::setup_server::Setup => SetupService {
+        fn describe(pb::DescribeRequest) -> pb::DescribeAnswer;
+        fn admit(pb::AdmitRequest) -> pb::AdmitAnswer;
+    }
+}
+
+impl SetupService {
     async fn describe(&self, request: Request<pb::DescribeRequest>) -> Result<Response<pb::DescribeAnswer>, Status> {
         let (node, from) = caller(&request)?;
         let mut answer = pb::DescribeAnswer::default();
@@ -114,9 +120,7 @@ impl pb::setup_server::Setup for SetupService {
         }
         Ok(Response::new(pb::AdmitAnswer {}))
     }
-}
 
-impl SetupService {
     /// Whether an earlier call has succeeded. Its answer may have been lost, and its permit is spent.
     fn has_joined(&self, applicant: &Applicant, replica: Option<u64>, secret: &[u8]) -> Result<bool, Status> {
         Ok(match applicant.role {

@@ -165,10 +165,18 @@ pub fn record_with_shared_proofs(batch: &SealedBatch, proofs: &Proofs, index: u3
     })
 }
 
-#[tonic::async_trait]
-impl Keeper for RecordServer {
-    type FollowStream = Pin<Box<dyn Stream<Item = Result<pb::SealedPart, Status>> + Send>>;
+type FollowStream = Pin<Box<dyn Stream<Item = Result<pb::SealedPart, Status>> + Send>>;
 
+wire::service! {
+    impl Keeper => RecordServer {
+        type FollowStream = FollowStream;
+        fn attest(pb::AttestRequest) -> pb::AttestAnswer;
+        fn follow(pb::FollowRequest) -> FollowStream;
+        fn fetch(pb::FetchRequest) -> pb::FetchAnswer;
+    }
+}
+
+impl RecordServer {
     async fn attest(&self, request: Request<pb::AttestRequest>) -> Result<Response<pb::AttestAnswer>, Status> {
         let from = caller(&request)?;
         let attest_request = records::read_attest_request(request.get_ref())
@@ -177,7 +185,7 @@ impl Keeper for RecordServer {
         Ok(Response::new(records::write_attest_answer(answer)))
     }
 
-    async fn follow(&self, request: Request<pb::FollowRequest>) -> Result<Response<Self::FollowStream>, Status> {
+    async fn follow(&self, request: Request<pb::FollowRequest>) -> Result<Response<FollowStream>, Status> {
         caller(&request)?;
         self.check_cluster(&request.get_ref().cluster)?;
         let (out, parts) = mpsc::channel(OUTBOUND_CAPACITY);

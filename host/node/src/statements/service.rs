@@ -113,8 +113,16 @@ fn stopping<E>(_: E) -> Status {
     Status::unavailable("this super is stopping")
 }
 
-#[tonic::async_trait]
-impl pb::statements_server::Statements for StatementsService {
+wire::service! {
+    impl pb::statements_server::Statements => StatementsService {
+        fn start(pb::AuditStartRequest) -> pb::AuditStart;
+        fn rounds(pb::AuditRoundsRequest) -> pb::AuditRounds;
+        fn component(pb::AuditComponentRequest) -> pb::AuditComponent;
+        fn report(pb::AuditReport) -> pb::AuditReportAnswer;
+    }
+}
+
+impl StatementsService {
     async fn start(&self, request: Request<pb::AuditStartRequest>) -> Result<Response<pb::AuditStart>, Status> {
         self.validator(&request).await?;
         let (is_on, meta) =

@@ -79,11 +79,15 @@ impl StreamItem for WatchItem {
     }
 }
 
-#[tonic::async_trait]
-impl Records for WatchService {
-    type WatchStream = Stream<WatchItem>;
+wire::service! {
+    impl Records => WatchService {
+        type WatchStream = Stream<WatchItem>;
+        fn watch(pb::WatchRequest) -> Stream<WatchItem>;
+    }
+}
 
-    async fn watch(&self, request: Request<pb::WatchRequest>) -> Result<Response<Self::WatchStream>, Status> {
+impl WatchService {
+    async fn watch(&self, request: Request<pb::WatchRequest>) -> Result<Response<Stream<WatchItem>>, Status> {
         let pb::WatchRequest { after, author, no_follow } = request.get_ref();
         let after = Some(after.as_str()).filter(|text| !text.is_empty());
         let author = Some(author.as_str()).filter(|text| !text.is_empty());
