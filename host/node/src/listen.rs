@@ -267,7 +267,7 @@ impl Drop for Permit {
 
 /// The network to which the limit per address applies. For IPv6 that is the /64, because one client usually has a whole
 /// /64.
-fn network(ip: IpAddr) -> IpAddr {
+pub(crate) fn network(ip: IpAddr) -> IpAddr {
     match ip.to_canonical() {
         v4 @ IpAddr::V4(_) => v4,
         IpAddr::V6(v6) => IpAddr::V6(Ipv6Addr::from_bits(v6.to_bits() & !u128::from(u64::MAX))),

@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
+use super::unsent::UnsentResponses;
 use crate::problem::{Code, Problem};
 
 /// Maximum number of concurrent requests.
@@ -26,6 +27,8 @@ const RECORD_STREAMS: usize = 64;
 pub struct Capacity {
     /// Requests in progress whose body is complete.
     pub requests: Arc<Semaphore>,
+    /// Large responses that clients have not read yet.
+    pub unsent: UnsentResponses,
     /// Event streams.
     pub event_streams: Arc<Semaphore>,
     /// Streams of sealed records.
@@ -49,6 +52,7 @@ impl Default for Capacity {
         let cores = std::thread::available_parallelism().map_or(1, std::num::NonZeroUsize::get);
         Self {
             requests: Arc::new(Semaphore::new(REQUESTS)),
+            unsent: UnsentResponses::default(),
             event_streams: Arc::new(Semaphore::new(EVENT_STREAMS)),
             record_streams: Arc::new(Semaphore::new(RECORD_STREAMS)),
             lists: ReadLimiter::new(cores - 1),

@@ -17,6 +17,7 @@ use super::access::reject_cross_site;
 use super::capacity::RequestPermit;
 use super::compression;
 use super::tag::reject_unused_if_match;
+use super::unsent::Client;
 use crate::problem::{Code, Problem};
 use crate::tasks::panic_text;
 
@@ -105,16 +106,18 @@ fn needs_warning(code: Code) -> bool {
 async fn limit_request(State(app): State<App>, mut request: Request, next: Next) -> Response {
     let route = request.extensions().get::<MatchedPath>().map(MatchedPath::as_str);
     let permit = RequestPermit::new(&app.capacity.requests);
-    if !route.is_some_and(|route| super::health::UNLIMITED_ROUTES.contains(&route)) {
+    let is_limited = !route.is_some_and(|route| super::health::UNLIMITED_ROUTES.contains(&route));
+    let (is_read, client) = (request.method().is_safe(), Client::of(&request));
+    if is_limited {
         // Requests with a body acquire the permit in `input::body`, when the body is complete.
-        if request.method().is_safe()
-            && let Err(busy) = permit.acquire()
-        {
+        if is_read && let Err(busy) = permit.acquire() {
             return busy.into_response();
         }
         request.extensions_mut().insert(permit.clone());
     }
     match tokio::time::timeout(app.inner.response_timeout, next.run(request)).await {
+        // The response to a change is always sent, because the change has happened.
+        Ok(response) if is_limited && is_read => app.capacity.unsent.admit(client, response).await.into_response(),
         Ok(response) => response,
         Err(_) => Problem::of(Code::OutcomeUnknown).into_response(),
     }

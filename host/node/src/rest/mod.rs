@@ -67,6 +67,7 @@ mod status;
 mod summaries;
 mod tag;
 mod transfers;
+mod unsent;
 mod validators;
 mod watch;
 
@@ -81,7 +82,7 @@ use kernel::features::FeatureLevel;
 use kernel::state::State;
 use store::{Store, StoreError};
 use utoipa::openapi::OpenApi;
-use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::router::{OpenApiRouter, UtoipaMethodRouter};
 use utoipa_axum::routes;
 
 use crate::context::{Context, SuperPart};
@@ -160,84 +161,89 @@ pub fn openapi() -> OpenApi {
     openapi::complete_description(routes().into_openapi())
 }
 
+/// Each route is a function, because one function that builds all descriptions is slow to optimise.
+const ROUTES: &[fn() -> UtoipaMethodRouter<App>] = &[
+    || routes!(status::status),
+    || routes!(queue::queue),
+    || routes!(node_list::nodes),
+    || routes!(nodes::node, node_removal::remove),
+    || routes!(node_removal::remove_absent),
+    || routes!(nodes::moves),
+    || routes!(explain::explain),
+    || routes!(rewards::rewards),
+    || routes!(forecast::node_forecast),
+    || routes!(forecast::network_forecast),
+    || routes!(forecast::fit_forecast),
+    || routes!(claims::claim),
+    || routes!(transfers::transfer),
+    || routes!(maintenance::list, maintenance::declare),
+    || routes!(maintenance::end),
+    || routes!(maintenance::of_node),
+    || routes!(objections::list, objections::object),
+    || routes!(objections::answer),
+    || routes!(owner::retire),
+    || routes!(records::submit, records::list),
+    || routes!(validators::retry),
+    || routes!(records::get_record),
+    || routes!(watch::watch),
+    || routes!(validators::validators, validators::add),
+    || routes!(validators::remove),
+    || routes!(validators::evidence),
+    || routes!(validators::directory),
+    || routes!(validators::validator_keys),
+    || routes!(statements::statements),
+    || routes!(statements::node_statement),
+    || routes!(accounts::account),
+    || routes!(entries::entries),
+    || routes!(bans::bans, operate::ban),
+    || routes!(operate::lift),
+    || routes!(rounds::rounds),
+    || routes!(rounds::round),
+    || routes!(rounds::members),
+    || routes!(series::round_series),
+    || routes!(series::node_rounds),
+    || routes!(summaries::member_summary),
+    || routes!(summaries::record_summary),
+    || routes!(inputs::inputs),
+    || routes!(inputs::round_component),
+    || routes!(operate::accept_round),
+    || routes!(policies::policies),
+    || routes!(stage::stage),
+    || routes!(stage::activate),
+    || routes!(excerpt::history_start),
+    || routes!(excerpt::history_entries),
+    || routes!(excerpt::history_component),
+    || routes!(shadow::report, shadow::set_shadow),
+    || routes!(operate::accept_policy),
+    || routes!(operate::rollback),
+    || routes!(operate::compensate),
+    || routes!(operate::class),
+    || routes!(settings::settings, operate::set),
+    || routes!(operate::preview),
+    || routes!(settings::setting_keys),
+    || routes!(settings::changes),
+    || routes!(cluster::members, cluster::add),
+    || routes!(cluster::state),
+    || routes!(backup::backup),
+    || routes!(profile::record_profile),
+    || routes!(cluster::remove),
+    || routes!(cluster::promote),
+    || routes!(permits::list_permits, permits::issue_permit),
+    || routes!(permits::revoke_permit),
+    || routes!(events::events),
+    || routes!(health::problems),
+    || routes!(health::startupz),
+    || routes!(health::livez),
+    || routes!(health::readyz),
+    || routes!(metrics::metrics),
+    || routes!(health::openapi_json),
+    || routes!(console::index),
+];
+
 fn routes() -> OpenApiRouter<App> {
-    OpenApiRouter::with_openapi(openapi::api_info())
-        .routes(routes!(status::status))
-        .routes(routes!(queue::queue))
-        .routes(routes!(node_list::nodes))
-        .routes(routes!(nodes::node, node_removal::remove))
-        .routes(routes!(node_removal::remove_absent))
-        .routes(routes!(nodes::moves))
-        .routes(routes!(explain::explain))
-        .routes(routes!(rewards::rewards))
-        .routes(routes!(forecast::node_forecast))
-        .routes(routes!(forecast::network_forecast))
-        .routes(routes!(forecast::fit_forecast))
-        .routes(routes!(claims::claim))
-        .routes(routes!(transfers::transfer))
-        .routes(routes!(maintenance::list, maintenance::declare))
-        .routes(routes!(maintenance::end))
-        .routes(routes!(maintenance::of_node))
-        .routes(routes!(objections::list, objections::object))
-        .routes(routes!(objections::answer))
-        .routes(routes!(owner::retire))
-        .routes(routes!(records::submit, records::list))
-        .routes(routes!(validators::retry))
-        .routes(routes!(records::get_record))
-        .routes(routes!(watch::watch))
-        .routes(routes!(validators::validators, validators::add))
-        .routes(routes!(validators::remove))
-        .routes(routes!(validators::evidence))
-        .routes(routes!(validators::directory))
-        .routes(routes!(validators::validator_keys))
-        .routes(routes!(statements::statements))
-        .routes(routes!(statements::node_statement))
-        .routes(routes!(accounts::account))
-        .routes(routes!(entries::entries))
-        .routes(routes!(bans::bans, operate::ban))
-        .routes(routes!(operate::lift))
-        .routes(routes!(rounds::rounds))
-        .routes(routes!(rounds::round))
-        .routes(routes!(rounds::members))
-        .routes(routes!(series::round_series))
-        .routes(routes!(series::node_rounds))
-        .routes(routes!(summaries::member_summary))
-        .routes(routes!(summaries::record_summary))
-        .routes(routes!(inputs::inputs))
-        .routes(routes!(inputs::round_component))
-        .routes(routes!(operate::accept_round))
-        .routes(routes!(policies::policies))
-        .routes(routes!(stage::stage))
-        .routes(routes!(stage::activate))
-        .routes(routes!(excerpt::history_start))
-        .routes(routes!(excerpt::history_entries))
-        .routes(routes!(excerpt::history_component))
-        .routes(routes!(shadow::report, shadow::set_shadow))
-        .routes(routes!(operate::accept_policy))
-        .routes(routes!(operate::rollback))
-        .routes(routes!(operate::compensate))
-        .routes(routes!(operate::class))
-        .routes(routes!(settings::settings, operate::set))
-        .routes(routes!(operate::preview))
-        .routes(routes!(settings::setting_keys))
-        .routes(routes!(settings::changes))
-        .routes(routes!(cluster::members, cluster::add))
-        .routes(routes!(cluster::state))
-        .routes(routes!(backup::backup))
-        .routes(routes!(profile::record_profile))
-        .routes(routes!(cluster::remove))
-        .routes(routes!(cluster::promote))
-        .routes(routes!(permits::list_permits, permits::issue_permit))
-        .routes(routes!(permits::revoke_permit))
-        .routes(routes!(events::events))
-        .routes(routes!(health::problems))
-        .routes(routes!(health::startupz))
-        .routes(routes!(health::livez))
-        .routes(routes!(health::readyz))
-        .routes(routes!(metrics::metrics))
-        .routes(routes!(health::openapi_json))
-        .routes(routes!(console::index))
-        .route(console::FILE_ROUTE, axum::routing::get(console::file))
+    let described = OpenApiRouter::with_openapi(openapi::api_info());
+    let described = ROUTES.iter().fold(described, |router, route| router.routes(route()));
+    described.route(console::FILE_ROUTE, axum::routing::get(console::file))
 }
 
 impl App {

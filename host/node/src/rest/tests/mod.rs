@@ -25,4 +25,5 @@ mod short_ids;
 mod socket;
 mod stage;
 mod tags;
+mod unsent;
 mod web;
