@@ -155,20 +155,24 @@ fn twenty_kills_during_claims_lose_and_duplicate_nothing() {
     for kill in 0..20 {
         // Send claims while the process is killed.
         let first = kill * CLAIMS + 1;
+        let (report_answer, answers) = std::sync::mpsc::channel();
         let clients: Vec<_> = claimers
             .iter()
             .map(|claimer| {
-                let (claimer, api) = (claimer.clone(), site.api.clone());
+                let (claimer, api, report_answer) = (claimer.clone(), site.api.clone(), report_answer.clone());
                 std::thread::spawn(move || {
                     let claims = (first..first + CLAIMS).map(|sequence| (sequence, claim(&claimer, &api, sequence)));
-                    claims.collect::<Vec<_>>()
+                    claims.inspect(|_| report_answer.send(()).unwrap()).collect::<Vec<_>>()
                 })
             })
             .collect();
+        drop(report_answer);
         let before = last_round(&site.api);
-        if kill % 3 == 0 {
-            // Kill the super at different times: during a settlement, during a claim, or in between.
-            until("a settlement", || (last_round(&site.api) > before).then_some(()));
+        // Kill the super at different times: after a settlement, after some answers, or before the first one.
+        match kill % 3 {
+            0 => until("a settlement", || (last_round(&site.api) > before).then_some(())),
+            1 => assert_eq!(answers.iter().take(2).count(), 2),
+            _ => {}
         }
         process.signal(Signal::KILL);
         process.wait_for_exit();

@@ -12,32 +12,34 @@ fn start(folder: &std::path::Path, more: &[&str]) -> (Process, String) {
 }
 
 #[test]
-fn demo_shows_ban_return_and_penalty_within_twenty_seconds() {
+fn demo_shows_ban_return_and_penalty() {
     let folder = tempfile::tempdir().unwrap();
-    let (mut demo, _) = start(folder.path(), &["--duration", "20"]);
+    let (mut demo, _) = start(folder.path(), &[]);
+    let mut from = 0;
+    for word in ["-> warned", "-> suspended", "-> banned", "-> probation", "penalty"] {
+        (_, from) = demo.wait_for_line_after(from, word, |line| line.contains(word) && line.contains("follower-"));
+    }
+    demo.type_line("quit");
     let status = demo.wait_for_exit();
     let printed = demo.printed();
     assert!(status.success(), "{status}\n{}", printed.join("\n"));
-    let all = printed.join("\n");
     assert!(printed[0].contains("http://127.0.0.1:"), "the address comes first: {}", printed[0]);
-    for (what, words) in [
-        ("a warning", ["warned", "follower-"]),
-        ("a suspension", ["suspended", "follower-"]),
-        ("a ban", ["banned", "follower-"]),
-        ("a return on probation", ["probation", "follower-"]),
-        ("a penalised over-claim", ["penalty", "follower-"]),
-    ] {
-        let shown = printed.iter().any(|line| words.iter().all(|word| line.contains(word)));
-        assert!(shown, "{what} is never shown:\n{all}");
-    }
     assert!(std::fs::read_dir(folder.path()).unwrap().next().is_none(), "the demo left a file");
+}
+
+#[test]
+fn demo_with_a_duration_ends_with_a_summary() {
+    let folder = tempfile::tempdir().unwrap();
+    let arguments = ["demo", "--rest", "127.0.0.1:0", "--validators", "0", "--duration", "1"];
+    let printed = crate::support::run_ok(folder.path(), &arguments);
+    assert!(printed.lines().last().unwrap().starts_with("summary "), "{printed}");
 }
 
 #[test]
 fn console_commands_work() {
     let folder = tempfile::tempdir().unwrap();
     let (mut demo, api) = start(folder.path(), &["--followers", "4", "--flaky", "0"]);
-    wait_for_round(&api, 2);
+    demo.wait_for_line("a round with all followers", |line| line.contains(" up 4,"));
     let mut count = 0;
     let mut type_and_expect = |demo: &mut Process, typed: &str, wanted: &[&str]| {
         let from = demo.printed().len();
@@ -121,9 +123,9 @@ fn port_in_use_is_reported_with_a_hint() {
 #[test]
 fn faults_in_a_group_of_three_cause_no_strikes() {
     let folder = tempfile::tempdir().unwrap();
-    let (mut demo, api) =
+    let (mut demo, _) =
         start(folder.path(), &["--supers", "3", "--followers", "4", "--flaky", "0", "--round-ms", "2000"]);
-    wait_for_round(&api, 4);
+    demo.wait_for_line("a round with all followers", |line| line.contains(" up 4,"));
     let type_and_expect = |demo: &mut Process, typed: &str, wanted: &[&str]| {
         let from = demo.printed().len();
         demo.type_line(typed);

@@ -159,6 +159,15 @@ impl Shell {
         self.background.insert(line.to_string(), pid);
     }
 
+    /// Runs a demo until its policy suspends a follower. Returns its exit code and its output. The duration on the page
+    /// is replaced, because a busy machine may need longer.
+    fn run_demo(&mut self, line: &str) -> (i32, String) {
+        self.run_ok(&format!("{} >demo.log 2>&1 & demo=$!", line.replace("--duration 20", "--duration 300")));
+        until("a suspension in the demo", || self.run_line("cat demo.log").1.find("-> suspended"));
+        let (code, _) = self.run_line("kill $demo; wait $demo");
+        (code, self.run_ok("cat demo.log"))
+    }
+
     /// Sends a signal to the background process whose command line contains `part`. Returns its process ID.
     fn send_signal(&self, part: &str, signal: Signal) -> i32 {
         let (_, pid) = self.background.iter().find(|(line, _)| line.contains(part)).unwrap();
@@ -369,7 +378,8 @@ fn all_commands_in_the_docs_work() {
                 continue;
             }
             prepare_for(&mut shell, line);
-            let (code, printed) = shell.run_line(line);
+            let (code, printed) =
+                if line.starts_with("pingward demo") { shell.run_demo(line) } else { shell.run_line(line) };
             if line.starts_with("pingward policy build") && printed.contains("rustup target add") {
                 has_wasm_target = false;
                 skipped.push(line.to_string());

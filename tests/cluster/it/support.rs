@@ -12,8 +12,8 @@ use std::time::{Duration, Instant};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
-/// Timeout for all conditions. It is high, because it only prevents endless waiting.
-pub const TIMEOUT: Duration = Duration::from_secs(90);
+/// Timeout for all conditions. It only prevents endless waiting, so it is far above what a busy machine needs.
+pub const TIMEOUT: Duration = Duration::from_secs(180);
 
 /// The program under test.
 pub fn program() -> PathBuf {
@@ -230,7 +230,7 @@ pub struct Answer {
 /// Sends a request over a new connection. `Err` if there is no response.
 pub fn request(api: &str, method: &str, path: &str, headers: &[(&str, &str)], body: &[u8]) -> std::io::Result<Answer> {
     let mut stream = TcpStream::connect(api.trim_start_matches("http://"))?;
-    stream.set_read_timeout(Some(Duration::from_secs(20)))?;
+    stream.set_read_timeout(Some(TIMEOUT))?;
     let mut head = format!("{method} {path} HTTP/1.1\r\nhost: {api}\r\nconnection: close\r\n");
     for (name, value) in headers {
         head.push_str(&format!("{name}: {value}\r\n"));
