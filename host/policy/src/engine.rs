@@ -6,6 +6,8 @@
 //!
 //! Invariant: only one component is compiled at a time, so that the costs of hostile components do not add up.
 
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::hash::{Hash as _, Hasher};
 use std::num::NonZeroUsize;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -147,28 +149,29 @@ impl Engine {
 
     fn compile(&self, digest: Digest, bytes: &[u8]) -> Result<Component, CompileError> {
         let options = &self.inner.options;
-        let cache = options.cache.as_ref();
-        match &options.compiler {
-            Compiler::Child(child) if !options.trusted.contains(&digest) => {
-                let code = child.compile(bytes)?;
-                let component = self.load_machine_code(&code).map_err(CompileError::Refused)?;
-                if let Some(cache) = cache {
-                    cache.put(digest, &self.inner.fingerprint, &code);
-                }
-                Ok(component)
-            }
-            Compiler::Child(_) | Compiler::InProcess => {
-                let component = self.compile_in_process(bytes)?;
-                if let (Some(cache), Ok(code)) = (cache, component.serialize()) {
-                    cache.put(digest, &self.inner.fingerprint, &code);
-                }
-                Ok(component)
-            }
+        let code = match &options.compiler {
+            _ if options.trusted.contains(&digest) => self.trusted_code(digest, bytes)?,
+            Compiler::Child(child) => child.compile(bytes)?,
+            Compiler::InProcess => self.compile_in_process(bytes)?,
+        };
+        let component = self.load_machine_code(&code).map_err(CompileError::Refused)?;
+        if let Some(cache) = &options.cache {
+            cache.put(digest, &self.inner.fingerprint, &code);
+        }
+        Ok(component)
+    }
+
+    /// Compiles a trusted component once for all engines of this process: the demo has one for each super and validator.
+    fn trusted_code(&self, digest: Digest, bytes: &[u8]) -> Result<Vec<u8>, CompileError> {
+        static COMPILED: Mutex<BTreeMap<Digest, Vec<u8>>> = Mutex::new(BTreeMap::new());
+        match COMPILED.lock().unwrap_or_else(PoisonError::into_inner).entry(digest) {
+            Entry::Occupied(code) => Ok(code.get().clone()),
+            Entry::Vacant(place) => Ok(place.insert(self.compile_in_process(bytes)?).clone()),
         }
     }
 
-    fn compile_in_process(&self, bytes: &[u8]) -> Result<Component, CompileError> {
-        let compile = || Component::from_binary(self.wasmtime(), bytes);
+    fn compile_in_process(&self, bytes: &[u8]) -> Result<Vec<u8>, CompileError> {
+        let compile = || self.wasmtime().precompile_component(bytes);
         thread::scope(|scope| {
             let compiler = thread::Builder::new().name("policy-compiler".into()).stack_size(child::STACK_BYTES);
             let compiler = compiler.spawn_scoped(scope, compile);
@@ -184,8 +187,9 @@ impl Engine {
     /// Loads code that [`machine_code`] compiled. The engine rejects code of another version or with other settings.
     #[allow(unsafe_code, reason = "loading native code cannot be checked by a type")]
     fn load_machine_code(&self, code: &[u8]) -> Result<Component, String> {
-        // SAFETY: the bytes are complete and come from this program's own compiler: either from a child process that
-        // runs this program, through a private pipe, or from a cached file whose tag this node has verified.
+        // SAFETY: the bytes are complete and come from this program's own compiler: from this process, from a child
+        // process that runs this program, through a private pipe, or from a cached file whose tag this node has
+        // verified.
         unsafe { Component::deserialize(self.wasmtime(), code) }.map_err(|error| format!("{error:#}"))
     }
 }
@@ -288,6 +292,17 @@ fn pool() -> PoolingAllocationConfig {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_trusted_component_is_compiled_once_for_all_engines() {
+        let bytes = wat::parse_str("(component (core module (func (export \"only-in-this-test\"))))").unwrap();
+        let digest = Digest::of(&bytes);
+        let engine = |trusted| Engine::with(EngineOptions { trusted, ..EngineOptions::default() }).unwrap();
+        engine(vec![digest]).compile(digest, &bytes).unwrap();
+        // These bytes cannot be compiled, so a success shows that the earlier code was used.
+        assert!(engine(vec![digest]).compile(digest, b"invalid").is_ok());
+        assert!(engine(Vec::new()).compile(digest, b"invalid").is_err());
+    }
 
     #[test]
     fn engines_of_parent_and_child_are_compatible() {

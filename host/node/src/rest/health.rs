@@ -1,5 +1,7 @@
 //! Health checks and the API's description.
 
+use std::sync::LazyLock;
+
 use axum::Json;
 use axum::extract::State;
 use axum::http::header;
@@ -12,6 +14,7 @@ use kernel::decide::Slot;
 
 use super::App;
 use super::capacity::blocking;
+use super::openapi::openapi_text;
 use super::response::Freshness;
 use crate::context::{Part, RecordsPart};
 use crate::problem::{self, Code, Problem, ProblemTable};
@@ -22,8 +25,11 @@ pub const UNLIMITED_ROUTES: [&str; 4] = ["/startupz", "/livez", "/readyz", "/met
 /// Returns the OpenAPI 3.1 description of this API.
 #[utoipa::path(get, path = "/openapi.json", tag = "health",
     responses((status = 200, description = "This document", content_type = "application/json", body = Object)))]
-pub async fn openapi_json(State(app): State<App>) -> Response {
-    ([(header::CONTENT_TYPE, "application/json")], app.inner.openapi.clone()).into_response()
+pub async fn openapi_json() -> Result<Response, Problem> {
+    // Most nodes are never asked for it, so it is not built at their start.
+    static TEXT: LazyLock<String> = LazyLock::new(|| openapi_text(&super::openapi()));
+    let text = blocking(|| TEXT.as_str()).await?;
+    Ok(([(header::CONTENT_TYPE, "application/json")], text).into_response())
 }
 
 /// Lists all error codes with status, cause and hint.

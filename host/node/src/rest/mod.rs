@@ -74,7 +74,7 @@ mod watch;
 #[cfg(test)]
 mod tests;
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use axum::Router;
@@ -113,7 +113,6 @@ struct Inner {
     orders: QueueOrders,
     record_keys: RecordKeys,
     statement_trees: StatementTrees,
-    openapi: String,
 }
 
 /// The routes, once per listener. Each listener has its own capacity, so that a flood over TCP does not block
@@ -144,14 +143,15 @@ pub fn create_routers(context: Arc<Context>, admin: AdminAuth) -> Routers {
 }
 
 fn router(app: App) -> Router {
-    layers::add_middleware(routes().split_for_parts().0, &app).with_state(app)
+    // Building the routes also builds their descriptions, so the listeners and the nodes of a process share them.
+    static HANDLERS: LazyLock<Router<App>> = LazyLock::new(|| routes().split_for_parts().0);
+    layers::add_middleware(HANDLERS.clone(), &app).with_state(app)
 }
 
 fn app(context: Arc<Context>, admin: AdminAuth, response_timeout: Duration) -> App {
-    let openapi = openapi::openapi_text(&openapi());
     let (orders, record_keys) = (QueueOrders::default(), RecordKeys::default());
     let statement_trees = StatementTrees::default();
-    let inner = Inner { context, admin, response_timeout, orders, record_keys, statement_trees, openapi };
+    let inner = Inner { context, admin, response_timeout, orders, record_keys, statement_trees };
     App { inner: Arc::new(inner), capacity: Arc::default() }
 }
 
