@@ -48,7 +48,7 @@ pub const CLOSE_WITHIN: Duration = Duration::from_secs(5);
 /// Limits of one listener.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
-    /// Open connections.
+    /// Open connections. The requests that count like connections have the same limit, in addition.
     pub connections: usize,
     /// Open connections of one IPv4 address or IPv6 /64. Loopback is exempt, because it is this machine itself, and so
     /// are the addresses of supers and of trusted proxies. REST requests over HTTP/2 count too, and so do all requests
@@ -112,6 +112,7 @@ pub struct Gate {
 #[derive(Debug, Default)]
 struct OpenConnections {
     total: usize,
+    requests: usize,
     by_network: BTreeMap<IpAddr, usize>,
     /// The addresses from which supers connected, the newest last.
     super_networks: VecDeque<IpAddr>,
@@ -176,12 +177,19 @@ impl Gate {
         Some(Permit { gate: Arc::clone(self), network, is_connection: true })
     }
 
-    /// Accepts a request that counts like a connection, until its permit is dropped. `None` if the client's address has
-    /// too many.
-    fn admit_request(self: &Arc<Self>, client: IpAddr) -> Option<Permit> {
+    /// Accepts a request that counts like a connection, until its permit is dropped.
+    fn admit_request(self: &Arc<Self>, client: IpAddr) -> Result<Permit, TooManyRequests> {
         let network = self.limited_network(client);
-        let is_admitted = self.count(&mut self.open.lock().unwrap_or_else(PoisonError::into_inner), network);
-        is_admitted.then(|| Permit { gate: Arc::clone(self), network, is_connection: false })
+        let mut open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
+        if open.requests >= self.limits.connections {
+            self.rejected.inc();
+            return Err(TooManyRequests::OfAllClients);
+        }
+        if !self.count(&mut open, network) {
+            return Err(TooManyRequests::OfThisAddress);
+        }
+        open.requests += 1;
+        Ok(Permit { gate: Arc::clone(self), network, is_connection: false })
     }
 
     /// The network whose limit applies to this address; `None` if it has no limit.
@@ -241,6 +249,13 @@ impl Gate {
     }
 }
 
+/// The limit that a request would exceed.
+#[derive(Debug)]
+enum TooManyRequests {
+    OfAllClients,
+    OfThisAddress,
+}
+
 /// Counts one open connection, or one request, until it is dropped.
 #[derive(Debug)]
 struct Permit {
@@ -253,7 +268,8 @@ struct Permit {
 impl Drop for Permit {
     fn drop(&mut self) {
         let mut open = self.gate.open.lock().unwrap_or_else(PoisonError::into_inner);
-        open.total = open.total.saturating_sub(usize::from(self.is_connection));
+        let count = if self.is_connection { &mut open.total } else { &mut open.requests };
+        *count = count.saturating_sub(1);
         if let Some(network) = self.network
             && let Some(count) = open.by_network.get_mut(&network)
         {

@@ -13,6 +13,7 @@
 //! cargo run --release --bin bench -- audit
 //! cargo run --release --bin bench -- forecast
 //! cargo run --release --bin bench -- console
+//! cargo run --release --bin bench -- memory
 //! cargo run --release --bin bench -- followers --count 1000 --seconds 60
 //! ```
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "this is a command line tool")]
@@ -33,6 +34,7 @@ mod forecast;
 mod group;
 mod growth;
 mod load;
+mod memory;
 mod native;
 mod process;
 mod records;
@@ -83,6 +85,8 @@ enum Command {
     Forecast(forecast::Options),
     /// Measure the resources of one or more supers with many followers, and check that all pongs are counted.
     Followers(followers::Options),
+    /// Compare the peak memory of a super with its ceiling, while clients of its API misbehave.
+    Memory(memory::Options),
     /// Measure the console in Chromium: first paint, scrolling through many nodes, and what a viewer costs a super.
     Console(console::Options),
 }
@@ -117,6 +121,7 @@ fn run(command: Command) -> anyhow::Result<bool> {
         Command::Audit(options) => audit::run(&options)?,
         Command::Forecast(options) => forecast::run(&options)?,
         Command::Console(options) => console::run(&options)?,
+        Command::Memory(options) => memory::run(&options)?,
         Command::Followers(options) => followers::run(&options)?,
     })
 }
@@ -127,7 +132,7 @@ fn run_all() -> anyhow::Result<bool> {
     let round_ms = if std::thread::available_parallelism()?.get() < 4 { 2_000 } else { 1_000 };
     let followers = format!("followers --count 10000 --seconds 20 --round-ms {round_ms}");
     // `growth` reads the peak memory of this process, so it comes first.
-    for line in ["growth", "settle", "load", "commits", "records", &followers] {
+    for line in ["growth", "settle", "load", "commits", "records", &followers, "memory"] {
         println!("\n== bench {line}");
         met &= run(Cli::parse_from(["bench"].into_iter().chain(line.split(' '))).command)?;
         summary += &format!("bench {line}\n{}", figures::take_targets());

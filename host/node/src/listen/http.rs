@@ -15,11 +15,12 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use axum::Router;
-use axum::body::Body;
+use axum::body::{Body, Bytes};
 use axum::extract::ConnectInfo;
 use axum::response::{IntoResponse as _, Response};
 use http::header::{CONTENT_TYPE, HOST};
 use http::{HeaderName, HeaderValue, Request, Version};
+use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
 use hyper::server::conn::{http1, http2};
 use hyper::service::service_fn;
@@ -33,7 +34,7 @@ use tower::ServiceExt as _;
 
 use super::half_close::{CurrentRequest, HalfClosable, with_guard};
 use super::proxy::ForwardedRequest;
-use super::{CLOSE_WITHIN, Gate, Limits, Permit, accept};
+use super::{CLOSE_WITHIN, Gate, Limits, Permit, TooManyRequests, accept};
 use crate::problem::{Code, Problem};
 
 /// Maximum number of headers in an HTTP request.
@@ -105,14 +106,37 @@ impl Peer {
     }
 
     fn admit_request(&self, client: IpAddr) -> Result<Permit, Problem> {
-        self.gate.admit_request(client).ok_or_else(|| {
-            let count = self.gate.limits().per_address;
-            Problem::new(Code::Busy, format!("{client} has {count} connections and requests in progress")).hint(
-                "close event streams that are not needed; if this is the address of another proxy, add it to \
-                 rest.trusted_proxies in the node's config",
-            )
+        let Limits { connections, per_address, .. } = self.gate.limits();
+        self.gate.admit_request(client).map_err(|limit| match limit {
+            TooManyRequests::OfAllClients => {
+                Problem::new(Code::Busy, format!("this node has {connections} requests in progress"))
+            }
+            TooManyRequests::OfThisAddress => {
+                let detail = format!("{client} has {per_address} connections and requests in progress");
+                Problem::new(Code::Busy, detail).hint(
+                    "close event streams that are not needed; if this is the address of another proxy, add it to \
+                     rest.trusted_proxies in the node's config",
+                )
+            }
         })
     }
+}
+
+/// Keeps a permit until the body is sent. HTTP/2 takes the bytes of a body long before a slow client has read them.
+fn with_permit(body: Body, permit: Permit) -> Body {
+    struct Unsent {
+        bytes: Bytes,
+        _permit: Arc<Permit>,
+    }
+    impl AsRef<[u8]> for Unsent {
+        fn as_ref(&self) -> &[u8] {
+            &self.bytes
+        }
+    }
+    let permit = Arc::new(permit);
+    Body::new(body.map_frame(move |frame| {
+        frame.map_data(|bytes| Bytes::from_owner(Unsent { bytes, _permit: Arc::clone(&permit) }))
+    }))
 }
 
 /// Serves one request. `peer` is `None` on a socket without addresses.
@@ -128,7 +152,7 @@ async fn respond(peer: Option<&Peer>, router: Router, mut request: Request<Body>
     };
     let response = router.oneshot(request).await.into_response();
     match permit {
-        Some(permit) => response.map(|body| with_guard(body, permit)),
+        Some(permit) => response.map(|body| with_permit(body, permit)),
         None => response,
     }
 }

@@ -270,6 +270,26 @@ async fn clients_behind_a_trusted_proxy_have_their_own_limits() {
     in_time(async { while !ask(&server, &forwarded("/", "203.0.113.7")).await.starts_with("HTTP/1.1 200") {} }).await;
 }
 
+#[tokio::test]
+async fn unread_http2_responses_of_all_clients_have_one_limit() {
+    let router = Router::new().route("/", get(async || "an answer"));
+    let server =
+        serve(Limits { connections: 2, first_bytes_timeout: Duration::from_secs(60), ..Limits::HTTP }, router).await;
+    let socket = TokioIo::new(TcpStream::connect(server.address).await.unwrap());
+    // With this window, the server takes a body, but can send only its first byte.
+    let mut builder = hyper::client::conn::http2::Builder::new(TokioExecutor::new());
+    let (mut client, connection) = builder.initial_stream_window_size(1).handshake(socket).await.unwrap();
+    tokio::spawn(connection);
+    let mut ask = async || in_time(client.send_request(no_body())).await.unwrap();
+    let (first, second, third) = (ask().await, ask().await, ask().await);
+    assert_eq!([&first, &second, &third].map(|answer| answer.status().as_u16()), [200, 200, 503]);
+    assert_eq!(first.headers()["content-length"], "9");
+    let problem = in_time(third.collect()).await.unwrap().to_bytes();
+    assert!(String::from_utf8_lossy(&problem).contains("this node has 2 requests in progress"), "{problem:?}");
+    assert_eq!(in_time(first.collect()).await.unwrap().to_bytes(), "an answer");
+    assert_eq!(ask().await.status(), 200);
+}
+
 /// An answer without an end.
 async fn endless() -> axum::body::Body {
     let pieces = std::iter::repeat_with(|| Ok::<_, std::convert::Infallible>(vec![b'x'; 64 << 10]));

@@ -3,11 +3,11 @@
 use std::str::FromStr;
 use std::time::Duration;
 
-use axum::body::{Body, Bytes};
+use axum::body::Bytes;
 use axum::extract::{FromRequest, FromRequestParts, Path, Query, Request};
 use axum::http::header;
 use axum::http::request::Parts;
-use http_body_util::{BodyExt as _, LengthLimitError, Limited};
+use http_body_util::BodyExt as _;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use utoipa::{IntoParams, ToSchema};
@@ -79,16 +79,22 @@ pub async fn body_within(request: Request, limit: usize, timeout: Duration) -> R
         return Err(too_large());
     }
     let permit = request.extensions().get::<RequestPermit>().cloned();
-    let complete_body = Limited::<Body>::new(request.into_body(), limit).collect();
-    match tokio::time::timeout(timeout, complete_body).await {
-        Err(_) => Err(Problem::of(Code::BodyTimeout)),
-        Ok(Ok(collected)) => {
-            permit.map_or(Ok(()), |permit| permit.acquire())?;
-            Ok(collected.to_bytes())
+    let mut body = request.into_body();
+    let read_all = async {
+        // Each piece is copied, because even a single byte would keep a whole buffer of the connection in memory.
+        let mut bytes = Vec::new();
+        while let Some(frame) = body.frame().await {
+            let piece = frame.map_err(|_| Problem::of(Code::BodyTruncated))?.into_data().unwrap_or_default();
+            if piece.len() > limit - bytes.len() {
+                return Err(too_large());
+            }
+            bytes.extend_from_slice(&piece);
         }
-        Ok(Err(error)) if error.is::<LengthLimitError>() => Err(too_large()),
-        Ok(Err(_)) => Err(Problem::of(Code::BodyTruncated)),
-    }
+        Ok(bytes)
+    };
+    let bytes = tokio::time::timeout(timeout, read_all).await.map_err(|_| Problem::of(Code::BodyTimeout))??;
+    permit.map_or(Ok(()), |permit| permit.acquire())?;
+    Ok(bytes.into())
 }
 
 /// The parameters of a query; unknown parameters are rejected.

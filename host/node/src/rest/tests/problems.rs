@@ -124,6 +124,17 @@ async fn a_body_that_never_ends_times_out() {
 }
 
 #[tokio::test]
+async fn a_body_in_pieces_keeps_no_buffer_of_the_connection() {
+    let buffer = Bytes::from(b"abc".to_vec());
+    let pieces = (0..3).map(move |at| {
+        assert!(buffer.is_unique(), "an earlier piece is still held");
+        Ok::<_, Infallible>(buffer.slice(at..=at))
+    });
+    let request = Request::post("/").body(Body::from_stream(tokio_stream::iter(pieces))).unwrap();
+    assert_eq!(crate::rest::input::body(request, 3).await.unwrap(), "abc");
+}
+
+#[tokio::test]
 async fn panics_and_timeouts_give_problems() {
     let rig = Rig::new().await;
     let app = rig.app.clone();
