@@ -46,9 +46,9 @@ struct Inner {
     change_lock: tokio::sync::Mutex<()>,
     /// The content of the config file when this process last read it; `None` = not read yet.
     last_file: std::sync::Mutex<Option<config_file::FileContent>>,
-    /// Simulates a machine on which each policy is slow.
+    /// The time limit of policies that a test has set.
     #[cfg(test)]
-    is_slow: std::sync::atomic::AtomicBool,
+    deadline_ms: std::sync::OnceLock<u64>,
 }
 
 /// The result of compiling a policy on this super.
@@ -158,25 +158,25 @@ impl PolicyManager {
             change_lock: tokio::sync::Mutex::new(()),
             last_file: std::sync::Mutex::default(),
             #[cfg(test)]
-            is_slow: false.into(),
+            deadline_ms: std::sync::OnceLock::new(),
         };
         Self { inner: Arc::new(inner) }
     }
 
-    /// The limits with which policies run on this super: those of the cluster, unless a test simulates a slow machine.
+    /// The limits with which policies run on this super: those of the cluster, unless a test sets the time limit.
     #[must_use]
     pub fn limits(&self, cluster: LimitSettings) -> LimitSettings {
         #[cfg(test)]
-        if self.inner.is_slow.load(std::sync::atomic::Ordering::Relaxed) {
-            return LimitSettings { deadline_ms: 1, ..cluster };
+        if let Some(&deadline_ms) = self.inner.deadline_ms.get() {
+            return LimitSettings { deadline_ms, ..cluster };
         }
         cluster
     }
 
-    /// Simulates a slow machine: each policy gets a millisecond of wall-clock time.
+    /// Simulates a slow or a fast machine: each policy gets this much wall-clock time.
     #[cfg(test)]
-    pub(crate) fn slow_down(&self) {
-        self.inner.is_slow.store(true, std::sync::atomic::Ordering::Relaxed);
+    pub(crate) fn set_deadline_ms(&self, deadline_ms: u64) {
+        self.inner.deadline_ms.get_or_init(|| deadline_ms);
     }
 
     /// The compiled policy, if it can run on this super now.

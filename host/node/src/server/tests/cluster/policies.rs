@@ -217,7 +217,11 @@ async fn a_policy_that_is_slow_on_the_leader_is_neutral_there_and_stays_active()
     let (at, _) = cluster.leading().await;
     let context = cluster.supers[at].node().context().clone();
     let mut events = context.events.subscribe(Start::Now, &EventKind::ALL).unwrap();
-    context.as_super().unwrap().policies.slow_down();
+    for (number, member) in cluster.supers.iter().enumerate() {
+        // The others must not reach their time limit, however busy this machine is.
+        let deadline_ms = if number == at { 1 } else { 60_000 };
+        member.node().context().as_super().unwrap().policies.set_deadline_ms(deadline_ms);
+    }
     let (slow, from) = activate_misbehaving(&cluster, "slow").await;
 
     // After the third fault in a row, an event notifies the operator.
@@ -232,8 +236,7 @@ async fn a_policy_that_is_slow_on_the_leader_is_neutral_there_and_stays_active()
     let event = event.await.unwrap();
     assert!(event.contains("wall clock") && event.contains("\"fault\""), "{event}");
 
-    // The slow super transfers its leadership to another super, on which the policy can decide. Wait for such a round,
-    // because this machine may be busy at times.
+    // The slow super transfers its leadership to another super, on which the policy can decide.
     let decides_there = timeout(HANG, async {
         loop {
             cluster.rounds(1).await;
