@@ -85,7 +85,7 @@ enum Command {
     Forecast(forecast::Options),
     /// Measure the resources of one or more supers with many followers, and check that all pongs are counted.
     Followers(followers::Options),
-    /// Compare the peak memory of a super with its ceiling, while clients of its API misbehave.
+    /// Compare the peak memory of a super with its ceiling, while clients and other nodes misbehave.
     Memory(memory::Options),
     /// Measure the console in Chromium: first paint, scrolling through many nodes, and what a viewer costs a super.
     Console(console::Options),

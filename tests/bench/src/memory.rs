@@ -1,8 +1,9 @@
-//! Compares the peak memory of a real super with its documented ceiling, while clients of the API misbehave.
+//! Compares the peak memory of a real super with its documented ceiling, while clients of its API and other nodes misbehave.
 
 use std::convert::Infallible;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
@@ -13,25 +14,34 @@ use hyper::Request;
 use hyper::body::{Bytes, Frame};
 use hyper::client::conn::http2;
 use hyper_util::rt::{TokioExecutor, TokioIo};
+use node::config::PeerAddress;
+use node::dial::{LocalEndpoint, dial};
+use node::keys::NodeKey;
+use node::known_peers::KnownPeers;
+use node::network_faults::NetworkFaults;
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::task::JoinSet;
 use tokio_stream::StreamExt as _;
+use tonic::codegen::Service as _;
 
 use crate::figures::print_target;
 use crate::followers::{ATTACH_TIMEOUT, FollowerProcess, until};
 use crate::process::SuperProcess;
 
-/// The parts of the ceiling, as in the manual: the fixed one, the one for each follower, and the one for the API.
+/// The parts of the ceiling, as in the manual: the fixed one, the one for each follower, and the one for
+/// clients that misbehave.
 const FIXED_MIB: f64 = 200.0;
 const FOLLOWER_KIB: f64 = 25.0;
-const API_MIB: f64 = 800.0;
+const CLIENTS_MIB: f64 = 800.0;
 
 const ROUND_MS: u64 = 2_000;
 /// The number of requests that a node accepts on one HTTP/2 connection.
 const CALLS: usize = 16;
 /// The size of a body that a node just accepts.
 const BODY_BYTES: usize = 96 << 10;
+/// The size of a large message that a super accepts from another node.
+const MESSAGE_BYTES: u32 = 8 << 20;
 
 /// Options of the benchmark.
 #[derive(Debug, Args)]
@@ -39,7 +49,7 @@ pub(crate) struct Options {
     /// Number of followers.
     #[arg(long, default_value_t = 1_000)]
     count: u64,
-    /// Number of connections to the API; a node accepts 1,000.
+    /// Number of clients that misbehave; the API accepts 1,000 connections.
     #[arg(long, default_value_t = 950)]
     connections: u16,
     /// Duration of each kind of misbehaviour, seconds.
@@ -59,15 +69,18 @@ enum Misbehaviour {
     NeverFinishes,
     /// Sends a body over HTTP/1, one byte at a time.
     SendsSingleBytes,
+    /// Connects as a node, and sends large messages that it never finishes.
+    NeverFinishesAsNode,
 }
 
-const MISBEHAVIOURS: [(&str, Misbehaviour); 6] = [
+const MISBEHAVIOURS: [(&str, Misbehaviour); 7] = [
     ("unread small pages", Misbehaviour::NeverReads("/v1/nodes?limit=80")),
     ("unread large pages", Misbehaviour::NeverReads("/v1/nodes?limit=1000")),
     ("unread metrics", Misbehaviour::NeverReads("/metrics")),
     ("unread event streams", Misbehaviour::NeverReads("/v1/events")),
     ("unfinished bodies", Misbehaviour::NeverFinishes),
     ("bodies in single bytes", Misbehaviour::SendsSingleBytes),
+    ("unfinished messages of nodes", Misbehaviour::NeverFinishesAsNode),
 ];
 
 /// Runs the benchmark. Returns whether all targets were met.
@@ -91,47 +104,70 @@ pub(crate) fn run(options: &Options) -> Result<bool> {
     node::listen::raise_descriptor_limit().checked_sub(options.connections.into()).context("raise `ulimit -n`")?;
     let runtime = tokio::runtime::Runtime::new()?;
     for (name, misbehaviour) in MISBEHAVIOURS {
-        runtime.block_on(flood(options, node.rest, misbehaviour))?;
+        runtime.block_on(flood(options, node, misbehaviour));
         wait_for_round()?;
         println!("  {:<46} {:>8.0}", format!("after {name}"), node.peak_mib()?);
     }
     let ceiling = (FIXED_MIB + FOLLOWER_KIB * options.count as f64 / 1_024.0).ceil();
     println!("\ntargets");
     let is_met = print_target("peak memory without clients", quiet, ceiling, "MiB");
-    Ok(is_met & print_target("peak memory with misbehaving clients", node.peak_mib()?, ceiling + API_MIB, "MiB"))
+    Ok(is_met & print_target("peak memory with misbehaving clients", node.peak_mib()?, ceiling + CLIENTS_MIB, "MiB"))
 }
 
-async fn flood(options: &Options, api: SocketAddr, misbehaviour: Misbehaviour) -> Result<()> {
+async fn flood(options: &Options, node: &SuperProcess, misbehaviour: Misbehaviour) {
     let mut clients = JoinSet::new();
     for number in 0..options.connections {
         // Several addresses, because one alone would only reach its own share of the limits.
-        let socket = TcpSocket::new_v4()?;
-        socket.bind(SocketAddr::from(([127, 0, 0, (number % 50) as u8 + 2], 0)))?;
-        let socket = socket.connect(api).await?;
-        socket.set_nodelay(true)?;
+        let from = IpAddr::from([127, 0, 0, (number % 50) as u8 + 2]);
         // A client ends with an error when the node closes its connection, which is a correct reaction.
-        clients.spawn(misbehave(socket, api, misbehaviour));
+        clients.spawn(misbehave(from, node.rest, node.grpc, misbehaviour));
     }
     tokio::time::sleep(Duration::from_secs(options.seconds)).await;
     clients.shutdown().await;
-    Ok(())
 }
 
-async fn misbehave(socket: TcpStream, api: SocketAddr, misbehaviour: Misbehaviour) -> Result<()> {
+async fn misbehave(from: IpAddr, api: SocketAddr, grpc: SocketAddr, misbehaviour: Misbehaviour) -> Result<()> {
+    let connect = async || {
+        let socket = TcpSocket::new_v4()?;
+        socket.bind(SocketAddr::new(from, 0))?;
+        socket.set_nodelay(true)?;
+        socket.connect(api).await
+    };
     match misbehaviour {
         Misbehaviour::NeverReads(path) => {
-            hold_requests(socket, || Request::get(format!("http://{api}{path}")).body(BoxBody::default())).await
+            let request = || Request::get(format!("http://{api}{path}")).body(BoxBody::default());
+            hold_requests(connect().await?, request).await
         }
         Misbehaviour::NeverFinishes => {
             let request = || {
-                let piece = tokio_stream::once(Ok(Frame::data(Bytes::from_static(&[b' '; BODY_BYTES]))));
-                let body = BoxBody::new(StreamBody::new(piece.chain(tokio_stream::pending())));
+                let body = unfinished([Bytes::from_static(&[b' '; BODY_BYTES])]);
                 Request::post(format!("http://{api}/v1/claims")).body(body)
             };
-            hold_requests(socket, request).await
+            hold_requests(connect().await?, request).await
         }
-        Misbehaviour::SendsSingleBytes => send_single_bytes(socket, api).await,
+        Misbehaviour::SendsSingleBytes => send_single_bytes(connect().await?, api).await,
+        Misbehaviour::NeverFinishesAsNode => send_unfinished_message(from, grpc).await,
     }
+}
+
+/// A body with these pieces and no end.
+fn unfinished<const N: usize>(pieces: [Bytes; N]) -> BoxBody<Bytes, Infallible> {
+    let frames = tokio_stream::iter(pieces).map(|piece| Ok(Frame::data(piece)));
+    BoxBody::new(StreamBody::new(frames.chain(tokio_stream::pending())))
+}
+
+async fn send_unfinished_message(from: IpAddr, grpc: SocketAddr) -> Result<()> {
+    static CONTENT: LazyLock<Bytes> = LazyLock::new(|| vec![0; MESSAGE_BYTES as usize - 1].into());
+    let to = PeerAddress { key: None, host: grpc.ip().to_string(), port: grpc.port() };
+    let (key, known, faults) = (NodeKey::generate()?, KnownPeers::in_memory(), NetworkFaults::default());
+    let from = LocalEndpoint { address: Some(from), port: 0 };
+    let (mut channel, _) = dial(&key, &known, &faults, &to, from, ATTACH_TIMEOUT).await?;
+    let prefix = [&[0], &MESSAGE_BYTES.to_be_bytes()[..]].concat();
+    let request = Request::post("/pingward.v1.Intake/Forward").header("content-type", "application/grpc");
+    let request = request.body(tonic::body::Body::new(unfinished([prefix.into(), CONTENT.clone()])))?;
+    std::future::poll_fn(|context| channel.poll_ready(context)).await?;
+    let _response = channel.call(request).await?;
+    std::future::pending().await
 }
 
 /// Sends as many requests as the connection takes, and keeps their responses without reading them.

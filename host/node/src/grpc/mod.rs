@@ -30,12 +30,14 @@ use crate::mailbox::FollowerEvent;
 use crate::statements::service::StatementsServer;
 use crate::tls;
 
+mod buffers;
 mod direct;
 pub mod directory;
 pub mod records;
 pub mod rounds;
 pub mod stream;
 
+use buffers::ReceiveBuffers;
 use raft::{Caller, RaftServer};
 use rounds::RoundsServer;
 use stream::{AttachService, Peer};
@@ -97,6 +99,8 @@ pub struct NodeServices {
     pub(crate) directory: Option<DirectoryServer>,
     /// On a super: the cluster's time, ms since 1970, which each answer carries.
     pub(crate) time: Option<Arc<dyn Fn() -> u64 + Send + Sync>>,
+    /// The memory of the large messages that these services receive.
+    pub(crate) buffers: ReceiveBuffers,
 }
 
 impl NodeServices {
@@ -137,13 +141,14 @@ impl NodeServices {
     }
 
     async fn route(mut self, request: Request<Incoming>, peer: &Peer) -> Result<http::Response<Body>, Infallible> {
-        let path = request.uri().path();
-        if path.starts_with(NODE_PATH)
+        if request.uri().path().starts_with(NODE_PATH)
             && let Some(service) = self.attach
         {
             return service.into_server().call(request).await;
         }
         peer.mark_used();
+        let request = request.map(|body| self.buffers.track(body, peer));
+        let path = request.uri().path();
         if path.starts_with(INTAKE_PATH)
             && let Some(server) = &mut self.intake
         {
@@ -312,7 +317,10 @@ async fn connection(
     }
     connection.as_mut().graceful_shutdown();
     // A client that does not read its last messages in time is disconnected.
-    let _is_closed = timeout(CLOSE_WITHIN, connection).await;
+    tokio::select! {
+        () = peer.wait_until_must_close() => {}
+        _ = timeout(CLOSE_WITHIN, connection) => {}
+    }
 }
 
 #[cfg(test)]

@@ -71,7 +71,12 @@ impl Peer {
         self.stream_ended.cancelled().await;
     }
 
-    /// Waits until the connection must be closed because its node does not read.
+    /// Closes the connection at once, with all its calls.
+    pub fn close(&self) {
+        self.must_close.cancel();
+    }
+
+    /// Waits until the connection must be closed, because its node does not read or uses too much memory.
     pub async fn wait_until_must_close(&self) {
         self.must_close.cancelled().await;
     }
@@ -205,7 +210,7 @@ impl Session {
             None => drop(answer_tx),
         }
         if self.overflowed.is_cancelled() {
-            self.peer.must_close.cancel();
+            self.peer.close();
         }
         // If the node reads its messages, the connection stays open for a short time, so that the last ones arrive.
         self.peer.stream_ended.cancel();

@@ -21,6 +21,7 @@ use crate::policy_manager::Scheduled;
 
 mod cluster;
 mod http;
+mod large_messages;
 mod policies;
 mod records;
 mod statements;
