@@ -48,7 +48,7 @@ pub const CLOSE_WITHIN: Duration = Duration::from_secs(5);
 /// Limits of one listener.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
-    /// Open connections. The requests that count like connections have the same limit, in addition.
+    /// Open connections. Requests over HTTP/2 or through a trusted proxy have a separate limit of the same size.
     pub connections: usize,
     /// Open connections of one IPv4 address or IPv6 /64. Loopback is exempt, because it is this machine itself, and so
     /// are the addresses of supers and of trusted proxies. REST requests over HTTP/2 count too, and so do all requests
