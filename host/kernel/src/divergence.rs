@@ -8,8 +8,7 @@
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use sha2::Digest as _;
-
+use crate::hasher::Hasher;
 use crate::id::{Digest, Seat};
 use crate::round::leader::MergeInput;
 use crate::state::State;
@@ -26,7 +25,7 @@ pub struct Divergence {
 impl State {
     /// Digest of the treasury, the points and standings of members, and the wallets' balances.
     pub(crate) fn holdings_digest(&self) -> Digest {
-        let mut hasher = sha2::Sha256::new();
+        let mut hasher = Hasher::default();
         for number in [self.meta.treasury.0, self.meta.issued.0] {
             hasher.update(number.to_le_bytes());
         }
@@ -50,7 +49,7 @@ impl State {
             hasher.update(key.0);
             hasher.update(wallet.balance.0.to_le_bytes());
         }
-        Digest(hasher.finalize().into())
+        hasher.finish()
     }
 }
 

@@ -10,8 +10,8 @@ use core::ops::RangeInclusive;
 use core::str::FromStr;
 
 use minicbor::{Decode, Encode};
-use sha2::Digest as _;
 
+use crate::hasher::Hasher;
 use crate::text::trim_copied;
 
 mod version;
@@ -226,17 +226,17 @@ impl Digest {
     /// The digest of some bytes.
     #[must_use]
     pub fn of(bytes: &[u8]) -> Self {
-        Self(sha2::Sha256::digest(bytes).into())
+        Self::of_parts(&[bytes])
     }
 
     /// The digest of several byte strings, concatenated. Callers add separators if the lengths vary.
     #[must_use]
     pub fn of_parts(parts: &[&[u8]]) -> Self {
-        let mut hasher = sha2::Sha256::new();
+        let mut hasher = Hasher::default();
         for part in parts {
             hasher.update(part);
         }
-        Self(hasher.finalize().into())
+        hasher.finish()
     }
 
     /// The identity of a policy: SHA-256 of its component's digest followed by its config's digest.

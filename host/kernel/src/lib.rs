@@ -6,7 +6,7 @@
 //!
 //! Read it in this order:
 //!
-//! 1. The basic types: [`id`], [`units`], [`limits`], [`settings`]. [`text`] reads what people write.
+//! 1. The basic types: [`id`], [`hasher`], [`units`], [`limits`], [`settings`]. [`text`] reads what people write.
 //! 2. The commands of the replicated log and their outcomes: [`command`], [`outcome`], [`state`], [`features`].
 //! 3. The logic that `apply` calls: members ([`join`], [`members`], [`queue`]), supers ([`roster`]), rounds
 //!    ([`settle`], [`judge`], [`ban`], [`standing`], [`guardrails`]), points ([`ledger`]), policies ([`stage`],
@@ -32,6 +32,7 @@
 
 extern crate alloc;
 
+pub mod hasher;
 pub mod id;
 pub mod limits;
 pub mod settings;

@@ -12,10 +12,10 @@ use std::fs::File;
 use std::io::{self, Read};
 
 use kernel::features::FeatureLevel;
+use kernel::hasher::Hasher;
 use kernel::id::ClusterId;
 use minicbor::{Decode, Encode};
 use redb::{ReadTransaction, ReadableDatabase as _, TableHandle as _};
-use sha2::{Digest as _, Sha256};
 
 use crate::Store;
 use crate::error::{StoreError, disk_error};
@@ -215,7 +215,7 @@ impl Store {
     /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn state_digest(&self) -> Result<kernel::id::Digest, StoreError> {
         let reader = self.reader()?;
-        let mut digest = Sha256::new();
+        let mut digest = Hasher::default();
         for table in [META, HOT, SLOTS, MEMORY] {
             digest.update([0]);
             each_u64_row(&reader, table, |key, value| {
@@ -235,7 +235,7 @@ impl Store {
         // Without rows, these tables add nothing: supers of earlier releases lack them, and must get the same digest.
         each_u64_row(&reader, ANSWERED, |key, value| hash_row(&mut digest, &key.to_be_bytes(), value))?;
         each_u64_row(&reader, PASTS, |key, value| hash_row(&mut digest, &key.to_be_bytes(), value))?;
-        Ok(kernel::id::Digest(digest.finalize().into()))
+        Ok(digest.finish())
     }
 }
 
@@ -295,7 +295,7 @@ impl Backup {
     }
 }
 
-fn hash_row(digest: &mut Sha256, key: &[u8], value: &[u8]) -> Result<(), StoreError> {
+fn hash_row(digest: &mut Hasher, key: &[u8], value: &[u8]) -> Result<(), StoreError> {
     digest.update([1]);
     for part in [key, value] {
         digest.update((part.len() as u64).to_be_bytes());
@@ -322,7 +322,7 @@ impl SnapshotView {
         let release = env!("CARGO_PKG_VERSION").to_owned();
         let head = Head { format, release, cluster, last_applied: self.last_applied.clone(), history };
         let head = encode(TABLE, &head).map_err(io::Error::other)?;
-        let mut pieces = SnapshotWriter { out, digest: Sha256::new(), piece: Vec::with_capacity(PIECE_BYTES) };
+        let mut pieces = SnapshotWriter { out, digest: Hasher::default(), piece: Vec::with_capacity(PIECE_BYTES) };
         pieces.put(MAGIC)?;
         pieces.put(&(head.len() as u32).to_be_bytes())?;
         pieces.put(&head)?;
@@ -346,7 +346,7 @@ impl SnapshotView {
 /// Collects bytes and computes their digest.
 struct SnapshotWriter<'a> {
     out: &'a mut dyn FnMut(&[u8]) -> io::Result<()>,
-    digest: Sha256,
+    digest: Hasher,
     piece: Vec<u8>,
 }
 
@@ -373,7 +373,7 @@ impl SnapshotWriter<'_> {
 
     fn finish(mut self) -> io::Result<()> {
         self.flush()?;
-        let digest: [u8; 32] = self.digest.finalize().into();
+        let digest = self.digest.finish().0;
         (self.out)(&digest)
     }
 }
@@ -397,7 +397,7 @@ fn check_expected(spool: &Spool, cluster: &ClusterId, last: Option<LogPosition>)
 /// Reads all bytes and returns the head, if their digest matches.
 fn check(spool: &Spool) -> Result<Head, StoreError> {
     let unreadable = |error: io::Error| not_a_snapshot(error);
-    let mut digest = Sha256::new();
+    let mut digest = Hasher::default();
     // A snapshot of this replica's store is packed by the first read. Before that, its length is 0.
     let first = spool.read(0, 1).map_err(unreadable)?;
     let end =
@@ -412,7 +412,7 @@ fn check(spool: &Spool) -> Result<Head, StoreError> {
         at += piece.len() as u64;
         digest.update(&piece);
     }
-    let digest: [u8; 32] = digest.finalize().into();
+    let digest = digest.finish().0;
     if spool.read(end, 32).map_err(unreadable)? != digest {
         return Err(not_a_snapshot("digest mismatch"));
     }

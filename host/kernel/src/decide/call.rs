@@ -4,10 +4,9 @@ use alloc::string::ToString;
 use alloc::vec;
 use alloc::vec::Vec;
 
-use sha2::Digest as _;
-
 use super::columns::hash_bytes;
 use super::{Column, Description, Members, Slot};
+use crate::hasher::Hasher;
 use crate::id::{Digest, RoundId};
 
 /// The round to decide, as policies see it.
@@ -71,7 +70,7 @@ impl Call<'_> {
     /// little endian, and each list follows its length (u64).
     #[must_use]
     pub fn digest(&self, slot: Slot) -> Digest {
-        let mut h = sha2::Sha256::new();
+        let mut h = Hasher::default();
         h.update([slot as u8]);
         hash_bytes(&mut h, self.config.as_bytes());
         let r = self.round;
@@ -85,7 +84,7 @@ impl Call<'_> {
         let m = self.members;
         m.hash(&mut h);
         hash_bytes(&mut h, self.memory);
-        Digest(h.finalize().into())
+        h.finish()
     }
 }
 

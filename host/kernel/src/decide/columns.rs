@@ -3,7 +3,7 @@
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use sha2::Digest as _;
+use crate::hasher::Hasher;
 
 /// An extra column that a policy requested.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
@@ -43,7 +43,7 @@ macro_rules! columns {
 
             /// Hashes all columns in the order of the WIT. Integers are little endian, and each list follows its length
             /// (u64).
-            pub(super) fn hash(&self, h: &mut sha2::Sha256) {
+            pub(super) fn hash(&self, h: &mut Hasher) {
                 $(hash_list(h, &self.$name, <$kind>::to_le_bytes);)*
                 h.update((self.extra.len() as u64).to_le_bytes());
                 for column in &self.extra {
@@ -107,13 +107,13 @@ fn select<T: Copy>(column: &[T], rows: &[usize]) -> Vec<T> {
     rows.iter().filter_map(|at| column.get(*at).copied()).collect()
 }
 
-pub(super) fn hash_bytes(h: &mut sha2::Sha256, bytes: &[u8]) {
+pub(super) fn hash_bytes(h: &mut Hasher, bytes: &[u8]) {
     h.update((bytes.len() as u64).to_le_bytes());
     h.update(bytes);
 }
 
 /// Hashes a column in pieces of many values, because one update of the hash for each value would be slow.
-fn hash_list<T: Copy, const N: usize>(h: &mut sha2::Sha256, values: &[T], encode: impl Fn(T) -> [u8; N]) {
+fn hash_list<T: Copy, const N: usize>(h: &mut Hasher, values: &[T], encode: impl Fn(T) -> [u8; N]) {
     h.update((values.len() as u64).to_le_bytes());
     let mut piece = [[0; N]; 512];
     for chunk in values.chunks(piece.len()) {

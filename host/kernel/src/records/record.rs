@@ -4,7 +4,6 @@ use alloc::vec::Vec;
 use core::fmt;
 
 use minicbor::{Decode, Encode};
-use sha2::Digest as _;
 
 use crate::envelope::{FORWARD_TYPE, RECORD_TYPE, verify};
 use crate::id::{ClusterId, Digest, NodeId, Signature};
@@ -35,7 +34,7 @@ impl Record {
     /// Identifies the record: SHA-256 of the author's key and the payload as received.
     #[must_use]
     pub fn digest(&self) -> Digest {
-        Digest(sha2::Sha256::new().chain_update(self.author.0).chain_update(&self.payload).finalize().into())
+        Digest::of_parts(&[&self.author.0, &self.payload])
     }
 
     /// The line of JSON; `None` if no newline ends it within [`RECORD_HEADER`] bytes.

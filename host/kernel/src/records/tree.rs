@@ -5,18 +5,16 @@
 
 use alloc::vec::Vec;
 
-use sha2::Digest as _;
-
 use crate::id::Digest;
 
 /// The hash of a leaf.
 #[must_use]
 pub fn leaf(bytes: &[u8]) -> Digest {
-    Digest(sha2::Sha256::new().chain_update([0]).chain_update(bytes).finalize().into())
+    Digest::of_parts(&[&[0], bytes])
 }
 
 fn node(left: Digest, right: Digest) -> Digest {
-    Digest(sha2::Sha256::new().chain_update([1]).chain_update(left.0).chain_update(right.0).finalize().into())
+    Digest::of_parts(&[&[1], &left.0, &right.0])
 }
 
 /// The largest power of two below `count`. `count` must be at least 2.

@@ -8,9 +8,8 @@
 
 use alloc::vec::Vec;
 
-use sha2::Digest as _;
-
 use super::OpenRound;
+use crate::hasher::Hasher;
 
 /// Random values that determine when one member is pinged in a round, and with which nonces.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,13 +28,13 @@ impl Draw {
     /// position in the queue. All numbers are little endian.
     #[must_use]
     pub fn of(secret: &[u8; 16], open: &OpenRound, position: u32, second_ping_bp: u64) -> Self {
-        let mut hasher = sha2::Sha256::new();
+        let mut hasher = Hasher::default();
         hasher.update(b"pingward");
         hasher.update(secret);
         hasher.update(open.round.0.to_le_bytes());
         hasher.update(open.term.0.to_le_bytes());
         hasher.update(position.to_le_bytes());
-        let bytes: [u8; 32] = hasher.finalize().into();
+        let bytes = hasher.finish().0;
         let (words, _) = bytes.as_chunks::<8>();
         let mut words = words.iter().map(|word| u64::from_le_bytes(*word));
         let mut word = || words.next().unwrap_or_default();
