@@ -368,7 +368,8 @@ impl RecordFollower {
             Some(key) => {
                 let payload =
                     Header { cluster: cluster.to_string(), nonce: random_nonce()?, expires_ms }.payload(&body);
-                Record { author: key.id(), signature: Some(key.sign(RECORD_TYPE, &payload)), payload }
+                let signature = key.sign(RECORD_TYPE, &payload);
+                Record::new(key.id(), payload, Some(signature))
             }
         };
         let (seal_tx, seal_rx) = oneshot::channel();

@@ -183,7 +183,7 @@ fn rebuild_proof(record: &RecordView) -> Result<Proof, String> {
         let bytes: Option<[u8; 64]> = decode_exact(text).and_then(|bytes| bytes.try_into().ok());
         bytes.map(Signature).ok_or("signature: this is not 64 bytes in base64")
     });
-    let parsed = Record { author, payload, signature: signature.transpose()? };
+    let parsed = Record::new(author, payload, signature.transpose()?);
     if parsed.digest() != digest {
         return Err("its author, header and body do not match its digest".into());
     }
@@ -277,7 +277,8 @@ mod tests {
         let signed_record = |body: &str| {
             let header = Header { cluster: cluster().to_string(), nonce: body.into(), expires_ms: 5 };
             let payload = header.payload(body.as_bytes());
-            Record { author: author.id(), signature: Some(author.sign(RECORD_TYPE, &payload)), payload }
+            let signature = author.sign(RECORD_TYPE, &payload);
+            Record::new(author.id(), payload, Some(signature))
         };
         let records: Vec<Record> = ["a", "hello", "c"].map(signed_record).into();
         let verdicts = vec![Verdict::Signed, verdict, Verdict::Signed];

@@ -38,7 +38,7 @@ impl User {
         let header = Header { cluster: cluster_id.to_string(), nonce, expires_ms: now_ms() + EXPIRES_MS };
         let payload = header.payload(body.as_bytes());
         let signature = Some(self.key.sign(RECORD_TYPE, &payload));
-        let record = Record { author: self.key.id(), payload, signature };
+        let record = Record::new(self.key.id(), payload, signature);
         tokio::spawn(async move {
             match part.ingress.submit(record).await {
                 Ok(OrderResult::At { sequence, .. }) => tracing::debug!(sequence, "user's record ordered"),

@@ -1,17 +1,33 @@
 //! A record as its author created it, and the signed [`Forward`] with which a node submits records to a super.
 
+use alloc::boxed::Box;
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::fmt;
+use core::ops::Deref;
 
+use minicbor::decode::{self, Decoder};
+use minicbor::encode::{self, Encoder};
 use minicbor::{Decode, Encode};
+use once_cell::race::OnceBox;
 
 use crate::envelope::{FORWARD_TYPE, RECORD_TYPE, verify};
 use crate::id::{ClusterId, Digest, NodeId, Signature};
 use crate::limits::{FORWARD_RECORDS, RECORD_BODY, RECORD_HEADER};
 
-/// A record: its author and the signed bytes. They are never re-encoded, because that could invalidate the signature.
-#[derive(Clone, PartialEq, Eq, Encode, Decode)]
-pub struct Record {
+/// A record. It cannot be changed, so its clones share its [fields](RecordFields) and its digest.
+#[derive(Clone)]
+pub struct Record(Arc<SharedRecord>);
+
+struct SharedRecord {
+    fields: RecordFields,
+    /// Computed at its first use. A node needs it several times to check and store a record, and never to pass it on.
+    digest: OnceBox<Digest>,
+}
+
+/// A record's author and the signed bytes. They are never re-encoded, because that could invalidate the signature.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct RecordFields {
     /// The author: the key that signed the record and pays for it.
     #[n(0)]
     pub author: NodeId,
@@ -24,6 +40,39 @@ pub struct Record {
     pub signature: Option<Signature>,
 }
 
+impl From<RecordFields> for Record {
+    fn from(fields: RecordFields) -> Self {
+        Self(Arc::new(SharedRecord { fields, digest: OnceBox::new() }))
+    }
+}
+
+impl Deref for Record {
+    type Target = RecordFields;
+    fn deref(&self) -> &RecordFields {
+        &self.0.fields
+    }
+}
+
+impl PartialEq for Record {
+    fn eq(&self, other: &Self) -> bool {
+        self.0.fields == other.0.fields
+    }
+}
+
+impl Eq for Record {}
+
+impl<C> Encode<C> for Record {
+    fn encode<W: encode::Write>(&self, e: &mut Encoder<W>, context: &mut C) -> Result<(), encode::Error<W::Error>> {
+        self.0.fields.encode(e, context)
+    }
+}
+
+impl<'b, C> Decode<'b, C> for Record {
+    fn decode(d: &mut Decoder<'b>, context: &mut C) -> Result<Self, decode::Error> {
+        RecordFields::decode(d, context).map(Self::from)
+    }
+}
+
 impl fmt::Debug for Record {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Record({:?} of {:?}, {} bytes)", self.digest(), self.author, self.payload.len())
@@ -31,10 +80,16 @@ impl fmt::Debug for Record {
 }
 
 impl Record {
+    /// A record with these [fields](RecordFields). Nothing is checked.
+    #[must_use]
+    pub fn new(author: NodeId, payload: Vec<u8>, signature: Option<Signature>) -> Self {
+        RecordFields { author, payload, signature }.into()
+    }
+
     /// Identifies the record: SHA-256 of the author's key and the payload as received.
     #[must_use]
     pub fn digest(&self) -> Digest {
-        Digest::of_parts(&[&self.author.0, &self.payload])
+        *self.0.digest.get_or_init(|| Box::new(Digest::of_parts(&[&self.author.0, &self.payload])))
     }
 
     /// The line of JSON; `None` if no newline ends it within [`RECORD_HEADER`] bytes.

@@ -39,7 +39,8 @@ fn sign(key: &SigningKey, payload_type: &str, payload: &[u8]) -> Signature {
 
 fn record(author: &SigningKey, body: &str) -> Record {
     let payload = format!("{{}}\n{body}").into_bytes();
-    Record { author: id(author), signature: Some(sign(author, RECORD_TYPE, &payload)), payload }
+    let signature = sign(author, RECORD_TYPE, &payload);
+    Record::new(id(author), payload, Some(signature))
 }
 
 fn submitted(author: &SigningKey, body: &str, expires_ms: u64) -> SubmittedRecord {

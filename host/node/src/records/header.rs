@@ -107,7 +107,7 @@ pub fn create_record(
         None => random_nonce()?,
     };
     let header = Header { cluster: cluster.to_string(), nonce, expires_ms };
-    Ok(Record { author, payload: header.payload(body), signature: None })
+    Ok(Record::new(author, header.payload(body), None))
 }
 
 /// Creates a random nonce of 32 hex digits.
@@ -131,7 +131,7 @@ mod tests {
     }
 
     fn read_payload(payload: &[u8]) -> Result<Header, BadRecord> {
-        read(&Record { author: NodeId([1; 32]), payload: payload.into(), signature: None }, &cluster())
+        read(&Record::new(NodeId([1; 32]), payload.into(), None), &cluster())
     }
 
     #[test]

@@ -102,7 +102,7 @@ mod tests {
                 count: 1,
                 root: Digest([3; 32]),
             };
-            let record = Record { author: NodeId([4; 32]), signature: None, payload: number.to_be_bytes().into() };
+            let record = Record::new(NodeId([4; 32]), number.to_be_bytes().into(), None);
             SealedBatch {
                 log_index: LogIndex(number),
                 previous: LogIndex(number - 1),

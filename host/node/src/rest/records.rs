@@ -152,7 +152,7 @@ fn read_signed_record(part: &RecordsPart, body: &[u8]) -> Result<Option<Record>,
     let cluster = known_cluster(part)?;
     let Some(signed) = read_envelope(body) else { return Ok(None) };
     let UnverifiedPayload { signer, payload, signature } = signed?;
-    let record = Record { author: signer, payload, signature: Some(signature) };
+    let record = Record::new(signer, payload, Some(signature));
     header::read(&record, &cluster).map_err(|why| match why {
         header::BadRecord::OtherCluster(named) => Problem::new(
             Code::WrongCluster,

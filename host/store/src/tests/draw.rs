@@ -70,7 +70,7 @@ impl Draw {
     /// A unique record.
     pub(crate) fn record(&mut self) -> Record {
         let payload = format!("{{\"nonce\":{}}}\n{}", self.next(), self.text()).into_bytes();
-        Record { author: self.node(), payload, signature: self.maybe(Self::signature) }
+        Record::new(self.node(), payload, self.maybe(Self::signature))
     }
 
     /// The contents of a batch.

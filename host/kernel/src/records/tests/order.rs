@@ -2,6 +2,22 @@
 
 use super::*;
 
+fn with_signature(record: &Record, signature: Option<Signature>) -> Record {
+    Record::new(record.author, record.payload.clone(), signature)
+}
+
+#[test]
+fn a_computed_digest_changes_neither_equality_nor_encoding() {
+    let (used, unused) = (record(&key(100), "a"), record(&key(100), "a"));
+    let digest = used.digest();
+    assert_eq!(digest, Digest::of(&[&used.author.0[..], b"{}\na"].concat()));
+    assert_eq!(used, unused);
+    let bytes = minicbor::to_vec(&used).unwrap();
+    assert_eq!(bytes, minicbor::to_vec(&unused).unwrap());
+    assert_eq!(minicbor::decode::<Record>(&bytes).unwrap().digest(), digest);
+    assert_ne!(used, with_signature(&used, None));
+}
+
 #[test]
 fn a_record_is_ordered_once() {
     let mut world = world(4, Settings::default());
@@ -83,7 +99,7 @@ fn an_author_pays_the_fee_or_is_refused() {
 #[test]
 fn a_forward_covers_only_records_of_its_own_node() {
     let (node, author) = (key(50), key(100));
-    let raw = |key: &SigningKey| Record { signature: None, ..record(key, "raw") };
+    let raw = |key: &SigningKey| with_signature(&record(key, "raw"), None);
     let forward = |cluster: ClusterId, records: &[&Record]| {
         let digests = records.iter().map(|record| record.digest()).collect();
         let payload = minicbor::to_vec(ForwardPayload { cluster, nonce: [1; 16], expires_ms: 5, digests }).unwrap();
@@ -100,8 +116,7 @@ fn a_forward_covers_only_records_of_its_own_node() {
     assert_eq!(forward(cluster(), &[&foreign]).check(&cluster(), &[&foreign]), Err(ForwardError::Author));
     let stolen = Forward { ingress: id(&author), ..valid.clone() };
     assert_eq!(stolen.check(&cluster(), &both), Err(ForwardError::Signature));
-    let mut changed = signed.clone();
-    changed.signature = Some(sign(&node, RECORD_TYPE, &changed.payload));
+    let changed = with_signature(&signed, Some(sign(&node, RECORD_TYPE, &signed.payload)));
     assert_eq!(forward(cluster(), &[&changed]).check(&cluster(), &[&changed]), Err(ForwardError::Author));
     let malformed = Forward { payload: vec![1], ..valid };
     assert_eq!(malformed.check(&cluster(), &both), Err(ForwardError::Malformed));
@@ -111,8 +126,8 @@ fn a_forward_covers_only_records_of_its_own_node() {
 fn records_forged_by_a_leader_are_detected() {
     let mut world = world(1, Settings::default());
     let node = key(50);
-    let own = Record { signature: None, ..record(&node, "own") };
-    let other = Record { signature: None, ..record(&node, "forged") };
+    let own = with_signature(&record(&node, "own"), None);
+    let other = with_signature(&record(&node, "forged"), None);
     let payload = minicbor::to_vec(ForwardPayload {
         cluster: cluster(),
         nonce: [1; 16],
@@ -123,7 +138,7 @@ fn records_forged_by_a_leader_are_detected() {
     let forward = Forward { ingress: id(&node), signature: sign(&node, FORWARD_TYPE, &payload), payload };
     let expires_ms = world.now_ms + 1_000;
     let submitted = |record: Record, forward| SubmittedRecord { record, forward, expires_ms };
-    let unsigned = Record { signature: Some(Signature([0; 64])), ..record(&key(100), "a") };
+    let unsigned = with_signature(&record(&key(100), "a"), Some(Signature([0; 64])));
     let records = vec![
         submitted(own.clone(), 1),
         submitted(record(&key(100), "b"), 0),

@@ -132,8 +132,9 @@ fn any_changed_byte_is_detected() {
         }
     }
     for at in 0..stored.payload.len() {
-        let mut changed = stored.clone();
-        changed.payload[at] ^= 1;
+        let mut payload = stored.payload.clone();
+        payload[at] ^= 1;
+        let changed = Record::new(stored.author, payload, stored.signature);
         assert!(!is_valid(&proof, changed.digest(), &set) && !changed.is_signed());
     }
     let few = Certificate { signatures: proof.certificate.signatures[..2].to_vec(), ..proof.certificate.clone() };

@@ -114,7 +114,8 @@ async fn submit(node: &Node, body: &str) -> (Digest, u64) {
     let author = NodeKey::from_seed(&[50; 32]);
     let header = Header { cluster: cluster.to_string(), nonce: random_nonce().unwrap(), expires_ms: now_ms() + 60_000 };
     let payload = header.payload(body.as_bytes());
-    let record = Record { author: author.id(), signature: Some(author.sign(RECORD_TYPE, &payload)), payload };
+    let signature = author.sign(RECORD_TYPE, &payload);
+    let record = Record::new(author.id(), payload, Some(signature));
     let digest = record.digest();
     match part.ingress.submit(record).await.unwrap() {
         OrderResult::At { sequence, .. } => (digest, sequence),
