@@ -8,7 +8,8 @@ use std::marker::PhantomData;
 use std::pin::{Pin, pin};
 use std::time::Duration;
 
-use futures_util::{FutureExt as _, Stream, StreamExt as _};
+use futures_util::future::poll_immediate;
+use futures_util::{Stream, StreamExt as _};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::time::{Instant, Sleep, sleep};
 use wire::frames::{self, Frame};
@@ -107,7 +108,7 @@ pub async fn write_all<F: Frame>(mut io: impl AsyncWrite + Unpin, all: impl Stre
             }
         }
         while bytes.len() < WRITE_BYTES
-            && let Some(Some(frame)) = all.next().now_or_never()
+            && let Some(Some(frame)) = poll_immediate(all.next()).await
         {
             frames::put(&frame, &mut bytes).map_err(io::Error::other)?;
         }
@@ -120,7 +121,7 @@ pub async fn write_all<F: Frame>(mut io: impl AsyncWrite + Unpin, all: impl Stre
 
 #[cfg(test)]
 mod tests {
-    use futures_util::stream;
+    use futures_util::{FutureExt as _, stream};
     use tokio::io::{DuplexStream, duplex};
     use wire::pb::SuperFrame;
 

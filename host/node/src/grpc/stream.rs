@@ -6,8 +6,9 @@
 //!
 //! A stream is a gRPC call or a [direct connection](super::direct).
 
+use std::convert::Infallible;
 use std::net::SocketAddr;
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::task::{Context, Poll, ready};
@@ -18,7 +19,7 @@ use kernel::id::NodeId;
 use kernel::members::HelloRejection;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
-use tokio_util::sync::{CancellationToken, DropGuard, WaitForCancellationFutureOwned};
+use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};
 use wire::codec::MESSAGE_BYTES;
 use wire::convert;
@@ -123,23 +124,16 @@ impl AttachService {
     pub(super) fn open(&self, peer: Peer) -> (Session, Outbound) {
         let (out, messages, overflowed) = FollowerSender::new(OUTBOUND_CAPACITY);
         let (answer_tx, answer_rx) = oneshot::channel();
-        let (outbound_ended, session_ended) = (CancellationToken::new(), CancellationToken::new());
+        let (outbound, session_ended) = oneshot::channel();
         let session = Session {
             stream: StreamId(self.streams.fetch_add(1, Ordering::Relaxed)),
             peer,
             mailbox: self.mailbox.clone(),
             senders: Some((out, answer_tx)),
             overflowed,
-            outbound_ended: outbound_ended.clone(),
-            _ended: session_ended.clone().drop_guard(),
+            outbound,
         };
-        let outbound = Outbound {
-            hello_answer: Some(answer_rx),
-            messages,
-            session_ended: Box::pin(session_ended.cancelled_owned()),
-            session_guard: Some(outbound_ended.drop_guard()),
-        };
-        (session, outbound)
+        (session, Outbound { hello_answer: Some(answer_rx), messages, session: Some(session_ended) })
     }
 }
 
@@ -186,9 +180,9 @@ pub(super) struct Session {
     senders: Option<(FollowerSender, oneshot::Sender<ToFollower>)>,
     /// Cancelled when the node does not read its messages.
     overflowed: CancellationToken,
-    outbound_ended: CancellationToken,
-    /// Notifies [`Outbound`] when the session ends.
-    _ended: DropGuard,
+    /// Carries no message: the session and its [`Outbound`] each notice when the other drops its end. That is checked
+    /// for every message, and costs less than a pair of tokens.
+    outbound: oneshot::Sender<Infallible>,
 }
 
 impl Session {
@@ -216,9 +210,9 @@ impl Session {
         self.peer.stream_ended.cancel();
     }
 
-    async fn hello(&self, inbound: &mut impl Inbound) -> Option<Result<Hello, &'static str>> {
+    async fn hello(&mut self, inbound: &mut impl Inbound) -> Option<Result<Hello, &'static str>> {
         let first = tokio::select! {
-            () = self.outbound_ended.cancelled() => return None,
+            () = self.outbound.closed() => return None,
             first = timeout(HELLO_WITHIN, inbound.receive()) => first,
         };
         match convert::read_follower_message(first.ok()??) {
@@ -233,7 +227,7 @@ impl Session {
     }
 
     /// Asks the super whether the node may connect. Returns `true` after the welcome was sent.
-    async fn attach(&self, hello: Hello, out: FollowerSender, answer_tx: oneshot::Sender<ToFollower>) -> bool {
+    async fn attach(&mut self, hello: Hello, out: FollowerSender, answer_tx: oneshot::Sender<ToFollower>) -> bool {
         let (answer, answered) = oneshot::channel();
         let attach = AttachRequest {
             stream: self.stream,
@@ -249,7 +243,7 @@ impl Session {
         }
         // Don't read messages before the welcome. They wait in the node's flow-control window.
         tokio::select! {
-            () = self.outbound_ended.cancelled() => false,
+            () = self.outbound.closed() => false,
             answer = answered => match answer {
                 Ok(Ok(welcome)) => answer_tx.send(ToFollower::Welcome(welcome)).is_ok(),
                 Ok(Err(refusal)) => {
@@ -261,12 +255,13 @@ impl Session {
         }
     }
 
-    async fn read(&self, inbound: &mut impl Inbound) {
+    async fn read(&mut self, inbound: &mut impl Inbound) {
+        let mut overflowed = pin!(self.overflowed.cancelled());
         loop {
             let message = tokio::select! {
                 biased;
-                () = self.outbound_ended.cancelled() => return,
-                () = self.overflowed.cancelled() => return,
+                () = self.outbound.closed() => return,
+                () = &mut overflowed => return,
                 message = inbound.receive() => message,
             };
             let at = Instant::now();
@@ -285,9 +280,8 @@ impl Session {
 pub struct Outbound {
     hello_answer: Option<oneshot::Receiver<ToFollower>>,
     messages: mpsc::Receiver<Box<ToFollower>>,
-    session_ended: Pin<Box<WaitForCancellationFutureOwned>>,
-    /// Ends the session when dropped; `None` after the last message.
-    session_guard: Option<DropGuard>,
+    /// Closes when the session ends, and ends the session when dropped; `None` after the last message.
+    session: Option<oneshot::Receiver<Infallible>>,
 }
 
 impl Stream for Outbound {
@@ -295,9 +289,7 @@ impl Stream for Outbound {
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         let this = &mut *self;
-        if this.session_guard.is_none() {
-            return Poll::Ready(None);
-        }
+        let Some(session) = &mut this.session else { return Poll::Ready(None) };
         let next = match &mut this.hello_answer {
             Some(hello_answer) => {
                 let answer = ready!(Pin::new(hello_answer).poll(cx)).ok();
@@ -307,13 +299,13 @@ impl Stream for Outbound {
             None => match this.messages.poll_recv(cx) {
                 Poll::Ready(next) => next.map(|next| *next),
                 Poll::Pending => {
-                    ready!(this.session_ended.as_mut().poll(cx));
+                    let Err(_ended) = ready!(Pin::new(session).poll(cx));
                     None
                 }
             },
         };
         if matches!(next, None | Some(ToFollower::Refused(_))) {
-            this.session_guard = None;
+            this.session = None;
         }
         Poll::Ready(next.map(convert::write_super_message))
     }
