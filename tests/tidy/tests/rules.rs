@@ -96,6 +96,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("plugins/cookbook/oxen-credit", &["pingward-sdk"]),
     ("plugins/cookbook/lido-csm", &["pingward-sdk"]),
     ("plugins/cookbook/tor-flags", &["pingward-sdk"]),
+    ("tests/support", &[]),
     ("tests/tidy", &[]),
     ("tests/misbehave", &["pingward-sdk"]),
     ("tests/sim", &["kernel", "store", "raft"]),
@@ -133,7 +134,8 @@ fn crates_import_only_lower_layers() {
             .find(|(crate_folder, _)| crate_folder == folder)
             .unwrap_or_else(|| panic!("{folder} is missing in MAY_IMPORT of tests/tidy"));
         for used in dependencies(manifest).intersection(&workspace_crates) {
-            assert!(allowed.contains(&used.as_str()), "{folder} may not import {used}: see MAY_IMPORT in tests/tidy");
+            let is_allowed = allowed.contains(&used.as_str()) || used == "test-support";
+            assert!(is_allowed, "{folder} may not import {used}: see MAY_IMPORT in tests/tidy");
         }
     }
     // `host/policy` may use plugins as crates only in its tests, which compare them with their components.
@@ -146,7 +148,6 @@ fn crates_import_only_lower_layers() {
     );
 }
 
-/// Calling `cargo run` itself would build most libraries again, because tests turn on more of their features.
 #[test]
 fn cargo_run_starts_pingward() {
     let members = members();

@@ -3,8 +3,6 @@
 //! Each route declares its own parameters, bodies and responses. [`complete_description`] adds what all routes have in
 //! common, and changes what generators of clients misread. The result is valid OpenAPI 3.1.
 
-#[cfg(test)]
-pub(crate) mod check;
 mod events;
 
 use std::collections::BTreeMap;

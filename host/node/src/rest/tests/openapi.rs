@@ -19,10 +19,10 @@ use super::rig::{Rig, key};
 use crate::events::EventKind;
 use crate::records::header::Header;
 use crate::rest::claims::ClaimPayload;
-use crate::rest::openapi::check::{check_value, described_content, schema};
 use crate::rest::openapi::openapi_text;
 use crate::rest::transfers::TransferPayload;
 use crate::roles::follower::policies::{PolicyChange, PolicyChangeKind};
+use test_support::openapi::{check_value, described_content, schema};
 
 fn api_description() -> Value {
     serde_json::from_str(&openapi_text(&crate::rest::openapi())).unwrap()

@@ -42,12 +42,12 @@ use crate::records::hub::Hub;
 use crate::records::submit::Ingress;
 use crate::records::super_streams::Dialer;
 use crate::rest::access::AdminAuth;
-use crate::rest::openapi::check::check_response;
 use crate::rest::{App, Routers, app, create_routers};
 use crate::roles::follower::FollowerView;
 use crate::roles::supernode::PingOrder;
 use crate::shadow::Shadows;
 use crate::tasks::Tasks;
+use test_support::openapi::check_response;
 
 /// The admin token of every rig.
 pub const TOKEN: &str = "00000000000000000000000000000000000000000000000000000000000000aa";

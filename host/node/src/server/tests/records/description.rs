@@ -4,7 +4,7 @@ use ::http::StatusCode;
 
 use super::super::http::open;
 use super::*;
-use crate::rest::openapi::check::{check_response, described_content};
+use test_support::openapi::{check_response, described_content};
 
 /// Reads a path, checks the response, and returns its JSON; null for other types.
 async fn read(node: &Node, path: &str) -> (StatusCode, Value) {

@@ -1,4 +1,4 @@
-//! Compares responses with the description, in tests.
+//! Compares responses with the checked-in description of the API.
 //!
 //! This is stricter than the description: an object may have no fields but the described ones. Otherwise, a field that
 //! nobody has described would never be noticed.
@@ -9,11 +9,10 @@ use std::sync::{Arc, LazyLock, Mutex, PoisonError};
 use jsonschema::Validator;
 use serde_json::{Value, json};
 
-use crate::problem;
-
 /// The description, with objects that allow no other fields.
 static API: LazyLock<Value> = LazyLock::new(|| {
-    let mut api = serde_json::to_value(crate::rest::openapi()).unwrap();
+    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/../../host/node/assets/openapi.json");
+    let mut api: Value = serde_json::from_slice(&std::fs::read(file).unwrap()).unwrap();
     forbid_other_fields(&mut api["components"]["schemas"]);
     api
 });
@@ -49,7 +48,7 @@ pub fn check_response(method: &str, path: &str, status: u16, content_type: &str,
             assert!(content.is_object(), "{what}: the description has no such response with JSON");
             content["schema"].clone()
         }
-        problem::CONTENT_TYPE => schema("Problem"),
+        "application/problem+json" => schema("Problem"),
         _ => return,
     };
     check_value(&what, &schema, &serde_json::from_str(body).unwrap());
