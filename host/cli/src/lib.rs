@@ -24,8 +24,6 @@ pub mod text;
 mod trace;
 
 pub use commands::main;
-// Nothing calls this crate by name, but it must be linked.
-use memmove as _;
 use mimalloc::MiMalloc;
 
 /// Lets `pingward profile heap` sample allocations.
