@@ -10,27 +10,27 @@ use std::sync::Once;
 use std::time::Duration;
 
 use bytes::Bytes;
+use change::{is_outcome_unknown, no_answer};
 use http::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HOST, LOCATION};
 use http::{Method, Request, Response, Uri};
 use http_body_util::{BodyExt as _, Full, LengthLimitError, Limited};
 use hyper::body::Incoming;
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
-use kernel::command::Amount;
-use kernel::envelope::{CLAIM_TYPE, TRANSFER_TYPE};
-use kernel::id::{ClusterId, NodeId};
-use kernel::limits::REASON_BYTES;
+use kernel::base::envelope::{CLAIM_TYPE, TRANSFER_TYPE};
+use kernel::base::id::{ClusterId, NodeId};
+use kernel::base::limits::REASON_BYTES;
+use kernel::machine::command::Amount;
+use node::cluster_time::system_time_ms;
+use node::keys::NodeKey;
 use serde_json::{Value, json};
+use tls::Tls;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpStream, UnixStream};
 use tokio::time::timeout;
 
 use crate::failure::Failure;
 use crate::text::note;
-use change::{is_outcome_unknown, no_answer};
-use node::cluster_time::system_time_ms;
-use node::keys::NodeKey;
-use tls::Tls;
 
 /// The API's default address.
 pub const DEFAULT_URL: &str = "http://127.0.0.1:8080";

@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io::Read as _;
 use std::path::Path;
 
-use kernel::text::decode;
+use kernel::base::text::decode;
 
 use crate::failure::Failure;
 

@@ -12,16 +12,16 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use cells::Clock;
 use clap::ValueEnum;
-use kernel::backtest::Trace;
+use header::{Layout, TimeColumn};
+use kernel::replay::backtest::Trace;
 use kernel::round::Presence;
+use sheet::{Row, Sheet};
 use store::RoundFilter;
+use timeline::{Mark, Meaning, Timeline};
 
 use crate::failure::Failure;
-use cells::Clock;
-use header::{Layout, TimeColumn};
-use sheet::{Row, Sheet};
-use timeline::{Mark, Meaning, Timeline};
 
 /// Maximum number of nodes: the largest queue of a cluster.
 const MAX_NODES: usize = 1_000_000;

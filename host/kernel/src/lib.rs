@@ -6,15 +6,12 @@
 //!
 //! Read it in this order:
 //!
-//! 1. The basic types: [`id`], [`hasher`], [`units`], [`limits`], [`settings`]. [`text`] reads what people write.
-//! 2. The commands of the replicated log and their outcomes: [`command`], [`outcome`], [`state`], [`features`].
-//! 3. The logic that `apply` calls: members ([`join`], [`members`], [`queue`]), supers ([`roster`]), rounds
-//!    ([`settle`], [`judge`], [`ban`], [`standing`], [`guardrails`]), points ([`ledger`]), policies ([`stage`],
-//!    [`policies`]) and operators ([`operate`], [`tags`], [`idempotency`],
-//!    [`restore`]).
-//! 4. What happens before a settlement, in memory only: [`round`].
-//! 5. The interface to policies ([`decide`]) and their input ([`columns`]).
-//! 6. How others check the supers: [`audit`], [`statement`].
+//! 1. [`base`] has the basic types.
+//! 2. [`machine`] has the commands of the replicated log, the state, and `State::apply`.
+//! 3. `apply` calls the rules of each subject: [`members`], [`supers`], [`settlement`], [`points`], [`policies`],
+//!    [`operator`] and [`records`]. Each of them adds rows and methods to `State`, so they import each other.
+//! 4. [`round`] is what happens before a settlement, in memory only.
+//! 5. [`replay`] applies commands to a second state, for audits, shadows and backtests.
 //!
 //! Invariant: the kernel verifies signatures and never signs.
 #![cfg_attr(not(test), no_std)]
@@ -32,73 +29,17 @@
 
 extern crate alloc;
 
-pub mod hasher;
-pub mod id;
-pub mod limits;
-pub mod settings;
-pub mod text;
-pub mod units;
-
-pub mod envelope;
-
-pub mod command;
-pub mod features;
-pub mod outcome;
-pub mod state;
-
-pub mod join;
+pub mod base;
+pub mod machine;
 pub mod members;
-pub mod queue;
-pub mod restore;
-pub mod roster;
-
-pub mod settle;
-
-pub mod reliability;
-
-pub mod ban;
-pub mod grounds;
-pub mod judge;
-pub mod standing;
-
-pub mod guardrails;
-
-pub mod ledger;
-
-pub mod stage;
-
-pub mod permits;
+pub mod operator;
+pub mod points;
 pub mod policies;
-
-pub mod compensate;
-pub mod idempotency;
-pub mod operate;
-pub mod owner;
-pub mod preview;
-pub mod remove;
-pub mod tags;
-mod warning;
-
-pub mod canonical;
-pub mod divergence;
-pub mod random;
-
-pub mod round;
-
-pub mod cbor;
-pub mod columns;
-pub mod decide;
-pub mod outlook;
-
-pub mod backtest;
-pub mod shadow;
-pub mod shared;
-pub mod simulation;
-
-pub mod audit;
-pub mod statement;
-
 pub mod records;
+pub mod replay;
+pub mod round;
+pub mod settlement;
+pub mod supers;
 
 #[cfg(test)]
 mod scripts;

@@ -9,17 +9,23 @@ use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
-use crate::command::{Amount, Ip, Join};
-use crate::id::{Digest, Genesis, MemberNumber, NodeId, ProtocolVersion, RoundId};
-use crate::outcome::{Claimed, Rejection};
-use crate::owner::OwnerData;
-use crate::reliability::Tally;
+use crate::base::id::{Digest, Genesis, MemberNumber, NodeId, ProtocolVersion, RoundId};
+use crate::base::standing::Standing;
+use crate::base::units::Points;
+use crate::machine::command::{Amount, Ip, Join};
+use crate::machine::outcome::{Claimed, Rejection};
+use crate::members::owner::OwnerData;
+use crate::members::reliability::Tally;
 use crate::round::Presence;
-use crate::standing::Standing;
-use crate::units::Points;
 
+pub mod join;
+pub mod owner;
 mod profile;
+pub mod queue;
+pub mod reliability;
+pub mod remove;
 mod table;
+pub(crate) mod warning;
 
 pub use profile::SharedProfile;
 pub use table::NodeTable;

@@ -11,14 +11,17 @@ use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
-use crate::command::AuthMethod;
-use crate::decide::{Description, Fault, FaultKind, Slot};
-use crate::features::FeatureLevel;
-use crate::id::{Digest, LogIndex, MemberNumber, NodeId, RoundId, Seat};
-use crate::limits::{BLOCK_MEMBERS, DEADLINE_FAULTS, DEADLINE_FAULTS_ALONE, FAULT_WINDOW_ROUNDS, NOTICE_ROUNDS};
-use crate::outcome::{ChangeLogEntry, ClusterEvent, Rejection, Reply, RowWrite};
-use crate::state::{Effects, State};
+use crate::base::id::{Digest, LogIndex, MemberNumber, NodeId, RoundId, Seat};
+use crate::base::limits::{BLOCK_MEMBERS, DEADLINE_FAULTS, DEADLINE_FAULTS_ALONE, FAULT_WINDOW_ROUNDS, NOTICE_ROUNDS};
+use crate::machine::command::AuthMethod;
+use crate::machine::features::FeatureLevel;
+use crate::machine::outcome::{ChangeLogEntry, ClusterEvent, Rejection, Reply, RowWrite};
+use crate::machine::state::{Effects, State};
+use crate::policies::decide::{Description, Fault, FaultKind, Slot};
 
+pub mod columns;
+pub mod decide;
+pub mod stage;
 mod switch;
 
 pub(crate) use switch::STRIKES_BYTES;
@@ -51,7 +54,7 @@ pub struct PolicyRow {
     #[n(6)]
     pub staged: RoundId,
     /// The last settled round when it was staged, or when a slot last stopped using it. A policy that no slot uses for
-    /// [`CANDIDATE_ROUNDS`](crate::limits::CANDIDATE_ROUNDS) is dropped.
+    /// [`CANDIDATE_ROUNDS`](crate::base::limits::CANDIDATE_ROUNDS) is dropped.
     #[n(7)]
     #[cbor(default)]
     pub unused_since: RoundId,
@@ -143,7 +146,7 @@ pub struct DeadlineLeaders {
 }
 
 /// A policy that runs beside the active one. Its results are not part of the state: each super computes them locally,
-/// see [`shadow`](crate::shadow).
+/// see [`shadow`](crate::replay::shadow).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ShadowRun {
     /// The policy.

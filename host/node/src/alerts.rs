@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use kernel::decide::Slot;
-use kernel::id::{NodeId, RoundId};
+use kernel::base::id::{NodeId, RoundId};
+use kernel::policies::decide::Slot;
 use prometheus_client::metrics::gauge::Gauge;
 use raft::Member;
 use serde::Serialize;

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use kernel::id::{NodeId, ProtocolVersion};
+use kernel::base::id::{NodeId, ProtocolVersion};
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use wire::pb::intake_client::IntakeClient;

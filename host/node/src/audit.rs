@@ -1,12 +1,12 @@
-//! Audits a store: passes its history to [`kernel::audit`], together with the stored rows and states that must follow
+//! Audits a store: passes its history to [`kernel::replay::audit`], together with the stored rows and states that must follow
 //! from it.
 
 use std::collections::VecDeque;
 
-use kernel::audit::{Auditor, Difference, Stop, Totals};
-use kernel::command::Command;
-use kernel::id::{ClusterId, LogIndex, RoundId};
-use kernel::state::State;
+use kernel::base::id::{ClusterId, LogIndex, RoundId};
+use kernel::machine::command::Command;
+use kernel::machine::state::State;
+use kernel::replay::audit::{Auditor, Difference, Stop, Totals};
 use policy::Engine;
 use store::{HistoryRows, Store, StoreError, unpack_command, unpack_state};
 

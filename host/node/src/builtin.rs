@@ -1,7 +1,7 @@
 //! The default policies, which are part of the binary as component bytes. They are admitted, staged and activated like
 //! any other policy; the node has no special knowledge of their decisions.
 
-use kernel::decide::Slot;
+use kernel::policies::decide::Slot;
 
 /// A policy that is part of the binary.
 #[derive(Clone, Copy, Debug)]

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::{Arc, PoisonError, RwLock};
 
-use kernel::id::NodeId;
+use kernel::base::id::NodeId;
 
 /// The followers with a stream to this super, by key. Clones share the list.
 #[derive(Clone, Debug, Default)]

@@ -3,9 +3,8 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use kernel::id::{ClusterId, LogIndex, NodeId};
-use store::Records;
-use store::Store;
+use kernel::base::id::{ClusterId, LogIndex, NodeId};
+use store::{Records, Store};
 use tokio::sync::watch;
 
 use crate::alerts::Alerts;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use http::Uri;
 use hyper_util::rt::TokioIo;
-use kernel::id::NodeId;
+use kernel::base::id::NodeId;
 use raft::Io;
 use tokio::net::{TcpSocket, TcpStream, lookup_host};
 use tokio::time::timeout;

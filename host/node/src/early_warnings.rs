@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use kernel::decide::LimitSettings;
-use kernel::id::{NodeId, RoundId};
+use kernel::base::id::{NodeId, RoundId};
+use kernel::machine::state::State;
 use kernel::members::Member;
-use kernel::outlook::{AnnouncedWarnings, Outlook, Projection};
-use kernel::state::State;
+use kernel::policies::decide::LimitSettings;
+use kernel::replay::outlook::{AnnouncedWarnings, Outlook, Projection};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 

@@ -11,16 +11,15 @@ use std::fmt;
 use std::str::FromStr;
 use std::sync::{Arc, Mutex, PoisonError};
 
+use kernel::base::id::{Digest, NodeId, RoundId};
+use kernel::base::standing::Standing;
+use kernel::machine::outcome::{ChangeLogEntry, ClusterEvent, MemberStatus, Move};
+use kernel::machine::state::State;
+use kernel::policies::decide::Slot;
+use kernel::records::order::Batch;
+use kernel::replay::shadow::RoundDifference;
 use serde_json::{Value, json};
 use tokio::sync::watch;
-
-use kernel::decide::Slot;
-use kernel::id::{Digest, NodeId, RoundId};
-use kernel::outcome::{ChangeLogEntry, ClusterEvent, MemberStatus, Move};
-use kernel::records::order::Batch;
-use kernel::shadow::RoundDifference;
-use kernel::standing::Standing;
-use kernel::state::State;
 
 use crate::roles::follower::policies::PolicyChange;
 use crate::text::capture_hint;

@@ -7,17 +7,18 @@
 mod sentences;
 mod stored;
 
-use kernel::decide::Slot;
-use kernel::grounds::{Grounds, PingResult, Sighting};
-use kernel::id::{NodeId, RoundId};
+use kernel::base::id::{NodeId, RoundId};
+use kernel::base::standing::Standing;
+use kernel::machine::outcome::Move;
+use kernel::machine::state::State;
 use kernel::members::Member;
-use kernel::outcome::Move;
-use kernel::outlook::Outlook;
-use kernel::owner::objection::Objection;
+use kernel::members::owner::objection::Objection;
+use kernel::policies::decide::Slot;
+use kernel::replay::outlook::Outlook;
 use kernel::round::fact;
-use kernel::standing::Standing;
-use kernel::state::State;
+use kernel::settlement::grounds::{Grounds, PingResult, Sighting};
 use store::{Store, StoreError};
+use stored::StoredRound;
 
 use crate::early_warnings::EarlyWarnings;
 use crate::group::Group;
@@ -27,7 +28,6 @@ use crate::view::explanation::{
 use crate::view::{
     FaultView, MaintenanceWindow, MoveView, ReliabilityView, RoundSummary, name_of, non_empty, nonzero_round,
 };
-use stored::StoredRound;
 
 /// Short access to a state that may change between two calls.
 pub trait ReadState {

@@ -8,17 +8,16 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use kernel::command::CreateCluster;
-use kernel::outcome::ClusterEvent;
+pub use connector::SuperConnector;
+use kernel::machine::command::CreateCluster;
+use kernel::machine::outcome::ClusterEvent;
+pub use raft::{Applied, Group, GroupError, Leadership, StartError};
 use raft::{Batch, BlockingMode, GroupOptions, LogRetention, Timing, Watcher};
 use store::{Disk, SpoolLocation, Store, StoreError};
 
 use crate::disk_space;
 use crate::metrics::SuperMetrics;
 use crate::tasks::Tasks;
-
-pub use connector::SuperConnector;
-pub use raft::{Applied, Group, GroupError, Leadership, StartError};
 
 mod connector;
 

@@ -5,7 +5,7 @@
 
 use std::fmt;
 
-use kernel::text::{decode, lookalike_in_line};
+use kernel::base::text::{decode, lookalike_in_line};
 use serde::de::DeserializeOwned;
 
 /// Maximum number of characters that an error shows of the text.

@@ -17,10 +17,10 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use ed25519_dalek::{Signer as _, SigningKey};
 use hmac::{Hmac, KeyInit as _, Mac as _};
-use kernel::envelope::{PARTIAL_TYPE, pae};
-use kernel::id::{NodeId, Signature};
+use kernel::base::envelope::{PARTIAL_TYPE, pae};
+use kernel::base::id::{NodeId, Signature};
+use kernel::base::text::decode;
 use kernel::round::SignedPartialReport;
-use kernel::text::decode;
 use rustls::pki_types::PrivatePkcs8KeyDer;
 use rustls::pki_types::pem::PemObject as _;
 use sha2::Sha256;
@@ -315,7 +315,7 @@ fn path_text(path: &Path) -> String {
 
 #[cfg(test)]
 mod tests {
-    use kernel::envelope::{CLAIM_TYPE, verify};
+    use kernel::base::envelope::{CLAIM_TYPE, verify};
 
     use super::*;
 

@@ -10,7 +10,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use kernel::id::{ClusterId, Genesis, NodeId};
+use kernel::base::id::{ClusterId, Genesis, NodeId};
 use serde::{Deserialize, Serialize};
 use tokio_util::sync::CancellationToken;
 
@@ -259,7 +259,7 @@ impl KnownPeers {
 
 #[cfg(test)]
 mod tests {
-    use kernel::id::Genesis;
+    use kernel::base::id::Genesis;
 
     use super::*;
     use crate::keys::NodeKey;

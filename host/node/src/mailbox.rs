@@ -6,7 +6,7 @@
 use std::net::IpAddr;
 use std::time::Instant;
 
-use kernel::id::NodeId;
+use kernel::base::id::NodeId;
 use kernel::round::{OpenRound, SignedPartialReport};
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;

@@ -5,10 +5,9 @@
 
 use std::sync::Arc;
 
+use kernel::base::id::{Digest, NodeId};
+use kernel::base::standing::Standing;
 use serde::Serialize;
-
-use kernel::id::{Digest, NodeId};
-use kernel::standing::Standing;
 
 use crate::text::format_utc;
 

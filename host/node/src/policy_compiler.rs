@@ -6,7 +6,7 @@
 
 use std::path::{Path, PathBuf};
 
-use kernel::id::Digest;
+use kernel::base::id::Digest;
 use policy::{Cache, Child, CompileLimits, Compiler, Engine, EngineError, EngineOptions};
 
 use crate::builtin;

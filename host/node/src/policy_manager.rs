@@ -9,11 +9,11 @@ use std::path::Path;
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
-use kernel::command::{AuthMethod, Chunk, Command, Operate, Operation, Ready, Stage};
-use kernel::decide::{LimitSettings, Slot};
-use kernel::id::{Digest, NodeId, RoundId, Seat};
-use kernel::limits::{CHUNK_BYTES, COMPONENT_BYTES};
-use kernel::outcome::{Rejection, Removed, Reply};
+use kernel::base::id::{Digest, NodeId, RoundId, Seat};
+use kernel::base::limits::{CHUNK_BYTES, COMPONENT_BYTES};
+use kernel::machine::command::{AuthMethod, Chunk, Command, Operate, Operation, Ready, Stage};
+use kernel::machine::outcome::{Rejection, Removed, Reply};
+use kernel::policies::decide::{LimitSettings, Slot};
 use policy::{Admitted, Engine, Findings, PreparedPolicy, admit};
 
 use crate::builtin;

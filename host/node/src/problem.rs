@@ -6,11 +6,10 @@
 use axum::Json;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use kernel::machine::outcome::Rejection;
 use serde::Serialize;
 use serde_json::{Map, Value};
 use utoipa::ToSchema;
-
-use kernel::outcome::Rejection;
 
 use crate::text::format_duration;
 
@@ -202,7 +201,7 @@ mod tests {
         let refusals = [
             HelloRejection::WrongCluster { ours: "lab#00".into(), ancestors: Vec::new() },
             HelloRejection::Outdated { accept: ">=0.1".into() },
-            HelloRejection::Banned { until: kernel::id::RoundId(9), until_ms: 9_000, reason: "5 misses".into() },
+            HelloRejection::Banned { until: kernel::base::id::RoundId(9), until_ms: 9_000, reason: "5 misses".into() },
             HelloRejection::PortMismatch { declared: 1, seen: 2 },
             HelloRejection::PortTaken,
             HelloRejection::Busy { retry_ms: 5 },

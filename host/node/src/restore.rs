@@ -8,9 +8,9 @@ use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use kernel::command::{Command, Entry, Restore, Super};
-use kernel::features::FeatureLevel;
-use kernel::id::{ClusterId, Genesis, LogIndex, NodeId, RoundId};
+use kernel::base::id::{ClusterId, Genesis, LogIndex, NodeId, RoundId};
+use kernel::machine::command::{Command, Entry, Restore, Super};
+use kernel::machine::features::FeatureLevel;
 use store::{Backup, Disk, Store, StoreError};
 
 use crate::config::{Config, Role, Storage};

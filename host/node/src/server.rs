@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, bail};
-use kernel::command::AuthMethod;
-use kernel::decide::Slot;
+use kernel::machine::command::AuthMethod;
+use kernel::policies::decide::Slot;
 use policy::Compiler;
 use store::Disk;
 use tokio::net::TcpListener;

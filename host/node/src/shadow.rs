@@ -1,7 +1,7 @@
 //! Shadow policies: they run beside the active ones, without effect. See `protocol.md#policy-changes`.
 //!
 //! The state names the shadow policy of each slot. Each super computes the shadow's decisions from the stored history:
-//! [`kernel::shadow`] applies the commands since the shadow's start a second time. This happens after the settlement,
+//! [`kernel::replay::shadow`] applies the commands since the shadow's start a second time. This happens after the settlement,
 //! so it does not delay the round and cannot influence its decisions.
 //!
 //! Every super computes the same results, so each one can serve them, and a change of leader loses nothing. If the
@@ -13,13 +13,13 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use kernel::columns::DecisionInputs;
-use kernel::command::{Command, Settle};
-use kernel::decide::{LimitSettings, Policy, Slot};
-use kernel::id::{Digest, LogIndex, RoundId};
+use kernel::base::id::{Digest, LogIndex, RoundId};
+use kernel::machine::command::{Command, Settle};
+use kernel::machine::state::State;
+use kernel::policies::columns::DecisionInputs;
+use kernel::policies::decide::{LimitSettings, Policy, Slot};
 use kernel::policies::{PolicyRow, ShadowRun};
-use kernel::shadow::{RoundDifference, Shadow, Tally};
-use kernel::state::State;
+use kernel::replay::shadow::{RoundDifference, Shadow, Tally};
 use policy::PreparedPolicy;
 use store::{Store, StoreError};
 use tokio_util::sync::CancellationToken;
@@ -60,7 +60,7 @@ pub struct ShadowStatus {
     /// How its decisions differ from the real ones.
     pub tally: Arc<Tally>,
     /// Display names of the members in `tally`, if they have one.
-    pub names: Arc<BTreeMap<kernel::id::NodeId, String>>,
+    pub names: Arc<BTreeMap<kernel::base::id::NodeId, String>>,
     /// The differences in the last [`RECENT`] rounds, oldest first.
     pub recent: VecDeque<RoundDifference>,
 }

@@ -4,8 +4,8 @@ use std::fmt::Display;
 
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
-use kernel::decide::Slot;
-use kernel::id::RoundId;
+use kernel::base::id::RoundId;
+use kernel::policies::decide::Slot;
 
 /// The command that saves a failed policy call as a test case.
 pub fn capture_hint(slot: Slot, round: RoundId) -> String {

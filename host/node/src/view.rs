@@ -20,18 +20,14 @@ mod statements;
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-use serde::Serialize;
-use serde_json::Value;
-
-use kernel::command::{AuthMethod, Ip};
-use kernel::id::{NodeId, RoundId};
-use kernel::state::State;
-
 pub use cluster::MemberView;
 pub use history::{
     BanView, ChangeView, FaultView, MarksView, MoveView, RoundMember, RoundSummary, RoundView, SlotPart,
 };
 pub use inputs::{FaultSaid, InputRow, InputsView, JudgedView, PaidView, RowAnswer, TariffView, hex};
+use kernel::base::id::{NodeId, RoundId};
+use kernel::machine::command::{AuthMethod, Ip};
+use kernel::machine::state::State;
 pub use ledger::{AccountView, EntryView, RewardView};
 pub use nodes::{
     BanNow, NodeDetail, NodeObservation, NodeView, OtherNode, QueueEntry, is_connected, last_answer_ms, other_view,
@@ -47,6 +43,8 @@ pub use reliability::{
     UptimeView,
 };
 pub use rules::{ComingRule, RuleView, RulesView, SlotRules};
+use serde::Serialize;
+use serde_json::Value;
 pub use shadow::{DiffersView, ShadowFault, ShadowRound, ShadowView, SumsView};
 pub use statements::{HoldingView, StatementView};
 

@@ -3,13 +3,13 @@
 
 use std::sync::Arc;
 
-use kernel::columns::{EXTRA, is_extra};
-use kernel::decide::{
+use kernel::base::id::Digest;
+use kernel::base::limits::{COMPONENT_BYTES, CONFIG_BYTES, REASON_BYTES};
+use kernel::policies::columns::{EXTRA, is_extra};
+use kernel::policies::decide::{
     Call, Description, Evaluation, Fault, FaultKind, LimitSettings, Members, Policy, PolicyLimits, RoundInput, Slot,
     check_judgement, check_reward, presence, sample,
 };
-use kernel::id::Digest;
-use kernel::limits::{COMPONENT_BYTES, CONFIG_BYTES, REASON_BYTES};
 use kernel::records::review::{self, Review};
 use wasmtime::component::Component;
 use wasmtime::component::types::ComponentItem;
@@ -410,7 +410,7 @@ pub(crate) fn self_test_calls(description: &Description) -> [(&'static str, Roun
         extra: members
             .extra
             .iter()
-            .map(|column| kernel::decide::Column { values: Vec::new(), ..column.clone() })
+            .map(|column| kernel::policies::decide::Column { values: Vec::new(), ..column.clone() })
             .collect(),
         ..Members::default()
     };

@@ -4,14 +4,13 @@
 //! reproducible: the bytes depend on source and tools, not on the folder's path (`build/javascript.rs` explains an
 //! exception). Nothing is installed automatically: the error for a missing tool contains the command that installs it.
 
-use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
-use kernel::decide::Slot;
-use kernel::id::Digest;
-use kernel::limits::COMPONENT_BYTES;
-use kernel::text::decode;
+use kernel::base::id::Digest;
+use kernel::base::limits::COMPONENT_BYTES;
+use kernel::base::text::decode;
+use kernel::policies::decide::Slot;
 
 use crate::pack::{Label, PackError};
 

@@ -16,7 +16,7 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use hmac::{Hmac, KeyInit as _, Mac as _};
-use kernel::id::Digest;
+use kernel::base::id::Digest;
 use sha2::Sha256;
 
 use crate::compile::ARTEFACT_BYTES;

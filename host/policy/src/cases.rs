@@ -7,11 +7,11 @@
 //!   failed calls in this form.
 //! - A batch: the records that a signing policy gets, and the expected verdict on each.
 
-use kernel::decide::{Fault, FaultKind, Slot};
-use kernel::settings::Settings;
-use kernel::standing::Standing;
-use kernel::state::State;
-use kernel::units::Points;
+use kernel::base::standing::Standing;
+use kernel::base::units::Points;
+use kernel::machine::settings::Settings;
+use kernel::machine::state::State;
+use kernel::policies::decide::{Fault, FaultKind, Slot};
 use serde_json::Value as Json;
 use toml::Spanned;
 
@@ -26,12 +26,10 @@ mod records;
 mod simulated_cluster;
 mod write;
 
-pub use write::{CaseWriter, Expected};
-
-pub(crate) use write::fields;
-
 use file::{CaseKeys, Expect, PerMember, RecordRow, Row, Source};
 use simulated_cluster::{SimulatedCluster, node};
+pub(crate) use write::fields;
+pub use write::{CaseWriter, Expected};
 
 /// Maximum number of members of a case with rounds.
 const MAX_MEMBERS: usize = 1_000;

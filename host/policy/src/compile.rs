@@ -19,7 +19,7 @@ use std::sync::mpsc;
 use std::thread::{self, Scope, ScopedJoinHandle};
 use std::time::{Duration, Instant};
 
-use kernel::id::Digest;
+use kernel::base::id::Digest;
 use rustix::process::{Pid, Signal, kill_process_group};
 
 use crate::finding::Findings;

@@ -1,7 +1,7 @@
 //! Converts between the types of the contract (WIT) and of the kernel; no other module uses both. The conversion copies
 //! no columns: inputs are slices of the kernel's own data, and results move into the kernel's types.
 
-use kernel::decide::{Description, Judgement, Members, Reward, RoundInput, Tariff};
+use kernel::policies::decide::{Description, Judgement, Members, Reward, RoundInput, Tariff};
 use kernel::records::review::{BatchContext, ReviewedRecord};
 
 /// The worlds of `wit/policy.wit`.

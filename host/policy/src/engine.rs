@@ -13,7 +13,7 @@ use std::num::NonZeroUsize;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
 
-use kernel::id::Digest;
+use kernel::base::id::Digest;
 use sha2::{Digest as _, Sha256};
 use wasmtime::component::Component;
 use wasmtime::{InstanceAllocationStrategy, PoolingAllocationConfig, WasmFeatures};

@@ -1,7 +1,7 @@
 //! Shows the properties of a component without admitting it.
 
-use kernel::decide::{Description, LimitSettings, Slot};
-use kernel::id::Digest;
+use kernel::base::id::Digest;
+use kernel::policies::decide::{Description, LimitSettings, Slot};
 
 use crate::admit::{check_is_component, check_size, decode, empty_call_limits, imports, slots};
 use crate::annotations;

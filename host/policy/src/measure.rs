@@ -2,11 +2,11 @@
 
 use std::time::{Duration, Instant};
 
-use kernel::columns::Inputs;
-use kernel::decide::{Call, Column, Description, Fault, FaultKind, Members, Policy, RoundInput, Slot};
-use kernel::id::{Digest, NodeId};
+use kernel::base::id::{Digest, NodeId};
+use kernel::machine::settings::Settings;
+use kernel::policies::columns::Inputs;
+use kernel::policies::decide::{Call, Column, Description, Fault, FaultKind, Members, Policy, RoundInput, Slot};
 use kernel::records::review::{BatchContext, Review, ReviewedRecord, check_verdicts};
-use kernel::settings::Settings;
 
 use crate::minimize::FailedCall;
 use crate::prepared::PreparedPolicy;

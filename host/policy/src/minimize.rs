@@ -6,9 +6,9 @@
 
 use std::time::{Duration, Instant};
 
-use kernel::columns::Inputs;
-use kernel::decide::{Fault, Policy, Slot};
-use kernel::settings::Settings;
+use kernel::machine::settings::Settings;
+use kernel::policies::columns::Inputs;
+use kernel::policies::decide::{Fault, Policy, Slot};
 
 use crate::admit::self_test_calls;
 use crate::cases::{CaseWriter, Expected, fields};

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use kernel::decide::{
+use kernel::policies::decide::{
     Call, Description, Evaluation, Fault, FaultKind, Judgement, LimitSettings, Policy, PolicyLimits, Reward, Slot,
 };
 use kernel::records::review::Review;

@@ -4,11 +4,10 @@
 //! The project contains the SDK and the contract in its folder `pingward`, so the policy is built against the release
 //! that created it. To update, replace that folder with the one from a newer release.
 
-use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
-use kernel::decide::Slot;
+use kernel::policies::decide::Slot;
 use toml::Table;
 
 use crate::build::Language;

@@ -11,7 +11,7 @@ use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::Duration;
 
-use kernel::decide::{Evaluation, Fault, FaultKind, LogLine, PolicyLimits};
+use kernel::policies::decide::{Evaluation, Fault, FaultKind, LogLine, PolicyLimits};
 use wasmtime::{ResourceLimiter, Store, Trap, WasmBacktrace};
 
 use crate::compile::child::panic_message;
@@ -327,8 +327,8 @@ struct Log {
 
 #[cfg(test)]
 mod tests {
-    use kernel::decide::LimitSettings;
-    use kernel::settings::Settings;
+    use kernel::machine::settings::Settings;
+    use kernel::policies::decide::LimitSettings;
 
     use super::*;
 

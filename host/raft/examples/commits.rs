@@ -15,10 +15,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use kernel::command::{AuthMethod, Command, CreateCluster, Ip, Join, Operate, Operation, Super};
-use kernel::id::{ClusterId, Genesis, NodeId, ProtocolVersion};
-use kernel::outcome::ClusterEvent;
-use kernel::settings::Settings;
+use kernel::base::id::{ClusterId, Genesis, NodeId, ProtocolVersion};
+use kernel::machine::command::{AuthMethod, Command, CreateCluster, Ip, Join, Operate, Operation, Super};
+use kernel::machine::outcome::ClusterEvent;
+use kernel::machine::settings::Settings;
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, VoteRequest, VoteResponse};

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use kernel::command::Command;
-use kernel::outcome::{Rejection, Reply};
+use kernel::machine::command::Command;
+use kernel::machine::outcome::{Rejection, Reply};
 use openraft::raft::{TransferLeaderError, TransferLeaderResponse};
 use store::LogEntry;
 use wire::raft::{COMMAND_BYTES, CommandResult, ENTRY_BYTES, LeadershipTransferAnswer, LogPosition, Vote};
@@ -83,7 +83,7 @@ pub(crate) fn decode_entry(bytes: &[u8]) -> Result<RaftEntry, InvalidEntry> {
 
 /// Encodes a command.
 pub(crate) fn encode_command(from: &Command) -> Result<Vec<u8>, InvalidEntry> {
-    kernel::cbor::to_vec(from).map_err(InvalidEntry::new)
+    kernel::base::cbor::to_vec(from).map_err(InvalidEntry::new)
 }
 
 /// Decodes a command.

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
-use kernel::id::NodeId;
+use kernel::base::id::NodeId;
 use store::Replica;
 use tokio::time::sleep;
 

@@ -11,11 +11,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use kernel::command::{Command, CreateCluster};
-use kernel::id::{LogIndex, NodeId, RoundId, Term};
-use kernel::outcome::{ClusterEvent, Rejection, Reply};
+use kernel::base::id::{LogIndex, NodeId, RoundId, Term};
+use kernel::machine::command::{Command, CreateCluster};
+use kernel::machine::outcome::{ClusterEvent, Rejection, Reply};
+use kernel::machine::state::State;
 use kernel::round::leader::Stamp;
-use kernel::state::State;
 use openraft::Raft;
 use openraft::async_runtime::WatchReceiver as _;
 use store::{Identity, Replica, SpoolLocation};

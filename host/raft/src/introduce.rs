@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use kernel::id::NodeId;
+use kernel::base::id::NodeId;
 use store::{Exclusion, LogPosition, Progress};
 use tokio::time::Instant;
 use tonic::Status;

@@ -5,7 +5,7 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use kernel::id::RoundId;
+use kernel::base::id::RoundId;
 use store::Store;
 
 use crate::blocking::BlockingMode;

@@ -15,12 +15,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
-use kernel::command::Command;
-use kernel::id::{LogIndex, RoundId};
-use kernel::outcome::{ClusterEvent, Rejection, Reply, RowWrite};
-use kernel::state::State;
+use kernel::base::id::{LogIndex, RoundId};
+use kernel::machine::command::Command;
+use kernel::machine::outcome::{ClusterEvent, Rejection, Reply, RowWrite};
+use kernel::machine::state::State;
 use openraft::storage::{ApplyResponder, EntryResponder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend};
+pub use snapshots::SnapshotBuilder;
 use store::{Identity, LastApplied, LogPosition, Spool, SpoolLocation, Store};
 use tokio::sync::Notify;
 use tokio_stream::{Stream, StreamExt};
@@ -33,8 +34,6 @@ use crate::types::{
     Proposal, RaftEntry, RaftPlace, Snapshot, SnapshotMeta, StoredMembership, Types, membership, place,
     raft_last_applied,
 };
-
-pub use snapshots::SnapshotBuilder;
 
 /// Maximum number of entries that are applied together, so that no reader waits long.
 const MAX_BATCH: usize = 4_096;

@@ -11,13 +11,12 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
-use kernel::id::NodeId;
-use kernel::limits::SEATS;
-use openraft::ChangeMembers;
-use openraft::RaftMetrics;
+use kernel::base::id::NodeId;
+use kernel::base::limits::SEATS;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
 use openraft::raft::ClientWriteResponse;
+use openraft::{ChangeMembers, RaftMetrics};
 use store::Replica;
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 use wire::raft::{ChangeRequest, ChangeResult, Invitation, LeaderAnswer, MembershipChange, Removal};
@@ -418,7 +417,7 @@ mod tests {
             key: NodeId([replica as u8; 32]),
             name: String::new(),
             address: format!("10.0.0.{replica}:7001"),
-            seat: Some(kernel::id::Seat(replica as u8)),
+            seat: Some(kernel::base::id::Seat(replica as u8)),
             voter: true,
             leader: replica == 0,
             lag: Some(0),

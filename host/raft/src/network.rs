@@ -5,15 +5,14 @@
 //! that is cut off could take missing answers for votes.
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::future::Future;
-use std::io;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
+use std::{fmt, io};
 
 use hyper_util::rt::TokioIo;
-use kernel::id::NodeId;
+use kernel::base::id::NodeId;
 use openraft::RaftNetworkFactory;
 use store::Replica;
 use tokio::io::{AsyncRead, AsyncWrite};

@@ -1,11 +1,10 @@
 //! Opens a replica's log and state, which must belong together.
 
-use std::fmt;
-use std::io;
 use std::sync::Arc;
+use std::{fmt, io};
 
-use kernel::id::{ClusterId, NodeId};
-use kernel::state::State;
+use kernel::base::id::{ClusterId, NodeId};
+use kernel::machine::state::State;
 use store::{
     Disk, Identity, LogFile, LogHead, LogPosition, Membership, Progress, SpoolLocation, Store, StoreError, Vote,
 };

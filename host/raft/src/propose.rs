@@ -10,9 +10,9 @@ use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use futures_util::StreamExt as _;
-use kernel::command::Command;
-use kernel::id::LogIndex;
-use kernel::outcome::{Rejection, Reply};
+use kernel::base::id::LogIndex;
+use kernel::machine::command::Command;
+use kernel::machine::outcome::{Rejection, Reply};
 use openraft::ReadPolicy;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::errors::{ClientWriteError, Fatal, ForwardToLeader, LinearizableReadError, RaftError};

@@ -7,9 +7,9 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use kernel::command::CreateCluster;
-use kernel::id::NodeId;
-use kernel::state::State;
+use kernel::base::id::NodeId;
+use kernel::machine::command::CreateCluster;
+use kernel::machine::state::State;
 use openraft::errors::{InitializeError, RaftError};
 use openraft::{Config, Raft, SnapshotPolicy};
 use store::{Disk, Identity, Replica, SpoolLocation, Store};

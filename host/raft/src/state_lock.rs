@@ -5,7 +5,7 @@
 
 use std::sync::{Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
-use kernel::state::State;
+use kernel::machine::state::State;
 
 /// With fewer members, a settlement takes only a few milliseconds, and a copy is not worth its cost.
 const COPY_FROM_MEMBERS: usize = 30_000;
@@ -94,7 +94,7 @@ impl StateUpdate<'_> {
 
 #[cfg(test)]
 mod tests {
-    use kernel::id::RoundId;
+    use kernel::base::id::RoundId;
 
     use super::*;
 

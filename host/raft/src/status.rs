@@ -3,10 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use kernel::id::{LogIndex, NodeId, Seat};
-use openraft::Instant as _;
-use openraft::RaftMetrics;
+use kernel::base::id::{LogIndex, NodeId, Seat};
 use openraft::async_runtime::WatchReceiver as _;
+use openraft::{Instant as _, RaftMetrics};
 
 use crate::group::{Core, Group, GroupError, Inner};
 use crate::types::Types;

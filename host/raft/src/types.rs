@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
-use kernel::command::Command;
-use kernel::outcome::{Rejection, Reply};
+use kernel::machine::command::Command;
+use kernel::machine::outcome::{Rejection, Reply};
 use openraft::EntryPayload;
 use openraft::impls::leader_id_std;
 use store::{LastApplied, LogEntry, LogPosition, Membership, Payload, Replica, Vote};
@@ -153,8 +153,8 @@ pub fn raft_last_applied(from: LastApplied) -> Result<(Option<RaftPlace>, Stored
 
 #[cfg(test)]
 mod tests {
-    use kernel::command::StartTerm;
-    use kernel::id::{NodeId, Term};
+    use kernel::base::id::{NodeId, Term};
+    use kernel::machine::command::StartTerm;
 
     use super::*;
 

@@ -4,8 +4,8 @@ use std::fmt;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
-use kernel::outcome::ClusterEvent;
-use kernel::state::State;
+use kernel::machine::outcome::ClusterEvent;
+use kernel::machine::state::State;
 use tokio::sync::{broadcast, watch};
 
 use crate::group::Applied;

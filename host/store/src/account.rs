@@ -4,10 +4,10 @@
 //! member's lines are therefore found by reading rounds. The work for one page is limited by the entries that are read,
 //! not by the lines that are found. Of rounds that are deleted, only the [sums per day](day) remain.
 
-use kernel::id::{LogIndex, MemberNumber, NodeId, RoundId};
-use kernel::ledger::Account;
-use kernel::outcome::{LedgerLine, LineKind, RoundRecord};
-use kernel::units::Points;
+use kernel::base::id::{LogIndex, MemberNumber, NodeId, RoundId};
+use kernel::base::units::Points;
+use kernel::machine::outcome::{LedgerLine, LineKind, RoundRecord};
+use kernel::points::ledger::Account;
 use redb::{Range, ReadTransaction, ReadableTable, StorageError};
 
 use crate::Store;

@@ -1,16 +1,16 @@
-//! Reads history for re-execution: see [`kernel::audit`].
+//! Reads history for re-execution: see [`kernel::replay::audit`].
 //!
 //! Commands and keyframes are returned in their stored form. A super can therefore send them to validators without
 //! inflating and decoding them.
 
 use std::iter::Peekable;
 
-use kernel::audit::StoredRows;
-use kernel::command::Command;
-use kernel::id::{LogIndex, RoundId};
-use kernel::outcome::{ChangeLogEntry, LedgerLine, Move};
-use kernel::state::State;
-use kernel::statement::{SignedStatement, StatementLink};
+use kernel::base::id::{LogIndex, RoundId};
+use kernel::machine::command::Command;
+use kernel::machine::outcome::{ChangeLogEntry, LedgerLine, Move};
+use kernel::machine::state::State;
+use kernel::points::statement::{SignedStatement, StatementLink};
+use kernel::replay::audit::StoredRows;
 use redb::{ReadTransaction, ReadableTable};
 
 use crate::Store;

@@ -3,15 +3,14 @@
 use std::collections::BTreeMap;
 use std::sync::PoisonError;
 
-use kernel::command::{Command, Entry};
-use kernel::decide::Slot;
-use kernel::features::FeatureLevel;
-use kernel::id::{ClusterId, Digest, LogIndex, NodeId};
-use kernel::outcome::RowWrite;
-use kernel::state::Meta;
+use kernel::base::id::{ClusterId, Digest, LogIndex, NodeId};
+use kernel::machine::command::{Command, Entry};
+use kernel::machine::features::FeatureLevel;
+use kernel::machine::outcome::RowWrite;
+use kernel::machine::state::Meta;
+use kernel::policies::decide::Slot;
 use redb::{Database, Durability, WriteTransaction};
 
-use crate::Store;
 use crate::error::{StoreError, disk_error};
 use crate::rows::file_format::{self, HistoryBytes};
 use crate::rows::last_applied::{self, LastApplied};
@@ -21,7 +20,7 @@ use crate::rows::{
     round, slot, upload, validators, wallet,
 };
 use crate::tables::LAST_APPLIED;
-use crate::{deleted, history};
+use crate::{Store, deleted, history};
 
 /// The row of the state that a write changes. Several commands may write the same row; only the last write is encoded
 /// and stored.

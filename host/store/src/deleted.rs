@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use kernel::id::LogIndex;
+use kernel::base::id::LogIndex;
+use kernel::machine::outcome::RowWrite;
 use kernel::members::Profile;
-use kernel::outcome::RowWrite;
 use redb::{ReadableTable, WriteTransaction};
 
 use crate::error::{StoreError, disk_error};

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use kernel::id::{Genesis, LogIndex};
+use kernel::base::id::{Genesis, LogIndex};
 
 /// Why an operation of the store failed. Each variant has its own remedy.
 #[derive(Debug, thiserror::Error)]

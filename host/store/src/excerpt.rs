@@ -2,10 +2,10 @@
 //!
 //! Rows are copied as they are stored. The reader inflates and applies them, so an excerpt costs a super little.
 
-use kernel::command::Command;
-use kernel::id::{LogIndex, RoundId};
-use kernel::settings::Settings;
-use kernel::state::State;
+use kernel::base::id::{LogIndex, RoundId};
+use kernel::machine::command::Command;
+use kernel::machine::settings::Settings;
+use kernel::machine::state::State;
 use minicbor::bytes::ByteVec;
 use minicbor::{Decode, Encode};
 use redb::ReadableTable;

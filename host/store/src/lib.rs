@@ -57,34 +57,32 @@ mod tests;
 
 use std::sync::Mutex;
 
-use kernel::state::State;
-use redb::Database;
-
 pub use account::AccountLine;
 pub use audit::{HistoryRows, PackedCommand, PackedRound, unpack_command, unpack_state};
 pub use disk::Disk;
 pub use error::StoreError;
+use error::disk_error;
 pub use excerpt::{Excerpt, ExcerptPage, RoundFilter};
+use kernel::machine::state::State;
 pub use log::{Identity, LogChange, LogFile, LogHead};
 pub use page::{Direction, Page, Seek};
 pub use read::{LineKey, MoveKey};
 pub use records::{
     KEEP_SIGNED_ROOTS, PendingBatch, RecordTotals, Records, SealResult, SequencePosition, SignPermission,
 };
+use redb::Database;
 pub use replay::{KEYFRAME_ROUNDS, keyframe_is_due};
 pub use rows::checkpoint::{pack_checkpoint, unpack_checkpoint};
+use rows::file_format::{self, FileFormat};
 pub use rows::last_applied::{LastApplied, LogPosition, Membership, Replica, Vote};
 pub use rows::log_entry::{LogEntry, Payload};
+use rows::pack::Packer;
 pub use rows::progress::{Exclusion, Progress};
+use rows::{last_applied, meta};
 pub use since::Since;
 pub use snapshot::Backup;
 pub use spool::{Spool, SpoolLocation};
 pub use statement_limits::StatementLimits;
-
-use error::disk_error;
-use rows::file_format::{self, FileFormat};
-use rows::pack::Packer;
-use rows::{last_applied, meta};
 
 /// Size of the page cache, in bytes. It speeds up commits and reads of history. Reads of the state do not need it,
 /// because the kernel has the state in memory.

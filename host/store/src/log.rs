@@ -7,7 +7,7 @@
 //!
 //! Invariants: the log has no gaps, and the changes of one [`LogFile::write`] are stored together or not at all.
 
-use kernel::id::{ClusterId, Digest, NodeId};
+use kernel::base::id::{ClusterId, Digest, NodeId};
 use minicbor::{Decode, Encode};
 use redb::{
     Database, Durability, ReadTransaction, ReadableDatabase, ReadableTable, TableHandle as _, WriteTransaction,

@@ -10,9 +10,9 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::{io, mem};
 
-use kernel::command::Command;
-use kernel::id::LogIndex;
-use kernel::outcome::RowWrite;
+use kernel::base::id::LogIndex;
+use kernel::machine::command::Command;
+use kernel::machine::outcome::RowWrite;
 use redb::{Durability, ReadTransaction, ReadableDatabase as _};
 
 use crate::commit::{self, Row};

@@ -3,11 +3,11 @@
 
 use std::ops::Bound;
 
-use kernel::command::{Command, Settle};
-use kernel::id::{LogIndex, MemberNumber, NodeId, RoundId};
-use kernel::ledger::Account;
-use kernel::outcome::{ChangeLogEntry, LedgerLine, Move, RoundRecord};
-use kernel::standing::Standing;
+use kernel::base::id::{LogIndex, MemberNumber, NodeId, RoundId};
+use kernel::base::standing::Standing;
+use kernel::machine::command::{Command, Settle};
+use kernel::machine::outcome::{ChangeLogEntry, LedgerLine, Move, RoundRecord};
+use kernel::points::ledger::Account;
 use redb::{AccessGuard, Range, ReadOnlyTable, ReadableDatabase as _, ReadableTable, StorageError};
 
 use crate::Store;

@@ -26,24 +26,22 @@ mod tables;
 
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 
-use kernel::id::{Genesis, LogIndex};
+#[cfg(test)]
+pub(crate) use index::digest_prefix;
+use index::{BUFFER_RECORDS, Index};
+use kernel::base::id::{Genesis, LogIndex};
+pub use lookup::{RecordTotals, SequencePosition};
+pub use pending::{PendingBatch, SignPermission};
 use redb::{Database, ReadableDatabase, TableHandle as _};
+use rows::Tally;
+pub use seal::{KEEP_SIGNED_ROOTS, SealResult};
+use tables::Tables;
 
 use crate::Disk;
 use crate::commit::begin;
 use crate::error::{StoreError, disk_error};
 use crate::rows::file_format::{self, FileFormat};
 use crate::tables::{ABOUT, RECORDS_META};
-
-#[cfg(test)]
-pub(crate) use index::digest_prefix;
-pub use lookup::{RecordTotals, SequencePosition};
-pub use pending::{PendingBatch, SignPermission};
-pub use seal::{KEEP_SIGNED_ROOTS, SealResult};
-
-use index::{BUFFER_RECORDS, Index};
-use rows::Tally;
-use tables::Tables;
 
 /// Page cache in bytes. It is small, because streamed records are read only once.
 const CACHE_BYTES: usize = 16 << 20;

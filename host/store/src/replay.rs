@@ -3,15 +3,14 @@
 //! Invariant: the result is exactly the state that `apply` left, except for the bytes of components. If that state
 //! cannot be restored, the result is `None`.
 
-use kernel::command::Command;
-use kernel::id::{LogIndex, RoundId};
-use kernel::state::State;
+use kernel::base::id::{LogIndex, RoundId};
+use kernel::machine::command::Command;
+use kernel::machine::state::State;
 
-use crate::Store;
 use crate::error::{StoreError, disk_error};
-use crate::history;
 use crate::rows::pack::Packer;
 use crate::rows::{entry, file_format, keyframe, meta};
+use crate::{Store, history};
 
 /// Rounds between two keyframes.
 pub const KEYFRAME_ROUNDS: u64 = 256;

@@ -1,6 +1,6 @@
 //! Since when history is complete. Its oldest part is deleted when it reaches its limit.
 
-use kernel::id::{LogIndex, RoundId};
+use kernel::base::id::{LogIndex, RoundId};
 use redb::ReadableTable;
 
 use crate::Store;

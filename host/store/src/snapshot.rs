@@ -11,9 +11,9 @@ use std::fmt::Display;
 use std::fs::File;
 use std::io::{self, Read};
 
-use kernel::features::FeatureLevel;
-use kernel::hasher::Hasher;
-use kernel::id::ClusterId;
+use kernel::base::hasher::Hasher;
+use kernel::base::id::ClusterId;
+use kernel::machine::features::FeatureLevel;
 use minicbor::{Decode, Encode};
 use redb::{ReadTransaction, ReadableDatabase as _, TableHandle as _};
 
@@ -213,7 +213,7 @@ impl Store {
     ///
     /// # Errors
     /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
-    pub fn state_digest(&self) -> Result<kernel::id::Digest, StoreError> {
+    pub fn state_digest(&self) -> Result<kernel::base::id::Digest, StoreError> {
         let reader = self.reader()?;
         let mut digest = Hasher::default();
         for table in [META, HOT, SLOTS, MEMORY] {

@@ -3,7 +3,7 @@
 //!
 //! Invariant: a stored day has all its ledger lines. A day is therefore deleted before its lines.
 
-use kernel::id::LogIndex;
+use kernel::base::id::LogIndex;
 use redb::{ReadableTable, WriteTransaction};
 
 use crate::error::{StoreError, disk_error};

@@ -4,13 +4,13 @@
 //! never truncated or guessed. Texts have no control or formatting characters, which could forge lines in a log or on a
 //! screen.
 
-use kernel::id::{ClusterId, Genesis, NodeId, ProtocolVersion, RoundId, Term};
-use kernel::limits::{ANCESTORS, PONG_ADDRESS_CHARS, REASON_BYTES};
+use kernel::base::id::{ClusterId, Genesis, NodeId, ProtocolVersion, RoundId, Term};
+use kernel::base::limits::{ANCESTORS, PONG_ADDRESS_CHARS, REASON_BYTES};
+use kernel::base::standing::Standing;
+use kernel::base::units::Points;
+use kernel::machine::outcome::MemberStatus;
 use kernel::members::{HelloRejection, is_printable};
-use kernel::outcome::MemberStatus;
 use kernel::round::Presence;
-use kernel::standing::Standing;
-use kernel::units::Points;
 
 use crate::message::{
     FollowerStatus, FromFollower, Hello, Malformed, Ping, Pong, RefusalMessage, Role, SUPERS, SuperAddress, ToFollower,

@@ -3,10 +3,10 @@
 
 use std::fmt;
 
-use kernel::decide::Slot;
-use kernel::id::{ClusterId, Digest, LogIndex, NodeId, ProtocolVersion, RoundId, Term};
+use kernel::base::id::{ClusterId, Digest, LogIndex, NodeId, ProtocolVersion, RoundId, Term};
+use kernel::machine::outcome::MemberStatus;
 use kernel::members::HelloRejection;
-use kernel::outcome::MemberStatus;
+use kernel::policies::decide::Slot;
 pub use kernel::round::walk::Pong;
 
 /// The role of a node.
@@ -136,7 +136,7 @@ pub struct Welcome {
 }
 
 /// Maximum number of supers in a welcome: one for each seat.
-pub const SUPERS: usize = kernel::limits::SEATS as usize;
+pub const SUPERS: usize = kernel::base::limits::SEATS as usize;
 
 /// The address of a super.
 #[derive(Clone, Debug, PartialEq, Eq)]

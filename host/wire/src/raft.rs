@@ -1,7 +1,7 @@
 //! Messages between the supers of a group about their log, as plain types. [`convert`] converts them from and to
 //! protobuf, and checks the limits below.
 
-use kernel::id::{ClusterId, NodeId};
+use kernel::base::id::{ClusterId, NodeId};
 
 pub mod convert;
 

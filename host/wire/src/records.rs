@@ -5,10 +5,10 @@
 
 use std::collections::BTreeSet;
 
-use kernel::decide::LimitSettings;
-use kernel::id::{Digest, LogIndex, NodeId, Signature};
-use kernel::limits::{FORWARD_RECORDS, RECORD_BODY, RECORD_HEADER};
+use kernel::base::id::{Digest, LogIndex, NodeId, Signature};
+use kernel::base::limits::{FORWARD_RECORDS, RECORD_BODY, RECORD_HEADER};
 use kernel::members::is_printable;
+use kernel::policies::decide::LimitSettings;
 use kernel::records::certificate::{Attestation, Proof};
 use kernel::records::order::{Batch, BatchContents, OrderResult};
 use kernel::records::record::{Forward, Record};

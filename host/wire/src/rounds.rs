@@ -1,7 +1,7 @@
 //! Messages between the supers of a group about rounds, as plain types of the kernel, and their conversion from and to
 //! protobuf.
 
-use kernel::id::{NodeId, RoundId, Signature, Term};
+use kernel::base::id::{NodeId, RoundId, Signature, Term};
 use kernel::round::{OpenRound, SignedPartialReport};
 
 use crate::message::Malformed;

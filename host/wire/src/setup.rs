@@ -1,7 +1,7 @@
 //! The bytes of a join token.
 
-use kernel::id::{ClusterId, Genesis, NodeId, is_name};
-use kernel::limits::SEATS;
+use kernel::base::id::{ClusterId, Genesis, NodeId, is_name};
+use kernel::base::limits::SEATS;
 use prost::Message as _;
 
 use crate::pb;

@@ -1,8 +1,8 @@
 //! Messages between validators and supers about statements, as plain types, and their conversion from and to protobuf.
 
-use kernel::audit::OPEN_STATEMENTS;
-use kernel::id::{Digest, LogIndex, RoundId, Signature};
-use kernel::statement::{SignedStatement, Statement};
+use kernel::base::id::{Digest, LogIndex, RoundId, Signature};
+use kernel::points::statement::{SignedStatement, Statement};
+use kernel::replay::audit::OPEN_STATEMENTS;
 
 use crate::message::Malformed;
 use crate::pb;

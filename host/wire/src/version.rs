@@ -1,6 +1,6 @@
 //! The protocol version and the software version of this release.
 
-use kernel::id::ProtocolVersion;
+use kernel::base::id::ProtocolVersion;
 
 /// The protocol version in our hellos and pongs.
 pub const OURS: ProtocolVersion = ProtocolVersion::OURS;

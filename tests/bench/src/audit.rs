@@ -6,13 +6,13 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail, ensure};
 use clap::Args;
-use kernel::columns::DecisionInputs;
-use kernel::command::{Amount, Answer, Claim, Command, Settle, StartTerm};
-use kernel::features::FeatureLevel;
-use kernel::id::{Digest, NodeId, RoundId, Seat, Term};
-use kernel::random::Random;
+use kernel::base::id::{Digest, NodeId, RoundId, Seat, Term};
+use kernel::base::random::Random;
+use kernel::machine::command::{Amount, Answer, Claim, Command, Settle, StartTerm};
+use kernel::machine::features::FeatureLevel;
+use kernel::machine::settings::Settings;
+use kernel::policies::columns::DecisionInputs;
 use kernel::round::{Bits, OpenRound, PartialReport, merge, rtt_code};
-use kernel::settings::Settings;
 use node::keys::NodeKey;
 use store::{Disk, KEYFRAME_ROUNDS, Store};
 
@@ -47,7 +47,8 @@ pub(crate) struct Options {
 
 /// Runs the benchmark. Returns whether the target was met.
 pub(crate) fn run(options: &Options) -> Result<bool> {
-    let policies = DefaultPolicies::with_ban_config(node::builtin::for_slot(kernel::decide::Slot::Ban).config)?;
+    let policies =
+        DefaultPolicies::with_ban_config(node::builtin::for_slot(kernel::policies::decide::Slot::Ban).config)?;
     let dir = tempfile::tempdir_in(&options.dir)
         .with_context(|| format!("making a directory in {}", options.dir.display()))?;
     let store = Store::open(&Disk::file(dir.path().join("state.redb")), u64::MAX)?;

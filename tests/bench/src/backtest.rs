@@ -6,7 +6,7 @@ use std::process::Command;
 use std::time::Instant;
 
 use anyhow::{Result, ensure};
-use kernel::id::Digest;
+use kernel::base::id::Digest;
 
 use crate::figures::print_target;
 use crate::process::AS_NODE;

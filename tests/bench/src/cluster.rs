@@ -1,20 +1,20 @@
 //! A cluster with many members, and simulated observations of its super.
 
 use anyhow::{Result, anyhow, bail};
-use kernel::command::{
+use kernel::base::id::{ClusterId, Digest, Genesis, LogIndex, NodeId, ProtocolVersion, RoundId, Seat, Signature, Term};
+use kernel::base::limits::CHUNK_BYTES;
+use kernel::base::random::Random;
+use kernel::machine::command::{
     AuthMethod, Chunk, Command, CreateCluster, Entry, Ip, Join, Operate, Operation, RaiseLevel, Ready, Stage,
     StartTerm, Super,
 };
-use kernel::decide::{Description, LimitSettings, Slot};
-use kernel::id::{ClusterId, Digest, Genesis, LogIndex, NodeId, ProtocolVersion, RoundId, Seat, Signature, Term};
-use kernel::limits::CHUNK_BYTES;
-use kernel::outcome::{Rejection, RowWrite};
-use kernel::random::Random;
+use kernel::machine::outcome::{Rejection, RowWrite};
+use kernel::machine::settings::Settings;
+use kernel::machine::state::State;
+use kernel::policies::decide::{Description, LimitSettings, Slot};
 use kernel::round::{
     Bits, GuardResult, Indexed, OpenRound, PartialReport, Report, SeatReport, SignedPartialReport, fact, rtt_code,
 };
-use kernel::settings::Settings;
-use kernel::state::State;
 use node::keys::NodeKey;
 use policy::{Admitted, Engine};
 use store::Store;
@@ -120,7 +120,10 @@ impl BenchCluster {
             now_ms,
         })))?;
         cluster.apply(Command::StartTerm(StartTerm { term: Term(1), leader: founder, now_ms }))?;
-        cluster.apply(Command::RaiseLevel(RaiseLevel { level: kernel::features::FeatureLevel::NEWEST, now_ms }))?;
+        cluster.apply(Command::RaiseLevel(RaiseLevel {
+            level: kernel::machine::features::FeatureLevel::NEWEST,
+            now_ms,
+        }))?;
         for policy in policies {
             for command in activation_commands(policy, now_ms)? {
                 cluster.apply(command)?;
@@ -265,7 +268,7 @@ impl SimulatedObserver {
             refused: 0,
             secret: [5; 16],
             spread_ms: 4_000,
-            level: kernel::features::FeatureLevel::NEWEST,
+            level: kernel::machine::features::FeatureLevel::NEWEST,
             holdings_digest: None,
         };
         let payload = minicbor::to_vec(&partial)?;

@@ -16,8 +16,8 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use clap::Args;
-use kernel::command::{AuthMethod, Command, Operate, Operation};
-use kernel::id::NodeId;
+use kernel::base::id::NodeId;
+use kernel::machine::command::{AuthMethod, Command, Operate, Operation};
 use raft::Group;
 
 use crate::clients::{Throughput, run_clients};

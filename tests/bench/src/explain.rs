@@ -2,10 +2,10 @@
 
 use anyhow::{Context, Result, ensure};
 use clap::Args;
-use kernel::columns::DecisionInputs;
-use kernel::command::Command;
-use kernel::id::RoundId;
-use kernel::outlook::Projection;
+use kernel::base::id::RoundId;
+use kernel::machine::command::Command;
+use kernel::policies::columns::DecisionInputs;
+use kernel::replay::outlook::Projection;
 use node::early_warnings::EarlyWarnings;
 use store::{Disk, Store};
 

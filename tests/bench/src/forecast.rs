@@ -4,10 +4,10 @@ use std::hint::black_box;
 
 use anyhow::{Context, Result, anyhow};
 use clap::Args;
-use kernel::columns::DecisionInputs;
-use kernel::command::{Command, RaiseLevel};
-use kernel::features::FeatureLevel;
-use kernel::reliability::{HOUR_MS, KEPT_HOURS};
+use kernel::machine::command::{Command, RaiseLevel};
+use kernel::machine::features::FeatureLevel;
+use kernel::members::reliability::{HOUR_MS, KEPT_HOURS};
+use kernel::policies::columns::DecisionInputs;
 use node::forecast_fit::StoredHours;
 use node::view::{NetworkForecast, ReliabilityView};
 use store::{Disk, Store};

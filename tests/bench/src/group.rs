@@ -9,10 +9,10 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use anyhow::{Result, anyhow};
-use kernel::command::{Command, CreateCluster, Ip, Join, Super};
-use kernel::id::{ClusterId, Genesis, NodeId, ProtocolVersion};
-use kernel::outcome::Reply;
-use kernel::settings::Settings;
+use kernel::base::id::{ClusterId, Genesis, NodeId, ProtocolVersion};
+use kernel::machine::command::{Command, CreateCluster, Ip, Join, Super};
+use kernel::machine::outcome::Reply;
+use kernel::machine::settings::Settings;
 use raft::{BlockingMode, Caller, Connecting, Connector, Group, GroupOptions, Io, Lane, LogRetention, Roster, Timing};
 use store::{Disk, Replica, SpoolLocation, Store};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, ReadBuf};

@@ -4,8 +4,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 use clap::Args;
-use kernel::columns::DecisionInputs;
-use kernel::command::Command;
+use kernel::machine::command::Command;
+use kernel::policies::columns::DecisionInputs;
 use raft::StateLock;
 use store::{Disk, SpoolLocation, Store};
 

@@ -4,7 +4,7 @@ use std::hint::black_box;
 use std::path::Path;
 
 use anyhow::Result;
-use kernel::decide::{LimitSettings, Slot};
+use kernel::policies::decide::{LimitSettings, Slot};
 use policy::{Cache, Child, CompileLimits, Compiler, Engine, EngineOptions};
 
 use crate::figures::{Samples, print_head, print_target};

@@ -3,7 +3,7 @@
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use kernel::decide::{Call, Description, Evaluation, Judgement, Members, Policy, Reward};
+use kernel::policies::decide::{Call, Description, Evaluation, Judgement, Members, Policy, Reward};
 use pingward_sdk::{export, types};
 
 use crate::figures::Samples;
@@ -11,8 +11,10 @@ use crate::figures::Samples;
 /// Copies the columns into SDK types. This time does not count as time of the native policy, because a native policy in
 /// the host would not need a copy.
 pub(crate) fn columns(members: &Members) -> types::Members {
-    let extra =
-        |column: &kernel::decide::Column| types::Column { name: column.name.clone(), values: column.values.clone() };
+    let extra = |column: &kernel::policies::decide::Column| types::Column {
+        name: column.name.clone(),
+        values: column.values.clone(),
+    };
     types::Members {
         presence: members.presence.clone(),
         facts: members.facts.clone(),

@@ -14,9 +14,9 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use clap::Args;
-use kernel::command::{AuthMethod, Command, Operate, Operation};
-use kernel::envelope::{RECORD_TYPE, verify};
-use kernel::id::{Digest, LogIndex};
+use kernel::base::envelope::{RECORD_TYPE, verify};
+use kernel::base::id::{Digest, LogIndex};
+use kernel::machine::command::{AuthMethod, Command, Operate, Operation};
 use kernel::records::order::OrderResult;
 use kernel::records::record::Record;
 use kernel::records::validators::Validator;
@@ -175,7 +175,7 @@ struct TestCluster {
 
 /// A follower that accepts records. Clients submit records to it and wait until it has stored the seals.
 struct RecordFollower {
-    author: kernel::id::NodeId,
+    author: kernel::base::id::NodeId,
     part: RecordsPart,
     /// By digest of a record: notifies the client that waits for its seal.
     waiting: Mutex<BTreeMap<Digest, oneshot::Sender<()>>>,

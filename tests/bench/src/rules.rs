@@ -10,9 +10,9 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use clap::Args;
-use kernel::decide::{Call, LimitSettings, Members, Policy, RoundInput, Slot};
-use kernel::id::Digest;
-use kernel::random::Random;
+use kernel::base::id::Digest;
+use kernel::base::random::Random;
+use kernel::policies::decide::{Call, LimitSettings, Members, Policy, RoundInput, Slot};
 use pingward_sdk::export;
 use policy::Engine;
 

@@ -3,7 +3,7 @@
 //! Scripts have no time or memory limits here. They are compiled once, and only get the columns that the policy needs.
 
 use anyhow::Result;
-use kernel::decide::{Members, RoundInput};
+use kernel::policies::decide::{Members, RoundInput};
 
 /// The result of a script.
 pub(crate) struct ScriptResult {
@@ -39,7 +39,7 @@ pub(crate) fn all() -> Result<Vec<Box<dyn Script>>> {
 #[cfg(feature = "scripts")]
 mod engines {
     use anyhow::{Context as _, Result, anyhow};
-    use kernel::decide::{Members, RoundInput};
+    use kernel::policies::decide::{Members, RoundInput};
 
     use super::{Script, ScriptResult};
 

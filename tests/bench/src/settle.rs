@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use clap::Args;
-use kernel::columns::DecisionInputs;
-use kernel::command::Command;
+use kernel::machine::command::Command;
+use kernel::policies::columns::DecisionInputs;
 use policy::Admitted;
 use store::{Disk, Store};
 

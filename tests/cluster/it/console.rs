@@ -5,15 +5,15 @@ mod tab;
 
 use std::path::Path;
 
-use kernel::id::{ClusterId, Digest};
+use kernel::base::id::{ClusterId, Digest};
 use kernel::records::certificate::{Attestation, Certificate, Proof, Verdict, leaves};
 use kernel::records::tree::Tree;
 use node::keys::NodeKey;
 use node::view::CertificateView;
 use serde_json::json;
+use tab::Tab;
 
 use crate::support::{Process, Site, find_member, free_port, get, request, run_ok, until, wait_for_round};
-use tab::Tab;
 
 /// A text of another person, which must stay text.
 const MARKUP: &str = "<img src=x><b>bold</b>";
@@ -193,7 +193,7 @@ fn paths_and_large_numbers_agree_with_the_kernel(tab: &mut Tab, cluster: &Cluste
         count: 7,
         root: tree.root(),
     };
-    let signatures = vec![(key.id(), key.sign(kernel::envelope::ATTESTATION_TYPE, &attestation.payload()))];
+    let signatures = vec![(key.id(), key.sign(kernel::base::envelope::ATTESTATION_TYPE, &attestation.payload()))];
     let certificate = Certificate { attestation, signatures };
     for index in 0..7 {
         let proof = Proof {

@@ -5,7 +5,7 @@ use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use kernel::features::FeatureLevel;
+use kernel::machine::features::FeatureLevel;
 
 use crate::support::{Process, Site, find_member, get, last_round, program, run, try_get, until, wait_for_round};
 

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
-use kernel::id::NodeId;
+use kernel::base::id::NodeId;
 use node::keys::NodeKey;
 use pingward::client::ApiClient;
 use pingward::text::pluralize;

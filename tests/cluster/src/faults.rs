@@ -7,7 +7,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
 use clap::Args;
-use kernel::id::NodeId;
+use kernel::base::id::NodeId;
+use kernel::base::random::Random;
 use node::keys::NodeKey;
 use pingward::client::ApiClient;
 use pingward::text::pluralize;
@@ -18,7 +19,6 @@ use crate::followers::Followers;
 use crate::load::{Load, OperationCounts};
 use crate::net::Net;
 use crate::supers::{Supers, get, read, until};
-use kernel::random::Random;
 
 mod mishaps;
 mod records;

@@ -10,7 +10,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
 use http::Method;
-use kernel::envelope::CLAIM_TYPE;
+use kernel::base::envelope::CLAIM_TYPE;
+use kernel::base::random::Random;
 use node::cluster_time::system_time_ms;
 use node::keys::NodeKey;
 use pingward::client::ApiClient;
@@ -21,7 +22,6 @@ use tokio::task::JoinSet;
 use crate::linearizability::{Operation, check};
 use crate::supers::get;
 use crate::wallet::{Answer, Call, Wallet};
-use kernel::random::Random;
 
 /// Number of clients.
 const CLIENTS: usize = 8;

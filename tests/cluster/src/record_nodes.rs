@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context as _, Result, anyhow};
-use kernel::id::NodeId;
+use kernel::base::id::NodeId;
 use node::config::PeerAddress;
 use node::keys::NodeKey;
 use pingward::client::ApiClient;

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, anyhow, ensure};
 use http::Method;
-use kernel::id::NodeId;
+use kernel::base::id::NodeId;
 use node::config::PeerAddress;
 use node::keys::NodeKey;
 use pingward::client::ApiClient;

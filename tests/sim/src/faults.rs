@@ -2,9 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use kernel::command::Command;
-use kernel::decide::Slot;
-use kernel::settings::Settings;
+use kernel::base::random::Random;
+use kernel::machine::command::Command;
+use kernel::machine::settings::Settings;
+use kernel::policies::decide::Slot;
 
 use crate::follower::Health;
 use crate::net::NetworkQuality;
@@ -13,7 +14,6 @@ use crate::random::Draw as _;
 use crate::supers::ProcessState;
 use crate::world::{Event, ProcessId, World};
 use crate::{MS, Micros, Options, S, Scenario};
-use kernel::random::Random;
 
 /// Kinds of faults.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -380,9 +380,9 @@ impl World {
         let (policy, mut commands) = crate::supers::stage(slot, format!("{name} {version}").as_bytes(), seats, now_ms);
         let rolls_back = self.random.below(4) == 0;
         if rolls_back {
-            let operation = kernel::command::Operation::Rollback(slot);
-            let by = kernel::command::AuthMethod::Socket;
-            let operate = kernel::command::Operate { by, reason: String::new(), now_ms, operation };
+            let operation = kernel::machine::command::Operation::Rollback(slot);
+            let by = kernel::machine::command::AuthMethod::Socket;
+            let operate = kernel::machine::command::Operate { by, reason: String::new(), now_ms, operation };
             commands = vec![Command::Operate(operate)];
         } else {
             commands.push(crate::supers::activate(slot, policy, now_ms));

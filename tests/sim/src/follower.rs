@@ -3,16 +3,16 @@
 
 use std::sync::Arc;
 
-use kernel::command::{Amount, Claim, Join};
-use kernel::id::{Digest, NodeId, ProtocolVersion, RoundId, Term};
-use kernel::outcome::{Rejection, Reply};
+use kernel::base::id::{Digest, NodeId, ProtocolVersion, RoundId, Term};
+use kernel::base::random::mix;
+use kernel::machine::command::{Amount, Claim, Join};
+use kernel::machine::outcome::{Rejection, Reply};
 
 use crate::net::{FollowerMessage, SuperMessage};
 use crate::raft::Id;
 use crate::random::Draw as _;
 use crate::world::{Event, ProcessId, World};
 use crate::{MS, Micros, S};
-use kernel::random::mix;
 
 /// First delay after all supers were tried. It doubles with each failure, up to half the grace period.
 const BACKOFF_US: Micros = 500 * MS;
@@ -133,7 +133,7 @@ impl World {
             name: String::new(),
             version: ProtocolVersion::OURS,
             software: "sim".into(),
-            ip: kernel::command::Ip::V4([10, (at / 8) as u8, 0, at as u8]),
+            ip: kernel::machine::command::Ip::V4([10, (at / 8) as u8, 0, at as u8]),
             port: 1,
             rest: None,
             now_ms: 0,

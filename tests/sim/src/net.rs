@@ -5,9 +5,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use kernel::command::{Claim, Join};
-use kernel::id::{RoundId, Term};
-use kernel::outcome::{Rejection, Reply};
+use kernel::base::id::{RoundId, Term};
+use kernel::machine::command::{Claim, Join};
+use kernel::machine::outcome::{Rejection, Reply};
 use kernel::round::{OpenRound, SignedPartialReport};
 
 use crate::raft::{Id, Message};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use kernel::command::{AuthMethod, Command, Operate, Operation};
+use kernel::machine::command::{AuthMethod, Command, Operate, Operation};
 
 use crate::raft::{Config, Id, Payload};
 use crate::real::MembershipChange;

@@ -1,6 +1,6 @@
 //! Native policies of the simulated cluster: strikes for misses, and ten points per round for members that are up.
 
-use kernel::decide::{Call, Description, Evaluation, Judgement, Policy, Reward, Tariff, presence};
+use kernel::policies::decide::{Call, Description, Evaluation, Judgement, Policy, Reward, Tariff, presence};
 
 /// Points for a round.
 pub const POINTS: i64 = 10;

@@ -1,6 +1,6 @@
 //! The random numbers of a run, all derived from its seed.
 
-use kernel::random::Random;
+use kernel::base::random::Random;
 
 use crate::Micros;
 

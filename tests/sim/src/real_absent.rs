@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kernel::command::Command;
-use kernel::id::{ClusterId, NodeId};
-use kernel::state::State;
+use kernel::base::id::{ClusterId, NodeId};
+use kernel::machine::command::Command;
+use kernel::machine::state::State;
 
 use crate::net::NetworkQuality;
 use crate::raft::Id;

@@ -3,7 +3,8 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
 
-use kernel::id::NodeId;
+use kernel::base::id::NodeId;
+use kernel::base::random::{Random, mix};
 use kernel::round::leader::MergeInput;
 
 use crate::faults::{Fault, Plan};
@@ -15,7 +16,6 @@ use crate::raft::{Id, Message};
 use crate::real::RealRaft;
 use crate::supers::Super;
 use crate::{Micros, Options, RunResult, Scenario};
-use kernel::random::{Random, mix};
 
 /// A scheduled event.
 #[derive(Debug)]

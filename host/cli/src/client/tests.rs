@@ -36,7 +36,7 @@ fn a_problem_is_shown_with_detail_hint_and_code() {
 
 #[test]
 fn a_claim_payload_has_exactly_the_fields_of_the_protocol() {
-    let cluster = ClusterId { id: "lab".into(), genesis: kernel::id::Genesis([5; 16]) };
+    let cluster = ClusterId { id: "lab".into(), genesis: kernel::base::id::Genesis([5; 16]) };
     let to = NodeKey::from_seed(&[1; 32]).id();
     let with = claim_payload(&cluster, 7, 9, Amount::Exactly(3), Some(to));
     let expected =

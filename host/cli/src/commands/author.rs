@@ -4,9 +4,11 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
-use kernel::decide::Slot;
-use kernel::limits::COMPONENT_BYTES;
-use kernel::settings::Settings;
+use kernel::base::limits::COMPONENT_BYTES;
+use kernel::machine::settings::Settings;
+use kernel::policies::decide::Slot;
+use node::config::{Component, PolicySource, json};
+use node::{builtin, policy_compiler};
 use policy::FailedCall;
 use serde_json::Value;
 
@@ -17,9 +19,6 @@ use super::output::OutputOptions;
 use crate::failure::Failure;
 use crate::files::read_text;
 use crate::text::{Columns, NONE, note, pairs, pluralize};
-use node::builtin;
-use node::config::{Component, PolicySource, json};
-use node::policy_compiler;
 
 /// Create a policy project that builds and passes its own test cases
 ///
@@ -247,7 +246,7 @@ fn inspection_json(inspection: &policy::Inspection) -> Value {
 }
 
 /// A policy's description of itself, with the names of the API's fields.
-fn description_json(description: &kernel::decide::Description) -> Value {
+fn description_json(description: &kernel::policies::decide::Description) -> Value {
     serde_json::json!({
         "name": description.name,
         "version": description.version,
@@ -302,7 +301,7 @@ fn join_or_none(texts: &[String]) -> String {
     if texts.is_empty() { NONE.into() } else { texts.join(", ") }
 }
 
-fn memory_text(description: &kernel::decide::Description) -> String {
+fn memory_text(description: &kernel::policies::decide::Description) -> String {
     format!(
         "{} per member, schema `{}`",
         pluralize(&description.memory_bytes, "byte", "bytes"),
@@ -423,7 +422,7 @@ impl Bench {
         }
         // The usual deadline would stop a slow policy, but only a call that finishes can be measured.
         let settings = self.under.settings()?;
-        let limits = kernel::decide::LimitSettings { deadline_ms: 60_000, ..settings.policy_limits() };
+        let limits = kernel::policies::decide::LimitSettings { deadline_ms: 60_000, ..settings.policy_limits() };
         let admit = |bytes: &[u8], config: &str| {
             policy::admit(&engine, slot, bytes, config, &limits).map_err(|findings| {
                 rejected(&format!("nodes would reject this component for the {slot} slot"), &findings)

@@ -1,6 +1,6 @@
 //! `pingward policy backtest`: what policies would have done over a cluster's history or an uptime trace.
 //!
-//! The policies run in this process. [`kernel::backtest`] simulates and counts; these modules read, schedule and print.
+//! The policies run in this process. [`kernel::replay::backtest`] simulates and counts; these modules read, schedule and print.
 
 mod candidates;
 mod document;
@@ -17,11 +17,17 @@ use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use candidates::{Candidate, Library};
 use clap::Args;
-use kernel::backtest::{Score, Step, Trial};
-use kernel::decide::Slot;
-use kernel::simulation::Rules;
+use document::Document;
+pub(super) use dry_run::{DryRun, dry_run};
+use history::History;
+use kernel::policies::decide::Slot;
+use kernel::replay::backtest::{Score, Step, Trial};
+use kernel::replay::simulation::Rules;
 use node::files;
+pub(super) use period::PeriodOptions;
+use report::{Report, Source};
 use serde_json::Value;
 
 use super::author::apply_settings;
@@ -31,12 +37,6 @@ use super::operate::AdminOptions;
 use crate::failure::Failure;
 use crate::text::note;
 use crate::trace::{self, RowKind, TraceOptions};
-use candidates::{Candidate, Library};
-use document::Document;
-pub(super) use dry_run::{DryRun, dry_run};
-use history::History;
-pub(super) use period::PeriodOptions;
-use report::{Report, Source};
 
 /// The name of the baseline that consists of the cluster's real decisions.
 const ACTIVE: &str = "active";

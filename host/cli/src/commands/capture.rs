@@ -3,10 +3,11 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use kernel::columns::Inputs;
-use kernel::decide::{Column, Description, FaultKind, Judgement, Members, Reward, RoundInput, Slot, Tariff};
-use kernel::id::Digest;
-use kernel::settings::Settings;
+use kernel::base::id::Digest;
+use kernel::machine::settings::Settings;
+use kernel::policies::columns::Inputs;
+use kernel::policies::decide::{Column, Description, FaultKind, Judgement, Members, Reward, RoundInput, Slot, Tariff};
+use node::view::{InputsView, RowAnswer};
 use policy::{CaseWriter, Expected, FailedCall};
 use serde_json::json;
 
@@ -16,7 +17,6 @@ use super::operate::{AdminOptions, require_round_slot, slot};
 use super::resolve;
 use crate::failure::Failure;
 use crate::text::{note, pluralize, print};
-use node::view::{InputsView, RowAnswer};
 
 /// Maximum number of rounds in a file.
 const MAX_ROUNDS: u64 = 100;
@@ -241,7 +241,7 @@ impl CapturedCase {
     fn minimize(&mut self, engine: &policy::Engine, bytes: &[u8]) -> Result<(), Failure> {
         let Some(fault) = self.view.fault.as_ref().and_then(|fault| {
             let kind = FaultKind::ALL.into_iter().find(|kind| kind.name() == fault.kind)?;
-            Some(kernel::decide::Fault::new(kind, &fault.message))
+            Some(kernel::policies::decide::Fault::new(kind, &fault.message))
         }) else {
             return Ok(());
         };

@@ -2,7 +2,8 @@
 
 use clap::{Args, Subcommand};
 use http::Method;
-use kernel::id::NodeId;
+use kernel::base::id::NodeId;
+use node::config::{self, PeerAddress};
 use serde_json::{Value, json};
 
 use super::backup::{Backup, Restore};
@@ -12,7 +13,6 @@ use super::set::Set;
 use super::source::ReadLevel;
 use crate::failure::Failure;
 use crate::text::{Columns, field, list, short};
-use node::config::{self, PeerAddress};
 
 const MEMBERS: &str = "/v1/cluster/members";
 

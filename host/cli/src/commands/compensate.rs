@@ -3,8 +3,8 @@
 
 use std::path::Path;
 
-use kernel::limits::{COMPENSATION_POINTS, COMPENSATIONS, REASON_BYTES};
-use kernel::text::lookalike_in_line;
+use kernel::base::limits::{COMPENSATION_POINTS, COMPENSATIONS, REASON_BYTES};
+use kernel::base::text::lookalike_in_line;
 use toml::de::DeTable;
 
 use crate::failure::Failure;

@@ -5,9 +5,11 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
-use kernel::decide::Slot;
-use kernel::limits::{SEATS, VALIDATORS};
-use kernel::settings::Settings;
+use kernel::base::limits::{SEATS, VALIDATORS};
+use kernel::machine::settings::Settings;
+use kernel::policies::decide::Slot;
+use node::config::{Component, PolicySource, json};
+use node::{builtin, policy_compiler};
 
 use super::author::{check_configured_policy, read_config};
 use super::logs::Logs;
@@ -15,9 +17,6 @@ use super::operate::slot;
 use crate::demo::{self, Options};
 use crate::failure::Failure;
 use crate::text::pluralize;
-use node::builtin;
-use node::config::{Component, PolicySource, json};
-use node::policy_compiler;
 
 /// Maximum number of followers. With more, the demo would only show the limits of this machine.
 const MAX_FOLLOWERS: i64 = 2_000;

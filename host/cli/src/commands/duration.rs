@@ -1,7 +1,7 @@
 //! Durations in options.
 
 use jiff::{Span, SpanRelativeTo};
-use kernel::text::trim_copied;
+use kernel::base::text::trim_copied;
 
 /// Longest duration: a hundred years.
 const MAX_DURATION_MS: u64 = 36_500 * 86_400_000;

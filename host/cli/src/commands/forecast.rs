@@ -201,7 +201,7 @@ mod tests {
     fn recommended_constants_come_with_commands_that_set_them() {
         let learned = json!({ "prior_failures_milli": 20, "prior_hours_milli": 900 });
         let text = fit_text(&json!({ "learned": learned, "recommended": true }));
-        let mut settings = kernel::settings::Settings::default();
+        let mut settings = kernel::machine::settings::Settings::default();
         for (key, value) in text.lines().filter_map(|line| line.split_once("cluster set ")?.1.split_once(' ')) {
             settings.set(key, value).unwrap();
         }

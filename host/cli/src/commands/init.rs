@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use futures_util::future::join_all;
-use kernel::id::is_name;
+use kernel::base::id::is_name;
 use node::config::{self, Config, PeerAddress, Role, parse_address, template};
 use node::files::write_new;
 use node::keys::NodeKey;

@@ -4,8 +4,8 @@ use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use kernel::id::ProtocolVersion;
-use kernel::permits::Applicant;
+use kernel::base::id::ProtocolVersion;
+use kernel::supers::permits::Applicant;
 use node::config::{self, Config, Role};
 use node::files;
 use node::joining::applicant::token_file;

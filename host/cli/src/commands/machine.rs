@@ -3,7 +3,7 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
 
 use futures_util::future::select_ok;
-use kernel::id::is_name;
+use kernel::base::id::is_name;
 use node::config::PeerAddress;
 use node::joining::client::{Description, SetupClient, SetupError};
 use node::keys::NodeKey;

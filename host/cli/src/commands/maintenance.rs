@@ -2,8 +2,8 @@
 
 use clap::{Args, Subcommand};
 use jiff::Timestamp;
-use kernel::envelope::{MAINTENANCE_END_TYPE, MAINTENANCE_TYPE};
-use kernel::text::trim_copied;
+use kernel::base::envelope::{MAINTENANCE_END_TYPE, MAINTENANCE_TYPE};
+use kernel::base::text::trim_copied;
 use serde_json::{Value, json};
 
 use super::duration::duration_ms;

@@ -5,10 +5,9 @@ use http::Method;
 use serde_json::{Value, json};
 
 use super::forecast::{figure_text, known_figures};
-use super::operate;
 use super::output::Format;
-use super::resolve;
 use super::source::{PageOptions, ReadOptions};
+use super::{operate, resolve};
 use crate::client::ApiClient;
 use crate::failure::Failure;
 use crate::text::{Columns, NONE, duration_text, field, list, note, pairs, pluralize, print, rtt, short, time};
@@ -157,7 +156,11 @@ impl Nodes {
 
 /// Parses a display name, which goes into the request as it is.
 fn display_name(text: &str) -> Result<String, String> {
-    if kernel::id::is_name(text) { Ok(text.into()) } else { Err("a name has at most 32 of a-z, 0-9 and -".into()) }
+    if kernel::base::id::is_name(text) {
+        Ok(text.into())
+    } else {
+        Err("a name has at most 32 of a-z, 0-9 and -".into())
+    }
 }
 
 /// Parses a field to sort by. The node knows which ones are possible.

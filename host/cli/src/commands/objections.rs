@@ -2,7 +2,7 @@
 
 use clap::{Args, Subcommand};
 use http::Method;
-use kernel::envelope::OBJECTION_TYPE;
+use kernel::base::envelope::OBJECTION_TYPE;
 use serde_json::{Value, json};
 
 use super::operate::AdminOptions;

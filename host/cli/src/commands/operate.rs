@@ -5,8 +5,9 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use http::Method;
-use kernel::limits::REASON_BYTES;
-use kernel::text::trim_copied;
+use kernel::base::limits::REASON_BYTES;
+use kernel::base::text::trim_copied;
+use node::config;
 use serde_json::{Value, json};
 
 use super::output::OutputOptions;
@@ -15,7 +16,6 @@ use crate::client::{ApiClient, DEFAULT_URL};
 use crate::failure::Failure;
 use crate::files::read_text;
 use crate::text::{field, pluralize};
-use node::config;
 
 /// Maximum size of a token file; every token is shorter.
 const TOKEN_BYTES: u64 = 4 << 10;
@@ -280,7 +280,7 @@ impl SetClass {
 pub struct AcceptPolicy {
     /// The policy's slot
     #[arg(value_parser = slot)]
-    slot: kernel::decide::Slot,
+    slot: kernel::policies::decide::Slot,
     /// Reason, stored in the change log
     #[arg(long, value_parser = reason, default_value = "accepted by hand")]
     reason: String,
@@ -305,7 +305,7 @@ impl AcceptPolicy {
 pub struct Rollback {
     /// The policy's slot
     #[arg(value_parser = slot)]
-    slot: kernel::decide::Slot,
+    slot: kernel::policies::decide::Slot,
     /// Reason, stored in the change log
     #[arg(long, value_parser = reason, default_value = "rolled back by hand")]
     reason: String,
@@ -328,13 +328,13 @@ impl Rollback {
 }
 
 /// Parses a slot's name on the command line.
-pub fn slot(text: &str) -> Result<kernel::decide::Slot, String> {
-    text.parse().map_err(|error: kernel::decide::UnknownSlot| error.to_string())
+pub fn slot(text: &str) -> Result<kernel::policies::decide::Slot, String> {
+    text.parse().map_err(|error: kernel::policies::decide::UnknownSlot| error.to_string())
 }
 
 /// Rejects the signing slot for commands about rounds: its policy runs when records arrive.
-pub fn require_round_slot(slot: kernel::decide::Slot) -> Result<(), Failure> {
-    if kernel::decide::Slot::OF_ROUNDS.contains(&slot) {
+pub fn require_round_slot(slot: kernel::policies::decide::Slot) -> Result<(), Failure> {
+    if kernel::policies::decide::Slot::OF_ROUNDS.contains(&slot) {
         return Ok(());
     }
     Err(Failure::usage(

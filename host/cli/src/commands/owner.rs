@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use http::Method;
-use kernel::envelope::RETIREMENT_TYPE;
+use kernel::base::envelope::RETIREMENT_TYPE;
 use node::keys::NodeKey;
 use serde_json::{Value, json};
 

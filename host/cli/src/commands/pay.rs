@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use http::Method;
-use kernel::id::Digest;
+use kernel::base::id::Digest;
 use serde_json::{Value, json};
 
 use super::compensate::{self, Line};

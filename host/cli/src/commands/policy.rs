@@ -2,8 +2,8 @@
 //! `stage`.
 
 use clap::{Args, Subcommand};
-use kernel::decide::Slot;
-use kernel::id::RoundId;
+use kernel::base::id::RoundId;
+use kernel::policies::decide::Slot;
 use serde_json::Value;
 
 use super::author::{Bench, Build, Check, Inspect, New};

@@ -5,9 +5,12 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand, ValueEnum};
 use http::Method;
-use kernel::envelope::RECORD_TYPE;
-use kernel::id::IdPrefix;
-use kernel::limits::RECORD_BODY;
+use kernel::base::envelope::RECORD_TYPE;
+use kernel::base::id::IdPrefix;
+use kernel::base::limits::RECORD_BODY;
+use node::envelope::{Envelope, from_base64 as decode};
+use node::keys::NodeKey;
+use node::records::header::{Header, random_nonce};
 use serde_json::Value;
 
 use super::events::{Event, EventReader};
@@ -18,10 +21,6 @@ use super::source::{ApiOptions, PageOptions, ReadOptions};
 use crate::client::SigningContext;
 use crate::failure::Failure;
 use crate::text::{Columns, field, list, note, pairs, pluralize, print_bytes, time};
-use node::envelope::Envelope;
-use node::envelope::from_base64 as decode;
-use node::keys::NodeKey;
-use node::records::header::{Header, random_nonce};
 
 /// How long a submitted record may wait until it is ordered.
 const EXPIRES_MS: u64 = 10 * 60 * 1_000;

@@ -6,10 +6,10 @@ use std::path::Path;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use kernel::columns::Inputs;
-use kernel::decide::{Fault, FaultKind, LimitSettings, Policy, Slot};
-use kernel::id::Digest;
-use kernel::standing::Standing;
+use kernel::base::id::Digest;
+use kernel::base::standing::Standing;
+use kernel::policies::columns::Inputs;
+use kernel::policies::decide::{Fault, FaultKind, LimitSettings, Policy, Slot};
 use node::files;
 use node::view::{InputsView, JudgedView, PaidView, RowAnswer, TariffView, hex};
 use serde::{Deserialize, Serialize};

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeSet;
 
-use kernel::id::{Digest, IdPrefix, NodeId, ParseIdError};
-use kernel::text::trim_copied;
+use kernel::base::id::{Digest, IdPrefix, NodeId, ParseIdError};
+use kernel::base::text::trim_copied;
 use serde_json::Value;
 
 use crate::client::ApiClient;

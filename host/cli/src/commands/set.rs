@@ -4,7 +4,7 @@ use std::io::IsTerminal as _;
 
 use clap::Args;
 use http::Method;
-use kernel::settings::Settings;
+use kernel::machine::settings::Settings;
 use serde_json::{Value, json};
 
 use super::operate::{AdminOptions, reason};

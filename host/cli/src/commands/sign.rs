@@ -3,7 +3,8 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use kernel::command::Amount;
+use kernel::machine::command::Amount;
+use node::keys::NodeKey;
 use serde_json::Value;
 
 use super::resolve;
@@ -11,7 +12,6 @@ use super::source::ApiOptions;
 use crate::client::{account, claim, transfer};
 use crate::failure::Failure;
 use crate::text::{field, pairs, pluralize};
-use node::keys::NodeKey;
 
 /// Move earned points to a wallet
 ///

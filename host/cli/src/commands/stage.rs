@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use clap::Args;
 use http::Method;
-use kernel::decide::Slot;
-use kernel::id::IdPrefix;
-use kernel::limits::CANDIDATES;
-use kernel::text::trim_copied;
+use kernel::base::id::IdPrefix;
+use kernel::base::limits::CANDIDATES;
+use kernel::base::text::trim_copied;
+use kernel::policies::decide::Slot;
+use node::policy_manager::describe_memory_reset;
 use serde_json::{Value, json};
 
 use super::author::{read_component, read_config};
@@ -19,7 +20,6 @@ use super::source::ReadOptions;
 use crate::client::ApiClient;
 use crate::failure::Failure;
 use crate::text::{Columns, field, list, note, pairs, pluralize, short};
-use node::policy_manager::describe_memory_reset;
 
 /// Interval between two checks of the supers' progress.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);

@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use kernel::decide::Slot;
-use kernel::settings::Settings;
+use kernel::machine::settings::Settings;
+use kernel::policies::decide::Slot;
 use policy::CaseError;
 use serde_json::json;
 

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use http::Method;
-use kernel::id::Digest;
-use kernel::text::trim_copied;
+use kernel::base::id::Digest;
+use kernel::base::text::trim_copied;
 use node::config::{PeerAddress, Role};
 use node::joining::token::{JoinToken, new_secret};
 use node::records::directory::Directory;

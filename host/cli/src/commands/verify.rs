@@ -6,17 +6,17 @@ use std::path::{Path, PathBuf};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use clap::Args;
-use kernel::id::{Digest, NodeId, Signature};
+use kernel::base::id::{Digest, NodeId, Signature};
 use kernel::records::certificate::{Attestation, Certificate, Proof, Verdict};
 use kernel::records::record::Record;
+use node::records::directory::Directory;
+use node::records::header::Header;
+use node::view::{CertificateView, RecordView, SignatureView};
 use serde_json::Value;
 
 use crate::failure::Failure;
 use crate::files::read_text;
 use crate::text::pluralize;
-use node::records::directory::Directory;
-use node::records::header::Header;
-use node::view::{CertificateView, RecordView, SignatureView};
 
 mod statements;
 
@@ -249,10 +249,11 @@ fn parse_proof(view: &CertificateView) -> Result<Proof, String> {
 
 #[cfg(test)]
 mod tests {
-    use kernel::envelope::{ATTESTATION_TYPE, RECORD_TYPE};
-    use kernel::id::{ClusterId, Genesis, LogIndex};
+    use kernel::base::envelope::{ATTESTATION_TYPE, RECORD_TYPE};
+    use kernel::base::id::{ClusterId, Genesis, LogIndex};
     use kernel::records::certificate::leaves;
-    use kernel::records::{sealed_batch::SealedBatch, tree};
+    use kernel::records::sealed_batch::SealedBatch;
+    use kernel::records::tree;
 
     use super::*;
 

@@ -1,7 +1,7 @@
 //! The facts about this build that `--version` shows.
 
-use kernel::features::FeatureLevel;
-use kernel::id::ProtocolVersion;
+use kernel::base::id::ProtocolVersion;
+use kernel::machine::features::FeatureLevel;
 use serde_json::{Value, json};
 
 use crate::text::{field, pairs};

@@ -9,19 +9,13 @@ use std::path::Path;
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
-use kernel::command::{Amount, AuthMethod, Command, Operate, Operation};
-use kernel::decide::Slot;
-use kernel::id::NodeId;
-use kernel::outcome::{ClusterEvent, Reply};
+use kernel::base::id::NodeId;
+use kernel::machine::command::{Amount, AuthMethod, Command, Operate, Operation};
+use kernel::machine::outcome::{ClusterEvent, Reply};
+use kernel::machine::state::State;
+use kernel::policies::decide::Slot;
 use kernel::records::validators::Validator;
-use kernel::state::State;
-use raft::ChangeError;
-use tokio::sync::broadcast::Receiver;
-
-use super::Options;
-use crate::client::{ApiClient, claim};
-use crate::failure::Failure;
-use crate::text::pluralize;
+use member::DemoNode;
 use node::builtin;
 use node::config::{Component, PolicySource, Role, json, nearest};
 use node::context::{RecordsPart, SuperPart};
@@ -30,8 +24,13 @@ use node::network_faults::NetworkFaults;
 use node::policy_manager::{ProposalResult, describe_memory_reset};
 use node::problem::Problem;
 use node::server::{Node, StartOptions};
+use raft::ChangeError;
+use tokio::sync::broadcast::Receiver;
 
-use member::DemoNode;
+use super::Options;
+use crate::client::{ApiClient, claim};
+use crate::failure::Failure;
+use crate::text::pluralize;
 
 /// The super that creates the cluster.
 pub(super) const FOUNDER: &str = "super-1";

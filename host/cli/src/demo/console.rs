@@ -3,11 +3,11 @@
 use std::io::{BufRead as _, Read as _};
 use std::time::Duration;
 
-use kernel::decide::Slot;
+use kernel::policies::decide::Slot;
+use node::config::nearest;
 use tokio::sync::mpsc;
 
 use super::cluster::MAX_LAG;
-use node::config::nearest;
 
 /// Longest line.
 const LINE_BYTES: u64 = 64 << 10;

@@ -19,27 +19,26 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kernel::command::Operation;
-use kernel::decide::Slot;
-use kernel::id::NodeId;
-use kernel::outcome::ClusterEvent;
+use cluster::Cluster;
+pub use cluster::source;
+use console::ConsoleCommand;
+use kernel::base::id::NodeId;
+use kernel::machine::command::Operation;
+use kernel::machine::outcome::ClusterEvent;
+use kernel::policies::decide::Slot;
+use node::config::PolicySource;
 use policy::Compiler;
+use screen::Screen;
+use script::{FlakyFollower, FollowerState, ScriptStep};
+use tally::Tally;
 use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
+use user::User;
 
 use crate::client::printable;
 use crate::failure::Failure;
-use node::config::PolicySource;
-
-use cluster::Cluster;
-pub use cluster::source;
-use console::ConsoleCommand;
-use screen::Screen;
-use script::{FlakyFollower, FollowerState, ScriptStep};
-use tally::Tally;
-use user::User;
 
 /// Options of the demo.
 #[derive(Clone, Debug)]

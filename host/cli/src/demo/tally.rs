@@ -1,10 +1,10 @@
 //! Turns events into lines of text, and counts them for the summary.
 
-use kernel::id::NodeId;
-use kernel::outcome::{ClusterEvent, Move, MoveCause, RoundRecord};
+use kernel::base::id::NodeId;
+use kernel::base::standing::Standing;
+use kernel::machine::outcome::{ClusterEvent, Move, MoveCause, RoundRecord};
+use kernel::machine::state::State;
 use kernel::records::order::Batch;
-use kernel::standing::Standing;
-use kernel::state::State;
 use node::view::operator_name;
 
 use crate::client::printable;
@@ -184,10 +184,10 @@ pub fn name(state: &State, node: &NodeId) -> String {
 
 #[cfg(test)]
 mod tests {
-    use kernel::command::Amount;
-    use kernel::id::{LogIndex, RoundId};
-    use kernel::outcome::Claimed;
-    use kernel::units::Points;
+    use kernel::base::id::{LogIndex, RoundId};
+    use kernel::base::units::Points;
+    use kernel::machine::command::Amount;
+    use kernel::machine::outcome::Claimed;
 
     use super::*;
 

@@ -1,14 +1,14 @@
 //! The demo's user: submits one signed record per round, to a different follower each time.
 
-use kernel::envelope::RECORD_TYPE;
+use kernel::base::envelope::RECORD_TYPE;
 use kernel::records::order::OrderResult;
 use kernel::records::record::Record;
-
-use super::cluster::Cluster;
-use crate::failure::Failure;
 use node::cluster_time::system_time_ms as now_ms;
 use node::keys::NodeKey;
 use node::records::header::{Header, random_nonce};
+
+use super::cluster::Cluster;
+use crate::failure::Failure;
 
 /// How long a submitted record may wait until it is ordered.
 const EXPIRES_MS: u64 = 60_000;

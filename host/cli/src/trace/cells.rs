@@ -3,8 +3,8 @@
 use jiff::Timestamp;
 use jiff::civil::{Date, DateTime, Time};
 use jiff::tz::Offset;
+use kernel::machine::settings::Settings;
 use kernel::round::Presence;
-use kernel::settings::Settings;
 
 use super::header::{TimeColumn, Unit};
 use super::sheet::Row;

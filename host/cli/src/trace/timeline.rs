@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use kernel::backtest::{Trace, TraceRound};
+use kernel::replay::backtest::{Trace, TraceRound};
 use kernel::round::Presence;
 use store::RoundFilter;
 

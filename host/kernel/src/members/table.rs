@@ -8,8 +8,8 @@ use alloc::vec::Vec;
 use core::fmt;
 use core::ops::{Bound, Index, RangeBounds};
 
-use crate::id::NodeId;
-use crate::shared::Shared;
+use crate::base::id::NodeId;
+use crate::base::shared::Shared;
 
 /// A chunk with more rows is split. An insertion moves half of a chunk on average.
 const CHUNK_ROWS: usize = 128;
@@ -186,8 +186,8 @@ impl<T> Index<&NodeId> for NodeTable<T> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::id::Digest;
-    use crate::random::Random;
+    use crate::base::id::Digest;
+    use crate::base::random::Random;
 
     #[test]
     fn a_table_behaves_like_a_btree_map_and_its_clones_do_not_change() {

@@ -10,12 +10,12 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::Memory;
-use crate::decide::Slot;
-use crate::features::FeatureLevel;
-use crate::guardrails;
-use crate::id::{Digest, MemberNumber, RoundId};
-use crate::outcome::{ClusterEvent, RowWrite};
-use crate::state::{Effects, State};
+use crate::base::id::{Digest, MemberNumber, RoundId};
+use crate::machine::features::FeatureLevel;
+use crate::machine::outcome::{ClusterEvent, RowWrite};
+use crate::machine::state::{Effects, State};
+use crate::policies::decide::Slot;
+use crate::settlement::guardrails;
 
 /// Size of the strikes at the end of each row of saved memory, bytes. They are little endian.
 pub(crate) const STRIKES_BYTES: usize = 2;
@@ -153,13 +153,13 @@ fn store_row(memory: &mut Memory, number: MemberNumber, row: &[u8]) {
 
 #[cfg(test)]
 mod tests {
-    use crate::command::{Command, RaiseLevel};
-    use crate::decide::Slot;
-    use crate::features::FeatureLevel;
-    use crate::id::Digest;
+    use crate::base::id::Digest;
+    use crate::machine::command::{Command, RaiseLevel};
+    use crate::machine::features::FeatureLevel;
+    use crate::machine::settings::Settings;
     use crate::policies::PolicyRow;
+    use crate::policies::decide::Slot;
     use crate::scripts::world::{World, policy};
-    use crate::settings::Settings;
 
     #[test]
     fn strikes_are_kept_by_the_same_component_or_a_named_schema() {

@@ -8,8 +8,8 @@ use core::fmt;
 use minicbor::{Decode, Encode};
 
 use super::tree;
-use crate::envelope::{ATTESTATION_TYPE, verify};
-use crate::id::{ClusterId, Digest, NodeId, Signature};
+use crate::base::envelope::{ATTESTATION_TYPE, verify};
+use crate::base::id::{ClusterId, Digest, NodeId, Signature};
 
 /// The statement that a validator signs: it has stored this batch, and the verdicts of this policy result in this root.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]

@@ -4,8 +4,8 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
-use crate::id::NodeId;
-use crate::state::State;
+use crate::base::id::NodeId;
+use crate::machine::state::State;
 
 /// The next step for a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

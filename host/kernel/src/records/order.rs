@@ -12,16 +12,16 @@ use minicbor::{Decode, Encode};
 use super::record::{Forward, Record};
 use super::seal::StoredSeal;
 use super::validators::Validators;
-use crate::decide::{Slot, Tariff};
-use crate::envelope::{FORWARD_TYPE, verify};
-use crate::id::{ClusterId, Digest, LogIndex, NodeId, RoundId};
-use crate::ledger::Account;
-use crate::limits::{BATCHES_DROPPED, SIGNED_EXPIRY_MS};
-use crate::outcome::{ClusterEvent, LedgerLine, LineKind, Rejection, Reply, RowWrite};
-use crate::state::{Effects, State};
-use crate::units::Points;
+use crate::base::envelope::{FORWARD_TYPE, verify};
+use crate::base::id::{ClusterId, Digest, LogIndex, NodeId, RoundId};
+use crate::base::limits::{BATCHES_DROPPED, SIGNED_EXPIRY_MS};
+use crate::base::units::Points;
+use crate::machine::outcome::{ClusterEvent, LedgerLine, LineKind, Rejection, Reply, RowWrite};
+use crate::machine::state::{Effects, State};
+use crate::points::ledger::Account;
+use crate::policies::decide::{Slot, Tariff};
 
-/// Orders records: [`Command::Order`](crate::command::Command::Order). Every signature was checked before the command
+/// Orders records: [`Command::Order`](crate::machine::command::Command::Order). Every signature was checked before the command
 /// was proposed.
 #[derive(Clone, Debug, PartialEq, Eq, Default, Encode, Decode)]
 pub struct Order {
@@ -180,7 +180,7 @@ impl BatchContents {
     }
 }
 
-/// Counters of records, stored in [`Meta`](crate::state::Meta).
+/// Counters of records, stored in [`Meta`](crate::machine::state::Meta).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default, Encode, Decode)]
 pub struct Counters {
     /// Sequence number of the last record that was ordered; 0 = none.

@@ -11,9 +11,9 @@ use minicbor::encode::{self, Encoder};
 use minicbor::{Decode, Encode};
 use once_cell::race::OnceBox;
 
-use crate::envelope::{FORWARD_TYPE, RECORD_TYPE, verify};
-use crate::id::{ClusterId, Digest, NodeId, Signature};
-use crate::limits::{FORWARD_RECORDS, RECORD_BODY, RECORD_HEADER};
+use crate::base::envelope::{FORWARD_TYPE, RECORD_TYPE, verify};
+use crate::base::id::{ClusterId, Digest, NodeId, Signature};
+use crate::base::limits::{FORWARD_RECORDS, RECORD_BODY, RECORD_HEADER};
 
 /// A record. It cannot be changed, so its clones share its [fields](RecordFields) and its digest.
 #[derive(Clone)]

@@ -3,16 +3,14 @@
 //! Invariant: the verdicts depend only on the batch and the policy, so that all honest validators get the same ones. If
 //! a result depends on this machine (the policy hit the deadline, or is not compiled here), the validator abstains.
 
-use alloc::format;
 use alloc::string::{String, ToString};
-use alloc::vec;
 use alloc::vec::Vec;
-
-use crate::decide::{Description, Evaluation, Fault, LogLine, Policy, check_lengths, check_reason_codes};
-use crate::id::{Digest, NodeId};
+use alloc::{format, vec};
 
 use super::certificate::Verdict;
 use super::order::{Batch, BatchContents};
+use crate::base::id::{Digest, NodeId};
+use crate::policies::decide::{Description, Evaluation, Fault, LogLine, Policy, check_lengths, check_reason_codes};
 
 /// The code of a record on which the policy fails: the host refuses the record. No policy may return this code.
 pub const POLICY_FAULT: u16 = u16::MAX;
@@ -152,8 +150,13 @@ pub fn verdicts(codes: &[u16], reasons: &[String]) -> Option<Vec<Verdict>> {
 }
 
 /// The bodies of [`sample`].
-const SAMPLE: [&[u8]; 5] =
-    [b"", b"{\"temperature\":21}", b"a line of text", &[0, 1, 2, 0xff, 0xfe], &[b'x'; crate::limits::RECORD_BODY]];
+const SAMPLE: [&[u8]; 5] = [
+    b"",
+    b"{\"temperature\":21}",
+    b"a line of text",
+    &[0, 1, 2, 0xff, 0xfe],
+    &[b'x'; crate::base::limits::RECORD_BODY],
+];
 
 /// A small batch on which every signing policy runs before it may be staged. The bodies are empty, JSON, text, binary
 /// data, and as long as the limit allows.
@@ -173,7 +176,7 @@ pub fn sample() -> (BatchContext, Vec<ReviewedRecord<'static>>) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::decide::{Call, FaultKind, Judgement, Reward};
+    use crate::policies::decide::{Call, FaultKind, Judgement, Reward};
 
     /// Refuses bodies that begin with `-`, and fails with the given fault on those that begin with `!`.
     struct Picky(Description, FaultKind);

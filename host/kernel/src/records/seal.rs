@@ -12,11 +12,11 @@ use super::order::Batch;
 use super::review::{POLICY_FAULT_REASON, verdicts};
 use super::sealed_batch::Proofs;
 use super::tree;
-use crate::id::{ClusterId, Digest, LogIndex, NodeId, Signature};
-use crate::outcome::{ClusterEvent, Rejection, Reply, RowWrite};
-use crate::state::{Effects, State};
+use crate::base::id::{ClusterId, Digest, LogIndex, NodeId, Signature};
+use crate::machine::outcome::{ClusterEvent, Rejection, Reply, RowWrite};
+use crate::machine::state::{Effects, State};
 
-/// Seals a batch: [`Command::Seal`](crate::command::Command::Seal).
+/// Seals a batch: [`Command::Seal`](crate::machine::command::Command::Seal).
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Seal {
     /// The batch.

@@ -9,7 +9,7 @@ use minicbor::{Decode, Encode};
 use super::certificate::{Certificate, Proof, ProofError, Verdict, leaves};
 use super::record::Record;
 use super::tree::{self, Tree};
-use crate::id::{Digest, LogIndex, NodeId};
+use crate::base::id::{Digest, LogIndex, NodeId};
 
 /// A sealed batch with its certificate, verdicts and records.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]

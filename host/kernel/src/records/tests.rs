@@ -15,15 +15,15 @@ use super::record::{Forward, ForwardError, ForwardPayload, Record};
 use super::review::POLICY_FAULT;
 use super::seal::Seal;
 use super::validators::{Evidence, PolicyReadiness, SignedAttestation, Validator, ValidatorConnected, least_quorum};
-use crate::command::{Amount, Claim, Command, Compensation, Join, Operation, SettingChange, Transfer};
-use crate::decide::Slot;
-use crate::envelope::{ATTESTATION_TYPE, FORWARD_TYPE, RECORD_TYPE, pae};
-use crate::id::{ClusterId, Digest, Genesis, NodeId, RoundId, Signature};
-use crate::outcome::{Rejection, Reply, RowWrite, Transferred};
-use crate::random::Random;
+use crate::base::envelope::{ATTESTATION_TYPE, FORWARD_TYPE, RECORD_TYPE, pae};
+use crate::base::id::{ClusterId, Digest, Genesis, NodeId, RoundId, Signature};
+use crate::base::random::Random;
+use crate::base::units::Points;
+use crate::machine::command::{Amount, Claim, Command, Compensation, Join, Operation, SettingChange, Transfer};
+use crate::machine::outcome::{Rejection, Reply, RowWrite, Transferred};
+use crate::machine::settings::Settings;
+use crate::policies::decide::Slot;
 use crate::scripts::world::{START_MS, SimulatedRound, World, policy};
-use crate::settings::Settings;
-use crate::units::Points;
 
 fn key(number: u8) -> SigningKey {
     SigningKey::from_bytes(&[number; 32])

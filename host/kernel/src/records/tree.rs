@@ -5,7 +5,7 @@
 
 use alloc::vec::Vec;
 
-use crate::id::Digest;
+use crate::base::id::Digest;
 
 /// The hash of a leaf.
 #[must_use]

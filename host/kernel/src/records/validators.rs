@@ -9,13 +9,13 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 
 use super::certificate::Attestation;
-use crate::command::AuthMethod;
-use crate::decide::Slot;
-use crate::envelope::{ATTESTATION_TYPE, verify};
-use crate::id::{Digest, Genesis, NodeId, Signature, is_name};
-use crate::limits::{FORMER_VALIDATORS, REASON_BYTES, VALIDATOR_SETS, VALIDATORS};
-use crate::outcome::{ChangeLogEntry, ClusterEvent, Rejection, Reply, RowWrite};
-use crate::state::{Effects, State};
+use crate::base::envelope::{ATTESTATION_TYPE, verify};
+use crate::base::id::{Digest, Genesis, NodeId, Signature, is_name};
+use crate::base::limits::{FORMER_VALIDATORS, REASON_BYTES, VALIDATOR_SETS, VALIDATORS};
+use crate::machine::command::AuthMethod;
+use crate::machine::outcome::{ChangeLogEntry, ClusterEvent, Rejection, Reply, RowWrite};
+use crate::machine::state::{Effects, State};
+use crate::policies::decide::Slot;
 
 /// A validator in the set.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -343,7 +343,7 @@ impl State {
         let before = (row.ready_validators.clone(), row.unready_validators.clone());
         row.ready_validators.retain(|node| *node != readiness.validator);
         row.unready_validators.retain(|(node, _)| *node != readiness.validator);
-        let why = readiness.error.as_deref().map(|why| crate::stage::truncate(why, REASON_BYTES));
+        let why = readiness.error.as_deref().map(|why| crate::policies::stage::truncate(why, REASON_BYTES));
         match why {
             None => row.ready_validators.push(readiness.validator),
             Some(why) => row.unready_validators.push((readiness.validator, why.to_string())),

@@ -4,7 +4,7 @@
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use crate::id::{NodeId, Signature};
+use crate::base::id::{NodeId, Signature};
 use crate::records::certificate::{Attestation, Certificate};
 use crate::records::validators::{Evidence, SignedAttestation};
 
@@ -75,8 +75,8 @@ mod tests {
     use ed25519_dalek::{Signer as _, SigningKey};
 
     use super::*;
-    use crate::envelope::{ATTESTATION_TYPE, pae};
-    use crate::id::{ClusterId, Digest, Genesis};
+    use crate::base::envelope::{ATTESTATION_TYPE, pae};
+    use crate::base::id::{ClusterId, Digest, Genesis};
 
     struct Key(SigningKey);
 

@@ -9,7 +9,7 @@
 use alloc::vec::Vec;
 
 use super::OpenRound;
-use crate::hasher::Hasher;
+use crate::base::hasher::Hasher;
 
 /// Random values that determine when one member is pinged in a round, and with which nonces.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

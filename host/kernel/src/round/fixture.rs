@@ -3,12 +3,12 @@
 use ed25519_dalek::{Signer as _, SigningKey};
 
 use super::*;
-use crate::command::{Ip, Super};
-use crate::envelope::{PARTIAL_TYPE, pae};
-use crate::features::FeatureLevel;
-use crate::id::{ClusterId, Genesis, MemberNumber, NodeId, ProtocolVersion, Signature};
+use crate::base::envelope::{PARTIAL_TYPE, pae};
+use crate::base::id::{ClusterId, Genesis, MemberNumber, NodeId, ProtocolVersion, Signature};
+use crate::machine::command::{Ip, Super};
+use crate::machine::features::FeatureLevel;
+use crate::machine::state::State;
 use crate::members::{Hot, Member, Profile, QueueState};
-use crate::state::State;
 
 pub(crate) fn key(seat: u8) -> SigningKey {
     SigningKey::from_bytes(&[seat + 1; 32])

@@ -12,11 +12,11 @@
 //! operator is asked whether the loss is real.
 
 use super::{GuardResult, Presence, Report, cause, fact};
-use crate::id::{RoundId, Term};
-use crate::limits::SUSPECT_LAG_DIVISOR;
-use crate::settings::Settings;
-use crate::state::State;
-use crate::units::BasisPoints;
+use crate::base::id::{RoundId, Term};
+use crate::base::limits::SUSPECT_LAG_DIVISOR;
+use crate::base::units::BasisPoints;
+use crate::machine::settings::Settings;
+use crate::machine::state::State;
 
 /// Evaluates a report. The round before it must be the last settled one in `state`. A result that the report already
 /// has is ignored.

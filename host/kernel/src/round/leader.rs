@@ -18,10 +18,10 @@ use super::merge::{self, PartialError};
 use super::opening::RoundOpener;
 use super::walk::Timing;
 use super::{OpenRound, PartialReport, Report, SignedPartialReport};
-use crate::features::FeatureLevel;
-use crate::id::{NodeId, RoundId, Seat, Term};
-use crate::limits::{CLOCK_JUMP_MS, CLOCK_OFF_MS, CLOCK_STEADY_MS};
-use crate::state::State;
+use crate::base::id::{NodeId, RoundId, Seat, Term};
+use crate::base::limits::{CLOCK_JUMP_MS, CLOCK_OFF_MS, CLOCK_STEADY_MS};
+use crate::machine::features::FeatureLevel;
+use crate::machine::state::State;
 
 /// The leader's next action.
 #[derive(Clone, Debug)]
@@ -93,7 +93,7 @@ pub struct LeaderRounds {
 }
 
 impl LeaderRounds {
-    /// Call this when the [`Command::StartTerm`](crate::command::Command::StartTerm) of `term` is applied. The first
+    /// Call this when the [`Command::StartTerm`](crate::machine::command::Command::StartTerm) of `term` is applied. The first
     /// [`LeaderRounds::step`] opens the first round.
     #[must_use]
     pub const fn new(term: Term, now_us: u64) -> Self {

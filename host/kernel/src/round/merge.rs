@@ -22,7 +22,7 @@
 //!
 //! Invariant: `unknown` is caused by the cluster and `down` by the member. No failure of a super makes a member down.
 //!
-//! [`audit`](crate::audit) repeats the merge and the guard of old rounds. A change of their results therefore needs a new
+//! [`audit`](crate::replay::audit) repeats the merge and the guard of old rounds. A change of their results therefore needs a new
 //! feature level.
 
 use alloc::string::{String, ToString};
@@ -33,13 +33,13 @@ use core::fmt;
 use super::{
     Bits, Indexed, OpenRound, PartialReport, Presence, Report, SeatReport, SeatRow, SignedPartialReport, fact, guard,
 };
-use crate::envelope::{PARTIAL_TYPE, verify};
-use crate::id::{ClusterId, NodeId, RoundId, Seat};
-use crate::limits::{LOAD_GRACE_ROUNDS, PONG_ADDRESS_CHARS, RECONNECT_GRACES, RECONNECT_SPREAD_MS, SEATS};
+use crate::base::envelope::{PARTIAL_TYPE, verify};
+use crate::base::id::{ClusterId, NodeId, RoundId, Seat};
+use crate::base::limits::{LOAD_GRACE_ROUNDS, PONG_ADDRESS_CHARS, RECONNECT_GRACES, RECONNECT_SPREAD_MS, SEATS};
+use crate::base::standing::Standing;
+use crate::machine::settings::Settings;
+use crate::machine::state::State;
 use crate::members::{Hot, Member, QueueState, is_printable};
-use crate::settings::Settings;
-use crate::standing::Standing;
-use crate::state::State;
 
 /// The reason for rejecting a partial report. The leader then treats the report as missing.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -28,19 +28,18 @@ mod partial;
 #[cfg(test)]
 pub(crate) mod fixture;
 #[cfg(test)]
-mod simulation;
-
-pub use bits::Bits;
-pub use partial::{PartialReport, SignedPartialReport, rtt_code, rtt_us};
+mod tests;
 
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::fmt;
 
+pub use bits::Bits;
 use minicbor::{Decode, Encode};
+pub use partial::{PartialReport, SignedPartialReport, rtt_code, rtt_us};
 
-use crate::decide::presence;
-use crate::id::{RoundId, Seat, Term};
+use crate::base::id::{RoundId, Seat, Term};
+use crate::policies::decide::presence;
 
 /// Whether a member was up in a round. Unknown must never be treated as down.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default, Encode, Decode)]
@@ -156,7 +155,7 @@ pub struct SeatRow {
     pub seat: Seat,
     /// The super that has this seat.
     #[n(1)]
-    pub holder: crate::command::Super,
+    pub holder: crate::machine::command::Super,
     /// Whether the super's partial report of the last settled round arrived in time.
     #[n(2)]
     pub reported: bool,
@@ -219,7 +218,7 @@ pub struct GuardResult {
     #[n(3)]
     pub partials: u32,
     /// Partial reports whose lag is above half the time for an answer
-    /// ([`SUSPECT_LAG_DIVISOR`](crate::limits::SUSPECT_LAG_DIVISOR)).
+    /// ([`SUSPECT_LAG_DIVISOR`](crate::base::limits::SUSPECT_LAG_DIVISOR)).
     #[n(4)]
     pub lagging: u32,
     /// Members that were pinged by two or more supers.

@@ -17,10 +17,10 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use super::{OpenRound, SeatRow};
-use crate::decide::Slot;
-use crate::id::{Digest, NodeId, RoundId, Term};
-use crate::limits::{IDLE_INTERVALS, STORED_QUEUES};
-use crate::state::State;
+use crate::base::id::{Digest, NodeId, RoundId, Term};
+use crate::base::limits::{IDLE_INTERVALS, STORED_QUEUES};
+use crate::machine::state::State;
+use crate::policies::decide::Slot;
 
 /// The reason why a leader does not open a round yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

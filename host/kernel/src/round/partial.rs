@@ -6,8 +6,8 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 
 use super::{Bits, Indexed, OpenRound};
-use crate::features::FeatureLevel;
-use crate::id::{Digest, NodeId, Seat, Signature};
+use crate::base::id::{Digest, NodeId, Seat, Signature};
+use crate::machine::features::FeatureLevel;
 
 /// The observations of one super in one round: the signed payload `partial+cbor`. Bits and lists are in the order of
 /// the queue after the settlement of `base`.
@@ -81,12 +81,12 @@ impl PartialReport {
     #[must_use]
     pub fn payload(&self) -> Vec<u8> {
         // Writing to memory cannot fail.
-        crate::cbor::to_vec(self).unwrap_or_default()
+        crate::base::cbor::to_vec(self).unwrap_or_default()
     }
 }
 
 /// A partial report as it is sent: the signed bytes and their signer. DSSE, payload type
-/// [`PARTIAL_TYPE`](crate::envelope::PARTIAL_TYPE).
+/// [`PARTIAL_TYPE`](crate::base::envelope::PARTIAL_TYPE).
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct SignedPartialReport {
     /// The super's key.

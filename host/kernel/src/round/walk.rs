@@ -28,8 +28,6 @@ mod receive;
 mod report;
 mod shorten;
 
-pub use shorten::SHORTENED_TIMEOUT_US;
-
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 use alloc::sync::Arc;
@@ -37,14 +35,15 @@ use alloc::vec;
 use alloc::vec::Vec;
 
 use control::ControlPing;
+pub use shorten::SHORTENED_TIMEOUT_US;
 
 use super::draw::{self, PlannedPing};
 use super::{Bits, OpenRound, fact};
-use crate::id::{Digest, NodeId, ProtocolVersion, RoundId, Seat, Term};
-use crate::limits::VOID_LAG_DIVISOR;
+use crate::base::id::{Digest, NodeId, ProtocolVersion, RoundId, Seat, Term};
+use crate::base::limits::VOID_LAG_DIVISOR;
+use crate::machine::settings::Settings;
+use crate::machine::state::State;
 use crate::members::Hot;
-use crate::settings::Settings;
-use crate::state::State;
 
 /// The durations of a round that a walk needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

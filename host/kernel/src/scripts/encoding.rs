@@ -4,23 +4,25 @@
 use minicbor::{Decode, Encode};
 
 use super::world::{START_MS, SimulatedRound, World, node, policy};
-use crate::command::{
+use crate::base::id::{Digest, Genesis, LogIndex, MemberNumber, ProtocolVersion, RoundId, Seat, Term};
+use crate::base::standing::Standing;
+use crate::base::units::Points;
+use crate::machine::command::{
     Amount, AuthMethod, Claim, Command, Compensation, Leave, Operate, OperateIf, Operation, Ready, ReportOutdated,
     Restore, SettingChange, StartTerm, Super, Unready, UpdateSupers,
 };
-use crate::compensate::{CompensationKeys, PaidKey};
-use crate::decide::{Fault, FaultKind, Slot};
-use crate::features::FeatureLevel;
-use crate::id::{Digest, Genesis, LogIndex, MemberNumber, ProtocolVersion, RoundId, Seat, Term};
-use crate::ledger::{Account, LastTransfer, Wallet};
+use crate::machine::features::FeatureLevel;
+use crate::machine::outcome::{
+    ChangeLogEntry, LedgerLine, LineKind, Move, MoveCause, Rejection, RowWrite, Transferred,
+};
+use crate::machine::settings::Settings;
+use crate::machine::state::Meta;
 use crate::members::{ClaimAnswer, Hot, LastClaim, PendingBan, QueueState};
-use crate::outcome::{ChangeLogEntry, LedgerLine, LineKind, Move, MoveCause, Rejection, RowWrite, Transferred};
+use crate::points::compensate::{CompensationKeys, PaidKey};
+use crate::points::ledger::{Account, LastTransfer, Wallet};
+use crate::policies::decide::{Fault, FaultKind, Slot};
 use crate::policies::{DeadlineLeaders, ScheduledActivation, ShadowRun, SlotRow};
 use crate::round::{Presence, SeatRow};
-use crate::settings::Settings;
-use crate::standing::Standing;
-use crate::state::Meta;
-use crate::units::Points;
 
 /// The first 8 hex digits of the hash of a value's bytes.
 fn hash<T: Encode<()>>(value: &T) -> String {

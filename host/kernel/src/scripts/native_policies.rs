@@ -1,12 +1,12 @@
 //! Small native policies for scripts. A policy is written `name` or `name:NUMBER,..`, and this text is also the bytes
 //! of its component.
 
-use crate::command::{Answer, BanColumns, RewardColumns};
-use crate::decide::{Description, Fault, FaultKind, Slot, Tariff};
+use crate::base::standing::Standing;
+use crate::machine::command::{Answer, BanColumns, RewardColumns};
 use crate::members::Member;
+use crate::policies::decide::{Description, Fault, FaultKind, Slot, Tariff};
 use crate::policies::encode_delta;
 use crate::round::Presence;
-use crate::standing::Standing;
 
 /// One row of a policy's input.
 pub(crate) struct Row<'a> {

@@ -5,14 +5,14 @@ use std::collections::BTreeSet;
 
 use super::native_policies::NativePolicy;
 use super::world::{SimulatedRound, World, node, policy};
-use crate::command::{Command, Compensation, Operation};
-use crate::decide::Slot;
-use crate::id::{NodeId, RoundId};
-use crate::outcome::RowWrite;
-use crate::settings::Settings;
-use crate::standing::Standing;
-use crate::state::State;
-use crate::units::Points;
+use crate::base::id::{NodeId, RoundId};
+use crate::base::standing::Standing;
+use crate::base::units::Points;
+use crate::machine::command::{Command, Compensation, Operation};
+use crate::machine::outcome::RowWrite;
+use crate::machine::settings::Settings;
+use crate::machine::state::State;
+use crate::policies::decide::Slot;
 
 const POLICIES: [&str; 2] = ["flat:10", "strikes:1,2,4,5"];
 /// Number of members in each cluster.

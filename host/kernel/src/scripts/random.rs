@@ -7,22 +7,22 @@ use std::collections::BTreeMap;
 use super::native_policies::NativePolicy;
 use super::stored_rows::{check_encoding, check_roundtrip};
 use super::world::{SimulatedRound, World, node, policy};
-use crate::command::{
+use crate::base::id::{ClusterId, Digest, LogIndex, NodeId, ProtocolVersion, RoundId, Seat, Term};
+use crate::base::limits::{COMPENSATION_POINTS, COMPENSATIONS, LIFTED_NODES};
+use crate::base::random::Random;
+use crate::base::standing::Standing;
+use crate::base::units::Points;
+use crate::machine::command::{
     Amount, Answer, AuthMethod, Chunk, Claim, Command, Compensation, CreateCluster, Ip, Leave, Operate, OperateIf,
     OperateOnce, Operation, RaiseLevel, Ready, ReportOutdated, SettingChange, Settle, Stage, StartTerm, Super, Unready,
     UpdateSupers,
 };
-use crate::decide::{Fault, FaultKind, Slot, Tariff};
-use crate::features::FeatureLevel;
-use crate::id::{ClusterId, Digest, LogIndex, NodeId, ProtocolVersion, RoundId, Seat, Term};
-use crate::idempotency::request_digest;
-use crate::limits::{COMPENSATION_POINTS, COMPENSATIONS, LIFTED_NODES};
-use crate::outcome::{ClusterEvent, Outcome, Rejection, Reply, RowWrite};
-use crate::random::Random;
+use crate::machine::features::FeatureLevel;
+use crate::machine::outcome::{ClusterEvent, Outcome, Rejection, Reply, RowWrite};
+use crate::machine::settings::Settings;
+use crate::operator::idempotency::request_digest;
+use crate::policies::decide::{Fault, FaultKind, Slot, Tariff};
 use crate::round::{Bits, Indexed};
-use crate::settings::Settings;
-use crate::standing::Standing;
-use crate::units::Points;
 
 const COMMANDS: u32 = 100_000;
 const SEED: u64 = 0x9e37_79b9;

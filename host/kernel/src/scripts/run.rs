@@ -23,17 +23,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::native_policies::NativePolicy;
 use super::print;
 use super::world::{START_MS, SimulatedRound, World, name, node, policy};
-use crate::command::{
+use crate::base::id::{Digest, NodeId, RoundId, Seat, Term};
+use crate::base::units::Points;
+use crate::machine::command::{
     Amount, Claim, Command, Compensation, Ip, Leave, Operation, RaiseLevel, ReportOutdated, SettingChange, StartTerm,
     Transfer, Unready,
 };
-use crate::decide::{FaultKind, Slot};
-use crate::features::FeatureLevel;
-use crate::id::{Digest, NodeId, RoundId, Seat, Term};
-use crate::outcome::Outcome;
+use crate::machine::features::FeatureLevel;
+use crate::machine::outcome::Outcome;
+use crate::machine::settings::Settings;
+use crate::policies::decide::{FaultKind, Slot};
 use crate::round::cause;
-use crate::settings::Settings;
-use crate::units::Points;
 
 /// A script in progress.
 #[derive(Default)]

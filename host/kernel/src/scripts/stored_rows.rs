@@ -5,17 +5,17 @@ use std::fmt::Debug;
 
 use minicbor::{Decode, Encode};
 
-use crate::decide::Slot;
-use crate::id::{Digest, LogIndex, MemberNumber, NodeId};
-use crate::idempotency::AnsweredRequest;
-use crate::ledger::Wallet;
+use crate::base::id::{Digest, LogIndex, MemberNumber, NodeId};
+use crate::machine::outcome::RowWrite;
+use crate::machine::state::{Meta, State};
+use crate::members::reliability::PastBlock;
 use crate::members::{Hot, Profile};
-use crate::outcome::RowWrite;
+use crate::operator::idempotency::AnsweredRequest;
+use crate::points::ledger::Wallet;
+use crate::policies::decide::Slot;
 use crate::policies::{PolicyRow, SlotRow};
 use crate::records::order::{Batch, BatchContents};
 use crate::records::validators::Validators;
-use crate::reliability::PastBlock;
-use crate::state::{Meta, State};
 
 /// The latest row of each key. Rows of history are left out.
 #[derive(Default)]

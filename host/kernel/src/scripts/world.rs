@@ -5,23 +5,22 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::native_policies::{NativePolicy, Row};
 use super::stored_rows::{StoredRows, check_encoding, check_roundtrip};
-use crate::command::{
+use crate::base::id::{ClusterId, Digest, Genesis, LogIndex, NodeId, ProtocolVersion, Seat, Term};
+use crate::base::limits::SEATS;
+use crate::base::standing::Standing;
+use crate::base::units::Points;
+use crate::machine::command::{
     Answer, AuthMethod, Chunk, Command, CreateCluster, Ip, Join, Operate, OperateOnce, Operation, Ready, Settle,
-    SlotDecision, StartTerm,
+    SlotDecision, Stage, StartTerm, Super,
 };
-use crate::command::{Stage, Super};
-use crate::decide::{Fault, FaultKind, Slot};
-use crate::id::{ClusterId, Digest, Genesis, LogIndex, NodeId, ProtocolVersion, Seat, Term};
-use crate::idempotency::request_digest;
-use crate::ledger::Account;
-use crate::limits::SEATS;
+use crate::machine::outcome::{Outcome, RowWrite};
+use crate::machine::settings::Settings;
+use crate::machine::state::State;
 use crate::members::QueueState;
-use crate::outcome::{Outcome, RowWrite};
+use crate::operator::idempotency::request_digest;
+use crate::points::ledger::Account;
+use crate::policies::decide::{Fault, FaultKind, Slot};
 use crate::round::{Bits, GuardResult, Presence, Report, SeatReport};
-use crate::settings::Settings;
-use crate::standing::Standing;
-use crate::state::State;
-use crate::units::Points;
 
 /// Time at the start, ms since 1970.
 pub(crate) const START_MS: u64 = 1_000_000_000_000;

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use kernel::audit::Policies;
-use kernel::decide::{LimitSettings, Policy};
-use kernel::id::Digest;
-use kernel::state::State;
+use kernel::base::id::Digest;
+use kernel::machine::state::State;
+use kernel::policies::decide::{LimitSettings, Policy};
+use kernel::replay::audit::Policies;
 use policy::{Engine, PreparedPolicy};
 
 /// Time limit of a call, ms. The cluster's limit does not apply, because this machine may be slower than the leader.

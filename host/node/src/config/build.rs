@@ -5,8 +5,8 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 
 use ipnet::IpNet;
-use kernel::decide::Slot;
-use kernel::settings::Settings;
+use kernel::machine::settings::Settings;
+use kernel::policies::decide::Slot;
 use toml::de::DeValue;
 
 use super::problem::{ConfigProblem, SourceLocation};

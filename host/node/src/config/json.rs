@@ -2,7 +2,7 @@
 //! lists and objects. The host hashes this form and passes it to the component. So equal configs have equal bytes and
 //! identify the same policy.
 
-use kernel::limits::CONFIG_BYTES;
+use kernel::base::limits::CONFIG_BYTES;
 use serde_json::Value;
 
 use crate::json_input::JsonInputError;

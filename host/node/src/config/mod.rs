@@ -25,12 +25,11 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
 use ipnet::IpNet;
-use kernel::decide::Slot;
-use kernel::id::NodeId;
-use kernel::permits::TrustedRole;
-use kernel::settings::Settings;
-use kernel::text::decode;
-
+use kernel::base::id::NodeId;
+use kernel::base::text::decode;
+use kernel::machine::settings::Settings;
+use kernel::policies::decide::Slot;
+use kernel::supers::permits::TrustedRole;
 pub use notify::{NotifyConfig, WebhookUrl};
 pub use problem::{ConfigError, ConfigProblem, SourceLocation};
 pub use read::nearest;

@@ -4,7 +4,7 @@ use std::fmt;
 use std::path::PathBuf;
 
 use http::Uri;
-use kernel::text::trim_copied;
+use kernel::base::text::trim_copied;
 
 use crate::notify::Kind;
 

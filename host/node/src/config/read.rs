@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use kernel::settings::edit_distance;
-use kernel::text::lookalike_in_line;
+use kernel::base::text::lookalike_in_line;
+use kernel::machine::settings::edit_distance;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 

@@ -3,8 +3,8 @@
 
 use std::sync::OnceLock;
 
-use kernel::decide::Slot;
-use kernel::settings::{SettingKey, Settings};
+use kernel::machine::settings::{SettingKey, Settings};
+use kernel::policies::decide::Slot;
 
 use super::Role;
 
@@ -222,7 +222,7 @@ fn build() -> Vec<ConfigKey> {
     node("listen.grpc", Kind::Listen, Some("\"127.0.0.1:7001\""), LISTENING_ROLES, "gRPC address, for other nodes");
     node(
         "listen.advertise",
-        Kind::Printable(kernel::limits::REASON_BYTES),
+        Kind::Printable(kernel::base::limits::REASON_BYTES),
         Some("\"\""),
         TRUSTED_ROLES,
         "`host:port` at which other nodes reach listen.grpc; empty = a super's own entry in cluster.supers, or listen.grpc",
@@ -346,7 +346,7 @@ fn build() -> Vec<ConfigKey> {
     );
     node(
         "follower.address".into(),
-        Kind::Printable(kernel::limits::PONG_ADDRESS_CHARS),
+        Kind::Printable(kernel::base::limits::PONG_ADDRESS_CHARS),
         "\"\"",
         FOLLOWER,
         "the address that this follower's pongs report, for information only; empty = listen.rest",

@@ -4,9 +4,9 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::ops::Range;
 
-use kernel::id::{NodeId, is_name};
-use kernel::settings::Settings;
-use kernel::text::trim_copied;
+use kernel::base::id::{NodeId, is_name};
+use kernel::base::text::trim_copied;
+use kernel::machine::settings::Settings;
 use toml::Spanned;
 use toml::de::DeValue;
 

@@ -1,7 +1,7 @@
 //! An explanation in sentences for the node's owner. They say nothing that the JSON does not contain.
 
-use kernel::judge::BAN_DEFERRED;
-use kernel::preview::format_duration;
+use kernel::operator::preview::format_duration;
+use kernel::settlement::judge::BAN_DEFERRED;
 
 use crate::text::{format_utc, pluralize, rounds};
 use crate::view::MoveView;

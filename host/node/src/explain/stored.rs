@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use kernel::grounds::{Grounds, Hits};
-use kernel::id::{Digest, LogIndex, MemberNumber, NodeId, RoundId};
+use kernel::base::id::{Digest, LogIndex, MemberNumber, NodeId, RoundId};
+use kernel::base::standing::Standing;
+use kernel::machine::outcome::{Move, MoveCause, RoundRecord};
 use kernel::members::Member;
-use kernel::outcome::{Move, MoveCause, RoundRecord};
 use kernel::round::Presence;
-use kernel::standing::Standing;
+use kernel::settlement::grounds::{Grounds, Hits};
 use store::{MoveKey, Seek, Store, StoreError};
 
 use super::{ExplainError, ReadState};

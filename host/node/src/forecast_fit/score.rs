@@ -2,10 +2,9 @@
 
 use std::cmp::Reverse;
 
+use kernel::members::reliability::{HORIZON_HOURS, MILLION, Prior};
 use serde::Serialize;
 use utoipa::ToSchema;
-
-use kernel::reliability::{HORIZON_HOURS, MILLION, Prior};
 
 use super::Case;
 

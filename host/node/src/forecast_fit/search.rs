@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use kernel::reliability::{FailureRate, Prior};
-use kernel::settings::Settings;
+use kernel::machine::settings::Settings;
+use kernel::members::reliability::{FailureRate, Prior};
 
 use super::Case;
 use super::score::log_loss;

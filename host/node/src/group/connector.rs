@@ -5,7 +5,7 @@ use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 use std::{fmt, io};
 
-use kernel::id::NodeId;
+use kernel::base::id::NodeId;
 use raft::{Connecting, Connector, Io, Lane, Roster};
 use store::Replica;
 use tokio::net::TcpStream;

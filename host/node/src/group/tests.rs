@@ -1,9 +1,9 @@
 //! Tests a group of one super, with storage in memory.
 
-use kernel::command::{Command, Entry, Ip, Join, StartTerm, Super};
-use kernel::id::{ClusterId, Genesis, LogIndex, ProtocolVersion, Term};
-use kernel::settings::Settings;
-use kernel::state::State;
+use kernel::base::id::{ClusterId, Genesis, LogIndex, ProtocolVersion, Term};
+use kernel::machine::command::{Command, Entry, Ip, Join, StartTerm, Super};
+use kernel::machine::settings::Settings;
+use kernel::machine::state::State;
 
 use super::*;
 use crate::keys::NodeKey;

@@ -137,7 +137,7 @@ mod tests {
     use std::net::SocketAddr;
 
     use futures_util::FutureExt as _;
-    use kernel::id::NodeId;
+    use kernel::base::id::NodeId;
 
     use super::*;
 

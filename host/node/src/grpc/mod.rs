@@ -11,7 +11,7 @@ use http::Request;
 use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
-use kernel::id::NodeId;
+use kernel::base::id::NodeId;
 use rustls::ServerConfig;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
@@ -22,13 +22,12 @@ use tokio_util::sync::CancellationToken;
 use tonic::body::Body;
 use tower::Service as _;
 
-use crate::cluster_time;
 use crate::joining::service::SetupServer;
 use crate::listen::http::http2_bounded;
 use crate::listen::{CLOSE_WITHIN, Gate, accept, first_byte};
 use crate::mailbox::FollowerEvent;
 use crate::statements::service::StatementsServer;
-use crate::tls;
+use crate::{cluster_time, tls};
 
 mod buffers;
 mod direct;
@@ -39,12 +38,12 @@ pub mod stream;
 
 use buffers::ReceiveBuffers;
 use raft::{Caller, RaftServer};
+use records::IntakeServer;
 use rounds::RoundsServer;
 use stream::{AttachService, Peer};
 
 use crate::grpc::directory::DirectoryServer;
 use crate::records::record_server::KeeperServer;
-use records::IntakeServer;
 
 const NODE_PATH: &str = "/pingward.v1.Node/";
 const INTAKE_PATH: &str = "/pingward.v1.Intake/";

@@ -5,7 +5,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kernel::id::NodeId;
+use kernel::base::id::NodeId;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tokio_stream::Stream;

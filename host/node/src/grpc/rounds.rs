@@ -1,13 +1,12 @@
 //! The gRPC service for messages about rounds from other supers. It passes them to the round loop's mailbox. Only
 //! supers can call it, because the server does not route other nodes' requests to it.
 
-use kernel::id::NodeId;
+use kernel::base::id::NodeId;
 use raft::Caller;
 use tokio::sync::{mpsc, oneshot};
 use tonic::{Request, Response, Status};
-use wire::pb;
 use wire::pb::super_server::Super;
-use wire::rounds;
+use wire::{pb, rounds};
 
 use crate::mailbox::RoundMessage;
 

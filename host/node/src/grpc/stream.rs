@@ -15,17 +15,16 @@ use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
 
 use futures_util::stream::{Map, Stream, StreamExt as _};
-use kernel::id::NodeId;
+use kernel::base::id::NodeId;
 use kernel::members::HelloRejection;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};
 use wire::codec::MESSAGE_BYTES;
-use wire::convert;
 use wire::message::{FromFollower, Hello, ToFollower};
-use wire::pb;
 use wire::pb::node_server::{Node, NodeServer};
+use wire::{convert, pb};
 
 use crate::mailbox::{AttachRequest, FollowerEvent, FollowerSender, StreamId};
 

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kernel::id::{ClusterId, Genesis, NodeId, RoundId, Term};
+use kernel::base::id::{ClusterId, Genesis, NodeId, RoundId, Term};
 use kernel::members::HelloRejection;
 use prometheus_client::metrics::counter::Counter;
 use tokio::net::TcpListener;

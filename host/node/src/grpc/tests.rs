@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use bytes::BufMut as _;
 use futures_util::stream::{BoxStream, StreamExt as _, TryStreamExt as _, try_unfold};
-use kernel::id::{ProtocolVersion, RoundId, Term};
+use kernel::base::id::{ProtocolVersion, RoundId, Term};
+use kernel::base::standing::Standing;
+use kernel::base::units::Points;
+use kernel::machine::outcome::MemberStatus;
 use kernel::members::HelloRejection;
-use kernel::outcome::MemberStatus;
 use kernel::round::Presence;
-use kernel::standing::Standing;
-use kernel::units::Points;
 use tokio::io::{AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::sync::mpsc;
@@ -18,9 +18,8 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::codec::{Codec, EncodeBuf, Encoder};
 use tonic::transport::Channel;
 use tonic::{Request, Status, Streaming};
-use wire::convert;
 use wire::message::{FollowerStatus, FromFollower, Hello, Pong, RefusalMessage, Role, ToFollower};
-use wire::pb;
+use wire::{convert, pb};
 
 use super::testing::{StubSuper, in_time, ping, welcome};
 use crate::dial;

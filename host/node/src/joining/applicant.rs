@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use kernel::permits::{Applicant, TrustedRole};
+use kernel::supers::permits::{Applicant, TrustedRole};
 use tokio::time::sleep;
 use wire::pb;
 

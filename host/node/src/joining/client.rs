@@ -3,8 +3,8 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use kernel::id::{ClusterId, NodeId, VersionRange};
-use kernel::permits::{Applicant, TrustedRole};
+use kernel::base::id::{ClusterId, NodeId, VersionRange};
+use kernel::supers::permits::{Applicant, TrustedRole};
 use tokio::net::TcpListener;
 use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;

@@ -3,10 +3,10 @@
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use kernel::command::{AuthMethod, Command, Operate, Operation};
-use kernel::id::{Digest, NodeId};
-use kernel::outcome::Rejection;
-use kernel::permits::{Applicant, TrustedRole};
+use kernel::base::id::{Digest, NodeId};
+use kernel::machine::command::{AuthMethod, Command, Operate, Operation};
+use kernel::machine::outcome::Rejection;
+use kernel::supers::permits::{Applicant, TrustedRole};
 use raft::{Connector as _, Lane};
 use store::Replica;
 use tokio::sync::Semaphore;

@@ -5,8 +5,8 @@ use std::str::FromStr;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
-use kernel::id::{ClusterId, Digest};
-use kernel::text::trim_copied;
+use kernel::base::id::{ClusterId, Digest};
+use kernel::base::text::trim_copied;
 use wire::setup::TokenContent;
 
 use crate::config::{PeerAddress, Role, parse_address};
@@ -86,7 +86,7 @@ impl FromStr for JoinToken {
 
 #[cfg(test)]
 mod tests {
-    use kernel::id::Genesis;
+    use kernel::base::id::Genesis;
 
     use super::*;
 

@@ -1,9 +1,9 @@
 //! The series of a super: its pings, the rounds, the policies, and the condition of the cluster.
 
-use kernel::decide::{FaultKind, Slot};
-use kernel::id::Digest;
-use kernel::standing::Standing;
-use kernel::state::State;
+use kernel::base::id::Digest;
+use kernel::base::standing::Standing;
+use kernel::machine::state::State;
+use kernel::policies::decide::{FaultKind, Slot};
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;

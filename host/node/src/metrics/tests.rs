@@ -2,10 +2,10 @@
 
 use std::time::{Duration, Instant};
 
-use kernel::decide::{FaultKind, Slot};
-use kernel::id::RoundId;
+use kernel::base::id::RoundId;
+use kernel::base::standing::Standing;
 use kernel::members::HelloRejection;
-use kernel::standing::Standing;
+use kernel::policies::decide::{FaultKind, Slot};
 use raft::Member;
 use wire::statements::AuditReport;
 
@@ -108,7 +108,7 @@ fn counters_of_rare_events_begin_at_zero() {
 fn only_the_leader_reports_stuck_batches_and_unknown_supers_have_no_series() {
     let member = Member {
         replica: 1,
-        key: kernel::id::NodeId([1; 32]),
+        key: kernel::base::id::NodeId([1; 32]),
         name: "super-1".into(),
         address: "10.0.0.1:7001".into(),
         seat: None,

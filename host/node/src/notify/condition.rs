@@ -3,9 +3,8 @@
 
 use std::time::Duration;
 
+use kernel::base::standing::Standing;
 use serde_json::Value;
-
-use kernel::standing::Standing;
 
 use super::{Kind, Notification, Subject, parse_standing};
 use crate::text::format_duration;

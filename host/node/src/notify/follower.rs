@@ -2,12 +2,11 @@
 
 use std::time::Duration;
 
+use kernel::base::id::NodeId;
+use kernel::base::standing::Standing;
+use kernel::members::HelloRejection;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
-
-use kernel::id::NodeId;
-use kernel::members::HelloRejection;
-use kernel::standing::Standing;
 
 use super::condition::Condition;
 use super::{Sink, Subject};

@@ -5,10 +5,9 @@
 
 use std::time::Duration;
 
+use kernel::base::id::NodeId;
 use serde_json::Value;
 use tokio::time::MissedTickBehavior;
-
-use kernel::id::NodeId;
 
 use super::{Kind, Notification, Sink, Subject, parse_standing};
 use crate::alerts::Alert;

@@ -91,7 +91,7 @@ async fn a_follower_reports_that_it_has_no_super_and_that_it_is_banned() {
     let (views, view) = watch::channel(FollowerView { failed: Some("no route".into()), ..FollowerView::default() });
     let running = tokio::spawn(follower::run(node(), "attic".into(), view, sink));
     assert_eq!(received.recv().await.unwrap().text, "attic (8a88e3dd) is offline: no route");
-    let refusal = HelloRejection::Banned { until: kernel::id::RoundId(9), until_ms: 0, reason: "missed".into() };
+    let refusal = HelloRejection::Banned { until: kernel::base::id::RoundId(9), until_ms: 0, reason: "missed".into() };
     let refused = RejectionInfo { explanation: explain_rejection(&refusal, ""), refusal, retry_ms: 0 };
     views.send_modify(|view| view.refused = Some(refused));
     drop(views);

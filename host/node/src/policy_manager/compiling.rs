@@ -8,10 +8,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use kernel::command::{Command, Unready};
-use kernel::decide::{LimitSettings, Slot};
-use kernel::id::Digest;
-use kernel::outcome::ClusterEvent;
+use kernel::base::id::Digest;
+use kernel::machine::command::{Command, Unready};
+use kernel::machine::outcome::ClusterEvent;
+use kernel::policies::decide::{LimitSettings, Slot};
 use policy::{PreparedPolicy, admit, prepare};
 use tokio::sync::broadcast::error::RecvError;
 use tokio_util::sync::CancellationToken;

@@ -5,13 +5,13 @@
 //! cluster. So a restored cluster, or a group that shrank to one super, preserves its policies and settings. See
 //! `protocol.md#policy-changes` and `protocol.md#settings`. With `run --watch-config`, edits also apply in a group.
 
-use kernel::command::{AuthMethod, Operation, SettingChange};
-use kernel::decide::Slot;
-use kernel::id::Digest;
-use kernel::state::State;
-
 use std::sync::PoisonError;
 use std::time::Duration;
+
+use kernel::base::id::Digest;
+use kernel::machine::command::{AuthMethod, Operation, SettingChange};
+use kernel::machine::state::State;
+use kernel::policies::decide::Slot;
 
 use super::{
     PolicyError, PolicyManager, ProposalResult, ReloadResult, describe_memory_reset, describe_rejection, digest_of,

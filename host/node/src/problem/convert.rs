@@ -1,10 +1,9 @@
 //! Converts rejections by the group, the state and the stream to errors of the API.
 
+use kernel::base::units::Points;
+use kernel::machine::outcome::Rejection;
 use kernel::members::HelloRejection;
-use kernel::outcome::Rejection;
-use kernel::permits::PermitError;
-use kernel::units::Points;
-
+use kernel::supers::permits::PermitError;
 use wire::rejection::{RecordRejection, RejectionCode};
 
 use super::{Code, Problem};

@@ -1,8 +1,8 @@
 //! Converts the rejections of owners' requests to errors of the API.
 
-use kernel::limits::MAINTENANCE_WINDOWS;
-use kernel::owner::maintenance::MaintenanceError;
-use kernel::owner::objection::ObjectionError;
+use kernel::base::limits::MAINTENANCE_WINDOWS;
+use kernel::members::owner::maintenance::MaintenanceError;
+use kernel::members::owner::objection::ObjectionError;
 
 use super::{Code, Problem};
 use crate::text::{format_duration, format_utc};

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use kernel::id::{ClusterId, Digest, Genesis};
+use kernel::base::id::{ClusterId, Digest, Genesis};
 use store::{Disk, Records, StoreError};
 use wire::records::RecordWithProof;
 

@@ -3,10 +3,10 @@
 
 use std::collections::BTreeSet;
 
-use kernel::envelope::{DIRECTORY_TYPE, verify};
-use kernel::id::{ClusterId, NodeId, Signature};
+use kernel::base::envelope::{DIRECTORY_TYPE, verify};
+use kernel::base::id::{ClusterId, NodeId, Signature};
+use kernel::machine::state::State;
 use kernel::records::validators::least_quorum;
-use kernel::state::State;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

@@ -6,13 +6,12 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use kernel::id::{ClusterId, Genesis, NodeId};
+use kernel::base::id::{ClusterId, Genesis, NodeId};
 use tokio::sync::{Notify, watch};
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
-use wire::pb;
 use wire::pb::intake_client::IntakeClient;
-use wire::records;
+use wire::{pb, records};
 
 use super::archive;
 use super::directory::{Directory, DirectoryError};

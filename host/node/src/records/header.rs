@@ -2,8 +2,8 @@
 
 use std::fmt;
 
-use kernel::id::{ClusterId, NodeId};
-use kernel::limits::{RECORD_BODY, RECORD_HEADER};
+use kernel::base::id::{ClusterId, NodeId};
+use kernel::base::limits::{RECORD_BODY, RECORD_HEADER};
 use kernel::records::record::Record;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -122,7 +122,7 @@ pub fn random_nonce() -> Result<String, getrandom::Error> {
 
 #[cfg(test)]
 mod tests {
-    use kernel::id::Genesis;
+    use kernel::base::id::Genesis;
 
     use super::*;
 

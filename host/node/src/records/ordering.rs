@@ -8,9 +8,9 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kernel::command::Command;
-use kernel::id::NodeId;
-use kernel::outcome::Reply;
+use kernel::base::id::NodeId;
+use kernel::machine::command::Command;
+use kernel::machine::outcome::Reply;
 use kernel::records::order::{Order, OrderResult, SubmittedRecord};
 use kernel::records::record::Forward;
 use tokio::sync::{Semaphore, mpsc, oneshot};

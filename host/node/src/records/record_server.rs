@@ -8,7 +8,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kernel::id::{ClusterId, LogIndex, NodeId};
+use kernel::base::id::{ClusterId, LogIndex, NodeId};
 use kernel::records::sealed_batch::{Proofs, SealedBatch};
 use store::Records;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
@@ -134,7 +134,7 @@ impl RecordServer {
         }
     }
 
-    async fn find(&self, digest: kernel::id::Digest) -> Result<Option<RecordWithProof>, Status> {
+    async fn find(&self, digest: kernel::base::id::Digest) -> Result<Option<RecordWithProof>, Status> {
         let store = Arc::clone(&self.store);
         let found = tokio::task::spawn_blocking(move || store.by_digest(&digest)).await;
         match found {

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use kernel::id::Genesis;
+use kernel::base::id::Genesis;
 use store::{Disk, Records, StoreError};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use kernel::id::LogIndex;
+use kernel::base::id::LogIndex;
 use store::{Records, StoreError};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
@@ -75,7 +75,7 @@ const fn nonzero(number: u64) -> Option<u64> {
 
 #[cfg(test)]
 mod tests {
-    use kernel::id::{ClusterId, Digest, Genesis, NodeId};
+    use kernel::base::id::{ClusterId, Digest, Genesis, NodeId};
     use kernel::records::certificate::{Attestation, Certificate, Verdict};
     use kernel::records::record::Record;
     use kernel::records::sealed_batch::SealedBatch;

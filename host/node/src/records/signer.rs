@@ -12,18 +12,17 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use kernel::decide::{LimitSettings, Slot};
-use kernel::id::{ClusterId, Digest, LogIndex, NodeId, Signature};
+use kernel::base::id::{ClusterId, Digest, LogIndex, NodeId, Signature};
+use kernel::policies::decide::{LimitSettings, Slot};
 use kernel::records::order::{Batch, BatchContents};
 use kernel::records::validators::{Evidence, Validators};
 use kernel::records::witness::Witness;
+use persist::{PendingWrite, write_all};
 use policy::{Engine, PreparedPolicy, prepare};
 use store::Records;
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::AbortHandle;
 use wire::records::{AttestRequest, SigningSetup};
-
-use persist::{PendingWrite, write_all};
 
 use crate::keys::NodeKey;
 use crate::metrics::{SignerFigures, SignerMetrics};

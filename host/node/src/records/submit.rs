@@ -8,9 +8,9 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use kernel::envelope::FORWARD_TYPE;
-use kernel::id::ClusterId;
-use kernel::limits::FORWARD_RECORDS;
+use kernel::base::envelope::FORWARD_TYPE;
+use kernel::base::id::ClusterId;
+use kernel::base::limits::FORWARD_RECORDS;
 use kernel::records::order::OrderResult;
 use kernel::records::record::{Forward, ForwardPayload, Record};
 use tokio::sync::{mpsc, oneshot, watch};
@@ -25,9 +25,8 @@ use wire::rejection::{RecordRejection, RejectionCode};
 use super::batching::{BatchLimits, Batcher};
 use super::super_streams::Dialer;
 use crate::cluster_time::ClusterTime;
-use crate::config::PeerAddress;
-
 pub(crate) use crate::cluster_time::system_time_ms as now_ms;
+use crate::config::PeerAddress;
 
 /// Records that may wait to be forwarded. When the queue is full, a submitter waits and then gets the error `busy`.
 const QUEUE_CAPACITY: usize = 2_048;

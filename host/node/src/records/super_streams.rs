@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use kernel::id::{ClusterId, NodeId, Signature};
+use kernel::base::id::{ClusterId, NodeId, Signature};
 use store::Records;
 use tokio::sync::{Notify, mpsc, watch};
 use tokio::task::JoinSet;

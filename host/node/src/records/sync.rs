@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
-use kernel::id::{Digest, LogIndex};
+use kernel::base::id::{Digest, LogIndex};
 use kernel::records::sealed_batch::SealedBatch;
 use store::{KEEP_SIGNED_ROOTS, Records, SealResult};
 use tokio::sync::{Notify, watch};
@@ -251,7 +251,10 @@ impl RecordSync {
 
     /// The keys of a validator set, and its smallest possible quorum. If the directory lacks this version of the set, a
     /// newer directory is fetched.
-    async fn set_of(&self, version: u64) -> Result<(std::collections::BTreeSet<kernel::id::NodeId>, usize), String> {
+    async fn set_of(
+        &self,
+        version: u64,
+    ) -> Result<(std::collections::BTreeSet<kernel::base::id::NodeId>, usize), String> {
         let mut directory = self.directory.clone();
         let known = async {
             loop {

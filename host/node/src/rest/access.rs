@@ -15,10 +15,9 @@ use axum::http::uri::Authority;
 use axum::http::{HeaderMap, Method, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse as _, Response};
-
-use kernel::command::AuthMethod;
-use kernel::id::Digest;
-use kernel::text::decode;
+use kernel::base::id::Digest;
+use kernel::base::text::decode;
+use kernel::machine::command::AuthMethod;
 
 use super::App;
 use crate::files::write_new;

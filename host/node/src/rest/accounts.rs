@@ -1,8 +1,7 @@
 //! Balances of keys.
 
 use axum::extract::State;
-
-use kernel::id::{IdPrefix, NodeId};
+use kernel::base::id::{IdPrefix, NodeId};
 
 use super::App;
 use super::input::{PathParam, PathValue, QueryParams, ReadQuery};

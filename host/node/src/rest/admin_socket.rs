@@ -9,11 +9,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::{Extension, Router};
+use kernel::machine::command::AuthMethod;
 use tokio::net::UnixListener;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
-
-use kernel::command::AuthMethod;
 
 use super::access::SOCKET_FILE;
 use crate::listen::http::serve_http_connection;

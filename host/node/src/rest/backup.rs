@@ -7,7 +7,7 @@ use axum::body::{Body, Bytes};
 use axum::extract::State;
 use axum::http::{HeaderValue, header};
 use axum::response::Response;
-use kernel::id::LogIndex;
+use kernel::base::id::LogIndex;
 use store::Spool;
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio::time::timeout;

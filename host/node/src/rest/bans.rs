@@ -1,11 +1,10 @@
 //! The list of bans.
 
 use axum::extract::State;
+use kernel::base::standing::Standing;
 use serde::Serialize;
-use utoipa::ToSchema;
-
-use kernel::standing::Standing;
 use store::MoveKey;
+use utoipa::ToSchema;
 
 use super::App;
 use super::input::QueryParams;

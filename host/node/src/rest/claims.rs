@@ -2,13 +2,12 @@
 
 use axum::extract::{Request, State};
 use axum::http::StatusCode;
+use kernel::base::envelope::CLAIM_TYPE;
+use kernel::base::id::NodeId;
+use kernel::machine::command::{Amount, Claim, Command};
+use kernel::machine::outcome::{Claimed, Rejection, Reply};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
-
-use kernel::command::{Amount, Claim, Command};
-use kernel::envelope::CLAIM_TYPE;
-use kernel::id::NodeId;
-use kernel::outcome::{Claimed, Rejection, Reply};
 
 use super::App;
 use super::input::{BODY_BYTES, body};

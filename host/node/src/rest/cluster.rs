@@ -2,15 +2,14 @@
 
 use axum::extract::State;
 use axum::http::StatusCode;
+use kernel::base::id::{Digest, NodeId};
+use kernel::base::limits::REASON_BYTES;
+use kernel::machine::command::{Command, Operate, OperateOnce, Operation};
+use kernel::machine::outcome::{Rejection, Reply};
+use kernel::members::is_printable;
+use raft::{ChangeError, GroupError};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
-
-use kernel::command::{Command, Operate, OperateOnce, Operation};
-use kernel::id::{Digest, NodeId};
-use kernel::limits::REASON_BYTES;
-use kernel::members::is_printable;
-use kernel::outcome::{Rejection, Reply};
-use raft::{ChangeError, GroupError};
 use wire::raft::{ChangeRequest, MembershipChange};
 
 use super::access::OperatorAuth;
@@ -162,7 +161,7 @@ pub async fn state(
     State(app): State<App>,
     QueryParams(query): QueryParams<ReadQuery>,
 ) -> Result<ReadResponse<Agreed>, Problem> {
-    let summarize = |state: &kernel::state::State| Agreed {
+    let summarize = |state: &kernel::machine::state::State| Agreed {
         applied: state.meta.applied.0,
         round: nonzero_round(state.meta.settled),
         digest: state.digest().to_string(),

@@ -7,8 +7,7 @@ use axum::Extension;
 use axum::extract::State;
 use axum::http::{StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
-
-use kernel::id::Digest;
+use kernel::base::id::Digest;
 
 use super::App;
 use super::tag::{IfNoneMatch, Tag};

@@ -7,11 +7,10 @@ use axum::extract::State;
 use axum::http::{HeaderMap, HeaderValue, header};
 use axum::response::{IntoResponse as _, Response};
 use futures_util::stream::try_unfold;
+use kernel::base::id::MemberNumber;
 use serde::{Deserialize, Serialize};
-use utoipa::{IntoParams, ToSchema};
-
-use kernel::id::MemberNumber;
 use store::{AccountLine, LineKey, Page, Seek, Store, StoreError};
+use utoipa::{IntoParams, ToSchema};
 
 use super::App;
 use super::accounts::{AccountOwner, unknown_account};
@@ -211,7 +210,7 @@ const COLUMNS: [&str; 10] = ["time_utc", "round", "kind", "points", "from", "to"
 /// Sends all lines of a period. Only one page of them is in memory at a time. The first page is read before the
 /// response begins, so that the client gets an error if the history cannot be read.
 async fn csv_response(app: &App, account: Account, period: Period) -> Result<Response, Problem> {
-    let start = Seek::After(LineKey { index: kernel::id::LogIndex(0), part: 0 });
+    let start = Seek::After(LineKey { index: kernel::base::id::LogIndex(0), part: 0 });
     let first = if period == Period::ALL { Some(start) } else { None };
     let (text, next) = read_csv(app, account, period, first, true).await?;
     let app = app.clone();

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use axum::extract::State;
-use kernel::id::{Digest, LogIndex};
+use kernel::base::id::{Digest, LogIndex};
 use serde::Deserialize;
 use store::{RoundFilter, Store, StoreError};
 use utoipa::IntoParams;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use axum::extract::State;
-use kernel::id::{NodeId, RoundId};
+use kernel::base::id::{NodeId, RoundId};
 use serde::Deserialize;
 use utoipa::IntoParams;
 

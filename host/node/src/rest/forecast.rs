@@ -1,10 +1,9 @@
 //! Uptimes and forecasts: of one node, of the network, and the constants that fit the network best.
 
 use axum::extract::State;
+use kernel::base::id::NodeId;
 use serde::Serialize;
 use utoipa::ToSchema;
-
-use kernel::id::NodeId;
 
 use super::App;
 use super::access::OperatorAuth;

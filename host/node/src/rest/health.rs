@@ -6,11 +6,10 @@ use axum::Json;
 use axum::extract::State;
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
+use kernel::policies::decide::Slot;
 use serde::Serialize;
 use serde_json::Value;
 use utoipa::ToSchema;
-
-use kernel::decide::Slot;
 
 use super::App;
 use super::capacity::blocking;

@@ -1,17 +1,16 @@
 //! The header `Idempotency-Key`. A client that got no answer repeats its request with the same key: it gets the first
 //! answer, and the request has no second effect.
 //!
-//! The answers to operators' requests are in the replicated state (`kernel::idempotency`), so the client can ask another
+//! The answers to operators' requests are in the replicated state (`kernel::operator::idempotency`), so the client can ask another
 //! super. Keys of records are in [`record_keys`](super::record_keys). Other signed requests have a sequence, which has
 //! the same purpose, so the header has no further effect on them.
 
 use axum::http::HeaderMap;
+use kernel::base::id::Digest;
+use kernel::machine::features::FeatureLevel;
 use utoipa::openapi::path::{Operation, Parameter, ParameterBuilder, ParameterIn};
 use utoipa::openapi::schema::Type;
 use utoipa::openapi::{ObjectBuilder, RefOr, Required};
-
-use kernel::features::FeatureLevel;
-use kernel::id::Digest;
 
 use super::App;
 use crate::problem::{Code, Problem};

@@ -8,16 +8,14 @@ use axum::extract::{FromRequest, FromRequestParts, Path, Query, Request};
 use axum::http::header;
 use axum::http::request::Parts;
 use http_body_util::BodyExt as _;
+use kernel::base::id::{IdPrefix, NodeId, RoundId};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use utoipa::{IntoParams, ToSchema};
 
-use kernel::id::{IdPrefix, NodeId, RoundId};
-
-use super::App;
 use super::capacity::RequestPermit;
-use super::idempotency;
 use super::short_ids::find_node;
+use super::{App, idempotency};
 use crate::json_input;
 use crate::problem::{Code, Problem};
 
@@ -196,7 +194,7 @@ impl PathValue for RoundId {
     }
 }
 
-impl PathValue for kernel::decide::Slot {
+impl PathValue for kernel::policies::decide::Slot {
     fn read(text: &str) -> Result<Self, Problem> {
         Self::from_str(text).map_err(|error| Problem::new(Code::UnknownSlot, error.to_string()))
     }
@@ -206,8 +204,8 @@ impl PathValue for kernel::decide::Slot {
 ///
 /// # Errors
 /// `not_of_rounds`.
-pub fn require_round_slot(slot: kernel::decide::Slot) -> Result<(), Problem> {
-    if kernel::decide::Slot::OF_ROUNDS.contains(&slot) {
+pub fn require_round_slot(slot: kernel::policies::decide::Slot) -> Result<(), Problem> {
+    if kernel::policies::decide::Slot::OF_ROUNDS.contains(&slot) {
         return Ok(());
     }
     Err(Problem::new(Code::NotOfRounds, format!("the {slot} policy decides no rounds: it runs when records arrive")))
@@ -223,6 +221,6 @@ impl PathValue for String {
 ///
 /// # Errors
 /// `bad_json` with the field's name.
-pub fn parse_id<T: FromStr<Err = kernel::id::ParseIdError>>(field: &str, text: &str) -> Result<T, Problem> {
+pub fn parse_id<T: FromStr<Err = kernel::base::id::ParseIdError>>(field: &str, text: &str) -> Result<T, Problem> {
     text.parse().map_err(|error| Problem::new(Code::BadJson, format!("{field}: {error}")))
 }

@@ -3,13 +3,13 @@
 
 use axum::extract::{FromRequestParts, State};
 use axum::http::request::Parts;
-use kernel::columns::{DecisionInputs, Inputs};
-use kernel::command::{Answer, Settle};
-use kernel::decide::{Fault, Slot};
-use kernel::id::{Digest, NodeId, RoundId};
-use kernel::outcome::SlotRecord;
+use kernel::base::id::{Digest, NodeId, RoundId};
+use kernel::machine::command::{Answer, Settle};
+use kernel::machine::outcome::SlotRecord;
+use kernel::machine::state::State as Cluster;
+use kernel::policies::columns::{DecisionInputs, Inputs};
+use kernel::policies::decide::{Fault, Slot};
 use kernel::policies::{PolicyRow, inflate_delta};
-use kernel::state::State as Cluster;
 use serde::Deserialize;
 use store::{Store, StoreError};
 use utoipa::IntoParams;

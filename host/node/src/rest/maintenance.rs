@@ -1,13 +1,12 @@
 //! Planned maintenance: owners declare and end it, and anybody can read it.
 
 use axum::extract::{Request, State};
+use kernel::base::envelope::{MAINTENANCE_END_TYPE, MAINTENANCE_TYPE};
+use kernel::base::id::NodeId;
+use kernel::machine::state::State as Cluster;
+use kernel::members::owner::OwnerAction;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
-
-use kernel::envelope::{MAINTENANCE_END_TYPE, MAINTENANCE_TYPE};
-use kernel::id::NodeId;
-use kernel::owner::OwnerAction;
-use kernel::state::State as Cluster;
 
 use super::App;
 use super::input::{PathParam, QueryParams, ReadQuery};

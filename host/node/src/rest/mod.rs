@@ -77,9 +77,17 @@ mod tests;
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
+use access::{AdminAuth, Caller};
 use axum::Router;
-use kernel::features::FeatureLevel;
-use kernel::state::State;
+use capacity::{Capacity, ReadLimiter, blocking};
+use input::ReadLevel;
+use kernel::machine::features::FeatureLevel;
+use kernel::machine::state::State;
+pub use period::Period;
+pub use profile::MAX_PROFILE_SECONDS;
+use queue_order::QueueOrders;
+use record_keys::RecordKeys;
+use response::{Freshness, ReadResponse};
 use store::{Store, StoreError};
 use utoipa::openapi::OpenApi;
 use utoipa_axum::router::{OpenApiRouter, UtoipaMethodRouter};
@@ -87,17 +95,8 @@ use utoipa_axum::routes;
 
 use crate::context::{Context, SuperPart};
 use crate::group::GroupError;
-
 use crate::problem::{Code, Problem};
 use crate::statements::trees::StatementTrees;
-use access::{AdminAuth, Caller};
-use capacity::{Capacity, ReadLimiter, blocking};
-use input::ReadLevel;
-pub use period::Period;
-pub use profile::MAX_PROFILE_SECONDS;
-use queue_order::QueueOrders;
-use record_keys::RecordKeys;
-use response::{Freshness, ReadResponse};
 
 /// The context of all routes, for one listener.
 #[derive(Clone)]
@@ -365,7 +364,7 @@ fn store_failed(error: StoreError) -> Problem {
 }
 
 /// Logs a reply that has the wrong kind for its command, and returns an internal error.
-fn unexpected_reply(reply: &kernel::outcome::Reply) -> Problem {
+fn unexpected_reply(reply: &kernel::machine::outcome::Reply) -> Problem {
     tracing::error!(?reply, "unexpected reply to a command");
     Problem::of(Code::Internal)
 }

@@ -4,13 +4,12 @@ use std::collections::BTreeSet;
 use std::ops::RangeBounds as _;
 
 use axum::extract::State;
-use serde::{Deserialize, Serialize};
-use utoipa::{IntoParams, ToSchema};
-
-use kernel::id::NodeId;
+use kernel::base::id::NodeId;
+use kernel::machine::state::State as Cluster;
 use kernel::members::Member;
-use kernel::state::State as Cluster;
+use serde::{Deserialize, Serialize};
 use store::{Direction, Page, Seek};
+use utoipa::{IntoParams, ToSchema};
 
 use super::App;
 use super::access::Caller;

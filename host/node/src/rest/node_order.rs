@@ -5,9 +5,8 @@ use std::ops::Bound;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-
-use kernel::id::NodeId;
-use kernel::state::State as Cluster;
+use kernel::base::id::NodeId;
+use kernel::machine::state::State as Cluster;
 use store::{Direction, Page, Seek};
 
 use super::node_list::{NodesQuery, Row, STANDINGS};

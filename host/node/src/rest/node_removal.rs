@@ -2,13 +2,12 @@
 
 use axum::extract::State;
 use axum::http::StatusCode;
+use kernel::base::id::NodeId;
+use kernel::machine::command::Operation;
+use kernel::machine::features::FeatureLevel;
+use kernel::machine::state::State as Cluster;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
-
-use kernel::command::Operation;
-use kernel::features::FeatureLevel;
-use kernel::id::NodeId;
-use kernel::state::State as Cluster;
 
 use super::App;
 use super::input::{JsonBody, PathParam};

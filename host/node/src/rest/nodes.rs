@@ -1,11 +1,10 @@
 //! The details of a node, and its changes of standing.
 
 use axum::extract::State;
+use kernel::base::id::NodeId;
 use serde::Serialize;
-use utoipa::ToSchema;
-
-use kernel::id::NodeId;
 use store::MoveKey;
+use utoipa::ToSchema;
 
 use super::App;
 use super::access::Caller;

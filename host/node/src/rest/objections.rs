@@ -1,14 +1,13 @@
 //! Objections to bans and suspensions: owners make them, operators answer them, and anybody can read them.
 
 use axum::extract::{Request, State};
+use kernel::base::envelope::OBJECTION_TYPE;
+use kernel::base::id::NodeId;
+use kernel::machine::command::Operation;
+use kernel::machine::state::State as Cluster;
+use kernel::members::owner::OwnerAction;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
-
-use kernel::command::Operation;
-use kernel::envelope::OBJECTION_TYPE;
-use kernel::id::NodeId;
-use kernel::owner::OwnerAction;
-use kernel::state::State as Cluster;
 
 use super::App;
 use super::input::{JsonBody, PathParam, QueryParams, ReadLevel};

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kernel::id::NodeId;
+use kernel::base::id::NodeId;
+use kernel::machine::state::State as Cluster;
 use kernel::members::Member;
-use kernel::state::State as Cluster;
 use wire::records::NodeInfo;
 
 use super::App;

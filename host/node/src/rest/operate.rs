@@ -4,21 +4,20 @@ use std::collections::BTreeMap;
 
 use axum::extract::State;
 use axum::http::StatusCode;
+use kernel::base::id::{Digest, NodeId, RoundId};
+use kernel::base::limits::REASON_BYTES;
+use kernel::base::units::Points;
+use kernel::machine::command::{Command, Compensation, Operate, OperateIf, OperateOnce, Operation, SettingChange};
+use kernel::machine::features::FeatureLevel;
+use kernel::machine::outcome::{Rejection, Reply};
+use kernel::machine::state::State as Cluster;
+use kernel::operator::idempotency::request_digest;
+use kernel::operator::preview::SettingEffect;
+use kernel::points::compensate::CompensationPreview;
+use kernel::policies::decide::Slot;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
-
-use kernel::command::{Command, Compensation, Operate, OperateIf, OperateOnce, Operation, SettingChange};
-use kernel::compensate::CompensationPreview;
-use kernel::decide::Slot;
-use kernel::features::FeatureLevel;
-use kernel::id::{Digest, NodeId, RoundId};
-use kernel::idempotency::request_digest;
-use kernel::limits::REASON_BYTES;
-use kernel::outcome::{Rejection, Reply};
-use kernel::preview::SettingEffect;
-use kernel::state::State as Cluster;
-use kernel::units::Points;
 
 use super::access::OperatorAuth;
 use super::idempotency::require_support;

@@ -2,18 +2,17 @@
 
 use axum::extract::{Request, State};
 use axum::http::StatusCode;
+use kernel::base::envelope::RETIREMENT_TYPE;
+use kernel::base::id::NodeId;
+use kernel::machine::command::Command;
+use kernel::machine::features::FeatureLevel;
+use kernel::machine::outcome::Rejection;
+use kernel::machine::state::State as Cluster;
+use kernel::members::Member;
+use kernel::members::owner::{OwnerAction, OwnerRequest};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use utoipa::ToSchema;
-
-use kernel::command::Command;
-use kernel::envelope::RETIREMENT_TYPE;
-use kernel::features::FeatureLevel;
-use kernel::id::NodeId;
-use kernel::members::Member;
-use kernel::outcome::Rejection;
-use kernel::owner::{OwnerAction, OwnerRequest};
-use kernel::state::State as Cluster;
 
 use super::App;
 use super::input::{BODY_BYTES, body};

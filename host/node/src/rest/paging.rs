@@ -7,13 +7,12 @@
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
-use serde::{Deserialize, Serialize};
-use utoipa::{IntoParams, ToSchema};
-
-use kernel::id::{LogIndex, NodeId, RoundId};
+use kernel::base::id::{LogIndex, NodeId, RoundId};
+use kernel::machine::state::State as Cluster;
 use kernel::members::NodeTable;
-use kernel::state::State as Cluster;
+use serde::{Deserialize, Serialize};
 use store::{Direction, LineKey, MoveKey, Page, Seek, Since};
+use utoipa::{IntoParams, ToSchema};
 
 use super::input::ReadLevel;
 use crate::problem::{Code, Problem};

@@ -1,12 +1,11 @@
 //! The permits in join tokens. The client creates the secret, so the secret never passes through this API.
 
 use axum::extract::State;
+use kernel::machine::command::Operation;
+use kernel::machine::features::FeatureLevel;
+use kernel::supers::permits::TrustedRole;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
-
-use kernel::command::Operation;
-use kernel::features::FeatureLevel;
-use kernel::permits::TrustedRole;
 
 use super::App;
 use super::access::OperatorAuth;

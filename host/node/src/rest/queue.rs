@@ -3,12 +3,11 @@
 use std::collections::BTreeSet;
 
 use axum::extract::State;
+use kernel::base::id::{NodeId, RoundId};
+use kernel::machine::state::State as Cluster;
 use serde::Serialize;
-use utoipa::ToSchema;
-
-use kernel::id::{NodeId, RoundId};
-use kernel::state::State as Cluster;
 use store::{Direction, Page, Seek};
+use utoipa::ToSchema;
 
 use super::App;
 use super::access::Caller;

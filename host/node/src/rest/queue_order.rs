@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use kernel::id::{NodeId, RoundId};
+use kernel::base::id::{NodeId, RoundId};
 
 /// Maximum number of stored orders: one minute of the shortest rounds.
 const MAX_ORDERS: usize = 128;

@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use kernel::id::{Digest, NodeId};
-use kernel::outcome::Rejection;
+use kernel::base::id::{Digest, NodeId};
+use kernel::machine::outcome::Rejection;
 use kernel::records::order::OrderResult;
 use wire::records::RecordWithProof;
 

@@ -11,15 +11,14 @@ use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse as _, Response};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use serde::{Deserialize, Serialize};
-use utoipa::{IntoParams, ToSchema};
-
-use kernel::id::{ClusterId, Digest};
-use kernel::limits::RECORD_BODY;
+use kernel::base::id::{ClusterId, Digest};
+use kernel::base::limits::RECORD_BODY;
 use kernel::records::order::{Batch, BatchContents, OrderResult};
 use kernel::records::record::Record;
 use kernel::records::sealed_batch::{Proofs, SealedBatch};
+use serde::{Deserialize, Serialize};
 use store::{Direction, Records, Seek, SequencePosition, StoreError};
+use utoipa::{IntoParams, ToSchema};
 use wire::records::RecordWithProof;
 
 use super::App;
@@ -33,9 +32,8 @@ use super::signed::{UnverifiedPayload, read_envelope};
 use crate::context::RecordsPart;
 use crate::group::Group;
 use crate::problem::{Code, Problem};
-use crate::records::archive;
-use crate::records::header;
 use crate::records::record_server::{record_with_proof, record_with_shared_proofs};
+use crate::records::{archive, header};
 use crate::view::{CertificateView, RecordView};
 
 /// How long a record without the author's signature is valid, unless it has an `Idempotency-Key`.
@@ -302,7 +300,7 @@ pub(super) struct BatchSnapshot {
 }
 
 impl BatchSnapshot {
-    pub(super) fn of(state: &kernel::state::State, batch: &Arc<Batch>) -> Self {
+    pub(super) fn of(state: &kernel::machine::state::State, batch: &Arc<Batch>) -> Self {
         let contents = state.contents.get(&batch.number).map(Arc::clone);
         Self { cluster: state.meta.cluster.clone(), batch: Arc::clone(batch), contents }
     }

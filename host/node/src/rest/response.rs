@@ -3,10 +3,9 @@
 use axum::Json;
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
+use kernel::base::id::LogIndex;
+use kernel::machine::state::State;
 use serde::Serialize;
-
-use kernel::id::LogIndex;
-use kernel::state::State;
 
 /// Response header with the freshness of a read.
 pub const READ_HEADER: &str = "pingward-read";

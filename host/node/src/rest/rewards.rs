@@ -1,10 +1,9 @@
 //! The points of members.
 
 use axum::extract::State;
+use kernel::base::id::NodeId;
 use serde::Serialize;
 use utoipa::ToSchema;
-
-use kernel::id::NodeId;
 
 use super::App;
 use super::access::Caller;

@@ -1,11 +1,10 @@
 //! Settled rounds.
 
 use axum::extract::State;
+use kernel::base::id::RoundId;
 use serde::Serialize;
-use utoipa::ToSchema;
-
-use kernel::id::RoundId;
 use store::{Direction, Page, Seek};
+use utoipa::ToSchema;
 
 use super::App;
 use super::input::{PathParam, QueryParams, ReadQuery};

@@ -1,14 +1,13 @@
 //! Rounds as time series for plots: of the network, and of one member.
 
 use axum::extract::State;
-use serde::{Deserialize, Serialize};
-use utoipa::{IntoParams, ToSchema};
-
-use kernel::decide::Slot;
-use kernel::id::{NodeId, RoundId};
-use kernel::outcome::RoundRecord;
+use kernel::base::id::{NodeId, RoundId};
+use kernel::machine::outcome::RoundRecord;
+use kernel::policies::decide::Slot;
 use kernel::round::Presence;
+use serde::{Deserialize, Serialize};
 use store::{Seek, Store, StoreError};
+use utoipa::{IntoParams, ToSchema};
 
 use super::App;
 use super::input::{PathParam, QueryParams, ReadLevel};

@@ -2,12 +2,11 @@
 
 use axum::Json;
 use axum::extract::State;
+use kernel::machine::settings::{SettingKey, Settings};
+use kernel::machine::state::State as Cluster;
 use serde::Serialize;
-use utoipa::ToSchema;
-
-use kernel::settings::{SettingKey, Settings};
-use kernel::state::State as Cluster;
 use store::LineKey;
+use utoipa::ToSchema;
 
 use super::App;
 use super::input::{QueryParams, ReadQuery};

@@ -2,11 +2,10 @@
 
 use axum::extract::State;
 use axum::http::StatusCode;
+use kernel::machine::command::Operation;
+use kernel::policies::decide::Slot;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
-
-use kernel::command::Operation;
-use kernel::decide::Slot;
 
 use super::App;
 use super::input::{JsonBody, PathParam, require_round_slot};

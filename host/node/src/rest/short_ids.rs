@@ -5,8 +5,8 @@
 
 use std::collections::BTreeSet;
 
-use kernel::id::{Digest, IdPrefix, NodeId, ParseIdError};
-use kernel::state::State;
+use kernel::base::id::{Digest, IdPrefix, NodeId, ParseIdError};
+use kernel::machine::state::State;
 
 use super::capacity::blocking;
 use super::response::Freshness;

@@ -3,11 +3,10 @@
 //! The signature covers the payload's bytes as received, so [`verify_envelope`] verifies it before it parses the
 //! payload. It also covers the payload's type, so that a payload cannot be reused for another purpose.
 
+use kernel::base::envelope;
+use kernel::base::id::{ClusterId, Digest, NodeId, Signature};
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
-
-use kernel::envelope;
-use kernel::id::{ClusterId, Digest, NodeId, Signature};
 
 use super::input::parse_object;
 use crate::envelope::{Envelope, from_base64};
@@ -74,7 +73,7 @@ fn open_envelope(envelope: &Envelope, payload_type: &str) -> Result<UnverifiedPa
         return Err(bad_envelope(detail.into()));
     }
     let signer = NodeId::parse(&signature.keyid).map_err(|error| {
-        let code = if error == kernel::id::ParseIdError::WeakKey { Code::WeakKey } else { Code::BadEnvelope };
+        let code = if error == kernel::base::id::ParseIdError::WeakKey { Code::WeakKey } else { Code::BadEnvelope };
         Problem::new(code, format!("signatures[0].keyid: {error}"))
     })?;
     Ok(UnverifiedPayload { signer, payload, signature: Signature(bytes) })
@@ -94,7 +93,7 @@ pub fn read_envelope(body: &[u8]) -> Option<Result<UnverifiedPayload, Problem>> 
 
 /// Whether a body has fields of an envelope, perhaps with another spelling, or is the beginning of an envelope.
 fn resembles_envelope(body: &[u8]) -> bool {
-    let Ok(text) = kernel::text::decode(body) else { return false };
+    let Ok(text) = kernel::base::text::decode(body) else { return false };
     let Ok(object) = serde_json::from_str::<Map<String, Value>>(&text) else {
         return text.trim_start().starts_with('{') && text.contains("\"payloadType\"");
     };

@@ -8,16 +8,15 @@ use axum::body::Body;
 use axum::extract::{FromRequest as _, Multipart, Request, State};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
+use kernel::base::id::{Digest, RoundId};
+use kernel::base::limits::{COMPONENT_BYTES, CONFIG_BYTES};
+use kernel::base::text::decode;
+use kernel::machine::command::{AuthMethod, Operation};
+use kernel::policies::decide::Slot;
+use policy::{Admitted, Findings};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use utoipa::{IntoParams, ToSchema};
-
-use kernel::command::{AuthMethod, Operation};
-use kernel::decide::Slot;
-use kernel::id::{Digest, RoundId};
-use kernel::limits::{COMPONENT_BYTES, CONFIG_BYTES};
-use kernel::text::decode;
-use policy::{Admitted, Findings};
 
 use super::access::OperatorAuth;
 use super::input::{JsonBody, PathParam, QueryParams, body, require_round_slot};

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use axum::extract::State;
-use kernel::features::FeatureLevel;
-use kernel::id::{NodeId, RoundId};
-use kernel::state::State as Cluster;
+use kernel::base::id::{NodeId, RoundId};
+use kernel::machine::features::FeatureLevel;
+use kernel::machine::state::State as Cluster;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 

@@ -3,13 +3,12 @@
 use axum::Json;
 use axum::extract::State;
 use axum::response::{IntoResponse as _, Response};
+use kernel::base::id::ProtocolVersion;
+use kernel::base::standing::Standing;
+use kernel::members::HelloRejection;
+use kernel::policies::decide::Slot;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
-
-use kernel::decide::Slot;
-use kernel::id::ProtocolVersion;
-use kernel::members::HelloRejection;
-use kernel::standing::Standing;
 
 use super::App;
 use super::capacity::blocking;
@@ -265,7 +264,7 @@ fn base_status(context: &Context) -> Status {
 }
 
 /// The state of the records as text for the API.
-fn records_state(state: &kernel::state::State, stuck: &[u64]) -> String {
+fn records_state(state: &kernel::machine::state::State, stuck: &[u64]) -> String {
     match (stuck.first(), state.validators.set.len()) {
         (Some(batch), _) => format!("stuck({batch})"),
         (None, 0) => "no validators".into(),

@@ -5,13 +5,12 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use axum::extract::State;
+use kernel::base::id::{NodeId, RoundId};
+use kernel::machine::state::State as Cluster;
+use kernel::policies::decide::Slot;
+use kernel::records::certificate::Verdict;
 use serde::Serialize;
 use utoipa::ToSchema;
-
-use kernel::decide::Slot;
-use kernel::id::{NodeId, RoundId};
-use kernel::records::certificate::Verdict;
-use kernel::state::State as Cluster;
 
 use super::App;
 use super::input::{QueryParams, ReadQuery};

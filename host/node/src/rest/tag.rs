@@ -2,7 +2,7 @@
 //! current.
 //!
 //! The tag is part of the command and is checked when the command is applied, so no other change can happen in between.
-//! A tag covers values that operators change, but not values that change in every round: see `kernel::tags`. So a read
+//! A tag covers values that operators change, but not values that change in every round: see `kernel::operator::tags`. So a read
 //! returns 304 (not modified) only if the tag covers the complete response.
 
 use axum::extract::{FromRequestParts, MatchedPath, Request};
@@ -10,10 +10,9 @@ use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
+use kernel::base::id::{Digest, LogIndex};
+use kernel::machine::command::Operation;
 use serde::Serialize;
-
-use kernel::command::Operation;
-use kernel::id::{Digest, LogIndex};
 
 use super::App;
 use super::access::OperatorAuth;

@@ -2,13 +2,12 @@
 
 use axum::extract::{Request, State};
 use axum::http::StatusCode;
+use kernel::base::envelope::TRANSFER_TYPE;
+use kernel::base::id::NodeId;
+use kernel::machine::command::{Command, Transfer};
+use kernel::machine::outcome::Reply;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
-
-use kernel::command::{Command, Transfer};
-use kernel::envelope::TRANSFER_TYPE;
-use kernel::id::NodeId;
-use kernel::outcome::Reply;
 
 use super::App;
 use super::input::{BODY_BYTES, body};

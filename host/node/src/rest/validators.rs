@@ -4,13 +4,12 @@ use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Response};
+use kernel::base::id::NodeId;
+use kernel::machine::command::{Command, Operation};
+use kernel::machine::outcome::Reply;
+use kernel::records::validators::{Evidence, SignedAttestation, Validator};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
-
-use kernel::command::{Command, Operation};
-use kernel::id::NodeId;
-use kernel::outcome::Reply;
-use kernel::records::validators::{Evidence, SignedAttestation, Validator};
 
 use super::input::{JsonBody as Body, PathParam, QueryParams, ReadQuery, parse_id};
 use super::operate::{Changed, Reason, apply_change};
@@ -234,7 +233,7 @@ pub async fn evidence(
         let payload = from_base64(&body.payload).ok_or_else(|| wrong("payload: not valid base64"))?;
         let signature = from_base64(&body.signature).and_then(|bytes| bytes.try_into().ok());
         let signature: [u8; 64] = signature.ok_or_else(|| wrong("signature: expected 64 bytes in base64"))?;
-        Ok::<_, Problem>(SignedAttestation { payload, signature: kernel::id::Signature(signature) })
+        Ok::<_, Problem>(SignedAttestation { payload, signature: kernel::base::id::Signature(signature) })
     };
     let evidence = Evidence {
         validator: parse_id("validator", &body.validator)?,

@@ -14,7 +14,7 @@ use axum::extract::State;
 use axum::http::HeaderMap;
 use axum::response::Response;
 use axum::response::sse::Event as Line;
-use kernel::id::{LogIndex, NodeId};
+use kernel::base::id::{LogIndex, NodeId};
 use serde::Deserialize;
 use serde_json::json;
 use tokio::sync::mpsc;
@@ -377,7 +377,7 @@ mod tests {
     use std::sync::Arc;
 
     use axum::body::to_bytes;
-    use kernel::id::{ClusterId, Genesis};
+    use kernel::base::id::{ClusterId, Genesis};
     use store::Records;
     use tokio::sync::watch;
 

@@ -7,8 +7,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use kernel::id::NodeId;
-use kernel::limits::VOID_LAG_DIVISOR;
+use kernel::base::id::NodeId;
+use kernel::base::limits::VOID_LAG_DIVISOR;
 use kernel::members::HelloRejection;
 use kernel::round::walk::Timing;
 use kernel::round::{OpenRound, SeatRow, SignedPartialReport};

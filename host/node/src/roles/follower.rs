@@ -13,7 +13,7 @@ use std::sync::atomic::AtomicU32;
 use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
-use kernel::id::{ClusterId, NodeId, ProtocolVersion};
+use kernel::base::id::{ClusterId, NodeId, ProtocolVersion};
 use kernel::members::HelloRejection;
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
@@ -38,12 +38,12 @@ mod super_selector;
 mod super_stream;
 mod transport;
 
-use crate::dial;
-pub use crate::dial::DialError;
 pub use discovery::discover_supers;
-
 use policies::KnownPolicies;
 use super_selector::SuperSelector;
+
+use crate::dial;
+pub use crate::dial::DialError;
 
 /// Supers that a follower attaches to at once, until a welcome contains the cluster's setting.
 pub const OBSERVERS: usize = 2;

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use kernel::id::{NodeId, ProtocolVersion};
+use kernel::base::id::{NodeId, ProtocolVersion};
 use wire::message::{Ping, ToFollower};
 
 use crate::connected_followers::{ConnectedFollowers, ConnectionInfo};

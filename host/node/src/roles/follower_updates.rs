@@ -2,11 +2,11 @@
 //!
 //! Each super derives this from its own applied state; no other node sends it. See `protocol.md#standing`.
 
-use kernel::ban::Ban;
-use kernel::id::{NodeId, RoundId};
+use kernel::base::id::{NodeId, RoundId};
+use kernel::base::standing::Standing;
+use kernel::machine::state::State;
 use kernel::members::{HelloRejection, Member, QueueState};
-use kernel::standing::Standing;
-use kernel::state::State;
+use kernel::settlement::ban::Ban;
 use wire::message::{FollowerStatus, ToFollower, Welcome};
 
 use super::hello::welcome;

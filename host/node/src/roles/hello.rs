@@ -4,15 +4,15 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
-use kernel::command::{Command, Ip, Join};
-use kernel::decide::Slot;
-use kernel::id::{Digest, LogIndex, NodeId};
-use kernel::limits::{BACKOFF_MS, REFUSED_WAIT_MS};
+use kernel::base::id::{Digest, LogIndex, NodeId};
+use kernel::base::limits::{BACKOFF_MS, REFUSED_WAIT_MS};
+use kernel::machine::command::{Command, Ip, Join};
+use kernel::machine::outcome::{Rejection, Reply};
+use kernel::machine::state::State;
 use kernel::members::{Hello, HelloRejection};
-use kernel::outcome::{Rejection, Reply};
 use kernel::policies::ScheduledActivation;
+use kernel::policies::decide::Slot;
 use kernel::round::merge::grace_rounds;
-use kernel::state::State;
 use wire::message::{
     Policies, PolicyName, RefusalMessage, Role, SUPERS, ScheduledKind, ScheduledPolicy, SlotPolicies, SuperAddress,
     Welcome,

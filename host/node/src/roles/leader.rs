@@ -11,12 +11,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
-use kernel::columns::DecisionInputs;
-use kernel::command::{Command, RaiseLevel, Settle};
-use kernel::decide::{Call, Description, Evaluation, Judgement, LimitSettings, LogLine, Policy, Reward, Slot};
-use kernel::divergence::Divergence;
-use kernel::id::{Digest, RoundId};
-use kernel::outcome::{Rejection, Reply};
+use kernel::base::id::{Digest, RoundId};
+use kernel::machine::command::{Command, RaiseLevel, Settle};
+use kernel::machine::divergence::Divergence;
+use kernel::machine::outcome::{Rejection, Reply};
+use kernel::policies::columns::DecisionInputs;
+use kernel::policies::decide::{
+    Call, Description, Evaluation, Judgement, LimitSettings, LogLine, Policy, Reward, Slot,
+};
 use kernel::round::SignedPartialReport;
 use kernel::round::leader::{LeaderStep, MergeInput, Stamp};
 use kernel::round::merge::PartialError;

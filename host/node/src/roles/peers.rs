@@ -8,7 +8,7 @@ use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use kernel::id::NodeId;
+use kernel::base::id::NodeId;
 use kernel::round::{OpenRound, SignedPartialReport};
 use raft::{Connector, Lane};
 use store::Replica;

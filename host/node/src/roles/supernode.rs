@@ -14,10 +14,10 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
-use kernel::command::{Command, Leave, ReportOutdated};
-use kernel::id::{NodeId, ProtocolVersion, RoundId, Term};
+use kernel::base::id::{NodeId, ProtocolVersion, RoundId, Term};
+use kernel::machine::command::{Command, Leave, ReportOutdated};
+use kernel::machine::outcome::{ClusterEvent, Rejection, Reply};
 use kernel::members::HelloRejection;
-use kernel::outcome::{ClusterEvent, Rejection, Reply};
 use kernel::round::OpenRound;
 use kernel::round::leader::LeaderRounds;
 use kernel::round::opening::{Availability, Queues};

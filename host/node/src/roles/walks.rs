@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use kernel::id::{NodeId, RoundId, Term};
+use kernel::base::id::{NodeId, RoundId, Term};
 use kernel::round::OpenRound;
 use kernel::round::walk::{Timing, Walk, WalkStart, expected_members, holdings_digest_after};
 

@@ -7,7 +7,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 
 use anyhow::bail;
-use kernel::id::NodeId;
+use kernel::base::id::NodeId;
 
 use crate::config::{Config, PeerAddress};
 use crate::dial::host_port;

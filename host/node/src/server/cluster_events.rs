@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use kernel::id::Digest;
-use kernel::outcome::ClusterEvent;
+use kernel::base::id::Digest;
+use kernel::machine::outcome::ClusterEvent;
 use kernel::round::cause;
 use tokio::sync::broadcast::error::RecvError;
 use tokio_util::sync::CancellationToken;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::bail;
-use kernel::id::{ClusterId, Genesis, LogIndex};
+use kernel::base::id::{ClusterId, Genesis, LogIndex};
 use kernel::records::certificate::Verdict;
 use store::{Disk, Records, StoreError};
 use tokio::sync::watch;

@@ -6,11 +6,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::bail;
-use kernel::command::{CreateCluster, Super};
-use kernel::decide::Slot;
-use kernel::id::{ClusterId, Genesis, NodeId};
-use kernel::permits::TrustedRole;
-use kernel::state::State;
+use kernel::base::id::{ClusterId, Genesis, NodeId};
+use kernel::machine::command::{CreateCluster, Super};
+use kernel::machine::state::State;
+use kernel::policies::decide::Slot;
+use kernel::supers::permits::TrustedRole;
 use raft::Roster as _;
 use store::{Store, StoreError};
 use tokio::sync::{mpsc, watch};
@@ -23,7 +23,6 @@ use crate::announce::{self, AnnouncedNodes};
 use crate::config::{Config, ConfigError, PeerAddress, Storage, parse_address};
 use crate::connected_followers::ConnectedFollowers;
 use crate::context::{Context, Part, SuperPart};
-use crate::early_warnings;
 use crate::events::Events;
 use crate::group::{self, Disks, Group, GroupSetup, StartError, SuperConnector};
 use crate::grpc::{NodeServices, SuperServices, rounds};
@@ -39,7 +38,7 @@ use crate::records::super_streams::Dialer;
 use crate::roles::peers::Peers;
 use crate::roles::supernode::{PingOrder, Supernode, SupernodeParts};
 use crate::shadow::{self, Shadows};
-use crate::{disk_space, grpc, notify, policy_compiler, statements, tls};
+use crate::{disk_space, early_warnings, grpc, notify, policy_compiler, statements, tls};
 
 /// Maximum number of followers' messages that wait for the super's loop. If there are more, the streams wait.
 const MAILBOX_CAPACITY: usize = 8_192;

@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use kernel::command::{Amount, Claim, Command};
-use kernel::decide::Slot;
-use kernel::id::{Digest, NodeId, RoundId};
-use kernel::outcome::{ClusterEvent, Reply};
-use kernel::settings::Settings;
-use kernel::standing::Standing;
-use kernel::state::State;
+use kernel::base::id::{Digest, NodeId, RoundId};
+use kernel::base::standing::Standing;
+use kernel::machine::command::{Amount, Claim, Command};
+use kernel::machine::outcome::{ClusterEvent, Reply};
+use kernel::machine::settings::Settings;
+use kernel::machine::state::State;
+use kernel::policies::decide::Slot;
 use tempfile::TempDir;
 use tokio::task::JoinSet;
 use tokio::time::timeout;

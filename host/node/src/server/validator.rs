@@ -4,14 +4,12 @@
 use std::sync::Arc;
 
 use anyhow::{Context as _, bail};
-use kernel::id::{ClusterId, RoundId};
-use kernel::permits::TrustedRole;
-use store::Disk;
-use store::Records;
+use kernel::base::id::{ClusterId, RoundId};
+use kernel::supers::permits::TrustedRole;
+use store::{Disk, Records};
 use tokio::sync::{Notify, watch};
 
 use super::{Base, Node, StartOptions, bind, infallible, run_until};
-use crate::announce;
 use crate::config::{PeerAddress, Storage};
 use crate::context::{Part, RecordsPart, ValidatorPart};
 use crate::events::Events;
@@ -21,15 +19,14 @@ use crate::known_peers::KnownPeers;
 use crate::listen::Gate;
 use crate::records::archive::{self, Archive};
 use crate::records::directory_cache::{DirectoryCache, REFRESH_INTERVAL};
-use crate::records::record_server;
-use crate::records::recovery;
 use crate::records::retention::RetentionLimits;
 use crate::records::signer::Signer;
 use crate::records::submit::{Ingress, now_ms};
 use crate::records::super_streams::{Dialer, SuperStreams, ValidatorConnections, ValidatorView};
 use crate::records::sync::RecordSync;
+use crate::records::{record_server, recovery};
 use crate::statements::validator::{CHECKPOINT_FILE, StatementSigner};
-use crate::{disk_space, grpc, policy_compiler, tls};
+use crate::{announce, disk_space, grpc, policy_compiler, tls};
 
 pub(super) async fn start(base: Base, options: StartOptions) -> anyhow::Result<Node> {
     let config = &base.config;

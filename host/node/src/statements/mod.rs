@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use kernel::id::NodeId;
+use kernel::base::id::NodeId;
 use wire::statements::AuditReport;
 
 pub mod service;

@@ -4,9 +4,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use kernel::command::Command;
-use kernel::id::{LogIndex, NodeId, RoundId};
-use kernel::state::State;
+use kernel::base::id::{LogIndex, NodeId, RoundId};
+use kernel::machine::command::Command;
+use kernel::machine::state::State;
 use store::{Store, StoreError};
 use tokio::sync::{Mutex, Semaphore};
 use tokio_util::sync::CancellationToken;

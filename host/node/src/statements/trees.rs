@@ -3,8 +3,8 @@
 
 use std::sync::Arc;
 
-use kernel::id::RoundId;
-use kernel::statement::{SignedStatement, StatementLink, StatementTree};
+use kernel::base::id::RoundId;
+use kernel::points::statement::{SignedStatement, StatementLink, StatementTree};
 use store::{Store, StoreError};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep_until};

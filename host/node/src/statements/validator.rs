@@ -8,9 +8,9 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use kernel::audit::{Checkpoint, Cosigner, Stop};
-use kernel::envelope::STATEMENT_TYPE;
-use kernel::id::{ClusterId, Digest, NodeId, RoundId};
+use kernel::base::envelope::STATEMENT_TYPE;
+use kernel::base::id::{ClusterId, Digest, NodeId, RoundId};
+use kernel::replay::audit::{Checkpoint, Cosigner, Stop};
 use policy::Engine;
 use store::{StoreError, pack_checkpoint, unpack_checkpoint, unpack_command, unpack_state};
 use tokio::sync::watch;

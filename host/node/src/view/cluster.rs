@@ -1,10 +1,9 @@
 //! The group of supers as JSON.
 
+use kernel::machine::state::State;
+use raft::Member;
 use serde::Serialize;
 use utoipa::ToSchema;
-
-use kernel::state::State;
-use raft::Member;
 
 use super::{name_of, non_empty};
 

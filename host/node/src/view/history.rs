@@ -1,13 +1,12 @@
 //! Settled rounds, changes of standing and the change log as JSON.
 
+use kernel::base::id::RoundId;
+use kernel::machine::outcome::{ChangeLogEntry, Move, MoveCause, RoundRecord, SlotRecord};
+use kernel::machine::state::State;
+use kernel::policies::decide::Slot;
+use kernel::round::Presence;
 use serde::Serialize;
 use utoipa::ToSchema;
-
-use kernel::decide::Slot;
-use kernel::id::RoundId;
-use kernel::outcome::{ChangeLogEntry, Move, MoveCause, RoundRecord, SlotRecord};
-use kernel::round::Presence;
-use kernel::state::State;
 
 use super::{name_of, non_empty, nonzero_round, operator_name};
 use crate::metrics::cause_names;

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use kernel::decide::Tariff;
+use kernel::policies::decide::Tariff;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;

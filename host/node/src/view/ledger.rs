@@ -1,13 +1,12 @@
 //! Balances of members and wallets, and movements of points, as JSON.
 
-use serde::Serialize;
-use utoipa::ToSchema;
-
-use kernel::id::NodeId;
-use kernel::ledger::Wallet;
+use kernel::base::id::NodeId;
+use kernel::machine::state::State;
 use kernel::members::Member;
-use kernel::state::State;
+use kernel::points::ledger::Wallet;
+use serde::Serialize;
 use store::AccountLine;
+use utoipa::ToSchema;
 
 use super::{name_of, non_empty, nonzero_round};
 

@@ -1,13 +1,12 @@
 //! Members and supers as JSON.
 
-use serde::Serialize;
-use utoipa::ToSchema;
-
-use kernel::id::{NodeId, RoundId};
+use kernel::base::id::{NodeId, RoundId};
+use kernel::base::standing::Standing;
+use kernel::machine::state::State;
 use kernel::members::{Member, QueueState};
 use kernel::round::Presence;
-use kernel::standing::Standing;
-use kernel::state::State;
+use serde::Serialize;
+use utoipa::ToSchema;
 use wire::records::NodeInfo;
 
 use super::{

@@ -1,14 +1,13 @@
 //! Maintenance, retirements and objections as JSON.
 
+use kernel::base::id::NodeId;
+use kernel::machine::state::State;
+use kernel::members::Member;
+use kernel::members::owner::maintenance::Window;
+use kernel::members::owner::objection::Objection;
+use kernel::members::owner::{OwnerChange, Retirement, maintenance};
 use serde::Serialize;
 use utoipa::ToSchema;
-
-use kernel::id::NodeId;
-use kernel::members::Member;
-use kernel::owner::maintenance::{self, Window};
-use kernel::owner::objection::Objection;
-use kernel::owner::{OwnerChange, Retirement};
-use kernel::state::State;
 
 use super::{name_of, non_empty, nonzero_round};
 

@@ -2,17 +2,16 @@
 
 use std::collections::BTreeMap;
 
+use kernel::base::id::{Digest, RoundId};
+use kernel::machine::outcome::RoundRecord;
+use kernel::machine::settings::Settings;
+use kernel::machine::state::State;
+use kernel::policies::PolicyRow;
+use kernel::policies::decide::Slot;
+use kernel::records::validators::Validator;
 use serde::Serialize;
 use serde_json::Value;
 use utoipa::ToSchema;
-
-use kernel::decide::Slot;
-use kernel::id::{Digest, RoundId};
-use kernel::outcome::RoundRecord;
-use kernel::policies::PolicyRow;
-use kernel::records::validators::Validator;
-use kernel::settings::Settings;
-use kernel::state::State;
 
 use super::non_empty;
 

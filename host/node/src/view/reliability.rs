@@ -2,12 +2,11 @@
 
 use std::fmt;
 
+use kernel::machine::state::State;
+use kernel::members::Member;
+use kernel::members::reliability::{HORIZON_HOURS, MILLION, NoForecast, Past, Uptime};
 use serde::{Serialize, Serializer};
 use utoipa::ToSchema;
-
-use kernel::members::Member;
-use kernel::reliability::{HORIZON_HOURS, MILLION, NoForecast, Past, Uptime};
-use kernel::state::State;
 
 use crate::text::{format_duration, pluralize, rounds};
 

@@ -1,9 +1,8 @@
 //! The policies that a follower has received from its super. A super shows more details: see `PoliciesView`.
 
+use kernel::policies::decide::Slot;
 use serde::Serialize;
 use utoipa::ToSchema;
-
-use kernel::decide::Slot;
 use wire::message::{PolicyName, ScheduledKind};
 
 use super::non_empty;

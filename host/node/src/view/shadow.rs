@@ -1,7 +1,7 @@
 //! Differences between a simulated policy and the active one, as JSON.
 
-use kernel::id::NodeId;
-use kernel::shadow::{MemberDifference, RoundDifference, Shadow, ShadowTotals, Tally};
+use kernel::base::id::NodeId;
+use kernel::replay::shadow::{MemberDifference, RoundDifference, Shadow, ShadowTotals, Tally};
 use serde::Serialize;
 use utoipa::ToSchema;
 

@@ -2,7 +2,7 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use kernel::statement::{HoldingProof, SignedStatement};
+use kernel::points::statement::{HoldingProof, SignedStatement};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

@@ -7,8 +7,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use kernel::decide::Slot;
-use kernel::text::lookalike_in_line;
+use kernel::base::text::lookalike_in_line;
+use kernel::policies::decide::Slot;
 use serde::Deserialize;
 use wit_bindgen_core::Files;
 use wit_bindgen_core::wit_parser::Resolve;

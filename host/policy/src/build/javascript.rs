@@ -6,13 +6,12 @@
 //! therefore contains a digest of all its inputs as `revision`. A test uses this digest to check whether a checked-in
 //! component matches its source.
 
-use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use std::{fs, io};
 
-use kernel::decide::Slot;
-use kernel::id::Digest;
+use kernel::base::id::Digest;
+use kernel::policies::decide::Slot;
 use serde::Deserialize;
 use wit_bindgen_core::wit_parser::Resolve;
 

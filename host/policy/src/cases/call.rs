@@ -1,12 +1,14 @@
 //! Cases with one call: compares the policy's result with the expected one. The host checks the result first, as in a
 //! cluster, but applies no guardrails.
 
-use kernel::columns::Inputs;
-use kernel::decide::{Column, Description, Fault, LogLine, Members, Policy, RoundInput, Slot, flag, presence};
-use kernel::id::Digest;
+use kernel::base::id::Digest;
+use kernel::base::standing::Standing;
+use kernel::machine::settings::Settings;
+use kernel::policies::columns::Inputs;
+use kernel::policies::decide::{
+    Column, Description, Fault, LogLine, Members, Policy, RoundInput, Slot, flag, presence,
+};
 use kernel::round::fact;
-use kernel::settings::Settings;
-use kernel::standing::Standing;
 
 use super::file::{self, RoundKeys, Row, RowPresence, TariffKeys, Wide, hex, unhex};
 use super::simulated_cluster::{LOG_LINES, START_MS};

@@ -4,8 +4,8 @@ use std::fmt;
 use std::marker::PhantomData;
 use std::sync::Arc;
 
-use kernel::settings::edit_distance;
-use kernel::text::lookalike_in_line;
+use kernel::base::text::lookalike_in_line;
+use kernel::machine::settings::edit_distance;
 use serde::de::value::{I64Deserializer, SeqAccessDeserializer, U64Deserializer};
 use serde::de::{Deserializer, IntoDeserializer, SeqAccess, Visitor};
 use serde::{Deserialize, Serialize};
@@ -176,7 +176,7 @@ pub(super) struct Expect {
     pub(super) fault: Option<String>,
 }
 
-/// The expected [`Tariff`](kernel::decide::Tariff) of a reward policy.
+/// The expected [`Tariff`](kernel::policies::decide::Tariff) of a reward policy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct TariffKeys {

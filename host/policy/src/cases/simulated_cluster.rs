@@ -1,22 +1,22 @@
 //! Simulates the cluster of a case: runs the kernel with a simulated clock, and makes the reports of supers from the
 //! letters in `rounds`.
 
-use kernel::columns::DecisionInputs;
-use kernel::command::{
+use kernel::base::id::{ClusterId, Digest, Genesis, LogIndex, NodeId, ProtocolVersion, RoundId, Seat, Term};
+use kernel::base::limits::CHUNK_BYTES;
+use kernel::base::units::Points;
+use kernel::machine::command::{
     AuthMethod, Chunk, Command, CreateCluster, Ip, Join, Operate, Operation, RaiseLevel, Ready, Stage, StartTerm, Super,
 };
-use kernel::decide::{Fault, Policy, Slot};
-use kernel::features::FeatureLevel;
-use kernel::id::{ClusterId, Digest, Genesis, LogIndex, NodeId, ProtocolVersion, RoundId, Seat, Term};
-use kernel::limits::CHUNK_BYTES;
+use kernel::machine::features::FeatureLevel;
+use kernel::machine::outcome::{ClusterEvent, Rejection, RoundRecord};
+use kernel::machine::settings::Settings;
+use kernel::machine::state::State;
 use kernel::members::QueueState;
-use kernel::outcome::{ClusterEvent, Rejection, RoundRecord};
-use kernel::owner::OwnerData;
-use kernel::owner::maintenance::Window;
+use kernel::members::owner::OwnerData;
+use kernel::members::owner::maintenance::Window;
+use kernel::policies::columns::DecisionInputs;
+use kernel::policies::decide::{Fault, Policy, Slot};
 use kernel::round::{Bits, GuardResult, Presence, Report, SeatReport, cause, fact, rtt_code};
-use kernel::settings::Settings;
-use kernel::state::State;
-use kernel::units::Points;
 
 use super::file::{PerMember, Start};
 use crate::admit::Admitted;

@@ -4,11 +4,11 @@
 
 use std::fmt::Write as _;
 
-use kernel::columns::Inputs;
-use kernel::decide::{FaultKind, Judgement, Reward, flag, presence};
+use kernel::base::standing::Standing;
+use kernel::machine::settings::Settings;
+use kernel::policies::columns::Inputs;
+use kernel::policies::decide::{FaultKind, Judgement, Reward, flag, presence};
 use kernel::round::fact;
-use kernel::settings::Settings;
-use kernel::standing::Standing;
 use serde_json::Value as Json;
 
 use super::call::default_observers;

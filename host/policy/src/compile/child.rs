@@ -6,7 +6,7 @@ use std::os::fd::{FromRawFd as _, OwnedFd, RawFd};
 use std::process::ExitCode;
 use std::thread;
 
-use kernel::limits::COMPONENT_BYTES;
+use kernel::base::limits::COMPONENT_BYTES;
 use rustix::process::{Resource, Rlimit, getrlimit, nice, setrlimit};
 
 use super::{AnswerKind, CompileLimits, THREADS, write_answer};

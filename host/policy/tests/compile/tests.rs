@@ -3,7 +3,7 @@ use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use kernel::decide::Slot;
+use kernel::policies::decide::Slot;
 use policy::{Admitted, Child, CompileLimits, Compiler, Engine, EngineOptions, Findings, admit};
 
 use crate::guests::{BAN_STRIKES, REWARD_FLAT, judge, limits};

@@ -1,5 +1,5 @@
-use kernel::decide::{LimitSettings, Policy as _, Slot};
-use kernel::id::Digest;
+use kernel::base::id::Digest;
+use kernel::policies::decide::{LimitSettings, Policy as _, Slot};
 use policy::{CHECKS, Findings, admit, inspect, prepare};
 
 use crate::guests::{BAN_STRIKES, REWARD_FLAT, SIGN_BASIC, WIT, admit_ban, engine, judge, logging_guest, valid_guest};

@@ -1,9 +1,9 @@
 //! Policy calls written as cases: a recorded round passes when it runs again, and a fault is reduced to the members
 //! that cause it.
 
-use kernel::columns::Inputs;
-use kernel::decide::{Policy, Slot, sample};
-use kernel::settings::Settings;
+use kernel::machine::settings::Settings;
+use kernel::policies::columns::Inputs;
+use kernel::policies::decide::{Policy, Slot, sample};
 use policy::{Case, CaseResult, CaseWriter, Expected, FailedCall, admit, cases, measure, prepare};
 
 use crate::guests::{BAN_STRIKES, Guest, REWARD_FLAT, engine, limits, logging_guest};

@@ -3,8 +3,8 @@
 //!
 //! Never rebuild the files in `tests/fixtures`: a release that rejects one of them breaks its users' policies.
 
-use kernel::decide::{Call, Column, Members, Policy as _, RoundInput, Slot};
-use kernel::id::{Digest, NodeId};
+use kernel::base::id::{Digest, NodeId};
+use kernel::policies::decide::{Call, Column, Members, Policy as _, RoundInput, Slot};
 use kernel::records::review::{BatchContext, Review, ReviewedRecord};
 use policy::{PreparedPolicy, admit, inspect};
 

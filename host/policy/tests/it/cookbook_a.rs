@@ -1,9 +1,9 @@
 //! Cookbook policies, first half: component and native build return the same results over random rounds with memory.
 
-use kernel::decide::{
+use kernel::base::id::Digest;
+use kernel::policies::decide::{
     Call, Column, Description, LimitSettings, Members, Policy, RoundInput, Slot, check_judgement, check_reward,
 };
-use kernel::id::Digest;
 use pingward_sdk::{BanPolicy, RewardPolicy};
 use policy::{Admitted, admit};
 use proptest::prelude::*;

@@ -1,7 +1,9 @@
 //! Cookbook policies, second half: component and native build return the same results over random rounds with memory.
 
-use kernel::decide::{Call, Judgement, Members, Policy, Reward, RoundInput, Slot, check_judgement, check_reward};
-use kernel::id::Digest;
+use kernel::base::id::Digest;
+use kernel::policies::decide::{
+    Call, Judgement, Members, Policy, Reward, RoundInput, Slot, check_judgement, check_reward,
+};
 use policy::{Admitted, admit};
 use proptest::prelude::*;
 

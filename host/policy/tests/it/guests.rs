@@ -5,7 +5,7 @@
 
 use std::sync::OnceLock;
 
-use kernel::decide::{Call, Fault, Judgement, LimitSettings, Policy, Slot, sample};
+use kernel::policies::decide::{Call, Fault, Judgement, LimitSettings, Policy, Slot, sample};
 use policy::{Admitted, Engine, Findings, Label, admit, pack};
 use wit_component::StringEncoding;
 use wit_parser::Resolve;

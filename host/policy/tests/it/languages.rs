@@ -2,7 +2,7 @@
 
 use std::sync::OnceLock;
 
-use kernel::decide::{Description, Policy as _, Slot};
+use kernel::policies::decide::{Description, Policy as _, Slot};
 use kernel::records::review::{Review, ReviewedRecord};
 use policy::{Admitted, BuildError, BuildOptions, Language, build, project};
 use proptest::prelude::*;

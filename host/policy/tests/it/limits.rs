@@ -1,7 +1,9 @@
 //! Limits grow with the population, and the members' memory is passed on unchanged.
 
-use kernel::decide::{Call, Evaluation, FaultKind, Judgement, LimitSettings, Members, Policy, RoundInput, Slot};
-use kernel::id::Digest;
+use kernel::base::id::Digest;
+use kernel::policies::decide::{
+    Call, Evaluation, FaultKind, Judgement, LimitSettings, Members, Policy, RoundInput, Slot,
+};
 use policy::{PreparedPolicy, admit};
 
 use crate::guests::{Guest, engine, valid_guest};

@@ -1,6 +1,6 @@
 //! Runs policies without WebAssembly: the same source, linked natively.
 
-use kernel::decide::{Call, Judgement, Members, Reward, RoundInput, Tariff};
+use kernel::policies::decide::{Call, Judgement, Members, Reward, RoundInput, Tariff};
 use kernel::records::review::{BatchContext, Review, ReviewedRecord};
 use pingward_sdk::{BanPolicy, RewardPolicy, SigningPolicy, export, types};
 

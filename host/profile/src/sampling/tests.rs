@@ -79,7 +79,7 @@ fn a_second_recording_can_start_when_the_first_one_is_dropped() {
 fn names_lose_their_type_arguments() {
     for (name, short) in [
         ("<a::B<c::D<u8>> as e::F<fn() -> u8>>::g::<<H>::i>::{closure#0}", "<a::B as e::F>::g::{closure#0}"),
-        ("kernel::settle::<impl kernel::State>::settle", "kernel::settle::{impl}::settle"),
+        ("kernel::settlement::settle::<impl kernel::State>::settle", "kernel::settlement::settle::{impl}::settle"),
     ] {
         assert_eq!(code::without_type_arguments(name), short);
     }

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::pin::pin;
 use std::sync::{Arc, PoisonError};
 
-use kernel::command::{Command, CreateCluster, StartTerm, Super, UpdateSupers};
-use kernel::id::{LogIndex, NodeId, Term};
-use kernel::state::State;
+use kernel::base::id::{LogIndex, NodeId, Term};
+use kernel::machine::command::{Command, CreateCluster, StartTerm, Super, UpdateSupers};
+use kernel::machine::state::State;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::metrics::RaftServerMetrics;
 use store::Exclusion;

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use kernel::id::NodeId;
+use kernel::base::id::NodeId;
 use openraft::RaftMetrics;
 use openraft::async_runtime::WatchReceiver as _;
 use tokio::time::{Instant, timeout_at};

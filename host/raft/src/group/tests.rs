@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use kernel::outcome::Reply;
+use kernel::machine::outcome::Reply;
+use rig::{Node, SuperSetup, TestNetwork, add_voter, group, group_options, in_time, join, key, leader, promote};
 use tokio::time::Duration;
 
 use crate::{ChangeError, Group, GroupError, Lane, LogRetention, StartError};
-use rig::{Node, SuperSetup, TestNetwork, add_voter, group, group_options, in_time, join, key, leader, promote};
 
 mod addresses;
 mod change;

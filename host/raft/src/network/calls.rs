@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use hyper_util::rt::TokioIo;
-use kernel::id::NodeId;
+use kernel::base::id::NodeId;
 use store::Replica;
 use tokio::time::{Instant, timeout, timeout_at};
 use tonic::Status;
@@ -25,9 +25,8 @@ use wire::raft::{
     LogPosition, Removal, Route, convert,
 };
 
-use crate::dial::Dialer;
-
 use super::{CHANNELS, CONNECT_WITHIN, KEEP_ALIVE, KEEP_ALIVE_ANSWER, Lane, WINDOW_BYTES, client};
+use crate::dial::Dialer;
 
 /// Time for a removed replica to confirm the notification.
 const REMOVED_WITHIN: Duration = Duration::from_secs(5);

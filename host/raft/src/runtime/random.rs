@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::convert::Infallible;
 use std::marker::PhantomData;
 
-use kernel::random::Random;
+use kernel::base::random::Random;
 use rand::{Rng as _, TryRng};
 
 thread_local! {

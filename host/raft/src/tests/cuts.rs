@@ -3,9 +3,9 @@
 
 use std::sync::Arc;
 
-use kernel::id::LogIndex;
-use kernel::random::Random;
-use kernel::state::State;
+use kernel::base::id::LogIndex;
+use kernel::base::random::Random;
+use kernel::machine::state::State;
 use openraft::storage::{IOFlushed, RaftLogStorage, RaftStateMachine};
 use openraft::type_config::TypeConfigExt as _;
 use openraft::{EntryPayload, RaftLogReader, RaftSnapshotBuilder, StorageHelper};

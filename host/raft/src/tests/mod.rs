@@ -10,9 +10,9 @@ mod suite;
 
 use std::sync::Arc;
 
-use kernel::command::{Command, CreateCluster, Ip, Join, StartTerm, Super};
-use kernel::id::{ClusterId, Genesis, NodeId, ProtocolVersion, Term};
-use kernel::settings::Settings;
+use kernel::base::id::{ClusterId, Genesis, NodeId, ProtocolVersion, Term};
+use kernel::machine::command::{Command, CreateCluster, Ip, Join, StartTerm, Super};
+use kernel::machine::settings::Settings;
 use store::{Disk, Identity, Replica, SpoolLocation, Store};
 
 use crate::{BlockingMode, OpenReplica, ReplicaFiles};

@@ -3,9 +3,9 @@
 
 use std::sync::{Arc, Mutex};
 
-use kernel::command::{Answer, Command, Settle, SlotDecision};
-use kernel::id::{LogIndex, RoundId, Term};
-use kernel::outcome::ClusterEvent;
+use kernel::base::id::{LogIndex, RoundId, Term};
+use kernel::machine::command::{Answer, Command, Settle, SlotDecision};
+use kernel::machine::outcome::ClusterEvent;
 use kernel::round::{Bits, GuardResult, Report};
 use openraft::storage::{IOFlushed, RaftLogStorage, RaftStateMachine};
 use openraft::{EntryPayload, RaftLogReader};

@@ -11,7 +11,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::ops::RangeInclusive;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use kernel::id::{Digest, LogIndex};
+use kernel::base::id::{Digest, LogIndex};
 use kernel::records::record::Record;
 use kernel::records::sealed_batch::SealedBatch;
 use redb::{ReadTransaction, ReadableTable};

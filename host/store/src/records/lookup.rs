@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use kernel::id::{Digest, IdPrefix, LogIndex};
+use kernel::base::id::{Digest, IdPrefix, LogIndex};
 use kernel::records::sealed_batch::SealedBatch;
 use redb::{ReadTransaction, ReadableDatabase, ReadableTable};
 

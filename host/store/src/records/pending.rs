@@ -1,6 +1,6 @@
 //! Stores a batch before a validator signs it: its records, and the root to sign.
 
-use kernel::id::Digest;
+use kernel::base::id::Digest;
 use kernel::records::order::BatchContents;
 use redb::{ReadableDatabase, ReadableTable};
 

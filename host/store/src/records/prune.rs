@@ -1,6 +1,6 @@
 //! Deletes the oldest sealed batches.
 
-use kernel::id::LogIndex;
+use kernel::base::id::LogIndex;
 use redb::ReadableTable;
 
 use super::rows::{Head, Tally};

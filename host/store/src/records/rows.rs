@@ -1,6 +1,6 @@
 //! The rows of a file of records: keys, encodings, and checks.
 
-use kernel::id::{Digest, Genesis, LogIndex};
+use kernel::base::id::{Digest, Genesis, LogIndex};
 use kernel::records::sealed_batch::SealedBatch;
 use minicbor::{Decode, Encode};
 use redb::{ReadableTable, Table};

@@ -1,6 +1,6 @@
 //! All tables of the file of records, opened in one write transaction.
 
-use kernel::id::LogIndex;
+use kernel::base::id::LogIndex;
 use redb::{ReadableTable, Table, WriteTransaction};
 
 use super::index::{DigestEntry, IndexChanges};

@@ -1,8 +1,8 @@
 //! An operator's request with an idempotency key, and its answer.
 
-use kernel::id::LogIndex;
-use kernel::idempotency::AnsweredRequest;
-use kernel::outcome::RowWrite;
+use kernel::base::id::LogIndex;
+use kernel::machine::outcome::RowWrite;
+use kernel::operator::idempotency::AnsweredRequest;
 use redb::{ReadTransaction, WriteTransaction};
 
 use crate::error::{StoreError, disk_error};
@@ -33,8 +33,8 @@ pub(crate) fn write(
 
 #[cfg(test)]
 mod tests {
-    use kernel::id::RoundId;
-    use kernel::outcome::Reply;
+    use kernel::base::id::RoundId;
+    use kernel::machine::outcome::Reply;
 
     use super::*;
     use crate::rows::check;

@@ -1,7 +1,7 @@
 //! A ban with its grounds. It is stored until its member is removed, whatever the limit of history is.
 
-use kernel::grounds::BanRecord;
-use kernel::id::NodeId;
+use kernel::base::id::NodeId;
+use kernel::settlement::grounds::BanRecord;
 use redb::{ReadableTable, WriteTransaction};
 
 use crate::Store;
@@ -51,10 +51,10 @@ impl Store {
 
 #[cfg(test)]
 mod tests {
-    use kernel::grounds::Hits;
-    use kernel::id::{LogIndex, RoundId};
-    use kernel::outcome::{Move, MoveCause, RowWrite};
-    use kernel::standing::Standing;
+    use kernel::base::id::{LogIndex, RoundId};
+    use kernel::base::standing::Standing;
+    use kernel::machine::outcome::{Move, MoveCause, RowWrite};
+    use kernel::settlement::grounds::Hits;
 
     use super::*;
     use crate::Disk;

@@ -1,8 +1,8 @@
 //! An entry of the change log. Like moves, it uses the part of the history's disk limit that is reserved for audit
 //! data.
 
-use kernel::id::LogIndex;
-use kernel::outcome::ChangeLogEntry;
+use kernel::base::id::LogIndex;
+use kernel::machine::outcome::ChangeLogEntry;
 use redb::{ReadableTable, WriteTransaction};
 
 use crate::append::append;
@@ -52,7 +52,7 @@ pub(crate) fn drop_oldest(
 
 #[cfg(test)]
 mod tests {
-    use kernel::command::AuthMethod;
+    use kernel::machine::command::AuthMethod;
 
     use super::*;
     use crate::rows::check;

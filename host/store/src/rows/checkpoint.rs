@@ -1,8 +1,8 @@
 //! The file with a validator's checkpoint: SHA-256 of the rest, then CBOR. Without the checksum, a validator would blame
 //! the supers for a fault of its own disk.
 
-use kernel::audit::Checkpoint;
-use kernel::id::Digest;
+use kernel::base::id::Digest;
+use kernel::replay::audit::Checkpoint;
 
 use crate::error::StoreError;
 use crate::rows::{decode, encode};

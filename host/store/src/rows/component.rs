@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use kernel::id::Digest;
-use kernel::outcome::RowWrite;
+use kernel::base::id::Digest;
+use kernel::machine::outcome::RowWrite;
 use redb::{ReadTransaction, WriteTransaction};
 
 use crate::error::{StoreError, disk_error};

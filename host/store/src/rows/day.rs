@@ -3,9 +3,9 @@
 
 use std::collections::BTreeMap;
 
-use kernel::decide::Slot;
-use kernel::id::{Digest, LogIndex, MemberNumber, RoundId};
-use kernel::outcome::RoundRecord;
+use kernel::base::id::{Digest, LogIndex, MemberNumber, RoundId};
+use kernel::machine::outcome::RoundRecord;
+use kernel::policies::decide::Slot;
 use minicbor::{Decode, Encode};
 use redb::{ReadableTable, WriteTransaction};
 

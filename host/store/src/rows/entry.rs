@@ -5,8 +5,8 @@
 
 use std::ops::RangeInclusive;
 
-use kernel::command::{Command, Settle};
-use kernel::id::{LogIndex, Seat};
+use kernel::base::id::{LogIndex, Seat};
+use kernel::machine::command::{Command, Settle};
 use kernel::round::PartialReport;
 use minicbor::{Decode, Encode};
 use redb::{ReadTransaction, ReadableTable as _, WriteTransaction};
@@ -148,11 +148,10 @@ pub(crate) fn drop_oldest(
 
 #[cfg(test)]
 mod tests {
-    use crate::tests::player::Player;
-
     use super::*;
     use crate::rows::check;
     use crate::tests::draw::Draw;
+    use crate::tests::player::Player;
 
     /// A settlement with the same round-trip times in its report and its partial report.
     fn settlement() -> Box<Settle> {

@@ -1,6 +1,6 @@
 //! The description of a file: its format, the release that wrote it, and the size of its history.
 
-use kernel::features::FeatureLevel;
+use kernel::machine::features::FeatureLevel;
 use minicbor::{Decode, Encode};
 use redb::{ReadTransaction, ReadableTable, WriteTransaction};
 

@@ -3,9 +3,9 @@
 //!
 //! The rows are encoded as in their own tables, so a keyframe is only a list of (table, key, value).
 
-use kernel::id::LogIndex;
-use kernel::outcome::RowWrite;
-use kernel::state::State;
+use kernel::base::id::LogIndex;
+use kernel::machine::outcome::RowWrite;
+use kernel::machine::state::State;
 use minicbor::bytes::ByteVec;
 use minicbor::{Decode, Encode};
 use redb::{ReadTransaction, ReadableDatabase, ReadableTable, WriteTransaction};
@@ -87,7 +87,7 @@ pub(crate) fn unpack(key: u64, row: &[u8]) -> Result<State, StoreError> {
     }
     for (position, key, value) in &rows.bytes_rows {
         if usize::from(*position) == COMPONENTS_POSITION {
-            components.push(kernel::id::Digest(key32(TABLE, key)?));
+            components.push(kernel::base::id::Digest(key32(TABLE, key)?));
             continue;
         }
         let table = *BYTES_TABLES.get(usize::from(*position)).ok_or_else(unknown)?;

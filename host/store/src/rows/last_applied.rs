@@ -2,8 +2,8 @@
 //! stored, and sent between replicas. They are not those of the Raft library, so that an update of the library cannot
 //! change their encoding.
 
-use kernel::id::NodeId;
-use kernel::state::Meta;
+use kernel::base::id::NodeId;
+use kernel::machine::state::Meta;
 use minicbor::{Decode, Encode};
 use redb::{ReadableTable, WriteTransaction};
 
@@ -146,7 +146,7 @@ pub(crate) fn read(table: &impl ReadableTable<u64, &'static [u8]>) -> Result<Opt
 
 #[cfg(test)]
 mod tests {
-    use kernel::id::Seat;
+    use kernel::base::id::Seat;
 
     use super::*;
     use crate::rows::check;

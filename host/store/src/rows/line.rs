@@ -3,9 +3,9 @@
 
 use std::ops::RangeInclusive;
 
-use kernel::id::{LogIndex, NodeId};
-use kernel::ledger::Account;
-use kernel::outcome::LedgerLine;
+use kernel::base::id::{LogIndex, NodeId};
+use kernel::machine::outcome::LedgerLine;
+use kernel::points::ledger::Account;
 use redb::{ReadableTable, WriteTransaction};
 
 use crate::error::{StoreError, disk_error};
@@ -110,9 +110,9 @@ pub(crate) fn drop_up_to(transaction: &WriteTransaction, index: LogIndex) -> Res
 
 #[cfg(test)]
 mod tests {
-    use kernel::id::RoundId;
-    use kernel::outcome::LineKind;
-    use kernel::units::Points;
+    use kernel::base::id::RoundId;
+    use kernel::base::units::Points;
+    use kernel::machine::outcome::LineKind;
 
     use super::*;
     use crate::rows::check;

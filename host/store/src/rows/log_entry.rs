@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use kernel::command::Command;
+use kernel::machine::command::Command;
 use minicbor::{Decode, Encode};
 
 use crate::error::StoreError;

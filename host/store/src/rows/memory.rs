@@ -1,7 +1,7 @@
 //! The memory that a policy has stored for 256 members, without further encoding.
 
-use kernel::decide::Slot;
-use kernel::outcome::RowWrite;
+use kernel::machine::outcome::RowWrite;
+use kernel::policies::decide::Slot;
 use redb::{ReadTransaction, WriteTransaction};
 
 use crate::error::{StoreError, disk_error};

@@ -1,9 +1,9 @@
 //! The single row with [`Meta`]: the cluster's small values and the last applied log index.
 
-use kernel::features::FeatureLevel;
-use kernel::id::LogIndex;
-use kernel::outcome::RowWrite;
-use kernel::state::Meta;
+use kernel::base::id::LogIndex;
+use kernel::machine::features::FeatureLevel;
+use kernel::machine::outcome::RowWrite;
+use kernel::machine::state::Meta;
 use redb::{ReadTransaction, ReadableTable, WriteTransaction};
 
 use crate::error::{StoreError, disk_error};
@@ -49,15 +49,15 @@ pub(crate) fn read_applied(reader: &ReadTransaction) -> Result<LogIndex, StoreEr
 
 #[cfg(test)]
 mod tests {
-    use kernel::command::Super;
-    use kernel::compensate::CompensationKeys;
-    use kernel::decide::Tariff;
-    use kernel::features::FeatureLevel;
-    use kernel::id::{ClusterId, Genesis, MemberNumber, RoundId, Seat, Term};
+    use kernel::base::id::{ClusterId, Genesis, MemberNumber, RoundId, Seat, Term};
+    use kernel::base::units::Points;
+    use kernel::machine::command::Super;
+    use kernel::machine::features::FeatureLevel;
+    use kernel::machine::settings::Settings;
+    use kernel::points::compensate::CompensationKeys;
+    use kernel::policies::decide::Tariff;
     use kernel::records::order::Counters;
     use kernel::round::SeatRow;
-    use kernel::settings::Settings;
-    use kernel::units::Points;
 
     use super::*;
     use crate::rows::check;

@@ -37,7 +37,7 @@ pub(crate) mod past_policy;
 pub(crate) mod progress;
 pub(crate) mod round;
 
-use kernel::outcome::RowWrite;
+use kernel::machine::outcome::RowWrite;
 use minicbor::{Decode, Encode};
 use redb::{ReadTransaction, ReadableTable, TableHandle as _};
 
@@ -64,7 +64,7 @@ pub(crate) fn load_all(reader: &ReadTransaction, take: &mut dyn FnMut(RowWrite))
 
 /// Encodes a value as CBOR.
 pub(crate) fn encode<T: Encode<()>>(table: &'static str, value: &T) -> Result<Vec<u8>, StoreError> {
-    kernel::cbor::to_vec(value).map_err(|error| StoreError::damaged(table, "(new)", error))
+    kernel::base::cbor::to_vec(value).map_err(|error| StoreError::damaged(table, "(new)", error))
 }
 
 /// Decodes a value, which must use all the bytes.
@@ -122,7 +122,7 @@ pub(crate) fn each_bytes_row(
 
 #[cfg(test)]
 pub(crate) mod check {
-    use kernel::id::Digest;
+    use kernel::base::id::Digest;
 
     use crate::error::StoreError;
     use crate::tests::draw::Draw;

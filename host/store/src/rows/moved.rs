@@ -1,8 +1,8 @@
 //! A change of standing. It is stored for longer than the columns of its round, because the reason for a ban must stay
 //! readable.
 
-use kernel::id::{LogIndex, NodeId, RoundId};
-use kernel::outcome::Move;
+use kernel::base::id::{LogIndex, NodeId, RoundId};
+use kernel::machine::outcome::Move;
 use redb::{ReadableTable, WriteTransaction};
 
 use crate::error::{StoreError, disk_error};
@@ -87,9 +87,9 @@ fn parse(key: &[u8]) -> Result<MoveKey, StoreError> {
 
 #[cfg(test)]
 mod tests {
-    use kernel::command::AuthMethod;
-    use kernel::outcome::MoveCause;
-    use kernel::standing::Standing;
+    use kernel::base::standing::Standing;
+    use kernel::machine::command::AuthMethod;
+    use kernel::machine::outcome::MoveCause;
 
     use super::*;
     use crate::rows::check;

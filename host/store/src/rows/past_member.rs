@@ -3,7 +3,7 @@
 //!
 //! One table has three rows per member. The first byte of a row's key says by what it is sorted.
 
-use kernel::id::{LogIndex, MemberNumber, NodeId};
+use kernel::base::id::{LogIndex, MemberNumber, NodeId};
 use redb::{ReadTransaction, ReadableTable, WriteTransaction};
 
 use crate::Store;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use kernel::id::{Digest, LogIndex};
+use kernel::base::id::{Digest, LogIndex};
 use kernel::policies::PolicyRow;
 use redb::{ReadableTable, ReadableTableMetadata, WriteTransaction};
 

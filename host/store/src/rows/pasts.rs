@@ -3,8 +3,8 @@
 
 use std::sync::Arc;
 
-use kernel::outcome::RowWrite;
-use kernel::reliability::PastBlock;
+use kernel::machine::outcome::RowWrite;
+use kernel::members::reliability::PastBlock;
 use redb::{ReadTransaction, WriteTransaction};
 
 use crate::error::{StoreError, disk_error};

@@ -1,7 +1,7 @@
 //! A policy that is staged or in use.
 
-use kernel::id::Digest;
-use kernel::outcome::RowWrite;
+use kernel::base::id::Digest;
+use kernel::machine::outcome::RowWrite;
 use kernel::policies::PolicyRow;
 use redb::{ReadTransaction, WriteTransaction};
 
@@ -30,8 +30,8 @@ pub(crate) fn write(transaction: &WriteTransaction, key: &Digest, row: Option<&P
 
 #[cfg(test)]
 mod tests {
-    use kernel::decide::{Description, Slot};
-    use kernel::id::{RoundId, Seat};
+    use kernel::base::id::{RoundId, Seat};
+    use kernel::policies::decide::{Description, Slot};
 
     use super::*;
     use crate::rows::check;

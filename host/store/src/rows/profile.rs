@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use kernel::features::FeatureLevel;
-use kernel::id::NodeId;
-use kernel::outcome::RowWrite;
+use kernel::base::id::NodeId;
+use kernel::machine::features::FeatureLevel;
+use kernel::machine::outcome::RowWrite;
 use redb::{ReadTransaction, WriteTransaction};
 
 use crate::error::{StoreError, disk_error};
@@ -56,11 +56,11 @@ pub(crate) fn write_all(
 
 #[cfg(test)]
 mod tests {
-    use kernel::command::{Amount, Ip};
-    use kernel::id::{MemberNumber, ProtocolVersion, RoundId};
+    use kernel::base::id::{MemberNumber, ProtocolVersion, RoundId};
+    use kernel::base::units::Points;
+    use kernel::machine::command::{Amount, Ip};
+    use kernel::machine::outcome::{Claimed, Rejection};
     use kernel::members::{ClaimAnswer, LastClaim, Profile};
-    use kernel::outcome::{Claimed, Rejection};
-    use kernel::units::Points;
     use redb::ReadableTableMetadata as _;
 
     use super::*;

@@ -1,8 +1,8 @@
 //! A slot: its active policy, its scheduled one, and its faults.
 
-use kernel::decide::Slot;
-use kernel::outcome::RowWrite;
+use kernel::machine::outcome::RowWrite;
 use kernel::policies::SlotRow;
+use kernel::policies::decide::Slot;
 use redb::{ReadTransaction, WriteTransaction};
 
 use crate::error::{StoreError, disk_error};
@@ -41,7 +41,7 @@ pub(crate) fn write(transaction: &WriteTransaction, slot: Slot, row: &SlotRow) -
 
 #[cfg(test)]
 mod tests {
-    use kernel::id::{LogIndex, RoundId};
+    use kernel::base::id::{LogIndex, RoundId};
     use kernel::policies::{ScheduledActivation, ShadowRun};
 
     use super::*;

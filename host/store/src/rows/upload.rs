@@ -1,7 +1,7 @@
 //! An incomplete component. The row has its final size in four bytes, then the bytes received so far.
 
-use kernel::id::Digest;
-use kernel::outcome::RowWrite;
+use kernel::base::id::Digest;
+use kernel::machine::outcome::RowWrite;
 use redb::{ReadTransaction, WriteTransaction};
 
 use crate::error::{StoreError, disk_error};

@@ -1,8 +1,8 @@
 //! The balance of a key, and its last transfer.
 
-use kernel::id::NodeId;
-use kernel::ledger::Wallet;
-use kernel::outcome::RowWrite;
+use kernel::base::id::NodeId;
+use kernel::machine::outcome::RowWrite;
+use kernel::points::ledger::Wallet;
 use redb::{ReadTransaction, WriteTransaction};
 
 use crate::error::{StoreError, disk_error};
@@ -30,9 +30,9 @@ pub(crate) fn write(transaction: &WriteTransaction, key: &NodeId, row: Option<&W
 
 #[cfg(test)]
 mod tests {
-    use kernel::ledger::LastTransfer;
-    use kernel::outcome::Transferred;
-    use kernel::units::Points;
+    use kernel::base::units::Points;
+    use kernel::machine::outcome::Transferred;
+    use kernel::points::ledger::LastTransfer;
 
     use super::*;
     use crate::rows::check;

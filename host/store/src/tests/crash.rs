@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use kernel::state::State;
+use kernel::machine::state::State;
 
 use super::draw::Draw;
 use super::player::{Player, Step};

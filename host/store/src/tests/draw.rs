@@ -1,7 +1,7 @@
 //! Generates random values from a seed.
 
-use kernel::id::{Digest, NodeId, Signature};
-use kernel::random::Random;
+use kernel::base::id::{Digest, NodeId, Signature};
+use kernel::base::random::Random;
 use kernel::records::order::{BatchContents, SubmittedRecord};
 use kernel::records::record::{Forward, Record};
 

@@ -1,6 +1,6 @@
 //! History stays within its limit, has no gaps, and its oldest rows are deleted first.
 
-use kernel::id::{LogIndex, RoundId};
+use kernel::base::id::{LogIndex, RoundId};
 
 use super::commit;
 use super::player::Player;

@@ -3,9 +3,9 @@
 
 use std::sync::Arc;
 
-use kernel::command::{Command, Entry, RaiseLevel, Restore, Super};
-use kernel::features::FeatureLevel;
-use kernel::id::{ClusterId, Genesis, LogIndex, NodeId};
+use kernel::base::id::{ClusterId, Genesis, LogIndex, NodeId};
+use kernel::machine::command::{Command, Entry, RaiseLevel, Restore, Super};
+use kernel::machine::features::FeatureLevel;
 use redb::ReadableDatabase as _;
 
 use super::draw::Draw;
@@ -329,7 +329,7 @@ fn a_restored_backup_is_the_state_of_a_new_incarnation_without_a_log() {
 fn the_uptime_of_members_is_in_snapshots_and_keyframes() {
     let (store, mut player) = store_with_history(1, 0);
     for _ in 0..4 {
-        let now_ms = player.state.meta.stamp_ms + kernel::reliability::HOUR_MS;
+        let now_ms = player.state.meta.stamp_ms + kernel::members::reliability::HOUR_MS;
         let raise = player.apply(Command::RaiseLevel(RaiseLevel { level: FeatureLevel::THREE, now_ms }));
         let steps = [raise, player.settle()];
         commit_steps(&store, &steps, &last_applied(2, player.state.meta.applied.0)).unwrap();

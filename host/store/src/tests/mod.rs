@@ -14,11 +14,11 @@ mod replay;
 mod state;
 mod statements;
 
-use kernel::command::Entry;
-use kernel::outcome::RowWrite;
+use kernel::machine::command::Entry;
+use kernel::machine::outcome::RowWrite;
+use player::Step;
 
 use crate::{Store, StoreError};
-use player::Step;
 
 /// A limit for history, in bytes, that no test reaches.
 const PLENTY: u64 = 1 << 30;

@@ -1,23 +1,23 @@
 //! A player generates random commands, applies them with the kernel, and returns the rows that each command writes.
 
 use ed25519_dalek::{Signer as _, SigningKey};
-use kernel::command::{
+use kernel::base::envelope::{ATTESTATION_TYPE, pae};
+use kernel::base::id::{ClusterId, Digest, Genesis, LogIndex, NodeId, ProtocolVersion, RoundId, Seat, Signature, Term};
+use kernel::base::units::Points;
+use kernel::machine::command::{
     Amount, Answer, AuthMethod, BanColumns, Chunk, Claim, Command, Compensation, CreateCluster, Entry, Ip, Join, Leave,
     Operate, Operation, Ready, RewardColumns, SettingChange, Settle, SlotDecision, Stage, StartTerm, Super, Transfer,
 };
-use kernel::decide::{Description, Slot, Tariff};
-use kernel::envelope::{ATTESTATION_TYPE, pae};
-use kernel::id::{ClusterId, Digest, Genesis, LogIndex, NodeId, ProtocolVersion, RoundId, Seat, Signature, Term};
-use kernel::outcome::RowWrite;
+use kernel::machine::outcome::RowWrite;
+use kernel::machine::settings::Settings;
+use kernel::machine::state::State;
+use kernel::policies::decide::{Description, Slot, Tariff};
 use kernel::records::certificate::Attestation;
 use kernel::records::order::{Order, SubmittedRecord};
 use kernel::records::record::Forward;
 use kernel::records::seal::Seal;
 use kernel::records::validators::{Evidence, PolicyReadiness, SignedAttestation, Validator, ValidatorConnected};
 use kernel::round::{Bits, GuardResult, OpenRound, PartialReport, Report, SeatReport, SignedPartialReport};
-use kernel::settings::Settings;
-use kernel::state::State;
-use kernel::units::Points;
 
 use super::draw::Draw;
 
@@ -385,7 +385,7 @@ impl Player {
             refused: 0,
             secret: [7; 16],
             spread_ms: 1_000,
-            level: kernel::features::FeatureLevel::default(),
+            level: kernel::machine::features::FeatureLevel::default(),
             holdings_digest: None,
         };
         let payload = minicbor::to_vec(&partial).unwrap();

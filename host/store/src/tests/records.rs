@@ -6,7 +6,7 @@ mod model;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use kernel::id::{ClusterId, Digest, Genesis, IdPrefix, LogIndex};
+use kernel::base::id::{ClusterId, Digest, Genesis, IdPrefix, LogIndex};
 use kernel::records::certificate::{Attestation, Certificate, Verdict};
 use kernel::records::order::{BatchContents, SubmittedRecord};
 use kernel::records::sealed_batch::SealedBatch;

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use kernel::id::LogIndex;
-use kernel::state::State;
+use kernel::base::id::LogIndex;
+use kernel::machine::state::State;
 
 use super::player::Player;
 use super::{PLENTY, commit};

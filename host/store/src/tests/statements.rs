@@ -1,10 +1,10 @@
 //! Accounts stay complete when their rounds are deleted, and when their members are removed.
 
-use kernel::command::{Command, Leave, Operation, RaiseLevel};
-use kernel::features::FeatureLevel;
-use kernel::id::{NodeId, RoundId};
-use kernel::ledger::Account;
-use kernel::outcome::{LineKind, RowWrite};
+use kernel::base::id::{NodeId, RoundId};
+use kernel::machine::command::{Command, Leave, Operation, RaiseLevel};
+use kernel::machine::features::FeatureLevel;
+use kernel::machine::outcome::{LineKind, RowWrite};
+use kernel::points::ledger::Account;
 
 use super::player::{Player, Step};
 use super::reads::{BEFORE_ALL_LINES, read_all_pages};
@@ -131,7 +131,7 @@ fn a_removed_member_keeps_its_rewards() {
     let lift = player.operation(Operation::LiftNodes(vec![node]));
     steps.push(player.apply(lift));
     steps.push(player.settle());
-    let claim = player.claim_of(node, kernel::command::Amount::All, node);
+    let claim = player.claim_of(node, kernel::machine::command::Amount::All, node);
     steps.push(player.apply(claim));
     player.now_ms += DAY_MS;
     steps.extend((0..10).map(|_| player.settle()));

@@ -5,8 +5,8 @@
 
 use std::collections::BTreeSet;
 
-use kernel::decide::Slot;
-use kernel::id::{Digest, LogIndex, RoundId};
+use kernel::base::id::{Digest, LogIndex, RoundId};
+use kernel::policies::decide::Slot;
 
 use super::{check_plain, sanitize};
 use crate::message::{

@@ -1,11 +1,10 @@
 //! Messages round-trip, received values are within their limits or malformed, and the encoding does not change.
 
+use kernel::base::id::{Digest, LogIndex};
+use kernel::policies::decide::Slot;
 use proptest::option;
 use proptest::prelude::*;
 use prost::Message as _;
-
-use kernel::decide::Slot;
-use kernel::id::{Digest, LogIndex};
 
 use super::*;
 use crate::message::{

@@ -1,8 +1,8 @@
 //! Converts the protobuf messages between replicas to plain types and back. A message that exceeds a limit or lacks a
 //! required part is [`Malformed`].
 
-use kernel::id::NodeId;
-use kernel::limits::REASON_BYTES;
+use kernel::base::id::NodeId;
+use kernel::base::limits::REASON_BYTES;
 use kernel::members::is_printable;
 
 use super::{

@@ -9,7 +9,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 use http::Method;
-use kernel::envelope::RECORD_TYPE;
+use kernel::base::envelope::RECORD_TYPE;
+use kernel::base::random::Random;
 use node::cluster_time::system_time_ms;
 use node::config::PeerAddress;
 use node::keys::NodeKey;
@@ -21,7 +22,6 @@ use tokio::task::JoinSet;
 use super::{Run, print_progress};
 use crate::record_nodes::RecordNode;
 use crate::supers::{TIMEOUT, get, read, until};
-use kernel::random::Random;
 
 const VALIDATORS: usize = 4;
 const FOLLOWERS: usize = 3;

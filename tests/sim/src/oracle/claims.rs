@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use kernel::command::Claim;
-use kernel::id::NodeId;
-use kernel::outcome::{Rejection, Reply};
-use kernel::units::Points;
+use kernel::base::id::NodeId;
+use kernel::base::units::Points;
+use kernel::machine::command::Claim;
+use kernel::machine::outcome::{Rejection, Reply};
 
 use super::Oracle;
 

@@ -12,11 +12,10 @@ mod rounds;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use kernel::id::{NodeId, RoundId, Term};
-use kernel::round::OpenRound;
-use kernel::state::State;
-
 pub(crate) use claims::Ledger;
+use kernel::base::id::{NodeId, RoundId, Term};
+use kernel::machine::state::State;
+use kernel::round::OpenRound;
 
 use crate::Micros;
 use crate::raft::{Id, Payload};

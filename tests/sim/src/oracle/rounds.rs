@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use kernel::command::{Command, Settle};
-use kernel::id::{LogIndex, MemberNumber, NodeId};
-use kernel::outcome::{ClusterEvent, RoundRecord};
+use kernel::base::id::{LogIndex, MemberNumber, NodeId};
+use kernel::base::standing::Standing;
+use kernel::machine::command::{Command, Settle};
+use kernel::machine::outcome::{ClusterEvent, RoundRecord};
 use kernel::round::{OpenRound, PartialReport, Presence, guard};
-use kernel::standing::Standing;
 
 use crate::policies::POINTS;
 use crate::raft::Payload;

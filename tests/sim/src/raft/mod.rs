@@ -10,9 +10,8 @@ mod replica;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use kernel::command::Command;
-use kernel::state::State;
-
+use kernel::machine::command::Command;
+use kernel::machine::state::State;
 pub use log::Log;
 pub use replica::{Raft, Role};
 

@@ -3,10 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use kernel::base::random::Random;
+
 use super::{Config, Entry, Id, Log, Message, Payload, Snapshot};
 use crate::Micros;
 use crate::random::Draw as _;
-use kernel::random::Random;
 
 /// Time between heartbeats, µs.
 pub const HEARTBEAT_US: Micros = 100_000;

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use kernel::command::Command;
-use kernel::id::NodeId;
-use kernel::state::State;
+use kernel::base::id::NodeId;
+use kernel::machine::command::Command;
+use kernel::machine::state::State;
 use raft::Group;
 
 use super::notifications::CommandPurpose;
@@ -44,7 +44,7 @@ impl World {
             // A deliberate bug: answers from the local state before the command is committed.
             let process = self.supers[usize::from(id)].process_ref().expect("it runs");
             let mut state: State = process.state.clone();
-            let answer = Box::new(Ok(state.apply(kernel::id::LogIndex(process.applied + 1), &command).reply));
+            let answer = Box::new(Ok(state.apply(kernel::base::id::LogIndex(process.applied + 1), &command).reply));
             let _ = notify_tx.send(Notification::Answered { id, run_number, purpose, answer });
         }
         tokio::spawn(async move {

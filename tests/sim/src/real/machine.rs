@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
-use kernel::command::{Command, CreateCluster, Super as Holder};
-use kernel::id::{ClusterId, LogIndex, NodeId};
-use kernel::outcome::RowWrite;
-use kernel::state::State;
+use kernel::base::id::{ClusterId, LogIndex, NodeId};
+use kernel::machine::command::{Command, CreateCluster, Super as Holder};
+use kernel::machine::outcome::RowWrite;
+use kernel::machine::state::State;
 use raft::{BlockingMode, Group, GroupOptions, LogRetention, Roster, Timing, WallClock, Watcher};
 use store::lossy::{Failure, LossyDisk, Power};
 use store::{
@@ -95,7 +95,7 @@ impl Watcher for AppliedWatcher {
         });
     }
 
-    fn on_events(&self, _: Vec<kernel::outcome::ClusterEvent>) {}
+    fn on_events(&self, _: Vec<kernel::machine::outcome::ClusterEvent>) {}
 }
 
 /// The network address of a super.
@@ -177,7 +177,7 @@ impl RealRaft {
         let log_end = LogFile::open(&Disk::lossy(&machine.log)).ok().and_then(|(_, head)| head.last);
         let stored = applied.max(index(log_end));
         let founder = Holder { node: machine.key, name: String::new(), address: address(id) };
-        let settings = kernel::settings::Settings::default();
+        let settings = kernel::machine::settings::Settings::default();
         let parts = GroupOptions {
             key: machine.key,
             address: address(id),
@@ -263,7 +263,7 @@ fn settle_again(disk: &Disk) {
     let mut state = store.load().expect("its own state");
     let Ok(Some(settle)) = store.settlement(state.meta.settled) else { return };
     let at = state.meta.applied;
-    state.meta.settled = kernel::id::RoundId(settle.round.0 - 1);
+    state.meta.settled = kernel::base::id::RoundId(settle.round.0 - 1);
     let outcome = state.apply(at, &Command::Settle(Box::new(settle)));
     if outcome.reply.is_ok() {
         let writes: Vec<RowWrite> = outcome

@@ -16,20 +16,19 @@ mod network;
 mod notifications;
 mod replica;
 
-use tokio::sync::mpsc;
-use tokio::time::{Instant, sleep_until};
-
 pub(crate) use group::MembershipChange;
+use kernel::base::random::mix;
 use machine::Machine;
 pub(crate) use network::RealNetwork;
 pub(crate) use notifications::CommandPurpose;
 use notifications::Notification;
 pub(crate) use replica::Replica;
+use tokio::sync::mpsc;
+use tokio::time::{Instant, sleep_until};
 
 use crate::raft::Id;
 use crate::world::World;
 use crate::{Micros, Options, RunResult};
-use kernel::random::mix;
 
 /// The additional state of a simulation with the real Raft.
 #[derive(Debug)]
@@ -45,7 +44,7 @@ pub(crate) struct RealRaft {
     /// Whether a membership change is in progress.
     changing: bool,
     /// The last round whose settlement was acknowledged.
-    acknowledged: kernel::id::RoundId,
+    acknowledged: kernel::base::id::RoundId,
 }
 
 impl RealRaft {
@@ -60,7 +59,7 @@ impl RealRaft {
             machines: Vec::new(),
             wanted: None,
             changing: false,
-            acknowledged: kernel::id::RoundId(0),
+            acknowledged: kernel::base::id::RoundId(0),
         }
     }
 

@@ -3,16 +3,16 @@
 //! connections break. When a machine is down, its peers get no answer.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
-use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
+use std::{fmt, io};
 
 use hyper::body::Incoming;
 use hyper::server::conn::http2;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
-use kernel::id::NodeId;
+use kernel::base::id::NodeId;
+use kernel::base::random::{Random, mix};
 use raft::{Caller, Connecting, Connector, Io, Lane, RaftServer};
 use store::Replica;
 use tokio::sync::Notify;
@@ -24,7 +24,6 @@ use crate::net::NetworkQuality;
 use crate::raft::Id;
 use crate::random::Draw as _;
 use crate::{MS, Micros};
-use kernel::random::{Random, mix};
 
 /// Delay of the first retransmission. It doubles with each further one.
 const RETRANSMISSION_US: Micros = 200 * MS;

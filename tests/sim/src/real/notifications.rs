@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use kernel::command::Command;
-use kernel::id::RoundId;
-use kernel::outcome::{Rejection, Reply};
+use kernel::base::id::RoundId;
+use kernel::machine::command::Command;
+use kernel::machine::outcome::{Rejection, Reply};
 use raft::{Group, GroupError, Leadership};
 
 use crate::raft::{Id, Payload};

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use kernel::command::Command;
-use kernel::id::{LogIndex, NodeId};
-use kernel::state::State;
+use kernel::base::id::{LogIndex, NodeId};
+use kernel::machine::command::Command;
+use kernel::machine::state::State;
 use raft::Group;
 use store::Store;
 

@@ -1,11 +1,12 @@
 //! Applies committed entries on a super.
 
-use kernel::command::{Command, StartTerm, UpdateSupers};
-use kernel::id::{LogIndex, RoundId, Term};
-use kernel::outcome::{Rejection, Reply};
-use kernel::round::leader::LeaderRounds;
-use kernel::standing::Standing;
 use std::sync::Arc;
+
+use kernel::base::id::{LogIndex, RoundId, Term};
+use kernel::base::standing::Standing;
+use kernel::machine::command::{Command, StartTerm, UpdateSupers};
+use kernel::machine::outcome::{Rejection, Reply};
+use kernel::round::leader::LeaderRounds;
 
 use super::{KEPT_ENTRIES, SNAPSHOT_ENTRIES};
 use crate::PlantedBug;
@@ -75,7 +76,7 @@ impl World {
     }
 
     /// Replaces a super's state by that of a snapshot.
-    pub(crate) fn replace_state(&mut self, id: Id, state: kernel::state::State) {
+    pub(crate) fn replace_state(&mut self, id: Id, state: kernel::machine::state::State) {
         self.count("snapshots installed");
         self.log_event(|_| format!("super {id} installs a snapshot"));
         let process = self.supers[usize::from(id)].process_mut().expect("it runs");
@@ -156,7 +157,7 @@ impl World {
     /// Closes the streams of members that are banned or excluded in the applied state.
     fn close_streams(&mut self, id: Id) {
         let process = self.supers[usize::from(id)].process_mut().expect("it runs");
-        let is_out = |node: &kernel::id::NodeId| {
+        let is_out = |node: &kernel::base::id::NodeId| {
             let member = process.state.members.get(node);
             member.is_some_and(|member| member.hot.standing == Standing::Banned || member.hot.queue_state.is_out())
         };
@@ -243,7 +244,7 @@ impl World {
 }
 
 /// The deliberate bug [`PlantedBug::SettledTwice`]: applies the settlement again.
-fn settle_again(state: &mut kernel::state::State, index: u64, command: &Command) {
+fn settle_again(state: &mut kernel::machine::state::State, index: u64, command: &Command) {
     if let Command::Settle(settle) = command
         && settle.round.0 % 50 == 7
     {

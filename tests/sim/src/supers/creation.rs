@@ -1,12 +1,15 @@
 //! Creates a simulated cluster. Each super starts with the state after the commands that create the cluster, add the
 //! supers and activate the policies.
 
-use ed25519_dalek::SigningKey;
-use kernel::command::{AuthMethod, Chunk, Command, CreateCluster, Operate, Operation, Ready, Stage, UpdateSupers};
-use kernel::decide::{Policy as _, Slot};
-use kernel::id::{ClusterId, Digest, Genesis, LogIndex, NodeId, Seat};
-use kernel::state::State;
 use std::sync::Arc;
+
+use ed25519_dalek::SigningKey;
+use kernel::base::id::{ClusterId, Digest, Genesis, LogIndex, NodeId, Seat};
+use kernel::machine::command::{
+    AuthMethod, Chunk, Command, CreateCluster, Operate, Operation, Ready, Stage, UpdateSupers,
+};
+use kernel::machine::state::State;
+use kernel::policies::decide::{Policy as _, Slot};
 
 use super::{Disk, DiskContents, ProcessState, START_MS, Super};
 use crate::MS;

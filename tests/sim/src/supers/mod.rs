@@ -17,14 +17,14 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use ed25519_dalek::SigningKey;
-use kernel::command::Super as Holder;
-use kernel::id::{NodeId, RoundId, Term};
-use kernel::limits::VOID_LAG_DIVISOR;
+use kernel::base::id::{NodeId, RoundId, Term};
+use kernel::base::limits::VOID_LAG_DIVISOR;
+use kernel::machine::command::Super as Holder;
+use kernel::machine::state::State;
 use kernel::round::leader::{Clock, LeaderRounds};
 use kernel::round::opening::{Availability, Queues};
 use kernel::round::walk::{Carry, Walk};
 use kernel::round::{OpenRound, SeatRow, SignedPartialReport};
-use kernel::state::State;
 
 use crate::net::PeerMessage;
 use crate::raft::{Config, Id, Log, Message, Payload};

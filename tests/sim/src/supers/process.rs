@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use kernel::id::{RoundId, Term};
+use kernel::base::id::{RoundId, Term};
 use kernel::round::leader::Clock;
 use kernel::round::opening::{Availability, Queues};
 use kernel::round::walk::Carry;

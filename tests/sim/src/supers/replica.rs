@@ -2,11 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use kernel::id::NodeId;
+use kernel::base::id::NodeId;
 
-use crate::Micros;
 use crate::raft::{Id, Raft, Role};
-use crate::real;
+use crate::{Micros, real};
 
 /// A replica of either kind.
 #[derive(Debug)]

@@ -1,11 +1,11 @@
 //! Rounds on a super: its walks, and its additional work as the leader.
 
 use ed25519_dalek::Signer as _;
-use kernel::columns::DecisionInputs;
-use kernel::command::Command;
-use kernel::decide::{Policy, Slot};
-use kernel::envelope::{PARTIAL_TYPE, pae};
-use kernel::id::Signature;
+use kernel::base::envelope::{PARTIAL_TYPE, pae};
+use kernel::base::id::Signature;
+use kernel::machine::command::Command;
+use kernel::policies::columns::DecisionInputs;
+use kernel::policies::decide::{Policy, Slot};
 use kernel::round::leader::{LeaderStep, MergeInput};
 use kernel::round::walk::{Timing, Walk, WalkStart, expected_members, holdings_digest_after};
 use kernel::round::{OpenRound, PartialReport, Presence, Report, SignedPartialReport, fact};
@@ -54,7 +54,7 @@ impl World {
         id: Id,
         leader: Id,
         open: OpenRound,
-        queue: std::sync::Arc<[kernel::id::NodeId]>,
+        queue: std::sync::Arc<[kernel::base::id::NodeId]>,
         waited_us: Micros,
     ) {
         let now_us = self.now_us;
@@ -83,7 +83,7 @@ impl World {
         id: Id,
         leader: Id,
         open: OpenRound,
-        queue: std::sync::Arc<[kernel::id::NodeId]>,
+        queue: std::sync::Arc<[kernel::base::id::NodeId]>,
         start: (Micros, [u8; 16]),
     ) {
         self.update_availability(id);
@@ -285,7 +285,7 @@ fn find_finished_walk(walks: &std::collections::VecDeque<ActiveWalk>) -> Option<
 }
 
 /// Applies the leader's deliberate bugs to a report.
-fn apply_bug(bug: PlantedBug, mut report: Report, state: &kernel::state::State) -> Report {
+fn apply_bug(bug: PlantedBug, mut report: Report, state: &kernel::machine::state::State) -> Report {
     match bug {
         PlantedBug::StrikesInSuspectRounds => report.guard_result.causes = 0,
         PlantedBug::AbsentAsUnknown => {

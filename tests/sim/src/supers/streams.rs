@@ -1,9 +1,9 @@
 //! Handles messages from followers to a super, and forwards their joins and claims to the leader.
 
-use kernel::command::{Claim, Command, Join};
-use kernel::id::{NodeId, ProtocolVersion};
+use kernel::base::id::{NodeId, ProtocolVersion};
+use kernel::machine::command::{Claim, Command, Join};
+use kernel::machine::outcome::{Rejection, Reply};
 use kernel::members::{Hello, HelloRejection};
-use kernel::outcome::{Rejection, Reply};
 use kernel::round::walk::Pong;
 
 use super::{PendingRequest, ProcessState};

@@ -1,8 +1,8 @@
 //! `pingward policy stage --dry-run`: a backtest of one policy, with the answer of a shadow.
 
-use kernel::backtest::{Score, Trial};
-use kernel::decide::Slot;
-use kernel::simulation::Rules;
+use kernel::policies::decide::Slot;
+use kernel::replay::backtest::{Score, Trial};
+use kernel::replay::simulation::Rules;
 use node::view::ShadowView;
 use serde_json::{Value, json};
 

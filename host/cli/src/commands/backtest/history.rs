@@ -1,10 +1,10 @@
 //! Reads the history of a running super, one page at a time.
 
-use kernel::backtest::Step;
-use kernel::command::Command;
-use kernel::id::LogIndex;
-use kernel::settings::Settings;
-use kernel::state::State;
+use kernel::base::id::LogIndex;
+use kernel::machine::command::Command;
+use kernel::machine::settings::Settings;
+use kernel::machine::state::State;
+use kernel::replay::backtest::Step;
 use store::{Excerpt, ExcerptPage, RoundFilter, StoreError};
 
 use crate::client::ApiClient;

@@ -8,8 +8,8 @@ use std::sync::{Mutex, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use kernel::backtest::{Step, Trial};
-use kernel::decide::{Fault, Policy, Slot};
+use kernel::policies::decide::{Fault, Policy, Slot};
+use kernel::replay::backtest::{Step, Trial};
 
 use super::candidates::Library;
 use crate::failure::Failure;

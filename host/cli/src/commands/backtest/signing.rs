@@ -3,10 +3,10 @@
 use std::cmp::Reverse;
 use std::num::NonZeroUsize;
 
-use kernel::backtest::signing::{PastBatch, SigningScore, VerdictCounts};
-use kernel::id::NodeId;
+use kernel::base::id::NodeId;
+use kernel::machine::state::State;
 use kernel::records::certificate::Verdict;
-use kernel::state::State;
+use kernel::replay::backtest::signing::{PastBatch, SigningScore, VerdictCounts};
 use serde_json::{Value, json};
 
 use super::candidates::Candidate;

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use futures_util::future::join_all;
-use kernel::id::{NodeId, ProtocolVersion};
+use kernel::base::id::{NodeId, ProtocolVersion};
 use node::config::{Config, PeerAddress, Role};
 use node::dial::{free_port, host_port};
 use node::joining::client::{Description, SetupClient, SetupError, answer_calls_back};
@@ -187,7 +187,7 @@ fn judge_clock(ahead_ms: i64) -> Finding {
 
 #[cfg(test)]
 mod tests {
-    use kernel::id::ClusterId;
+    use kernel::base::id::ClusterId;
 
     use super::*;
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use clap::Args;
 use clap::builder::PossibleValuesParser;
-use kernel::id::NodeId;
+use kernel::base::id::NodeId;
 use node::cluster_time::system_time_ms;
 use node::config::NotifyConfig;
 use node::notify::condition::Condition;

@@ -1,9 +1,9 @@
 //! Checks the output of `statement get` offline.
 
-use kernel::id::{LogIndex, RoundId};
-use kernel::standing::Standing;
-use kernel::statement::{Holding, HoldingProof, SignedStatement, Statement};
-use kernel::units::Points;
+use kernel::base::id::{LogIndex, RoundId};
+use kernel::base::standing::Standing;
+use kernel::base::units::Points;
+use kernel::points::statement::{Holding, HoldingProof, SignedStatement, Statement};
 use node::records::directory::Directory;
 use node::view::{HoldingView, to_json};
 use serde_json::Value;
@@ -79,11 +79,11 @@ fn parse(view: &HoldingView) -> Result<(HoldingProof, SignedStatement), String> 
 
 #[cfg(test)]
 mod tests {
-    use kernel::envelope::STATEMENT_TYPE;
-    use kernel::id::{ClusterId, Genesis};
-    use kernel::ledger::Wallet;
-    use kernel::state::State;
-    use kernel::statement::StatementTree;
+    use kernel::base::envelope::STATEMENT_TYPE;
+    use kernel::base::id::{ClusterId, Genesis};
+    use kernel::machine::state::State;
+    use kernel::points::ledger::Wallet;
+    use kernel::points::statement::StatementTree;
     use node::keys::NodeKey;
 
     use super::*;

@@ -3,14 +3,14 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use kernel::id::NodeId;
-use kernel::standing::Standing;
-use kernel::state::State;
+use kernel::base::id::NodeId;
+use kernel::base::standing::Standing;
+use kernel::machine::state::State;
+use node::config::Role;
 
 use super::Cluster;
 use crate::failure::Failure;
 use crate::text::pluralize;
-use node::config::Role;
 
 impl Cluster {
     /// Makes a follower disconnect and stay offline, or return.

@@ -1,14 +1,14 @@
 //! Describes the demo's cluster as text: the first line, the lines above the table, and the table's rows.
 
-use kernel::decide::Slot;
-use kernel::id::{Digest, NodeId};
-use kernel::standing::Standing;
-use kernel::state::State;
+use kernel::base::id::{Digest, NodeId};
+use kernel::base::standing::Standing;
+use kernel::machine::state::State;
+use kernel::policies::decide::Slot;
+use node::context::SuperPart;
 
 use super::{Cluster, DemoNode, FOUNDER};
 use crate::demo::screen::Row;
 use crate::text::pluralize;
-use node::context::SuperPart;
 
 impl Cluster {
     /// Describes the cluster in one line.

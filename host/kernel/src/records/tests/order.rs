@@ -39,7 +39,7 @@ fn refused_records_cost_nothing_and_are_not_stored() {
     let mut world = world(4, Settings::default());
     let now_ms = world.now_ms;
     let author = key(100);
-    let long = "x".repeat(crate::limits::RECORD_BODY + 1);
+    let long = "x".repeat(crate::base::limits::RECORD_BODY + 1);
     let refused = |reject| OrderResult::Refused(Box::new(reject));
     let latest_ms = now_ms + 24 * 3_600_000;
     let results = order(

@@ -1,9 +1,10 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::decide::presence;
+use crate::policies::decide::presence;
 use crate::round::fixture::{OPEN, node, partial_from, state};
-use crate::round::{Indexed, PartialReport, merge::merge};
+use crate::round::merge::merge;
+use crate::round::{Indexed, PartialReport};
 
 /// The guard's result for a round with these reports and lags, one per seat.
 fn evaluate_round(state: &State, letters: &[String], lags_ms: &[u64]) -> GuardResult {

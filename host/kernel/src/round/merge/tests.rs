@@ -3,8 +3,8 @@ use alloc::collections::BTreeSet;
 use proptest::prelude::*;
 
 use super::*;
-use crate::id::Signature;
-use crate::limits::SEATS;
+use crate::base::id::Signature;
+use crate::base::limits::SEATS;
 use crate::round::fixture::{OPEN, node, partial, partial_from, presence_letters, requeue, row, sign, state};
 
 fn merged(state: &State, letters: &[&str]) -> Report {
@@ -277,12 +277,12 @@ fn a_partial_report_is_accepted_only_from_its_signer_and_for_its_cluster() {
     // Signed by seat 1 for seat 0.
     let other = partial_from(0, "sm").payload();
     let key = crate::round::fixture::key(1);
-    let bytes = crate::envelope::pae(PARTIAL_TYPE, &other);
+    let bytes = crate::base::envelope::pae(PARTIAL_TYPE, &other);
     let signature = Signature(ed25519_dalek::Signer::sign(&key, &bytes).to_bytes());
     let signed = SignedPartialReport { payload: other, signature, ..wrong_seat };
     let error = PartialError::WrongSeat { expected: Seat(1), found: Seat(0) };
     assert_eq!(check(&signed, &state), Err(error));
-    let bytes = crate::envelope::pae(PARTIAL_TYPE, b"no cbor");
+    let bytes = crate::base::envelope::pae(PARTIAL_TYPE, b"no cbor");
     let signature = Signature(ed25519_dalek::Signer::sign(&key, &bytes).to_bytes());
     let signed = SignedPartialReport { payload: b"no cbor".to_vec(), signature, ..signed };
     assert_eq!(check(&signed, &state), Err(PartialError::Encoding));

@@ -14,7 +14,7 @@ use alloc::vec::Vec;
 
 use super::draw::Draw;
 use super::{ObservedMember, PingOut, PingState, ScheduledPing, Walk};
-use crate::id::NodeId;
+use crate::base::id::NodeId;
 
 /// When a member is silent, control pings raise the number of other members that are pinged at that time to this value.
 const CONTROL_PINGS: usize = 8;

@@ -1,8 +1,8 @@
 //! Handles messages from members during a walk: answers, facts and floods.
 
 use super::{MessageResult, PingState, Pong, Walk};
-use crate::id::{NodeId, RoundId, Term};
-use crate::limits::{PONG_ADDRESS_CHARS, UNSOLICITED_MESSAGES};
+use crate::base::id::{NodeId, RoundId, Term};
+use crate::base::limits::{PONG_ADDRESS_CHARS, UNSOLICITED_MESSAGES};
 use crate::members::is_printable;
 use crate::round::fact;
 

@@ -4,8 +4,8 @@ use alloc::vec::Vec;
 
 use super::control::Silence;
 use super::{Carry, PingState, ScheduledPing, Walk};
-use crate::features::FeatureLevel;
-use crate::id::NodeId;
+use crate::base::id::NodeId;
+use crate::machine::features::FeatureLevel;
 use crate::round::{Bits, Indexed, PartialReport, fact, rtt_code};
 
 impl Walk {

@@ -1,7 +1,7 @@
 //! Ends a running walk sooner when the interval becomes shorter.
 
 use super::{PingState, Timing, Walk};
-use crate::state::State;
+use crate::machine::state::State;
 
 /// Maximum time for an answer in a shortened walk, µs, unless the new timeout is longer.
 pub const SHORTENED_TIMEOUT_US: u64 = 2_000_000;

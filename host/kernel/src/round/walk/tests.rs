@@ -2,7 +2,7 @@ use proptest::prelude::*;
 
 use super::report::combine_pings;
 use super::*;
-use crate::limits::UNSOLICITED_MESSAGES;
+use crate::base::limits::UNSOLICITED_MESSAGES;
 use crate::round::{Indexed, PartialReport, draw};
 
 const INTERVAL_US: u64 = 1_000_000;

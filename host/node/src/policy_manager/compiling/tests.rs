@@ -2,9 +2,9 @@
 
 use std::path::Path;
 
-use kernel::command::{CreateCluster, Super};
-use kernel::id::{ClusterId, Genesis};
-use kernel::settings::Settings;
+use kernel::base::id::{ClusterId, Genesis};
+use kernel::machine::command::{CreateCluster, Super};
+use kernel::machine::settings::Settings;
 use policy::Engine;
 use tokio::time::timeout;
 

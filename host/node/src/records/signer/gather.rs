@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
-use kernel::envelope::ATTESTATION_TYPE;
-use kernel::id::{Digest, NodeId, Signature};
+use kernel::base::envelope::ATTESTATION_TYPE;
+use kernel::base::id::{Digest, NodeId, Signature};
 use kernel::records::certificate::Attestation;
 use kernel::records::order::Batch;
 use kernel::records::seal::Seal;

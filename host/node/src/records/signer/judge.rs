@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use kernel::decide::Policy as _;
-use kernel::id::Digest;
+use kernel::base::id::Digest;
+use kernel::policies::decide::Policy as _;
 use kernel::records::certificate::leaves;
 use kernel::records::order::{Batch, BatchContents};
 use kernel::records::review::{Review, judge, verdicts};

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use kernel::id::Digest;
+use kernel::base::id::Digest;
 use kernel::records::order::{Batch, BatchContents};
 use kernel::records::sealed_batch::SealedBatch;
 use kernel::records::validators::least_quorum;

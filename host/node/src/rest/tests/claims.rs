@@ -1,8 +1,8 @@
 use axum::http::StatusCode;
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
-use kernel::envelope::{CLAIM_TYPE, PARTIAL_TYPE};
-use kernel::limits::SIGNED_EXPIRY_MS;
+use kernel::base::envelope::{CLAIM_TYPE, PARTIAL_TYPE};
+use kernel::base::limits::SIGNED_EXPIRY_MS;
 use serde_json::{Value, json};
 
 use super::rig::{Answer, Rig, key};

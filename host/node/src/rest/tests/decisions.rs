@@ -1,6 +1,6 @@
 use axum::body::Body;
 use axum::http::{Request, StatusCode};
-use kernel::standing::Standing;
+use kernel::base::standing::Standing;
 use serde_json::{Value, json};
 
 use super::rig::{Rig, TOKEN, key};

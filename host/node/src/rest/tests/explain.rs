@@ -1,5 +1,5 @@
-use kernel::command::{Command, Leave, Operation};
-use kernel::id::RoundId;
+use kernel::base::id::RoundId;
+use kernel::machine::command::{Command, Leave, Operation};
 use serde_json::{Value, json};
 
 use super::rig::{Rig, RigOptions, key};
@@ -64,7 +64,7 @@ async fn each_member_gets_its_own_part_of_a_round_even_if_others_were_removed() 
     let (removed, down) = (by_key[0], [by_key[0], by_key[2], by_key[5]]);
     rig.propose(Command::Leave(Leave { node: key(removed).id(), now_ms: 0 })).await;
     assert_eq!(rig.settle(&down).await, RoundId(2));
-    for _ in 0..=kernel::limits::STORED_QUEUES {
+    for _ in 0..=kernel::base::limits::STORED_QUEUES {
         rig.settle(&[]).await;
     }
     rig.decide(Operation::RemoveMember(key(removed).id())).await;

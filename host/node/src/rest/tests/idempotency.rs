@@ -3,9 +3,9 @@
 use axum::Router;
 use axum::body::Body;
 use axum::http::{Request, StatusCode};
-use kernel::command::{Command, RaiseLevel};
-use kernel::features::FeatureLevel;
-use kernel::standing::Standing;
+use kernel::base::standing::Standing;
+use kernel::machine::command::{Command, RaiseLevel};
+use kernel::machine::features::FeatureLevel;
 use serde_json::{Value, json};
 
 use super::cluster::{MEMBERS, promote};

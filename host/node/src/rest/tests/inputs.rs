@@ -1,7 +1,7 @@
 //! The input of a policy in a past round is rebuilt exactly, or not at all.
 
 use axum::http::StatusCode;
-use kernel::id::RoundId;
+use kernel::base::id::RoundId;
 use serde_json::{Value, json};
 
 use super::rig::{Rig, key};

@@ -1,6 +1,6 @@
 //! The pages and ends of lists, and the filters and orders of the list of nodes.
 
-use kernel::command::Operation;
+use kernel::machine::command::Operation;
 use kernel::records::validators::Validator;
 use serde_json::{Value, json};
 

@@ -3,17 +3,18 @@ use std::path::Path;
 
 use axum::body::Body;
 use axum::http::Request;
-use kernel::command::Amount;
-use kernel::decide::Slot;
-use kernel::id::{Digest, RoundId, Term};
-use kernel::outcome::{Claimed, ClusterEvent, MemberStatus};
-use kernel::owner::OwnerChange;
-use kernel::owner::maintenance::Window;
+use kernel::base::id::{Digest, RoundId, Term};
+use kernel::base::standing::Standing;
+use kernel::base::units::Points;
+use kernel::machine::command::Amount;
+use kernel::machine::outcome::{Claimed, ClusterEvent, MemberStatus};
+use kernel::members::owner::OwnerChange;
+use kernel::members::owner::maintenance::Window;
+use kernel::policies::decide::Slot;
+use kernel::replay::shadow::RoundDifference;
 use kernel::round::Presence;
-use kernel::shadow::RoundDifference;
-use kernel::standing::Standing;
-use kernel::units::Points;
 use serde_json::{Value, json};
+use test_support::openapi::{check_value, described_content, schema};
 
 use super::rig::{Rig, key};
 use crate::events::EventKind;
@@ -22,7 +23,6 @@ use crate::rest::claims::ClaimPayload;
 use crate::rest::openapi::openapi_text;
 use crate::rest::transfers::TransferPayload;
 use crate::roles::follower::policies::{PolicyChange, PolicyChangeKind};
-use test_support::openapi::{check_value, described_content, schema};
 
 fn api_description() -> Value {
     serde_json::from_str(&openapi_text(&crate::rest::openapi())).unwrap()

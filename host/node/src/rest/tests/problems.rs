@@ -6,7 +6,7 @@ use axum::body::{Body, Bytes};
 use axum::http::{Request, StatusCode};
 use axum::response::Response;
 use axum::routing::get;
-use kernel::envelope::CLAIM_TYPE;
+use kernel::base::envelope::CLAIM_TYPE;
 use serde_json::json;
 use tower::ServiceExt as _;
 

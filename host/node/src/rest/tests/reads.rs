@@ -2,13 +2,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use axum::body::Body;
 use axum::http::{Request, StatusCode};
-use kernel::decide::Slot;
-use kernel::id::{Digest, LogIndex, RoundId};
+use kernel::base::id::{Digest, LogIndex, RoundId};
+use kernel::base::standing::Standing;
+use kernel::base::units::Points;
+use kernel::machine::outcome::MemberStatus;
 use kernel::members::HelloRejection;
-use kernel::outcome::MemberStatus;
+use kernel::policies::decide::Slot;
 use kernel::round::Presence;
-use kernel::standing::Standing;
-use kernel::units::Points;
 use serde_json::{Value, json};
 use store::Seek;
 use wire::message::{FollowerStatus, PolicyName, ScheduledPolicy, SlotPolicies};

@@ -8,19 +8,20 @@ use axum::Router;
 use axum::body::Body;
 use axum::http::{HeaderMap, Request, StatusCode};
 use http_body_util::BodyExt as _;
-use kernel::columns::DecisionInputs;
-use kernel::command::{
+use kernel::base::id::{ClusterId, Digest, Genesis, LogIndex, NodeId, ProtocolVersion, RoundId, Seat};
+use kernel::machine::command::{
     AuthMethod, Chunk, Command, CreateCluster, Ip, Join, Operate, Operation, RaiseLevel, Ready, Stage, Super,
 };
-use kernel::decide::{Call, Description, Evaluation, Judgement, Policy, Reward, Slot, Tariff, presence};
-use kernel::features::FeatureLevel;
-use kernel::id::{ClusterId, Digest, Genesis, LogIndex, NodeId, ProtocolVersion, RoundId, Seat};
-use kernel::outcome::{ClusterEvent, Reply};
+use kernel::machine::features::FeatureLevel;
+use kernel::machine::outcome::{ClusterEvent, Reply};
+use kernel::machine::settings::Settings;
+use kernel::policies::columns::DecisionInputs;
+use kernel::policies::decide::{Call, Description, Evaluation, Judgement, Policy, Reward, Slot, Tariff, presence};
 use kernel::round::{Bits, Report, SeatReport};
-use kernel::settings::Settings;
 use prometheus_client::metrics::gauge::Gauge;
 use serde_json::Value;
 use store::Store;
+use test_support::openapi::check_response;
 use tokio::sync::{broadcast, watch};
 use tokio_util::sync::CancellationToken;
 use tower::ServiceExt as _;
@@ -47,7 +48,6 @@ use crate::roles::follower::FollowerView;
 use crate::roles::supernode::PingOrder;
 use crate::shadow::Shadows;
 use crate::tasks::Tasks;
-use test_support::openapi::check_response;
 
 /// The admin token of every rig.
 pub const TOKEN: &str = "00000000000000000000000000000000000000000000000000000000000000aa";

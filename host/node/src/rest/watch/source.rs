@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use kernel::id::{ClusterId, LogIndex};
+use kernel::base::id::{ClusterId, LogIndex};
 use kernel::records::order::Batch;
 use store::Records;
 use tokio::sync::watch;

@@ -3,9 +3,9 @@
 
 use std::time::Duration;
 
-use kernel::limits::{BACKOFF_MS, REFUSED_WAIT_MS};
+use kernel::base::limits::{BACKOFF_MS, REFUSED_WAIT_MS};
+use kernel::base::random::Random;
 use kernel::members::HelloRejection;
-use kernel::random::Random;
 use wire::message::{RefusalMessage, Welcome};
 
 use crate::retry::doubled;
@@ -103,7 +103,7 @@ fn doubled_ms(first_ms: u64, times: u32, max_ms: u64) -> u64 {
 
 #[cfg(test)]
 mod tests {
-    use kernel::id::{ClusterId, RoundId};
+    use kernel::base::id::{ClusterId, RoundId};
 
     use super::*;
 

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use kernel::id::{ClusterId, NodeId};
+use kernel::base::id::{ClusterId, NodeId};
 use kernel::members::HelloRejection;
 use tokio::sync::{Semaphore, SemaphorePermit, watch};
 use tokio::time::sleep_until;

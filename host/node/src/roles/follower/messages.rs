@@ -1,8 +1,8 @@
 //! Texts about a follower, for its log and its status.
 
 use jiff::Timestamp;
+use kernel::base::standing::Standing;
 use kernel::members::HelloRejection;
-use kernel::standing::Standing;
 use wire::message::{FollowerStatus, PolicyName, ScheduledKind};
 use wire::version::OURS;
 
@@ -149,11 +149,11 @@ fn format_time(ms: u64) -> String {
 
 #[cfg(test)]
 mod tests {
-    use kernel::decide::Slot;
-    use kernel::id::{Digest, NodeId, RoundId};
-    use kernel::outcome::MemberStatus;
+    use kernel::base::id::{Digest, NodeId, RoundId};
+    use kernel::base::units::Points;
+    use kernel::machine::outcome::MemberStatus;
+    use kernel::policies::decide::Slot;
     use kernel::round::Presence;
-    use kernel::units::Points;
 
     use super::*;
 

@@ -8,8 +8,8 @@
 
 use std::collections::BTreeMap;
 
-use kernel::decide::Slot;
-use kernel::id::{Digest, LogIndex, RoundId};
+use kernel::base::id::{Digest, LogIndex, RoundId};
+use kernel::policies::decide::Slot;
 use wire::message::{Policies, PolicyName, ScheduledKind, ScheduledPolicy, SlotPolicies};
 
 /// The policies that supers have sent.

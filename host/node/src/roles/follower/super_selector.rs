@@ -7,9 +7,9 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
-use kernel::id::{Digest, NodeId};
+use kernel::base::id::{Digest, NodeId};
+use kernel::base::random::Random;
 use kernel::members::HelloRejection;
-use kernel::random::Random;
 use tokio::time::Instant;
 use wire::message::{RefusalMessage, SuperAddress, Welcome};
 
@@ -296,7 +296,7 @@ fn is_listen_only(to: &PeerAddress) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use kernel::id::{ClusterId, RoundId};
+    use kernel::base::id::{ClusterId, RoundId};
 
     use super::*;
     use crate::keys::NodeKey;

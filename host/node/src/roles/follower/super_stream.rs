@@ -2,15 +2,13 @@
 
 use std::time::Duration;
 
-use kernel::id::RoundId;
+use kernel::base::id::RoundId;
+use kernel::base::standing::Standing;
 use kernel::round::Presence;
-use kernel::standing::Standing;
 use tokio::sync::{SemaphorePermit, mpsc};
 use tokio::time::{Instant, sleep_until, timeout};
-use wire::convert;
 use wire::message::{FollowerStatus, FromFollower, Hello, Ping, Pong, RefusalMessage, Role, ToFollower, Welcome};
-use wire::pb;
-use wire::version;
+use wire::{convert, pb, version};
 
 use super::absence::PauseDetector;
 use super::link::SharedState;

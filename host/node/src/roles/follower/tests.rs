@@ -1,11 +1,11 @@
 //! Tests a real follower against a stub super, which passes the follower's messages to the test.
 
-use kernel::decide::Slot;
-use kernel::id::{Digest, Genesis, LogIndex, RoundId};
-use kernel::outcome::MemberStatus;
+use kernel::base::id::{Digest, Genesis, LogIndex, RoundId};
+use kernel::base::standing::Standing;
+use kernel::base::units::Points;
+use kernel::machine::outcome::MemberStatus;
+use kernel::policies::decide::Slot;
 use kernel::round::Presence;
-use kernel::standing::Standing;
-use kernel::units::Points;
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 use wire::message::{

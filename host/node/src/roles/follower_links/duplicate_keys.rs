@@ -7,7 +7,7 @@
 
 use std::net::IpAddr;
 
-use kernel::id::NodeId;
+use kernel::base::id::NodeId;
 
 use super::{FollowerLink, FollowerLinks};
 

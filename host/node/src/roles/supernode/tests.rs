@@ -1,9 +1,9 @@
 //! Tests a super's main loop alone. The tests send the messages that followers and other supers would send.
 
-use kernel::command::{AuthMethod, Chunk, CreateCluster, Operate, Operation, Ready, Stage, Super};
-use kernel::decide::{Description, Slot};
-use kernel::id::{ClusterId, Digest, Genesis, Seat};
-use kernel::settings::Settings;
+use kernel::base::id::{ClusterId, Digest, Genesis, Seat};
+use kernel::machine::command::{AuthMethod, Chunk, CreateCluster, Operate, Operation, Ready, Stage, Super};
+use kernel::machine::settings::Settings;
+use kernel::policies::decide::{Description, Slot};
 use policy::Engine;
 use prometheus_client::metrics::counter::Counter;
 use tokio::sync::oneshot;
@@ -98,7 +98,7 @@ impl Rig {
             let is_done = || {
                 let (level, index) = self.group.read(|state| (state.meta.level, state.meta.applied));
                 let applied = self.group.applied().borrow().index;
-                level == kernel::features::FeatureLevel::NEWEST && applied == index
+                level == kernel::machine::features::FeatureLevel::NEWEST && applied == index
             };
             while !is_done() {
                 // A message from an unknown stream wakes the loop up, so that it checks the round again.
@@ -168,7 +168,7 @@ async fn only_the_first_goodbye_of_a_stream_reaches_the_log() {
     rig.run(supernode).await;
     let from = rig.attach(1).await;
     let joined = rig.group.applied().borrow().index;
-    for _ in 0..=kernel::limits::UNSOLICITED_MESSAGES + 1 {
+    for _ in 0..=kernel::base::limits::UNSOLICITED_MESSAGES + 1 {
         rig.send(1, FromFollower::Goodbye).await;
     }
     rig.wait_until_closed(from).await;
@@ -180,7 +180,7 @@ async fn only_the_first_goodbye_of_a_stream_reaches_the_log() {
     // The node is back on a new stream and has joined again, so one goodbye counts again.
     let from = rig.attach(2).await;
     let back = rig.group.applied().borrow().index;
-    for _ in 0..=kernel::limits::UNSOLICITED_MESSAGES + 1 {
+    for _ in 0..=kernel::base::limits::UNSOLICITED_MESSAGES + 1 {
         rig.send(2, FromFollower::Goodbye).await;
     }
     rig.wait_until_closed(from).await;
@@ -199,7 +199,7 @@ async fn too_many_unsolicited_messages_close_the_stream() {
     for (stream, message) in (1..).zip(kinds) {
         let from = rig.attach(stream).await;
         let before = rig.group.applied().borrow().index;
-        for _ in 0..=kernel::limits::UNSOLICITED_MESSAGES + 1 {
+        for _ in 0..=kernel::base::limits::UNSOLICITED_MESSAGES + 1 {
             rig.send(stream, message.clone()).await;
         }
         rig.wait_until_closed(from).await;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use kernel::limits::SEATS;
+use kernel::base::limits::SEATS;
 use kernel::round::Presence;
 
 use super::*;

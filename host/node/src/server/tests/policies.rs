@@ -1,6 +1,6 @@
 //! Tests how a follower learns of active, scheduled and cancelled policies.
 
-use kernel::command::{AuthMethod, Operate, Operation, Stage};
+use kernel::machine::command::{AuthMethod, Operate, Operation, Stage};
 use serde_json::Value;
 
 use super::*;

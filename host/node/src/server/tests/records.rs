@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
 
 use http_body_util::BodyExt as _;
-use kernel::command::{AuthMethod, Operate, Operation};
-use kernel::envelope::RECORD_TYPE;
+use kernel::base::envelope::RECORD_TYPE;
+use kernel::machine::command::{AuthMethod, Operate, Operation};
 use kernel::records::certificate::Verdict;
 use kernel::records::order::OrderResult;
 use kernel::records::record::Record;

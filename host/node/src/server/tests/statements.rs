@@ -1,10 +1,10 @@
 //! Tests statements and audits with whole nodes and real policies.
 
-use kernel::columns::DecisionInputs;
-use kernel::command::{Answer, AuthMethod, Entry, Operate, Operation, SettingChange};
-use kernel::decide::Policy;
-use kernel::features::FeatureLevel;
-use kernel::id::LogIndex;
+use kernel::base::id::LogIndex;
+use kernel::machine::command::{Answer, AuthMethod, Entry, Operate, Operation, SettingChange};
+use kernel::machine::features::FeatureLevel;
+use kernel::policies::columns::DecisionInputs;
+use kernel::policies::decide::Policy;
 use kernel::records::validators::Validator;
 use kernel::round::{OpenRound, merge};
 use serde_json::Value;

@@ -1,7 +1,7 @@
 //! Tests which events each super reports.
 
-use kernel::command::{AuthMethod, Command, Operate, Operation};
-use kernel::outcome::ClusterEvent;
+use kernel::machine::command::{AuthMethod, Command, Operate, Operation};
+use kernel::machine::outcome::ClusterEvent;
 use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::TryRecvError;
 

@@ -1,8 +1,8 @@
 //! A group of one.
 
-use kernel::command::{Command, CreateCluster, Entry, StartTerm, Super};
-use kernel::id::{LogIndex, Term};
-use kernel::settings::Settings;
+use kernel::base::id::{LogIndex, Term};
+use kernel::machine::command::{Command, CreateCluster, Entry, StartTerm, Super};
+use kernel::machine::settings::Settings;
 
 use super::*;
 
@@ -99,7 +99,7 @@ async fn a_state_of_a_release_without_a_log_is_continued() {
     let setup = SuperSetup::new(0);
     {
         let store = store::Store::open(&setup.state, 64 << 20).unwrap();
-        let mut state = kernel::state::State::default();
+        let mut state = kernel::machine::state::State::default();
         let founder = Super { node: key(0), name: "super-0".into(), address: setup.address() };
         let create_cluster =
             CreateCluster { cluster: rig::cluster(), founder, settings: Settings::default(), now_ms: 5 };

@@ -8,9 +8,9 @@ use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use kernel::command::{Command, CreateCluster, Ip, Join, Super};
-use kernel::id::{ClusterId, Genesis, NodeId, ProtocolVersion};
-use kernel::settings::Settings;
+use kernel::base::id::{ClusterId, Genesis, NodeId, ProtocolVersion};
+use kernel::machine::command::{Command, CreateCluster, Ip, Join, Super};
+use kernel::machine::settings::Settings;
 use store::{Disk, Replica, SpoolLocation, Store};
 use tokio::io::{
     AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, DuplexStream, ReadBuf, ReadHalf, WriteHalf, duplex,

@@ -3,7 +3,8 @@
 use std::io;
 use std::path::Path;
 
-use kernel::id::NodeId;
+use kernel::base::id::NodeId;
+use rig::TestConnection;
 use store::{Disk, Replica, SpoolLocation};
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -15,7 +16,6 @@ use tonic::transport::Server;
 
 use super::*;
 use crate::{BlockingMode, Caller, Connecting, Connector, Io};
-use rig::TestConnection;
 
 /// Connects over TCP, and sends its own key first. Nothing proves the key, because these tests need no authentication.
 #[derive(Debug)]
@@ -157,10 +157,10 @@ async fn three_supers_over_sockets_lose_nothing_when_the_leader_is_killed() {
     // The killed super has every acknowledged command on its own disk, also those after its last checkpoint.
     let log =
         store::LogFile::open(&Disk::file(folders[0].path().join("log.redb"))).unwrap().0.read(0, u64::MAX, usize::MAX);
-    let mut state = kernel::state::State::default();
+    let mut state = kernel::machine::state::State::default();
     for entry in log.unwrap() {
         if let store::Payload::Command(command) = &entry.payload {
-            let _outcome = state.apply(kernel::id::LogIndex(entry.place.index), command);
+            let _outcome = state.apply(kernel::base::id::LogIndex(entry.place.index), command);
         }
     }
     assert!(state.members.len() >= 200);

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use kernel::id::{Digest, LogIndex};
+use kernel::base::id::{Digest, LogIndex};
 use kernel::records::sealed_batch::SealedBatch;
 
 use super::{GENESIS, contents, random_batches, root};

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kernel::id::{Digest, LogIndex};
+use kernel::base::id::{Digest, LogIndex};
 use kernel::records::order::BatchContents;
 use kernel::records::sealed_batch::SealedBatch;
 use proptest::prelude::{ProptestConfig, any};

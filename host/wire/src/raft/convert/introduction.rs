@@ -1,6 +1,6 @@
 //! The introductions that two replicas exchange in their first messages.
 
-use kernel::limits::REASON_BYTES;
+use kernel::base::limits::REASON_BYTES;
 
 use super::{check_printable, read_place, read_route, write_place, write_route};
 use crate::message::Malformed;

@@ -1,6 +1,6 @@
 //! Messages round-trip, and received values are within their limits or malformed.
 
-use kernel::id::ClusterId;
+use kernel::base::id::ClusterId;
 use proptest::collection::vec;
 use proptest::option;
 use proptest::prelude::*;

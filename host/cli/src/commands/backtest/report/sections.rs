@@ -1,6 +1,6 @@
 //! The tables, plots and notes about ban and reward policies.
 
-use kernel::backtest::{ChangedMember, Exclusions, MemberScore, Sample, Score};
+use kernel::replay::backtest::{ChangedMember, Exclusions, MemberScore, Sample, Score};
 
 use super::super::document::Section;
 use super::super::plot::{Line, LinePlot, Plot};

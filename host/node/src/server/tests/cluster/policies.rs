@@ -1,8 +1,8 @@
 //! Tests policy changes in a group: staging on any super, compiling on all of them, shadowing, activation and rollback.
 
-use kernel::command::{AuthMethod, Operate, Operation};
-use kernel::decide::FaultKind;
-use kernel::outcome::Rejection;
+use kernel::machine::command::{AuthMethod, Operate, Operation};
+use kernel::machine::outcome::Rejection;
+use kernel::policies::decide::FaultKind;
 
 use super::*;
 use crate::builtin;
@@ -127,13 +127,13 @@ async fn a_super_that_cannot_run_a_policy_reports_the_reason() {
     // These bytes never passed admission. Only a faulty super or one of a later release would propose them.
     let bytes = b"\0asm of another release".to_vec();
     let (component, now_ms) = (Digest::of(&bytes), leader.now_ms());
-    let chunk = kernel::command::Chunk { component, size: bytes.len() as u32, offset: 0, bytes };
+    let chunk = kernel::machine::command::Chunk { component, size: bytes.len() as u32, offset: 0, bytes };
     leader.propose(Command::Chunk(chunk)).await.unwrap().unwrap();
-    let stage = kernel::command::Stage {
+    let stage = kernel::machine::command::Stage {
         slot: Slot::Ban,
         component,
         config: "{}".into(),
-        description: kernel::decide::Description::default(),
+        description: kernel::policies::decide::Description::default(),
         by: AuthMethod::Socket,
         now_ms,
     };
@@ -159,12 +159,12 @@ async fn activate_misbehaving(cluster: &TestCluster, act: &str) -> (Digest, Roun
 }
 
 /// The stored result of the ban policy in a round.
-fn ban_record(node: &Node, round: u64) -> Option<kernel::outcome::SlotRecord> {
+fn ban_record(node: &Node, round: u64) -> Option<kernel::machine::outcome::SlotRecord> {
     let record = node.context().as_super().unwrap().store.round(RoundId(round)).unwrap()?;
     record.slots.into_iter().find(|record| record.slot == Slot::Ban)
 }
 
-fn kind(record: &kernel::outcome::SlotRecord) -> Option<FaultKind> {
+fn kind(record: &kernel::machine::outcome::SlotRecord) -> Option<FaultKind> {
     record.fault.as_ref().map(|fault| fault.kind)
 }
 

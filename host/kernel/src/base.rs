@@ -1,0 +1,14 @@
+//! The types that every other module uses: identifiers, units, limits and encodings.
+//!
+//! This folder imports no other folder of the kernel.
+
+pub mod cbor;
+pub mod envelope;
+pub mod hasher;
+pub mod id;
+pub mod limits;
+pub mod random;
+pub mod shared;
+pub mod standing;
+pub mod text;
+pub mod units;

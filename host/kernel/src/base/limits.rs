@@ -1,0 +1,155 @@
+//! Fixed limits that are part of the protocol, each with the reason for it. Limits that an operator can change are in
+//! [`settings`](crate::machine::settings). Limits of one machine, such as its connections, are in the node's config.
+
+/// Permits that have not expired: more than all supers and validators together.
+pub const PERMITS: usize = 100;
+/// The longest validity of a permit, ms: 30 days.
+pub const PERMIT_MS: u64 = 30 * 86_400_000;
+/// Most supers in a group. Each super has one bit in the byte that stores which supers pinged a member.
+pub const SEATS: u8 = 8;
+/// Longest `address` in a pong and longest REST address in a hello, printable characters. Both are stored and shown,
+/// but never dialled.
+pub const PONG_ADDRESS_CHARS: usize = 64;
+/// Unsolicited messages that a follower may send in one round. After that, the super closes the stream and reports the
+/// fact `flood`.
+pub const UNSOLICITED_MESSAGES: u16 = 100;
+/// If a super's event loop is delayed by more than the ping timeout divided by this, the pings in flight are void.
+/// Their pongs may have waited for the loop.
+pub const VOID_LAG_DIVISOR: u64 = 4;
+/// A super counts as lagging in a round if the longest delay in its partial report is above the ping timeout divided by
+/// this. If at least half of the supers are lagging, the round is suspect.
+pub const SUSPECT_LAG_DIVISOR: u64 = 2;
+/// Rounds in a row for which a super that refuses connections because of load has a grace period. After that, the
+/// absence of its followers counts. Otherwise a flood of connections could excuse all absences.
+pub const LOAD_GRACE_ROUNDS: u32 = 10;
+/// If supers fail one after the other, a member may be reconnecting for this number of grace periods. After that, its
+/// absence counts. Otherwise unstable supers would hide members that have left.
+pub const RECONNECT_GRACES: u64 = 3;
+/// A super that receives no new round from the leader for this number of round intervals disconnects its followers. It
+/// cannot ping them, so they must reach another super before the grace period ends.
+pub const IDLE_INTERVALS: u64 = 2;
+/// Number of latest settlements whose queues a super stores. One is not enough: a round uses the queue that was current
+/// when the round opened, even if another round has been settled since then.
+pub const STORED_QUEUES: usize = 4;
+/// Upper limit for the time over which followers spread their reconnects. A super's grace period is at least twice as
+/// long as the spread that the supers report.
+pub const RECONNECT_SPREAD_MS: u64 = 60_000;
+/// Earlier incarnations that a cluster remembers, one for each restore. A node that missed more restores than this must
+/// be reconfigured by its owner.
+pub const ANCESTORS: usize = 16;
+/// Most goodbyes of a member that take effect within [`GOODBYE_WINDOW_MS`]. Otherwise a member could hide every outage
+/// behind a goodbye. A member that switches from an accepted version to an unsupported one also uses up a goodbye.
+pub const GOODBYES: usize = 3;
+/// Period in which the [`GOODBYES`] of a member are counted.
+pub const GOODBYE_WINDOW_MS: u64 = 24 * HOUR_MS;
+/// Most changed hellos of a member that go through the log in one round, so that a member cannot fill the log.
+pub const HELLOS_ROUND: u32 = 10;
+/// An activation or a changed setting applies at least this many rounds after the last settled one, because the
+/// settlement of the next round may already be in flight.
+pub const NOTICE_ROUNDS: u64 = 2;
+/// Largest component of a policy, bytes. Limits the compile time and the size of a snapshot.
+pub const COMPONENT_BYTES: usize = 4 << 20;
+/// A component goes through the log in pieces of at most this size, so that no log entry delays heartbeats.
+pub const CHUNK_BYTES: usize = 256 << 10;
+/// Most candidates per slot. A candidate is a policy that is staged and not in use.
+pub const CANDIDATES: usize = 4;
+/// A candidate is dropped after this many rounds without use, and so is a component that no policy uses yet.
+pub const CANDIDATE_ROUNDS: u64 = 1_000;
+/// Longest config of a policy, bytes of JSON.
+pub const CONFIG_BYTES: usize = 64 << 10;
+/// Most uploaded components that no policy uses yet, complete or not. All of them are in memory. A new upload replaces
+/// the one that has been idle for longest, so that abandoned uploads block nobody.
+pub const UNUSED_COMPONENTS: usize = 4;
+/// Longest reason that an operator or a policy gives for a decision, bytes.
+pub const REASON_BYTES: usize = 200;
+/// Most lines of one compensation, because all its lines are in one log entry.
+pub const COMPENSATIONS: usize = 10_000;
+/// Most points of one compensation line, so that a typing error cannot overflow an account.
+pub const COMPENSATION_POINTS: i64 = 1_000_000_000_000;
+/// Most points that a cluster can ever issue. JSON numbers above 2^53 - 1 lose digits in browsers and in `jq`. As every
+/// point in an account was issued once, this limits each balance and each sum.
+pub const POINTS: i64 = (1 << 53) - 1;
+/// Compensations whose keys are stored, so that the same file is not paid twice.
+pub const COMPENSATION_KEYS: usize = 256;
+/// How long the answer to an operator's request with an idempotency key is stored. A script that failed at night can
+/// then be repeated in the morning.
+pub const IDEMPOTENCY_KEY_MS: u64 = 24 * HOUR_MS;
+/// Most answers to requests with an idempotency key that are stored. If there are more, the oldest one is dropped.
+pub const ANSWERED_REQUESTS: usize = 4_096;
+/// Settings that one command can change. There are fewer keys, so one command can change them all.
+pub const SETTING_CHANGES: usize = 100;
+/// Nodes that one `bans lift` can name.
+pub const LIFTED_NODES: usize = 10_000;
+/// Members that one command can remove. Their rows are deleted in one transaction, and commands wait for it.
+pub const REMOVED_MEMBERS: usize = 10_000;
+/// Longest time until a signed claim, transfer or record expires. The answer to it is stored until then, so this limits
+/// the number of stored answers.
+pub const SIGNED_EXPIRY_MS: u64 = 24 * HOUR_MS;
+/// Claims of one key that go through the log between two settlements. An over-claim of a key that has earned nothing
+/// costs nothing, but is still a log entry, a row of history and an event.
+pub const CLAIMS_ROUND: u32 = 8;
+
+/// Requests of a member's owner that take effect between two settlements, so that an owner cannot fill the log.
+pub const OWNER_REQUESTS_ROUND: u32 = 8;
+
+/// The quota of maintenance applies to every period of this length.
+pub const MAINTENANCE_PERIOD_MS: u64 = 30 * 24 * HOUR_MS;
+
+/// How far ahead maintenance may start. A later start is probably a typing error.
+pub const MAINTENANCE_AHEAD_MS: u64 = 90 * 24 * HOUR_MS;
+
+/// Most stored maintenance windows of a member: enough for one a day, in the last period and as far ahead as possible.
+pub const MAINTENANCE_WINDOWS: usize = 128;
+
+/// Longest text of an objection or of its answer, bytes. Both are part of the state.
+pub const OBJECTION_BYTES: usize = 1_000;
+
+/// Time after a rejected objection in which the owner cannot object to the same decision again.
+pub const OBJECTION_PAUSE_MS: u64 = 24 * HOUR_MS;
+/// An empty wallet is dropped after this time.
+pub const EMPTY_WALLET_MS: u64 = 24 * HOUR_MS;
+/// If a leader's clock deviates from the cluster's time by more than this, the leader ignores its clock and adds the
+/// elapsed time to the last time stamp. Otherwise one wrong clock could stop the cluster's time.
+pub const CLOCK_OFF_MS: u64 = 30_000;
+/// Once a deviating clock has run for this long without being set, time stamps are slewed to it, by half a second per
+/// second. The cluster may have started with a wrong clock that was corrected later. Then the clock is right and the
+/// time stamps are wrong.
+pub const CLOCK_STEADY_MS: u64 = 10 * 60 * 1_000;
+/// A clock counts as having been set if it gains or loses more than this against the machine's monotonic clock.
+pub const CLOCK_JUMP_MS: u64 = 1_000;
+/// Number of members in a block. The data that changes each round and the memory of policies are stored in blocks.
+pub const BLOCK_MEMBERS: u32 = 256;
+/// Upper bound of the setting `guardrails.members`. It limits the size of every column and bitmap.
+pub const MEMBERS: u64 = 1_000_000;
+/// A deterministic fault of a policy counts towards a rollback for this many rounds.
+pub const FAULT_WINDOW_ROUNDS: u64 = 10;
+/// The cluster reacts when a policy exceeds its time limit this many times in a row (wall-clock faults). If that
+/// happened on two leaders, the previous policy returns. A single leader may be a slow machine, so it transfers
+/// leadership.
+pub const DEADLINE_FAULTS: u32 = 3;
+/// Wall-clock faults in a row after which the previous policy returns even if no other super has led meanwhile.
+pub const DEADLINE_FAULTS_ALONE: u32 = 10;
+/// Longest time until a refused follower retries.
+pub const REFUSED_WAIT_MS: u64 = 10 * 60 * 1_000;
+/// Rounds after which a follower rejected for capacity retries. Only a settlement frees capacity, and not every one
+/// does.
+pub const FULL_RETRY_ROUNDS: u64 = 10;
+/// Longest wait of a follower after its first failed attempt to connect. It doubles with each further failure.
+pub const BACKOFF_MS: u64 = 500;
+/// Longest body of a record, bytes.
+pub const RECORD_BODY: usize = 64 << 10;
+/// Longest header of a record, bytes. The header is a line of JSON before the body.
+pub const RECORD_HEADER: usize = 512;
+/// Records that a node can forward in one message. A batch has the same limit.
+pub const FORWARD_RECORDS: usize = 512;
+/// Most validators. A certificate can contain a signature of each of them.
+pub const VALIDATORS: usize = 64;
+/// Latest versions of the validator set that are stored, so that earlier signatures can be verified.
+pub const VALIDATOR_SETS: usize = 256;
+/// Keys of former validators that are stored. A validator that returns may already have signed batches that are still
+/// open. If it has lost its signatures, it must not sign these batches again.
+pub const FORMER_VALIDATORS: usize = 1_024;
+/// Most old batches that are cleaned up with each new batch. It is more than one, so that a backlog shrinks.
+pub const BATCHES_DROPPED: usize = 4;
+
+const HOUR_MS: u64 = 3_600_000;

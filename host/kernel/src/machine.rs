@@ -1,0 +1,9 @@
+//! The replicated state machine: a [`command`] changes the [`state`], and yields an [`outcome`].
+
+pub mod canonical;
+pub mod command;
+pub mod divergence;
+pub mod features;
+pub mod outcome;
+pub mod settings;
+pub mod state;

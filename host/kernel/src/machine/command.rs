@@ -1,0 +1,268 @@
+//! The commands of the replicated log. Every change of the cluster's state is a command. The numbers of commands and
+//! fields are stored, and are never reused for another meaning.
+
+use alloc::boxed::Box;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use minicbor::{Decode, Encode};
+
+use crate::base::id::{ClusterId, LogIndex, NodeId, ProtocolVersion, Term};
+use crate::machine::features::FeatureLevel;
+use crate::machine::settings::Settings;
+use crate::members::owner::OwnerRequest;
+use crate::points::statement::SealStatement;
+use crate::records::order::Order;
+use crate::records::seal::Seal;
+use crate::records::validators::{Evidence, PolicyReadiness, ValidatorConnected};
+
+mod operate;
+mod properties;
+mod settle;
+mod signed;
+mod stage;
+
+pub use operate::{AuthMethod, Compensation, Operate, OperateIf, OperateOnce, Operation, Restore, SettingChange};
+pub use settle::{Answer, BanColumns, RewardColumns, Settle, SlotDecision};
+pub use signed::{Amount, Claim, Transfer};
+pub use stage::{Chunk, Ready, Stage, Unready};
+
+/// A source address: where a node's stream comes from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+pub enum Ip {
+    /// IPv4.
+    #[n(0)]
+    V4(#[cbor(n(0), with = "minicbor::bytes")] [u8; 4]),
+    /// IPv6.
+    #[n(1)]
+    V6(#[cbor(n(0), with = "minicbor::bytes")] [u8; 16]),
+}
+
+/// One entry of the log.
+#[derive(Clone, Debug, PartialEq, Encode, Decode)]
+pub enum Command {
+    /// Creates the cluster. Valid only as the first entry.
+    #[n(0)]
+    CreateCluster(#[n(0)] Box<CreateCluster>),
+    /// A leader's first entry in its term. The leader may open rounds once this entry is applied.
+    #[n(1)]
+    StartTerm(#[n(0)] StartTerm),
+    /// A node joins for the first time, a member returns to the queue, or the data in a member's hello has changed.
+    #[n(2)]
+    Join(#[n(0)] Join),
+    /// A follower said goodbye.
+    #[n(3)]
+    Leave(#[n(0)] Leave),
+    /// A member speaks a protocol version that is not accepted.
+    #[n(4)]
+    ReportOutdated(#[n(0)] ReportOutdated),
+    /// Settles a round.
+    #[n(5)]
+    Settle(#[n(0)] Box<Settle>),
+    /// Moves earned points to a wallet.
+    #[n(6)]
+    Claim(#[n(0)] Claim),
+    /// An operator's decision.
+    #[n(7)]
+    Operate(#[n(0)] Operate),
+    /// A piece of a component.
+    #[n(8)]
+    Chunk(#[n(0)] Chunk),
+    /// Makes a candidate policy from an uploaded component and a config.
+    #[n(9)]
+    Stage(#[n(0)] Stage),
+    /// A super has compiled and self-tested a policy.
+    #[n(10)]
+    Ready(#[n(0)] Ready),
+    /// Updates the list of supers after a change of the group.
+    #[n(11)]
+    UpdateSupers(#[n(0)] UpdateSupers),
+    /// An operator's decision that applies only if its subject has not changed since the operator read it.
+    #[n(12)]
+    OperateIf(#[n(0)] OperateIf),
+    /// Turns a state from a backup into a new incarnation of the cluster. The restoring node applies it before the log
+    /// exists; it is never proposed.
+    #[n(13)]
+    Restore(#[n(0)] Box<Restore>),
+    /// A super cannot run a policy.
+    #[n(14)]
+    Unready(#[n(0)] Unready),
+    /// Puts records into a batch and assigns their sequence numbers.
+    #[n(15)]
+    Order(#[n(0)] Box<Order>),
+    /// Seals a batch of records.
+    #[n(16)]
+    Seal(#[n(0)] Box<Seal>),
+    /// Moves points from one wallet to another.
+    #[n(17)]
+    Transfer(#[n(0)] Transfer),
+    /// Proof that a validator signed two different roots (equivocation).
+    #[n(18)]
+    Evidence(#[n(0)] Box<Evidence>),
+    /// A validator connected for the first time.
+    #[n(19)]
+    ValidatorConnected(#[n(0)] ValidatorConnected),
+    /// A validator reports whether it can run a signing policy.
+    #[n(20)]
+    PolicyReadiness(#[n(0)] PolicyReadiness),
+    /// Raises the feature level, because all supers support the new one.
+    #[n(21)]
+    RaiseLevel(#[n(0)] RaiseLevel),
+    /// An operator's decision with an idempotency key. It applies only once, however often it is proposed. From feature
+    /// level 2 on.
+    #[n(22)]
+    OperateOnce(#[n(0)] Box<OperateOnce>),
+    /// Stores a statement that a quorum of the validators has signed. From feature level 3 on.
+    #[n(70)]
+    SealStatement(#[n(0)] Box<SealStatement>),
+    /// A request that the owner of a member has signed. From feature level 3 on.
+    #[n(80)]
+    Owner(#[n(0)] Box<OwnerRequest>),
+}
+
+/// See [`Command::CreateCluster`].
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct CreateCluster {
+    /// Name and genesis.
+    #[n(0)]
+    pub cluster: ClusterId,
+    /// The super that creates the cluster. It gets seat 0.
+    #[n(1)]
+    pub founder: Super,
+    /// From the founder's config file.
+    #[n(2)]
+    pub settings: Settings,
+    /// Time set by the leader, ms since 1970.
+    #[n(3)]
+    pub now_ms: u64,
+}
+
+/// A super of the group.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Super {
+    /// Its key.
+    #[n(0)]
+    pub node: NodeId,
+    /// Its display name.
+    #[n(1)]
+    pub name: String,
+    /// `host:port` of its gRPC server.
+    #[n(2)]
+    pub address: String,
+}
+
+impl Super {
+    /// Its name, or its key if it has no name.
+    #[must_use]
+    pub fn display_name(&self) -> String {
+        if self.name.is_empty() { alloc::format!("{}", self.node) } else { self.name.clone() }
+    }
+}
+
+/// See [`Command::StartTerm`].
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct StartTerm {
+    /// The new term.
+    #[n(0)]
+    pub term: Term,
+    /// The new leader.
+    #[n(1)]
+    pub leader: NodeId,
+    /// Time set by the leader, ms since 1970.
+    #[n(2)]
+    pub now_ms: u64,
+}
+
+/// See [`Command::Join`].
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Join {
+    /// The node's key, from TLS.
+    #[n(0)]
+    pub node: NodeId,
+    /// Display name, at most 32 of `[a-z0-9-]`; may be empty.
+    #[n(1)]
+    pub name: String,
+    /// The protocol version of its hello.
+    #[n(2)]
+    pub version: ProtocolVersion,
+    /// Its software version, at most 32 printable characters.
+    #[n(3)]
+    pub software: String,
+    /// Source address of its connection.
+    #[n(4)]
+    pub ip: Ip,
+    /// The source port that its hello declares.
+    #[n(5)]
+    pub port: u16,
+    /// Its own REST address as it declares it, at most 64 printable characters; never dialled.
+    #[n(6)]
+    pub rest: Option<String>,
+    /// Time set by the leader, ms since 1970.
+    #[n(7)]
+    pub now_ms: u64,
+}
+
+/// See [`Command::Leave`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Leave {
+    /// The member.
+    #[n(0)]
+    pub node: NodeId,
+    /// Time set by the leader, ms since 1970.
+    #[n(1)]
+    pub now_ms: u64,
+}
+
+/// See [`Command::ReportOutdated`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct ReportOutdated {
+    /// The member.
+    #[n(0)]
+    pub node: NodeId,
+    /// The version that it speaks.
+    #[n(1)]
+    pub version: ProtocolVersion,
+    /// Time set by the leader, ms since 1970.
+    #[n(2)]
+    pub now_ms: u64,
+}
+
+/// See [`Command::UpdateSupers`]. The leader proposes it after each committed change of the group, and once in each of
+/// its terms. Repeating it changes nothing.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct UpdateSupers {
+    /// Log index of the membership change that led to these supers. If commands arrive out of order, the latest change
+    /// wins.
+    #[n(0)]
+    pub membership_index: LogIndex,
+    /// Every super that votes, in any order: 1 to [`SEATS`](crate::base::limits::SEATS).
+    #[n(1)]
+    pub supers: Vec<Super>,
+    /// Time set by the leader, ms since 1970.
+    #[n(2)]
+    pub now_ms: u64,
+    /// Why an operator removed a super; `None` if no reason was given.
+    #[n(3)]
+    #[cbor(default)]
+    pub reason: Option<String>,
+}
+
+/// See [`Command::RaiseLevel`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct RaiseLevel {
+    /// The new level.
+    #[n(0)]
+    pub level: FeatureLevel,
+    /// Time set by the leader, ms since 1970.
+    #[n(1)]
+    pub now_ms: u64,
+}
+
+/// A command with its log index.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Entry {
+    /// Its log index.
+    pub index: LogIndex,
+    /// The command.
+    pub command: Command,
+}

@@ -1,0 +1,316 @@
+//! Operators' decisions, and how their requests were authorized.
+
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use minicbor::{Decode, Encode};
+
+use super::Super;
+use crate::base::id::{Digest, Genesis, NodeId, RoundId};
+use crate::base::units::Points;
+use crate::machine::features::FeatureLevel;
+use crate::policies::decide::Slot;
+use crate::records::validators::Validator;
+use crate::supers::permits::{Applicant, TrustedRole};
+
+/// How an operator's request was authorized.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+#[cbor(index_only)]
+pub enum AuthMethod {
+    /// The admin token over TCP.
+    #[n(0)]
+    Token,
+    /// The admin socket.
+    #[n(1)]
+    Socket,
+    /// The node's own config file, at a start or SIGHUP.
+    #[n(2)]
+    File,
+    /// The demo's console.
+    #[n(3)]
+    Console,
+}
+
+/// See [`Command::Operate`](super::Command::Operate).
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Operate {
+    /// How the request was authorized.
+    #[n(0)]
+    pub by: AuthMethod,
+    /// Reason, at most 200 bytes; stored in the change log.
+    #[n(1)]
+    pub reason: String,
+    /// Time set by the leader, ms since 1970.
+    #[n(2)]
+    pub now_ms: u64,
+    /// The decision.
+    #[n(3)]
+    pub operation: Operation,
+}
+
+/// See [`Command::OperateIf`](super::Command::OperateIf).
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct OperateIf {
+    /// Tag of the state that the operator read, such as [`settings_tag`](crate::machine::state::State::settings_tag).
+    #[n(0)]
+    pub tag: Digest,
+    /// The decision.
+    #[n(1)]
+    pub operate: Operate,
+}
+
+/// See [`Command::OperateOnce`](super::Command::OperateOnce).
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct OperateOnce {
+    /// Digest of the idempotency key that the client has chosen.
+    #[n(0)]
+    pub key: Digest,
+    /// Digest of the request's content, see [`request_digest`](crate::operator::idempotency::request_digest). The super that
+    /// proposes the command computes it, so that all replicas compare the same value.
+    #[n(1)]
+    pub request: Digest,
+    /// As in [`OperateIf`]; `None` = no condition.
+    #[n(2)]
+    pub tag: Option<Digest>,
+    /// The decision.
+    #[n(3)]
+    pub operate: Operate,
+}
+
+/// See [`Command::Restore`](super::Command::Restore).
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Restore {
+    /// Genesis of the new cluster.
+    #[n(0)]
+    pub genesis: Genesis,
+    /// The restoring super. It gets seat 0.
+    #[n(1)]
+    pub founder: Super,
+    /// Time set by the leader, ms since 1970.
+    #[n(2)]
+    pub now_ms: u64,
+    /// The feature level of the release that restores: the new cluster starts with it.
+    #[n(3)]
+    pub level: FeatureLevel,
+}
+
+/// An operator's decisions.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum Operation {
+    /// Confirms that missing members are really gone. The guard then compares the next round with the last settled
+    /// one, and not with the last trusted one.
+    #[n(0)]
+    AcceptRound,
+    /// Resets a slot's count of moves, so that moves that wait for approval can take effect.
+    #[n(1)]
+    AcceptMoves(#[n(0)] Slot),
+    /// Bans a member for a number of rounds after the last settled one.
+    #[n(2)]
+    Ban {
+        /// The member.
+        #[n(0)]
+        node: NodeId,
+        /// Rounds, from 1 to the longest ban that the settings allow.
+        #[n(1)]
+        rounds: u64,
+    },
+    /// Restores members to good standing; clears their strikes and the ban policy's memory of them.
+    #[n(3)]
+    LiftNodes(#[n(0)] Vec<NodeId>),
+    /// The same as [`Operation::LiftNodes`], for all members that a policy suspended or banned since a round. A member
+    /// whose exclusion was only held by a guardrail keeps its standing, and loses its strikes.
+    #[n(4)]
+    LiftPolicy {
+        /// The policy whose suspensions and bans are lifted.
+        #[n(0)]
+        policy: Digest,
+        /// First round whose decisions are undone.
+        #[n(1)]
+        since: RoundId,
+    },
+    /// Pays members from the treasury.
+    #[n(5)]
+    Compensate(#[n(0)] Vec<Compensation>),
+    /// Sets a member's class.
+    #[n(6)]
+    SetClass {
+        /// The member.
+        #[n(0)]
+        node: NodeId,
+        /// A number that policies see.
+        #[n(1)]
+        class: u32,
+    },
+    /// Changes settings, all or none.
+    #[n(7)]
+    ChangeSettings(#[n(0)] Vec<SettingChange>),
+    /// Activates a staged policy from a round on, after the notice period of the settings.
+    #[n(8)]
+    Activate {
+        /// The slot.
+        #[n(0)]
+        slot: Slot,
+        /// The policy.
+        #[n(1)]
+        policy: Digest,
+        /// First round that it decides: last settled + 2 or later; `None` = the earliest.
+        #[n(2)]
+        round: Option<RoundId>,
+    },
+    /// Reactivates the previous policy. If there is none, cancels the scheduled activation.
+    #[n(9)]
+    Rollback(#[n(0)] Slot),
+    /// Marks a staged policy as the slot's builtin: the last fallback of an automatic rollback.
+    #[n(10)]
+    SetBuiltin {
+        /// The slot.
+        #[n(0)]
+        slot: Slot,
+        /// The policy.
+        #[n(1)]
+        policy: Digest,
+    },
+    /// Stores which policy the config file names for a slot, so that only a change of the file applies.
+    #[n(11)]
+    StoreFilePolicy {
+        /// The slot.
+        #[n(0)]
+        slot: Slot,
+        /// Digest of the policy that the file names.
+        #[n(1)]
+        policy: Digest,
+    },
+    /// The same as [`Operation::Activate`], without the notice period of the settings.
+    #[n(13)]
+    EmergencyActivate {
+        /// The slot.
+        #[n(0)]
+        slot: Slot,
+        /// The policy.
+        #[n(1)]
+        policy: Digest,
+        /// First round that it decides: last settled + 2 or later; `None` = the earliest.
+        #[n(2)]
+        round: Option<RoundId>,
+    },
+    /// Runs a staged policy beside the active one, without effect.
+    #[n(14)]
+    SetShadow {
+        /// The slot.
+        #[n(0)]
+        slot: Slot,
+        /// The policy; `None` ends the shadow run.
+        #[n(1)]
+        policy: Option<Digest>,
+    },
+    /// All settings in the config file. Keys that changed since the last reading are set as by
+    /// [`Operation::ChangeSettings`]. A key that was removed from the file returns to its default. All others keep
+    /// their value.
+    #[n(12)]
+    ApplyFileSettings(#[n(0)] Vec<SettingChange>),
+    /// Adds a validator, or changes its name or address.
+    #[n(15)]
+    AddValidator(#[n(0)] Validator),
+    /// Removes a validator from the set.
+    #[n(16)]
+    RemoveValidator(#[n(0)] NodeId),
+    /// Starts another attempt at a batch that no quorum signed, under the active signing policy.
+    #[n(17)]
+    RetryBatch(#[n(0)] u64),
+    /// The same as [`Operation::Compensate`], unless a compensation with this key was paid already. From feature level
+    /// 1 on.
+    #[n(18)]
+    CompensateOnce {
+        /// Identifies the compensation, for example a digest of its content.
+        #[n(0)]
+        key: Digest,
+        /// The members to pay, with their points.
+        #[n(1)]
+        lines: Vec<Compensation>,
+    },
+    /// Removes a member that is out of the queue and has no points. From feature level 2 on.
+    #[n(21)]
+    RemoveMember(#[n(0)] NodeId),
+    /// Removes the members that could have joined again for some days, but did not. From feature level 2 on.
+    #[n(22)]
+    RemoveAbsentMembers {
+        /// Number of days, at least.
+        #[n(0)]
+        days: u64,
+    },
+    /// Stores the answer to a change of the group of supers, which was made already, under the idempotency key of its
+    /// request. Has no other effect. From feature level 2 on.
+    #[n(20)]
+    StoreGroupChange {
+        /// Replica number of the super that was added, promoted or removed.
+        #[n(0)]
+        replica: u64,
+    },
+    /// Answers a member's open objection. From feature level 3 on.
+    #[n(80)]
+    AnswerObjection {
+        /// The member.
+        #[n(0)]
+        node: NodeId,
+        /// Whether the operator agrees, which restores the member to good standing.
+        #[n(1)]
+        accepted: bool,
+        /// The text for the owner. It may be longer than the reason of other decisions.
+        #[n(2)]
+        reason: String,
+    },
+    /// Lets one node that knows a secret join. From feature level 4 on.
+    #[n(81)]
+    IssuePermit {
+        /// SHA-256 of the secret.
+        #[n(0)]
+        digest: Digest,
+        /// The role that the node gets.
+        #[n(1)]
+        role: TrustedRole,
+        /// How long the permit is valid, ms.
+        #[n(2)]
+        valid_ms: u64,
+    },
+    /// Deletes the permit with this digest. From feature level 4 on.
+    #[n(82)]
+    RevokePermit(#[n(0)] Digest),
+    /// Gives a permit to a node that has shown its secret to a super. From feature level 4 on.
+    #[n(83)]
+    UsePermit {
+        /// SHA-256 of the secret.
+        #[n(0)]
+        digest: Digest,
+        /// The node.
+        #[n(1)]
+        applicant: Applicant,
+    },
+}
+
+/// One line of a compensation.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Compensation {
+    /// The member.
+    #[n(0)]
+    pub node: NodeId,
+    /// Amount, at least 1.
+    #[n(1)]
+    pub points: Points,
+    /// The round that is compensated.
+    #[n(2)]
+    pub round: RoundId,
+    /// Reason, at most 200 bytes.
+    #[n(3)]
+    pub reason: String,
+}
+
+/// One changed setting, as text.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct SettingChange {
+    /// `section.name`.
+    #[n(0)]
+    pub key: String,
+    /// The value.
+    #[n(1)]
+    pub value: String,
+}

@@ -1,0 +1,167 @@
+//! Feature levels. A level is the version of the rules by which `apply` changes the state.
+//!
+//! All replicas must derive the same state from the same log. This includes supers of two releases that run together,
+//! and old entries that are replayed from history. So a release that changes `apply` keeps the old behaviour for lower
+//! levels. Every super reports the highest level that it supports; the leader raises the cluster's level with
+//! [`Command::RaiseLevel`](crate::machine::command::Command::RaiseLevel) once all supers support it. A level never falls.
+//!
+//! | level | what changed |
+//! |---|---|
+//! | 0 | release 0.1.0 |
+//! | 1 | release 0.2.0, see below |
+//! | 2 | release 0.3.0, see below |
+//! | 3 | release 0.4.0, see below |
+//! | 4 | release 0.5.0, see below |
+//!
+//! To add a level: add its constant and make it [`FeatureLevel::NEWEST`], test for it with [`State::has_level`] wherever
+//! `apply` changes its behaviour, and describe it here. The stored state then gets a new format automatically, which
+//! `host/docs/storage.md` must list.
+//!
+//! From level 1 on:
+//!
+//! - Strikes belong to the ban policy that counted them, and are saved with its memory when another policy replaces it.
+//!   The end of a ban clears strikes and memory. A ban that a guardrail postpones stays pending, even if the policy
+//!   cleared its memory.
+//! - If a policy fails only because an operator lowered a limit, it stays active. The time limit is an exception.
+//! - A narrower `cluster.accept_versions` takes effect after the notice period.
+//! - The config file changes settings only in a group of one super, and only if the file that was read last was also
+//!   that super's.
+//! - The total of all points ever issued, and each amount in a claim or compensation, stay within 2^53 − 1.
+//! - A claim or transfer that repeats the last sequence gets the same answer if amount and receiver are the same. Below
+//!   level 1 it had to be the same message byte for byte.
+//! - Each settlement stores a digest of the holdings, so that supers can compare their states.
+//!
+//! From level 2 on:
+//!
+//! - The answers to operators' requests with an idempotency key are stored. See [`idempotency`](crate::operator::idempotency). A
+//!   restore from a backup drops those about changes that it undoes.
+//! - Operators can remove members that left and have no points. See [`remove`](crate::members::remove).
+//! - A member is not forgotten before all its claims have expired. Below level 2, only the last claim counted.
+//! - The change log has singular nouns for a compensation of one line or one point.
+//!
+//! From level 3 on:
+//!
+//! - History has tables that earlier releases would refuse in a snapshot.
+//! - Each ban is stored with its [`grounds`](crate::settlement::grounds).
+//! - The log stores statements that a quorum of the validators has signed. See [`statement`](crate::points::statement).
+//! - Settlements count each member's uptime and failures. See [`reliability`](crate::members::reliability).
+//! - Owners can declare maintenance, retire a member and object to a ban. See [`owner`](crate::members::owner).
+//!
+//! From level 4 on:
+//!
+//! - Operators can issue permits, with which supers and validators join. See [`permits`](crate::supers::permits).
+//! - The values of members that change in each round are stored as columns.
+
+use core::fmt;
+
+use minicbor::data::Type;
+use minicbor::{Decode, Decoder, Encode, Encoder, decode, encode};
+
+use crate::machine::outcome::{ChangeLogEntry, Rejection, Reply};
+use crate::machine::state::{Effects, State};
+
+/// A feature level. Rows and commands from before feature levels existed have level 0.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Default)]
+pub struct FeatureLevel(pub u32);
+
+impl FeatureLevel {
+    /// The first level after release 0.1.0.
+    pub const ONE: Self = Self(1);
+    /// The first level after release 0.2.0.
+    pub const TWO: Self = Self(2);
+    /// The first level after release 0.3.0.
+    pub const THREE: Self = Self(3);
+    /// The first level after release 0.4.0.
+    pub const FOUR: Self = Self(4);
+    /// The highest level that this release supports.
+    pub const NEWEST: Self = Self::FOUR;
+}
+
+impl fmt::Display for FeatureLevel {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
+// Level 0 is encoded as an absent field, so rows and commands of level 0 keep the bytes from before levels existed.
+impl<C> Encode<C> for FeatureLevel {
+    fn encode<W: encode::Write>(&self, e: &mut Encoder<W>, _: &mut C) -> Result<(), encode::Error<W::Error>> {
+        e.u32(self.0)?.ok()
+    }
+
+    fn is_nil(&self) -> bool {
+        self.0 == 0
+    }
+}
+
+impl<'b, C> Decode<'b, C> for FeatureLevel {
+    fn decode(d: &mut Decoder<'b>, _: &mut C) -> Result<Self, decode::Error> {
+        if d.datatype()? == Type::Null {
+            d.null()?;
+            return Ok(Self(0));
+        }
+        d.u32().map(Self)
+    }
+
+    fn nil() -> Option<Self> {
+        Some(Self(0))
+    }
+}
+
+impl State {
+    /// Whether the cluster has reached a feature level.
+    #[must_use]
+    pub fn has_level(&self, level: FeatureLevel) -> bool {
+        self.meta.level >= level
+    }
+
+    /// Raises the feature level. Does nothing if the cluster has reached it already.
+    pub(crate) fn raise_level(
+        &mut self,
+        level: FeatureLevel,
+        now_ms: u64,
+        fx: &mut Effects,
+    ) -> Result<Reply, Rejection> {
+        let now_ms = self.advance_time(now_ms);
+        if level > self.meta.level {
+            let from = core::mem::replace(&mut self.meta.level, level);
+            if from < FeatureLevel::ONE {
+                // Below level 1, the config file of a group's only super always applied.
+                self.meta.file_owner = self.only_super();
+            }
+            let (subject, from, to) = ("feature level".into(), alloc::format!("{from}"), alloc::format!("{level}"));
+            fx.add_change(ChangeLogEntry { now_ms, subject, from, to, ..ChangeLogEntry::default() });
+        }
+        Ok(Reply::Done)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::machine::command::{Command, RaiseLevel};
+    use crate::machine::settings::Settings;
+    use crate::machine::state::Meta;
+    use crate::scripts::world::World;
+
+    #[test]
+    fn level_0_has_the_bytes_of_rows_without_levels() {
+        let meta = Meta::default();
+        let zero = minicbor::to_vec(&meta).unwrap();
+        let one = minicbor::to_vec(Meta { level: FeatureLevel::ONE, ..meta.clone() }).unwrap();
+        assert_eq!((&zero[..2], &one[..2]), (&[0x98, 28][..], &[0x98, 29][..]), "lists of 28 and 29 fields");
+        assert_eq!(decode::<Meta>(&zero).unwrap(), meta);
+        assert_eq!(decode::<Meta>(&one).unwrap().level, FeatureLevel::ONE);
+    }
+
+    #[test]
+    fn a_level_never_falls() {
+        let mut world = World::create(Settings::default(), &[]);
+        let raise = |level| Command::RaiseLevel(RaiseLevel { level: FeatureLevel(level), now_ms: 0 });
+        for (level, expected) in [(2, 2), (1, 2), (2, 2), (3, 3)] {
+            world.apply(raise(level)).reply.unwrap();
+            assert_eq!(world.state.meta.level, FeatureLevel(expected));
+        }
+        assert!(raise(1).is_leader_only(), "no other super may submit it");
+    }
+}

@@ -1,0 +1,305 @@
+//! The outcome of `apply`: a reply for the proposer, rows for the store, and events for watchers.
+//!
+//! Invariant: `writes` contain every changed row. The latest rows of all outcomes, loaded into an empty state, give the
+//! current state. A test checks this for many random commands.
+
+use alloc::boxed::Box;
+use alloc::string::String;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use minicbor::{Decode, Encode};
+
+use crate::base::id::{Digest, LogIndex, MemberNumber, NodeId, RoundId, Term};
+use crate::base::standing::Standing;
+use crate::base::units::Points;
+use crate::machine::command::Amount;
+use crate::machine::state::Meta;
+use crate::members::owner::OwnerChange;
+use crate::members::reliability::PastBlock;
+use crate::members::{Hot, Profile};
+use crate::operator::idempotency::AnsweredRequest;
+use crate::points::ledger::Wallet;
+use crate::policies::decide::Slot;
+use crate::policies::{PolicyRow, SlotRow};
+use crate::records::order::{Batch, BatchContents, OrderResult};
+use crate::records::validators::Validators;
+use crate::round::Presence;
+use crate::settlement::grounds::BanRecord;
+
+mod history;
+mod rejection;
+
+pub use history::{ChangeLogEntry, LedgerLine, LineKind, Move, MoveCause, RoundRecord, SlotRecord};
+pub use rejection::Rejection;
+
+/// All effects of one command.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Outcome {
+    /// The reply to the proposer.
+    pub reply: Result<Reply, Rejection>,
+    /// Changed rows, in order. They must be stored in one transaction.
+    pub writes: Vec<RowWrite>,
+    /// Events for watchers; losing one is harmless.
+    pub events: Vec<ClusterEvent>,
+}
+
+/// The reply to a command that was accepted.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum Reply {
+    /// Done, without further data.
+    #[n(0)]
+    Done,
+    /// The member is in the queue, or enters it at the next settlement.
+    #[n(1)]
+    Joined {
+        /// Whether it is a new member.
+        #[n(0)]
+        new: bool,
+    },
+    /// The round is settled.
+    #[n(2)]
+    Settled {
+        /// The round.
+        #[n(0)]
+        round: RoundId,
+    },
+    /// The claim was paid.
+    #[n(3)]
+    Claimed(#[n(0)] Claimed),
+    /// The change applies from this round on.
+    #[n(4)]
+    From {
+        /// The round.
+        #[n(0)]
+        round: RoundId,
+        /// Number of members whose policy memory does not carry over from the active policy; 0 = no memory is lost.
+        #[n(1)]
+        memory_empty: u64,
+        /// Number of members whose strikes do not carry over from the active policy: they start at 0, or saved strikes
+        /// are restored.
+        #[n(2)]
+        #[cbor(default)]
+        strikes_reset: u64,
+    },
+    /// Members or lines were changed.
+    #[n(5)]
+    Changed {
+        /// Number of changed members or lines; for an accepted round, the number of members that were up.
+        #[n(0)]
+        count: u64,
+    },
+    /// A piece of a component was stored. The next piece must begin at offset `bytes`.
+    #[n(6)]
+    Received {
+        /// Bytes received so far.
+        #[n(0)]
+        bytes: u32,
+    },
+    /// The candidate is staged.
+    #[n(7)]
+    Staged {
+        /// Its digest.
+        #[n(0)]
+        policy: Digest,
+        /// Like `memory_empty` of [`Reply::From`], if the candidate were activated.
+        #[n(1)]
+        memory_empty: u64,
+        /// Like `strikes_reset` of [`Reply::From`], if the candidate were activated.
+        #[n(2)]
+        #[cbor(default)]
+        strikes_reset: u64,
+        /// The oldest candidate, if it was removed because the slot had too many.
+        #[n(3)]
+        removed: Option<Removed>,
+    },
+    /// The result for each record, in order.
+    #[n(8)]
+    Ordered(#[n(0)] Vec<OrderResult>),
+    /// The transfer was done.
+    #[n(9)]
+    Transferred(#[n(0)] Transferred),
+}
+
+/// A candidate that a newer one replaced.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Removed {
+    /// Its digest.
+    #[n(0)]
+    pub policy: Digest,
+    /// Its name, from its description.
+    #[n(1)]
+    pub name: String,
+}
+
+/// A transfer that was done.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Transferred {
+    /// Points that left the wallet.
+    #[n(0)]
+    pub amount: Points,
+    /// Points that the other wallet got: `amount` less the fee for a new wallet.
+    #[n(1)]
+    pub credited: Points,
+    /// Balance of the paying wallet afterwards.
+    #[n(2)]
+    pub wallet: Points,
+}
+
+/// A paid claim.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Claimed {
+    /// The requested amount.
+    #[n(0)]
+    pub amount: Amount,
+    /// Points that the wallet got.
+    #[n(1)]
+    pub paid: Points,
+    /// Earned points left.
+    #[n(2)]
+    pub earned: Points,
+    /// The wallet's balance after the claim.
+    #[n(3)]
+    pub wallet: Points,
+}
+
+/// One row for the store. The last four kinds are history, which is not part of the state.
+#[derive(Clone, Debug, PartialEq)]
+pub enum RowWrite {
+    /// The single row of cluster-wide values.
+    Meta(Box<Meta>),
+    /// The part of a member that does not change in every round; `None` = the member was forgotten.
+    Profile(NodeId, Option<Box<Profile>>),
+    /// The part of members that changes each round, in blocks of 256 member numbers: the block (number / 256), then its
+    /// members in order of number. Empty = the block has no members.
+    Hot(u32, Vec<(MemberNumber, Hot)>),
+    /// The uptime and failures of a block of members in the last month; `None` = the block has no members.
+    Pasts(u32, Option<Arc<PastBlock>>),
+    /// A wallet; `None` = dropped.
+    Wallet(NodeId, Option<Wallet>),
+    /// A slot.
+    Slot(Slot, Box<SlotRow>),
+    /// A policy that is staged or in use; `None` = dropped.
+    Policy(Digest, Option<Box<PolicyRow>>),
+    /// A complete component; `None` = dropped.
+    Component(Digest, Option<Arc<[u8]>>),
+    /// An incomplete upload: size of the component and the bytes so far; `None` = complete or abandoned.
+    Upload(Digest, Option<(u32, Vec<u8>)>),
+    /// Policy memory of one block of members.
+    Memory {
+        /// Slot of the policy.
+        slot: Slot,
+        /// Whether it is the memory of the previous policy, stored for a rollback.
+        saved: bool,
+        /// Member number / 256.
+        block: u32,
+        /// One row of the same size for each of 256 member numbers; `None` = all zero.
+        bytes: Option<Vec<u8>>,
+    },
+    /// The set of validators.
+    Validators(Box<Validators>),
+    /// A batch of records; `None` = it is no longer needed.
+    Batch(u64, Option<Arc<Batch>>),
+    /// The records of an unsealed batch; `None` = the batch is sealed.
+    Contents(u64, Option<Arc<BatchContents>>),
+    /// An operator's request with an idempotency key, by its log index; `None` = dropped.
+    Answered(LogIndex, Option<AnsweredRequest>),
+
+    /// A settled round.
+    Round(Box<RoundRecord>),
+    /// A change of standing.
+    Move(Box<Move>),
+    /// A line of the ledger. The pay of a round is not in such lines, but in its [`RowWrite::Round`].
+    Line(LedgerLine),
+    /// A line of the change log.
+    Change(ChangeLogEntry),
+    /// A ban with its grounds, in addition to its [`RowWrite::Move`].
+    Ban(Box<BanRecord>),
+}
+
+/// An event for watchers. Its content can also be read from state or history.
+#[derive(Clone, Debug, PartialEq)]
+pub enum ClusterEvent {
+    /// A round was settled.
+    Round(Box<RoundRecord>),
+    /// A member's standing changed.
+    Moved(Box<Move>),
+    /// A claim was paid or penalised.
+    Claimed {
+        /// The member that claimed.
+        node: NodeId,
+        /// The paid claim, or the penalty and the earned points left.
+        answer: Result<Claimed, (Points, Points)>,
+    },
+    /// A policy was staged, scheduled, activated or automatically rolled back, or something else happened to it.
+    Policy {
+        /// The slot.
+        slot: Slot,
+        /// The policy; `None` = the slot is neutral.
+        policy: Option<Digest>,
+        /// `staged`, `ready`, `unready`, `scheduled`, `active`, `returned`, `fault`, `held`, `neutral`, `shadow`,
+        /// `shadow_ended`.
+        kind: &'static str,
+        /// The round from which it applies, or in which it happened.
+        round: RoundId,
+        /// Details for people; may be empty.
+        detail: String,
+    },
+    /// Several rounds in a row were suspect. An operator should decide whether the missing members are really gone.
+    AskOperator {
+        /// The round.
+        round: RoundId,
+        /// Number of suspect rounds in a row.
+        rounds: u32,
+    },
+    /// An owner's request took effect, or an operator answered an objection.
+    Owner {
+        /// The member.
+        node: NodeId,
+        /// Cluster time, ms since 1970.
+        now_ms: u64,
+        /// The effect.
+        change: OwnerChange,
+    },
+    /// The leader changed.
+    Leader {
+        /// The term.
+        term: Term,
+        /// The new leader.
+        leader: NodeId,
+    },
+    /// Members whose streams must be closed: they were banned, have an outdated version or said goodbye.
+    Disconnect(Vec<NodeId>),
+    /// An operator changed something.
+    Changed(ChangeLogEntry),
+    /// A batch was ordered, or another attempt at it has started.
+    Ordered(Arc<Batch>),
+    /// A batch was sealed.
+    Sealed(Arc<Batch>),
+    /// The set of validators changed, or the name or address of one.
+    Validators {
+        /// Version of the set.
+        version: u64,
+    },
+}
+
+/// The status that a member receives after a settlement.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MemberStatus {
+    /// The member.
+    pub node: NodeId,
+    /// The settled round.
+    pub round: RoundId,
+    /// Whether it was up in the round.
+    pub presence: Presence,
+    /// Its standing.
+    pub standing: Standing,
+    /// Reason for the standing; empty if there is none.
+    pub reason: String,
+    /// Earned points.
+    pub earned: Points,
+    /// Its own wallet's points.
+    pub wallet: Points,
+    /// Last round of its ban or suspension; `None` if there is none, or if the suspension has no fixed end.
+    pub until: Option<RoundId>,
+}

@@ -1,0 +1,411 @@
+//! Cluster settings. `State` contains one set for the whole cluster, with a version. The config file of the first super
+//! sets the initial values, and commands change them. See `protocol.md#settings`.
+//!
+//! Each key is one line of the table below: its name in the config file and in `cluster set`, bounds, default and
+//! meaning with the unit. Only `accept_versions` is not in the table, because its value is a text.
+
+use alloc::string::{String, ToString};
+use alloc::vec::Vec;
+use core::fmt;
+
+use minicbor::{Decode, Encode};
+
+use crate::base::id::VersionRange;
+use crate::base::limits::REASON_BYTES;
+use crate::policies::decide::LimitSettings;
+
+mod encoding;
+
+/// One key of the settings, as the config file, `cluster set` and the docs describe it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SettingKey {
+    /// `section.name`, as in the config file.
+    pub name: &'static str,
+    /// Position in the stored form.
+    position: u64,
+    /// Smallest value; booleans are 0 and 1. If the default is 0, the value 0 is valid as well.
+    pub min: u64,
+    /// Largest value.
+    pub max: u64,
+    /// Value of a new cluster.
+    pub default: u64,
+    /// Whether the value is written `true` or `false`.
+    pub is_bool: bool,
+    /// Description in one line.
+    pub doc: &'static str,
+}
+
+macro_rules! settings {
+    ($($n:literal $field:ident: $name:literal, $kind:ident, $min:expr, $max:expr, $default:expr, $doc:literal;)*) => {
+        /// All settings. Numbers are stored as u64 whatever their unit; `section.name` and bounds are in
+        /// [`Settings::KEYS`].
+        #[derive(Clone, Debug, PartialEq, Eq)]
+        pub struct Settings {
+            $(#[doc = $doc] pub $field: u64,)*
+            /// Protocol versions that are accepted: `accept_versions` of `[cluster]`.
+            pub accept_versions: VersionRange,
+        }
+
+        impl Settings {
+            /// Every numeric and boolean key.
+            pub const KEYS: &'static [SettingKey] = &[
+                $(SettingKey { name: $name, position: $n, min: $min, max: $max, default: $default, is_bool: settings!(@bool $kind), doc: $doc },)*
+            ];
+
+            /// The value of a key; `None` if the key is unknown.
+            #[must_use]
+            pub fn number(&self, name: &str) -> Option<u64> {
+                match name { $($name => Some(self.$field),)* _ => None }
+            }
+
+            /// Sets keys to their default if they are missing in a row of an earlier release.
+            pub(crate) fn complete(&mut self) {
+                for key in Self::KEYS {
+                    if let Some(value) = self.number_mut(key.name).filter(|value| **value < key.min) {
+                        *value = key.default;
+                    }
+                }
+            }
+
+            fn number_mut(&mut self, name: &str) -> Option<&mut u64> {
+                match name { $($name => Some(&mut self.$field),)* _ => None }
+            }
+        }
+
+        impl Default for Settings {
+            fn default() -> Self {
+                Self { $($field: $default,)* accept_versions: default_versions() }
+            }
+        }
+    };
+    (@bool number) => { false };
+    (@bool switch) => { true };
+}
+
+settings! {
+    0 interval_ms: "round.interval_ms", number, 500, 3_600_000, 10_000, "length of a round, ms";
+    1 ping_timeout_ms: "round.ping_timeout_ms", number, 50, 1_800_000, 0, "time a follower has to answer, ms; 0 = a quarter of the interval, at most 2,000; at most half the interval";
+    2 second_ping_bp: "round.second_ping_bp", number, 0, 10_000, 1_000, "share of members that get a second ping in a round, basis points";
+    3 grace_rounds: "round.grace_rounds", number, 1, 60, 3, "rounds after a start or failure of a super in which absence does not count";
+    4 observers: "round.observers", number, 1, 8, 2, "supers that a follower connects to";
+    5 require_declared_port: "round.require_declared_port", switch, 0, 1, 1, "a follower must connect from the port that it declares";
+    6 suspect_share_bp: "round.suspect_share_bp", number, 500, 10_000, 3_000, "a round is suspect if this share of the members that were up is missing, basis points";
+    7 suspect_min: "round.suspect_min", number, 1, 1_000_000, 5, "`suspect_share_bp` applies only if at least this many members are missing; a loss of more than two thirds always counts";
+    8 disagree_share_bp: "guard.disagree_share_bp", number, 500, 10_000, 2_000, "a round is suspect if supers disagree about this share of the members that two of them pinged, basis points";
+    9 disagree_min: "guard.disagree_min", number, 1, 1_000_000, 5, "`disagree_share_bp` applies only if supers disagree about at least this many members";
+    10 suspect_rounds: "guard.suspect_rounds", number, 1, 1_000, 3, "suspect rounds in a row before an event asks the operator to confirm the loss";
+    11 members: "guardrails.members", number, 1, 1_000_000, 20_000, "most members in the queue";
+    12 rows_factor: "guardrails.rows_factor", number, 1, 100, 10, "most known members, as a multiple of `members`";
+    13 joins_round: "guardrails.joins_round", number, 1, 1_000_000, 500, "new members per round";
+    14 joins_group_round: "guardrails.joins_group_round", number, 1, 1_000_000, 10, "new members per round from one network (/24 or /64)";
+    15 group_members: "guardrails.group_members", number, 1, 1_000_000, 100, "most members of one network (/24 or /64)";
+    16 probation_rounds: "guardrails.probation_rounds", number, 0, 10_000, 10, "trusted rounds of probation after a ban";
+    17 ban_rounds_max: "guardrails.ban_rounds_max", number, 1, 100_000_000, 0, "longest ban, rounds; 0 = 30 days of rounds";
+    18 forget_days: "guardrails.forget_days", number, 1, 3_650, 30, "days after which a member that left and has no points is removed";
+    19 bans_round_bp: "guardrails.bans_round_bp", number, 0, 10_000, 500, "new bans per round, basis points of the queue";
+    20 bans_round_min: "guardrails.bans_round_min", number, 0, 1_000_000, 3, "new bans per round that are always allowed";
+    21 moves_bp: "guardrails.moves_bp", number, 100, 10_000, 2_000, "members that may be suspended or banned within `moves_rounds`, basis points of the queue";
+    22 moves_min: "guardrails.moves_min", number, 1, 1_000_000, 5, "members that may always be suspended or banned within `moves_rounds`";
+    23 moves_rounds: "guardrails.moves_rounds", number, 1, 1_000_000, 360, "period for `moves_bp` and `moves_min`, rounds";
+    24 points_member: "guardrails.points_member", number, 0, 1_000_000_000, 1_000, "most points issued per round, per member of the queue";
+    25 wallet_fee: "guardrails.wallet_fee", number, 0, 1_000, 1, "fee for the first credit to a new wallet, points";
+    26 tariff_max: "guardrails.tariff_max", number, 0, 1_000, 1_000, "upper limit for the minimum penalty and for record fees, points";
+    27 fuel_base: "policy_limits.fuel_base", number, 1_000_000, 1_000_000_000_000, 200_000_000, "fuel of one evaluation";
+    28 fuel_member: "policy_limits.fuel_member", number, 0, 10_000_000, 20_000, "additional fuel per member";
+    29 memory_base_bytes: "policy_limits.memory_base_bytes", number, 1_048_576, 4_294_967_296, 67_108_864, "guest memory of one evaluation, bytes";
+    30 memory_member_bytes: "policy_limits.memory_member_bytes", number, 0, 1_048_576, 512, "additional guest memory per member (plus three times its memory-bytes)";
+    31 output_base_bytes: "policy_limits.output_base_bytes", number, 65_536, 1_073_741_824, 1_048_576, "output of a component beyond the size of its columns, bytes";
+    32 deadline_ms: "policy_limits.deadline_ms", number, 1, 1_800_000, 1_000, "time limit of one evaluation, ms; at most half the interval";
+    33 log_bytes: "policy_limits.log_bytes", number, 0, 1_048_576, 65_536, "text that a policy may log per round, bytes";
+    34 state_bytes: "policy_limits.state_bytes", number, 0, 4_096, 256, "largest memory-bytes of a policy";
+    35 delta_base_bytes: "policy_limits.delta_base_bytes", number, 65_536, 16_777_216, 262_144, "encoded change of memory per round, bytes";
+    36 delta_member_bytes: "policy_limits.delta_member_bytes", number, 0, 4_096, 32, "additional encoded change of memory per member, bytes";
+    37 return_faults: "policy_limits.return_faults", number, 1, 10, 3, "deterministic faults within 10 rounds that bring the previous policy back";
+    38 notice_rounds: "guardrails.notice_rounds", number, 0, 1_000_000, 0, "rounds of notice before a policy becomes active or fewer versions are accepted; at least 2";
+    39 notice_always: "guardrails.notice_always", switch, 0, 1, 0, "emergency activations need the notice too";
+    40 batch_bytes: "records.batch_bytes", number, 131_072, 8_388_608, 1_048_576, "bytes of records in a batch";
+    41 batch_records: "records.batch_records", number, 1, 512, 512, "records in a batch";
+    42 batch_ms: "records.batch_ms", number, 0, 1_000, 5, "time that a batch waits for more records while others are in flight, ms";
+    43 pending_bytes: "records.pending_bytes", number, 1_048_576, 4_294_967_296, 67_108_864, "most bytes of records that are ordered and not sealed";
+    44 pending_batches: "records.pending_batches", number, 1, 65_536, 1_024, "most batches that are ordered and not sealed";
+    45 handed_out: "records.handed_out", number, 1, 64, 8, "batches that validators work on at a time";
+    46 digests: "records.digests", number, 1, 100_000_000, 4_000_000, "most digests of unexpired records";
+    47 certificates: "records.certificates", number, 1, 1_000_000, 10_000, "certificates that supers store, and signatures that validators store";
+    48 turn_ms: "records.turn_ms", number, 50, 600_000, 2_000, "time that a validator has to collect signatures before the next one takes over, ms";
+    49 stuck_turns: "records.stuck_turns", number, 1, 1_000, 3, "turns of the whole set without a quorum before a batch is reported as stuck";
+    50 quorum: "records.quorum", number, 0, 64, 0, "signatures that seal a batch: more than two thirds of the validators; 0 = the minimum";
+    51 statement_rounds: "statements.rounds", number, 0, 1_000_000, 360, "rounds between two statements of all balances and standings, which the validators sign; 0 = none";
+    52 prior_failures_milli: "forecast.prior_failures_milli", number, 1, 1_000_000, 175, "failures that each node is assumed to start with, thousandths";
+    53 prior_hours_milli: "forecast.prior_hours_milli", number, 1, 1_000_000, 750, "hours up that each node is assumed to start with, thousandths";
+    54 maintenance_minutes: "guardrails.maintenance_minutes", number, 0, 10_080, 480, "maintenance that an owner may declare for a member in any 30 days, minutes; 0 = none";
+}
+
+fn default_versions() -> VersionRange {
+    // Parsing cannot fail, because the text is a constant and tests cover it.
+    ">=0.1, <0.2".parse().unwrap_or_else(|_| unreachable!())
+}
+
+/// Why a setting is invalid.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum SettingError {
+    /// The key does not exist.
+    #[n(0)]
+    Unknown {
+        /// The most similar key, if there is a similar one.
+        #[n(0)]
+        near: Option<String>,
+    },
+    /// The text is not a number or boolean, as the key requires.
+    #[n(1)]
+    Type {
+        /// What is expected.
+        #[n(0)]
+        expected: String,
+    },
+    /// The value is outside the bounds.
+    #[n(2)]
+    Range {
+        /// Smallest value.
+        #[n(0)]
+        min: u64,
+        /// Largest value.
+        #[n(1)]
+        max: u64,
+    },
+    /// The value contradicts another setting.
+    #[n(3)]
+    Conflict {
+        /// The conflict, and how to resolve it.
+        #[n(0)]
+        text: String,
+    },
+}
+
+impl fmt::Display for SettingError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Unknown { near: Some(near) } => write!(f, "there is no such setting; did you mean `{near}`?"),
+            Self::Unknown { near: None } => f.write_str("there is no such setting"),
+            Self::Type { expected } => write!(f, "expected {expected}"),
+            Self::Range { min, max } => write!(f, "must be from {min} to {max}"),
+            Self::Conflict { text } => f.write_str(text),
+        }
+    }
+}
+
+impl core::error::Error for SettingError {}
+
+impl Settings {
+    /// Name of the only key whose value is a text.
+    pub const ACCEPT_VERSIONS: &'static str = "cluster.accept_versions";
+
+    /// Every key with its value as text, in the order of the table.
+    #[must_use]
+    pub fn entries(&self) -> Vec<(&'static str, String)> {
+        let mut all: Vec<_> = Self::KEYS
+            .iter()
+            .map(|key| {
+                let value = self.number(key.name).unwrap_or(key.default);
+                (key.name, if key.is_bool { (value == 1).to_string() } else { value.to_string() })
+            })
+            .collect();
+        all.push((Self::ACCEPT_VERSIONS, self.accept_versions.to_string()));
+        all
+    }
+
+    /// Sets one key from text. Digits may be grouped with `_`.
+    ///
+    /// # Errors
+    /// [`SettingError`]; the settings are then unchanged.
+    pub fn set(&mut self, name: &str, value: &str) -> Result<(), SettingError> {
+        let mut next = self.clone();
+        next.set_unchecked(name, value)?;
+        next.check()?;
+        *self = next;
+        Ok(())
+    }
+
+    /// The name of a key with its section. `accept_versions` may be written without its section.
+    #[must_use]
+    pub fn full_name(name: &str) -> &str {
+        if name == "accept_versions" { Self::ACCEPT_VERSIONS } else { name }
+    }
+
+    /// The value of a key as text; `None` if the key is unknown.
+    #[must_use]
+    pub fn value(&self, name: &str) -> Option<String> {
+        let name = Self::full_name(name);
+        self.entries().into_iter().find(|(key, _)| *key == name).map(|(_, value)| value)
+    }
+
+    /// Sets one key from text, without checking it against other settings. After several changes, check them together
+    /// with [`Settings::check`].
+    ///
+    /// # Errors
+    /// [`SettingError`]; the settings are then unchanged.
+    pub fn set_unchecked(&mut self, name: &str, value: &str) -> Result<(), SettingError> {
+        let name = Self::full_name(name);
+        if name == Self::ACCEPT_VERSIONS {
+            let expected = || SettingError::Type { expected: "a range of versions such as `>=0.1, <0.2`".into() };
+            self.accept_versions = Some(value)
+                .filter(|value| value.len() <= REASON_BYTES)
+                .ok_or_else(expected)?
+                .parse()
+                .map_err(|_| expected())?;
+            return Ok(());
+        }
+        let key = Self::KEYS.iter().find(|key| key.name == name).ok_or_else(|| Self::unknown(name))?;
+        let number = match (key.is_bool, value) {
+            (true, "true") => 1,
+            (true, "false") => 0,
+            (true, _) => return Err(SettingError::Type { expected: "true or false".into() }),
+            (false, _) => {
+                value.replace('_', "").parse().map_err(|_| SettingError::Type { expected: "a whole number".into() })?
+            }
+        };
+        // If the default of a key is 0, the value 0 means "derived" or "none", and is valid even if it is below the
+        // minimum.
+        let derived = number == 0 && key.default == 0;
+        if !derived && !(key.min..=key.max).contains(&number) {
+            return Err(SettingError::Range { min: key.min, max: key.max });
+        }
+        if let Some(value) = self.number_mut(name) {
+            *value = number;
+        }
+        Ok(())
+    }
+
+    /// Checks that the settings do not contradict each other.
+    ///
+    /// # Errors
+    /// [`SettingError::Conflict`] with the two keys and the remedy.
+    pub fn check(&self) -> Result<(), SettingError> {
+        if self.ping_timeout_ms > self.interval_ms / 2 {
+            let text = alloc::format!(
+                "round.ping_timeout_ms {} is more than half of round.interval_ms {}; use at most {} or leave it out",
+                self.ping_timeout_ms,
+                self.interval_ms,
+                self.interval_ms / 2
+            );
+            return Err(SettingError::Conflict { text });
+        }
+        Ok(())
+    }
+
+    fn unknown(name: &str) -> SettingError {
+        let near = Self::KEYS
+            .iter()
+            .map(|key| (edit_distance(name, key.name), key.name))
+            .min()
+            .filter(|(distance, _)| *distance <= 1 + name.len() / 4)
+            .map(|(_, name)| name.to_string());
+        SettingError::Unknown { near }
+    }
+
+    /// The effective ping timeout, ms. If the setting is 0, this is a quarter of the interval, at most 2 s.
+    #[must_use]
+    pub fn timeout_ms(&self) -> u64 {
+        if self.ping_timeout_ms == 0 { (self.interval_ms / 4).min(2_000) } else { self.ping_timeout_ms }
+    }
+
+    /// The effective length of the longest ban, rounds. If the setting is 0, this is 30 days.
+    #[must_use]
+    pub fn longest_ban_rounds(&self) -> u64 {
+        if self.ban_rounds_max == 0 { self.rounds_in_days(30) } else { self.ban_rounds_max }
+    }
+
+    /// The number of rounds in this many days, at least 1.
+    #[must_use]
+    pub fn rounds_in_days(&self, days: u64) -> u64 {
+        (days.saturating_mul(86_400_000) / self.interval_ms.max(1)).max(1)
+    }
+
+    /// Whether a follower must connect from the port that it declares.
+    #[must_use]
+    pub const fn requires_declared_port(&self) -> bool {
+        self.require_declared_port == 1
+    }
+
+    /// The limits for one call of a policy. The time limit is at most half the interval.
+    #[must_use]
+    pub fn policy_limits(&self) -> LimitSettings {
+        LimitSettings {
+            fuel_base: self.fuel_base,
+            fuel_member: self.fuel_member,
+            memory_base_bytes: self.memory_base_bytes,
+            memory_member_bytes: self.memory_member_bytes,
+            output_base_bytes: self.output_base_bytes,
+            deadline_ms: self.deadline_ms.min(self.interval_ms / 2),
+            log_bytes: self.log_bytes,
+            state_bytes: u32::try_from(self.state_bytes).unwrap_or(u32::MAX),
+        }
+    }
+}
+
+/// Number of edits (insert, remove or replace a character) that turn one text into the other. Used for "did you mean".
+#[must_use]
+pub fn edit_distance(a: &str, b: &str) -> usize {
+    let b: Vec<char> = b.chars().collect();
+    let mut row: Vec<usize> = (0..=b.len()).collect();
+    for (i, x) in a.chars().enumerate() {
+        let mut diagonal = i;
+        let mut left = i + 1;
+        for (y, cell) in b.iter().zip(row.iter_mut().skip(1)) {
+            let replace = diagonal + usize::from(x != *y);
+            diagonal = *cell;
+            *cell = replace.min(*cell + 1).min(left + 1);
+            left = *cell;
+        }
+        if let Some(first) = row.first_mut() {
+            *first = i + 1;
+        }
+    }
+    row.last().copied().unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn defaults_are_within_their_own_bounds_and_fit_together() {
+        let settings = Settings::default();
+        settings.check().unwrap();
+        for key in Settings::KEYS {
+            assert!(key.default == 0 || (key.min..=key.max).contains(&key.default), "{}", key.name);
+            assert_eq!(settings.number(key.name), Some(key.default));
+        }
+        assert_eq!(settings.timeout_ms(), 2_000);
+        assert_eq!(settings.longest_ban_rounds(), 259_200);
+    }
+
+    #[test]
+    fn an_invalid_value_changes_nothing() {
+        let mut settings = Settings::default();
+        for (name, value, error) in [
+            ("round.intervall_ms", "1000", SettingError::Unknown { near: Some("round.interval_ms".into()) }),
+            ("zzz", "1", SettingError::Unknown { near: None }),
+            ("round.interval_ms", "fast", SettingError::Type { expected: "a whole number".into() }),
+            ("round.ping_timeout_ms", "49", SettingError::Range { min: 50, max: 1_800_000 }),
+            ("round.interval_ms", "1", SettingError::Range { min: 500, max: 3_600_000 }),
+            ("round.require_declared_port", "1", SettingError::Type { expected: "true or false".into() }),
+        ] {
+            assert_eq!(settings.set(name, value), Err(error), "{name}");
+        }
+        assert!(matches!(settings.set("round.ping_timeout_ms", "5001"), Err(SettingError::Conflict { .. })));
+        assert_eq!(settings, Settings::default());
+        settings.set("round.interval_ms", "60_000").unwrap();
+        settings.set("round.ping_timeout_ms", "50").unwrap();
+        settings.set("round.ping_timeout_ms", "0").unwrap();
+        settings.set("round.require_declared_port", "false").unwrap();
+        settings.set("accept_versions", ">=0.1, <0.3").unwrap();
+        assert_eq!((settings.interval_ms, settings.requires_declared_port()), (60_000, false));
+    }
+
+    #[test]
+    fn edit_distance_counts_edits() {
+        for (a, b, edits) in [("", "abc", 3), ("kitten", "sitting", 3), ("same", "same", 0), ("ab", "ba", 2)] {
+            assert_eq!(edit_distance(a, b), edits, "{a} {b}");
+        }
+    }
+}

@@ -1,0 +1,72 @@
+//! The stored form of the settings: a CBOR array in which each key has a fixed position. Unused positions are null.
+//!
+//! A key that release 0.1.0 did not have is null too while it has its default. Supers of different releases therefore
+//! store the same bytes, and old rows get the default. So the default of such a key must never change.
+
+use minicbor::{Decode, Decoder, Encode, Encoder, decode, encode};
+
+use super::{SettingKey, Settings};
+use crate::machine::features::FeatureLevel;
+
+/// Position of `accept_versions`, which is the last one.
+const VERSIONS_POSITION: u64 = 100;
+
+impl SettingKey {
+    /// The feature level from which all supers know the key.
+    #[must_use]
+    pub const fn level(&self) -> FeatureLevel {
+        match self.position {
+            0..=50 => FeatureLevel(0),
+            _ => FeatureLevel::THREE,
+        }
+    }
+
+    fn at(position: u64) -> Option<&'static Self> {
+        Settings::KEYS.iter().find(|key| key.position == position)
+    }
+}
+
+impl<C> Encode<C> for Settings {
+    fn encode<W: encode::Write>(&self, e: &mut Encoder<W>, _: &mut C) -> Result<(), encode::Error<W::Error>> {
+        e.array(VERSIONS_POSITION + 1)?;
+        for position in 0..VERSIONS_POSITION {
+            e.encode(SettingKey::at(position).and_then(|key| {
+                self.number(key.name).filter(|value| key.level() == FeatureLevel(0) || *value != key.default)
+            }))?;
+        }
+        e.encode(&self.accept_versions)?.ok()
+    }
+}
+
+impl<'b, C> Decode<'b, C> for Settings {
+    fn decode(d: &mut Decoder<'b>, _: &mut C) -> Result<Self, decode::Error> {
+        if d.array()? != Some(VERSIONS_POSITION + 1) {
+            return Err(decode::Error::message("the settings have the wrong length"));
+        }
+        let mut settings = Self::default();
+        for position in 0..VERSIONS_POSITION {
+            let field = SettingKey::at(position).and_then(|key| settings.number_mut(key.name));
+            if let (Some(field), Some(value)) = (field, d.decode::<Option<u64>>()?) {
+                *field = value;
+            }
+        }
+        settings.accept_versions = d.decode()?;
+        Ok(settings)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_key_has_a_position_of_its_own() {
+        for key in Settings::KEYS {
+            for value in [key.min, key.max, key.default] {
+                let mut settings = Settings::default();
+                *settings.number_mut(key.name).unwrap() = value;
+                assert_eq!(decode::<Settings>(&minicbor::to_vec(&settings).unwrap()).unwrap(), settings);
+            }
+        }
+    }
+}

@@ -1,0 +1,457 @@
+//! The state of a cluster and `apply`, the only way to change it.
+//!
+//! `apply` is total: it never fails, waits, logs or reads a clock. A rejection is a reply. `apply` reads only the state
+//! and the command. Settings are in the state, and time is a field that the leader sets.
+
+use alloc::boxed::Box;
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::string::String;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use minicbor::{Decode, Encode};
+
+use crate::base::id::{ClusterId, Digest, LogIndex, MemberNumber, NodeId, RoundId, Seat, Term, VersionRange, is_name};
+use crate::base::limits::BLOCK_MEMBERS;
+use crate::base::shared::Shared;
+use crate::base::units::Points;
+use crate::machine::command::{Command, CreateCluster, Ip, StartTerm};
+use crate::machine::features::FeatureLevel;
+use crate::machine::outcome::{ClusterEvent, Outcome, Rejection, Reply, RowWrite};
+use crate::machine::settings::Settings;
+use crate::members::reliability::{Calendar, PastBlock};
+use crate::members::{Member, NodeTable, network};
+use crate::operator::idempotency::AnsweredRequest;
+use crate::points::compensate::CompensationKeys;
+use crate::points::ledger::Wallet;
+use crate::points::statement::StatementLink;
+use crate::policies::decide::{Slot, Tariff};
+use crate::policies::{PolicyRow, SlotState};
+use crate::records::order::{Batch, BatchContents, Counters, RecordIndex};
+use crate::records::validators::Validators;
+use crate::round::SeatRow;
+use crate::supers::permits::Permit;
+use crate::supers::restore::RestoreHistory;
+
+mod effects;
+
+pub(crate) use effects::{Effects, Mode};
+
+/// The single row of cluster-wide values.
+#[derive(Clone, Debug, PartialEq, Eq, Default, Encode, Decode)]
+pub struct Meta {
+    /// The log index of the last command that was applied.
+    #[n(0)]
+    pub applied: LogIndex,
+    /// Name and genesis; empty before the cluster is created.
+    #[n(1)]
+    pub cluster: ClusterId,
+    /// The term of the last leader.
+    #[n(2)]
+    pub term: Term,
+    /// The leader of that term; `None` until a new cluster or a restored one has a leader.
+    #[n(3)]
+    pub leader: Option<NodeId>,
+    /// The latest time set by a leader, ms since 1970; it never decreases.
+    #[n(4)]
+    pub stamp_ms: u64,
+    /// The last settled round; 0 = none.
+    #[n(5)]
+    pub settled: RoundId,
+    /// When the last round was settled, ms since 1970.
+    #[n(6)]
+    pub settled_ms: u64,
+    /// The term in which the last settled round was observed.
+    #[n(7)]
+    pub settled_term: Term,
+    /// SHA-256 of the last settlement; zero before the first.
+    #[n(8)]
+    pub settled_digest: Digest,
+    /// Whether the last settled round was suspect.
+    #[n(9)]
+    pub suspect: bool,
+    /// Number of suspect rounds in a row, up to the last settled round.
+    #[n(10)]
+    pub suspect_rounds: u32,
+    /// The last round that was trusted, or that an operator accepted; 0 = none yet.
+    #[n(11)]
+    pub trusted: RoundId,
+    /// The supers of the group, with their seats.
+    #[n(12)]
+    pub seats: Vec<SeatRow>,
+    /// The active settings.
+    #[n(13)]
+    pub settings: Settings,
+    /// Version of the active settings.
+    #[n(14)]
+    pub settings_version: u64,
+    /// Scheduled settings, with the round from which they apply.
+    #[n(15)]
+    pub settings_next: Option<(RoundId, Settings)>,
+    /// The active penalty and fees.
+    #[n(16)]
+    pub tariff: Tariff,
+    /// Balance of the treasury.
+    #[n(17)]
+    pub treasury: Points,
+    /// All points that were ever issued.
+    #[n(18)]
+    pub issued: Points,
+    /// The number that the next new member gets.
+    #[n(19)]
+    pub next_number: MemberNumber,
+    /// Joins since the last settlement.
+    #[n(20)]
+    pub joins: u32,
+    /// Joins since the last settlement by network group: the index of the group and the number of its joins.
+    #[n(21)]
+    pub group_joins: Vec<(u32, u32)>,
+    /// Settings as last read from the config file, so that only a change of the file applies.
+    #[n(22)]
+    pub file_settings: Vec<(String, String)>,
+    /// The reward policy that set the tariff; `None` = the default tariff applies.
+    #[n(23)]
+    pub tariff_policy: Option<Digest>,
+    /// Components that no policy uses yet, complete or not: the latest first, each with the last settled round when a
+    /// piece of it arrived.
+    #[n(24)]
+    #[cbor(default)]
+    pub unused_components: Vec<(Digest, RoundId)>,
+    /// Seats of removed supers, stored while their last followers may still be reconnecting to another super.
+    #[n(25)]
+    #[cbor(default)]
+    pub removed_seats: Vec<SeatRow>,
+    /// Log index of the latest change of the group's membership that the seats reflect.
+    #[n(26)]
+    #[cbor(default)]
+    pub membership_index: LogIndex,
+    /// The last numbers of records and batches, and totals of sealed batches and judged records.
+    #[n(27)]
+    #[cbor(default)]
+    pub records: Counters,
+    /// The feature level that `apply` follows.
+    #[n(28)]
+    pub level: FeatureLevel,
+    /// Keys of paid compensations, so that they are not paid again.
+    #[n(29)]
+    pub compensated: CompensationKeys,
+    /// Set if the cluster was restored from a backup.
+    #[n(30)]
+    pub restored: Option<RestoreHistory>,
+    /// A narrower range of accepted versions, and the round from which it applies.
+    #[n(32)]
+    pub versions_next: Option<(RoundId, VersionRange)>,
+    /// The super whose config file `file_settings` and each slot's `file_policy` come from. `None` = unknown; the next
+    /// file that is read then changes nothing. Not used below [`FeatureLevel::ONE`].
+    #[n(33)]
+    pub file_owner: Option<NodeId>,
+    /// Resources that the policies last needed.
+    #[n(34)]
+    pub policy_usage: Option<PolicyUsage>,
+    /// Digest of points, standings and wallets after the last settlement. See [`divergence`](crate::machine::divergence).
+    #[n(35)]
+    pub holdings_digest: Option<Digest>,
+    /// The latest sealed statement. Not used below [`FeatureLevel::THREE`].
+    #[n(36)]
+    pub statement: Option<StatementLink>,
+    /// The trusted rounds of the last month; `None` before the first settlement at [`FeatureLevel::THREE`].
+    #[n(37)]
+    pub calendar: Option<Calendar>,
+    /// The permits of join tokens; `None` if there are none, as always below [`FeatureLevel::FOUR`].
+    #[n(38)]
+    pub permits: Option<Vec<Permit>>,
+}
+
+/// Resources that the policies last needed. They show whether a lower limit would stop the policies.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Default, Encode, Decode)]
+pub struct PolicyUsage {
+    /// Number of members in the last round in which the reward policy asked for points.
+    #[n(0)]
+    pub members: u32,
+    /// Positive points that the reward policy asked for in that round.
+    #[n(1)]
+    pub points: u64,
+    /// Fuel that the reward policy used in that round.
+    #[n(2)]
+    pub reward_fuel: u64,
+    /// Fuel that the ban policy used in the last round in which it answered.
+    #[n(3)]
+    pub ban_fuel: u64,
+}
+
+/// A network group: a /24 or /64 from which members come.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct NetworkGroup {
+    /// Its index, stable while it has members.
+    pub index: u32,
+    /// Its members, in the queue or not.
+    pub members: u32,
+}
+
+/// The replicated state. Any code may read its fields, but only [`State::apply`] changes them.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct State {
+    /// Cluster-wide values.
+    pub meta: Meta,
+    /// All known members, by key.
+    pub members: NodeTable<Member>,
+    /// The key of each member, by its number.
+    pub numbers: Shared<BTreeMap<MemberNumber, NodeId>>,
+    /// The queue since the last settlement, in ascending order of key.
+    pub queue: Arc<[NodeId]>,
+    /// The uptime and failures of the members in the last month, by member number / 256.
+    pub pasts: BTreeMap<u32, Arc<PastBlock>>,
+    /// Wallets.
+    pub wallets: BTreeMap<NodeId, Wallet>,
+    /// Slots, in the order of [`Slot::ALL`].
+    pub slots: [SlotState; Slot::ALL.len()],
+    /// Policies that are staged or in use.
+    pub policies: BTreeMap<Digest, PolicyRow>,
+    /// Complete components, by digest.
+    pub components: BTreeMap<Digest, Arc<[u8]>>,
+    /// Incomplete uploads: size of the component, and the bytes so far.
+    pub uploads: BTreeMap<Digest, (u32, Vec<u8>)>,
+    /// Network groups, derived from the members.
+    pub network_groups: BTreeMap<Ip, NetworkGroup>,
+    /// The indexes of these groups, so that a new group finds the highest one without a search.
+    pub group_indexes: BTreeSet<u32>,
+    /// The validators, which sign records.
+    pub validators: Validators,
+    /// Batches of records that are still needed.
+    pub batches: BTreeMap<u64, Arc<Batch>>,
+    /// The records of unsealed batches.
+    pub contents: BTreeMap<u64, Arc<BatchContents>>,
+    /// Indexes that are derived from the batches.
+    pub record_index: RecordIndex,
+    /// The latest requests with an idempotency key, by log index.
+    pub answered_requests: BTreeMap<LogIndex, AnsweredRequest>,
+}
+
+impl State {
+    /// Applies one command of the log. Every command has an outcome.
+    pub fn apply(&mut self, index: LogIndex, command: &Command) -> Outcome {
+        self.apply_in(Mode::Stored, index, command)
+    }
+
+    /// Like [`State::apply`], for a command that is stored together with others. Its writes lack [`State::meta_row`],
+    /// which the caller adds once, after the last command. For a small command, that row costs more than all others.
+    pub fn apply_without_meta_row(&mut self, index: LogIndex, command: &Command) -> Outcome {
+        self.execute(Mode::Stored, index, command)
+    }
+
+    /// The row that every command changes.
+    #[must_use]
+    pub fn meta_row(&self) -> RowWrite {
+        RowWrite::Meta(Box::new(self.meta.clone()))
+    }
+
+    pub(crate) fn apply_in(&mut self, mode: Mode, index: LogIndex, command: &Command) -> Outcome {
+        let mut outcome = self.execute(mode, index, command);
+        outcome.writes.push(self.meta_row());
+        outcome
+    }
+
+    fn execute(&mut self, mode: Mode, index: LogIndex, command: &Command) -> Outcome {
+        let mut fx = Effects::new(index, mode);
+        let is_created = self.is_created();
+        let reply = match command {
+            Command::CreateCluster(create) if !is_created => self.create_cluster(create),
+            Command::CreateCluster(_) => Err(Rejection::AlreadyFounded),
+            _ if !is_created => Err(Rejection::ClusterNotCreated),
+            Command::StartTerm(start) => self.start_term(start, &mut fx),
+            Command::Join(join) => self.join(join, &mut fx),
+            Command::Leave(leave) => self.leave(leave, &mut fx),
+            Command::ReportOutdated(outdated) => self.mark_outdated(outdated, &mut fx),
+            Command::Settle(settle) => self.settle(settle, &mut fx),
+            Command::Claim(claim) => self.claim(claim, &mut fx),
+            Command::Owner(request) => self.apply_owner_request(request, &mut fx),
+            Command::Operate(operate) => self.operate(operate, &mut fx),
+            Command::Chunk(chunk) => self.store_chunk(chunk, &mut fx),
+            Command::Stage(stage) => self.stage(stage, &mut fx),
+            Command::Ready(ready) => self.mark_ready(*ready, &mut fx),
+            Command::Unready(unready) => self.mark_unready(unready, &mut fx),
+            Command::UpdateSupers(supers) => self.update_supers(supers, &mut fx),
+            Command::OperateIf(conditional) => self.operate_if(conditional.tag, &conditional.operate, &mut fx),
+            Command::Restore(restore) => self.restore(restore, &mut fx),
+            Command::Order(order) => self.order(order, &mut fx),
+            Command::Seal(seal) => self.seal(seal, &mut fx),
+            Command::SealStatement(seal) => self.seal_statement(seal, &fx),
+            Command::Transfer(transfer) => self.transfer(transfer, &mut fx),
+            Command::Evidence(evidence) => self.apply_evidence(evidence, &mut fx),
+            Command::ValidatorConnected(connected) => self.mark_connected(*connected, &mut fx),
+            Command::PolicyReadiness(readiness) => self.store_readiness(readiness, &mut fx),
+            Command::RaiseLevel(raise) => self.raise_level(raise.level, raise.now_ms, &mut fx),
+            Command::OperateOnce(once) => self.operate_once(once, &mut fx),
+        };
+        self.meta.applied = index;
+        self.store_blocks(&mut fx);
+        Outcome { reply, writes: fx.writes, events: fx.events }
+    }
+
+    /// Loads a stored row. To restore a state, load the latest rows into an empty one, profiles first, and then call
+    /// [`State::finish_loading`]. Rows of history change nothing.
+    pub fn load(&mut self, row: RowWrite) {
+        match row {
+            RowWrite::Meta(meta) => self.meta = *meta,
+            RowWrite::Profile(node, Some(profile)) => {
+                let number = profile.number;
+                self.numbers.insert(number, node);
+                match self.members.get_mut(&node) {
+                    Some(member) => *member.profile = *profile,
+                    None => drop(self.members.insert(node, Member::new(*profile))),
+                }
+            }
+            RowWrite::Profile(node, None) => {
+                if let Some(member) = self.members.remove(&node) {
+                    self.numbers.remove(&member.profile.number);
+                }
+            }
+            RowWrite::Hot(_, rows) => {
+                for (number, hot) in rows {
+                    if let Some(member) = self.numbers.get(&number).and_then(|node| self.members.get_mut(node)) {
+                        member.hot = hot;
+                    }
+                }
+            }
+            RowWrite::Pasts(block, rows) => set(&mut self.pasts, block, rows),
+            RowWrite::Wallet(key, wallet) => set(&mut self.wallets, key, wallet),
+            RowWrite::Slot(slot, row) => self.slot_mut(slot).row = *row,
+            RowWrite::Policy(digest, row) => set(&mut self.policies, digest, row.map(|row| *row)),
+            RowWrite::Component(digest, bytes) => set(&mut self.components, digest, bytes),
+            RowWrite::Upload(digest, upload) => set(&mut self.uploads, digest, upload),
+            RowWrite::Memory { slot, saved, block, bytes } => {
+                let slot = self.slot_mut(slot);
+                let memory = if saved { &mut slot.saved_memory } else { &mut slot.memory };
+                if let Some(bytes) = &bytes {
+                    memory.row_bytes = bytes.len() / BLOCK_MEMBERS as usize;
+                }
+                set(&mut memory.blocks, block, bytes);
+            }
+            RowWrite::Validators(validators) => self.validators = *validators,
+            RowWrite::Batch(number, batch) => set(&mut self.batches, number, batch),
+            RowWrite::Contents(number, contents) => set(&mut self.contents, number, contents),
+            RowWrite::Answered(index, answered) => set(&mut self.answered_requests, index, answered),
+            RowWrite::Round(_) | RowWrite::Move(_) | RowWrite::Line(_) | RowWrite::Change(_) | RowWrite::Ban(_) => {}
+        }
+    }
+
+    /// Computes the derived parts of a state, after the last [`State::load`].
+    pub fn finish_loading(&mut self) {
+        self.meta.settings.complete();
+        if let Some((_, next)) = &mut self.meta.settings_next {
+            next.complete();
+        }
+        self.record_index = RecordIndex::default();
+        for batch in self.batches.values() {
+            self.record_index.add(batch);
+        }
+        self.network_groups.clear();
+        for member in self.members.values() {
+            let group = self
+                .network_groups
+                .entry(network(&member.profile.ip))
+                .or_insert(NetworkGroup { index: member.profile.network_group, members: 0 });
+            group.members += 1;
+        }
+        self.group_indexes = self.network_groups.values().map(|group| group.index).collect();
+        self.queue =
+            self.members.iter().filter(|(_, m)| m.hot.queue_state.is_queued()).map(|(node, _)| *node).collect();
+        for slot in Slot::ALL {
+            let bytes = |digest: Option<Digest>| {
+                digest.and_then(|d| self.policies.get(&d)).map_or(0, |row| row.description.memory_bytes as usize)
+            };
+            let active = bytes(self.slot(slot).row.active);
+            let state = self.slot_mut(slot);
+            state.memory.row_bytes = active;
+            // Rows of saved memory may also contain strikes, so their size follows from the stored blocks.
+            if state.saved_memory.blocks.is_empty() {
+                state.saved_memory.row_bytes = 0;
+            }
+        }
+    }
+
+    /// Whether the cluster has been created.
+    #[must_use]
+    pub const fn is_created(&self) -> bool {
+        !self.meta.cluster.id.is_empty()
+    }
+
+    /// A slot.
+    #[must_use]
+    pub fn slot(&self, slot: Slot) -> &SlotState {
+        let [reward, ban, signing] = &self.slots;
+        match slot {
+            Slot::Reward => reward,
+            Slot::Ban => ban,
+            Slot::Signing => signing,
+        }
+    }
+
+    pub(crate) fn slot_mut(&mut self, slot: Slot) -> &mut SlotState {
+        let [reward, ban, signing] = &mut self.slots;
+        match slot {
+            Slot::Reward => reward,
+            Slot::Ban => ban,
+            Slot::Signing => signing,
+        }
+    }
+
+    /// The members of the queue with their rows, in ascending order of key.
+    pub fn queued(&self) -> impl Iterator<Item = (&NodeId, &Member)> {
+        self.members.iter().filter(|(_, member)| member.hot.queue_state.is_queued())
+    }
+
+    /// The sum of all accounts: zero, always.
+    #[must_use]
+    pub fn sum(&self) -> i128 {
+        let earned: i128 = self.members.values().map(|m| i128::from(m.hot.earned.0)).sum();
+        let wallets: i128 = self.wallets.values().map(|w| i128::from(w.balance.0)).sum();
+        i128::from(self.meta.treasury.0) + earned + wallets
+    }
+
+    /// Advances the cluster's time to a leader's `now_ms`, and returns it. An earlier `now_ms` changes nothing.
+    pub(crate) fn advance_time(&mut self, now_ms: u64) -> u64 {
+        self.meta.stamp_ms = self.meta.stamp_ms.max(now_ms);
+        self.meta.stamp_ms
+    }
+
+    fn create_cluster(&mut self, create: &CreateCluster) -> Result<Reply, Rejection> {
+        if !is_name(&create.cluster.id) || create.settings.check().is_err() {
+            return Err(Rejection::Malformed { what: "the cluster's id or settings".into() });
+        }
+        self.advance_time(create.now_ms);
+        self.meta.cluster = create.cluster.clone();
+        self.meta.settings = create.settings.clone();
+        self.meta.settings_version = 1;
+        self.meta.seats = alloc::vec![SeatRow {
+            seat: Seat(0),
+            holder: create.founder.clone(),
+            reported: true,
+            open_since_ms: 0,
+            grace_until: RoundId(0),
+            load_rounds: 0,
+            first_base: RoundId(0),
+        }];
+        self.meta.settled_ms = self.meta.stamp_ms;
+        Ok(Reply::Done)
+    }
+
+    fn start_term(&mut self, start: &StartTerm, fx: &mut Effects) -> Result<Reply, Rejection> {
+        if start.term <= self.meta.term {
+            return Err(Rejection::StaleTerm { term: self.meta.term });
+        }
+        self.advance_time(start.now_ms);
+        self.meta.term = start.term;
+        self.meta.leader = Some(start.leader);
+        fx.events.push(ClusterEvent::Leader { term: start.term, leader: start.leader });
+        Ok(Reply::Done)
+    }
+}
+
+/// Sets or removes an entry.
+fn set<K: Ord, V>(map: &mut BTreeMap<K, V>, key: K, value: Option<V>) {
+    match value {
+        Some(value) => map.insert(key, value),
+        None => map.remove(&key),
+    };
+}

@@ -1,0 +1,132 @@
+//! The rows and events that a command produces while it is applied.
+
+use alloc::boxed::Box;
+use alloc::collections::BTreeSet;
+use alloc::vec::Vec;
+
+use super::State;
+use crate::base::id::{LogIndex, MemberNumber, NodeId};
+use crate::base::limits::BLOCK_MEMBERS;
+use crate::base::units::Points;
+use crate::machine::outcome::{ChangeLogEntry, ClusterEvent, LedgerLine, Move, RowWrite};
+use crate::members::{Hot, Member};
+use crate::policies::decide::Slot;
+
+/// The purpose for which a command is applied. No decision depends on it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
+pub(crate) enum Mode {
+    /// The outcome is stored.
+    #[default]
+    Stored,
+    /// The state is exact, but the writes are incomplete. The columns of a round's record have the order of the queue.
+    Replayed,
+    /// Like `Replayed`, but no digests and uptimes are computed, and changes of memory are not deflated.
+    Simulated,
+}
+
+/// Collects the effects of one command, apart from the change of the state.
+#[derive(Debug, Default)]
+pub(crate) struct Effects {
+    pub(crate) index: LogIndex,
+    pub(crate) mode: Mode,
+    pub(crate) writes: Vec<RowWrite>,
+    pub(crate) events: Vec<ClusterEvent>,
+    /// By block: whether [`Effects::store_hot`] has marked one of its members.
+    changed_blocks: Vec<bool>,
+    /// Blocks of policy memory in which rows were cleared: slot, whether it is saved memory, and the block's number.
+    /// They are stored once, at the end, because one command can clear many rows of a block.
+    pub(crate) cleared_blocks: BTreeSet<(Slot, bool, u32)>,
+    line_count: u32,
+    change_count: u32,
+}
+
+impl Effects {
+    pub(crate) fn new(index: LogIndex, mode: Mode) -> Self {
+        Self { index, mode, ..Self::default() }
+    }
+
+    /// Marks a member as changed, so that the part of it that changes each round is stored.
+    pub(crate) fn store_hot(&mut self, number: MemberNumber) {
+        if self.mode != Mode::Stored {
+            return;
+        }
+        let block = (number.0 / BLOCK_MEMBERS) as usize;
+        if let Some(is_changed) = self.changed_blocks.get_mut(block) {
+            *is_changed = true;
+        } else {
+            self.changed_blocks.resize(block, false);
+            self.changed_blocks.push(true);
+        }
+    }
+
+    /// Stores the part of a member that does not change in every round.
+    pub(crate) fn store_profile(&mut self, node: NodeId, member: &Member) {
+        self.writes.push(RowWrite::Profile(node, Some(Box::new((*member.profile).clone()))));
+    }
+
+    /// Adds a line to the ledger. A line without points is skipped.
+    pub(crate) fn add_line(&mut self, mut line: LedgerLine) {
+        if line.points == Points::ZERO {
+            return;
+        }
+        line.index = self.index;
+        line.part = self.line_count;
+        self.line_count += 1;
+        self.writes.push(RowWrite::Line(line));
+    }
+
+    /// Adds a line to the change log.
+    pub(crate) fn add_change(&mut self, mut change: ChangeLogEntry) {
+        change.index = self.index;
+        change.part = self.change_count;
+        self.change_count += 1;
+        self.events.push(ClusterEvent::Changed(change.clone()));
+        self.writes.push(RowWrite::Change(change));
+    }
+
+    /// Adds a change of standing.
+    pub(crate) fn add_move(&mut self, mut moved: Move) {
+        moved.index = self.index;
+        self.events.push(ClusterEvent::Moved(Box::new(moved.clone())));
+        self.writes.push(RowWrite::Move(Box::new(moved)));
+    }
+}
+
+impl State {
+    /// Adds the blocks of members and of policy memory that a command has marked, once the command is applied.
+    pub(super) fn store_blocks(&self, fx: &mut Effects) {
+        let changed = || (0..).zip(&fx.changed_blocks).filter(|(_, is_changed)| **is_changed).map(|(block, _)| block);
+        // Members are ordered by key, and blocks by number. If most members are needed, one pass over all of them is
+        // much faster than a lookup of each.
+        if changed().count() * BLOCK_MEMBERS as usize >= self.members.len() {
+            let mut blocks = alloc::vec![Vec::new(); fx.changed_blocks.len()];
+            for member in self.members.values() {
+                let number = member.profile.summary().number;
+                if let Some(rows) = blocks.get_mut((number.0 / BLOCK_MEMBERS) as usize) {
+                    rows.push((number, &member.hot));
+                }
+            }
+            for block in changed() {
+                let Some(rows) = blocks.get_mut(block as usize) else { continue };
+                rows.sort_unstable_by_key(|(number, _)| *number);
+                fx.writes
+                    .push(RowWrite::Hot(block, rows.iter().map(|(number, hot)| (*number, (*hot).clone())).collect()));
+            }
+        } else {
+            fx.writes.extend(changed().map(|block| RowWrite::Hot(block, self.block(block))));
+        }
+        for (slot, saved, block) in core::mem::take(&mut fx.cleared_blocks) {
+            let state = self.slot(slot);
+            let memory = if saved { &state.saved_memory } else { &state.memory };
+            let bytes = memory.blocks.get(&block).cloned();
+            fx.writes.push(RowWrite::Memory { slot, saved, block, bytes });
+        }
+    }
+
+    fn block(&self, block: u32) -> Vec<(MemberNumber, Hot)> {
+        let first = block.saturating_mul(BLOCK_MEMBERS);
+        let range = MemberNumber(first)..MemberNumber(first.saturating_add(BLOCK_MEMBERS));
+        let nodes = self.numbers.range(range);
+        nodes.filter_map(|(number, node)| self.members.get(node).map(|m| (*number, m.hot.clone()))).collect()
+    }
+}

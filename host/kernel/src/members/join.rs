@@ -1,0 +1,441 @@
+//! Joining and leaving: which nodes are admitted, and how members enter, leave and return to the queue. See
+//! `protocol.md#joining`.
+//!
+//! The super that receives a hello checks it with [`State::check_hello`]. If the hello has new data, a [`Join`] goes
+//! through the log, is checked again, and takes effect at the next settlement. Keys cost nothing, so one machine could
+//! join with any number of them. Joins are therefore limited per round and per network group. The size of each network
+//! group, of the queue and of the table of members is limited, too.
+
+use alloc::string::{String, ToString};
+use alloc::vec::Vec;
+
+use crate::base::id::{MemberNumber, NodeId, ProtocolVersion, RoundId, is_name};
+use crate::base::limits::{
+    FULL_RETRY_ROUNDS, GOODBYE_WINDOW_MS, GOODBYES, HELLOS_ROUND, PONG_ADDRESS_CHARS, REFUSED_WAIT_MS,
+};
+use crate::base::standing::Standing;
+use crate::machine::command::{Ip, Join, Leave, ReportOutdated};
+use crate::machine::features::FeatureLevel;
+use crate::machine::outcome::{Move, MoveCause, Rejection, Reply};
+use crate::machine::state::{Effects, Meta, NetworkGroup, State};
+use crate::members::{Hello, HelloRejection, Member, Profile, QueueState, REMOVED_BY_RESTORE, is_printable, network};
+use crate::policies::decide::Slot;
+use crate::settlement::ban::Ban;
+
+impl State {
+    /// Checks a hello. `Ok(true)`: the node must first join through the log. `Ok(false)`: the node is in the queue or
+    /// entering it, and the hello has no new data.
+    ///
+    /// # Errors
+    /// The first check that fails, in the order of `protocol.md#joining`.
+    pub fn check_hello(&self, hello: &Hello) -> Result<bool, HelloRejection> {
+        let (meta, join) = (&self.meta, &hello.join);
+        let ours = meta.cluster.to_string();
+        if hello.cluster != ours && hello.cluster != meta.cluster.id {
+            return Err(HelloRejection::WrongCluster { ours, ancestors: self.ancestors_for(&hello.cluster) });
+        }
+        let existing = self.members.get(&join.node);
+        if existing.and_then(Member::retirement).is_some() {
+            return Err(HelloRejection::Retired);
+        }
+        if !meta.settings.accept_versions.accepts(join.version) {
+            return Err(HelloRejection::Outdated { accept: meta.settings.accept_versions.to_string() });
+        }
+        if let Some(Ban { until, reason, .. }) = existing.and_then(|member| member.active_ban(meta.settled)) {
+            return Err(HelloRejection::Banned { until, until_ms: self.round_end_ms(until), reason: reason.into() });
+        }
+        if meta.settings.requires_declared_port() {
+            if join.port != hello.source_port {
+                return Err(HelloRejection::PortMismatch { declared: join.port, seen: hello.source_port });
+            }
+            if hello.port_taken {
+                return Err(HelloRejection::PortTaken);
+            }
+        }
+        if let Some(retry_ms) = hello.busy_ms {
+            return Err(HelloRejection::Busy { retry_ms });
+        }
+        match self.check_join(join) {
+            Ok(()) => Ok(existing.is_none_or(|member| member.is_changed_by(join))),
+            Err(Rejection::WrongRole) => Err(HelloRejection::WrongRole),
+            Err(Rejection::SlowDown) => Err(HelloRejection::SlowDown { retry_ms: meta.settings.interval_ms }),
+            Err(Rejection::Full { what }) => {
+                let rounds_ms = meta.settings.interval_ms.saturating_mul(FULL_RETRY_ROUNDS);
+                Err(HelloRejection::Full { what, retry_ms: rounds_ms.min(REFUSED_WAIT_MS) })
+            }
+            Err(Rejection::Malformed { what }) => Err(HelloRejection::Malformed { what }),
+            // The checks above cover every other reason to reject a join.
+            Err(_) => Err(HelloRejection::Busy { retry_ms: meta.settings.interval_ms }),
+        }
+    }
+
+    /// Estimated end of a round, ms since 1970. Rounds can be late.
+    #[must_use]
+    pub fn round_end_ms(&self, round: RoundId) -> u64 {
+        let rounds = round.since(self.meta.settled);
+        self.meta.settled_ms.saturating_add(rounds.saturating_mul(self.meta.settings.interval_ms))
+    }
+
+    fn check_join(&self, join: &Join) -> Result<(), Rejection> {
+        let settings = &self.meta.settings;
+        if self.meta.seats.iter().any(|row| row.holder.node == join.node) || self.validators.get(&join.node).is_some() {
+            return Err(Rejection::WrongRole);
+        }
+        if !join.name.is_empty() && !is_name(&join.name) {
+            return Err(Rejection::Malformed { what: "the name: use at most 32 characters of a-z, 0-9 and -".into() });
+        }
+        if !is_printable(&join.software, 32) {
+            return Err(Rejection::Malformed {
+                what: "the software version: use at most 32 printable characters".into(),
+            });
+        }
+        if !join.rest.as_ref().is_none_or(|rest| is_printable(rest, PONG_ADDRESS_CHARS)) {
+            return Err(Rejection::Malformed { what: "the REST address: use at most 64 printable characters".into() });
+        }
+        if !settings.accept_versions.accepts(join.version) {
+            return Err(Rejection::OutdatedVersion { accept: settings.accept_versions.to_string() });
+        }
+        let existing = self.members.get(&join.node);
+        if existing.and_then(Member::retirement).is_some() {
+            return Err(Rejection::Retired);
+        }
+        if let Some(Ban { until, reason, .. }) = existing.and_then(|member| member.active_ban(self.meta.settled)) {
+            return Err(Rejection::Banned { until, reason: reason.into() });
+        }
+        let (enters, is_new_in_group, returns) =
+            (enters_queue(existing), changes_network(existing, &join.ip), returns_after_restore(existing));
+        if enters {
+            self.check_queue_capacity(existing.is_none(), returns)?;
+        }
+        if enters && !returns || is_new_in_group {
+            self.check_group_capacity(&join.ip, is_new_in_group)?;
+        }
+        if existing.is_some_and(|member| member.is_changed_by(join) && self.is_over_hello_limit(member)) {
+            return Err(Rejection::SlowDown);
+        }
+        Ok(())
+    }
+
+    /// Whether the member has used up its hellos for this round.
+    fn is_over_hello_limit(&self, member: &Member) -> bool {
+        let (round, hellos) = member.profile.hellos;
+        round.0 == self.meta.settled.0 && hellos >= HELLOS_ROUND
+    }
+
+    /// Whether a [`ReportOutdated`] must go through the log, for a node with a version that is not accepted. This is
+    /// the case if the node is a member that has not used up its hellos, and the state does not yet show it as outdated
+    /// with this version.
+    #[must_use]
+    pub fn should_log_outdated(&self, node: &NodeId, version: ProtocolVersion) -> bool {
+        self.members.get(node).is_some_and(|member| {
+            let is_outdated = matches!(member.hot.queue_state, QueueState::Outdated | QueueState::OutOutdated);
+            (!is_outdated || member.profile.version != version) && !self.is_over_hello_limit(member)
+        })
+    }
+
+    /// Checks that the queue, the joins of this round and the table of members have capacity for one more member.
+    /// `is_new`: whether it needs a new row in the table. `returns`: whether it returns after a restore, which does not
+    /// count as a join.
+    fn check_queue_capacity(&self, is_new: bool, returns: bool) -> Result<(), Rejection> {
+        let settings = &self.meta.settings;
+        let returned = self.meta.restored.as_ref().map_or(0, |restored| restored.returned);
+        let entering = u64::from(self.meta.joins).saturating_add(u64::from(returned));
+        if (self.queue.len() as u64).saturating_add(entering) >= settings.members {
+            return Err(Rejection::Full { what: alloc::format!("the queue: {} members", settings.members) });
+        }
+        if !returns && u64::from(self.meta.joins) >= settings.joins_round {
+            return Err(Rejection::SlowDown);
+        }
+        let rows = settings.members.saturating_mul(settings.rows_factor);
+        if is_new && self.members.len() as u64 >= rows {
+            return Err(Rejection::Full { what: alloc::format!("the table of members: {rows} rows") });
+        }
+        Ok(())
+    }
+
+    /// Checks that the network group of an address has capacity for one more member. `is_new`: whether the key is new
+    /// in this group. For a member that returns to its own group, only the joins of this round are checked.
+    fn check_group_capacity(&self, ip: &Ip, is_new: bool) -> Result<(), Rejection> {
+        let settings = &self.meta.settings;
+        let Some(group) = self.network_groups.get(&network(ip)).filter(|_| !is_loopback(ip)) else { return Ok(()) };
+        if is_new && u64::from(group.members) >= settings.group_members {
+            return Err(Rejection::Full {
+                what: alloc::format!("the network group: {} members", settings.group_members),
+            });
+        }
+        let joined = self.meta.group_joins.iter().find(|(index, _)| *index == group.index).map_or(0, |(_, n)| *n);
+        if u64::from(joined) >= settings.joins_group_round {
+            return Err(Rejection::SlowDown);
+        }
+        Ok(())
+    }
+
+    pub(crate) fn join(&mut self, join: &Join, fx: &mut Effects) -> Result<Reply, Rejection> {
+        let now_ms = self.advance_time(join.now_ms);
+        self.check_join(join)?;
+        let probation = u32::try_from(self.meta.settings.probation_rounds).unwrap_or(u32::MAX);
+        let index = fx.index;
+        let (settled, level) = (self.meta.settled, self.meta.level);
+        let existing = self.members.get(&join.node);
+        let returns = returns_after_restore(existing);
+        let uses_group_join = enters_queue(existing) && !returns || changes_network(existing, &join.ip);
+        let group = self.update_network_group(join);
+        if uses_group_join {
+            self.count_group_join(group);
+        }
+        let new = !self.members.contains_key(&join.node);
+        if new {
+            let number = self.meta.next_number;
+            self.meta.next_number = MemberNumber(number.0.saturating_add(1));
+            self.numbers.insert(number, join.node);
+            let profile = Profile {
+                number,
+                name: join.name.clone(),
+                version: join.version,
+                software: join.software.clone(),
+                ip: join.ip,
+                port: join.port,
+                address: None,
+                rest: join.rest.clone(),
+                joined: settled,
+                joined_ms: now_ms,
+                class: 0,
+                network_group: group,
+                goodbyes: Vec::new(),
+                reason: String::new(),
+                decided_by: None,
+                claim: None,
+                hellos: (settled, 0),
+                owner: None,
+            };
+            self.members.insert(join.node, Member::new(profile));
+        }
+        let Some(member) = self.members.get_mut(&join.node) else { return Err(Rejection::UnknownNode) };
+        let number = member.profile.number;
+        let was_out = member.hot.queue_state.is_out();
+        member.apply_join(join, group);
+        member.profile.count_hello(settled);
+        match member.hot.queue_state {
+            QueueState::Queued | QueueState::Entering => {}
+            // This join cancels a goodbye or an outdated version that has not taken effect yet.
+            QueueState::Leaving | QueueState::Outdated => member.hot.queue_state = QueueState::Queued,
+            QueueState::Out | QueueState::OutOutdated => member.hot.queue_state = QueueState::Entering,
+        }
+        let mut moved = None;
+        let ban_ends = was_out && member.end_ban(probation, level);
+        if ban_ends {
+            moved = Some(Move {
+                index,
+                node: join.node,
+                round: settled,
+                now_ms,
+                from: Standing::Banned,
+                to: Standing::Probation,
+                strikes: member.hot.strikes,
+                until: None,
+                reason: member.profile.reason.clone(),
+                by: MoveCause::Host,
+            });
+        }
+        fx.store_profile(join.node, member);
+        fx.store_hot(number);
+        if was_out {
+            let entering = match &mut self.meta.restored {
+                Some(restored) if returns => &mut restored.returned,
+                Some(_) | None => &mut self.meta.joins,
+            };
+            *entering = entering.saturating_add(1);
+        }
+        // Clear the ban policies' memory of the member, as `bans lift` does. Misses from before the ban must not cause
+        // another ban.
+        if ban_ends && level >= FeatureLevel::ONE {
+            for saved in [false, true] {
+                self.clear_memory(Slot::Ban, saved, number, fx);
+            }
+        }
+        if let Some(moved) = moved {
+            fx.add_move(moved);
+        }
+        Ok(Reply::Joined { new })
+    }
+
+    /// Moves the member from its old network group to that of its address. Returns the index of the new group.
+    fn update_network_group(&mut self, join: &Join) -> u32 {
+        let to = network(&join.ip);
+        if let Some(member) = self.members.get(&join.node) {
+            let from = network(&member.profile.ip);
+            if from == to {
+                return member.profile.network_group;
+            }
+            self.leave_network_group(from);
+        }
+        let next_index = self.group_indexes.last().map_or(0, |index| index.saturating_add(1));
+        let group = self.network_groups.entry(to).or_insert(NetworkGroup { index: next_index, members: 0 });
+        group.members += 1;
+        self.group_indexes.insert(group.index);
+        group.index
+    }
+
+    fn count_group_join(&mut self, index: u32) {
+        match self.meta.group_joins.iter_mut().find(|(group, _)| *group == index) {
+            Some((_, joins)) => *joins = joins.saturating_add(1),
+            None => self.meta.group_joins.push((index, 1)),
+        }
+    }
+
+    pub(crate) fn leave_network_group(&mut self, network: Ip) {
+        if let Some(group) = self.network_groups.get_mut(&network) {
+            group.members -= 1;
+            if group.members == 0 {
+                self.group_indexes.remove(&group.index);
+                self.network_groups.remove(&network);
+            }
+        }
+    }
+
+    /// Whether a goodbye of this key has an effect. It has none if the member is already leaving or out of the queue.
+    #[must_use]
+    pub fn can_leave(&self, node: &NodeId) -> bool {
+        let queue_state = self.members.get(node).map(|member| member.hot.queue_state);
+        matches!(queue_state, Some(QueueState::Queued | QueueState::Entering))
+    }
+
+    pub(crate) fn leave(&mut self, leave: &Leave, fx: &mut Effects) -> Result<Reply, Rejection> {
+        let now_ms = self.advance_time(leave.now_ms);
+        let member = self.members.get_mut(&leave.node).ok_or(Rejection::UnknownNode)?;
+        match member.hot.queue_state {
+            QueueState::Queued | QueueState::Entering => {}
+            // The member is already leaving or out. If it leaves because of its version, a goodbye must not change
+            // that, because members with an outdated version are not paid.
+            QueueState::Leaving | QueueState::Outdated | QueueState::Out | QueueState::OutOutdated => {
+                return Ok(Reply::Done);
+            }
+        }
+        member.profile.count_goodbye(now_ms)?;
+        if member.hot.queue_state == QueueState::Entering {
+            member.hot.queue_state = QueueState::Out;
+            member.hot.left_at = self.meta.settled;
+            self.meta.release_join(member);
+        } else {
+            member.hot.queue_state = QueueState::Leaving;
+        }
+        fx.store_profile(leave.node, member);
+        fx.store_hot(member.profile.number);
+        Ok(Reply::Done)
+    }
+
+    pub(crate) fn mark_outdated(&mut self, outdated: &ReportOutdated, fx: &mut Effects) -> Result<Reply, Rejection> {
+        let now_ms = self.advance_time(outdated.now_ms);
+        let (node, version) = (outdated.node, outdated.version);
+        let accept = &self.meta.settings.accept_versions;
+        if accept.accepts(version) {
+            return Ok(Reply::Done);
+        }
+        if self.members.contains_key(&node) && !self.should_log_outdated(&node, version) {
+            return Err(Rejection::SlowDown);
+        }
+        let member = self.members.get_mut(&node).ok_or(Rejection::UnknownNode)?;
+        // If its old version is still accepted, the change was voluntary: treat it as a goodbye.
+        let is_voluntary = accept.accepts(member.profile.version);
+        if is_voluntary && matches!(member.hot.queue_state, QueueState::Queued | QueueState::Entering) {
+            member.profile.count_goodbye(now_ms)?;
+        }
+        member.profile.version = version;
+        member.profile.count_hello(self.meta.settled);
+        if member.hot.queue_state == QueueState::Entering {
+            member.hot.left_at = self.meta.settled;
+            self.meta.release_join(member);
+        }
+        member.hot.queue_state = match member.hot.queue_state {
+            QueueState::Queued | QueueState::Leaving | QueueState::Outdated => QueueState::Outdated,
+            QueueState::Entering | QueueState::Out | QueueState::OutOutdated => QueueState::OutOutdated,
+        };
+        fx.store_profile(node, member);
+        fx.store_hot(member.profile.number);
+        Ok(Reply::Done)
+    }
+}
+
+impl Meta {
+    /// Subtracts the join of a member that does not enter the queue after all. Otherwise one key that joins and leaves
+    /// repeatedly would use up the joins of all others.
+    pub(crate) fn release_join(&mut self, member: &Member) {
+        if let Some(restored) =
+            self.restored.as_mut().filter(|_| member.hot.excused_absence_rounds == REMOVED_BY_RESTORE)
+        {
+            restored.returned = restored.returned.saturating_sub(1);
+            return;
+        }
+        self.joins = self.joins.saturating_sub(1);
+        if let Some((_, joins)) = self.group_joins.iter_mut().find(|(index, _)| *index == member.profile.network_group)
+        {
+            *joins = joins.saturating_sub(1);
+        }
+    }
+}
+
+impl Profile {
+    fn count_hello(&mut self, settled: RoundId) {
+        let (round, hellos) = self.hellos;
+        self.hellos = (settled, if round == settled { hellos.saturating_add(1) } else { 1 });
+    }
+
+    /// Counts a goodbye. Fails if the key has used up its goodbyes for the day.
+    fn count_goodbye(&mut self, now_ms: u64) -> Result<(), Rejection> {
+        let is_recent = |at: &u64| now_ms.saturating_sub(*at) < GOODBYE_WINDOW_MS;
+        if self.goodbyes.iter().filter(|at| is_recent(at)).count() >= GOODBYES {
+            return Err(Rejection::SlowDown);
+        }
+        self.goodbyes.retain(is_recent);
+        self.goodbyes.push(now_ms);
+        Ok(())
+    }
+}
+
+/// Whether a join makes its node enter the queue, which uses up one of the round's joins.
+fn enters_queue(existing: Option<&Member>) -> bool {
+    existing.is_none_or(|member| member.hot.queue_state.is_out())
+}
+
+/// Whether a join brings back a member that a restore took out of the queue.
+fn returns_after_restore(existing: Option<&Member>) -> bool {
+    existing.is_some_and(|member| {
+        member.hot.queue_state.is_out() && member.hot.excused_absence_rounds == REMOVED_BY_RESTORE
+    })
+}
+
+/// Whether a join moves its node to another network group.
+fn changes_network(existing: Option<&Member>, to: &Ip) -> bool {
+    existing.is_none_or(|member| network(&member.profile.ip) != network(to))
+}
+
+impl Member {
+    /// Whether a hello must go through the log: it has new data, or the member is out of the queue or leaving it.
+    fn is_changed_by(&self, join: &Join) -> bool {
+        let p = &self.profile;
+        !matches!(self.hot.queue_state, QueueState::Queued | QueueState::Entering)
+            || (&p.name, p.version, &p.software, p.ip, p.port, &p.rest)
+                != (&join.name, join.version, &join.software, join.ip, join.port, &join.rest)
+    }
+
+    fn apply_join(&mut self, join: &Join, group: u32) {
+        let p = &mut self.profile;
+        p.name.clone_from(&join.name);
+        p.version = join.version;
+        p.software.clone_from(&join.software);
+        p.ip = join.ip;
+        p.port = join.port;
+        p.rest.clone_from(&join.rest);
+        p.network_group = group;
+    }
+}
+
+fn is_loopback(ip: &Ip) -> bool {
+    match ip {
+        Ip::V4([first, ..]) => *first == 127,
+        Ip::V6(bytes) => *bytes == [0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1],
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,180 @@
+//! Planned maintenance: windows within a quota, in which policies see the flag `maintenance`. Policies decide whether
+//! the flag excuses a miss. See `protocol.md#maintenance`.
+
+use alloc::vec::Vec;
+
+use minicbor::{Decode, Encode};
+
+use crate::base::limits::{MAINTENANCE_AHEAD_MS, MAINTENANCE_PERIOD_MS, MAINTENANCE_WINDOWS};
+use crate::machine::settings::Settings;
+use crate::machine::state::State;
+use crate::members::Member;
+
+/// A period of maintenance.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Window {
+    /// Its first ms, since 1970.
+    #[n(0)]
+    pub start_ms: u64,
+    /// The first ms after it.
+    #[n(1)]
+    pub end_ms: u64,
+}
+
+impl Window {
+    fn overlap_ms(self, from_ms: u64, to_ms: u64) -> u64 {
+        self.end_ms.min(to_ms).saturating_sub(self.start_ms.max(from_ms))
+    }
+}
+
+/// Why a window cannot be declared or ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum MaintenanceError {
+    /// The window starts too early or too late.
+    #[n(0)]
+    Start {
+        /// The earliest start, ms since 1970.
+        #[n(0)]
+        earliest_ms: u64,
+        /// The latest start, ms since 1970.
+        #[n(1)]
+        latest_ms: u64,
+    },
+    /// The window is shorter than a round.
+    #[n(1)]
+    TooShort {
+        /// Length of a round, ms.
+        #[n(0)]
+        min_ms: u64,
+    },
+    /// The window overlaps this one.
+    #[n(2)]
+    Overlap(#[n(0)] Window),
+    /// With the window, some period of 30 days would have too much maintenance.
+    #[n(3)]
+    Quota {
+        /// The quota, ms.
+        #[n(0)]
+        quota_ms: u64,
+        /// The longest window that is possible with the same start, ms.
+        #[n(1)]
+        available_ms: u64,
+    },
+    /// The member has [`MAINTENANCE_WINDOWS`] windows already.
+    #[n(4)]
+    TooMany,
+    /// There is no such window, or it is over.
+    #[n(5)]
+    NoWindow,
+}
+
+impl Settings {
+    /// Maintenance that a member may have in any 30 days, ms.
+    #[must_use]
+    pub const fn maintenance_quota_ms(&self) -> u64 {
+        self.maintenance_minutes.saturating_mul(60_000)
+    }
+}
+
+impl Member {
+    /// The member's stored maintenance windows, in ascending order.
+    #[must_use]
+    pub fn windows(&self) -> &[Window] {
+        self.profile.owner().map_or(&[], |owner| &owner.windows)
+    }
+}
+
+impl State {
+    /// Whether a member has maintenance between the start of the first unsettled round and `until_ms`.
+    #[must_use]
+    pub fn is_in_maintenance(&self, member: &Member, until_ms: u64) -> bool {
+        covers_round(member.windows(), &self.meta.settings, self.meta.settled_ms, until_ms)
+    }
+
+    /// Whether a member has maintenance within the next `rounds` unsettled rounds. Its silence is then no evidence of a
+    /// fault of the supers.
+    pub(crate) fn expects_maintenance(&self, member: &Member, rounds: u64) -> bool {
+        self.is_in_maintenance(member, self.round_end_ms(self.meta.settled.plus(rounds)))
+    }
+}
+
+/// Whether a window overlaps the time from the start of the round after the settlement at `settled_ms` until `until_ms`.
+pub(crate) fn covers_round(windows: &[Window], settings: &Settings, settled_ms: u64, until_ms: u64) -> bool {
+    // A round opens up to one ping timeout before the round before it is settled.
+    let from_ms = settled_ms.saturating_sub(settings.timeout_ms());
+    let next = windows.get(windows.partition_point(|window| window.end_ms <= from_ms));
+    next.is_some_and(|window| window.start_ms < until_ms)
+}
+
+/// The windows that still count towards the quota.
+#[must_use]
+pub fn counted(windows: &[Window], now_ms: u64) -> &[Window] {
+    let first = windows.partition_point(|window| window.end_ms.saturating_add(MAINTENANCE_PERIOD_MS) <= now_ms);
+    windows.get(first..).unwrap_or_default()
+}
+
+/// The length of the longest new window from `start_ms` on that the quota allows, ms.
+#[must_use]
+pub fn available_ms(windows: &[Window], start_ms: u64, quota_ms: u64) -> u64 {
+    // The fullest period can be moved until it begins with a window, so only such periods need a check.
+    let period_starts = windows.iter().map(|window| window.start_ms).chain([start_ms]);
+    let limits = period_starts.filter_map(|from_ms| {
+        let to_ms = from_ms.saturating_add(MAINTENANCE_PERIOD_MS);
+        let used_ms: u64 = windows.iter().map(|window| window.overlap_ms(from_ms, to_ms)).sum();
+        let full_at_ms = start_ms.max(from_ms).saturating_add(quota_ms.saturating_sub(used_ms));
+        (full_at_ms < to_ms).then(|| full_at_ms - start_ms)
+    });
+    limits.fold(quota_ms, u64::min)
+}
+
+/// Checks a new window against the member's other windows.
+pub(super) fn plan(
+    windows: &[Window],
+    start_ms: Option<u64>,
+    duration_ms: u64,
+    now_ms: u64,
+    settings: &Settings,
+) -> Result<Window, MaintenanceError> {
+    let windows = counted(windows, now_ms);
+    let earliest_ms = now_ms.saturating_add(settings.interval_ms);
+    let latest_ms = now_ms.saturating_add(MAINTENANCE_AHEAD_MS);
+    // A whole second, because people name a window by the start that they see.
+    let start_ms = start_ms.unwrap_or_else(|| earliest_ms.div_ceil(1_000).saturating_mul(1_000));
+    if !(earliest_ms..=latest_ms).contains(&start_ms) {
+        return Err(MaintenanceError::Start { earliest_ms, latest_ms });
+    }
+    if duration_ms < settings.interval_ms {
+        return Err(MaintenanceError::TooShort { min_ms: settings.interval_ms });
+    }
+    let end_ms = start_ms.saturating_add(duration_ms);
+    if let Some(other) = windows.iter().find(|other| other.overlap_ms(start_ms, end_ms) > 0) {
+        return Err(MaintenanceError::Overlap(*other));
+    }
+    let quota_ms = settings.maintenance_quota_ms();
+    let available_ms = available_ms(windows, start_ms, quota_ms);
+    if duration_ms > available_ms {
+        return Err(MaintenanceError::Quota { quota_ms, available_ms });
+    }
+    if windows.len() >= MAINTENANCE_WINDOWS {
+        return Err(MaintenanceError::TooMany);
+    }
+    Ok(Window { start_ms, end_ms })
+}
+
+/// The first window that is not over and, if `start_ms` is set, has this start.
+pub(super) fn find_open(windows: &[Window], start_ms: Option<u64>, now_ms: u64) -> Result<Window, MaintenanceError> {
+    let is_wanted = |window: &Window| window.end_ms > now_ms && start_ms.is_none_or(|start| start == window.start_ms);
+    windows.iter().copied().find(is_wanted).ok_or(MaintenanceError::NoWindow)
+}
+
+/// Adds a window, and drops those that no longer count.
+pub(super) fn insert(windows: &mut Vec<Window>, new: Window, now_ms: u64) {
+    *windows = counted(windows, now_ms).to_vec();
+    windows.insert(windows.partition_point(|window| window.start_ms < new.start_ms), new);
+}
+
+/// Ends a window now. Only the part that has passed stays, and counts towards the quota.
+pub(super) fn end(windows: &mut Vec<Window>, ended: Window, now_ms: u64) {
+    windows.iter_mut().filter(|window| **window == ended).for_each(|window| window.end_ms = now_ms);
+    windows.retain(|window| window.start_ms < window.end_ms);
+}

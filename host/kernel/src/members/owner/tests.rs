@@ -1,0 +1,201 @@
+use proptest::prelude::*;
+
+use super::maintenance::MaintenanceError;
+use super::objection::ObjectionError;
+use super::*;
+use crate::base::limits::{MAINTENANCE_WINDOWS, OBJECTION_BYTES};
+use crate::base::standing::Standing;
+use crate::machine::command::{Command, Leave, Operation, RaiseLevel};
+use crate::machine::settings::Settings;
+use crate::policies::columns::DecisionInputs;
+use crate::policies::decide::{Slot, flag};
+use crate::round::guard;
+use crate::scripts::world::{SimulatedRound, World, node};
+
+const HOUR: u64 = 3_600_000;
+const DAY: u64 = 24 * HOUR;
+
+/// A cluster whose only member, A, was up for one round.
+fn cluster() -> World {
+    let mut world = World::create(Settings::default(), &["strikes", "flat"]);
+    world.apply(Command::RaiseLevel(RaiseLevel { level: FeatureLevel::THREE, now_ms: world.now_ms }));
+    join(&mut world).unwrap();
+    settle(&mut world, 2, &SimulatedRound::default());
+    world
+}
+
+fn join(world: &mut World) -> Result<Reply, Rejection> {
+    world.apply(Command::Join(world.join("A"))).reply
+}
+
+fn settle(world: &mut World, rounds: u64, observed: &SimulatedRound) {
+    (0..rounds).for_each(|_| drop(world.settle(observed)));
+}
+
+fn down() -> SimulatedRound {
+    SimulatedRound { down: [node("A")].into(), ..SimulatedRound::default() }
+}
+
+fn member(world: &World) -> &Member {
+    &world.state.members[&node("A")]
+}
+
+fn request(world: &World, action: OwnerAction) -> OwnerRequest {
+    let (sequence, now_ms) = (member(world).next_owner_sequence(), world.now_ms);
+    OwnerRequest { node: node("A"), sequence, expires_ms: now_ms + HOUR, action, now_ms }
+}
+
+fn ask(world: &mut World, action: OwnerAction) -> Result<Reply, Rejection> {
+    world.apply(Command::Owner(Box::new(request(world, action)))).reply
+}
+
+fn declare(world: &mut World, in_ms: u64, duration_ms: u64) -> Result<Reply, Rejection> {
+    ask(world, OwnerAction::DeclareMaintenance { start_ms: Some(world.now_ms + in_ms), duration_ms })
+}
+
+fn object(world: &mut World, reason: &str) -> Result<Reply, Rejection> {
+    ask(world, OwnerAction::Object { reason: reason.into() })
+}
+
+fn answer(world: &mut World, accepted: bool) -> Result<Reply, Rejection> {
+    world.operate("", Operation::AnswerObjection { node: node("A"), accepted, reason: "checked".into() }).reply
+}
+
+#[test]
+fn rounds_that_overlap_a_window_have_the_flag_and_a_miss_does_not_make_them_suspect() {
+    let mut world = cluster();
+    declare(&mut world, 15_000, 20_000).unwrap();
+    for is_covered in [false, true, true, true, false] {
+        let report = world.settlement(&down()).report;
+        assert_eq!(guard::evaluate(&report, &world.state).is_suspect(), !is_covered);
+        let inputs = DecisionInputs::gather(&world.state, report, Vec::new(), world.now_ms + 10_000);
+        for slot in Slot::OF_ROUNDS {
+            assert_eq!(inputs.inputs(slot).unwrap().members.flags[0] == flag::MAINTENANCE, is_covered);
+        }
+        world.settle(&SimulatedRound::default());
+    }
+}
+
+#[test]
+fn a_window_needs_notice_and_quota_and_an_early_end_returns_the_rest() {
+    use MaintenanceError::{NoWindow, Overlap, Quota, Start, TooShort};
+    use Rejection::Maintenance;
+    let mut world = cluster();
+    for in_ms in [9_999, 91 * DAY] {
+        assert!(matches!(declare(&mut world, in_ms, HOUR), Err(Maintenance(Start { .. }))));
+    }
+    assert_eq!(declare(&mut world, HOUR, 1), Err(Maintenance(TooShort { min_ms: 10_000 })));
+    let over_quota = |hours| Err(Maintenance(Quota { quota_ms: 8 * HOUR, available_ms: hours * HOUR }));
+    assert_eq!(declare(&mut world, HOUR, u64::MAX), over_quota(8));
+    declare(&mut world, HOUR, 6 * HOUR).unwrap();
+    assert!(matches!(declare(&mut world, 2 * HOUR, HOUR), Err(Maintenance(Overlap(_)))));
+    assert_eq!(declare(&mut world, DAY, 3 * HOUR), over_quota(2));
+    world.now_ms += 2 * HOUR;
+    let end = OwnerAction::EndMaintenance { start_ms: None };
+    ask(&mut world, end.clone()).unwrap();
+    assert_eq!(ask(&mut world, end.clone()), Err(Maintenance(NoWindow)));
+    assert_eq!(declare(&mut world, DAY, 8 * HOUR), over_quota(7));
+    world.now_ms += 30 * DAY;
+    declare(&mut world, HOUR, 8 * HOUR).unwrap();
+    ask(&mut world, end).unwrap();
+    assert_eq!(member(&world).windows(), [], "old and cancelled windows are dropped");
+}
+
+#[test]
+fn requests_per_round_and_stored_windows_are_limited() {
+    let mut world = cluster();
+    for count in 1..=MAINTENANCE_WINDOWS as u64 {
+        declare(&mut world, count * HOUR, 10_000).unwrap();
+        if count.is_multiple_of(OWNER_REQUESTS_ROUND.into()) {
+            assert_eq!(ask(&mut world, OwnerAction::EndMaintenance { start_ms: None }), Err(Rejection::SlowDown));
+            world.settle(&SimulatedRound::default());
+        }
+    }
+    assert_eq!(declare(&mut world, 20 * DAY, 10_000), Err(Rejection::Maintenance(MaintenanceError::TooMany)));
+}
+
+proptest! {
+    #[test]
+    fn a_window_is_accepted_exactly_if_no_30_days_exceed_the_quota(
+        wanted in prop::collection::vec((1..80_usize, 1..7_usize), 1..30),
+    ) {
+        let settings = Settings { maintenance_minutes: 7 * 24 * 60, ..Settings::default() };
+        let (mut windows, mut days) = (Vec::new(), [0_u8; 120]);
+        for (start, length) in wanted {
+            let mut next = days;
+            next[start..start + length].iter_mut().for_each(|day| *day += 1);
+            let fits = !next.contains(&2) && next.windows(30).all(|period| period.iter().sum::<u8>() <= 7);
+            let planned = maintenance::plan(&windows, Some(start as u64 * DAY), length as u64 * DAY, 0, &settings);
+            prop_assert_eq!(planned.is_ok(), fits);
+            if let Ok(window) = planned {
+                maintenance::insert(&mut windows, window, 0);
+                days = next;
+            }
+        }
+    }
+}
+
+#[test]
+fn a_request_takes_effect_once() {
+    let mut world = cluster();
+    let first = request(&world, OwnerAction::DeclareMaintenance { start_ms: None, duration_ms: HOUR });
+    let expired = OwnerRequest { expires_ms: world.now_ms, ..first.clone() };
+    assert_eq!(world.state.check_owner_request(&expired), Err(Rejection::Expired { now_ms: world.now_ms }));
+    let first = Command::Owner(Box::new(first));
+    assert_eq!(world.apply(first.clone()).events.len(), 1);
+    let retried = world.apply(first.clone());
+    assert_eq!((retried.reply, retried.events.len()), (Ok(Reply::Done), 0));
+    ask(&mut world, OwnerAction::EndMaintenance { start_ms: None }).unwrap();
+    assert_eq!(world.apply(first).reply, Err(Rejection::StaleSequence { next: 2 }));
+}
+
+#[test]
+fn a_retired_member_is_paid_out_and_cannot_return() {
+    let mut world = cluster();
+    ask(&mut world, OwnerAction::Retire { reason: "sold".into() }).unwrap();
+    assert_eq!(join(&mut world), Err(Rejection::Retired));
+    settle(&mut world, 6, &SimulatedRound::default());
+    assert_eq!((member(&world).hot.queue_state, member(&world).hot.earned), (QueueState::Out, Points::ZERO));
+    assert_eq!(world.state.wallets[&node("A")].balance, Points(10));
+    assert_eq!(join(&mut world), Err(Rejection::Retired));
+    assert!(world.operate("", Operation::RemoveMember(node("A"))).reply.is_err(), "the request could be replayed");
+    world.now_ms += HOUR;
+    world.operate("", Operation::RemoveMember(node("A"))).reply.unwrap();
+    assert_eq!(join(&mut world), Ok(Reply::Joined { new: true }));
+    ask(&mut world, OwnerAction::Retire { reason: String::new() }).unwrap();
+    assert_eq!(world.state.meta.joins, 0, "it does not enter the queue after all");
+}
+
+#[test]
+fn an_objection_gets_one_answer_and_accepting_it_lifts_the_ban() {
+    let mut world = cluster();
+    assert_eq!(object(&mut world, "why?"), Err(Rejection::Objection(ObjectionError::NotExcluded)));
+    settle(&mut world, 4, &down());
+    for text in [" ", "a\nb", "\u{1b}[2J", "a\u{202e}b", &"x".repeat(OBJECTION_BYTES + 1)] {
+        assert!(matches!(object(&mut world, text), Err(Rejection::Malformed { .. })), "{text:?}");
+    }
+    object(&mut world, "it was online").unwrap();
+    assert_eq!(object(&mut world, "hello?"), Err(Rejection::Objection(ObjectionError::StillOpen)));
+    answer(&mut world, false).unwrap();
+    assert_eq!(member(&world).hot.standing, Standing::Banned);
+    assert_eq!(answer(&mut world, true), Err(Rejection::Objection(ObjectionError::NoneOpen)));
+    let earliest_ms = world.now_ms + DAY;
+    assert_eq!(object(&mut world, "again"), Err(Rejection::Objection(ObjectionError::Answered { earliest_ms })));
+    world.operate("", Operation::Ban { node: node("A"), rounds: 99 });
+    object(&mut world, "this is another ban").unwrap();
+    answer(&mut world, true).unwrap();
+    assert_eq!(member(&world).hot.standing, Standing::Good);
+}
+
+#[test]
+fn a_suspended_member_is_forgotten_only_after_its_suspension_and_then_starts_like_a_new_key() {
+    let mut world = World::create(Settings { interval_ms: HOUR, forget_days: 1, ..Settings::default() }, &["strikes"]);
+    join(&mut world).unwrap();
+    settle(&mut world, 3, &down());
+    world.apply(Command::Leave(Leave { node: node("A"), now_ms: world.now_ms }));
+    settle(&mut world, 25, &down());
+    assert_eq!(member(&world).hot.standing, Standing::Suspended);
+    settle(&mut world, 1, &down());
+    assert_eq!(join(&mut world), Ok(Reply::Joined { new: true }));
+    assert_eq!((member(&world).hot.standing, member(&world).hot.age), (Standing::Good, 0));
+}

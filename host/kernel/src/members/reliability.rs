@@ -1,0 +1,236 @@
+//! The uptime and the failures of each member over the last month. See `protocol.md#uptime`.
+//!
+//! A large cluster stores only about a day of rounds, so the state has a summary of its own. Each member's [`Tally`]
+//! counts the rounds of the current hour. The first settlement of the next hour moves it into the member's [`Past`],
+//! which is stored only then. The [`Calendar`] counts the rounds of the cluster.
+//!
+//! Invariant: no decision depends on this data, and policies do not see it.
+
+mod forecast;
+mod past;
+mod read;
+mod runs;
+
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+pub use forecast::{FailureRate, HORIZON_HOURS, MILLION, Prior};
+use minicbor::{Decode, Encode};
+pub use past::{KEPT_HOURS, Past};
+pub use read::NoForecast;
+
+use crate::base::id::{MemberNumber, RoundId};
+use crate::base::limits::BLOCK_MEMBERS;
+use crate::base::standing::Standing;
+use crate::machine::features::FeatureLevel;
+use crate::machine::outcome::{RoundRecord, RowWrite};
+use crate::machine::state::{Effects, State};
+use crate::members::{Hot, QueueState, REMOVED_BY_RESTORE};
+use crate::round::Presence;
+
+/// An hour in ms. Hours are numbered from 1970, in the cluster's time.
+pub const HOUR_MS: u64 = 3_600_000;
+/// Hours of a week.
+pub const WEEK_HOURS: u32 = 168;
+const DAY_HOURS: u64 = 24;
+const MONTH_DAYS: u64 = 30;
+
+/// The past of up to 256 members, in order of number.
+pub type PastBlock = Vec<(MemberNumber, Past)>;
+
+/// The trusted rounds in which a member was up, and those in which it was down.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
+pub struct Uptime {
+    /// Rounds in which it answered.
+    pub up: u32,
+    /// Rounds in which it could have answered and did not.
+    pub down: u32,
+}
+
+impl Uptime {
+    const fn of(presence: Presence, rounds: u32) -> Self {
+        match presence {
+            Presence::Up => Self { up: rounds, down: 0 },
+            Presence::Down => Self { up: 0, down: rounds },
+            Presence::Unknown => Self { up: 0, down: 0 },
+        }
+    }
+
+    const fn plus(self, other: Self) -> Self {
+        Self { up: self.up.saturating_add(other.up), down: self.down.saturating_add(other.down) }
+    }
+
+    /// The share of rounds up, in millionths, rounded down; `None` without any round.
+    #[must_use]
+    pub fn millionths(self) -> Option<u32> {
+        let (up, down) = (u64::from(self.up), u64::from(self.down));
+        (up * u64::from(MILLION)).checked_div(up + down).map(|share| share as u32)
+    }
+}
+
+/// A member's rounds in the current hour. It changes only when the member's presence does, so that members outside of
+/// the queue are not stored again in each round.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Default, Encode, Decode)]
+pub struct Tally {
+    /// The presence in all trusted rounds of this hour after the first `since` ones.
+    #[n(0)]
+    pub presence: Presence,
+    /// Number of trusted rounds of this hour before the presence last changed.
+    #[n(1)]
+    pub since: u32,
+    /// Number of those first rounds in which the member was up.
+    #[n(2)]
+    pub up: u32,
+    /// Number of those first rounds in which it was down.
+    #[n(3)]
+    pub down: u32,
+    /// Its last known presence in those first rounds.
+    #[n(4)]
+    pub last_known: Presence,
+}
+
+impl Tally {
+    /// The uptime and the last known presence in an hour with `rounds` trusted rounds.
+    fn total(self, rounds: u32) -> (Uptime, Presence) {
+        let latest = Uptime::of(self.presence, rounds.saturating_sub(self.since));
+        let last_known = if latest == Uptime::default() { self.last_known } else { self.presence };
+        (Uptime { up: self.up, down: self.down }.plus(latest), last_known)
+    }
+}
+
+/// The trusted rounds of the cluster by hour and day.
+#[derive(Clone, Debug, PartialEq, Eq, Default, Encode, Decode)]
+pub struct Calendar {
+    /// When counting began, ms since 1970.
+    #[n(0)]
+    pub start_ms: u64,
+    /// The hour of the last settlement.
+    #[n(1)]
+    pub hour: u64,
+    /// Trusted rounds in that hour so far.
+    #[n(2)]
+    rounds: u32,
+    /// Trusted rounds in each of the 24 hours before it, newest first.
+    #[n(3)]
+    hours: Vec<u32>,
+    /// Trusted rounds on each of the 30 days before its day, newest first.
+    #[n(4)]
+    days: Vec<u32>,
+    /// Complete hours at whose end any member was up; counted up to a week.
+    #[n(5)]
+    pub observed_hours: u32,
+    /// The hour that completed this week, and at whose end the first forecast was made.
+    #[n(6)]
+    pub first_forecast_hour: Option<u64>,
+}
+
+impl Calendar {
+    /// Number of complete hours of the current day.
+    const fn hours_today(&self) -> usize {
+        (self.hour % DAY_HOURS) as usize
+    }
+
+    fn rounds_today(&self) -> u32 {
+        self.hours.iter().take(self.hours_today()).fold(self.rounds, |sum, rounds| sum.saturating_add(*rounds))
+    }
+
+    /// The hours and days without any settlement between the current hour and a later one. Days are `None` if both
+    /// hours are on the same day.
+    const fn gap_before(&self, hour: u64) -> (u64, Option<u64>) {
+        (hour - self.hour - 1, (hour / DAY_HOURS - self.hour / DAY_HOURS).checked_sub(1))
+    }
+
+    fn begin_hour(&mut self, hour: u64, was_observed: bool) {
+        fn push(series: &mut Vec<u32>, rounds: u32, gap: u64, max_len: u64) {
+            series.splice(..0, (0..gap.min(max_len)).map(|_| 0).chain([rounds]));
+            series.truncate(max_len as usize);
+        }
+        let ((gap_hours, gap_days), today) = (self.gap_before(hour), self.rounds_today());
+        if let Some(gap_days) = gap_days {
+            push(&mut self.days, today, gap_days, MONTH_DAYS);
+        }
+        push(&mut self.hours, self.rounds, gap_hours, DAY_HOURS);
+        if was_observed && self.first_forecast_hour.is_none() {
+            self.observed_hours += 1;
+            self.first_forecast_hour = (self.observed_hours >= WEEK_HOURS).then_some(self.hour);
+        }
+        (self.hour, self.rounds) = (hour, 0);
+    }
+}
+
+/// How a trusted round counts for a member.
+///
+/// A member outside of the queue is down if it is free to connect. Otherwise a dead node would keep the uptime that it
+/// had when it was banned.
+fn counted_presence(hot: &Hot, round: RoundId, grace_rounds: u64) -> Presence {
+    match hot.queue_state {
+        QueueState::Queued | QueueState::Leaving | QueueState::Outdated => hot.presence,
+        QueueState::Entering | QueueState::OutOutdated => Presence::Unknown,
+        QueueState::Out => {
+            let is_banned = hot.standing == Standing::Banned && round <= hot.until.plus(grace_rounds);
+            let is_excused = is_banned || hot.excused_absence_rounds == REMOVED_BY_RESTORE;
+            if is_excused { Presence::Unknown } else { Presence::Down }
+        }
+    }
+}
+
+impl State {
+    /// Counts a round, before its settlement changes the queue.
+    pub(crate) fn count_uptime(&mut self, record: &RoundRecord, fx: &mut Effects) {
+        if !self.has_level(FeatureLevel::THREE) {
+            return;
+        }
+        let hour = record.now_ms / HOUR_MS;
+        let first = || Calendar { start_ms: self.meta.settled_ms, hour, ..Calendar::default() };
+        let mut calendar = self.meta.calendar.take().unwrap_or_else(first);
+        if hour > calendar.hour {
+            self.begin_hour(&mut calendar, hour, fx);
+        }
+        if !record.guard_result.is_suspect() {
+            for member in self.members.values_mut() {
+                let presence = counted_presence(&member.hot, record.round, self.meta.settings.grace_rounds);
+                let tally = member.hot.tally.unwrap_or_default();
+                if tally.presence != presence {
+                    let (Uptime { up, down }, last_known) = tally.total(calendar.rounds);
+                    member.hot.tally = Some(Tally { presence, since: calendar.rounds, up, down, last_known });
+                    fx.store_hot(member.profile.summary().number);
+                }
+            }
+            calendar.rounds = calendar.rounds.saturating_add(1);
+        }
+        self.meta.calendar = Some(calendar);
+    }
+
+    /// Moves each member's tally into its past, and drops the past of members that were removed.
+    fn begin_hour(&mut self, calendar: &mut Calendar, hour: u64, fx: &mut Effects) {
+        let mut totals = Vec::with_capacity(self.members.len());
+        for member in self.members.values_mut() {
+            let Some(tally) = &mut member.hot.tally else { continue };
+            totals.push((member.profile.summary().number, tally.total(calendar.rounds)));
+            let empty = Tally { presence: tally.presence, ..Tally::default() };
+            if core::mem::replace(tally, empty) != empty {
+                fx.store_hot(member.profile.summary().number);
+            }
+        }
+        totals.sort_unstable_by_key(|(number, _)| *number);
+        let mut old_blocks = core::mem::take(&mut self.pasts);
+        for members in totals.chunk_by(|(a, _), (b, _)| a.0 / BLOCK_MEMBERS == b.0 / BLOCK_MEMBERS) {
+            let block = members.first().map_or(0, |(number, _)| number.0 / BLOCK_MEMBERS);
+            let mut old = old_blocks.remove(&block).map(Arc::unwrap_or_clone).into_iter().flatten().peekable();
+            let rows = members.iter().map(|(number, (uptime, presence))| {
+                while old.next_if(|(removed, _)| removed < number).is_some() {}
+                let mut past = old.next_if(|(old, _)| old == number).map(|(_, past)| past).unwrap_or_default();
+                past.add_hour(*uptime, *presence, calendar, hour);
+                (*number, past)
+            });
+            let rows: Arc<PastBlock> = Arc::new(rows.collect());
+            fx.writes.push(RowWrite::Pasts(block, Some(Arc::clone(&rows))));
+            self.pasts.insert(block, rows);
+        }
+        fx.writes.extend(old_blocks.into_keys().map(|block| RowWrite::Pasts(block, None)));
+        calendar.begin_hour(hour, totals.iter().any(|(_, (_, presence))| *presence == Presence::Up));
+    }
+}
+
+#[cfg(test)]
+mod tests;

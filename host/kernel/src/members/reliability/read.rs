@@ -1,0 +1,83 @@
+//! Reads uptimes and forecasts from the state. Arrays of uptimes are for an hour, a day and a month.
+
+use alloc::vec::Vec;
+
+use super::{DAY_HOURS, HOUR_MS, MONTH_DAYS, Past, Prior, Uptime, WEEK_HOURS};
+use crate::base::limits::BLOCK_MEMBERS;
+use crate::machine::state::State;
+use crate::members::Member;
+
+/// Why a member has no forecast.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum NoForecast {
+    /// The cluster has observed less than a week. All members look new then, and forecasts would be far too high.
+    FirstWeek,
+    /// The member is not up, so it cannot go down.
+    NotUp,
+    /// The member has not yet been up at the end of an hour.
+    New,
+}
+
+impl State {
+    /// A member's past; `None` until the end of the hour in which it was first observed.
+    #[must_use]
+    pub fn past(&self, member: &Member) -> Option<&Past> {
+        let number = member.profile.number;
+        let block = self.pasts.get(&(number.0 / BLOCK_MEMBERS))?;
+        let at = block.binary_search_by_key(&number, |(number, _)| *number).ok()?;
+        block.get(at).map(|(_, past)| past)
+    }
+
+    /// The starts of the periods of [`State::uptimes`], ms since 1970; `None` before the first round is counted.
+    #[must_use]
+    pub fn uptime_starts_ms(&self) -> Option<[u64; 3]> {
+        let calendar = self.meta.calendar.as_ref()?;
+        let hours = [1, DAY_HOURS, MONTH_DAYS * DAY_HOURS + calendar.hours_today() as u64];
+        Some(hours.map(|hours| calendar.hour.saturating_sub(hours).saturating_mul(HOUR_MS).max(calendar.start_ms)))
+    }
+
+    /// A member's uptimes, up to the last settled round.
+    #[must_use]
+    pub fn uptimes(&self, member: &Member) -> [Uptime; 3] {
+        let (Some(calendar), Some(tally)) = (&self.meta.calendar, member.hot.tally) else { return Default::default() };
+        let (current, _) = tally.total(calendar.rounds);
+        self.past(member).map(|past| past.uptimes(calendar)).unwrap_or_default().map(|past| past.plus(current))
+    }
+
+    /// The median uptimes of the members in the queue, in millionths; `None` if no member has one.
+    #[must_use]
+    pub fn median_uptimes(&self) -> [Option<u32>; 3] {
+        let mut columns: [Vec<u32>; 3] = Default::default();
+        for (_, member) in self.queued() {
+            for (column, uptime) in columns.iter_mut().zip(self.uptimes(member)) {
+                column.extend(uptime.millionths());
+            }
+        }
+        columns.map(|mut column| {
+            let middle = [column.len().checked_sub(1)? / 2, column.len() / 2];
+            let [lower, upper] = middle.map(|at| *column.select_nth_unstable(at).1);
+            Some(lower.midpoint(upper))
+        })
+    }
+
+    /// Number of hours that the cluster must still observe before it makes forecasts.
+    #[must_use]
+    pub fn hours_until_forecasts(&self) -> u32 {
+        WEEK_HOURS.saturating_sub(self.meta.calendar.as_ref().map_or(0, |calendar| calendar.observed_hours))
+    }
+
+    /// The chances that a member goes down within 1, 6 and 24 hours, in millionths.
+    ///
+    /// # Errors
+    /// [`NoForecast`].
+    pub fn forecast(&self, member: &Member) -> Result<[u32; 3], NoForecast> {
+        if self.hours_until_forecasts() > 0 {
+            return Err(NoForecast::FirstWeek);
+        }
+        if !member.hot.trusted_up {
+            return Err(NoForecast::NotUp);
+        }
+        let past = self.past(member).filter(|past| past.rate.hours > 0).ok_or(NoForecast::New)?;
+        Ok(past.rate.chances(Prior::of(&self.meta.settings)))
+    }
+}

@@ -1,0 +1,157 @@
+//! Removal of members by an operator. The cluster removes members that left long ago by itself, see
+//! [`queue`](crate::members::queue). An operator need not wait for that.
+//!
+//! Invariants: no member of the queue is removed, no points are lost, no ban or suspension gets shorter, and no claim
+//! is paid twice.
+
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use crate::base::id::{NodeId, RoundId};
+use crate::base::limits::{REMOVED_MEMBERS, STORED_QUEUES};
+use crate::base::standing::Standing;
+use crate::base::units::Points;
+use crate::machine::outcome::{Rejection, Reply};
+use crate::machine::state::{Effects, State};
+use crate::members::Member;
+use crate::operator::operate::Decision;
+
+/// A settlement in flight may still name a member that has just left. After this number of rounds, none does.
+const MIN_ROUNDS_ABSENT: u64 = STORED_QUEUES as u64;
+
+impl State {
+    /// Why a member cannot be removed; `None` if it can.
+    #[must_use]
+    pub fn removal_obstacle(&self, member: &Member) -> Option<String> {
+        let (hot, settled) = (&member.hot, self.meta.settled);
+        if !hot.queue_state.is_out() {
+            return Some("it is in the queue: stop the node first".into());
+        }
+        if let Some(ban) = member.active_ban(settled) {
+            return Some(format!("it is banned through round {}: lift the ban first", ban.until));
+        }
+        // A removed member returns in good standing.
+        if hot.standing == Standing::Suspended && (hot.until == RoundId(0) || hot.until > settled) {
+            return Some("it is suspended: lift the suspension first".into());
+        }
+        if hot.pending_ban.is_some() {
+            return Some("its ban is postponed: lift the ban first".into());
+        }
+        if hot.earned != Points::ZERO {
+            return Some(format!("it has earned {} points and not claimed them", hot.earned));
+        }
+        if member.profile.claim.as_ref().is_some_and(|claim| claim.expires_ms > self.meta.stamp_ms) {
+            return Some("its last claim can still be repeated: retry in a day".into());
+        }
+        if member.has_unexpired_request(self.meta.stamp_ms) {
+            return Some("a signed request of its owner has not expired yet: retry later, at most a day".into());
+        }
+        let rounds_absent = member.rounds_absent(settled);
+        (rounds_absent < MIN_ROUNDS_ABSENT).then(|| {
+            format!("it has left only now: retry after round {}", settled.plus(MIN_ROUNDS_ABSENT - rounds_absent))
+        })
+    }
+
+    /// The members that can be removed, and could have joined again in the last `days` days but did not. In ascending
+    /// order of key.
+    pub fn absent_members(&self, days: u64) -> impl Iterator<Item = NodeId> + '_ {
+        let rounds = if days == 0 { 0 } else { self.meta.settings.rounds_in_days(days) };
+        let is_absent = move |member: &Member| member.rounds_absent(self.meta.settled) >= rounds;
+        let absent = self.members.iter().filter(move |(_, member)| is_absent(member));
+        absent.filter(move |(_, member)| self.removal_obstacle(member).is_none()).map(|(node, _)| *node)
+    }
+
+    /// Removes one member.
+    pub(crate) fn remove_member(
+        &mut self,
+        node: NodeId,
+        decision: Decision<'_>,
+        fx: &mut Effects,
+    ) -> Result<Reply, Rejection> {
+        let member = self.members.get(&node).ok_or_else(|| self.no_member(&node))?;
+        if let Some(why) = self.removal_obstacle(member) {
+            return Err(Rejection::NotRemovable { why });
+        }
+        let from = describe_absence(member, self.meta.settled);
+        self.forget_member(node, fx);
+        decision.log_change(format!("member {node}"), from, "removed".into(), fx);
+        Ok(Reply::Changed { count: 1 })
+    }
+
+    /// Removes the members that were absent for a number of days, but not more than [`REMOVED_MEMBERS`].
+    pub(crate) fn remove_absent_members(
+        &mut self,
+        days: u64,
+        decision: Decision<'_>,
+        fx: &mut Effects,
+    ) -> Result<Reply, Rejection> {
+        let nodes: Vec<NodeId> = self.absent_members(days).take(REMOVED_MEMBERS).collect();
+        for node in &nodes {
+            self.forget_member(*node, fx);
+        }
+        if !nodes.is_empty() {
+            let absent = match days {
+                0 => "absent".into(),
+                1 => "absent for 1 day".into(),
+                _ => format!("absent for {days} days"),
+            };
+            decision.log_change("members".into(), absent, format!("{} removed", nodes.len()), fx);
+        }
+        Ok(Reply::Changed { count: nodes.len() as u64 })
+    }
+}
+
+fn describe_absence(member: &Member, settled: RoundId) -> String {
+    format!("{}, absent for {} rounds", member.hot.standing, member.rounds_absent(settled))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::machine::command::{Command, Leave, Operation};
+    use crate::machine::outcome::RowWrite;
+    use crate::machine::settings::Settings;
+    use crate::members::{Hot, PendingBan};
+    use crate::scripts::world::{SimulatedRound, World, node};
+
+    #[test]
+    fn the_rows_of_a_removed_member_are_deleted() {
+        let mut world = World::create(Settings::default(), &["strikes"]);
+        let join = world.join("A");
+        world.apply(Command::Join(join));
+        world.settle(&SimulatedRound::default());
+        world.apply(Command::Leave(Leave { node: node("A"), now_ms: world.now_ms }));
+        for _ in 0..=MIN_ROUNDS_ABSENT {
+            world.settle(&SimulatedRound::default());
+        }
+        assert_eq!(world.state.absent_members(0).collect::<Vec<_>>(), [node("A")]);
+        let removed = world.operate("gone", Operation::RemoveMember(node("A")));
+        assert_eq!(removed.reply, Ok(Reply::Changed { count: 1 }));
+        assert!(removed.writes.contains(&RowWrite::Profile(node("A"), None)));
+        assert!(world.state.members.is_empty() && world.state.numbers.is_empty());
+    }
+
+    #[test]
+    fn a_removal_does_not_end_a_suspension_or_a_postponed_ban() {
+        let mut world = World::create(Settings::default(), &[]);
+        let join = world.join("A");
+        world.apply(Command::Join(join));
+        world.settle(&SimulatedRound::default());
+        world.apply(Command::Leave(Leave { node: node("A"), now_ms: world.now_ms }));
+        for _ in 0..=MIN_ROUNDS_ABSENT {
+            world.settle(&SimulatedRound::default());
+        }
+        let absent = &world.state.members[&node("A")];
+        let obstacle = |hot: Hot| world.state.removal_obstacle(&Member { hot, ..absent.clone() });
+        assert_eq!(obstacle(absent.hot.clone()), None);
+        let suspended = |until| Hot { standing: Standing::Suspended, until: RoundId(until), ..absent.hot.clone() };
+        for until in [0, 100] {
+            assert_eq!(obstacle(suspended(until)).unwrap(), "it is suspended: lift the suspension first");
+        }
+        assert_eq!(obstacle(suspended(1)), None, "the suspension is over");
+        let pending_ban = Some(PendingBan { rounds: 9, reason: 1 });
+        let postponed = Hot { pending_ban, ..absent.hot.clone() };
+        assert_eq!(obstacle(postponed).unwrap(), "its ban is postponed: lift the ban first");
+    }
+}

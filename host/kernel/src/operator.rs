@@ -1,0 +1,6 @@
+//! The changes that operators make ([`operate`]), with their preconditions, their retries and their [`preview`].
+
+pub mod idempotency;
+pub mod operate;
+pub mod preview;
+pub mod tags;

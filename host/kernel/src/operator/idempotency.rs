@@ -1,0 +1,170 @@
+//! Idempotency keys of operators' requests.
+//!
+//! A client that gets no answer does not know whether its request was applied. It repeats the request with the same key,
+//! perhaps to another super. The repetition gets the first answer and has no second effect. The answers are part of the
+//! replicated state, so this also holds after a change of the leader or a restart.
+//!
+//! Only answers to accepted requests are stored. A rejected request has changed nothing and can be repeated with the same
+//! key, for example when a policy is ready.
+
+use minicbor::{Decode, Encode};
+
+use crate::base::id::{Digest, RoundId};
+use crate::base::limits::{ANSWERED_REQUESTS, IDEMPOTENCY_KEY_MS};
+use crate::machine::command::{OperateOnce, Operation};
+use crate::machine::outcome::{Rejection, Reply, RowWrite};
+use crate::machine::state::{Effects, State};
+
+/// An accepted request with an idempotency key, and its answer.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct AnsweredRequest {
+    /// Digest of the key.
+    #[n(0)]
+    pub key: Digest,
+    /// Digest of the request's content. See [`request_digest`].
+    #[n(1)]
+    pub request: Digest,
+    /// When it was applied, ms since 1970.
+    #[n(2)]
+    pub now_ms: u64,
+    /// The last settled round at that time.
+    #[n(3)]
+    pub settled: RoundId,
+    /// The answer.
+    #[n(4)]
+    pub reply: Reply,
+    /// Whether a restore from a backup undoes the change: it concerns the supers, the validators or a batch. The answer
+    /// is then dropped, so that a repeated request makes the change again.
+    #[n(5)]
+    #[cbor(skip_if = "core::ops::Not::not")]
+    pub undone_by_restore: bool,
+}
+
+/// The digest by which a repeated request is recognised: it covers the operation and its reason.
+#[must_use]
+pub fn request_digest(operation: &Operation, reason: &str) -> Digest {
+    // Encoding into memory does not fail.
+    Digest::of(&minicbor::to_vec((operation, reason)).unwrap_or_default())
+}
+
+impl State {
+    /// The stored answer to the request with this key.
+    #[must_use]
+    pub fn answered_request(&self, key: &Digest) -> Option<&AnsweredRequest> {
+        // Clients repeat recent requests.
+        self.answered_requests.values().rev().find(|answered| answered.key == *key)
+    }
+
+    /// Applies an operator's decision, unless it was applied before with the same key.
+    pub(crate) fn operate_once(&mut self, once: &OperateOnce, fx: &mut Effects) -> Result<Reply, Rejection> {
+        let now_ms = self.advance_time(once.operate.now_ms);
+        self.drop_answered_requests(|oldest, _| oldest.now_ms.saturating_add(IDEMPOTENCY_KEY_MS) <= now_ms, fx);
+        if let Some(answered) = self.answered_request(&once.key) {
+            return if answered.request == once.request {
+                Ok(answered.reply.clone())
+            } else {
+                Err(Rejection::KeyUsed { now_ms: answered.now_ms })
+            };
+        }
+        let settled = self.meta.settled;
+        let reply = match once.tag {
+            Some(tag) => self.operate_if(tag, &once.operate, fx)?,
+            None => self.operate(&once.operate, fx)?,
+        };
+        self.drop_answered_requests(|_, count| count >= ANSWERED_REQUESTS, fx);
+        let undone_by_restore = matches!(
+            once.operate.operation,
+            Operation::AddValidator(_)
+                | Operation::RemoveValidator(_)
+                | Operation::StoreGroupChange { .. }
+                | Operation::IssuePermit { .. }
+                | Operation::RetryBatch(_)
+        );
+        let answered = AnsweredRequest {
+            key: once.key,
+            request: once.request,
+            now_ms,
+            settled,
+            reply: reply.clone(),
+            undone_by_restore,
+        };
+        fx.writes.push(RowWrite::Answered(fx.index, Some(answered.clone())));
+        self.answered_requests.insert(fx.index, answered);
+        Ok(reply)
+    }
+
+    /// Drops the answers about changes that a restore undoes.
+    pub(crate) fn drop_undone_requests(&mut self, fx: &mut Effects) {
+        self.answered_requests.retain(|index, answered| {
+            if answered.undone_by_restore {
+                fx.writes.push(RowWrite::Answered(*index, None));
+            }
+            !answered.undone_by_restore
+        });
+    }
+
+    /// Drops the oldest answer as long as `must_drop` returns `true` for it and the number of answers.
+    fn drop_answered_requests(&mut self, must_drop: impl Fn(&AnsweredRequest, usize) -> bool, fx: &mut Effects) {
+        while let Some((index, oldest)) = self.answered_requests.first_key_value() {
+            let index = *index;
+            if !must_drop(oldest, self.answered_requests.len()) {
+                break;
+            }
+            self.answered_requests.remove(&index);
+            fx.writes.push(RowWrite::Answered(index, None));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::boxed::Box;
+    use alloc::string::String;
+
+    use super::*;
+    use crate::machine::command::{AuthMethod, Command, Operate};
+    use crate::machine::settings::Settings;
+    use crate::scripts::world::{World, node};
+
+    fn world() -> World {
+        let mut world = World::create(Settings::default(), &[]);
+        let join = world.join("A");
+        world.apply(Command::Join(join)).reply.unwrap();
+        world
+    }
+
+    fn set_class(class: u32) -> Operation {
+        Operation::SetClass { node: node("A"), class }
+    }
+
+    #[test]
+    fn a_repetition_is_recognised_although_its_tag_is_outdated() {
+        let mut world = world();
+        let (key, tag) = (Digest::of(b"key"), world.state.class_tag(&node("A")));
+        let first = world.operate_once(key, tag, set_class(1)).reply;
+        assert_eq!(first, Ok(Reply::Changed { count: 1 }));
+        assert_ne!(world.state.class_tag(&node("A")), tag);
+        assert_eq!(world.operate_once(key, tag, set_class(1)).reply, first);
+        let other = world.operate_once(Digest::of(b"other"), tag, set_class(2)).reply;
+        assert!(matches!(other, Err(Rejection::Changed { .. })), "{other:?}");
+    }
+
+    #[test]
+    fn the_number_of_stored_answers_is_limited() {
+        let mut world = world();
+        let mut send = |number: usize| {
+            let operation = set_class(number as u32 + 1);
+            let request = request_digest(&operation, "");
+            let operate = Operate { by: AuthMethod::Token, reason: String::new(), now_ms: world.now_ms, operation };
+            let once = OperateOnce { key: Digest::of(&number.to_be_bytes()), request, tag: None, operate };
+            world.apply_quickly(Command::OperateOnce(Box::new(once))).reply.unwrap();
+            let class = world.state.members[&node("A")].profile.class as usize;
+            (world.state.answered_requests.len(), class)
+        };
+        let last = (0..=ANSWERED_REQUESTS).map(&mut send).last();
+        assert_eq!(last, Some((ANSWERED_REQUESTS, ANSWERED_REQUESTS + 1)));
+        assert_eq!(send(1), (ANSWERED_REQUESTS, ANSWERED_REQUESTS + 1), "a repetition: the class is unchanged");
+        assert_eq!(send(0), (ANSWERED_REQUESTS, 1), "the oldest answer was dropped");
+        world.check_consistency();
+    }
+}

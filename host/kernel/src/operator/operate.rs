@@ -1,0 +1,276 @@
+//! Decisions of operators. Each decision is one log entry. If it changes something, it adds a line to the change log.
+//!
+//! Invariant: a decision applies completely or not at all. A new standing applies at once, and the next settlement does
+//! not judge the member. An activation or a change of settings applies from a later round on.
+
+use alloc::boxed::Box;
+use alloc::format;
+use alloc::string::{String, ToString};
+
+use crate::base::id::{Digest, LogIndex, NodeId, RoundId};
+use crate::base::limits::REASON_BYTES;
+use crate::machine::command::{AuthMethod, Operate, Operation};
+use crate::machine::outcome::{ChangeLogEntry, ClusterEvent, Rejection, Reply, RowWrite};
+use crate::machine::state::{Effects, State};
+use crate::policies::decide::Slot;
+use crate::policies::{EMERGENCY, ShadowRun, SlotRow, name_of};
+use crate::round::Presence;
+
+mod settings;
+
+/// Author, reason and time of a decision, shared by all effects of its log entry.
+#[derive(Clone, Copy)]
+pub(crate) struct Decision<'a> {
+    pub(crate) by: AuthMethod,
+    pub(crate) reason: &'a str,
+    pub(crate) now_ms: u64,
+}
+
+impl State {
+    pub(crate) fn operate(&mut self, operate: &Operate, fx: &mut Effects) -> Result<Reply, Rejection> {
+        check_reason(&operate.reason)?;
+        let now_ms = self.advance_time(operate.now_ms);
+        let decision = Decision { by: operate.by, reason: &operate.reason, now_ms };
+        match &operate.operation {
+            Operation::AcceptRound => self.accept_round(decision, fx),
+            Operation::AcceptMoves(slot) => self.accept_moves(*slot, decision, fx),
+            Operation::Ban { node, rounds } => self.ban_node(*node, *rounds, decision, fx),
+            Operation::LiftNodes(nodes) => self.lift_nodes(nodes, decision, fx),
+            Operation::AnswerObjection { node, accepted, reason } => {
+                self.answer_objection(*node, *accepted, reason, decision, fx)
+            }
+            Operation::LiftPolicy { policy, since } => self.lift_policy(*policy, *since, decision, fx),
+            Operation::Compensate(lines) => self.compensate(lines, None, decision, fx),
+            Operation::CompensateOnce { key, lines } => self.compensate(lines, Some(*key), decision, fx),
+            Operation::SetClass { node, class } => self.set_class(*node, *class, decision, fx),
+            Operation::ChangeSettings(changes) => self.change_settings(changes, decision, fx),
+            Operation::ApplyFileSettings(changes) => self.apply_file_settings(changes, decision, fx),
+            Operation::Activate { slot, policy, round } => {
+                self.activate_by_operator(*slot, *policy, (*round, false), decision, fx)
+            }
+            Operation::EmergencyActivate { slot, policy, round } => {
+                self.activate_by_operator(*slot, *policy, (*round, true), decision, fx)
+            }
+            Operation::SetShadow { slot, policy } => self.set_shadow(*slot, *policy, decision, fx),
+            Operation::Rollback(slot) => {
+                let before = self.slot(*slot).row.clone();
+                let reply = self.rollback(*slot, decision.by, fx)?;
+                let scheduled = self.slot(*slot).row.scheduled.filter(|_| self.slot(*slot).row != before);
+                let after = scheduled.map_or(before.active, |s| s.policy);
+                Ok(decision.log_schedule(*slot, (before.active, after), reply, false, fx))
+            }
+            Operation::SetBuiltin { slot, policy } => self.set_builtin(*slot, *policy, decision, fx),
+            Operation::StoreFilePolicy { slot, policy } => self.store_file_policy(*slot, *policy, decision, fx),
+            Operation::AddValidator(validator) => self.add_validator(validator, (operate.by, &operate.reason), fx),
+            Operation::RemoveValidator(node) => self.remove_validator(*node, (operate.by, &operate.reason), fx),
+            Operation::RemoveMember(node) => self.remove_member(*node, decision, fx),
+            Operation::RemoveAbsentMembers { days } => self.remove_absent_members(*days, decision, fx),
+            Operation::StoreGroupChange { replica } => Ok(Reply::Changed { count: *replica }),
+            Operation::IssuePermit { digest, role, valid_ms } => {
+                self.issue_permit((*digest, *role, *valid_ms), decision, fx)
+            }
+            Operation::RevokePermit(digest) => self.revoke_permit(*digest, decision, fx),
+            Operation::UsePermit { digest, applicant } => self.use_permit(*digest, applicant, decision, fx),
+            Operation::RetryBatch(batch) => self.retry_batch(*batch, (operate.by, &operate.reason), fx),
+        }
+    }
+
+    /// Activates a policy, with notice or as an emergency.
+    fn activate_by_operator(
+        &mut self,
+        slot: Slot,
+        policy: Digest,
+        (round, emergency): (Option<RoundId>, bool),
+        decision: Decision<'_>,
+        fx: &mut Effects,
+    ) -> Result<Reply, Rejection> {
+        let before = self.slot(slot).row.active;
+        let reply = self.activate(slot, policy, (round, emergency), decision.by, fx)?;
+        Ok(decision.log_schedule(slot, (before, Some(policy)), reply, emergency, fx))
+    }
+
+    /// Starts or ends a shadow: a staged policy that runs beside the active one without effect.
+    fn set_shadow(
+        &mut self,
+        slot: Slot,
+        policy: Option<Digest>,
+        decision: Decision<'_>,
+        fx: &mut Effects,
+    ) -> Result<Reply, Rejection> {
+        if slot == Slot::Signing {
+            let what = "the slot: a signing policy cannot run as a simulation; try it with `pingward policy test`";
+            return Err(Rejection::Malformed { what: what.into() });
+        }
+        if policy.is_some_and(|policy| self.policies.get(&policy).is_none_or(|row| row.slot != slot)) {
+            return Err(Rejection::UnknownPolicy);
+        }
+        let (since, settled) = (fx.index, self.meta.settled);
+        let memory_empty = policy.map_or(0, |policy| self.memory_empty(slot, policy));
+        let strikes_reset = policy.map_or(0, |policy| self.strikes_reset(slot, policy));
+        let row = &mut self.slot_mut(slot).row;
+        if policy.is_some() && policy == row.active {
+            let what = "digest: this policy is active; name a staged one";
+            return Err(Rejection::Malformed { what: what.into() });
+        }
+        let reply = Reply::From { round: settled.next(), memory_empty, strikes_reset };
+        let before = row.shadow.map(|shadow| shadow.policy);
+        // A repeated request changes nothing.
+        if before == policy {
+            return Ok(reply);
+        }
+        let old = SlotRow { shadow: row.shadow, ..SlotRow::default() };
+        row.shadow = policy.map(|policy| ShadowRun { policy, since, round: settled });
+        fx.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
+        self.note_unused(slot, &old, fx);
+        let format_digest = |policy: Option<Digest>| policy.map_or_else(String::new, |policy| policy.to_string());
+        decision.log_change(format!("policy {slot} shadow"), format_digest(before), format_digest(policy), fx);
+        fx.events.push(ClusterEvent::Policy {
+            slot,
+            policy: policy.or(before),
+            kind: if policy.is_some() { "shadow" } else { "shadow_ended" },
+            round: settled.next(),
+            detail: String::new(),
+        });
+        Ok(reply)
+    }
+
+    /// Makes the presence of the last settled round the trusted one, and resets the count of suspect rounds.
+    fn accept_round(&mut self, decision: Decision<'_>, fx: &mut Effects) -> Result<Reply, Rejection> {
+        if self.meta.settled == RoundId(0) {
+            return Err(Rejection::NothingSettled);
+        }
+        let mut up = 0;
+        for (_, member) in self.members.iter_mut().filter(|(_, member)| member.hot.queue_state.is_queued()) {
+            let is_up = member.hot.presence == Presence::Up;
+            up += u64::from(is_up);
+            if member.hot.trusted_up != is_up {
+                member.hot.trusted_up = is_up;
+                fx.store_hot(member.profile.number);
+            }
+        }
+        let from = format!("round {}", self.meta.trusted);
+        self.meta.trusted = self.meta.settled;
+        self.meta.suspect_rounds = 0;
+        let to = format!("round {}: {up} of {} up", self.meta.settled, self.queue.len());
+        decision.log_change("trusted presence".into(), from, to, fx);
+        Ok(Reply::Changed { count: up })
+    }
+
+    /// Accepts the held moves of a slot. Earlier exclusions then do not count towards the limit of the last `moves_rounds` rounds, so the held
+    /// moves can take effect at the next settlement.
+    fn accept_moves(&mut self, slot: Slot, decision: Decision<'_>, fx: &mut Effects) -> Result<Reply, Rejection> {
+        if slot != Slot::Ban {
+            let what = format!("the slot: no moves of the {slot} policy are held; use `ban`");
+            return Err(Rejection::Malformed { what });
+        }
+        let settled = self.meta.settled;
+        let row = &mut self.slot_mut(slot).row;
+        let from = if row.has_held_moves { "held".into() } else { String::new() };
+        row.moves_accepted = settled;
+        row.has_held_moves = false;
+        fx.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
+        decision.log_change(format!("policy {slot} accepted"), from, format!("moves up to round {settled}"), fx);
+        Ok(Reply::Done)
+    }
+
+    /// The rejection for a key that is not a member's: `WrongRole` for the key of a super, otherwise `UnknownNode`.
+    pub(crate) fn no_member(&self, node: &NodeId) -> Rejection {
+        let is_super = self.meta.seats.iter().any(|row| row.holder.node == *node);
+        if is_super { Rejection::WrongRole } else { Rejection::UnknownNode }
+    }
+
+    fn set_class(
+        &mut self,
+        node: NodeId,
+        class: u32,
+        decision: Decision<'_>,
+        fx: &mut Effects,
+    ) -> Result<Reply, Rejection> {
+        let no_member = self.no_member(&node);
+        let member = self.members.get_mut(&node).ok_or(no_member)?;
+        let from = member.profile.class;
+        member.profile.class = class;
+        fx.store_profile(node, member);
+        decision.log_change(format!("class of {node}"), from.to_string(), class.to_string(), fx);
+        Ok(Reply::Changed { count: u64::from(from != class) })
+    }
+
+    fn set_builtin(
+        &mut self,
+        slot: Slot,
+        policy: Digest,
+        decision: Decision<'_>,
+        fx: &mut Effects,
+    ) -> Result<Reply, Rejection> {
+        if self.policies.get(&policy).is_none_or(|row| row.slot != slot) {
+            return Err(Rejection::UnknownPolicy);
+        }
+        let row = &mut self.slot_mut(slot).row;
+        let from = row.builtin.replace(policy);
+        fx.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
+        self.note_unused(slot, &SlotRow { builtin: from, ..SlotRow::default() }, fx);
+        if from != Some(policy) {
+            let from = from.map_or_else(String::new, |digest| digest.to_string());
+            decision.log_change(format!("policy {slot} builtin"), from, policy.to_string(), fx);
+        }
+        Ok(Reply::Done)
+    }
+
+    fn store_file_policy(
+        &mut self,
+        slot: Slot,
+        policy: Digest,
+        decision: Decision<'_>,
+        fx: &mut Effects,
+    ) -> Result<Reply, Rejection> {
+        let row = &mut self.slot_mut(slot).row;
+        let from = row.file_policy.replace(policy);
+        fx.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
+        if from != Some(policy) {
+            let from = from.map_or_else(String::new, |digest| digest.to_string());
+            decision.log_change(format!("policy {slot} in the file"), from, policy.to_string(), fx);
+        }
+        Ok(Reply::Done)
+    }
+}
+
+impl Decision<'_> {
+    /// Adds a line to the change log.
+    pub(crate) fn log_change(self, subject: String, from: String, to: String, fx: &mut Effects) {
+        fx.add_change(ChangeLogEntry {
+            index: LogIndex(0),
+            part: 0,
+            now_ms: self.now_ms,
+            by: Some(self.by),
+            subject,
+            from,
+            to,
+            reason: self.reason.to_string(),
+        });
+    }
+
+    /// Adds a scheduled change of the active policy to the change log, and returns the reply.
+    fn log_schedule(
+        self,
+        slot: Slot,
+        (from, to): (Option<Digest>, Option<Digest>),
+        reply: Reply,
+        emergency: bool,
+        fx: &mut Effects,
+    ) -> Reply {
+        if let Reply::From { round, .. } = &reply
+            && from != to
+        {
+            let suffix = if emergency { format!("; {EMERGENCY}") } else { String::new() };
+            self.log_change(format!("policy {slot} from round {round}{suffix}"), name_of(from), name_of(to), fx);
+        }
+        reply
+    }
+}
+
+pub(crate) fn check_reason(reason: &str) -> Result<(), Rejection> {
+    if reason.len() <= REASON_BYTES {
+        return Ok(());
+    }
+    Err(Rejection::Malformed { what: format!("the reason: use at most {REASON_BYTES} bytes") })
+}

@@ -1,0 +1,311 @@
+//! Computes how a change of settings would affect members, before the change applies.
+//!
+//! A mistyped setting can stop pay, exclude members or delay rounds. [`State::preview_settings`] counts the members
+//! that a change would affect. It only reads the state, so it can be called as often as needed before a change.
+
+use alloc::format;
+use alloc::string::{String, ToString};
+use alloc::vec::Vec;
+
+use crate::base::id::{ProtocolVersion, RoundId};
+use crate::base::limits::NOTICE_ROUNDS;
+use crate::base::units::Points;
+use crate::machine::command::SettingChange;
+use crate::machine::outcome::Rejection;
+use crate::machine::settings::Settings;
+use crate::machine::state::State;
+use crate::members::{Member, QueueState};
+use crate::policies::decide::Slot;
+use crate::round::walk::SHORTENED_TIMEOUT_US;
+
+/// [`State::preview_settings`] warns if rounds become at least this many times as long.
+const LONG_ROUND_FACTOR: u64 = 10;
+
+/// The effect of a changed setting on members.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SettingEffect {
+    /// The setting.
+    pub setting: &'static str,
+    /// Number of affected members.
+    pub members: u64,
+    /// What happens to them, one or two sentences.
+    pub text: String,
+}
+
+/// The settings before and after a change, and the effects found so far.
+struct Preview<'a> {
+    state: &'a State,
+    now: Settings,
+    next: Settings,
+    effects: Vec<SettingEffect>,
+}
+
+impl State {
+    /// The effects of these changes on members. If the new range of versions excludes this release, that is reported
+    /// even if no member is affected.
+    ///
+    /// # Errors
+    /// Why the changes are invalid.
+    pub fn preview_settings(&self, changes: &[SettingChange]) -> Result<Vec<SettingEffect>, Rejection> {
+        let (now, next) = (self.latest_settings(), self.settings_with(changes)?);
+        let mut preview = Preview { state: self, now, next, effects: Vec::new() };
+        preview.check_rounds();
+        preview.check_timeout();
+        preview.check_versions();
+        preview.check_ports();
+        preview.check_capacity();
+        preview.check_points();
+        preview.check_policies();
+        preview.check_absent();
+        Ok(preview.effects)
+    }
+
+    /// Approximate time until a change that is scheduled for `round` applies, ms. `now_ms` is the time of the cluster.
+    #[must_use]
+    pub fn applies_in_ms(&self, round: RoundId, now_ms: u64) -> u64 {
+        let last = RoundId(round.0.saturating_sub(1));
+        let wait_ms = if last <= self.meta.settled { 0 } else { self.round_end_ms(last).saturating_sub(now_ms) };
+        // A scheduled shorter interval ends the current round early.
+        let next = self.meta.settings_next.as_ref().map(|(_, next)| next.interval_ms);
+        let shorter = next.filter(|next| *next < self.meta.settings.interval_ms);
+        shorter.map_or(wait_ms, |next| wait_ms.min(next + SHORTENED_TIMEOUT_US / 1_000))
+    }
+
+    fn count_members(&self, matches: impl Fn(&Member) -> bool) -> u64 {
+        self.members.values().filter(|member| matches(member)).count() as u64
+    }
+}
+
+impl Preview<'_> {
+    fn add(&mut self, setting: &'static str, members: u64, text: String) {
+        self.effects.push(SettingEffect { setting, members, text });
+    }
+
+    fn queued(&self) -> u64 {
+        self.state.queue.len() as u64
+    }
+
+    fn is_lower(&self, setting: &str) -> bool {
+        self.next.number(setting) < self.now.number(setting)
+    }
+
+    fn check_rounds(&mut self) {
+        let (now, next) = (self.now.interval_ms, self.next.interval_ms);
+        let queued = self.queued();
+        if queued == 0 || next < now.saturating_mul(LONG_ROUND_FACTOR) {
+            return;
+        }
+        let settled = self.state.meta.settled;
+        let bans = self.state.count_members(|member| member.hot.standing.is_excluded() && member.hot.until > settled);
+        let (now, next) = (exact_duration(now), exact_duration(next));
+        let bans = match bans {
+            0 => String::new(),
+            _ => {
+                format!(" {} that much longer.", counted(bans, "ban or suspension lasts", "bans and suspensions last"))
+            }
+        };
+        let paid = counted(queued, "member is", "members are");
+        let text = format!("A round takes {next} instead of {now}, and {paid} paid once a round.{bans}");
+        self.add("round.interval_ms", queued, text);
+    }
+
+    fn check_timeout(&mut self) {
+        let (now, next) = (self.now.timeout_ms(), self.next.timeout_ms());
+        let is_slow = |ms: u64| move |m: &Member| m.hot.queue_state.is_queued() && u64::from(m.hot.rtt_us) > ms * 1_000;
+        let slow = self.state.count_members(is_slow(next));
+        if next >= now || slow == 0 {
+            return;
+        }
+        let text = format!(
+            "{slow} of {} members took longer than {next} ms for their last answer. They would miss their pings and be banned.",
+            self.queued()
+        );
+        let changes_timeout = self.now.ping_timeout_ms != self.next.ping_timeout_ms;
+        self.add(if changes_timeout { "round.ping_timeout_ms" } else { "round.interval_ms" }, slow, text);
+    }
+
+    fn check_versions(&mut self) {
+        let (now, next) = (&self.now.accept_versions, &self.next.accept_versions);
+        let is_excluded = |m: &Member| {
+            !m.hot.queue_state.is_out() && now.accepts(m.profile.version) && !next.accepts(m.profile.version)
+        };
+        let excluded = self.state.count_members(is_excluded);
+        let ours = ProtocolVersion::OURS;
+        if now == next || excluded == 0 && next.accepts(ours) {
+            return;
+        }
+        let mut versions: Vec<ProtocolVersion> = self
+            .state
+            .members
+            .values()
+            .filter(|member| is_excluded(member))
+            .map(|member| member.profile.version)
+            .collect();
+        versions.sort_unstable();
+        versions.dedup();
+        let versions: Vec<String> = versions.iter().map(ToString::to_string).collect();
+        let mut text = match versions.as_slice() {
+            [] => String::new(),
+            _ => {
+                let round = self.state.meta.settled.plus(self.state.meta.settings.notice_rounds.max(NOTICE_ROUNDS));
+                let (queued, versions) = (self.queued().max(excluded), versions.join(", "));
+                let (speak, are) = if excluded == 1 { ("speaks", "is") } else { ("speak", "are") };
+                format!("{excluded} of {queued} members {speak} {versions} and {are} excluded from round {round} on. ")
+            }
+        };
+        if !next.accepts(ours) {
+            text += &format!("Nodes of this release speak {ours}, which is not in the range.");
+        }
+        self.add(Settings::ACCEPT_VERSIONS, excluded, text.trim_end().into());
+    }
+
+    fn check_ports(&mut self) {
+        let queued = self.queued();
+        if queued > 0 && self.next.requires_declared_port() && !self.now.requires_declared_port() {
+            let text = "Members must connect from the port that they declare. One behind a router that rewrites ports is refused when it connects again.";
+            self.add("round.require_declared_port", queued, text.into());
+        }
+    }
+
+    fn check_capacity(&mut self) {
+        let (queued, limit) = (self.queued(), self.next.members);
+        if self.is_lower("guardrails.members") && queued > limit {
+            let text = format!(
+                "The queue has {} and this limit is {limit}. Nobody can join, and a member that leaves or is banned cannot return.",
+                counted(queued, "member", "members")
+            );
+            self.add("guardrails.members", queued - limit, text);
+        }
+        let limit = self.next.group_members;
+        let full =
+            self.state.network_groups.values().map(|group| u64::from(group.members)).filter(|members| *members > limit);
+        let (groups, members) = full.fold((0_u64, 0), |(groups, sum), members| (groups + 1, sum + members));
+        if self.is_lower("guardrails.group_members") && groups > 0 {
+            let text = format!(
+                "{} more than {}, {members} in all. Nobody else can join or move there.",
+                counted(groups, "network has", "networks have"),
+                counted(limit, "member", "members")
+            );
+            self.add("guardrails.group_members", members, text);
+        }
+    }
+
+    fn check_points(&mut self) {
+        let queued = self.queued();
+        if !self.is_lower("guardrails.points_member") || queued == 0 || self.state.active(Slot::Reward).is_none() {
+            return;
+        }
+        let limit = self.next.points_member;
+        let (points, members) = self.state.meta.policy_usage.map_or((1, 1), |needed| (needed.points, needed.members));
+        if points <= limit.saturating_mul(members.into()) {
+            return;
+        }
+        let reason = if self.state.meta.policy_usage.is_some() {
+            format!(
+                "The reward policy last asked for {} for {}, and this limit allows {}",
+                counted(points, "point", "points"),
+                counted(members.into(), "member", "members"),
+                limit.saturating_mul(members.into())
+            )
+        } else {
+            "This limit allows no points".into()
+        };
+        self.add("guardrails.points_member", queued, format!("{reason}. Nobody would be paid while it applies."));
+    }
+
+    /// Checks the limits of policies. The policies' use of fuel is known. For the other limits, every reduction below
+    /// the default causes a warning.
+    fn check_policies(&mut self) {
+        let queued = self.queued();
+        let active = Slot::OF_ROUNDS.iter().any(|slot| self.state.active(*slot).is_some());
+        if queued == 0 || !active {
+            return;
+        }
+        let fuel = |settings: &Settings| settings.fuel_base.saturating_add(settings.fuel_member.saturating_mul(queued));
+        let (now, next) = (fuel(&self.now), fuel(&self.next));
+        let needed = self.state.meta.policy_usage.unwrap_or_default();
+        for (slot, fuel, loss) in [(Slot::Reward, needed.reward_fuel, "paid"), (Slot::Ban, needed.ban_fuel, "judged")] {
+            if next < now && fuel > next {
+                let setting = if self.is_lower("policy_limits.fuel_base") {
+                    "policy_limits.fuel_base"
+                } else {
+                    "policy_limits.fuel_member"
+                };
+                let text = format!(
+                    "The {slot} policy last used {fuel} units of fuel, and this limit allows {next}. Nobody would be {loss} while it applies."
+                );
+                self.add(setting, queued, text);
+            }
+        }
+        let others = Settings::KEYS.iter().filter(|key| {
+            let is_limit = key.name.starts_with("policy_limits.") && !key.name.contains(".fuel_");
+            let is_exempt = matches!(key.name, "policy_limits.state_bytes" | "policy_limits.return_faults");
+            is_limit && !is_exempt && self.is_lower(key.name) && self.next.number(key.name) < Some(key.default)
+        });
+        for key in others.collect::<Vec<_>>() {
+            let text = "A policy that exceeds this limit decides nothing: its members are neither paid nor judged. The default is known to suffice for the built-in policies.";
+            self.add(key.name, queued, text.into());
+        }
+    }
+
+    /// Checks whether bans and suspensions would end early, and whether members that left would be forgotten. Neither
+    /// can be undone.
+    fn check_absent(&mut self) {
+        let settled = self.state.meta.settled;
+        let changes_longest_ban = self.now.ban_rounds_max != self.next.ban_rounds_max;
+        let latest = |settings: &Settings| settled.plus(settings.longest_ban_rounds());
+        let (now, next) = (latest(&self.now), latest(&self.next));
+        let bans = self.state.count_members(|member| member.hot.until > next && member.hot.until <= now);
+        if bans > 0 {
+            let (ends, them) = (counted(bans, "ban ends", "bans end"), if bans == 1 { "it" } else { "them" });
+            let text = format!("{ends} in round {next}. Setting the old value again does not restore {them}.");
+            self.add(if changes_longest_ban { "guardrails.ban_rounds_max" } else { "round.interval_ms" }, bans, text);
+        }
+        let stored_rounds = |settings: &Settings| settings.rounds_in_days(settings.forget_days);
+        let (now, next) = (stored_rounds(&self.now), stored_rounds(&self.next));
+        let is_forgotten = |member: &Member| {
+            let hot = &member.hot;
+            let rounds_absent = member.rounds_absent(settled);
+            matches!(hot.queue_state, QueueState::Out | QueueState::OutOutdated)
+                && hot.earned == Points::ZERO
+                && rounds_absent > next
+                && rounds_absent <= now
+        };
+        let forgotten = self.state.count_members(is_forgotten);
+        if forgotten > 0 {
+            let changes_forget_days = self.now.forget_days != self.next.forget_days;
+            let text = format!(
+                "{} forgotten. Setting the old value again does not restore {}.",
+                counted(forgotten, "member that left is", "members that left are"),
+                if forgotten == 1 { "it" } else { "them" }
+            );
+            self.add(if changes_forget_days { "guardrails.forget_days" } else { "round.interval_ms" }, forgotten, text);
+        }
+    }
+}
+
+/// A count with the words after it, which depend on the number.
+fn counted(count: u64, one: &str, more: &str) -> String {
+    format!("{count} {}", if count == 1 { one } else { more })
+}
+
+/// An approximate duration as text for people.
+#[must_use]
+pub fn format_duration(ms: u64) -> String {
+    match ms {
+        0..10_000 if !ms.is_multiple_of(1_000) => format!("{ms} ms"),
+        0..120_000 => format!("{} s", ms / 1_000),
+        120_000..7_200_000 => format!("{} min", ms / 60_000),
+        _ => format!("{} h", ms / 3_600_000),
+    }
+}
+
+/// A duration as text for people. It is never rounded, because two different values must not look the same.
+fn exact_duration(ms: u64) -> String {
+    let units = [(3_600_000, 2, "h"), (60_000, 2, "min"), (1_000, 0, "s")];
+    let unit = units.into_iter().find(|(unit_ms, least, _)| ms.is_multiple_of(*unit_ms) && ms / unit_ms >= *least);
+    unit.map_or_else(|| format!("{ms} ms"), |(unit_ms, _, name)| format!("{} {name}", ms / unit_ms))
+}
+
+#[cfg(test)]
+mod tests;

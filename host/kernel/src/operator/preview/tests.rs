@@ -1,0 +1,125 @@
+use super::*;
+use crate::machine::command::{Command, Join, Operation, RaiseLevel};
+use crate::machine::features::FeatureLevel;
+use crate::scripts::world::{SimulatedRound, World, node};
+
+/// A cluster of level 1 that has paid 10 points to each of five members in a round of 10 s.
+fn cluster() -> World {
+    let mut world = World::create(Settings::default(), &["flat", "strikes"]);
+    world.apply(Command::RaiseLevel(RaiseLevel { level: FeatureLevel::ONE, now_ms: 0 }));
+    for name in ["A", "B", "C", "D", "E"] {
+        let join = Join { ip: crate::machine::command::Ip::V4([10, 0, 0, 1]), ..world.join(name) };
+        world.apply(Command::Join(join));
+    }
+    world.settle(&SimulatedRound::default());
+    world.settle(&SimulatedRound::default());
+    world
+}
+
+fn change(setting: &str, value: &str) -> Vec<SettingChange> {
+    Vec::from([SettingChange { key: setting.into(), value: value.into() }])
+}
+
+/// The number of affected members by setting, and the texts of the effects.
+fn effects(world: &World, setting: &str, value: &str) -> (Vec<(&'static str, u64)>, String) {
+    let effects = world.state.preview_settings(&change(setting, value)).unwrap();
+    let text: Vec<String> = effects.iter().map(|effect| effect.text.clone()).collect();
+    (effects.iter().map(|effect| (effect.setting, effect.members)).collect(), text.join("\n"))
+}
+
+#[test]
+fn effects_count_the_affected_members() {
+    let mut world = cluster();
+    world.state.members.get_mut(&node("A")).unwrap().hot.rtt_us = 90_000;
+    for (setting, value, members, expected) in [
+        ("guardrails.points_member", "0", 5, "50 points for 5 members, and this limit allows 0"),
+        ("guardrails.points_member", "9", 5, "this limit allows 45"),
+        ("cluster.accept_versions", ">=0.2, <0.3", 5, "5 of 5 members speak 0.1 and are excluded from round 4 on"),
+        (
+            "round.interval_ms",
+            "3600000",
+            5,
+            "A round takes 60 min instead of 10 s, and 5 members are paid once a round.",
+        ),
+        ("round.ping_timeout_ms", "50", 1, "1 of 5 members took longer than 50 ms"),
+        ("guardrails.members", "3", 2, "The queue has 5 members and this limit is 3"),
+        ("guardrails.group_members", "4", 5, "1 network has more than 4 members, 5 in all"),
+        ("policy_limits.log_bytes", "0", 5, "A policy that exceeds this limit decides nothing"),
+        ("policy_limits.deadline_ms", "1", 5, "A policy that exceeds this limit decides nothing"),
+    ] {
+        let (affected, text) = effects(&world, setting, value);
+        assert_eq!(affected, [(setting, members)], "{setting} {value}: {text}");
+        assert!(text.contains(expected), "{setting} {value}: {text}");
+    }
+}
+
+#[test]
+fn a_harmless_change_has_no_effects() {
+    let world = cluster();
+    for (setting, value) in [
+        ("guardrails.points_member", "10"),
+        ("guardrails.points_member", "5000"),
+        ("cluster.accept_versions", ">=0.1, <0.3"),
+        ("round.interval_ms", "20000"),
+        ("round.interval_ms", "1000"),
+        ("round.ping_timeout_ms", "50"),
+        ("round.require_declared_port", "true"),
+        ("guardrails.members", "5"),
+        ("guardrails.group_members", "5"),
+        ("policy_limits.log_bytes", "1000000"),
+        ("policy_limits.state_bytes", "0"),
+        ("round.grace_rounds", "5"),
+    ] {
+        assert_eq!(effects(&world, setting, value), (Vec::new(), String::new()), "{setting} {value}");
+    }
+    let empty = World::create(Settings::default(), &["flat", "strikes"]);
+    assert_eq!(effects(&empty, "guardrails.points_member", "0").0, []);
+}
+
+#[test]
+fn a_fuel_limit_is_compared_with_the_last_usage() {
+    let mut world = cluster();
+    world.state.meta.policy_usage.as_mut().unwrap().ban_fuel = 5_000_000;
+    let (affected, text) = effects(&world, "policy_limits.fuel_base", "1000000");
+    assert_eq!(affected, [("policy_limits.fuel_base", 5)]);
+    assert!(text.contains("The ban policy last used 5000000 units of fuel, and this limit allows 1100000"), "{text}");
+    assert_eq!(effects(&world, "policy_limits.fuel_base", "5000000").0, []);
+}
+
+#[test]
+fn effects_that_cannot_be_undone_are_reported() {
+    let mut world = cluster();
+    world.operate("", Operation::Ban { node: node("A"), rounds: 10_000 });
+    let (affected, text) = effects(&world, "guardrails.ban_rounds_max", "60");
+    assert_eq!(affected, [("guardrails.ban_rounds_max", 1)]);
+    assert!(text.starts_with("1 ban ends in round ") && text.ends_with(" does not restore it."), "{text}");
+    // 30 days of rounds of an hour are 720 rounds.
+    let (affected, text) = effects(&world, "round.interval_ms", "3600000");
+    assert_eq!(affected, [("round.interval_ms", 5), ("round.interval_ms", 1)], "{text}");
+    assert!(text.contains("1 ban or suspension lasts that much longer"), "{text}");
+}
+
+#[test]
+fn an_invalid_change_is_refused_and_leaves_the_state_unchanged() {
+    let world = cluster();
+    let before = world.state.clone();
+    assert!(matches!(world.state.preview_settings(&change("no.such", "1")), Err(Rejection::Setting { .. })));
+    assert!(matches!(world.state.preview_settings(&[]), Err(Rejection::OutOfBounds { .. })));
+    assert!(world.state == before);
+}
+
+#[test]
+fn the_time_until_a_change_applies_is_computed() {
+    let mut world = cluster();
+    let (settled, now_ms) = (world.state.meta.settled, world.now_ms);
+    let applies = |world: &World, round| world.state.applies_in_ms(RoundId(settled.0 + round), now_ms + 4_000);
+    assert_eq!([1, 2, 3].map(|round| applies(&world, round)), [0, 6_000, 16_000]);
+    world.operate("", Operation::ChangeSettings(change("round.interval_ms", "1000")));
+    assert_eq!(applies(&world, 2), 3_000, "a shorter interval ends the current round early");
+}
+
+#[test]
+fn durations_are_not_rounded() {
+    let texts = [500, 10_500, 60_000, 179_000, 180_000, 7_200_000].map(exact_duration);
+    assert_eq!(texts, ["500 ms", "10500 ms", "60 s", "179 s", "3 min", "2 h"]);
+}

@@ -1,0 +1,106 @@
+//! Tags: optimistic concurrency control for operators.
+//!
+//! A tag is a digest of a part of the state. A client that reads the part gets its tag. A decision that names a tag
+//! applies only if the part still has that tag. `apply` checks this, so no other change can happen in between.
+//!
+//! Tags cover only data that operators change: settings, policies, validators and the class of a member. Strikes and
+//! points change in every round, so a tag that covered them would soon be outdated.
+
+use alloc::vec::Vec;
+
+use minicbor::Encode;
+
+use crate::base::id::{Digest, NodeId};
+use crate::machine::command::{Operate, Operation};
+use crate::machine::outcome::{Rejection, Reply};
+use crate::machine::state::{Effects, State};
+
+impl State {
+    /// The tag of the active and the scheduled settings.
+    #[must_use]
+    pub fn settings_tag(&self) -> Digest {
+        let meta = &self.meta;
+        let settings = (&meta.settings_version, &meta.settings, &meta.settings_next);
+        match &meta.versions_next {
+            Some(versions) => tag(1, &(settings, versions)),
+            None => tag(1, &settings),
+        }
+    }
+
+    /// The tag of the slots, of all policies that are staged or in use, and of the supers that must acknowledge them.
+    #[must_use]
+    pub fn policies_tag(&self) -> Digest {
+        let slots: Vec<_> = self.slots.iter().map(|slot| &slot.row).collect();
+        let policies: Vec<_> = self.policies.iter().collect();
+        let seats: Vec<_> = self.meta.seats.iter().map(|row| (row.seat, row.holder.node)).collect();
+        tag(2, &(slots, policies, seats))
+    }
+
+    /// The tag of a member's class; `None` if there is no such member.
+    #[must_use]
+    pub fn class_tag(&self, node: &NodeId) -> Option<Digest> {
+        let profile = &self.members.get(node)?.profile;
+        Some(tag(3, &(node, profile.number, profile.class)))
+    }
+
+    /// The tag of the set of validators, with their names and addresses.
+    #[must_use]
+    pub fn validators_tag(&self) -> Digest {
+        tag(4, &self.validators)
+    }
+
+    /// The tag of the data that an operation changes; `None` if that data has no tag.
+    #[must_use]
+    pub fn tag_for(&self, operation: &Operation) -> Option<Digest> {
+        match operation {
+            Operation::ChangeSettings(_) | Operation::ApplyFileSettings(_) => Some(self.settings_tag()),
+            Operation::AcceptMoves(_)
+            | Operation::Activate { .. }
+            | Operation::EmergencyActivate { .. }
+            | Operation::SetShadow { .. }
+            | Operation::Rollback(_)
+            | Operation::SetBuiltin { .. }
+            | Operation::StoreFilePolicy { .. } => Some(self.policies_tag()),
+            Operation::SetClass { node, .. } => self.class_tag(node),
+            Operation::AcceptRound
+            | Operation::Ban { .. }
+            | Operation::LiftNodes(_)
+            | Operation::AnswerObjection { .. }
+            | Operation::LiftPolicy { .. }
+            | Operation::Compensate(_)
+            | Operation::CompensateOnce { .. }
+            | Operation::RemoveMember(_)
+            | Operation::RemoveAbsentMembers { .. }
+            | Operation::StoreGroupChange { .. }
+            | Operation::IssuePermit { .. }
+            | Operation::RevokePermit(_)
+            | Operation::UsePermit { .. }
+            | Operation::RetryBatch(_) => None,
+            Operation::AddValidator(_) | Operation::RemoveValidator(_) => Some(self.validators_tag()),
+        }
+    }
+
+    /// Applies a decision, if its subject still has the expected tag.
+    pub(crate) fn operate_if(
+        &mut self,
+        expected: Digest,
+        operate: &Operate,
+        fx: &mut Effects,
+    ) -> Result<Reply, Rejection> {
+        match self.tag_for(&operate.operation) {
+            Some(tag) if tag != expected => Err(Rejection::Changed { tag }),
+            Some(_) => self.operate(operate, fx),
+            // An unknown member has no tag. `operate` rejects the decision with the reason.
+            None if matches!(operate.operation, Operation::SetClass { .. }) => self.operate(operate, fx),
+            None => Err(Rejection::Malformed { what: "the tag: this operation does not accept one".into() }),
+        }
+    }
+}
+
+fn tag<T: Encode<()>>(kind: u8, part: &T) -> Digest {
+    // Encoding into memory does not fail.
+    Digest::of(&minicbor::to_vec((kind, part)).unwrap_or_default())
+}
+
+#[cfg(test)]
+mod tests;

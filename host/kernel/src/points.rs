@@ -1,0 +1,5 @@
+//! Accounts and their balances: the [`ledger`], payments by operators ([`compensate`]), and signed [`statement`]s.
+
+pub mod compensate;
+pub mod ledger;
+pub mod statement;

@@ -1,0 +1,449 @@
+//! Points: integers in double-entry accounts whose sum is always zero. See `protocol.md#points`.
+//!
+//! `treasury` issues points and takes them back; it is the only account that may be below zero. `earned:<node>` holds a
+//! member's unclaimed points, and `wallet:<key>` the claimed ones.
+
+use alloc::string::String;
+use alloc::vec::Vec;
+use core::fmt;
+
+use minicbor::{Decode, Encode};
+
+use crate::base::id::{Digest, LogIndex, NodeId};
+use crate::base::limits::{CLAIMS_ROUND, EMPTY_WALLET_MS, POINTS, SIGNED_EXPIRY_MS};
+use crate::base::units::{BasisPoints, Points};
+use crate::machine::command::{Amount, Claim, Transfer};
+use crate::machine::features::FeatureLevel;
+use crate::machine::outcome::{Claimed, ClusterEvent, LedgerLine, LineKind, Rejection, Reply, RowWrite, Transferred};
+use crate::machine::state::{Effects, Meta, State};
+use crate::members::{ClaimAnswer, Hot, LastClaim, Member};
+
+/// An account.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+pub enum Account {
+    /// Issues points. Its balance is the negative sum of all other accounts.
+    #[n(0)]
+    Treasury,
+    /// Points that a member has earned and not claimed.
+    #[n(1)]
+    Earned(#[n(0)] NodeId),
+    /// Points in the wallet of a key.
+    #[n(2)]
+    Wallet(#[n(0)] NodeId),
+}
+
+impl fmt::Display for Account {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Treasury => f.write_str("treasury"),
+            Self::Earned(node) => write!(f, "earned:{node}"),
+            Self::Wallet(key) => write!(f, "wallet:{key}"),
+        }
+    }
+}
+
+/// A wallet.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Default, Encode, Decode)]
+pub struct Wallet {
+    /// Points in the wallet, never below zero.
+    #[n(0)]
+    pub balance: Points,
+    /// When it became empty, ms since 1970. The wallet is dropped a day later.
+    #[n(1)]
+    pub empty_since_ms: Option<u64>,
+    /// Its last transfer.
+    #[n(2)]
+    #[cbor(default)]
+    pub transfer: Option<LastTransfer>,
+}
+
+/// The last transfer of a wallet, with its answer for retries.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct LastTransfer {
+    /// Its sequence number.
+    #[n(0)]
+    pub sequence: u64,
+    /// SHA-256 of its payload.
+    #[n(1)]
+    pub digest: Digest,
+    /// The answer to the transfer.
+    #[n(2)]
+    pub answer: Transferred,
+    /// When it expires, ms since 1970. The wallet is stored until then, so that the transfer cannot be repeated.
+    #[n(3)]
+    pub expires_ms: u64,
+    /// The wallet that was credited; `None` in rows that are older than feature level 1.
+    #[n(4)]
+    pub to: Option<NodeId>,
+}
+
+impl Wallet {
+    /// Removes points; the balance must cover them.
+    pub(crate) fn take(&mut self, points: Points, now_ms: u64) {
+        self.balance = self.balance.minus(points);
+        self.empty_since_ms = (self.balance == Points::ZERO).then_some(now_ms);
+    }
+
+    fn credit(&mut self, points: Points) {
+        self.balance = self.balance.plus(points);
+        if self.balance != Points::ZERO {
+            self.empty_since_ms = None;
+        }
+    }
+}
+
+impl State {
+    /// Moves earned points to a wallet. A repeated claim gets the same answer. An over-claim costs its penalty and uses
+    /// up its sequence number. A claim that has expired, has an old sequence number or cannot be paid costs nothing and
+    /// uses up no sequence number. The number of claims of a key between two settlements is limited, because an
+    /// over-claim of a key without points costs nothing but is stored for ever.
+    pub(crate) fn claim(&mut self, claim: &Claim, fx: &mut Effects) -> Result<Reply, Rejection> {
+        let now_ms = self.advance_time(claim.now_ms);
+        if let Some(answer) = self.answer_to_claim(claim) {
+            return answer;
+        }
+        let earned = self.members.get(&claim.node).map_or(Points::ZERO, |member| member.hot.earned);
+        match claim.amount {
+            Amount::Exactly(amount) if amount > to_unsigned(earned) => Err(self.penalise(claim, amount, now_ms, fx)),
+            Amount::Exactly(amount) => self.pay_out(claim, to_points(amount), now_ms, fx),
+            Amount::All => self.pay_out(claim, earned, now_ms, fx),
+        }
+    }
+
+    /// The answer to a claim that changes nothing, because it is repeated, invalid or not payable, or because the key
+    /// claims too often. `None`: the claim must go through the log. Supers call this before they propose a claim, so
+    /// that claims without effect stay out of the log.
+    #[must_use]
+    pub fn answer_to_claim(&self, claim: &Claim) -> Option<Result<Reply, Rejection>> {
+        let now_ms = self.meta.stamp_ms.max(claim.now_ms);
+        let Some(member) = self.members.get(&claim.node) else { return Some(Err(Rejection::UnknownNode)) };
+        if let Some(last) = &member.profile.claim {
+            if last.digest == claim.digest {
+                return Some(last.answer.clone().into_reply());
+            }
+            if let Some((amount, to)) = last.request.filter(|_| claim.sequence == last.sequence) {
+                return Some(if (amount, to) == (claim.amount, claim.to) {
+                    last.answer.clone().into_reply()
+                } else {
+                    let points = match &last.answer {
+                        ClaimAnswer::Paid(claimed) => claimed.paid,
+                        ClaimAnswer::Refused(_) => Points::ZERO,
+                    };
+                    Err(Rejection::SequenceUsed { next: last.sequence.saturating_add(1), points, to })
+                });
+            }
+            if claim.sequence <= last.sequence {
+                return Some(Err(Rejection::StaleSequence { next: last.sequence.saturating_add(1) }));
+            }
+        }
+        if claim.expires_ms <= now_ms {
+            return Some(Err(Rejection::Expired { now_ms }));
+        }
+        let latest_ms = now_ms.saturating_add(SIGNED_EXPIRY_MS);
+        if claim.expires_ms > latest_ms {
+            return Some(Err(Rejection::ExpiresTooLate { latest_ms }));
+        }
+        let max = self.points_max();
+        if matches!(claim.amount, Amount::Exactly(amount) if amount == 0 || self.has_level(FeatureLevel::ONE) && amount > max)
+        {
+            return Some(Err(Rejection::OutOfBounds { what: "amount".into(), min: 1, max }));
+        }
+        let (earned, fee) = (member.hot.earned, self.claim_fee(claim));
+        let requested = match claim.amount {
+            Amount::Exactly(amount) => to_points(amount),
+            Amount::All => earned,
+        };
+        if requested <= earned && requested <= fee {
+            return Some(Err(Rejection::NothingToPay { least: fee.plus(Points(1)), earned }));
+        }
+        if self.claims_since_settlement(member) >= CLAIMS_ROUND {
+            return Some(Err(Rejection::SlowDown));
+        }
+        None
+    }
+
+    /// The largest amount that a claim or transfer can name.
+    fn points_max(&self) -> u64 {
+        if self.has_level(FeatureLevel::ONE) { POINTS as u64 } else { i64::MAX as u64 }
+    }
+
+    /// The fee for a claim that creates a wallet; 0 if the wallet exists or is the node's own.
+    fn claim_fee(&self, claim: &Claim) -> Points {
+        let opens = claim.to != claim.node && !self.wallets.contains_key(&claim.to);
+        if opens { to_points(self.meta.settings.wallet_fee) } else { Points::ZERO }
+    }
+
+    /// Claims of a member that were answered since the last settlement.
+    fn claims_since_settlement(&self, member: &Member) -> u32 {
+        let last = member.profile.claim.as_ref().filter(|last| last.round == self.meta.settled);
+        last.map_or(0, |last| last.since_round)
+    }
+
+    fn penalise(&mut self, claim: &Claim, amount: u64, now_ms: u64, fx: &mut Effects) -> Rejection {
+        let tariff = self.meta.tariff;
+        let policy = self.meta.tariff_policy;
+        let Some(member) = self.members.get_mut(&claim.node) else { return Rejection::UnknownNode };
+        let earned = to_unsigned(member.hot.earned);
+        let share = BasisPoints(tariff.overclaim_bp).of(amount.saturating_sub(earned));
+        let penalty = to_points(share.max(tariff.overclaim_min.into()).min(earned));
+        let penalty = self.meta.take(&mut member.hot, penalty);
+        member.hot.penalties = member.hot.penalties.plus(penalty);
+        let left = member.hot.earned;
+        let reject = Rejection::Overclaim { penalty, earned: left };
+        self.store_answer(claim, ClaimAnswer::Refused(reject.clone()), fx);
+        fx.add_line(LedgerLine {
+            policy,
+            reason: alloc::format!("claimed {amount} of {earned}"),
+            ..self.ledger_line(LineKind::Penalty, Account::Earned(claim.node), Account::Treasury, penalty, now_ms)
+        });
+        fx.events.push(ClusterEvent::Claimed { node: claim.node, answer: Err((penalty, left)) });
+        reject
+    }
+
+    fn pay_out(&mut self, claim: &Claim, amount: Points, now_ms: u64, fx: &mut Effects) -> Result<Reply, Rejection> {
+        let fee = self.claim_fee(claim);
+        let Some(member) = self.members.get_mut(&claim.node) else { return Err(Rejection::UnknownNode) };
+        let paid = amount.minus(fee);
+        member.hot.earned = member.hot.earned.minus(amount);
+        member.hot.claimed = member.hot.claimed.plus(amount);
+        let earned = member.hot.earned;
+        self.meta.treasury = self.meta.treasury.plus(fee);
+        let wallet = self.wallets.entry(claim.to).or_default();
+        wallet.credit(paid);
+        let wallet = *wallet;
+        fx.writes.push(RowWrite::Wallet(claim.to, Some(wallet)));
+        let claimed = Claimed { amount: claim.amount, paid, earned, wallet: wallet.balance };
+        self.store_answer(claim, ClaimAnswer::Paid(claimed), fx);
+        let from = Account::Earned(claim.node);
+        fx.add_line(self.ledger_line(LineKind::Claim, from, Account::Wallet(claim.to), paid, now_ms));
+        fx.add_line(self.ledger_line(LineKind::WalletFee, from, Account::Treasury, fee, now_ms));
+        fx.events.push(ClusterEvent::Claimed { node: claim.node, answer: Ok(claimed) });
+        Ok(Reply::Claimed(claimed))
+    }
+
+    /// Moves all earned points of a retired member to its own wallet.
+    pub(crate) fn pay_out_retired(&mut self, node: NodeId, now_ms: u64, fx: &mut Effects) {
+        let Some(member) = self.members.get_mut(&node).filter(|member| member.hot.earned > Points::ZERO) else {
+            return;
+        };
+        let points = core::mem::take(&mut member.hot.earned);
+        member.hot.claimed = member.hot.claimed.plus(points);
+        fx.store_hot(member.profile.number);
+        let wallet = self.wallets.entry(node).or_default();
+        wallet.credit(points);
+        fx.writes.push(RowWrite::Wallet(node, Some(*wallet)));
+        let line = self.ledger_line(LineKind::Claim, Account::Earned(node), Account::Wallet(node), points, now_ms);
+        fx.add_line(LedgerLine { reason: "the node was retired".into(), ..line });
+    }
+
+    /// Uses up the claim's sequence number and stores the answer for retries.
+    fn store_answer(&mut self, claim: &Claim, answer: ClaimAnswer, fx: &mut Effects) {
+        let round = self.meta.settled;
+        let before = self.members.get(&claim.node).map_or(0, |member| self.claims_since_settlement(member));
+        let request = self.has_level(FeatureLevel::ONE).then_some((claim.amount, claim.to));
+        let keeps_latest = self.has_level(FeatureLevel::TWO);
+        let Some(member) = self.members.get_mut(&claim.node) else { return };
+        let Claim { sequence, digest, expires_ms, .. } = *claim;
+        // An earlier claim can be valid for longer than this one. A member that is removed before that could repeat it.
+        let earlier_ms = member.profile.claim.as_ref().filter(|_| keeps_latest).map_or(0, |last| last.expires_ms);
+        let expires_ms = expires_ms.max(earlier_ms);
+        let since_round = before.saturating_add(1);
+        member.profile.claim =
+            Some(LastClaim { sequence, digest, answer, round, since_round, expires_ms, request }.into());
+        fx.store_hot(member.profile.number);
+        fx.store_profile(claim.node, member);
+    }
+
+    /// Moves points between wallets. A transfer that has expired, has an old sequence number or cannot be paid costs
+    /// nothing and uses up no sequence number. A repeated transfer gets the same answer.
+    pub(crate) fn transfer(&mut self, transfer: &Transfer, fx: &mut Effects) -> Result<Reply, Rejection> {
+        let now_ms = self.advance_time(transfer.now_ms);
+        if let Some(answer) = self.answer_to_transfer(transfer) {
+            return answer;
+        }
+        let Transfer { from, sequence, expires_ms, to, digest, .. } = *transfer;
+        let (amount, fee) = (to_points(transfer.amount), self.transfer_fee(to));
+        let stored_to = self.has_level(FeatureLevel::ONE).then_some(to);
+        let Some(payer) = self.wallets.get_mut(&from) else { return Err(Rejection::UnknownNode) };
+        payer.take(amount, now_ms);
+        let credited = amount.minus(fee);
+        let wallet = if from == to { payer.balance.plus(credited) } else { payer.balance };
+        let answer = Transferred { amount, credited, wallet };
+        payer.transfer = Some(LastTransfer { sequence, digest, answer, expires_ms, to: stored_to });
+        self.wallets.entry(to).or_default().credit(credited);
+        self.meta.treasury = self.meta.treasury.plus(fee);
+        for key in if from == to { alloc::vec![from] } else { alloc::vec![from, to] } {
+            fx.writes.push(RowWrite::Wallet(key, self.wallets.get(&key).copied()));
+        }
+        let from = Account::Wallet(from);
+        fx.add_line(self.ledger_line(LineKind::Transfer, from, Account::Wallet(to), credited, now_ms));
+        fx.add_line(self.ledger_line(LineKind::WalletFee, from, Account::Treasury, fee, now_ms));
+        Ok(Reply::Transferred(answer))
+    }
+
+    /// The answer to a transfer that changes nothing. `None`: the transfer must go through the log.
+    #[must_use]
+    pub fn answer_to_transfer(&self, transfer: &Transfer) -> Option<Result<Reply, Rejection>> {
+        let now_ms = self.meta.stamp_ms.max(transfer.now_ms);
+        let wallet = self.wallets.get(&transfer.from).copied().unwrap_or_default();
+        if let Some(last) = wallet.transfer {
+            if last.digest == transfer.digest {
+                return Some(Ok(Reply::Transferred(last.answer)));
+            }
+            if let Some(to) = last.to.filter(|_| transfer.sequence == last.sequence) {
+                let same = (to, to_unsigned(last.answer.amount)) == (transfer.to, transfer.amount);
+                let (next, points) = (last.sequence.saturating_add(1), last.answer.amount);
+                return Some(if same {
+                    Ok(Reply::Transferred(last.answer))
+                } else {
+                    Err(Rejection::SequenceUsed { next, points, to })
+                });
+            }
+            if transfer.sequence <= last.sequence {
+                return Some(Err(Rejection::StaleSequence { next: last.sequence.saturating_add(1) }));
+            }
+        }
+        if transfer.expires_ms <= now_ms {
+            return Some(Err(Rejection::Expired { now_ms }));
+        }
+        let latest_ms = now_ms.saturating_add(SIGNED_EXPIRY_MS);
+        if transfer.expires_ms > latest_ms {
+            return Some(Err(Rejection::ExpiresTooLate { latest_ms }));
+        }
+        let min = to_unsigned(self.transfer_fee(transfer.to)) + 1;
+        let max = self.points_max();
+        if transfer.amount < min || transfer.amount > max {
+            return Some(Err(Rejection::OutOfBounds { what: "amount".into(), min, max }));
+        }
+        let needed = to_points(transfer.amount);
+        if wallet.balance < needed {
+            return Some(Err(Rejection::Insufficient { needed, balance: wallet.balance }));
+        }
+        None
+    }
+
+    /// The fee for a transfer that creates the receiving wallet; 0 if the wallet exists.
+    fn transfer_fee(&self, to: NodeId) -> Points {
+        if self.wallets.contains_key(&to) { Points::ZERO } else { to_points(self.meta.settings.wallet_fee) }
+    }
+
+    /// Drops wallets that have been empty for a day.
+    pub(crate) fn drop_empty_wallets(&mut self, now_ms: u64, fx: &mut Effects) {
+        let is_expired = |wallet: &Wallet| {
+            let can_be_retried = wallet.transfer.is_some_and(|last| last.expires_ms > now_ms);
+            !can_be_retried
+                && wallet.empty_since_ms.is_some_and(|since| now_ms.saturating_sub(since) >= EMPTY_WALLET_MS)
+        };
+        let keys: Vec<NodeId> =
+            self.wallets.iter().filter(|(_, wallet)| is_expired(wallet)).map(|(key, _)| *key).collect();
+        for key in keys {
+            self.wallets.remove(&key);
+            fx.writes.push(RowWrite::Wallet(key, None));
+        }
+    }
+
+    /// A line of the ledger at the last settled round.
+    pub(crate) fn ledger_line(
+        &self,
+        kind: LineKind,
+        from: Account,
+        to: Account,
+        points: Points,
+        now_ms: u64,
+    ) -> LedgerLine {
+        LedgerLine {
+            index: LogIndex(0),
+            part: 0,
+            round: self.meta.settled,
+            kind,
+            from,
+            to,
+            points,
+            policy: None,
+            reason: String::new(),
+            now_ms,
+        }
+    }
+}
+
+impl Meta {
+    /// Points that may still be issued. From feature level 1 on, the total of all points that were ever issued stays
+    /// within [`POINTS`]. Below level 1, only the range of the treasury's balance limits them.
+    pub(crate) fn issuable(&self) -> i64 {
+        let left = if self.level >= FeatureLevel::ONE {
+            POINTS.saturating_sub(self.issued.0)
+        } else {
+            i64::MAX.saturating_add(self.treasury.0)
+        };
+        left.max(0)
+    }
+
+    /// Pays a member from the treasury and returns the paid points. They are fewer than requested only if the issuable
+    /// points run out ([`Meta::issuable`]).
+    pub(crate) fn issue(&mut self, hot: &mut Hot, points: Points) -> Points {
+        let paid = Points(points.0.clamp(0, self.issuable()));
+        hot.earned = hot.earned.plus(paid);
+        self.treasury = self.treasury.minus(paid);
+        self.issued = self.issued.plus(paid);
+        paid
+    }
+
+    /// Takes earned points back into the treasury, at most all of them, and returns the taken points.
+    pub(crate) fn take(&mut self, hot: &mut Hot, points: Points) -> Points {
+        let taken = Points(points.0.clamp(0, hot.earned.0));
+        hot.earned = hot.earned.minus(taken);
+        self.treasury = self.treasury.plus(taken);
+        taken
+    }
+}
+
+impl ClaimAnswer {
+    fn into_reply(self) -> Result<Reply, Rejection> {
+        match self {
+            Self::Paid(claimed) => Ok(Reply::Claimed(claimed)),
+            Self::Refused(reject) => Err(reject),
+        }
+    }
+}
+
+/// Converts an unsigned number from settings or claims; saturates.
+fn to_points(number: u64) -> Points {
+    Points(i64::try_from(number).unwrap_or(i64::MAX))
+}
+
+/// Converts the points of an account that is never below zero.
+fn to_unsigned(points: Points) -> u64 {
+    u64::try_from(points.0).unwrap_or(0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::machine::settings::Settings;
+    use crate::scripts::world::{START_MS, SimulatedRound, World, node};
+
+    #[test]
+    fn an_empty_wallet_is_dropped_a_day_later() {
+        let mut world = World::create(Settings::default(), &[]);
+        let wallet =
+            |balance, empty_since_ms| Some(Wallet { balance: Points(balance), empty_since_ms, transfer: None });
+        let rows =
+            [("A", wallet(0, Some(START_MS))), ("B", wallet(0, Some(START_MS + 10_000))), ("C", wallet(0, None))];
+        world.restore(rows.map(|(name, row)| RowWrite::Wallet(node(name), row)));
+        world.now_ms = START_MS + EMPTY_WALLET_MS - 10_000;
+        world.settle(&SimulatedRound::default());
+        let left: Vec<_> = world.state.wallets.keys().copied().collect();
+        assert_eq!(left, [node("B"), node("C")]);
+    }
+
+    #[test]
+    fn points_are_issued_and_taken_only_within_the_range_of_balances() {
+        let mut meta = Meta { treasury: Points(3 - i64::MAX), ..Meta::default() };
+        let mut hot = Hot::default();
+        assert_eq!(meta.issue(&mut hot, Points(10)), Points(3));
+        assert_eq!(meta.issue(&mut hot, Points(10)), Points::ZERO);
+        assert_eq!((meta.treasury, hot.earned), (Points(-i64::MAX), Points(3)));
+        assert_eq!(meta.take(&mut hot, Points(i64::MAX)), Points(3));
+        assert_eq!(meta.take(&mut hot, Points(-1)), Points::ZERO);
+    }
+}

@@ -1,0 +1,273 @@
+//! Statements: all balances and standings after a round, as a Merkle tree whose root a quorum of the validators has
+//! signed. See `protocol.md#statements`.
+//!
+//! `apply` builds no tree, so a statement does not delay its round. Validators derive the tree with
+//! [`audit`](crate::replay::audit). The log only stores their signatures.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::string::ToString;
+use alloc::vec::Vec;
+
+use minicbor::{Decode, Encode};
+
+use crate::base::envelope::{STATEMENT_TYPE, verify};
+use crate::base::id::{ClusterId, Digest, LogIndex, NodeId, RoundId, Signature};
+use crate::base::standing::Standing;
+use crate::base::units::Points;
+use crate::machine::features::FeatureLevel;
+use crate::machine::outcome::{Rejection, Reply};
+use crate::machine::state::{Effects, State};
+use crate::records::certificate::{ProofError, check_quorum};
+use crate::records::tree::{self, Tree};
+
+/// The balances and the standing of one key: a leaf of the tree.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Holding {
+    /// The key of a member, of a wallet, or of both.
+    pub node: NodeId,
+    /// `None` if the key has only a wallet.
+    pub standing: Option<Standing>,
+    /// Strikes, as the ban policy counts them.
+    pub strikes: u16,
+    /// Last round of a ban or suspension; 0 = none.
+    pub until: RoundId,
+    /// Points that are not claimed yet.
+    pub earned: Points,
+    /// Total points that the member has claimed.
+    pub claimed: Points,
+    /// Total penalties that the member has paid.
+    pub penalties: Points,
+    /// Balance of the key's wallet.
+    pub wallet: Points,
+}
+
+impl Holding {
+    /// Hashes the fields in their order. Numbers are big endian. The standing is one byte: its code, or 255 for none.
+    #[must_use]
+    pub fn hash(&self) -> Digest {
+        let mut bytes = Vec::with_capacity(75);
+        bytes.extend(self.node.0);
+        bytes.push(self.standing.map_or(u8::MAX, Standing::code));
+        bytes.extend(self.strikes.to_be_bytes());
+        bytes.extend(self.until.0.to_be_bytes());
+        for points in [self.earned, self.claimed, self.penalties, self.wallet] {
+            bytes.extend(points.0.to_be_bytes());
+        }
+        tree::leaf(&bytes)
+    }
+}
+
+/// The signed payload `statement+cbor`.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Statement {
+    /// The cluster, with its genesis.
+    #[n(0)]
+    pub cluster: ClusterId,
+    /// The statement describes the state directly after the settlement of this round.
+    #[n(1)]
+    pub round: RoundId,
+    /// Log index of that settlement.
+    #[n(2)]
+    pub index: LogIndex,
+    /// Cluster time of that settlement, ms since 1970.
+    #[n(3)]
+    pub time_ms: u64,
+    /// SHA-256 of that settlement.
+    #[n(4)]
+    pub settlement: Digest,
+    /// Version of the set of validators at that settlement.
+    #[n(5)]
+    pub set_version: u64,
+    /// Number of leaves.
+    #[n(6)]
+    pub count: u32,
+    /// Merkle root over all [`Holding`]s, in ascending order of key.
+    #[n(7)]
+    pub root: Digest,
+}
+
+impl Statement {
+    /// The bytes that are signed.
+    #[must_use]
+    pub fn payload(&self) -> Vec<u8> {
+        // Writing to memory does not fail.
+        minicbor::to_vec(self).unwrap_or_default()
+    }
+
+    /// Whether the signature is the validator's, and valid for this statement.
+    #[must_use]
+    pub fn is_signed_by(&self, validator: &NodeId, signature: &Signature) -> bool {
+        verify(validator, STATEMENT_TYPE, &self.payload(), signature)
+    }
+
+    /// Whether the root covers the holding of a proof.
+    #[must_use]
+    pub fn covers(&self, proof: &HoldingProof) -> bool {
+        tree::root_of(proof.holding.hash(), proof.index as usize, self.count as usize, &proof.path) == Some(self.root)
+    }
+}
+
+/// A statement with the signatures of validators.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct SignedStatement {
+    /// The statement that was signed.
+    #[n(0)]
+    pub statement: Statement,
+    /// Signers and signatures.
+    #[n(1)]
+    pub signatures: Vec<(NodeId, Signature)>,
+}
+
+impl SignedStatement {
+    /// Checks that at least `quorum` distinct validators of the set signed, and that there is no other signature.
+    ///
+    /// # Errors
+    /// The first invalid part.
+    pub fn check(&self, set: &BTreeSet<NodeId>, quorum: usize) -> Result<(), ProofError> {
+        check_quorum(STATEMENT_TYPE, &self.statement.payload(), &self.signatures, set, quorum)
+    }
+}
+
+/// A holding with its position in the tree.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct HoldingProof {
+    /// The leaf.
+    pub holding: Holding,
+    /// Its index, from 0.
+    pub index: u32,
+    /// Sibling hashes from the leaf up to the root.
+    pub path: Vec<Digest>,
+}
+
+/// A statement with all its leaves.
+#[derive(Clone, Debug)]
+pub struct StatementTree {
+    /// The statement with the root of this tree.
+    pub statement: Statement,
+    holdings: Vec<Holding>,
+    tree: Tree,
+}
+
+impl StatementTree {
+    /// Builds the tree of a state whose last command was a settlement.
+    #[must_use]
+    pub fn of(state: &State) -> Self {
+        let keys: BTreeSet<&NodeId> = state.members.keys().chain(state.wallets.keys()).collect();
+        let holdings: Vec<Holding> = keys.into_iter().map(|key| state.holding(*key)).collect();
+        let tree = Tree::new(holdings.iter().map(Holding::hash).collect());
+        let statement = Statement {
+            cluster: state.meta.cluster.clone(),
+            round: state.meta.settled,
+            index: state.meta.applied,
+            time_ms: state.meta.settled_ms,
+            settlement: state.meta.settled_digest,
+            set_version: state.validators.version,
+            count: holdings.len() as u32,
+            root: tree.root(),
+        };
+        Self { statement, holdings, tree }
+    }
+
+    /// The proof for a key; `None` if the key was no member and had no wallet.
+    #[must_use]
+    pub fn proof(&self, key: &NodeId) -> Option<HoldingProof> {
+        let index = self.holdings.binary_search_by_key(key, |holding| holding.node).ok()?;
+        Some(HoldingProof { holding: *self.holdings.get(index)?, index: index as u32, path: self.tree.path(index)? })
+    }
+}
+
+/// Where history has a sealed statement.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct StatementLink {
+    /// The statement's round.
+    #[n(0)]
+    pub round: RoundId,
+    /// Log index of its [`SealStatement`].
+    #[n(1)]
+    pub sealed_at: LogIndex,
+}
+
+/// See [`Command::SealStatement`](crate::machine::command::Command::SealStatement).
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct SealStatement {
+    /// The statement with the signatures of a quorum.
+    #[n(0)]
+    pub signed: SignedStatement,
+    /// The statement that was sealed before. Readers of history follow these links to find earlier statements.
+    #[n(1)]
+    pub previous: Option<StatementLink>,
+}
+
+impl State {
+    /// The balances and the standing of a key. All values are zero for an unknown key.
+    pub(crate) fn holding(&self, node: NodeId) -> Holding {
+        let hot = self.members.get(&node).map(|member| &member.hot);
+        Holding {
+            node,
+            standing: hot.map(|hot| hot.standing),
+            strikes: hot.map_or(0, |hot| hot.strikes),
+            until: hot.map_or(RoundId(0), |hot| hot.until),
+            earned: hot.map_or(Points::ZERO, |hot| hot.earned),
+            claimed: hot.map_or(Points::ZERO, |hot| hot.claimed),
+            penalties: hot.map_or(Points::ZERO, |hot| hot.penalties),
+            wallet: self.wallets.get(&node).map_or(Points::ZERO, |wallet| wallet.balance),
+        }
+    }
+
+    /// The number of rounds from one statement to the next; `None` if the cluster makes no statements.
+    #[must_use]
+    pub fn statement_rounds(&self) -> Option<u64> {
+        let rounds = self.meta.settings.statement_rounds;
+        (rounds > 0 && self.has_level(FeatureLevel::THREE) && !self.validators.set.is_empty()).then_some(rounds)
+    }
+
+    /// The first round after the last settled one that gets a statement.
+    #[must_use]
+    pub fn next_statement_round(&self) -> Option<RoundId> {
+        let settled = self.meta.settled;
+        self.statement_rounds().map(|rounds| settled.plus(rounds - settled.0 % rounds))
+    }
+
+    /// Whether the last settled round gets a statement.
+    pub(crate) fn is_statement_due(&self) -> bool {
+        self.statement_rounds().is_some_and(|rounds| self.meta.settled.0.is_multiple_of(rounds))
+    }
+
+    /// Whether a statement can be sealed once a quorum has signed it.
+    #[must_use]
+    pub fn awaits_statement(&self, statement: &Statement) -> bool {
+        self.has_level(FeatureLevel::THREE)
+            && statement.cluster == self.meta.cluster
+            && statement.set_version == self.validators.version
+            && statement.round <= self.meta.settled
+            && self.meta.statement.is_none_or(|last| last.round < statement.round)
+    }
+
+    /// The command that seals the oldest statement with a quorum among these verified signatures.
+    pub fn sealable_statement<'a>(
+        &self,
+        signatures: impl IntoIterator<Item = (NodeId, &'a Statement, Signature)>,
+    ) -> Option<SealStatement> {
+        let mut candidates = BTreeMap::new();
+        for (validator, statement, signature) in signatures {
+            if self.awaits_statement(statement) && self.validators.get(&validator).is_some() {
+                let candidate = candidates.entry((statement.round, statement.payload()));
+                candidate.or_insert((statement, BTreeMap::new())).1.insert(validator, signature);
+            }
+        }
+        let (statement, signers) = candidates.into_values().find(|(_, signers)| signers.len() >= self.quorum())?;
+        let signed = SignedStatement { statement: statement.clone(), signatures: signers.into_iter().collect() };
+        Some(SealStatement { signed, previous: self.meta.statement })
+    }
+
+    pub(crate) fn seal_statement(&mut self, seal: &SealStatement, fx: &Effects) -> Result<Reply, Rejection> {
+        let statement = &seal.signed.statement;
+        if !self.awaits_statement(statement) || seal.previous != self.meta.statement {
+            return Err(Rejection::Unsigned { why: "the statement is outdated or belongs to another cluster".into() });
+        }
+        let checked = seal.signed.check(&self.validators.keys(), self.quorum());
+        checked.map_err(|why| Rejection::Unsigned { why: why.to_string() })?;
+        self.meta.statement = Some(StatementLink { round: statement.round, sealed_at: fx.index });
+        Ok(Reply::Done)
+    }
+}

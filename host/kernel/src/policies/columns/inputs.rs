@@ -1,0 +1,165 @@
+//! The inputs of one policy for one round, as a separate value. They can be written to a file, reduced to some members,
+//! and decided again.
+//!
+//! Invariant: answers are checked with the code that settlements use ([`judgement_delta`], [`reward_delta`]). A
+//! repeated call therefore has the same fault as in its round.
+
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use super::revert_members_not_up;
+use crate::base::id::Digest;
+use crate::machine::settings::Settings;
+use crate::machine::state::Mode;
+use crate::policies::decide::{
+    Call, Description, Evaluation, Fault, Judgement, Members, Policy, Reward, RoundInput, Slot, check_judgement,
+    check_reward,
+};
+use crate::policies::encode_delta;
+use crate::settlement::guardrails::{check_delta, check_points, plain_delta};
+
+/// The inputs of one policy, and the settings with which its answer is checked.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Inputs {
+    /// The slot that the policy decides.
+    pub slot: Slot,
+    /// Config: JSON, keys sorted, no spaces.
+    pub config: String,
+    /// The round.
+    pub round: RoundInput,
+    /// The columns, including extra ones.
+    pub members: Members,
+    /// The policy's memory: `memory-bytes` for each member, in the order of the columns.
+    pub memory: Vec<u8>,
+    /// The cluster's settings.
+    pub settings: Settings,
+}
+
+impl Inputs {
+    /// The inputs as a policy call.
+    #[must_use]
+    pub fn call(&self) -> Call<'_> {
+        Call { config: &self.config, round: &self.round, members: &self.members, memory: &self.memory }
+    }
+
+    /// SHA-256 of the inputs, as a settlement carries it.
+    #[must_use]
+    pub fn digest(&self) -> Digest {
+        self.call().digest(self.slot)
+    }
+
+    /// Calls a ban policy and checks its answer.
+    #[must_use]
+    pub fn judge(&self, policy: &dyn Policy) -> Evaluation<Judgement> {
+        let run = policy.judge(&self.call());
+        let result = run.result.and_then(|judgement| {
+            judgement_delta(
+                &judgement,
+                &self.members,
+                &self.memory,
+                policy.description(),
+                &self.settings,
+                Mode::Stored,
+            )?;
+            Ok(judgement)
+        });
+        Evaluation { result, fuel: run.fuel, log: run.log }
+    }
+
+    /// Calls a reward policy and checks its answer. In a suspect round, members that are not up get no points and keep
+    /// their memory.
+    #[must_use]
+    pub fn reward(&self, policy: &dyn Policy) -> Evaluation<Reward> {
+        let run = policy.reward(&self.call());
+        let result = run.result.and_then(|mut reward| {
+            let (round, members) = (&self.round, &self.members);
+            reward_delta(
+                &mut reward,
+                round,
+                members,
+                &self.memory,
+                policy.description(),
+                &self.settings,
+                Mode::Stored,
+            )?;
+            Ok(reward)
+        });
+        Evaluation { result, fuel: run.fuel, log: run.log }
+    }
+
+    /// Calls the policy of the slot and returns only its fault.
+    ///
+    /// # Errors
+    /// Its fault.
+    pub fn check(&self, policy: &dyn Policy) -> Result<(), Fault> {
+        match self.slot {
+            Slot::Ban => self.judge(policy).result.map(|_| ()),
+            Slot::Reward => self.reward(policy).result.map(|_| ()),
+            // Unreachable: a signing policy decides no rounds and has no such inputs.
+            Slot::Signing => Ok(()),
+        }
+    }
+
+    /// The same inputs reduced to these members, in the given order. Indices that do not exist are skipped.
+    #[must_use]
+    pub fn select_rows(&self, rows: &[usize]) -> Self {
+        let row_bytes = self.memory.len().checked_div(self.members.len()).unwrap_or_default();
+        let memory = rows.iter().filter_map(|at| self.memory.get(at * row_bytes..(at + 1) * row_bytes));
+        let members = self.members.select(rows);
+        Self {
+            slot: self.slot,
+            config: self.config.clone(),
+            round: RoundInput { population: members.len() as u32, ..self.round.clone() },
+            members,
+            memory: memory.flatten().copied().collect(),
+            settings: self.settings.clone(),
+        }
+    }
+}
+
+/// Checks a ban policy's answer. Returns the change of memory as the settlement carries it.
+pub(super) fn judgement_delta(
+    judgement: &Judgement,
+    members: &Members,
+    memory: &[u8],
+    description: &Description,
+    settings: &Settings,
+    mode: Mode,
+) -> Result<Vec<u8>, Fault> {
+    check_judgement(judgement, members.len(), description)?;
+    memory_delta(memory, &judgement.memory, members.len(), settings, mode)
+}
+
+/// Checks a reward policy's answer. In a suspect round, removes the points and the changes of memory of members that
+/// are not up. Returns the change of memory as the settlement carries it.
+pub(super) fn reward_delta(
+    reward: &mut Reward,
+    round: &RoundInput,
+    members: &Members,
+    memory: &[u8],
+    description: &Description,
+    settings: &Settings,
+    mode: Mode,
+) -> Result<Vec<u8>, Fault> {
+    check_reward(reward, members.len(), description)?;
+    check_points(&reward.points, settings)?;
+    if round.suspect {
+        revert_members_not_up(reward, &members.presence, memory);
+    }
+    memory_delta(memory, &reward.memory, members.len(), settings, mode)
+}
+
+fn memory_delta(
+    before: &[u8],
+    after: &[u8],
+    population: usize,
+    settings: &Settings,
+    mode: Mode,
+) -> Result<Vec<u8>, Fault> {
+    if mode == Mode::Simulated {
+        return plain_delta(before, after, population, settings);
+    }
+    let delta = encode_delta(before, after);
+    check_delta(&delta, population, settings)?;
+    Ok(delta)
+}

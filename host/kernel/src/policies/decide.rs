@@ -1,0 +1,277 @@
+//! The interface between the kernel and policies. A policy is a pure function from one round's columns to its
+//! decisions.
+//!
+//! The population is the queue in ascending order of key. Every column has one entry per member in that order. The
+//! crate `policy` implements [`Policy`] with WebAssembly; native implementations allow tests without an engine.
+//!
+//! Invariant: this module only defines types and checks answers. The limits on decisions are in `guardrails`.
+
+use alloc::string::String;
+use alloc::vec::Vec;
+use core::fmt;
+
+use minicbor::{Decode, Encode};
+
+use crate::machine::settings::Settings;
+use crate::records::review::Review;
+
+mod call;
+mod check;
+mod columns;
+mod fault;
+
+pub use call::{Call, RoundInput, flag, presence, sample};
+pub use check::{check_judgement, check_reward};
+pub(crate) use check::{check_lengths, check_reason_codes, check_standing_codes};
+pub use columns::{Column, Members};
+pub use fault::{Fault, FaultKind};
+
+/// The kind of decision that a policy makes. Each slot has at most one active policy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
+#[cbor(index_only)]
+pub enum Slot {
+    /// Points for a round, and the tariff.
+    #[n(0)]
+    Reward,
+    /// Standing: good, warned, suspended, banned.
+    #[n(1)]
+    Ban,
+    /// Records: sign or refuse.
+    #[n(2)]
+    Signing,
+}
+
+impl Slot {
+    /// All slots, in the order of their numbers.
+    pub const ALL: [Self; 3] = [Self::Reward, Self::Ban, Self::Signing];
+    /// The slots that decide rounds. Their policies run on supers at settlements, with memory for each member. The
+    /// signing policy runs on validators when records arrive.
+    pub const OF_ROUNDS: [Self; 2] = [Self::Reward, Self::Ban];
+
+    /// The name in commands, config and routes.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Reward => "reward",
+            Self::Ban => "ban",
+            Self::Signing => "signing",
+        }
+    }
+}
+
+impl fmt::Display for Slot {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.name())
+    }
+}
+
+impl core::str::FromStr for Slot {
+    type Err = UnknownSlot;
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        Self::ALL.into_iter().find(|slot| slot.name() == text).ok_or(UnknownSlot)
+    }
+}
+
+/// The text is not the name of a slot.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct UnknownSlot;
+
+impl fmt::Display for UnknownSlot {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("the slots are `reward`, `ban` and `signing`")
+    }
+}
+
+impl core::error::Error for UnknownSlot {}
+
+/// A policy's description of itself, for one config. The limits of each field are checked at admission.
+#[derive(Clone, Debug, PartialEq, Eq, Default, Encode, Decode)]
+pub struct Description {
+    /// Its name, at most 64 printable characters.
+    #[n(0)]
+    pub name: String,
+    /// Its version, at most 32 printable characters.
+    #[n(1)]
+    pub version: String,
+    /// Bytes of memory per member.
+    #[n(2)]
+    pub memory_bytes: u32,
+    /// Identifies the format of this memory. A policy takes over the memory of the policy that it replaces if schema
+    /// and size are the same.
+    #[n(3)]
+    pub memory_schema: String,
+    /// Texts of its reason codes; code *i* is entry *i* - 1, code 0 is "none".
+    #[n(4)]
+    pub reasons: Vec<String>,
+    /// Names of the extra columns that it needs.
+    #[n(5)]
+    pub extra: Vec<String>,
+}
+
+/// Penalties for over-claims and fees for records. The reward policy returns them with each answer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Tariff {
+    /// Over-claim penalty, basis points of the claimed excess, up to 10,000.
+    #[n(0)]
+    pub overclaim_bp: u32,
+    /// Minimum over-claim penalty, points.
+    #[n(1)]
+    pub overclaim_min: u32,
+    /// Points per record.
+    #[n(2)]
+    pub record_fee: u32,
+    /// Points per KiB of record body.
+    #[n(3)]
+    pub record_fee_kib: u32,
+}
+
+impl Default for Tariff {
+    /// The tariff that `reward-flat` returns.
+    fn default() -> Self {
+        Self { overclaim_bp: 1_000, overclaim_min: 1, record_fee: 0, record_fee_kib: 0 }
+    }
+}
+
+/// A reward policy's answer. Columns are in the order of the input.
+#[derive(Clone, Debug, PartialEq, Eq, Default)]
+pub struct Reward {
+    /// Points for each member; a negative value takes from its earned points.
+    pub points: Vec<i64>,
+    /// Reason codes.
+    pub reasons: Vec<u16>,
+    /// Memory for the next round.
+    pub memory: Vec<u8>,
+    /// Penalty and fees from this round on.
+    pub tariff: Tariff,
+}
+
+/// A ban policy's answer. Columns are in the order of the input.
+#[derive(Clone, Debug, PartialEq, Eq, Default)]
+pub struct Judgement {
+    /// New number of strikes.
+    pub strikes: Vec<u16>,
+    /// Standing codes 0 good, 1 warned, 2 suspended, 3 banned. Only the host sets probation (4).
+    pub standing: Vec<u8>,
+    /// Rounds until the earliest return; 0 = none. For a ban this is its length. For a suspension it is only shown.
+    pub until: Vec<u32>,
+    /// Reason codes.
+    pub reasons: Vec<u16>,
+    /// Memory for the next round.
+    pub memory: Vec<u8>,
+}
+
+/// One line that a policy wrote to `log`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LogLine {
+    /// 0 trace, 1 debug, 2 info, 3 warn, 4 error.
+    pub level: u8,
+    /// Escaped text of limited length.
+    pub message: String,
+}
+
+/// Result and cost of one evaluation.
+#[derive(Clone, Debug)]
+pub struct Evaluation<T> {
+    /// The decision, or the fault if the policy failed.
+    pub result: Result<T, Fault>,
+    /// Fuel used.
+    pub fuel: u64,
+    /// Lines that the policy logged.
+    pub log: Vec<LogLine>,
+}
+
+impl<T> Evaluation<T> {
+    /// The evaluation of a native policy: it uses no fuel and logs nothing.
+    #[must_use]
+    pub const fn native(result: Result<T, Fault>) -> Self {
+        Self { result, fuel: 0, log: Vec::new() }
+    }
+}
+
+/// A policy that is ready to run. Implementations are pure: the same call gives the same answer and changes nothing.
+pub trait Policy: Send + Sync {
+    /// Its description for its config.
+    fn description(&self) -> &Description;
+
+    /// Decides points. Called for reward policies only.
+    fn reward(&self, call: &Call<'_>) -> Evaluation<Reward>;
+
+    /// Judges standing. Called for ban policies only.
+    fn judge(&self, call: &Call<'_>) -> Evaluation<Judgement>;
+
+    /// Reviews records: one code per record, 0 = sign. Called for signing policies only.
+    fn review(&self, review: &Review<'_>) -> Evaluation<Vec<u16>> {
+        let _ = review;
+        Evaluation::native(Err(Fault::new(FaultKind::NotPrepared, "this policy is for another slot")))
+    }
+}
+
+/// Limits for one evaluation, already scaled to the population. See `protocol.md#policy-inputs`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct PolicyLimits {
+    /// Units of work that the engine allows.
+    pub fuel: u64,
+    /// Guest memory, bytes.
+    pub memory_bytes: u64,
+    /// Data that the component may return, bytes.
+    pub output_bytes: u64,
+    /// Wall-clock time, ms: a safety net. Fuel is the deterministic limit.
+    pub deadline_ms: u64,
+    /// `log` text per round, bytes.
+    pub log_bytes: u64,
+}
+
+/// The cluster settings from which [`PolicyLimits`] are computed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct LimitSettings {
+    /// Fuel for each call.
+    #[n(0)]
+    pub fuel_base: u64,
+    /// Additional fuel per member.
+    #[n(1)]
+    pub fuel_member: u64,
+    /// Guest memory for each call, bytes.
+    #[n(2)]
+    pub memory_base_bytes: u64,
+    /// Additional guest memory per member, besides three times its `memory-bytes`.
+    #[n(3)]
+    pub memory_member_bytes: u64,
+    /// Data that a policy may return beyond the size of its input columns and its memory, bytes.
+    #[n(4)]
+    pub output_base_bytes: u64,
+    /// Wall-clock time of a call, ms.
+    #[n(5)]
+    pub deadline_ms: u64,
+    /// `log` text per round, bytes.
+    #[n(6)]
+    pub log_bytes: u64,
+    /// Largest `memory-bytes` of a policy.
+    #[n(7)]
+    pub state_bytes: u32,
+}
+
+impl Default for LimitSettings {
+    /// The limits of a new cluster.
+    fn default() -> Self {
+        Settings::default().policy_limits()
+    }
+}
+
+impl LimitSettings {
+    /// Limits of one call with `columns_bytes` of columns, for `population` members with `memory_bytes` each.
+    #[must_use]
+    pub const fn scaled(&self, population: u64, memory_bytes: u64, columns_bytes: u64) -> PolicyLimits {
+        PolicyLimits {
+            fuel: self.fuel_base.saturating_add(self.fuel_member.saturating_mul(population)),
+            memory_bytes: self
+                .memory_base_bytes
+                .saturating_add(self.memory_member_bytes.saturating_add(3 * memory_bytes).saturating_mul(population)),
+            output_bytes: self
+                .output_base_bytes
+                .saturating_add(columns_bytes)
+                .saturating_add(memory_bytes.saturating_mul(population)),
+            deadline_ms: self.deadline_ms,
+            log_bytes: self.log_bytes,
+        }
+    }
+}

@@ -1,0 +1,309 @@
+//! Re-execution of a cluster's log, for `pingward audit` and for validators. See `host/docs/audit.md`.
+//!
+//! Replicas apply a settlement as the leader proposed it. An [`Auditor`] first derives the settlement itself: it
+//! verifies the signed partial reports, merges them, evaluates the guard and runs the policies.
+//!
+//! The leader builds a settlement from the state at [`Settle::state_index`], and other commands can enter the log before
+//! the settlement does. The caller therefore announces each settlement before the commands that precede it. The auditor
+//! checks it when its own state passes that index, and needs neither a second state nor a buffer of commands.
+//!
+//! Invariant: the log of honest supers gives no [`Stop::Difference`], whichever release wrote it.
+
+use alloc::boxed::Box;
+use alloc::collections::VecDeque;
+use alloc::format;
+use alloc::string::{String, ToString};
+use core::fmt;
+
+use crate::base::id::{Digest, LogIndex, NodeId, RoundId};
+use crate::machine::command::{Command, Settle};
+use crate::machine::features::FeatureLevel;
+use crate::machine::outcome::Outcome;
+use crate::machine::state::State;
+use crate::points::statement::{Statement, StatementTree};
+use crate::policies::decide::Policy;
+
+mod compare;
+mod cosigner;
+mod settlement;
+#[cfg(test)]
+mod tests;
+
+pub use compare::StoredRows;
+pub use cosigner::{Checkpoint, Cosigner, OPEN_STATEMENTS};
+use settlement::Base;
+
+/// Number of derived statements that wait for their seal. A seal normally follows within a round.
+const DERIVED_STATEMENTS: usize = 4_096;
+
+/// Provides compiled policies.
+pub trait Policies {
+    /// A policy of `state`, ready to run.
+    ///
+    /// # Errors
+    /// Why the policy cannot run on this machine.
+    fn get(&mut self, state: &State, policy: Digest) -> Result<Box<dyn Policy>, String>;
+}
+
+/// A value that the cluster recorded, and that re-execution does not confirm.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Difference {
+    /// The round of the settlement. For other commands and for states, the last settled round.
+    pub round: RoundId,
+    /// Log index of the command, or of the last command before the state.
+    pub index: LogIndex,
+    /// The affected member, wallet or super, if there is one.
+    pub node: Option<NodeId>,
+    /// The name of the value, such as `points from the reward policy`.
+    pub subject: String,
+    /// The value that the cluster recorded.
+    pub recorded: String,
+    /// The value that re-execution gives.
+    pub derived: String,
+}
+
+impl Difference {
+    fn new(subject: &str, recorded: impl ToString, derived: impl ToString) -> Box<Self> {
+        let (subject, recorded, derived) = (subject.into(), recorded.to_string(), derived.to_string());
+        Box::new(Self { round: RoundId(0), index: LogIndex(0), node: None, subject, recorded, derived })
+    }
+
+    fn about(mut self: Box<Self>, node: Option<&NodeId>) -> Box<Self> {
+        self.node = node.copied();
+        self
+    }
+
+    fn at(mut self: Box<Self>, round: RoundId, index: LogIndex) -> Stop {
+        (self.round, self.index) = (round, index);
+        Stop::Difference(self)
+    }
+}
+
+impl fmt::Display for Difference {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "round {}, log index {}", self.round, self.index)?;
+        if let Some(node) = self.node {
+            write!(f, ", node {}", node.short())?;
+        }
+        write!(f, ": {}: recorded {}, derived {}", self.subject, self.recorded, self.derived)
+    }
+}
+
+/// Why re-execution stops. Only [`Stop::Difference`] means that the cluster's data is wrong.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Stop {
+    /// The first difference. Do not use the auditor for further commands.
+    Difference(Box<Difference>),
+    /// A policy cannot run here; the rest of the settlement is confirmed. The command was not applied. Repeat it, after
+    /// [`Auditor::skip_policies`] if the recorded answer is acceptable.
+    PolicyUnavailable {
+        /// The round of the call.
+        round: RoundId,
+        /// The policy and the cause.
+        why: String,
+    },
+    /// The cluster follows rules that this release does not have.
+    NewerLevel(FeatureLevel),
+    /// A validator cannot connect the supers' history to the state that it derived earlier.
+    Gap {
+        /// The round of the validator's checkpoint.
+        checked: RoundId,
+    },
+}
+
+impl fmt::Display for Stop {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Difference(difference) => write!(f, "difference in {difference}"),
+            Self::PolicyUnavailable { round, why } => write!(f, "round {round} cannot be checked: {why}"),
+            Self::NewerLevel(level) => write!(f, "the cluster has feature level {level}, which needs a newer release"),
+            Self::Gap { checked } => write!(
+                f,
+                "the supers' history no longer reaches back to round {checked}, and no later statement is signed by \
+                 known validators"
+            ),
+        }
+    }
+}
+
+impl core::error::Error for Stop {}
+
+/// The work of an auditor so far.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Totals {
+    /// Commands that were applied.
+    pub commands: u64,
+    /// Accepted commands of operators. They have no signature, so re-execution cannot confirm their author.
+    pub operator_commands: u64,
+    /// Settlements that were derived again.
+    pub rounds: u64,
+    /// Partial reports whose signature was verified.
+    pub reports: u64,
+    /// Partial reports that settlements lack. The super failed, or the leader dropped the report.
+    pub missing_reports: u64,
+    /// Calls of policies that gave the recorded answer.
+    pub policy_calls: u64,
+    /// Calls that are recorded as faults. They are not repeated, because limits depend on machine and engine.
+    pub faults: u64,
+    /// Rounds in which a policy could not run here.
+    pub skipped_rounds: u64,
+    /// Sealed statements that equal the derived ones.
+    pub statements: u64,
+}
+
+#[derive(Clone, Debug)]
+struct AnnouncedSettlement {
+    index: LogIndex,
+    settle: Settle,
+    is_checked: bool,
+}
+
+/// Applies a log to its own state, and checks every settlement.
+#[derive(Clone, Debug)]
+pub struct Auditor {
+    state: State,
+    trusted_until: RoundId,
+    /// The last two settlements, the latest first. A round opens after one of them.
+    bases: VecDeque<Base>,
+    announced: Option<AnnouncedSettlement>,
+    statements: VecDeque<Statement>,
+    may_skip_policies: bool,
+    totals: Totals,
+}
+
+impl Auditor {
+    /// Starts from the empty state, or from a trusted one. The first settlement after a trusted state is trusted too,
+    /// because its round may have opened before that state.
+    #[must_use]
+    pub fn new(state: State) -> Self {
+        Self {
+            trusted_until: if state.is_created() { state.meta.settled.next() } else { RoundId(0) },
+            bases: VecDeque::from([Base::of_snapshot(&state)]),
+            state,
+            announced: None,
+            statements: VecDeque::new(),
+            may_skip_policies: false,
+            totals: Totals::default(),
+        }
+    }
+
+    /// The derived state.
+    #[must_use]
+    pub const fn state(&self) -> &State {
+        &self.state
+    }
+
+    /// Settlements up to this round are applied without a check; 0 = all are checked.
+    #[must_use]
+    pub const fn trusted_until(&self) -> RoundId {
+        self.trusted_until
+    }
+
+    /// The work so far.
+    #[must_use]
+    pub const fn totals(&self) -> Totals {
+        self.totals
+    }
+
+    /// Announces the command that settles the next round. Repeating the announcement changes nothing.
+    ///
+    /// # Errors
+    /// [`Stop::Difference`] if the command is no settlement of that round.
+    pub fn announce(&mut self, index: LogIndex, command: &Command) -> Result<(), Stop> {
+        let round = self.state.meta.settled.next();
+        let Command::Settle(settle) = command else {
+            return Err(Difference::new("kind of the command", command.kind(), "settle").at(round, index));
+        };
+        compare::value("round of the settlement", &settle.round, &round).map_err(|found| found.at(round, index))?;
+        if !self.is_announced(index, settle) {
+            let is_checked = round <= self.trusted_until;
+            self.announced = Some(AnnouncedSettlement { index, settle: (**settle).clone(), is_checked });
+        }
+        Ok(())
+    }
+
+    /// From now on, uses the recorded answer of a policy that cannot run here, and counts the round as skipped.
+    pub const fn skip_policies(&mut self) {
+        self.may_skip_policies = true;
+    }
+
+    /// Applies the next command of the log.
+    ///
+    /// # Errors
+    /// [`Stop`].
+    pub fn apply(&mut self, index: LogIndex, command: &Command, policies: &mut dyn Policies) -> Result<Outcome, Stop> {
+        let meta = &self.state.meta;
+        if meta.level > FeatureLevel::NEWEST {
+            return Err(Stop::NewerLevel(meta.level));
+        }
+        if index <= meta.applied {
+            return Err(self.here(Difference::new("next log index", index, format!("more than {}", meta.applied))));
+        }
+        self.check_announced(index, policies)?;
+        let outcome = self.state.apply(index, command);
+        self.totals.commands += 1;
+        let is_accepted = outcome.reply.is_ok();
+        self.totals.operator_commands += u64::from(is_accepted && command.operation().is_some());
+        if let Command::Settle(settle) = command {
+            // A rejected settlement, such as the late one of a former leader, has no effect and needs no check.
+            let effect = |settles: bool| if settles { "accepted" } else { "rejected" };
+            compare::value("settlement", &effect(self.is_announced(index, settle)), &effect(is_accepted))
+                .map_err(|found| found.at(settle.round, index))?;
+            if is_accepted {
+                self.note_settlement();
+            }
+        } else if is_accepted && matches!(command, Command::CreateCluster(_) | Command::Restore(_)) {
+            self.bases = VecDeque::from([Base::of(&self.state)]);
+        } else if is_accepted && let Command::SealStatement(seal) = command {
+            self.check_statement(&seal.signed.statement)?;
+        }
+        Ok(outcome)
+    }
+
+    fn is_announced(&self, index: LogIndex, settle: &Settle) -> bool {
+        self.announced.as_ref().is_some_and(|announced| announced.index == index && announced.settle == *settle)
+    }
+
+    /// Checks the announced settlement, if the leader built it before it applied the command at `next`.
+    fn check_announced(&mut self, next: LogIndex, policies: &mut dyn Policies) -> Result<(), Stop> {
+        let Some(AnnouncedSettlement { index, settle, is_checked }) = &mut self.announced else { return Ok(()) };
+        if *is_checked || next <= settle.state_index && next < *index {
+            return Ok(());
+        }
+        let mut totals = self.totals;
+        let unavailable = settlement::check(&self.state, &self.bases, settle, policies, &mut totals);
+        if let Some(why) = unavailable.map_err(|found| found.at(settle.round, *index))? {
+            if !self.may_skip_policies {
+                return Err(Stop::PolicyUnavailable { round: settle.round, why });
+            }
+            totals.skipped_rounds += 1;
+        }
+        (*is_checked, self.totals) = (true, totals);
+        Ok(())
+    }
+
+    fn note_settlement(&mut self) {
+        self.announced = None;
+        self.bases.truncate(1);
+        self.bases.push_front(Base::of(&self.state));
+        if self.state.is_statement_due() {
+            self.statements.truncate(DERIVED_STATEMENTS - 1);
+            self.statements.push_front(StatementTree::of(&self.state).statement);
+        }
+    }
+
+    fn check_statement(&mut self, sealed: &Statement) -> Result<(), Stop> {
+        // The statement's round can be before the state from which this auditor started.
+        let Some(derived) = self.statements.iter().find(|derived| derived.round == sealed.round) else { return Ok(()) };
+        if self.state.meta.settled >= self.trusted_until {
+            compare::statement(sealed, derived).map_err(|found| found.at(sealed.round, self.state.meta.applied))?;
+            self.totals.statements += 1;
+        }
+        Ok(())
+    }
+
+    /// Locates a difference at the last applied command.
+    fn here(&self, difference: Box<Difference>) -> Stop {
+        difference.at(self.state.meta.settled, self.state.meta.applied)
+    }
+}

@@ -1,0 +1,217 @@
+//! Compares stored states and rows of history with derived ones, and names the first difference.
+//!
+//! Texts that the host writes for people are not compared, because their wording differs between releases.
+
+use alloc::boxed::Box;
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::format;
+use alloc::string::{String, ToString};
+use alloc::vec::Vec;
+use core::fmt::{Debug, Display};
+
+use super::{Auditor, Difference, Stop};
+use crate::base::id::NodeId;
+use crate::machine::outcome::{ChangeLogEntry, LedgerLine, Move, MoveCause, Outcome, RoundRecord, RowWrite};
+use crate::machine::state::State;
+use crate::members::{Member, Profile};
+use crate::points::ledger::Account;
+use crate::points::statement::Statement;
+use crate::policies::decide::Slot;
+
+pub(super) type Compared = Result<(), Box<Difference>>;
+
+/// The rows that history has for one command.
+#[derive(Clone, Debug, Default)]
+pub struct StoredRows {
+    /// The round that the command settled.
+    pub round: Option<RoundRecord>,
+    /// Lines of the ledger, in order.
+    pub lines: Vec<LedgerLine>,
+    /// Changes of standing, in ascending order of key.
+    pub moves: Vec<Move>,
+    /// Lines of the change log, in order.
+    pub changes: Vec<ChangeLogEntry>,
+    /// Whether `moves` and `changes` may be incomplete. History limits their size separately from the commands.
+    pub is_trimmed: bool,
+}
+
+impl StoredRows {
+    fn of(outcome: Outcome) -> Self {
+        let (mut rows, mut moves) = (Self::default(), BTreeMap::new());
+        for write in outcome.writes {
+            if let RowWrite::Round(record) = write {
+                rows.round = Some(*record);
+            } else if let RowWrite::Line(line) = write {
+                rows.lines.push(line);
+            } else if let RowWrite::Move(moved) = write {
+                moves.insert(moved.node, *moved);
+            } else if let RowWrite::Change(change) = write {
+                rows.changes.push(change);
+            }
+        }
+        Self { moves: moves.into_values().collect(), ..rows }
+    }
+
+    fn without_texts(mut self) -> Self {
+        let slots = self.round.iter_mut().flat_map(|record| &mut record.slots);
+        slots.filter_map(|slot| slot.fault.as_mut()).for_each(|fault| fault.message.clear());
+        self.lines.iter_mut().for_each(|line| line.reason.clear());
+        self.moves.iter_mut().filter(|moved| moved.by == MoveCause::Host).for_each(|moved| moved.reason.clear());
+        for change in &mut self.changes {
+            (change.subject, change.from, change.to, change.reason) = Default::default();
+        }
+        self
+    }
+}
+
+impl Auditor {
+    /// Compares the rows that history has for the last command with the outcome of that command.
+    ///
+    /// # Errors
+    /// [`Stop::Difference`].
+    pub fn compare_rows(&self, stored: StoredRows, outcome: Outcome) -> Result<(), Stop> {
+        let (recorded, derived) = (stored.without_texts(), StoredRows::of(outcome).without_texts());
+        rows(&recorded, &derived, &self.state).map_err(|found| self.here(found))
+    }
+
+    /// Compares a state that the cluster stored after the last command with the derived one.
+    ///
+    /// # Errors
+    /// [`Stop::Difference`].
+    pub fn compare_state(&self, stored: &State) -> Result<(), Stop> {
+        states(stored, &self.state).map_err(|mut found| {
+            found.subject = format!("stored state, {}", found.subject);
+            self.here(found)
+        })
+    }
+}
+
+fn rows(recorded: &StoredRows, derived: &StoredRows, state: &State) -> Compared {
+    if let (Some(recorded), Some(derived)) = (&recorded.round, &derived.round) {
+        let node = |at: usize| state.numbers.get(derived.members.get(at)?);
+        value("digest of the settlement", &recorded.digest, &derived.digest)?;
+        column("points in the stored round", &recorded.points, &derived.points, node)?;
+        column("presence code in the stored round", &recorded.presence, &derived.presence, node)?;
+        column("reason code in the stored round", &recorded.reasons, &derived.reasons, node)?;
+    }
+    list("stored rounds", recorded.round.as_slice(), derived.round.as_slice(), |_| None)?;
+    let owner = |account| match account {
+        Account::Treasury => None,
+        Account::Earned(key) | Account::Wallet(key) => Some(key),
+    };
+    list("lines of the ledger", &recorded.lines, &derived.lines, |line| owner(line.from).or(owner(line.to)))?;
+    if recorded.is_trimmed {
+        return Ok(());
+    }
+    list("changes of standing", &recorded.moves, &derived.moves, |moved| Some(moved.node))?;
+    list("lines of the change log", &recorded.changes, &derived.changes, |_| None)
+}
+
+fn states(recorded: &State, derived: &State) -> Compared {
+    let both = [recorded, derived];
+    value("log index", &recorded.meta.applied, &derived.meta.applied)?;
+    let keys: BTreeSet<_> = both.iter().flat_map(|state| state.members.keys().chain(state.wallets.keys())).collect();
+    for key in keys {
+        account(recorded, derived, *key).map_err(|found| found.about(Some(key)))?;
+    }
+    let [recorded_meta, derived_meta] = both.map(|state| {
+        // A state that is loaded from disk has defaults for the settings that its release did not know.
+        let mut meta = state.meta.clone();
+        meta.settings.complete();
+        meta.settings_next.iter_mut().for_each(|(_, next)| next.complete());
+        meta
+    });
+    fields("cluster", &recorded_meta, &derived_meta)?;
+    fields("validators", &recorded.validators, &derived.validators)?;
+    for slot in Slot::ALL {
+        let active =
+            |state: &State| state.active(slot).map(|(digest, row)| (digest, row.component, row.config.clone()));
+        fields(&format!("active {slot} policy"), &active(recorded), &active(derived))?;
+        let subject = format!("memory of the {slot} policy");
+        fields(&subject, &recorded.slot(slot).memory.blocks, &derived.slot(slot).memory.blocks)?;
+    }
+    Ok(())
+}
+
+fn account(recorded: &State, derived: &State, key: NodeId) -> Compared {
+    let (stored, holding) = (recorded.holding(key), derived.holding(key));
+    if stored != holding {
+        value("standing", &optional(stored.standing), &optional(holding.standing))?;
+        value("earned points", &stored.earned.0, &holding.earned.0)?;
+        value("balance of the wallet", &stored.wallet.0, &holding.wallet.0)?;
+    }
+    fields("wallet", &recorded.wallets.get(&key), &derived.wallets.get(&key))?;
+    let (Some(recorded), Some(derived)) = (recorded.members.get(&key), derived.members.get(&key)) else {
+        return Ok(());
+    };
+    if recorded == derived {
+        return Ok(());
+    }
+    let profile = |member: &Member| Profile { reason: String::new(), ..(*member.profile).clone() };
+    fields("member", &recorded.hot, &derived.hot)?;
+    fields("member", &profile(recorded), &profile(derived))
+}
+
+pub(super) fn statement(recorded: &Statement, derived: &Statement) -> Compared {
+    value("root of the statement", &recorded.root, &derived.root)?;
+    fields("statement", recorded, derived)
+}
+
+pub(super) fn optional(value: Option<impl Display>) -> String {
+    value.map_or_else(|| "none".into(), |value| value.to_string())
+}
+
+pub(super) fn value<T: PartialEq + Display>(subject: &str, recorded: &T, derived: &T) -> Compared {
+    if recorded == derived { Ok(()) } else { Err(Difference::new(subject, recorded, derived)) }
+}
+
+/// Compares two columns. `node` gives the member at a position.
+pub(super) fn column<'a, T: PartialEq + Display>(
+    subject: &str,
+    recorded: &[T],
+    derived: &[T],
+    node: impl Fn(usize) -> Option<&'a NodeId>,
+) -> Compared {
+    if recorded == derived {
+        return Ok(());
+    }
+    let at = recorded.iter().zip(derived).take_while(|(recorded, derived)| recorded == derived).count();
+    Err(Difference::new(subject, optional(recorded.get(at)), optional(derived.get(at))).about(node(at)))
+}
+
+fn list<T: PartialEq + Debug>(
+    subject: &str,
+    recorded: &[T],
+    derived: &[T],
+    node: impl Fn(&T) -> Option<NodeId>,
+) -> Compared {
+    if recorded.len() != derived.len() {
+        return Err(Difference::new(&format!("number of {subject}"), recorded.len(), derived.len()));
+    }
+    recorded.iter().zip(derived).try_for_each(|(recorded, derived)| {
+        fields(subject, recorded, derived).map_err(|found| found.about(node(derived).as_ref()))
+    })
+}
+
+/// Compares two structures, and names the first field that differs. The name comes from the debug output, so a new
+/// field needs no code here.
+pub(super) fn fields<T: PartialEq + Debug>(subject: &str, recorded: &T, derived: &T) -> Compared {
+    fn split(line: &str) -> (Option<&str>, &str) {
+        let line = line.trim().trim_end_matches([',', '(', '{', ' ']);
+        line.split_once(": ").map_or((None, line), |(name, value)| (Some(name), value))
+    }
+    if recorded == derived {
+        return Ok(());
+    }
+    let (recorded, derived) = (format!("{recorded:#?}"), format!("{derived:#?}"));
+    let mut field = None;
+    for ((_, recorded), (name, derived)) in recorded.lines().map(split).zip(derived.lines().map(split)) {
+        field = name.or(field);
+        if recorded != derived {
+            let subject = field.map_or_else(|| subject.into(), |field| format!("{subject}, field `{field}`"));
+            return Err(Difference::new(&subject, recorded, derived));
+        }
+    }
+    // The debug output shortens keys and digests.
+    Err(Difference::new(subject, "one key or digest", "another"))
+}

@@ -1,0 +1,152 @@
+//! Decides which statements a validator signs. See `protocol.md#statements`.
+//!
+//! A validator stores no copy of the state, only a [`Checkpoint`]. After a start it gets an earlier state from a super
+//! and applies the commands up to the checkpoint. It continues only if that gives the checkpoint's root.
+//!
+//! Invariants: a validator signs only for rounds that it has checked. It stores its checkpoint before it signs, and
+//! signs nothing new up to that round, so it never signs two statements for one round.
+
+use alloc::collections::{BTreeSet, VecDeque};
+use alloc::vec::Vec;
+
+use minicbor::{Decode, Encode};
+
+use super::{Auditor, Policies, Stop, compare};
+use crate::base::id::{ClusterId, LogIndex, NodeId, RoundId};
+use crate::machine::command::Command;
+use crate::machine::state::State;
+use crate::points::statement::{SignedStatement, Statement, StatementTree};
+
+/// Number of its latest statements that a validator offers, so that a slower validator can still complete a quorum.
+pub const OPEN_STATEMENTS: usize = 8;
+
+/// Most rounds between two checkpoints. History must reach back to the checkpoint, even if statements are rare.
+const CHECKPOINT_ROUNDS: u64 = 64;
+
+/// The result of a validator's work, which it stores for its next start.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Checkpoint {
+    /// The balances and standings that the validator derived for a round.
+    #[n(0)]
+    pub statement: Statement,
+    /// The set of validators in that round.
+    #[n(1)]
+    pub validators: Vec<NodeId>,
+}
+
+impl Checkpoint {
+    /// Whether more than a third of the validators of this checkpoint signed a statement. One of them is honest then.
+    fn trusts(&self, signed: &SignedStatement) -> bool {
+        let known = signed.signatures.iter().filter(|(node, _)| self.validators.contains(node));
+        let valid = known.filter(|(node, signature)| signed.statement.is_signed_by(node, signature));
+        3 * valid.map(|(node, _)| node).collect::<BTreeSet<_>>().len() > self.validators.len()
+    }
+}
+
+/// The auditor of a validator.
+#[derive(Clone, Debug)]
+pub struct Cosigner {
+    cluster: ClusterId,
+    auditor: Auditor,
+    /// The statement that the state from the super must lead to; `None` once it has.
+    anchor: Option<Statement>,
+    checkpoint: Option<Checkpoint>,
+    statements: VecDeque<Statement>,
+}
+
+impl Cosigner {
+    /// Starts from a state that a super sent, together with its latest `sealed` statement. The validator's operator
+    /// accepts all rounds up to `accepted` without a check.
+    ///
+    /// # Errors
+    /// [`Stop::Gap`] if the state is later than the checkpoint, and neither other validators nor the operator confirm
+    /// it. Otherwise a super could hide a wrong round by claiming that it has deleted its history.
+    pub fn start(
+        cluster: ClusterId,
+        state: State,
+        sealed: Option<SignedStatement>,
+        checkpoint: Option<Checkpoint>,
+        accepted: RoundId,
+    ) -> Result<Self, Stop> {
+        let is_ahead = |statement: &Statement| statement.cluster == cluster && statement.round > state.meta.settled;
+        let checkpoint = checkpoint.filter(|checkpoint| checkpoint.statement.cluster == cluster);
+        let checked = checkpoint.as_ref().map_or(RoundId(0), |checkpoint| checkpoint.statement.round);
+        let anchor = match (&checkpoint, sealed.filter(|sealed| is_ahead(&sealed.statement))) {
+            (None, sealed) => sealed.map(|sealed| sealed.statement),
+            (Some(_), _) if accepted > checked.max(state.meta.settled) => None,
+            (Some(own), _) if is_ahead(&own.statement) => Some(own.statement.clone()),
+            (Some(own), Some(sealed)) if own.trusts(&sealed) => Some(sealed.statement),
+            (Some(_), _) => return Err(Stop::Gap { checked }),
+        };
+        let mut auditor = Auditor::new(state);
+        let anchored = anchor.as_ref().map_or(RoundId(0), |anchor| anchor.round);
+        auditor.trusted_until = auditor.trusted_until.max(anchored).max(accepted);
+        Ok(Self { cluster, auditor, anchor, checkpoint, statements: VecDeque::new() })
+    }
+
+    /// The derived state.
+    #[must_use]
+    pub const fn state(&self) -> &State {
+        self.auditor.state()
+    }
+
+    /// The first round that this validator checks.
+    #[must_use]
+    pub fn first_round(&self) -> RoundId {
+        self.auditor.trusted_until.next()
+    }
+
+    /// The checkpoint. Store it before signing [`Cosigner::statements`].
+    #[must_use]
+    pub const fn checkpoint(&self) -> Option<&Checkpoint> {
+        self.checkpoint.as_ref()
+    }
+
+    /// The statements to sign: derived here, and not sealed yet.
+    pub fn statements(&self) -> impl Iterator<Item = &Statement> {
+        self.statements.iter().filter(|statement| self.state().awaits_statement(statement))
+    }
+
+    /// See [`Auditor::announce`].
+    ///
+    /// # Errors
+    /// [`Stop::Difference`].
+    pub fn announce(&mut self, index: LogIndex, command: &Command) -> Result<(), Stop> {
+        self.auditor.announce(index, command)
+    }
+
+    /// Applies the next command of the log.
+    ///
+    /// # Errors
+    /// [`Stop`]. Checkpoint and statements of earlier rounds stay valid.
+    pub fn apply(&mut self, index: LogIndex, command: &Command, policies: &mut dyn Policies) -> Result<(), Stop> {
+        let before = self.state().meta.settled;
+        self.auditor.apply(index, command, policies)?;
+        let state = self.auditor.state();
+        let round = state.meta.settled;
+        if round == before {
+            return Ok(());
+        }
+        if let Some(anchor) = self.anchor.as_ref().filter(|anchor| anchor.round == round) {
+            compare::statement(&StatementTree::of(state).statement, anchor).map_err(|mut found| {
+                found.subject = alloc::format!("history changed after it was checked, {}", found.subject);
+                found.at(round, index)
+            })?;
+            // The validator may have stopped before its signature reached the leader.
+            let is_own = self.checkpoint.as_ref().is_some_and(|own| own.statement == *anchor);
+            self.statements.extend(self.anchor.take().filter(|_| is_own && state.is_statement_due()));
+        }
+        if self.anchor.is_some() || round <= self.auditor.trusted_until || state.meta.cluster != self.cluster {
+            return Ok(());
+        }
+        let due = self.auditor.statements.front().filter(|statement| statement.round == round);
+        let is_old = |own: &Checkpoint| round.since(own.statement.round) >= CHECKPOINT_ROUNDS;
+        if due.is_some() || self.checkpoint.as_ref().is_none_or(is_old) {
+            let statement = due.cloned().unwrap_or_else(|| StatementTree::of(state).statement);
+            self.checkpoint = Some(Checkpoint { statement, validators: state.validators.keys().into_iter().collect() });
+        }
+        self.statements.extend(due.cloned());
+        self.statements.drain(..self.statements.len().saturating_sub(OPEN_STATEMENTS));
+        Ok(())
+    }
+}

@@ -1,0 +1,265 @@
+//! Derives a settlement from its signed partial reports, and compares it with the leader's.
+
+use alloc::boxed::Box;
+use alloc::collections::VecDeque;
+use alloc::format;
+use alloc::string::{String, ToString};
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use super::compare::{Compared, column, fields, optional, value};
+use super::{Difference, Policies, Totals};
+use crate::base::id::{Digest, NodeId, RoundId};
+use crate::base::standing::Standing;
+use crate::base::units::BasisPoints;
+use crate::machine::command::{Answer, Settle, SlotDecision};
+use crate::machine::features::FeatureLevel;
+use crate::machine::state::State;
+use crate::policies::columns::DecisionInputs;
+use crate::policies::decide::{FaultKind, Policy, Slot};
+use crate::policies::inflate_delta;
+use crate::round::{OpenRound, PartialReport, Presence, Report, SeatRow, cause, fact, merge};
+
+/// The part of the state after a settlement that the partial reports of later rounds refer to.
+#[derive(Clone, Debug)]
+pub(super) struct Base {
+    round: RoundId,
+    queue: Arc<[NodeId]>,
+    /// The supers that may report. A report stays in its round if its super is removed before the settlement.
+    seats: Vec<SeatRow>,
+    holdings_digest: Option<Digest>,
+}
+
+impl Base {
+    pub(super) fn of(state: &State) -> Self {
+        let (meta, queue) = (&state.meta, state.queue.clone());
+        Self { round: meta.settled, queue, seats: meta.seats.clone(), holdings_digest: meta.holdings_digest }
+    }
+
+    /// A snapshot can be later than its settlement, so supers may have been removed in between.
+    pub(super) fn of_snapshot(state: &State) -> Self {
+        let mut base = Self::of(state);
+        base.seats.extend_from_slice(&state.meta.removed_seats);
+        base
+    }
+}
+
+/// Checks a settlement against the state from which the leader built it. If a policy cannot run here, checks the rest
+/// and returns the cause.
+pub(super) fn check(
+    state: &State,
+    bases: &VecDeque<Base>,
+    settle: &Settle,
+    policies: &mut dyn Policies,
+    totals: &mut Totals,
+) -> Result<Option<String>, Box<Difference>> {
+    value("log index of the policies' input", &settle.state_index, &state.meta.applied)?;
+    // Only the partial reports name the round's base. Without any, the settlement must fit one of the possible bases.
+    let first = settle.partials.first().and_then(|signed| minicbor::decode::<PartialReport>(&signed.payload).ok());
+    let named = first.map(|partial| partial.open.base);
+    let candidates = bases.iter().filter(|base| named.is_none_or(|named| named == base.round));
+    let merged = candidates.map(|base| check_report(state, base, settle)).reduce(Result::or);
+    merged.unwrap_or_else(|| Err(Difference::new("base of the round", optional(named), state.meta.settled)))?;
+    let is_seated = |seat| state.meta.seats.iter().any(|row| row.seat == seat);
+    let missing = settle.report.seats.iter().filter(|seat| !seat.reported && is_seated(seat.seat));
+    totals.missing_reports += missing.count() as u64;
+    totals.reports += settle.partials.len() as u64;
+    totals.rounds += 1;
+    check_decisions(state, settle, policies, totals)
+}
+
+fn check_report(state: &State, base: &Base, settle: &Settle) -> Compared {
+    let open = OpenRound { round: settle.round, term: settle.term, base: base.round };
+    let mut partials: Vec<PartialReport> = Vec::new();
+    for signed in &settle.partials {
+        let invalid = |why: &dyn ToString| {
+            Difference::new("partial report", "valid", format!("invalid ({})", why.to_string()))
+                .about(Some(&signed.signer))
+        };
+        let partial = merge::check_signer(signed, &base.seats, &state.meta.cluster).map_err(|why| invalid(&why))?;
+        if partial.open != open {
+            return Err(invalid(&"it belongs to another round, term or base"));
+        }
+        if partials.iter().any(|other| other.seat == partial.seat) {
+            return Err(invalid(&"the seat has two reports"));
+        }
+        merge::check_lengths(&partial, base.queue.len()).map_err(|why| invalid(&why))?;
+        partials.push(partial);
+    }
+    check_holdings(base, &partials)?;
+    let derived = merge::merge(state, &open, &base.queue, &partials);
+    if derived == settle.report
+        || !state.has_level(FeatureLevel::TWO) && merge_by_first_rules(state, &open, base, partials) == settle.report
+    {
+        return Ok(());
+    }
+    compare_reports(&settle.report, &derived, &state.queue)
+}
+
+/// The supers sign a digest of their balances and standings, so a later change of history needs their keys. A minority
+/// with another digest is no difference: the cluster tolerates it, and raises an alert.
+fn check_holdings(base: &Base, partials: &[PartialReport]) -> Compared {
+    let Some(derived) = base.holdings_digest else { return Ok(()) };
+    let signed = partials.iter().filter_map(|partial| partial.holdings_digest);
+    signed.filter(|digest| *digest != derived).nth(base.seats.len() / 2).map_or(Ok(()), |recorded| {
+        let subject = format!("digest of the balances that the supers signed after round {}", base.round);
+        Err(Difference::new(&subject, recorded, derived))
+    })
+}
+
+/// The report as release 0.1.0 and early builds of 0.2.0 merged it. They knew no unconfirmed silence, and their guard
+/// had no rule for the loss of nearly all members.
+fn merge_by_first_rules(state: &State, open: &OpenRound, base: &Base, mut partials: Vec<PartialReport>) -> Report {
+    for facts in partials.iter_mut().flat_map(|partial| &mut partial.facts) {
+        facts.value &= !fact::UNCONFIRMED;
+    }
+    let mut report = merge::merge(state, open, &base.queue, &partials);
+    let (result, settings) = (&mut report.guard_result, &state.meta.settings);
+    let share = BasisPoints(u32::try_from(settings.suspect_share_bp).unwrap_or(u32::MAX));
+    let missing = u64::from(result.missing);
+    if missing < settings.suspect_min || !share.reached_by(missing, result.trusted_up.into()) {
+        result.causes &= !cause::MISSING;
+    }
+    report
+}
+
+fn compare_reports(recorded: &Report, derived: &Report, queue: &[NodeId]) -> Compared {
+    let node = |at: usize| queue.get(at);
+    let presence = |report: &Report| report.presence.iter().map(|code| Presence::from_code(*code)).collect::<Vec<_>>();
+    column("presence in the merged report", &presence(recorded), &presence(derived), node)?;
+    column("facts in the merged report", &recorded.facts, &derived.facts, node)?;
+    column("seats that pinged the node", &recorded.pinged, &derived.pinged, node)?;
+    column("seats that the node answered", &recorded.answered, &derived.answered, node)?;
+    column("data in the merged report", &recorded.data, &derived.data, node)?;
+    for (recorded, derived) in recorded.seats.iter().zip(&derived.seats) {
+        column("code of the round trip in the merged report", &recorded.rtt, &derived.rtt, node)?;
+    }
+    let verdict = |report: &Report| if report.guard_result.is_suspect() { "suspect" } else { "trusted" };
+    value("result of the guard", &verdict(recorded), &verdict(derived))?;
+    fields("merged report", recorded, derived)
+}
+
+fn check_decisions(
+    state: &State,
+    settle: &Settle,
+    policies: &mut dyn Policies,
+    totals: &mut Totals,
+) -> Result<Option<String>, Box<Difference>> {
+    let inputs = DecisionInputs::gather(state, settle.report.clone(), Vec::new(), settle.now_ms).without_points_limit();
+    let mut calls = Calls { state, totals, unavailable: None };
+    let ban = calls.prepare(Slot::Ban, &settle.ban, &inputs, policies)?;
+    let reward = calls.prepare(Slot::Reward, &settle.reward, &inputs, policies)?;
+    let (derived, _) = inputs.run(ban.as_deref(), reward.as_deref(), &settle.engine);
+    let node = |at: usize| state.queue.get(at);
+    if let Some((recorded, derived)) = calls.answers(Slot::Ban, &settle.ban, &derived.ban)? {
+        if recorded.standing != derived.standing {
+            let name = |code: &u8| Standing::from_policy(*code).map_or("invalid", Standing::name);
+            let names = |codes: &[u8]| codes.iter().map(name).collect::<Vec<_>>();
+            column("standing from the ban policy", &names(&recorded.standing), &names(&derived.standing), node)?;
+        }
+        column("strikes from the ban policy", &recorded.strikes, &derived.strikes, node)?;
+        column("rounds of exclusion from the ban policy", &recorded.until, &derived.until, node)?;
+        column("reason code from the ban policy", &recorded.reasons, &derived.reasons, node)?;
+        compare_memory(state, Slot::Ban, &recorded.delta, &derived.delta)?;
+    }
+    if let Some((recorded, derived)) = calls.answers(Slot::Reward, &settle.reward, &derived.reward)? {
+        column("points from the reward policy", &recorded.points, &derived.points, node)?;
+        column("reason code from the reward policy", &recorded.reasons, &derived.reasons, node)?;
+        fields("tariff from the reward policy", &recorded.tariff, &derived.tariff)?;
+        compare_memory(state, Slot::Reward, &recorded.delta, &derived.delta)?;
+    }
+    Ok(calls.unavailable)
+}
+
+/// The repeated calls of one round.
+struct Calls<'a> {
+    state: &'a State,
+    totals: &'a mut Totals,
+    /// Why a policy cannot run here.
+    unavailable: Option<String>,
+}
+
+impl Calls<'_> {
+    /// The policy to call. If the call is not repeated, only its input is checked.
+    fn prepare<T>(
+        &mut self,
+        slot: Slot,
+        recorded: &SlotDecision<T>,
+        inputs: &DecisionInputs,
+        policies: &mut dyn Policies,
+    ) -> Result<Option<Box<dyn Policy>>, Box<Difference>> {
+        let Some(policy) = inputs.policy(slot) else { return Ok(None) };
+        if matches!(recorded.answer, Answer::Columns(_)) {
+            match policies.get(self.state, policy) {
+                Ok(prepared) => return Ok(Some(prepared)),
+                Err(why) => self.note_unavailable(slot, &why),
+            }
+        }
+        // A leader that has not compiled the policy records no input.
+        if recorded.input.is_some() {
+            compare_digests("input", slot, recorded.input, inputs.inputs(slot).map(|inputs| inputs.digest()))?;
+        }
+        Ok(None)
+    }
+
+    /// The recorded and the derived columns, if the call was repeated. Fuel is not compared: it depends on the engine.
+    fn answers<'a, T>(
+        &mut self,
+        slot: Slot,
+        recorded: &'a SlotDecision<T>,
+        derived: &'a SlotDecision<T>,
+    ) -> Result<Option<(&'a T, &'a T)>, Box<Difference>> {
+        compare_digests("component and config", slot, recorded.policy, derived.policy)?;
+        if derived.input.is_some() {
+            compare_digests("input", slot, recorded.input, derived.input)?;
+        }
+        match (&recorded.answer, &derived.answer) {
+            (Answer::Columns(recorded), Answer::Columns(derived)) => {
+                self.totals.policy_calls += 1;
+                return Ok(Some((recorded, derived)));
+            }
+            (Answer::NotCalled, Answer::NotCalled) => {}
+            (Answer::Fault(_), Answer::Fault(_)) => self.totals.faults += 1,
+            (Answer::Columns(_), Answer::Fault(fault)) if depends_on_machine(fault.kind) => {
+                self.note_unavailable(slot, &fault.to_string());
+            }
+            (Answer::Columns(_), Answer::Fault(fault)) => {
+                return Err(Difference::new(&format!("{slot} policy"), "a decision", format!("a fault ({fault})")));
+            }
+            (Answer::NotCalled, _) => return Err(Difference::new(&format!("{slot} policy"), "no call", "a call")),
+            (_, _) => return Err(Difference::new(&format!("{slot} policy"), "a call", "no call")),
+        }
+        Ok(None)
+    }
+
+    fn note_unavailable(&mut self, slot: Slot, why: &str) {
+        self.unavailable.get_or_insert_with(|| format!("the {slot} policy cannot run here: {why}"));
+    }
+}
+
+/// Whether a call can fail in this way here although it succeeded on an honest leader.
+const fn depends_on_machine(kind: FaultKind) -> bool {
+    !kind.is_deterministic()
+        || matches!(kind, FaultKind::Fuel | FaultKind::Memory | FaultKind::Stack | FaultKind::Delta)
+}
+
+fn compare_digests(what: &str, slot: Slot, recorded: Option<Digest>, derived: Option<Digest>) -> Compared {
+    if recorded == derived {
+        return Ok(());
+    }
+    Err(Difference::new(&format!("digest of the {slot} policy's {what}"), optional(recorded), optional(derived)))
+}
+
+/// Compares two changes of memory. Another release may deflate the same change to other bytes.
+fn compare_memory(state: &State, slot: Slot, recorded: &[u8], derived: &[u8]) -> Compared {
+    if recorded == derived {
+        return Ok(());
+    }
+    let subject = format!("change of the {slot} policy's memory");
+    let row_bytes = state.active(slot).map_or(0, |(_, row)| row.description.memory_bytes as usize);
+    let inflate = |delta| inflate_delta(delta, row_bytes * state.queue.len());
+    let (Some(recorded), Some(derived)) = (inflate(recorded), inflate(derived)) else {
+        return Err(Difference::new(&subject, "malformed data", "valid data"));
+    };
+    column(&subject, &recorded, &derived, |at| state.queue.get(at.checked_div(row_bytes)?))
+}

@@ -1,0 +1,181 @@
+//! Backtests: what a policy would have done over a cluster's history or an uptime trace.
+//!
+//! A [`Trial`] is one policy in a [simulated](crate::replay::simulation) cluster of its own, and its [`Score`] is the result.
+//! Trials share nothing, so they can run in parallel. [`signing`] compares verdicts on stored records instead.
+//!
+//! Invariant: the same steps and policies give the same score on any machine.
+
+mod comparison;
+mod score;
+pub mod signing;
+mod trace;
+
+use alloc::boxed::Box;
+use alloc::sync::Arc;
+
+pub use comparison::{Change, ChangedMember, Comparison};
+use score::Sighting;
+pub use score::{Exclusions, MemberScore, Sample, Score};
+use trace::TraceCluster;
+pub use trace::{Trace, TraceRound};
+
+use crate::base::id::{Digest, LogIndex, NodeId};
+use crate::machine::command::Command;
+use crate::machine::settings::Settings;
+use crate::machine::state::State;
+use crate::members::QueueState;
+use crate::policies::PolicyRow;
+use crate::replay::shadow::{Shadow, is_about_records};
+use crate::replay::simulation::{Decide, Rules};
+
+/// The input of a trial.
+#[derive(Clone, Debug)]
+pub enum Step {
+    /// The next entry of history.
+    Entry(LogIndex, Box<Command>),
+    /// The next round of the trial's trace.
+    TraceRound,
+}
+
+impl Step {
+    /// Whether the step tries to settle a round, and so needs policies.
+    #[must_use]
+    pub fn is_round(&self) -> bool {
+        match self {
+            Self::Entry(_, command) => matches!(**command, Command::Settle(_)),
+            Self::TraceRound => true,
+        }
+    }
+}
+
+/// One policy on its way through history or a trace.
+#[derive(Clone, Debug)]
+pub struct Trial {
+    cluster: Cluster,
+    rules: Rules,
+    score: Score,
+}
+
+#[derive(Clone, Debug)]
+enum Cluster {
+    Recorded(Box<State>),
+    Shadow(Box<Shadow>),
+    Trace(Box<TraceCluster>),
+}
+
+impl Trial {
+    /// Scores the decisions that the cluster really made after `state`.
+    #[must_use]
+    pub fn recorded(state: State, score: Score) -> Self {
+        Self { cluster: Cluster::Recorded(Box::new(state)), rules: Rules::default(), score }
+    }
+
+    /// Lets a policy decide the rounds of history after `state`.
+    #[must_use]
+    pub fn on_history(state: State, (policy, row): (Digest, &PolicyRow), rules: Rules, score: Score) -> Self {
+        Self { cluster: Cluster::Shadow(Box::new(Shadow::begin(state, row.slot, policy, row))), rules, score }
+    }
+
+    /// Lets policies decide the rounds of a trace, at most one for each slot.
+    #[must_use]
+    pub fn on_trace(
+        trace: Arc<Trace>,
+        settings: Settings,
+        policies: &[(Digest, &PolicyRow)],
+        rules: Rules,
+        score: Score,
+    ) -> Self {
+        Self { cluster: Cluster::Trace(Box::new(TraceCluster::new(trace, settings, policies))), rules, score }
+    }
+
+    /// The result so far.
+    #[must_use]
+    pub const fn score(&self) -> &Score {
+        &self.score
+    }
+
+    /// The trial's state.
+    #[must_use]
+    pub fn state(&self) -> &State {
+        match &self.cluster {
+            Cluster::Recorded(state) => state,
+            Cluster::Shadow(shadow) => &shadow.simulated,
+            Cluster::Trace(cluster) => &cluster.state,
+        }
+    }
+
+    /// The comparison with reality, if a policy is tried on history.
+    #[must_use]
+    pub fn shadow(&self) -> Option<&Shadow> {
+        if let Cluster::Shadow(shadow) = &self.cluster { Some(shadow) } else { None }
+    }
+
+    /// Whether the active policies of [`Trial::state`] decide the next round.
+    #[must_use]
+    pub const fn runs_policies(&self) -> bool {
+        !matches!(self.cluster, Cluster::Recorded(_)) && self.score.rollback_round.is_none()
+    }
+
+    /// A copy that continues without the guard, if `next` is a suspect round. Until the first such round the guard makes
+    /// no difference, so one trial serves for both cases.
+    #[must_use]
+    pub fn fork_without_guard(&self, next: &Step) -> Option<Self> {
+        let is_suspect = match (next, &self.cluster) {
+            (Step::Entry(_, command), _) => {
+                matches!(&**command, Command::Settle(settle) if settle.report.guard_result.is_suspect())
+            }
+            (Step::TraceRound, Cluster::Trace(cluster)) => cluster.is_next_round_suspect(),
+            (Step::TraceRound, _) => false,
+        };
+        is_suspect.then(|| {
+            let cluster = match self.cluster.clone() {
+                Cluster::Recorded(state) => Cluster::Shadow(Box::new(Shadow::with_policies_of_log(*state))),
+                simulated @ (Cluster::Shadow(_) | Cluster::Trace(_)) => simulated,
+            };
+            Self { cluster, rules: Rules { ignores_guard: true, ..self.rules }, score: self.score.clone() }
+        })
+    }
+
+    /// Takes one step. A trial ends when the cluster would have rolled its policy back.
+    pub fn advance(&mut self, step: &Step, decide: &mut Decide<'_>) {
+        if self.score.rollback_round.is_some() {
+            return;
+        }
+        match (&mut self.cluster, step) {
+            (Cluster::Recorded(state), Step::Entry(index, command)) if !is_about_records(command) => {
+                let outcome = state.replay(*index, command);
+                self.score.add_round(state, &outcome, |node| recorded_sighting(state, node));
+            }
+            (Cluster::Shadow(shadow), Step::Entry(index, command)) => {
+                shadow.rules = self.rules;
+                let Some((_, outcome)) = shadow.follow(*index, command, decide) else { return };
+                self.score.add_round(&shadow.simulated, &outcome, |node| recorded_sighting(&shadow.real, node));
+                self.score.rollback_round = shadow.tally().rollback_round;
+            }
+            (Cluster::Trace(cluster), Step::TraceRound) => cluster.settle(self.rules, decide, &mut self.score),
+            _ => {}
+        }
+    }
+}
+
+/// What the real cluster knows about a node after a settlement.
+fn recorded_sighting(real: &State, node: &NodeId) -> Sighting {
+    let Some(member) = real.members.get(node) else { return Sighting::Down };
+    let (hot, settled) = (&member.hot, real.meta.settled);
+    // A hello proves that the member is up, even before its first ping.
+    let has_joined = hot.queue_state == QueueState::Queued && member.profile.hellos.0.next() == settled;
+    if hot.last_up == settled || has_joined {
+        return Sighting::Up;
+    }
+    if hot.queue_state.is_queued() {
+        return hot.presence.into();
+    }
+    match member.ban(settled) {
+        _ if hot.left_at == settled || hot.queue_state == QueueState::OutOutdated => Sighting::Unknown,
+        Some(_) if !member.stays_away_after_ban(&real.meta) => Sighting::InRealBan,
+        Some(_) | None => Sighting::Down,
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,108 @@
+//! Which members a candidate treats differently than the baseline.
+
+use alloc::borrow::Cow;
+use alloc::vec::Vec;
+use core::cmp::{Ordering, Reverse};
+
+use super::{MemberScore, Score};
+use crate::base::id::NodeId;
+
+/// The most important difference for a member.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Change {
+    /// Only the candidate ever excludes it.
+    NewlyExcluded,
+    /// Only the baseline ever excludes it.
+    Spared,
+    /// The candidate pays it less.
+    PaidLess,
+    /// The candidate pays it more.
+    PaidMore,
+    /// Both exclude it, but they differ in the time or in the number of bans.
+    ExcludedDifferently,
+}
+
+impl Change {
+    /// The name in JSON.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::NewlyExcluded => "newly_excluded",
+            Self::Spared => "spared",
+            Self::PaidLess => "paid_less",
+            Self::PaidMore => "paid_more",
+            Self::ExcludedDifferently => "excluded_differently",
+        }
+    }
+}
+
+/// A member with different results. A result is empty if the member never joined in that trial.
+#[derive(Clone, Debug)]
+pub struct ChangedMember<'a> {
+    /// Its key.
+    pub node: NodeId,
+    /// The most important difference.
+    pub change: Change,
+    /// Its result under the baseline.
+    pub baseline: Cow<'a, MemberScore>,
+    /// Its result under the candidate.
+    pub candidate: Cow<'a, MemberScore>,
+}
+
+impl ChangedMember<'_> {
+    /// Display name; may be empty.
+    #[must_use]
+    pub fn name(&self) -> &str {
+        if self.baseline.name.is_empty() { &self.candidate.name } else { &self.baseline.name }
+    }
+}
+
+/// The differences between two scores.
+#[derive(Clone, Debug, Default)]
+pub struct Comparison<'a> {
+    /// Members that only the candidate ever excludes.
+    pub newly_excluded: u64,
+    /// Members that only the baseline ever excludes.
+    pub spared: u64,
+    /// Members that get more points, unless the baseline's points are partly unknown.
+    pub paid_more: u64,
+    /// Members that get fewer points, unless the candidate's points are partly unknown.
+    pub paid_less: u64,
+    /// All members with a difference, by its kind and then by the difference in points.
+    pub members: Vec<ChangedMember<'a>>,
+}
+
+impl<'a> Comparison<'a> {
+    /// Compares two scores; `None` if they cover different rounds.
+    #[must_use]
+    pub fn of(candidate: &'a Score, baseline: &'a Score) -> Option<Self> {
+        let mut this = (candidate.rounds == baseline.rounds).then(Self::default)?;
+        let only_in_baseline = baseline.members().filter(|(node, _)| candidate.member(node).is_none());
+        for (node, _) in candidate.members().chain(only_in_baseline) {
+            let [candidate, baseline] =
+                [candidate, baseline].map(|score| score.member(node).map(Cow::Borrowed).unwrap_or_default());
+            let side = match (candidate.excluded_ms > 0, baseline.excluded_ms > 0) {
+                (true, false) => Some(Change::NewlyExcluded),
+                (false, true) => Some(Change::Spared),
+                _ => None,
+            };
+            let pay = match candidate.points.cmp(&baseline.points) {
+                Ordering::Less => (candidate.unseen_ms == 0).then_some(Change::PaidLess),
+                Ordering::Greater => (baseline.unseen_ms == 0).then_some(Change::PaidMore),
+                Ordering::Equal => None,
+            };
+            this.newly_excluded += u64::from(side == Some(Change::NewlyExcluded));
+            this.spared += u64::from(side == Some(Change::Spared));
+            this.paid_less += u64::from(pay == Some(Change::PaidLess));
+            this.paid_more += u64::from(pay == Some(Change::PaidMore));
+            let differs = (candidate.excluded_ms, candidate.bans.total) != (baseline.excluded_ms, baseline.bans.total);
+            if let Some(change) = side.or(pay).or(differs.then_some(Change::ExcludedDifferently)) {
+                this.members.push(ChangedMember { node: *node, change, baseline, candidate });
+            }
+        }
+        this.members.sort_by_cached_key(|member| {
+            (member.change, Reverse(member.candidate.points.0.abs_diff(member.baseline.points.0)))
+        });
+        Some(this)
+    }
+}

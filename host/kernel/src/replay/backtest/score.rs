@@ -1,0 +1,318 @@
+//! The result of a trial: what the policy decided, and what became of the members that it excluded.
+
+use alloc::collections::BTreeMap;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use crate::base::id::{MemberNumber, NodeId, RoundId};
+use crate::base::standing::Standing;
+use crate::base::units::Points;
+use crate::machine::outcome::{Move, Outcome, RoundRecord, RowWrite};
+use crate::machine::state::State;
+use crate::members::Member;
+use crate::policies::decide::Fault;
+use crate::replay::simulation::record;
+use crate::round::Presence;
+
+/// Maximum number of samples: about one for each pixel of a plot.
+const MAX_SAMPLES: u64 = 1_000;
+const NO_ROW: u32 = u32::MAX;
+
+/// What the source knows about a node in a round, even if the simulated cluster does not ping it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Sighting {
+    Up,
+    Down,
+    Unknown,
+    /// Unknown, because the real cluster had banned the node.
+    InRealBan,
+}
+
+impl From<Presence> for Sighting {
+    fn from(presence: Presence) -> Self {
+        match presence {
+            Presence::Up => Self::Up,
+            Presence::Down => Self::Down,
+            Presence::Unknown => Self::Unknown,
+        }
+    }
+}
+
+/// Suspensions or bans, by what the member did afterwards.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
+pub struct Exclusions {
+    /// All of them.
+    pub total: u64,
+    /// The member was up at the exclusion, or within [`Score::soon_ms`] after it.
+    pub back_soon: u64,
+    /// The member was still down after that time, and up later.
+    pub back_later: u64,
+    /// The member was still down after that time, and never up again.
+    pub never_back: u64,
+}
+
+impl Exclusions {
+    /// Exclusions after which the member was not observed for long enough.
+    #[must_use]
+    pub const fn unknown(&self) -> u64 {
+        self.total - self.back_soon - self.back_later - self.never_back
+    }
+
+    const fn add(&mut self, other: &Self) {
+        self.total += other.total;
+        self.back_soon += other.back_soon;
+        self.back_later += other.back_later;
+        self.never_back += other.never_back;
+    }
+}
+
+/// The result for one member, or the sum of all.
+#[derive(Clone, Debug, PartialEq, Eq, Default)]
+pub struct MemberScore {
+    /// Display name; may be empty.
+    pub name: String,
+    /// Points paid, minus points taken.
+    pub points: Points,
+    /// Moves to warned.
+    pub warnings: u64,
+    /// Moves to suspended.
+    pub suspensions: Exclusions,
+    /// Moves to banned.
+    pub bans: Exclusions,
+    /// Time in a suspension or before the end of a ban.
+    pub excluded_ms: u64,
+    /// The part of that time in which the member was up.
+    pub excluded_up_ms: u64,
+    /// Time in which the member was not pinged because of a real ban. Its simulated points for it are unknown.
+    pub unseen_ms: u64,
+    /// The first round that the member ended excluded, with the reason.
+    pub first_exclusion: Option<(RoundId, String)>,
+    /// Exclusions without a result yet: the standing, and the last time that counts as soon.
+    open: Vec<(Standing, u64)>,
+    /// Whether the member has not been up since its last exclusion.
+    is_awaited: bool,
+}
+
+impl MemberScore {
+    fn note_sighting(&mut self, sighting: Sighting, now_ms: u64) {
+        let Self { open, bans, suspensions, .. } = self;
+        open.retain(|(standing, soon_until_ms)| {
+            let exclusions = if *standing == Standing::Banned { &mut *bans } else { &mut *suspensions };
+            match sighting {
+                // After that time the result is unknown: the member may have been back while nobody looked.
+                Sighting::Up => exclusions.back_soon += u64::from(now_ms <= *soon_until_ms),
+                Sighting::Down if now_ms >= *soon_until_ms => exclusions.never_back += 1,
+                Sighting::Down | Sighting::Unknown | Sighting::InRealBan => return true,
+            }
+            false
+        });
+        if sighting == Sighting::Up {
+            for exclusions in [bans, suspensions] {
+                exclusions.back_later += core::mem::take(&mut exclusions.never_back);
+            }
+            self.is_awaited = false;
+        }
+    }
+}
+
+/// One or more consecutive rounds, for plots. It has their extremes, so that a short outage stays visible.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
+pub struct Sample {
+    /// The last of the rounds.
+    pub round: RoundId,
+    /// Its time.
+    pub now_ms: u64,
+    /// Fewest members that were up; `None` if no member was observed.
+    pub up: Option<u32>,
+    /// Most members that were excluded.
+    pub excluded: u32,
+    /// Most members that were excluded although they were up.
+    pub excluded_up: u32,
+    /// Points of all rounds since the start.
+    pub points: Points,
+    /// Whether one of the rounds was suspect.
+    pub suspect: bool,
+}
+
+/// The result of a trial.
+#[derive(Clone, Debug, PartialEq, Eq, Default)]
+pub struct Score {
+    /// A member that is up within this time after its exclusion was back soon.
+    pub soon_ms: u64,
+    /// The time of the first round.
+    pub first_ms: Option<u64>,
+    /// Settled rounds.
+    pub rounds: u64,
+    /// Rounds that the guard did not trust.
+    pub suspect_rounds: u64,
+    /// Most suspect rounds in a row.
+    pub longest_suspect_run: u32,
+    /// Rounds in which the guardrails held moves.
+    pub held_rounds: u64,
+    /// Rounds in which the guardrails deferred bans.
+    pub deferred_rounds: u64,
+    /// Failed calls of policies.
+    pub faults: u64,
+    /// The last of them, with its round.
+    pub last_fault: Option<(RoundId, Fault)>,
+    /// The round after which the cluster would have rolled the policy back. The trial ends there.
+    pub rollback_round: Option<RoundId>,
+    /// The course over time.
+    pub samples: Vec<Sample>,
+    rounds_per_sample: u64,
+    rows: Vec<MemberScore>,
+    row_of_key: BTreeMap<NodeId, u32>,
+    /// A faster index. A member that was forgotten returns with another number, but keeps its row.
+    row_of_number: Vec<u32>,
+}
+
+impl Score {
+    /// An empty score for a trial of `rounds` rounds.
+    #[must_use]
+    pub fn new(rounds: u64, soon_ms: u64) -> Self {
+        Self { soon_ms, rounds_per_sample: rounds.div_ceil(MAX_SAMPLES).max(1), ..Self::default() }
+    }
+
+    /// All members, in ascending order of key.
+    pub fn members(&self) -> impl Iterator<Item = (&NodeId, &MemberScore)> {
+        self.row_of_key.iter().filter_map(|(node, row)| Some((node, self.rows.get(*row as usize)?)))
+    }
+
+    /// One member; `None` if the trial never had it.
+    #[must_use]
+    pub fn member(&self, node: &NodeId) -> Option<&MemberScore> {
+        self.rows.get(*self.row_of_key.get(node)? as usize)
+    }
+
+    /// The number of members that were excluded at some time.
+    #[must_use]
+    pub fn excluded_members(&self) -> u64 {
+        self.rows.iter().filter(|row| row.excluded_ms > 0).count() as u64
+    }
+
+    /// The sum of all members.
+    #[must_use]
+    pub fn total(&self) -> MemberScore {
+        let mut total = MemberScore::default();
+        for row in &self.rows {
+            total.points = total.points.plus(row.points);
+            total.warnings += row.warnings;
+            total.suspensions.add(&row.suspensions);
+            total.bans.add(&row.bans);
+            total.excluded_ms = total.excluded_ms.saturating_add(row.excluded_ms);
+            total.excluded_up_ms = total.excluded_up_ms.saturating_add(row.excluded_up_ms);
+            total.unseen_ms = total.unseen_ms.saturating_add(row.unseen_ms);
+        }
+        total
+    }
+
+    /// Adds the round that a command settled, if any. `state` is the state after it.
+    pub(super) fn add_round(&mut self, state: &State, outcome: &Outcome, sighting: impl Fn(&NodeId) -> Sighting) {
+        let Some(record) = record(outcome) else { return };
+        for write in &outcome.writes {
+            if let RowWrite::Move(moved) = write {
+                self.add_move(state, moved);
+            }
+        }
+        let mut sample = self.add_members(state, sighting);
+        sample.points = self.samples.last().map_or(Points::ZERO, |last| last.points);
+        for (number, points) in record.members.iter().zip(&record.points).filter(|(_, points)| **points != 0) {
+            sample.points = sample.points.plus(Points(*points));
+            if let Some(row) = self.row_by_number(*number) {
+                row.points = row.points.plus(Points(*points));
+            }
+        }
+        self.add_sample(sample);
+        self.add_totals(record);
+        self.longest_suspect_run = self.longest_suspect_run.max(state.meta.suspect_rounds);
+    }
+
+    fn add_move(&mut self, state: &State, moved: &Move) {
+        let soon_until_ms = moved.now_ms.saturating_add(self.soon_ms);
+        let Some(row) = state.members.get(&moved.node).and_then(|member| self.row(&moved.node, member)) else { return };
+        match moved.to {
+            Standing::Warned => row.warnings += 1,
+            Standing::Suspended => row.suspensions.total += 1,
+            Standing::Banned => row.bans.total += 1,
+            Standing::Good | Standing::Probation => {}
+        }
+        if moved.to.is_excluded() {
+            row.open.push((moved.to, soon_until_ms));
+            row.is_awaited = true;
+        }
+    }
+
+    /// Adds the time of the last settled round to each member. Returns the round's sample, without points.
+    fn add_members(&mut self, state: &State, sighting: impl Fn(&NodeId) -> Sighting) -> Sample {
+        let meta = &state.meta;
+        let (round, now_ms, interval_ms) = (meta.settled, meta.settled_ms, meta.settings.interval_ms);
+        let (mut up, mut is_observed, mut excluded, mut excluded_up) = (0, false, 0, 0);
+        for (node, member) in state.members.iter() {
+            let Some(row) = self.row(node, member) else { continue };
+            let hot = &member.hot;
+            let seen = if hot.presence == Presence::Unknown { sighting(node) } else { hot.presence.into() };
+            let is_up = seen == Sighting::Up;
+            up += u32::from(is_up);
+            is_observed |= hot.presence != Presence::Unknown;
+            if row.is_awaited {
+                row.note_sighting(seen, now_ms);
+            }
+            if seen == Sighting::InRealBan && hot.standing != Standing::Banned {
+                row.unseen_ms += interval_ms;
+            }
+            let is_suspended = hot.standing == Standing::Suspended && hot.queue_state.is_queued();
+            if is_suspended || hot.standing == Standing::Banned && round <= hot.until {
+                row.first_exclusion.get_or_insert_with(|| (round, member.profile.reason.clone()));
+                row.excluded_ms += interval_ms;
+                row.excluded_up_ms += if is_up { interval_ms } else { 0 };
+                excluded += 1;
+                excluded_up += u32::from(is_up);
+            }
+        }
+        let up = is_observed.then_some(up);
+        Sample { round, now_ms, up, excluded, excluded_up, points: Points::ZERO, suspect: meta.suspect }
+    }
+
+    fn add_sample(&mut self, mut sample: Sample) {
+        let continues = !self.rounds.is_multiple_of(self.rounds_per_sample);
+        if let Some(last) = self.samples.pop_if(|_| continues) {
+            sample.up = sample.up.into_iter().chain(last.up).min();
+            sample.excluded = sample.excluded.max(last.excluded);
+            sample.excluded_up = sample.excluded_up.max(last.excluded_up);
+            sample.suspect |= last.suspect;
+        }
+        self.samples.push(sample);
+    }
+
+    fn add_totals(&mut self, record: &RoundRecord) {
+        self.first_ms.get_or_insert(record.now_ms);
+        self.rounds += 1;
+        self.suspect_rounds += u64::from(record.guard_result.is_suspect());
+        self.held_rounds += u64::from(record.held > 0);
+        self.deferred_rounds += u64::from(record.deferred > 0);
+        for fault in record.slots.iter().filter_map(|slot| slot.fault.as_ref()) {
+            self.faults += 1;
+            self.last_fault = Some((record.round, fault.clone()));
+        }
+    }
+
+    /// A member's row, which is created if necessary.
+    fn row(&mut self, node: &NodeId, member: &Member) -> Option<&mut MemberScore> {
+        let number = member.profile.summary().number.0 as usize;
+        if self.row_of_number.len() <= number {
+            self.row_of_number.resize(number + 1, NO_ROW);
+        }
+        let row = self.row_of_number.get_mut(number)?;
+        if *row == NO_ROW {
+            *row = *self.row_of_key.entry(*node).or_insert_with(|| {
+                self.rows.push(MemberScore { name: member.profile.name.clone(), ..MemberScore::default() });
+                self.rows.len() as u32 - 1
+            });
+        }
+        self.rows.get_mut(*row as usize)
+    }
+
+    fn row_by_number(&mut self, number: MemberNumber) -> Option<&mut MemberScore> {
+        self.rows.get_mut(*self.row_of_number.get(number.0 as usize)? as usize)
+    }
+}

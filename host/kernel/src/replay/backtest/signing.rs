@@ -1,0 +1,115 @@
+//! Tries signing policies on the records in a cluster's history.
+
+use alloc::collections::BTreeMap;
+use alloc::string::String;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use crate::base::id::{Digest, LogIndex, NodeId};
+use crate::machine::command::Command;
+use crate::machine::outcome::RowWrite;
+use crate::machine::state::State;
+use crate::policies::decide::{Fault, FaultKind, Policy};
+use crate::records::certificate::Verdict;
+use crate::records::order::{Batch, BatchContents};
+use crate::records::review::{Review, judge, verdicts};
+
+/// Maximum number of changed records that a score lists.
+const MAX_EXAMPLES: usize = 1_000;
+
+/// A sealed batch with its records.
+#[derive(Clone, Debug)]
+pub struct PastBatch {
+    batch: Arc<Batch>,
+    contents: Arc<BatchContents>,
+    /// The verdicts that the validators signed.
+    pub verdicts: Vec<Verdict>,
+}
+
+impl PastBatch {
+    /// Applies an entry of history. Returns the batch that it sealed, if any.
+    pub fn replay(state: &mut State, index: LogIndex, command: &Command) -> Option<Self> {
+        // The seal removes the records from the state.
+        let number = if let Command::Seal(seal) = command { Some(seal.batch) } else { None };
+        let contents = number.and_then(|number| state.contents.get(&number).cloned());
+        let outcome = state.replay(index, command);
+        let batch = outcome.writes.into_iter().find_map(|write| {
+            if let RowWrite::Batch(at, batch) = write { batch.filter(|_| Some(at) == number) } else { None }
+        })?;
+        Some(Self { verdicts: batch.sealed.as_ref()?.verdicts(), batch, contents: contents? })
+    }
+
+    /// The verdicts of a policy, as a validator derives them.
+    ///
+    /// # Errors
+    /// A fault that depends on this machine.
+    pub fn judge(&self, policy: &dyn Policy, config: &str) -> Result<Vec<Verdict>, Fault> {
+        let records = self.contents.reviewed(&self.batch);
+        let codes = judge(policy, &Review { config, context: self.batch.context(), records: &records }).0?;
+        verdicts(&codes, &policy.description().reasons)
+            .ok_or_else(|| Fault::new(FaultKind::Code, "a code has no reason"))
+    }
+}
+
+/// Counts of verdicts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
+pub struct VerdictCounts {
+    /// Records that the policy signs.
+    pub signed: u64,
+    /// Records that the policy refuses.
+    pub refused: u64,
+    /// Records that only the baseline refuses.
+    pub newly_signed: u64,
+    /// Records that only the baseline signs.
+    pub newly_refused: u64,
+}
+
+/// A record that the policy signs and the baseline refuses, or the reverse.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ChangedRecord {
+    /// Its sequence number.
+    pub sequence: u64,
+    /// Its digest.
+    pub digest: Digest,
+    /// Its author.
+    pub author: NodeId,
+    /// The policy's verdict.
+    pub verdict: Verdict,
+}
+
+/// The result of a signing policy.
+#[derive(Clone, Debug, PartialEq, Eq, Default)]
+pub struct SigningScore {
+    /// Counts of all records.
+    pub total: VerdictCounts,
+    /// Counts for each author.
+    pub authors: BTreeMap<NodeId, VerdictCounts>,
+    /// Refused records by reason.
+    pub reasons: BTreeMap<String, u64>,
+    /// The first 1,000 changed records.
+    pub changed: Vec<ChangedRecord>,
+}
+
+impl SigningScore {
+    /// Adds the verdicts of the policy and of the baseline on a batch.
+    pub fn add(&mut self, past: &PastBatch, verdicts: &[Verdict], baseline: &[Verdict]) {
+        let records = (past.batch.first_sequence..).zip(&past.contents.records);
+        for ((sequence, submitted), (verdict, baseline)) in records.zip(verdicts.iter().zip(baseline)) {
+            let (is_signed, was_signed) = (*verdict == Verdict::Signed, *baseline == Verdict::Signed);
+            let author = submitted.record.author;
+            for counts in [&mut self.total, self.authors.entry(author).or_default()] {
+                counts.signed += u64::from(is_signed);
+                counts.refused += u64::from(!is_signed);
+                counts.newly_signed += u64::from(is_signed && !was_signed);
+                counts.newly_refused += u64::from(!is_signed && was_signed);
+            }
+            if let Verdict::Refused(reason) = verdict {
+                *self.reasons.entry(reason.clone()).or_default() += 1;
+            }
+            if is_signed != was_signed && self.changed.len() < MAX_EXAMPLES {
+                let (digest, verdict) = (submitted.record.digest(), verdict.clone());
+                self.changed.push(ChangedRecord { sequence, digest, author, verdict });
+            }
+        }
+    }
+}

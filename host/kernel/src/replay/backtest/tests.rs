@@ -1,0 +1,133 @@
+use super::*;
+use crate::base::units::Points;
+use crate::policies::decide::{Policy, Slot, flag};
+use crate::replay::shadow::tests::Native;
+use crate::round::{Presence, cause};
+use crate::scripts::world::{SimulatedRound, World, node, policy};
+
+const ROUND_MS: u64 = 10_000;
+const REWARD: &str = "flat:10";
+/// Bans for two rounds at the first miss.
+const STRICT: &str = "strikes:1,1,1,2";
+/// Suspends at the first miss, and never bans.
+const MILD: &str = "strikes:1,1,99,2";
+
+fn row(name: &str) -> PolicyRow {
+    World::create(Settings::default(), &[name]).state.policies[&policy(name)].clone()
+}
+
+/// Takes a step. Returns the number of members that asked to return.
+fn advance(trial: &mut Trial, step: &Step, ban: &str) -> usize {
+    let (ban, reward, mut requests) = (Native::of(ban), Native::of(REWARD), 0);
+    trial.advance(step, &mut |inputs| {
+        let flags = inputs.inputs(Slot::Reward).unwrap().members.flags;
+        requests = flags.iter().filter(|flags| *flags & flag::ASKED_TO_RETURN != 0).count();
+        inputs.run(Some(&ban as &dyn Policy), Some(&reward), "native").0
+    });
+    requests
+}
+
+/// The scores with and without the guard.
+fn run(mut trial: Trial, steps: &[Step], ban: &str) -> (Score, Score) {
+    let mut unguarded = None;
+    for step in steps {
+        unguarded = unguarded.or_else(|| trial.fork_without_guard(step));
+        for trial in unguarded.iter_mut().chain([&mut trial]) {
+            advance(trial, step, ban);
+        }
+    }
+    (trial.score.clone(), unguarded.unwrap_or(trial).score)
+}
+
+/// Runs a trace with one text for each node, and one letter for each round.
+fn run_trace(nodes: &[&str], rules: Rules) -> (Score, Score) {
+    let presence = |letter| match letter {
+        b'+' => Presence::Up,
+        b'-' => Presence::Down,
+        _ => Presence::Unknown,
+    };
+    let round = |at: usize| TraceRound {
+        changes: (0..).zip(nodes.iter().map(|node| presence(node.as_bytes()[at]))).collect(),
+        is_unknown: false,
+    };
+    let (names, rounds) = (vec![String::new(); nodes.len()], nodes[0].len());
+    let trace = Trace { names, start_ms: ROUND_MS, interval_ms: ROUND_MS, rounds: (0..rounds).map(round).collect() };
+    let (settings, score) = (trace.settings(), Score::new(rounds as u64, 2 * ROUND_MS));
+    let policies = [(policy(STRICT), &row(STRICT)), (policy(REWARD), &row(REWARD))];
+    run(Trial::on_trace(trace.into(), settings, &policies, rules, score), &vec![Step::TraceRound; rounds], STRICT)
+}
+
+#[test]
+fn bans_are_sorted_by_what_the_member_did_afterwards() {
+    let nodes = ["+-++++++", "++---+++", "+++-----", "+++++++-", "+??+++++", "----++++"];
+    let (score, _) = run_trace(&nodes, Rules::default());
+    let bans = score.total().bans;
+    assert_eq!((bans, bans.unknown()), (Exclusions { total: 4, back_soon: 1, back_later: 1, never_back: 1 }, 1));
+    // The first node is banned through round 4, joins in round 5, and is pinged from round 6 on.
+    let points: Vec<i64> = score.members().map(|(_, member)| member.points.0).collect();
+    assert_eq!(points, [40, 40, 30, 70, 60, 40]);
+    let (_, first) = score.members().next().unwrap();
+    assert_eq!((first.excluded_ms, first.excluded_up_ms), (3 * ROUND_MS, 2 * ROUND_MS));
+    assert_eq!(score.samples.last().unwrap().points, Points(280));
+}
+
+#[test]
+fn guard_and_guardrails_apply_to_a_trace() {
+    let (guarded, unguarded) = run_trace(&["+-+"; 10], Rules::default());
+    assert_eq!((guarded.suspect_rounds, guarded.total().bans.total), (1, 0));
+    assert_eq!((unguarded.suspect_rounds, unguarded.samples[1].excluded), (0, 5));
+    assert!(unguarded.held_rounds > 0 && unguarded.deferred_rounds > 0);
+}
+
+#[test]
+fn a_lasting_loss_counts_only_after_an_operator_accepts_it() {
+    let nodes = ["+-----------"; 10];
+    let (alone, _) = run_trace(&nodes, Rules::default());
+    assert_eq!((alone.longest_suspect_run, alone.total().bans.total), (11, 0));
+    let (accepted, _) = run_trace(&nodes, Rules { accepts: true, ..Rules::default() });
+    assert_eq!((accepted.suspect_rounds, accepted.total().bans.total), (3, 10));
+}
+
+/// A history in which A misses the first round, and B the second one, which is suspect.
+fn history(ban: &str) -> (State, Vec<Step>) {
+    let mut world = World::create(Settings::default(), &[REWARD, ban]);
+    for name in ["A", "B", "C"] {
+        world.apply(Command::Join(world.join(name)));
+    }
+    world.settle(&SimulatedRound::default());
+    let start = world.state.clone();
+    let steps = [(Some("A"), 0), (Some("B"), cause::LAG), (None, 0), (None, 0)].map(|(down, causes)| {
+        world.now_ms += ROUND_MS;
+        let round = SimulatedRound { down: down.map(node).into_iter().collect(), causes, ..SimulatedRound::default() };
+        let command = Command::Settle(Box::new(world.settlement(&round)));
+        world.apply(command.clone());
+        Step::Entry(world.state.meta.applied, Box::new(command))
+    });
+    (start, steps.into())
+}
+
+fn on_history(start: State, ban: &str) -> Trial {
+    Trial::on_history(start, (policy(ban), &row(ban)), Rules::default(), Score::new(4, ROUND_MS))
+}
+
+#[test]
+fn the_active_policy_scores_as_it_did_in_reality() {
+    let (start, steps) = history(STRICT);
+    let recorded = run(Trial::recorded(start.clone(), Score::new(4, ROUND_MS)), &steps, STRICT);
+    assert_eq!((recorded.0.total().bans.total, recorded.1.total().bans.total), (1, 2));
+    assert_eq!(run(on_history(start, STRICT), &steps, STRICT), recorded);
+}
+
+#[test]
+fn time_in_a_real_ban_is_unknown() {
+    let (start, steps) = history(STRICT);
+    let total = run(on_history(start, MILD), &steps, MILD).0.total();
+    assert_eq!((total.unseen_ms, total.suspensions.total, total.suspensions.unknown()), (3 * ROUND_MS, 1, 1));
+}
+
+#[test]
+fn a_member_that_is_suspended_only_in_the_trial_asks_to_return() {
+    let (start, steps) = history("lenient");
+    let mut trial = on_history(start, MILD);
+    assert_eq!(steps.iter().map(|step| advance(&mut trial, step, MILD)).collect::<Vec<_>>(), [0, 0, 1, 0]);
+}

@@ -1,0 +1,220 @@
+//! An uptime trace, and a cluster with one super that observes it.
+//!
+//! A node joins in time for the first round in which it is up, and in the same way after a ban. It never says goodbye.
+
+use alloc::boxed::Box;
+use alloc::string::String;
+use alloc::sync::Arc;
+use alloc::vec;
+use alloc::vec::Vec;
+
+use super::Score;
+use crate::base::id::{ClusterId, Digest, Genesis, LogIndex, NodeId, ProtocolVersion, RoundId, Seat, Term};
+use crate::machine::command::{Command, CreateCluster, Ip, Join, Operation, RaiseLevel, StartTerm, Super};
+use crate::machine::features::FeatureLevel;
+use crate::machine::outcome::ClusterEvent;
+use crate::machine::settings::Settings;
+use crate::machine::state::{Effects, Mode, State};
+use crate::policies::PolicyRow;
+use crate::policies::decide::{Slot, presence};
+use crate::replay::simulation::{Decide, Rules};
+use crate::round::{Bits, GuardResult, Presence, Report, SeatReport, fact, guard, rtt_code};
+
+const SUPER: NodeId = NodeId([0xff; 32]);
+
+/// When each node of a network was up.
+#[derive(Clone, Debug, PartialEq, Eq, Default)]
+pub struct Trace {
+    /// The names of the nodes. Rounds refer to a node by its position here.
+    pub names: Vec<String>,
+    /// The time of the first round, ms since 1970.
+    pub start_ms: u64,
+    /// The length of a round.
+    pub interval_ms: u64,
+    /// The rounds, from round 1 on.
+    pub rounds: Vec<TraceRound>,
+}
+
+/// One round of a trace.
+#[derive(Clone, Debug, PartialEq, Eq, Default)]
+pub struct TraceRound {
+    /// The nodes whose presence changes with this round. A node is unknown before its first change.
+    pub changes: Vec<(u32, Presence)>,
+    /// Whether nobody looked in this round, so that all nodes are unknown in it.
+    pub is_unknown: bool,
+}
+
+impl Trace {
+    /// The name of a member of a trial on this trace.
+    #[must_use]
+    pub fn name(&self, node: &NodeId) -> &str {
+        self.names.get(position(node)).map_or("", String::as_str)
+    }
+
+    /// The default settings for this trace. Joins have no limits, because the traced network admitted all its nodes.
+    /// The guardrails count moves over the same time as by default: 360 hourly rounds would hold nearly every move.
+    #[must_use]
+    pub fn settings(&self) -> Settings {
+        let nodes = self.names.len().max(1) as u64;
+        let default = Settings::default();
+        let moves_rounds = (default.moves_rounds * default.interval_ms).div_ceil(self.interval_ms.max(1));
+        Settings { interval_ms: self.interval_ms, members: nodes, joins_round: nodes, moves_rounds, ..default }
+    }
+}
+
+/// The key of a node. Keys ascend with positions.
+fn key(position: usize) -> NodeId {
+    let mut key = [0; 32];
+    key[..4].copy_from_slice(&(position as u32).to_be_bytes());
+    NodeId(key)
+}
+
+const fn position(node: &NodeId) -> usize {
+    let [a, b, c, d, ..] = node.0;
+    u32::from_be_bytes([a, b, c, d]) as usize
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct TraceCluster {
+    pub(super) state: State,
+    trace: Arc<Trace>,
+    policies: Vec<(Slot, Digest)>,
+    /// The presence of each node after the changes up to the next round.
+    latest: Vec<Presence>,
+    /// The presence of each node in the next round.
+    observed: Vec<Presence>,
+    /// The report of the next round; `None` at the end of the trace.
+    report: Option<Report>,
+}
+
+impl TraceCluster {
+    pub(super) fn new(trace: Arc<Trace>, settings: Settings, policies: &[(Digest, &PolicyRow)]) -> Self {
+        let now_ms = trace.start_ms.saturating_sub(trace.interval_ms);
+        let mut this = Self {
+            state: State::default(),
+            policies: policies.iter().map(|(policy, row)| (row.slot, *policy)).collect(),
+            latest: vec![Presence::Unknown; trace.names.len()],
+            observed: Vec::new(),
+            report: None,
+            trace,
+        };
+        let founder = Super { node: SUPER, name: "super-1".into(), address: "127.0.0.1:1".into() };
+        let cluster = ClusterId { id: "trace".into(), genesis: Genesis([1; 16]) };
+        this.apply(&Command::CreateCluster(Box::new(CreateCluster { cluster, founder, settings, now_ms })));
+        this.apply(&Command::StartTerm(StartTerm { term: Term(1), leader: SUPER, now_ms }));
+        this.apply(&Command::RaiseLevel(RaiseLevel { level: FeatureLevel::NEWEST, now_ms }));
+        for (policy, row) in policies {
+            this.state.activate_candidate(row.slot, *policy, row);
+        }
+        this.join_for(RoundId(1));
+        // The first members enter the queue without a settlement, so that round 1 is the first round of the trace.
+        this.state.update_queue(RoundId(0), &mut Effects::default());
+        this.state.meta.joins = 0;
+        this.report = this.next_report();
+        this
+    }
+
+    pub(super) fn is_next_round_suspect(&self) -> bool {
+        self.report.as_ref().is_some_and(|report| report.guard_result.is_suspect())
+    }
+
+    /// Settles the next round, and adds it to the score.
+    pub(super) fn settle(&mut self, rules: Rules, decide: &mut Decide<'_>, score: &mut Score) {
+        let Some(report) = self.report.take() else { return };
+        let (round, observed) = (report.round, core::mem::take(&mut self.observed));
+        self.join_for(round.next());
+        let now_ms = self.trace.start_ms + (round.0 - 1) * self.trace.interval_ms;
+        let seed = Digest::of(&round.0.to_le_bytes());
+        let outcome = self.state.simulate_round(self.next_index(), report, (now_ms, seed), rules, decide);
+        score.add_round(&self.state, &outcome, |node| presence_of(&observed, node).into());
+        if self.policies.iter().any(|(slot, policy)| self.state.rolls_back(*slot, *policy)) {
+            score.rollback_round = Some(round);
+        }
+        if rules.accepts && outcome.events.iter().any(|event| matches!(event, ClusterEvent::AskOperator { .. })) {
+            self.state.simulate_operator(Operation::AcceptRound);
+        }
+        self.report = self.next_report();
+    }
+
+    const fn next_index(&self) -> LogIndex {
+        LogIndex(self.state.meta.applied.0 + 1)
+    }
+
+    fn apply(&mut self, command: &Command) {
+        self.state.apply_in(Mode::Simulated, self.next_index(), command);
+    }
+
+    /// Reads a round of the trace. Nodes that are up in it join, unless they are in the queue or banned.
+    fn join_for(&mut self, round: RoundId) {
+        let Some(round) = self.trace.rounds.get(round.0 as usize - 1) else { return };
+        for (node, presence) in &round.changes {
+            if let Some(latest) = self.latest.get_mut(*node as usize) {
+                *latest = *presence;
+            }
+        }
+        self.observed = if round.is_unknown { Vec::new() } else { self.latest.clone() };
+        let mut queued = self.state.queue.iter().map(position).peekable();
+        let outside = self.observed.iter().enumerate().filter(|(at, _)| queued.next_if_eq(at).is_none());
+        let is_banned = |node: &NodeId| {
+            self.state.members.get(node).is_some_and(|member| member.active_ban(self.state.meta.settled).is_some())
+        };
+        let up = outside.filter(|(_, presence)| **presence == Presence::Up).map(|(at, _)| key(at));
+        for node in up.filter(|node| !is_banned(node)).collect::<Vec<_>>() {
+            self.apply(&Command::Join(Join {
+                node,
+                name: String::new(),
+                version: ProtocolVersion::OURS,
+                software: String::new(),
+                ip: Ip::V4([127, 0, 0, 1]),
+                port: 1,
+                rest: None,
+                now_ms: self.state.meta.stamp_ms,
+            }));
+        }
+    }
+
+    fn next_report(&self) -> Option<Report> {
+        let (state, settled) = (&self.state, self.state.meta.settled);
+        self.trace.rounds.get(settled.0 as usize)?;
+        let mut return_requests = Bits::zeros(state.queue.len());
+        let mut codes = Vec::with_capacity(state.queue.len());
+        for (at, (node, member)) in state.queued().enumerate() {
+            let presence = presence_of(&self.observed, node);
+            codes.push(presence.code());
+            if member.asks_to_return(settled, presence) {
+                return_requests.set(at);
+            }
+        }
+        let column =
+            |wanted: u8, value: u16| codes.iter().map(|code| if *code == wanted { value } else { 0 }).collect();
+        let seat = SeatReport {
+            seat: Seat(0),
+            reported: true,
+            lag_ms: 0,
+            open_since_ms: 1,
+            refused: 0,
+            grace_until: RoundId(0),
+            load_rounds: 0,
+            rtt: column(presence::UP, rtt_code(1)),
+        };
+        let mut report = Report {
+            round: settled.next(),
+            term: state.meta.term,
+            facts: column(presence::DOWN, fact::MISSED),
+            pinged: codes.iter().map(|code| u8::from(*code != presence::UNKNOWN)).collect(),
+            answered: codes.iter().map(|code| u8::from(*code == presence::UP)).collect(),
+            data: vec![0; codes.len()],
+            presence: codes,
+            addresses: Vec::new(),
+            return_requests,
+            seats: vec![seat],
+            guard_result: GuardResult::default(),
+        };
+        report.guard_result = guard::evaluate(&report, state);
+        Some(report)
+    }
+}
+
+fn presence_of(observed: &[Presence], node: &NodeId) -> Presence {
+    observed.get(position(node)).copied().unwrap_or(Presence::Unknown)
+}

@@ -1,0 +1,470 @@
+//! Simulates another policy in one slot. The cluster's log is applied a second time, to a separate state in which that
+//! policy is active. See `protocol.md#policy-changes`.
+//!
+//! Observations are copied from the log, and decisions are computed again. A shadow only reads the log, so it cannot
+//! affect real decisions. The same log and policies give the same shadow on any machine. A dry run is a shadow of past
+//! rounds.
+//!
+//! The shadow has less data where the two states diverge. A member that is banned in reality is not pinged, so the
+//! shadow sees it as unknown, and as down if it stays away after the ban. A member that is banned only in the shadow
+//! returns in the first round in which it is up after the ban. A claim that was paid in reality takes at most the points
+//! that the member has earned in the shadow, and is never an over-claim there.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use crate::base::id::{Digest, LogIndex, NodeId, RoundId};
+use crate::base::standing::Standing;
+use crate::base::units::Points;
+use crate::machine::command::{Amount, Claim, Command, Join, OperateOnce, Operation, Settle};
+use crate::machine::outcome::{Outcome, Rejection, RoundRecord, RowWrite};
+use crate::machine::state::{Meta, Mode, State};
+use crate::members::Member;
+use crate::policies::PolicyRow;
+use crate::policies::decide::{Fault, Slot, presence};
+use crate::replay::simulation::{Decide, Rules, SortedLookup, record};
+
+/// Maximum number of members whose differences are stored; the first ones that differ are kept.
+pub const TALLY_MEMBERS: usize = 10_000;
+
+/// The real and the simulated state, and their differences.
+#[derive(Clone, Debug)]
+pub struct Shadow {
+    slot: Slot,
+    /// `None` = the simulation uses the policies of the log, and only its rules differ.
+    policy: Option<Digest>,
+    pub(crate) rules: Rules,
+    /// The cluster's state.
+    pub(crate) real: State,
+    /// The simulated state.
+    pub(crate) simulated: State,
+    tally: Tally,
+    /// Members that differed after the tally was full, so that each is counted once.
+    unlisted: BTreeSet<NodeId>,
+}
+
+/// The differences between the two states so far.
+#[derive(Clone, Debug, PartialEq, Eq, Default)]
+pub struct Tally {
+    /// The last settled round when the shadow began.
+    pub since: RoundId,
+    /// Rounds that were simulated.
+    pub rounds: u64,
+    /// Number of simulated rounds that were suspect. No ban policy was called in them.
+    pub suspect: u64,
+    /// Rounds in which a member's points or standing differed.
+    pub differing_rounds: u64,
+    /// The first round in which they differed.
+    pub first: Option<RoundId>,
+    /// Members whose points or standing ever differed, including those that are not stored in `members`.
+    pub differing_members: u64,
+    /// Totals of the cluster.
+    pub real: ShadowTotals,
+    /// Totals of the simulation.
+    pub simulated: ShadowTotals,
+    /// The differences of each member, for at most [`TALLY_MEMBERS`].
+    pub members: BTreeMap<NodeId, MemberDifference>,
+    /// The last fault of the shadowed policy, and its round.
+    pub fault: Option<(RoundId, Fault)>,
+    /// The round with the fault after which the cluster would have scheduled a rollback. The shadow ends with that
+    /// round.
+    pub rollback_round: Option<RoundId>,
+}
+
+/// Totals of one state over all rounds so far.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
+pub struct ShadowTotals {
+    /// Points issued less points taken.
+    pub points: Points,
+    /// Number of moves to warned.
+    pub warned: u64,
+    /// Number of moves to suspended.
+    pub suspended: u64,
+    /// Number of moves to banned.
+    pub banned: u64,
+    /// Decisions that a guardrail held or deferred.
+    pub held: u64,
+    /// Decisions that were clamped to a limit.
+    pub clamped: u64,
+    /// Faults of the slot.
+    pub faults: u64,
+}
+
+/// A member whose points or standing differ between the two states.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MemberDifference {
+    /// The first round in which it differed.
+    pub first: RoundId,
+    /// Its real standing; `None` = forgotten.
+    pub real: Option<Standing>,
+    /// Its simulated standing.
+    pub simulated: Option<Standing>,
+    /// The reason for the simulated standing; may be empty.
+    pub reason: String,
+    /// Points that it got since it first differed.
+    pub real_points: Points,
+    /// Points that it would have got in these rounds.
+    pub simulated_points: Points,
+    /// Rounds since it first differed in which it was banned in reality but not in the simulation. Nobody pinged it
+    /// then, so its simulated points are unknown.
+    pub unobserved_rounds: u64,
+}
+
+/// The differences in one round.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RoundDifference {
+    /// The round's number.
+    pub round: RoundId,
+    /// Number of members that got different points in the simulation.
+    pub differing_points: u32,
+    /// Number of members with a different standing in the simulation, after the round.
+    pub differing_standings: u32,
+    /// Points issued less points taken, in reality.
+    pub real_points: Points,
+    /// The same in the simulation.
+    pub simulated_points: Points,
+    /// The fault of the shadowed policy, if it failed.
+    pub fault: Option<Fault>,
+}
+
+impl Shadow {
+    /// Starts a shadow from `state`, the cluster's state after any log entry. In the simulation, `policy` decides from
+    /// the next settlement on. It takes over the active policy's memory under the same conditions as in a real
+    /// activation. `state` need not contain the bytes of components.
+    #[must_use]
+    pub fn begin(state: State, slot: Slot, policy: Digest, row: &PolicyRow) -> Self {
+        let mut shadow = Self { slot, policy: Some(policy), ..Self::with_policies_of_log(state) };
+        shadow.simulated.activate_candidate(slot, policy, row);
+        shadow
+    }
+
+    /// Starts a shadow in which the same policies decide as in reality.
+    pub(crate) fn with_policies_of_log(state: State) -> Self {
+        let mut real = state;
+        // Drop the records: no policy that can be shadowed sees them.
+        (real.batches, real.contents, real.record_index) = Default::default();
+        let (simulated, tally) = (real.clone(), Tally { since: real.meta.settled, ..Tally::default() });
+        Self {
+            slot: Slot::Ban,
+            policy: None,
+            rules: Rules::default(),
+            real,
+            simulated,
+            tally,
+            unlisted: BTreeSet::new(),
+        }
+    }
+
+    /// The slot.
+    #[must_use]
+    pub const fn slot(&self) -> Slot {
+        self.slot
+    }
+
+    /// The policy that is shadowed.
+    #[must_use]
+    pub fn policy(&self) -> Digest {
+        self.policy.unwrap_or_default()
+    }
+
+    /// Index of the last log entry that the shadow applied.
+    #[must_use]
+    pub const fn applied(&self) -> LogIndex {
+        self.real.meta.applied
+    }
+
+    /// The last settled round that the shadow applied.
+    #[must_use]
+    pub const fn settled(&self) -> RoundId {
+        self.real.meta.settled
+    }
+
+    /// The differences so far.
+    #[must_use]
+    pub const fn tally(&self) -> &Tally {
+        &self.tally
+    }
+
+    /// The policies that decide the next round of the simulation. They must be compiled.
+    pub fn policies(&self) -> impl Iterator<Item = Digest> {
+        Slot::OF_ROUNDS.into_iter().filter_map(|slot| self.simulated.slot(slot).row.active)
+    }
+
+    /// Name of a member; empty if it has none or was forgotten.
+    #[must_use]
+    pub fn name(&self, node: &NodeId) -> &str {
+        self.real.members.get(node).map_or("", |member| &member.profile.name)
+    }
+
+    /// Applies one log entry. `decide` runs the simulation's active policies on the given inputs and builds the
+    /// settlement. If the entry settled a round, returns its differences.
+    pub fn apply_entry(
+        &mut self,
+        index: LogIndex,
+        command: &Command,
+        decide: &mut Decide<'_>,
+    ) -> Option<RoundDifference> {
+        self.follow(index, command, decide).map(|(difference, _)| difference)
+    }
+
+    /// Like [`Shadow::apply_entry`], but also returns the outcome of a simulated settlement.
+    pub(crate) fn follow(
+        &mut self,
+        index: LogIndex,
+        command: &Command,
+        decide: &mut Decide<'_>,
+    ) -> Option<(RoundDifference, Outcome)> {
+        if self.tally.rollback_round.is_some() {
+            return None;
+        }
+        if is_about_records(command) {
+            for state in [&mut self.real, &mut self.simulated] {
+                state.meta.applied = index;
+            }
+            return None;
+        }
+        let (order, seed) = (self.real.queue.clone(), self.real.meta.settled_digest);
+        let outcome = self.real.replay(index, command);
+        let settle = if let Command::Settle(settle) = command { Some(settle) } else { None };
+        match (command, settle) {
+            // An over-claim is rejected but still costs a penalty, so it has an effect.
+            (Command::Claim(claim), _) if matches!(outcome.reply, Err(Rejection::Overclaim { .. })) => {
+                self.simulated.apply_in(Mode::Simulated, index, &Command::Claim(*claim));
+                None
+            }
+            _ if outcome.reply.is_err() => {
+                self.simulated.meta.applied = index;
+                None
+            }
+            (_, Some(settle)) => self.settle(index, settle, (&order, seed), &outcome, decide),
+            (other, _) => {
+                self.apply_other(index, other);
+                None
+            }
+        }
+    }
+
+    /// Applies a command other than a settlement to the simulation. Skips an operator's decision about the shadowed
+    /// slot.
+    fn apply_other(&mut self, index: LogIndex, command: &Command) {
+        let applicable = if let Command::OperateIf(conditional) = command {
+            Some(Command::Operate(conditional.operate.clone()))
+        } else if let Command::OperateOnce(once) = command {
+            // The simulation needs the key too, because a repetition must have no effect there either.
+            Some(Command::OperateOnce(OperateOnce { tag: None, ..(**once).clone() }.into()))
+        } else if let Command::Claim(claim) = command {
+            self.limit_claim(claim).map(Command::Claim)
+        } else {
+            Some(command.clone())
+        };
+        let is_about_the_slot =
+            |command: &Command| command.operation().is_some_and(|operation| self.is_about_the_slot(operation));
+        match applicable.filter(|command| !is_about_the_slot(command)) {
+            Some(command) => drop(self.simulated.apply_in(Mode::Simulated, index, &command)),
+            None => self.simulated.meta.applied = index,
+        }
+        // The simulation refuses an objection of a member that it has not excluded, but the answer must find it.
+        if let Command::Owner(request) = command
+            && let Some(real) = self.real.members.get(&request.node)
+            && let Some(member) = self.simulated.members.get_mut(&request.node)
+        {
+            member.profile.owner.clone_from(&real.profile.owner);
+        }
+    }
+
+    fn is_about_the_slot(&self, operation: &Operation) -> bool {
+        match operation {
+            Operation::AcceptMoves(slot)
+            | Operation::Rollback(slot)
+            | Operation::Activate { slot, .. }
+            | Operation::EmergencyActivate { slot, .. }
+            | Operation::SetShadow { slot, .. }
+            | Operation::SetBuiltin { slot, .. }
+            | Operation::StoreFilePolicy { slot, .. } => *slot == self.slot && self.policy.is_some(),
+            Operation::AcceptRound
+            | Operation::Ban { .. }
+            | Operation::LiftNodes(_)
+            | Operation::AnswerObjection { .. }
+            | Operation::LiftPolicy { .. }
+            | Operation::Compensate(_)
+            | Operation::CompensateOnce { .. }
+            | Operation::SetClass { .. }
+            | Operation::ChangeSettings(_)
+            | Operation::ApplyFileSettings(_)
+            | Operation::AddValidator(_)
+            | Operation::RemoveValidator(_)
+            | Operation::RemoveMember(_)
+            | Operation::RemoveAbsentMembers { .. }
+            | Operation::StoreGroupChange { .. }
+            | Operation::IssuePermit { .. }
+            | Operation::RevokePermit(_)
+            | Operation::UsePermit { .. }
+            | Operation::RetryBatch(_) => false,
+        }
+    }
+
+    /// Reduces a paid claim to the points that the member has earned in the simulation; `None` if it has none.
+    fn limit_claim(&self, claim: &Claim) -> Option<Claim> {
+        let earned = self.simulated.members.get(&claim.node)?.hot.earned;
+        let amount = match claim.amount {
+            Amount::Exactly(points) if i64::try_from(points).is_ok_and(|points| points <= earned.0) => claim.amount,
+            Amount::Exactly(_) | Amount::All => Amount::All,
+        };
+        (earned > Points::ZERO).then_some(Claim { amount, ..*claim })
+    }
+
+    fn settle(
+        &mut self,
+        index: LogIndex,
+        settle: &Settle,
+        (order, seed): (&[NodeId], Digest),
+        real: &Outcome,
+        decide: &mut Decide<'_>,
+    ) -> Option<(RoundDifference, Outcome)> {
+        self.rejoin_members(index, settle, order);
+        let queue = self.simulated.queue.clone();
+        let mut report = settle.report.reorder(order, &queue);
+        self.simulated.complete_report(&mut report, &self.real);
+        let simulated = self.simulated.simulate_round(index, report, (settle.now_ms, seed), self.rules, decide);
+        let round = self.compare((record(real)?, real, order), (record(&simulated)?, &simulated, &queue));
+        if self.policy.is_some_and(|policy| self.simulated.rolls_back(self.slot, policy)) {
+            self.tally.rollback_round = Some(round.round);
+        }
+        Some((round, simulated))
+    }
+
+    /// Lets members join again, in the first round in which they are up, if their simulated ban has ended or if they were
+    /// removed only in the simulation. The log has no join for them, because they never left in reality.
+    fn rejoin_members(&mut self, index: LogIndex, settle: &Settle, order: &[NodeId]) {
+        let settled = self.simulated.meta.settled;
+        let is_over = |member: &Member| member.hot.queue_state.is_out() && member.active_ban(settled).is_none();
+        let mut members = SortedLookup::new(self.simulated.members.iter());
+        let up = order.iter().zip(&settle.report.presence).filter(|(_, code)| **code == presence::UP);
+        let returning: Vec<&NodeId> =
+            up.map(|(node, _)| node).filter(|node| members.get(node).is_none_or(is_over)).collect();
+        drop(members);
+        for node in returning {
+            let Some(profile) = self.real.members.get(node).map(|member| &member.profile) else { continue };
+            let join = Join {
+                node: *node,
+                name: profile.name.clone(),
+                version: profile.version,
+                software: profile.software.clone(),
+                ip: profile.ip,
+                port: profile.port,
+                rest: profile.rest.clone(),
+                now_ms: settle.now_ms,
+            };
+            let _ = self.simulated.apply_in(Mode::Simulated, index, &Command::Join(join));
+        }
+    }
+
+    fn compare(
+        &mut self,
+        (real, real_outcome, real_queue): (&RoundRecord, &Outcome, &[NodeId]),
+        (simulated, simulated_outcome, simulated_queue): (&RoundRecord, &Outcome, &[NodeId]),
+    ) -> RoundDifference {
+        let mut real_paid = SortedLookup::new(real_queue.iter().zip(&real.points));
+        let mut simulated_paid = SortedLookup::new(simulated_queue.iter().zip(&simulated.points));
+        let sum = |paid: &[i64]| paid.iter().fold(Points::ZERO, |sum, points| sum.plus(Points(*points)));
+        let (real_points, simulated_points) = (sum(&real.points), sum(&simulated.points));
+        let mut round = RoundDifference {
+            round: real.round,
+            differing_points: 0,
+            differing_standings: 0,
+            real_points,
+            simulated_points,
+            fault: simulated.slots.iter().find(|part| part.slot == self.slot).and_then(|part| part.fault.clone()),
+        };
+        let mut real_members = SortedLookup::new(self.real.members.iter());
+        let mut simulated_members = SortedLookup::new(self.simulated.members.iter());
+        while let Some(node) = real_members.next_key().into_iter().chain(simulated_members.next_key()).min() {
+            let of = |paid: Option<&i64>| Points(paid.copied().unwrap_or_default());
+            let (real_points, simulated_points) = (of(real_paid.get(&node)), of(simulated_paid.get(&node)));
+            let (real_member, simulated_member) = (real_members.get(&node), simulated_members.get(&node));
+            let standing_of = |member: Option<&Member>| member.map(|member| member.hot.standing);
+            let (real_standing, simulated_standing) = (standing_of(real_member), standing_of(simulated_member));
+            round.differing_points += u32::from(real_points != simulated_points);
+            round.differing_standings += u32::from(real_standing != simulated_standing);
+            let known = self.tally.members.contains_key(&node);
+            if !known && real_points == simulated_points && real_standing == simulated_standing {
+                continue;
+            }
+            if !known && self.tally.members.len() >= TALLY_MEMBERS {
+                self.tally.differing_members += u64::from(self.unlisted.insert(node));
+                continue;
+            }
+            self.tally.differing_members += u64::from(!known);
+            let row = self.tally.members.entry(node).or_insert(MemberDifference {
+                first: real.round,
+                real: None,
+                simulated: None,
+                reason: String::new(),
+                real_points: Points::ZERO,
+                simulated_points: Points::ZERO,
+                unobserved_rounds: 0,
+            });
+            (row.real, row.simulated) = (real_standing, simulated_standing);
+            row.reason = simulated_member.map_or_else(String::new, |member| member.profile.reason.clone());
+            row.real_points = row.real_points.plus(real_points);
+            row.simulated_points = row.simulated_points.plus(simulated_points);
+            row.unobserved_rounds += u64::from(is_unobserved(real_member, simulated_member, &self.real.meta));
+        }
+        let tally = &mut self.tally;
+        tally.rounds += 1;
+        tally.suspect += u64::from(real.guard_result.is_suspect());
+        if round.differing_points + round.differing_standings > 0 {
+            tally.differing_rounds += 1;
+            tally.first.get_or_insert(real.round);
+        }
+        tally.real.add(real, real_outcome, real_points, self.slot);
+        tally.simulated.add(simulated, simulated_outcome, simulated_points, self.slot);
+        if let Some(fault) = &round.fault {
+            tally.fault = Some((real.round, fault.clone()));
+        }
+        round
+    }
+}
+
+/// Whether the member was not pinged in a round because it is banned in reality, but not in the simulation.
+fn is_unobserved(real: Option<&Member>, simulated: Option<&Member>, meta: &Meta) -> bool {
+    let is_banned = |member: &Member| member.hot.standing == Standing::Banned;
+    // In the round of the ban itself the member was still pinged.
+    real.filter(|real| !real.stays_away_after_ban(meta))
+        .is_some_and(|real| is_banned(real) && real.hot.queue_state.is_out() && real.hot.left_at < meta.settled)
+        && simulated.is_some_and(|simulated| !is_banned(simulated))
+}
+
+impl ShadowTotals {
+    fn add(&mut self, record: &RoundRecord, outcome: &Outcome, points: Points, slot: Slot) {
+        for write in &outcome.writes {
+            let RowWrite::Move(moved) = write else { continue };
+            match moved.to {
+                Standing::Warned => self.warned += 1,
+                Standing::Suspended => self.suspended += 1,
+                Standing::Banned => self.banned += 1,
+                Standing::Good | Standing::Probation => {}
+            }
+        }
+        self.points = self.points.plus(points);
+        self.held += u64::from(record.held) + u64::from(record.deferred);
+        self.clamped += u64::from(record.clamped);
+        self.faults += record.slots.iter().filter(|part| part.slot == slot && part.fault.is_some()).count() as u64;
+    }
+}
+
+/// Whether a command concerns only records.
+pub(crate) const fn is_about_records(command: &Command) -> bool {
+    matches!(
+        command,
+        Command::Order(_)
+            | Command::Seal(_)
+            | Command::Evidence(_)
+            | Command::ValidatorConnected(_)
+            | Command::PolicyReadiness(_)
+    )
+}
+
+#[cfg(test)]
+pub(crate) mod tests;

@@ -1,0 +1,395 @@
+use alloc::collections::{BTreeMap, BTreeSet};
+
+use super::*;
+use crate::machine::command::{Answer, AuthMethod, Leave, Operate, RaiseLevel};
+use crate::machine::features::FeatureLevel;
+use crate::machine::settings::Settings;
+use crate::members::owner::{OwnerAction, OwnerRequest};
+use crate::policies::columns::DecisionInputs;
+use crate::policies::decide::{Call, Description, Evaluation, FaultKind, Judgement, Policy, Reward};
+use crate::policies::{ShadowRun, inflate_delta};
+use crate::round::{Presence, cause, fixture};
+use crate::scripts::native_policies::{NativePolicy, Row};
+use crate::scripts::world::{SimulatedRound, World, node, policy};
+
+/// Runs a policy of the transcripts as a [`Policy`].
+pub(crate) struct Native {
+    native: NativePolicy,
+    description: Description,
+}
+
+impl Native {
+    pub(crate) fn of(name: &str) -> Self {
+        let native = NativePolicy::parse(name);
+        Self { description: native.description(), native }
+    }
+
+    fn evaluate<A, T>(
+        &self,
+        call: &Call<'_>,
+        decide: impl Fn(&[Row<'_>]) -> Answer<A>,
+        convert: impl Fn(A, &dyn Fn(&[u8]) -> Vec<u8>) -> T,
+    ) -> Evaluation<T> {
+        let columns = call.members;
+        let bytes = self.description.memory_bytes as usize;
+        let member = |strikes: &u16| {
+            let mut member = Member::new(fixture::profile(0));
+            member.hot.strikes = *strikes;
+            member
+        };
+        let members: Vec<Member> = columns.strikes.iter().map(member).collect();
+        let rows: Vec<Row<'_>> = members
+            .iter()
+            .enumerate()
+            .map(|(at, member)| Row {
+                member,
+                presence: Presence::from_code(columns.presence[at]),
+                memory: &call.memory[at * bytes..(at + 1) * bytes],
+            })
+            .collect();
+        let after = |delta: &[u8]| {
+            let change = inflate_delta(delta, call.memory.len()).unwrap();
+            call.memory.iter().zip(change).map(|(before, change)| before ^ change).collect()
+        };
+        let result = match decide(&rows) {
+            Answer::Columns(columns) => Ok(convert(columns, &after)),
+            Answer::Fault(fault) => Err(fault),
+            Answer::NotCalled => Err(Fault::new(FaultKind::Trap, "not called")),
+        };
+        Evaluation { result, fuel: 1, log: Vec::new() }
+    }
+}
+
+impl Policy for Native {
+    fn description(&self) -> &Description {
+        &self.description
+    }
+
+    fn reward(&self, call: &Call<'_>) -> Evaluation<Reward> {
+        self.evaluate(
+            call,
+            |rows| self.native.reward(rows),
+            |columns, after| Reward {
+                memory: after(&columns.delta),
+                points: columns.points,
+                reasons: columns.reasons,
+                tariff: columns.tariff,
+            },
+        )
+    }
+
+    fn judge(&self, call: &Call<'_>) -> Evaluation<Judgement> {
+        self.evaluate(
+            call,
+            |rows| self.native.judge(rows),
+            |columns, after| Judgement {
+                memory: after(&columns.delta),
+                strikes: columns.strikes,
+                standing: columns.standing,
+                until: columns.until,
+                reasons: columns.reasons,
+            },
+        )
+    }
+}
+
+/// A cluster whose log a shadow follows.
+struct ShadowedCluster {
+    world: World,
+    shadow: Shadow,
+    policies: BTreeMap<Digest, Native>,
+    index: LogIndex,
+}
+
+impl ShadowedCluster {
+    /// A cluster with these policies and the members A to J, which were all up in one round. Then a shadow run of
+    /// another policy begins.
+    fn new(policies: &[&str], shadowed: &str, other_settings: &[(&str, &str)]) -> Self {
+        let mut settings = Settings::default();
+        for (key, value) in
+            [("guardrails.moves_bp", "10000"), ("guardrails.bans_round_bp", "10000")].iter().chain(other_settings)
+        {
+            settings.set_unchecked(key, value).unwrap();
+        }
+        let mut world = World::create(settings, policies);
+        for name in ["A", "B", "C", "D", "E", "F", "G", "H", "I", "J"] {
+            let join = world.join(name);
+            world.apply(Command::Join(join));
+        }
+        world.settle(&SimulatedRound::default());
+        world.settle(&SimulatedRound::default());
+        world.stage(shadowed, true);
+        let digest = policy(shadowed);
+        let slot = NativePolicy::parse(shadowed).slot();
+        let shadow = Shadow::begin(world.state.clone(), slot, digest, &world.state.policies[&digest]);
+        let policies = policies.iter().chain([&shadowed]).map(|name| (policy(name), Native::of(name))).collect();
+        Self { index: world.state.meta.applied, world, shadow, policies }
+    }
+
+    fn apply(&mut self, command: Command) -> Option<RoundDifference> {
+        self.world.apply(command.clone());
+        self.index = LogIndex(self.index.0 + 1);
+        let policies = &self.policies;
+        let find = |policy: Option<Digest>| {
+            policy.and_then(|policy| policies.get(&policy)).map(|native| native as &dyn Policy)
+        };
+        self.shadow.apply_entry(self.index, &command, &mut |decision_inputs| {
+            let (ban, reward) = decision_inputs.policies();
+            decision_inputs.run(find(ban), find(reward), "native").0
+        })
+    }
+
+    fn round(&mut self, down: &[&str]) -> RoundDifference {
+        self.settle(&SimulatedRound { down: down.iter().map(|name| node(name)).collect(), ..SimulatedRound::default() })
+    }
+
+    fn settle(&mut self, round: &SimulatedRound) -> RoundDifference {
+        self.world.now_ms += self.world.state.meta.settings.interval_ms;
+        let settle = self.world.settlement(round);
+        self.apply(Command::Settle(Box::new(settle))).unwrap()
+    }
+
+    fn operate(&mut self, operation: Operation) {
+        let operate = Operate { by: AuthMethod::Socket, reason: "why".into(), now_ms: self.world.now_ms, operation };
+        assert_eq!(self.apply(Command::Operate(operate)), None);
+    }
+
+    fn standings(&self, name: &str) -> (Standing, Standing) {
+        let standing_of = |state: &State| state.members[&node(name)].hot.standing;
+        (standing_of(&self.shadow.real), standing_of(&self.shadow.simulated))
+    }
+}
+
+#[test]
+fn a_shadow_of_the_active_policy_has_no_differences() {
+    let mut cluster = ShadowedCluster::new(&["flat:10", "strikes:1,2,4,5"], "strikes:1,2,4,5", &[]);
+    let names = ["A", "B", "C", "D", "E", "F", "G", "H", "I", "J"];
+    let mut draw = 7_u64;
+    let mut bans = 0;
+    for _ in 0..300 {
+        draw = draw.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+        let bits = draw >> 33;
+        let down: BTreeSet<_> =
+            names.iter().enumerate().filter(|(at, _)| bits >> at & 3 == 3).map(|(_, n)| node(n)).collect();
+        let causes = if bits.is_multiple_of(17) { cause::LAG } else { 0 };
+        let now_ms = cluster.world.now_ms;
+        let name = names[(bits >> 20) as usize % names.len()];
+        match bits >> 16 & 7 {
+            0 => drop(cluster.apply(Command::Leave(Leave { node: node(name), now_ms }))),
+            1 => {
+                let amount = Amount::Exactly(1 + (bits & 63));
+                let claim = Claim {
+                    node: node(name),
+                    sequence: bits,
+                    expires_ms: now_ms + 1_000,
+                    amount,
+                    to: node(name),
+                    digest: Digest::of(&bits.to_le_bytes()),
+                    now_ms,
+                };
+                cluster.apply(Command::Claim(claim));
+            }
+            2 => cluster.operate(Operation::LiftNodes(vec![node(name)])),
+            _ => drop(cluster.apply(Command::Join(cluster.world.join(name)))),
+        }
+        let round = cluster.settle(&SimulatedRound { down, causes, ..SimulatedRound::default() });
+        assert_eq!((round.differing_points, round.differing_standings), (0, 0), "{round:?}");
+        assert_eq!(cluster.shadow.real, cluster.world.state, "the shadow and the cluster applied the same log");
+        assert_eq!(cluster.shadow.simulated.members, cluster.world.state.members);
+        // A simulation also keeps blocks that are all zero.
+        let mut memory = cluster.shadow.simulated.slots[1].memory.clone();
+        memory.drop_if_zero(0);
+        assert_eq!(memory, cluster.world.state.slots[1].memory);
+        bans = cluster.shadow.tally.simulated.banned;
+    }
+    assert!(bans > 5, "{bans} bans");
+    let tally = cluster.shadow.tally();
+    assert_eq!((tally.rounds, tally.real, tally.differing_members, tally.first), (300, tally.simulated, 0, None));
+}
+
+#[test]
+fn a_shadow_does_not_change_any_byte_of_the_real_decisions() {
+    let mut cluster = ShadowedCluster::new(&["flat:10", "strikes:1,2,4,5"], "lenient", &[]);
+    cluster.round(&["A", "B"]);
+    let without = cluster.world.state.clone();
+    let mut with = without.clone();
+    let shadow = ShadowRun { policy: policy("lenient"), since: LogIndex(1), round: RoundId(1) };
+    with.slot_mut(Slot::Ban).row.shadow = Some(shadow);
+    let report =
+        cluster.world.settlement(&SimulatedRound { down: [node("A")].into(), ..SimulatedRound::default() }).report;
+    let find = |policy: Option<Digest>| {
+        policy.and_then(|policy| cluster.policies.get(&policy)).map(|native| native as &dyn Policy)
+    };
+    let settlements = [without, with].map(|state| {
+        let decision_inputs = DecisionInputs::gather(&state, report.clone(), Vec::new(), 7);
+        let (ban, reward) = decision_inputs.policies();
+        minicbor::to_vec(decision_inputs.run(find(ban), find(reward), "native").0).unwrap()
+    });
+    assert!(settlements[0] == settlements[1] && settlements[0].len() > 100);
+}
+
+#[test]
+fn a_stricter_policy_bans_a_member_that_the_active_one_only_warns() {
+    let mut cluster = ShadowedCluster::new(
+        &["flat:10", "strikes:1,5,9,9"],
+        "strikes:1,2,3,4",
+        &[("guardrails.probation_rounds", "2")],
+    );
+    let same = cluster.round(&[]);
+    assert_eq!((same.differing_points, same.differing_standings, same.real_points), (0, 0, Points(100)));
+    cluster.round(&["A"]);
+    assert_eq!(cluster.standings("A"), (Standing::Warned, Standing::Warned));
+    let first = cluster.round(&["A"]);
+    assert_eq!(cluster.standings("A"), (Standing::Warned, Standing::Suspended));
+    assert_eq!((first.differing_standings, cluster.shadow.tally().first), (1, Some(first.round)));
+    let banned = cluster.round(&["A"]);
+    assert_eq!(cluster.standings("A"), (Standing::Warned, Standing::Banned));
+    // The member is present in reality, but would not be paid during its ban of 4 rounds.
+    for _ in 0..4 {
+        let round = cluster.round(&[]);
+        assert_eq!((round.differing_points, round.simulated_points), (1, Points(90)));
+    }
+    // The member is up after its ban: it joins the shadow again, and is in the queue from the next round on.
+    let back = cluster.round(&[]);
+    assert_eq!(back.round, RoundId(banned.round.0 + 5));
+    assert_eq!(cluster.standings("A").1, Standing::Probation);
+    assert_eq!(cluster.round(&[]).simulated_points, Points(100));
+    cluster.round(&[]);
+    assert_eq!(cluster.standings("A"), (Standing::Good, Standing::Good), "{:?}", cluster.shadow.tally());
+    let tally = cluster.shadow.tally();
+    assert_eq!((tally.simulated.banned, tally.real.banned, tally.differing_members), (1, 0, 1));
+    let difference = &tally.members[&node("A")];
+    assert_eq!(
+        (difference.first, difference.real_points, difference.simulated_points),
+        (first.round, Points(70), Points(20))
+    );
+}
+
+#[test]
+fn a_member_that_is_removed_only_in_the_shadow_returns_when_it_is_up() {
+    let mut cluster = ShadowedCluster::new(&["flat:10", "lenient"], "strikes:1,2,3,4", &[]);
+    let (a, now_ms) = (node("A"), cluster.world.now_ms);
+    let digest = Digest::of(b"claim");
+    let claim = Claim { node: a, sequence: 1, expires_ms: now_ms + 1, amount: Amount::All, to: a, digest, now_ms };
+    cluster.apply(Command::Claim(claim));
+    // The shadow bans the member after 3 rounds, for 4 rounds. It can be removed 4 rounds later.
+    for _ in 0..12 {
+        cluster.round(&["A"]);
+    }
+    cluster.operate(Operation::RemoveAbsentMembers { days: 0 });
+    let is_known = |state: &State| state.members.contains_key(&a);
+    assert_eq!((is_known(&cluster.shadow.real), is_known(&cluster.shadow.simulated)), (true, false));
+    cluster.round(&[]);
+    assert!(cluster.shadow.simulated.members[&a].hot.queue_state.is_queued());
+}
+
+#[test]
+fn a_member_that_is_banned_in_reality_is_unknown_to_the_shadow() {
+    let mut cluster = ShadowedCluster::new(&["flat:10", "strikes:1,2,3,4"], "lenient", &[]);
+    for _ in 0..3 {
+        cluster.round(&["B"]);
+    }
+    assert_eq!(cluster.standings("B"), (Standing::Banned, Standing::Good));
+    let round = cluster.round(&[]);
+    assert_eq!((round.simulated_points, round.differing_standings), (Points(90), 1));
+    assert_eq!(cluster.shadow.simulated.members[&node("B")].hot.presence, Presence::Unknown);
+    assert!(cluster.shadow.simulated.members[&node("B")].hot.queue_state.is_queued());
+    let tally = cluster.shadow.tally();
+    assert_eq!((tally.real.banned, tally.simulated.banned), (1, 0));
+    assert_eq!(tally.members[&node("B")].unobserved_rounds, 1, "B was still pinged in the round that banned it");
+    cluster.round(&[]);
+    assert_eq!(cluster.shadow.tally().members[&node("B")].unobserved_rounds, 2);
+    // After four rounds of the ban and three of grace, B would have been back if it were alive.
+    for _ in 0..10 {
+        cluster.round(&[]);
+    }
+    assert_eq!(cluster.shadow.tally().members[&node("B")].unobserved_rounds, 7);
+    assert_eq!(cluster.shadow.simulated.members[&node("B")].hot.presence, Presence::Down);
+}
+
+#[test]
+fn operator_decisions_about_the_slot_do_not_change_the_shadow() {
+    let mut cluster = ShadowedCluster::new(&["flat:10", "lenient"], "strikes:1,2,3,4", &[]);
+    cluster.operate(Operation::SetShadow { slot: Slot::Ban, policy: Some(policy("strikes:1,2,3,4")) });
+    cluster.world.stage("tyrant:3", true);
+    cluster.index = cluster.world.state.meta.applied;
+    // The shadow did not see the commands that staged the policy, so it starts again from the real state. The commands
+    // below change only which policy is really active.
+    cluster.shadow.real = cluster.world.state.clone();
+    cluster.operate(Operation::Activate { slot: Slot::Ban, policy: policy("tyrant:3"), round: None });
+    cluster.operate(Operation::Rollback(Slot::Ban));
+    cluster.round(&["C"]);
+    assert_eq!(cluster.shadow.policies().nth(1), Some(policy("strikes:1,2,3,4")));
+    assert_eq!(cluster.standings("C"), (Standing::Good, Standing::Warned));
+}
+
+#[test]
+fn a_shadow_ends_after_three_faults_like_an_active_policy() {
+    let mut cluster = ShadowedCluster::new(&["flat:10", "lenient"], "broken-ban", &[]);
+    for rounds in 1..=2 {
+        assert!(cluster.round(&["A"]).fault.is_some());
+        assert_eq!((cluster.shadow.tally().simulated.faults, cluster.shadow.tally().rollback_round), (rounds, None));
+    }
+    let last = cluster.round(&[]);
+    assert_eq!(cluster.shadow.tally().rollback_round, Some(last.round));
+    let settle = cluster.world.settlement(&SimulatedRound::default());
+    let tally = cluster.shadow.tally().clone();
+    assert_eq!(cluster.apply(Command::Settle(Box::new(settle))), None);
+    assert_eq!(*cluster.shadow.tally(), tally);
+}
+
+#[test]
+fn a_shadow_of_a_reward_policy_differs_only_in_points() {
+    let mut cluster = ShadowedCluster::new(&["flat:10", "strikes:1,2,3,4"], "all:3", &[]);
+    let round = cluster.round(&["A", "B"]);
+    assert_eq!((round.real_points, round.simulated_points, round.differing_points), (Points(80), Points(30), 10));
+    // The claim exceeds the points that the member earned in the shadow. It takes all of them, without a penalty.
+    let now_ms = cluster.world.now_ms;
+    let claim = Claim {
+        node: node("C"),
+        sequence: 1,
+        expires_ms: now_ms + 1,
+        amount: Amount::Exactly(20),
+        to: node("C"),
+        digest: Digest::of(b"claim"),
+        now_ms,
+    };
+    cluster.apply(Command::Claim(claim));
+    assert_eq!(cluster.shadow.simulated.members[&node("C")].hot.penalties, Points::ZERO);
+    assert_eq!((cluster.shadow.simulated.sum(), cluster.shadow.real.sum()), (0, 0));
+}
+
+#[test]
+fn an_accepted_objection_restores_a_member_under_a_stricter_and_a_milder_policy() {
+    for candidate in ["strikes:1,1,2,50", "strikes:7,8,9,50"] {
+        let mut cluster = ShadowedCluster::new(&["flat", "strikes"], candidate, &[]);
+        cluster.apply(Command::RaiseLevel(RaiseLevel { level: FeatureLevel::NEWEST, now_ms: 0 }));
+        (0..3).for_each(|_| drop(cluster.round(&["A"])));
+        let (node, now_ms) = (node("A"), cluster.world.now_ms);
+        let action = OwnerAction::Object { reason: "a power cut".into() };
+        let request = OwnerRequest { node, sequence: 1, expires_ms: now_ms + 60_000, action, now_ms };
+        cluster.apply(Command::Owner(Box::new(request)));
+        cluster.operate(Operation::AnswerObjection { node, accepted: true, reason: "sorry".into() });
+        cluster.round(&[]);
+        let hot = &cluster.shadow.simulated.members[&node].hot;
+        assert_eq!((hot.strikes, hot.queue_state.is_queued()), (0, true), "{candidate}");
+    }
+}
+
+#[test]
+fn a_member_asks_to_return_when_only_its_simulated_suspension_is_due() {
+    let world = ShadowedCluster::new(&["strikes"], "strikes:7,8,9,50", &[]).world;
+    let with = |standing, until| {
+        let mut state = world.state.clone();
+        let hot = &mut state.members.get_mut(&node("A")).unwrap().hot;
+        (hot.standing, hot.until, hot.excluded_at) = (standing, RoundId(until), RoundId(1));
+        state
+    };
+    for (standing, until, asks) in
+        [(Standing::Good, 0, true), (Standing::Suspended, 9, true), (Standing::Suspended, 2, false)]
+    {
+        let mut report = world.settlement(&SimulatedRound::default()).report;
+        with(Standing::Suspended, 2).complete_report(&mut report, &with(standing, until));
+        assert_eq!(report.return_requests.get(0), asks, "{standing} until {until}");
+    }
+}

@@ -1,0 +1,197 @@
+//! Settles rounds in states that are never stored: those of [shadows](crate::replay::shadow) and [backtests](crate::replay::backtest).
+//!
+//! Invariant: a simulation runs the code of [`State::apply`], so its guard, guardrails and probation are those of a
+//! cluster. It leaves out only the work that serves the disk, readers and other supers.
+
+use alloc::boxed::Box;
+use alloc::string::String;
+use alloc::vec::Vec;
+use core::iter::Peekable;
+
+use crate::base::id::{Digest, LogIndex, NodeId, RoundId};
+use crate::base::standing::Standing;
+use crate::machine::command::{AuthMethod, Command, Operate, Operation, Settle};
+use crate::machine::outcome::{Outcome, RoundRecord, RowWrite};
+use crate::machine::state::{Effects, Meta, Mode, State};
+use crate::members::{Member, QueueState};
+use crate::policies::columns::DecisionInputs;
+use crate::policies::decide::{Slot, presence};
+use crate::policies::{PolicyRow, ScheduledActivation};
+use crate::round::{Bits, Indexed, Presence, Report, fact};
+
+/// Runs the active policies of a simulation on their inputs, and builds the settlement.
+pub type Decide<'a> = dyn FnMut(DecisionInputs) -> Settle + 'a;
+
+/// How a simulation differs from a cluster, apart from its policies. The default is no difference.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
+pub struct Rules {
+    /// Every round is trusted.
+    pub ignores_guard: bool,
+    /// An operator accepts at once whatever the cluster asks about: held moves, and in a trace the loss of members.
+    pub accepts: bool,
+}
+
+impl State {
+    /// Applies a command of history. The state changes as in [`State::apply`], but the outcome must not be stored,
+    /// because its writes are incomplete.
+    pub fn replay(&mut self, index: LogIndex, command: &Command) -> Outcome {
+        self.apply_in(Mode::Replayed, index, command)
+    }
+
+    /// Lets a policy decide from the next round on. It inherits memory as in a real activation.
+    pub(crate) fn activate_candidate(&mut self, slot: Slot, policy: Digest, row: &PolicyRow) {
+        let settled = self.meta.settled;
+        self.policies.entry(policy).or_insert_with(|| row.clone());
+        self.slot_mut(slot).row.scheduled = Some(ScheduledActivation::activation(settled.next(), policy));
+        self.activate_scheduled(slot, settled.next(), &mut Effects::default());
+        // Members that the active policy excluded do not count towards the new policy's cap.
+        self.slot_mut(slot).row.moves_accepted = settled;
+    }
+
+    /// Whether the cluster replaces the policy, because it has failed too often.
+    pub(crate) fn rolls_back(&self, slot: Slot, policy: Digest) -> bool {
+        let row = &self.slot(slot).row;
+        row.active != Some(policy) || row.scheduled.is_some_and(|scheduled| scheduled.is_rollback)
+    }
+
+    /// Adds to a real report what supers would have seen of the members whose simulated standing is another one.
+    pub(crate) fn complete_report(&self, report: &mut Report, real: &Self) {
+        for (at, (node, member)) in self.queued().enumerate() {
+            let (presence, real_member) = (report.presence(at), || real.members.get(node));
+            // If the same suspension is due in reality too, the report shows whether the follower asked.
+            let is_due_too = |other: &Member| {
+                other.hot.excluded_at == member.hot.excluded_at && other.asks_to_return(self.meta.settled, presence)
+            };
+            if member.asks_to_return(self.meta.settled, presence)
+                && real_member().is_some_and(|other| !is_due_too(other))
+            {
+                report.return_requests.set(at);
+            }
+            // Otherwise a milder policy would never judge a dead member that the real one has banned.
+            if presence == Presence::Unknown
+                && real_member().is_some_and(|other| other.stays_away_after_ban(&real.meta))
+                && let (Some(code), Some(facts)) = (report.presence.get_mut(at), report.facts.get_mut(at))
+            {
+                (*code, *facts) = (Presence::Down.code(), fact::ABSENT);
+            }
+        }
+    }
+
+    /// Decides and settles the next round.
+    pub(crate) fn simulate_round(
+        &mut self,
+        index: LogIndex,
+        mut report: Report,
+        (now_ms, seed): (u64, Digest),
+        rules: Rules,
+        decide: &mut Decide<'_>,
+    ) -> Outcome {
+        if rules.ignores_guard {
+            report.guard_result.causes = 0;
+        }
+        let settle = decide(DecisionInputs::gather(self, report, Vec::new(), now_ms).simulated(seed));
+        let outcome = self.apply_in(Mode::Simulated, index, &Command::Settle(Box::new(settle)));
+        if rules.accepts && self.slot(Slot::Ban).row.has_held_moves {
+            self.simulate_operator(Operation::AcceptMoves(Slot::Ban));
+        }
+        outcome
+    }
+
+    pub(crate) fn simulate_operator(&mut self, operation: Operation) {
+        let operate = Operate {
+            by: AuthMethod::Socket,
+            reason: String::from("simulated"),
+            now_ms: self.meta.stamp_ms,
+            operation,
+        };
+        self.apply_in(Mode::Simulated, self.meta.applied, &Command::Operate(operate));
+    }
+}
+
+impl Member {
+    /// Whether the member's ban is over, and a live follower would have connected again by now.
+    pub(crate) fn stays_away_after_ban(&self, meta: &Meta) -> bool {
+        // A follower waits up to a tenth longer than its ban, and then needs some rounds to connect.
+        let reconnect_rounds = self.hot.until.since(self.hot.left_at) / 10 + meta.settings.grace_rounds;
+        self.hot.queue_state == QueueState::Out
+            && self.ban(meta.settled).is_some_and(|ban| meta.settled > ban.until.plus(reconnect_rounds))
+    }
+
+    /// Whether the member's follower asks to end its suspension, in the round after `settled`.
+    pub(crate) fn asks_to_return(&self, settled: RoundId, presence: Presence) -> bool {
+        self.hot.standing == Standing::Suspended && self.hot.until <= settled && presence == Presence::Up
+    }
+}
+
+impl Report {
+    /// Reorders the report for another queue. Members that are missing from the report are unknown.
+    #[must_use]
+    pub fn reorder(&self, order: &[NodeId], queue: &[NodeId]) -> Self {
+        let mut positions = SortedLookup::new(order.iter().zip(0..));
+        let old_positions: Vec<Option<usize>> = queue.iter().map(|node| positions.get(node)).collect();
+        let new_position = |at: u32| {
+            let node = order.get(at as usize)?;
+            u32::try_from(queue.binary_search(node).ok()?).ok()
+        };
+        fn column<T: Copy>(from: &[T], old_positions: &[Option<usize>], missing: T) -> Vec<T> {
+            old_positions.iter().map(|old| old.and_then(|at| from.get(at).copied()).unwrap_or(missing)).collect()
+        }
+        let mut returns = Bits::zeros(queue.len());
+        for (at, old) in old_positions.iter().enumerate() {
+            if old.is_some_and(|old| self.return_requests.get(old)) {
+                returns.set(at);
+            }
+        }
+        let addresses = self.addresses.iter();
+        let seats = self.seats.iter().map(|seat| {
+            let rtt = if seat.rtt.is_empty() { Vec::new() } else { column(&seat.rtt, &old_positions, 0) };
+            crate::round::SeatReport { rtt, ..seat.clone() }
+        });
+        Self {
+            round: self.round,
+            term: self.term,
+            presence: column(&self.presence, &old_positions, presence::UNKNOWN),
+            facts: column(&self.facts, &old_positions, 0),
+            pinged: column(&self.pinged, &old_positions, 0),
+            answered: column(&self.answered, &old_positions, 0),
+            data: column(&self.data, &old_positions, 0),
+            addresses: addresses
+                .filter_map(|address| {
+                    Some(Indexed { index: new_position(address.index)?, value: address.value.clone() })
+                })
+                .collect(),
+            return_requests: returns,
+            seats: seats.collect(),
+            guard_result: self.guard_result,
+        }
+    }
+}
+
+/// The record of the round that a command settled.
+pub(crate) fn record(outcome: &Outcome) -> Option<&RoundRecord> {
+    outcome
+        .writes
+        .iter()
+        .rev()
+        .find_map(|write| if let RowWrite::Round(record) = write { Some(&**record) } else { None })
+}
+
+/// Looks up ascending keys in a sorted sequence, in one pass.
+pub(crate) struct SortedLookup<I: Iterator>(Peekable<I>);
+
+impl<'a, T, I: Iterator<Item = (&'a NodeId, T)>> SortedLookup<I> {
+    pub(crate) fn new(items: I) -> Self {
+        Self(items.peekable())
+    }
+
+    /// The value of a key, which must be higher than all keys that were looked up before.
+    pub(crate) fn get(&mut self, node: &NodeId) -> Option<T> {
+        while self.0.next_if(|(key, _)| *key < node).is_some() {}
+        self.0.next_if(|(key, _)| *key == node).map(|(_, value)| value)
+    }
+
+    /// The lowest key that can still be looked up.
+    pub(crate) fn next_key(&mut self) -> Option<NodeId> {
+        self.0.peek().map(|(key, _)| **key)
+    }
+}

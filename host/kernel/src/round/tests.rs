@@ -1,0 +1,639 @@
+//! Simulates a cluster in one loop: supers, followers that fail and return, and native policies. Only the clock is
+//! simulated. The rest is the kernel's own code: walks, partial reports, merge, guard, policies' columns and `apply`.
+
+use alloc::collections::{BTreeMap, VecDeque};
+
+use proptest::prelude::*;
+
+use super::fixture::{key, node, row, sign};
+use super::leader::{LeaderRounds, LeaderStep, MergeInput};
+use super::opening::Availability;
+use super::walk::{Carry, PingOut, Pong, Timing, Walk, WalkStart, expected_members, holdings_digest_after};
+use super::*;
+use crate::base::id::{ClusterId, Digest, Genesis, LogIndex, NodeId, ProtocolVersion};
+use crate::base::standing::Standing;
+use crate::machine::command::{
+    AuthMethod, Chunk, Command, CreateCluster, Ip, Join, Operate, Operation, Ready, Settle, Stage, StartTerm,
+};
+use crate::machine::outcome::{ClusterEvent, Move, Reply, RoundRecord};
+use crate::machine::settings::Settings;
+use crate::machine::state::State;
+use crate::policies::columns::DecisionInputs;
+use crate::policies::decide::{
+    Call, Description, Evaluation, Fault, Judgement, Policy, Reward, Slot, Tariff, presence,
+};
+
+/// The interval between rounds, µs.
+const I: u64 = 1_000_000;
+/// Half the grace period: an honest follower reconnects within it.
+const BACKOFF_US: u64 = 3 * I / 2;
+
+/// A ban policy. A member gets a strike in each round in which it is down, and loses all strikes when it is up. The
+/// memory counts how often each member was down.
+struct Strikes(Description);
+
+impl Policy for Strikes {
+    fn description(&self) -> &Description {
+        &self.0
+    }
+
+    fn reward(&self, _: &Call<'_>) -> Evaluation<Reward> {
+        unreachable!("a ban policy")
+    }
+
+    fn judge(&self, call: &Call<'_>) -> Evaluation<Judgement> {
+        let mut judgement = Judgement { memory: call.memory.to_vec(), ..Judgement::default() };
+        let (rows, _) = judgement.memory.as_chunks_mut::<2>();
+        let m = call.members;
+        for ((presence, strikes), row) in m.presence.iter().zip(&m.strikes).zip(rows) {
+            let strikes = match *presence {
+                presence::DOWN => {
+                    *row = (u16::from_le_bytes(*row) + 1).to_le_bytes();
+                    strikes + 1
+                }
+                presence::UP => 0,
+                _ => *strikes,
+            };
+            judgement.strikes.push(strikes);
+            judgement.standing.push(match strikes {
+                0 => 0,
+                1..3 => 1,
+                3..5 => 2,
+                _ => 3,
+            });
+            judgement.until.push(if strikes >= 5 { 8 } else { 0 });
+            judgement.reasons.push(u16::from(strikes > 0));
+        }
+        Evaluation::native(Ok(judgement))
+    }
+}
+
+/// A reward policy: ten points for each member that is up.
+struct Flat(Description);
+
+impl Policy for Flat {
+    fn description(&self) -> &Description {
+        &self.0
+    }
+
+    fn reward(&self, call: &Call<'_>) -> Evaluation<Reward> {
+        let points = call.members.presence.iter().map(|p| if *p == presence::UP { 10 } else { 0 }).collect();
+        let (reasons, memory) = (vec![0; call.members.len()], call.memory.to_vec());
+        Evaluation::native(Ok(Reward { points, reasons, memory, tariff: Tariff::default() }))
+    }
+
+    fn judge(&self, _: &Call<'_>) -> Evaluation<Judgement> {
+        unreachable!("a reward policy")
+    }
+}
+
+struct Random(u64);
+
+impl Random {
+    fn below(&mut self, n: u64) -> u64 {
+        self.0 ^= self.0 << 13;
+        self.0 ^= self.0 >> 7;
+        self.0 ^= self.0 << 17;
+        self.0 % n
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Behaviour {
+    Steady,
+    /// Answers two pings of three.
+    Flaky,
+    /// Its stream has ended, and it does not answer.
+    Dead,
+    /// Its stream stays open, but it does not answer.
+    Mute,
+}
+
+#[derive(Clone, Debug)]
+struct Follower {
+    behaviour: Behaviour,
+    /// For each seat: since when it is connected, or when it will reconnect; `None` = neither.
+    connected_us: Vec<Option<u64>>,
+}
+
+struct SimulatedWalk {
+    walk: Walk,
+    /// Whether its report was sent.
+    is_reported: bool,
+    /// The followers' streams that the walk knows, with the time at which they began.
+    streams: BTreeMap<NodeId, u64>,
+}
+
+/// A simulated super.
+struct Observer {
+    walks: VecDeque<SimulatedWalk>,
+    carry: Carry,
+    open_since_ms: u64,
+    /// Until this time, the super is paused or stopped: it neither receives nor sends anything.
+    asleep_us: u64,
+    availability: Availability,
+}
+
+struct Sim {
+    state: State,
+    index: u64,
+    now_us: u64,
+    random: Random,
+    leader_rounds: LeaderRounds,
+    observers: Vec<Observer>,
+    followers: BTreeMap<NodeId, Follower>,
+    pongs: Vec<(u64, Seat, OpenRound, PingOut)>,
+    strikes: Strikes,
+    flat: Flat,
+    rounds: Vec<RoundRecord>,
+    moves: Vec<Move>,
+    /// When each round was first opened.
+    opened: BTreeMap<RoundId, u64>,
+    cut: Option<Cut>,
+}
+
+impl Sim {
+    /// `connections`: number of supers that each follower connects to.
+    fn new(seats: u8, connections: u8, members: u8, seed: u64) -> Self {
+        let describe = |name: &str, memory_bytes| Description {
+            name: name.into(),
+            memory_bytes,
+            reasons: vec!["missed".into()],
+            ..Description::default()
+        };
+        let mut sim = Self {
+            state: State::default(),
+            index: 0,
+            now_us: 0,
+            random: Random(seed | 1),
+            leader_rounds: LeaderRounds::new(Term(1), 0),
+            observers: Vec::new(),
+            followers: BTreeMap::new(),
+            pongs: Vec::new(),
+            strikes: Strikes(describe("strikes", 2)),
+            flat: Flat(describe("flat", 0)),
+            rounds: Vec::new(),
+            moves: Vec::new(),
+            opened: BTreeMap::new(),
+            cut: None,
+        };
+        let settings = Settings { interval_ms: I / 1_000, ..Settings::default() };
+        let cluster = ClusterId { id: "lab".into(), genesis: Genesis([7; 16]) };
+        sim.apply(Command::CreateCluster(Box::new(CreateCluster {
+            cluster,
+            founder: row(0).holder,
+            settings,
+            now_ms: 0,
+        })));
+        for seat in 1..seats {
+            sim.state.meta.seats.push(SeatRow { open_since_ms: 0, ..row(seat) });
+        }
+        for seat in 0..seats {
+            sim.observers.push(Observer {
+                walks: VecDeque::new(),
+                carry: Carry::default(),
+                open_since_ms: 1 + u64::from(seat),
+                asleep_us: 0,
+                availability: Availability::default(),
+            });
+        }
+        sim.install(Slot::Ban, sim.strikes.0.clone());
+        sim.install(Slot::Reward, sim.flat.0.clone());
+        sim.start_term(1);
+        for i in 0..members {
+            let join = Join {
+                node: node(i),
+                name: String::new(),
+                version: ProtocolVersion::OURS,
+                software: "1".into(),
+                ip: Ip::V4([127, 0, 0, 1]),
+                port: 1,
+                rest: None,
+                now_ms: 0,
+            };
+            sim.apply(Command::Join(join));
+            let streams = (0..seats).map(|seat| ((seat + i) % seats < connections).then_some(0)).collect();
+            sim.followers.insert(node(i), Follower { behaviour: Behaviour::Steady, connected_us: streams });
+        }
+        sim
+    }
+
+    fn install(&mut self, slot: Slot, description: Description) {
+        let bytes = description.name.clone().into_bytes();
+        let component = Digest::of(&bytes);
+        let size = bytes.len() as u32;
+        self.apply(Command::Chunk(Chunk { component, size, offset: 0, bytes }));
+        let (config, by) = ("{}".into(), AuthMethod::File);
+        let staged = self.apply(Command::Stage(Stage { slot, component, config, description, by, now_ms: 0 }));
+        let Reply::Staged { policy, .. } = staged else { panic!("{staged:?}") };
+        for seat in 0..self.observers.len() as u8 {
+            self.apply(Command::Ready(Ready { seat: Seat(seat), policy }));
+        }
+        let operation = Operation::Activate { slot, policy, round: None };
+        self.apply(Command::Operate(Operate { by, reason: String::new(), now_ms: 0, operation }));
+    }
+
+    fn start_term(&mut self, term: u64) {
+        let leader = NodeId(key(0).verifying_key().to_bytes());
+        self.apply(Command::StartTerm(StartTerm { term: Term(term), leader, now_ms: self.now_us / 1_000 }));
+        self.leader_rounds = LeaderRounds::new(Term(term), self.now_us);
+    }
+
+    fn apply(&mut self, command: Command) -> Reply {
+        self.index += 1;
+        let outcome = self.state.apply(LogIndex(self.index), &command);
+        assert_eq!(self.state.sum(), 0);
+        for event in outcome.events {
+            match event {
+                ClusterEvent::Round(record) => {
+                    for (observer, row) in self.observers.iter_mut().zip(&self.state.meta.seats) {
+                        observer.availability.note_settlement(record.round, Some(row));
+                    }
+                    self.rounds.push(*record);
+                }
+                ClusterEvent::Moved(moved) => self.moves.push(*moved),
+                ClusterEvent::Claimed { .. }
+                | ClusterEvent::Policy { .. }
+                | ClusterEvent::AskOperator { .. }
+                | ClusterEvent::Owner { .. }
+                | ClusterEvent::Leader { .. }
+                | ClusterEvent::Disconnect(_)
+                | ClusterEvent::Ordered(_)
+                | ClusterEvent::Sealed(_)
+                | ClusterEvent::Validators { .. }
+                | ClusterEvent::Changed(_) => {}
+            }
+        }
+        outcome.reply.unwrap()
+    }
+
+    fn attached(&self, node: &NodeId, seat: usize) -> bool {
+        let Some(follower) = self.followers.get(node) else { return false };
+        let standing = self.state.members[node].hot.standing;
+        follower.behaviour != Behaviour::Dead
+            && standing != Standing::Banned
+            && follower.connected_us[seat].is_some_and(|at_us| at_us <= self.now_us)
+    }
+
+    fn set_behaviour(&mut self, i: u8, behaviour: Behaviour) {
+        self.followers.get_mut(&node(i)).unwrap().behaviour = behaviour;
+    }
+
+    /// `kill -9` and a restart: streams and walks are lost, and followers reconnect within their backoff.
+    fn restart(&mut self, seat: usize, down_us: u64) {
+        let up_us = self.now_us + down_us;
+        let observer = &mut self.observers[seat];
+        observer.walks.clear();
+        observer.availability = Availability::default();
+        observer.asleep_us = up_us;
+        observer.open_since_ms = 1_000 + up_us;
+        self.disconnect_followers(seat, self.now_us, up_us);
+    }
+
+    /// Followers notice at `lost_us` that a super is gone. It can be reached again from `up_us` on. A follower without
+    /// another stream dials the super that answers soonest.
+    fn disconnect_followers(&mut self, seat: usize, lost_us: u64, up_us: u64) {
+        let seats = self.observers.len();
+        for follower in self.followers.values_mut().filter(|follower| follower.connected_us[seat].is_some()) {
+            follower.connected_us[seat] = None;
+            let is_alone = follower.connected_us.iter().all(|connected| connected.is_none_or(|at_us| at_us > lost_us));
+            let answers_us = |to: usize| if to == seat { up_us } else { self.observers[to].asleep_us.max(lost_us) };
+            let others = (1..=seats).map(|step| (seat + step) % seats);
+            let to = if is_alone { others.min_by_key(|to| answers_us(*to)).unwrap() } else { seat };
+            follower.connected_us[to] = Some(answers_us(to) + self.random.below(BACKOFF_US));
+        }
+    }
+
+    /// SIGSTOP of one super: it continues where it was, and finds its streams dead after a long pause.
+    fn pause(&mut self, seat: usize, pause_us: u64) {
+        // The pause must not wake a super that is still starting.
+        let until_us = self.observers[seat].asleep_us.max(self.now_us + pause_us);
+        self.observers[seat].asleep_us = until_us;
+        // A super's loop measures its delay between walks as well.
+        self.observers[seat].availability.note_lag(pause_us);
+        if pause_us > I {
+            self.disconnect_followers(seat, self.now_us + I, until_us);
+        }
+    }
+
+    /// Runs the simulation until `until_us`.
+    fn run(&mut self, until_us: u64) {
+        while self.now_us < until_us {
+            let awake = |observer: &Observer, at_us: u64| at_us.max(observer.asleep_us);
+            let walks = self.observers.iter().filter_map(|observer| {
+                let due = observer.walks.iter().filter_map(|simulated| simulated.walk.next_due_us()).min()?;
+                Some(awake(observer, due))
+            });
+            let pongs = self.pongs.iter().map(|(at_us, seat, ..)| awake(&self.observers[usize::from(seat.0)], *at_us));
+            // The leader is on seat 0.
+            let leader_due =
+                self.leader_rounds.next_due_us(self.state.meta.settled).map(|us| awake(&self.observers[0], us));
+            let next_us = walks.chain(pongs).chain(leader_due).min().unwrap_or(until_us).max(self.now_us);
+            self.now_us = next_us.min(until_us);
+            if next_us > until_us {
+                return;
+            }
+            self.deliver();
+            self.walk();
+            self.run_leader();
+        }
+    }
+
+    fn deliver(&mut self) {
+        let (now_us, observers) = (self.now_us, &mut self.observers);
+        let is_due = |(at_us, seat, ..): &(u64, Seat, OpenRound, PingOut), observers: &[Observer]| {
+            (*at_us).max(observers[usize::from(seat.0)].asleep_us) <= now_us
+        };
+        let due: Vec<_> = self.pongs.extract_if(.., |pong| is_due(pong, observers)).collect();
+        for (_, seat, open, ping) in due {
+            let pong = Pong {
+                round: open.round,
+                term: open.term,
+                nonce: ping.nonce,
+                version: ProtocolVersion::OURS,
+                data: 1,
+                address: String::new(),
+            };
+            let mut walks = observers[usize::from(seat.0)].walks.iter_mut();
+            if let Some(SimulatedWalk { walk, .. }) = walks.find(|simulated| simulated.walk.open() == open) {
+                walk.receive_pong(&ping.node, &pong, now_us);
+            }
+        }
+    }
+
+    fn walk(&mut self) {
+        for seat in 0..self.observers.len() {
+            if self.observers[seat].asleep_us > self.now_us {
+                continue;
+            }
+            for at in 0..self.observers[seat].walks.len() {
+                for (node, follower) in &self.followers {
+                    let stream = follower.connected_us[seat].filter(|_| self.attached(node, seat));
+                    let SimulatedWalk { walk, streams, .. } = &mut self.observers[seat].walks[at];
+                    let before = match stream {
+                        Some(since_us) => streams.insert(*node, since_us),
+                        None => streams.remove(node),
+                    };
+                    match stream {
+                        _ if stream == before => {}
+                        Some(_) => walk.attach(node),
+                        None => walk.detach(node),
+                    }
+                }
+                let walk = &mut self.observers[seat].walks[at].walk;
+                let mut pings = Vec::new();
+                walk.tick(self.now_us, &mut pings);
+                let open = walk.open();
+                for ping in pings {
+                    let answers = match self.followers[&ping.node].behaviour {
+                        Behaviour::Steady => true,
+                        Behaviour::Flaky => self.random.below(3) > 0,
+                        Behaviour::Dead | Behaviour::Mute => false,
+                    };
+                    if answers && let Some(arrived_us) = cuts::arrival(self.cut, self.now_us) {
+                        let at_us = arrived_us + 100 + self.random.below(5_000);
+                        self.pongs.push((at_us, Seat(seat as u8), open, ping));
+                    }
+                }
+                let observer = &mut self.observers[seat];
+                let SimulatedWalk { walk, is_reported, .. } = &mut observer.walks[at];
+                if walk.is_over() && !core::mem::replace(is_reported, true) {
+                    let mut partial = walk.build_partial(|_, _| false);
+                    if observer.availability.note_walk_end(walk.lost_followers()) {
+                        observer.open_since_ms += 1;
+                    }
+                    partial.open_since_ms = observer.open_since_ms;
+                    observer.availability.note_report(open.round, 1_000 * partial.lag_ms);
+                    let _stale = self.leader_rounds.add_partial(sign(&partial), &self.state);
+                }
+            }
+        }
+    }
+
+    fn run_leader(&mut self) {
+        if self.observers[0].asleep_us > self.now_us {
+            return;
+        }
+        while let Some(step) = self.leader_rounds.step(self.now_us, &self.state) {
+            match step {
+                LeaderStep::Open { open, queue, waited_us } => {
+                    self.opened.entry(open.round).or_insert(self.now_us);
+                    for seat in 0..self.observers.len() {
+                        // Messages to a paused or stopped super are lost.
+                        if self.observers[seat].asleep_us <= self.now_us {
+                            self.open(seat, open, queue.clone(), if seat == 0 { waited_us } else { 0 });
+                        }
+                    }
+                }
+                LeaderStep::Settle(merge_input) => {
+                    let settle = self.decide(&merge_input);
+                    let reply = self.apply(Command::Settle(Box::new(settle)));
+                    assert_eq!(reply, Reply::Settled { round: merge_input.open.round });
+                }
+            }
+        }
+    }
+
+    fn open(&mut self, seat: usize, open: OpenRound, queue: alloc::sync::Arc<[NodeId]>, waited_us: u64) {
+        let observer = &mut self.observers[seat];
+        while observer.walks.len() > 1 {
+            observer.carry = observer.walks.pop_front().map(|mut oldest| oldest.walk.carry()).unwrap_or_default();
+        }
+        let mut secret = [0; 16];
+        secret.iter_mut().for_each(|byte| *byte = self.random.below(256) as u8);
+        let walk = Walk::new(WalkStart {
+            cluster: self.state.meta.cluster.to_string(),
+            open,
+            seat: Seat(seat as u8),
+            queue: queue.clone(),
+            timing: Timing::of(&self.state.meta.settings),
+            secret,
+            now_us: self.now_us,
+            initial_lag_us: waited_us.max(observer.availability.pending_lag_us()),
+            open_since_ms: observer.open_since_ms,
+            was_open_at_start: true,
+            was_cut_off: observer.availability.lost_followers(),
+            spread_ms: 1_000,
+            carry: core::mem::take(&mut observer.carry),
+            expected: expected_members(&self.state, &queue, Seat(seat as u8)),
+            holdings_digest: holdings_digest_after(&self.state, &open),
+        });
+        observer.walks.push_back(SimulatedWalk { walk, is_reported: false, streams: BTreeMap::new() });
+    }
+
+    fn decide(&self, merge_input: &MergeInput) -> Settle {
+        let report = merge_input.merge(&self.state);
+        let trusted = self.state.queued().enumerate().filter(|(_, (_, member))| member.hot.trusted_up);
+        let missing = trusted.filter(|(at, _)| report.presence(*at) == Presence::Down).count();
+        let first = self.state.meta.trusted == RoundId(0);
+        assert_eq!(report.guard_result.missing as usize, if first { 0 } else { missing });
+        assert_eq!(report.guard_result.partials as usize, merge_input.signed.len());
+        assert_eq!(
+            report.guard_result.causes & cause::LEADER != 0,
+            report.term > report.guard_result.term_before && !first
+        );
+        let decision_inputs =
+            DecisionInputs::gather(&self.state, report, merge_input.signed.clone(), self.now_us / 1_000);
+        let (settle, log) = decision_inputs.run(Some(&self.strikes), Some(&self.flat), "native");
+        assert!(log.is_empty());
+        settle
+    }
+
+    /// The recorded results of one member, oldest first: the round's record and the member's presence.
+    fn presence_history(&self, i: u8) -> impl Iterator<Item = (&RoundRecord, Presence)> {
+        let number = self.state.members[&node(i)].profile.number;
+        self.rounds.iter().filter_map(move |record| {
+            let at = record.members.iter().position(|member| *member == number)?;
+            Some((record, Presence::from_code(record.presence[at])))
+        })
+    }
+
+    fn check_balances(&self) {
+        for (node, member) in self.state.members.iter() {
+            let number = member.profile.number;
+            let points_of =
+                |record: &RoundRecord| record.members.iter().position(|m| *m == number).map(|at| record.points[at]);
+            assert_eq!(member.hot.earned.0, self.rounds.iter().filter_map(points_of).sum::<i64>(), "{node}");
+        }
+    }
+
+    /// Checks that the policy's memory agrees with the records.
+    fn check_memory(&self, i: u8) {
+        let downs = self
+            .presence_history(i)
+            .filter(|(record, p)| *p == Presence::Down && !record.guard_result.is_suspect())
+            .count();
+        let mut row = Vec::new();
+        self.state.slot(Slot::Ban).memory.read(self.state.members[&node(i)].profile.number, &mut row);
+        assert_eq!(u16::from_le_bytes([row[0], row[1]]) as usize, downs, "member {i}");
+    }
+}
+
+mod cuts;
+use cuts::Cut;
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(40))]
+
+    #[test]
+    fn dead_members_are_suspended_in_the_third_round_and_others_never_struck(
+        seed in any::<u64>(),
+        (seats, connections) in (1_u8..4, 1_u8..3),
+        died_us in 8 * I..20 * I,
+        mute in any::<bool>(),
+    ) {
+        let mut sim = Sim::new(seats, connections, 30, seed);
+        for i in 20..24 {
+            sim.set_behaviour(i, Behaviour::Flaky);
+        }
+        sim.run(died_us);
+        sim.set_behaviour(7, if mute { Behaviour::Mute } else { Behaviour::Dead });
+        sim.run(200 * I);
+        prop_assert!(sim.rounds.len() >= 195, "{}", sim.rounds.len());
+        for i in (0..20).filter(|i| *i != 7) {
+            // Round 1 was opened before any member was in the queue.
+            let was_up = sim.presence_history(i).all(|(_, presence)| presence == Presence::Up);
+            prop_assert!(was_up, "member {} of {}", i, seats);
+        }
+        let after = sim.opened.iter().filter(|(_, at_us)| **at_us > died_us).map(|(round, _)| *round);
+        let third = after.into_iter().nth(2).unwrap();
+        let suspended = sim.moves.iter().find(|m| m.node == node(7) && m.to == Standing::Suspended).unwrap();
+        prop_assert!(
+            suspended.round <= third,
+            "died at {} µs, suspended in round {}, not by round {}", died_us, suspended.round, third
+        );
+        prop_assert_eq!(sim.state.members[&node(7)].hot.standing, Standing::Banned);
+        for i in 0..30 {
+            sim.check_memory(i);
+        }
+        sim.check_balances();
+        prop_assert!(sim.rounds.iter().all(|record| record.guard_result.causes == 0));
+        prop_assert!(sim.rounds.iter().flat_map(|r| &r.slots).all(|slot| slot.fault.is_none() && slot.called));
+    }
+
+    #[test]
+    fn failures_of_supers_never_cause_strikes(
+        seed in any::<u64>(),
+        (seats, connections) in (1_u8..6, 1_u8..3),
+        failures in proptest::collection::vec((0..4_u8, 1..5 * I), 1..12),
+    ) {
+        let mut sim = Sim::new(seats, connections, 12, seed);
+        let mut term = 1;
+        sim.run(10 * I);
+        for (kind, length_us) in failures {
+            let seat = sim.random.below(seats.into()) as usize;
+            match kind {
+                0 => sim.pause(seat, length_us),
+                1 => sim.restart(seat, length_us),
+                // Leadership moves, with or without a restart of the old leader.
+                2 => term += 1,
+                _ => {
+                    term += 1;
+                    sim.restart(0, length_us);
+                }
+            }
+            if term > sim.state.meta.term.0 {
+                sim.start_term(term);
+            }
+            // Failures may follow each other or overlap.
+            let rests = [0, I, 3 * I, 12 * I];
+            let longest_us = rests[sim.random.below(4) as usize];
+            let rest_us = sim.random.below(1 + longest_us);
+            let within_us = if sim.random.below(2) == 0 { length_us } else { sim.random.below(length_us) };
+            sim.run(sim.now_us + within_us + rest_us);
+        }
+        sim.run(sim.now_us + 10 * I);
+        for record in sim.rounds.iter().filter(|record| !record.guard_result.is_suspect()) {
+            prop_assert_eq!(record.counts.1, 0, "round {} of {} seats: {:?}", record.round, seats, record.guard_result);
+        }
+        prop_assert!(sim.moves.is_empty(), "{:?}", sim.moves);
+        sim.check_balances();
+        let last = sim.rounds.last().unwrap();
+        prop_assert_eq!((last.counts, last.guard_result.causes), ((12, 0, 0), 0));
+    }
+
+    #[test]
+    fn a_large_outage_causes_no_strikes_until_an_operator_confirms_it(seed in any::<u64>()) {
+        let mut sim = Sim::new(1, 1, 20, seed);
+        sim.run(10 * I);
+        for i in 0..8 {
+            sim.set_behaviour(i, Behaviour::Dead);
+        }
+        sim.run(25 * I);
+        let suspect = sim.rounds.iter().rev().take(10);
+        let is_missing = |record: &RoundRecord| {
+            record.guard_result.causes & cause::MISSING != 0 && record.issued.0 == 120
+        };
+        prop_assert!(suspect.clone().all(is_missing));
+        prop_assert!(sim.moves.is_empty());
+        let operation = Operation::AcceptRound;
+        let operate = Operate { by: AuthMethod::Socket, reason: "fire".into(), now_ms: 0, operation };
+        sim.apply(Command::Operate(operate));
+        // The super may have considered itself cut off, so that a grace period passes first.
+        sim.run(32 * I);
+        prop_assert!(sim.moves.iter().any(|moved| moved.node < node(8)));
+        prop_assert!(sim.moves.iter().all(|moved| moved.node < node(8)));
+    }
+}
+
+#[test]
+fn a_round_is_settled_with_a_neutral_decision_if_a_policy_is_not_compiled() {
+    let mut sim = Sim::new(1, 1, 3, 5);
+    sim.run(3 * I);
+    let report = Report { round: sim.state.meta.settled.next(), term: Term(1), ..Report::default() };
+    let report = Report {
+        presence: vec![1; 3],
+        facts: vec![0; 3],
+        pinged: vec![1; 3],
+        answered: vec![1; 3],
+        data: vec![0; 3],
+        return_requests: Bits::zeros(3),
+        ..report
+    };
+    let decision_inputs = DecisionInputs::gather(&sim.state, report, Vec::new(), 4_000);
+    let (settle, _) = decision_inputs.run(None, Some(&sim.flat), "native");
+    sim.apply(Command::Settle(Box::new(settle)));
+    let record = sim.rounds.last().unwrap();
+    let faults: Vec<Option<&Fault>> = record.slots.iter().map(|slot| slot.fault.as_ref()).collect();
+    assert_eq!((faults.len(), faults.iter().flatten().count(), record.issued.0), (2, 1, 30));
+}

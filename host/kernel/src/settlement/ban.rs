@@ -1,0 +1,253 @@
+//! The life cycle of a ban. See `protocol.md#standing`.
+//!
+//! 1. **Begin.** The ban policy asks for a ban, and [`judge`](crate::settlement::judge) applies it within the guardrails. Or an
+//!    operator bans the member.
+//! 2. **While it lasts**, the member is out of the queue, and every hello is rejected: [`Member::ban`].
+//! 3. **Change.** New settings shorten bans that are longer than they allow. An operator can lift a ban.
+//! 4. **End.** No timer ends a ban. After its last round the member may join again, and then it is on probation:
+//!    [`Member::end_ban`], which [`join`](crate::members::join) calls.
+//!
+//! Two more modules depend on how a ban ends. [`queue`](crate::members::queue) forgets members some time after their ban:
+//! [`Member::rounds_absent`]. [`shadow`](crate::replay::shadow) lets members join again that are banned only in the simulated
+//! state.
+
+use alloc::collections::BTreeSet;
+use alloc::format;
+use alloc::string::{String, ToString};
+use alloc::vec::Vec;
+
+use crate::base::id::{Digest, LogIndex, NodeId, RoundId};
+use crate::base::limits::LIFTED_NODES;
+use crate::base::standing::Standing;
+use crate::machine::features::FeatureLevel;
+use crate::machine::outcome::{ClusterEvent, Move, MoveCause, Rejection, Reply};
+use crate::machine::settings::Settings;
+use crate::machine::state::{Effects, State};
+use crate::members::Member;
+use crate::operator::operate::Decision;
+use crate::policies::decide::Slot;
+
+/// The ban of a member.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Ban<'a> {
+    /// Its last round.
+    pub until: RoundId,
+    /// Why the member was banned.
+    pub reason: &'a str,
+    /// Whether the last round is settled, so that the member may join again.
+    pub is_over: bool,
+}
+
+impl Member {
+    /// The member's ban; `None` if it is not banned. A ban that is over stays stored until the member joins again.
+    #[must_use]
+    pub fn ban(&self, settled: RoundId) -> Option<Ban<'_>> {
+        let until = self.hot.until;
+        let is_banned = self.hot.standing == Standing::Banned;
+        is_banned.then_some(Ban { until, reason: &self.profile.reason, is_over: settled >= until })
+    }
+
+    /// The ban that prevents the member from joining; `None` if there is none, or if it is over.
+    pub(crate) fn active_ban(&self, settled: RoundId) -> Option<Ban<'_>> {
+        self.ban(settled).filter(|ban| !ban.is_over)
+    }
+
+    /// The number of rounds for which the member could have joined again and did not. It is forgotten after
+    /// `guardrails.forget_days`.
+    pub(crate) fn rounds_absent(&self, settled: RoundId) -> u64 {
+        settled.since(self.hot.left_at.max(self.hot.until))
+    }
+
+    /// Ends the ban of a member that joins again, and starts `probation` rounds of probation. Returns whether the
+    /// member was banned.
+    pub(crate) fn end_ban(&mut self, probation: u32, level: FeatureLevel) -> bool {
+        if self.hot.standing != Standing::Banned {
+            return false;
+        }
+        self.hot.standing = Standing::Probation;
+        self.hot.probation_left = probation;
+        self.hot.until = RoundId(0);
+        self.profile.reason = "the ban is over".into();
+        if level >= FeatureLevel::ONE {
+            self.hot.strikes = 0;
+        }
+        true
+    }
+}
+
+impl Settings {
+    /// The length of a ban, rounds: as the policy requests, but at least 1 and at most what the settings allow.
+    pub(crate) fn ban_rounds(&self, requested: u64) -> u64 {
+        requested.clamp(1, self.longest_ban_rounds())
+    }
+}
+
+impl State {
+    /// Shortens bans and suspensions to the longest ban that new settings allow. Bans are counted in rounds, so a ban
+    /// that began with rounds of half a second would last for centuries once a round takes an hour.
+    pub(crate) fn shorten_bans(&mut self, fx: &mut Effects) {
+        let latest = self.meta.settled.plus(self.meta.settings.longest_ban_rounds());
+        for member in self.members.values_mut().filter(|member| member.hot.until > latest) {
+            member.hot.until = latest;
+            fx.store_hot(member.profile.number);
+        }
+    }
+
+    /// Bans a member for an operator.
+    pub(crate) fn ban_node(
+        &mut self,
+        node: NodeId,
+        rounds: u64,
+        decision: Decision<'_>,
+        fx: &mut Effects,
+    ) -> Result<Reply, Rejection> {
+        let longest = self.meta.settings.longest_ban_rounds();
+        if !(1..=longest).contains(&rounds) {
+            return Err(Rejection::OutOfBounds { what: "rounds".into(), min: 1, max: longest });
+        }
+        let until = self.meta.settled.plus(rounds);
+        let member = self.members.get(&node).ok_or_else(|| self.no_member(&node))?;
+        let (from, strikes) = (member.hot.standing, member.hot.strikes);
+        self.override_standing(node, Standing::Banned, strikes, until, decision, fx);
+        self.record_bans(None, fx);
+        decision.log_change(format!("member {node}"), from.to_string(), format!("banned through round {until}"), fx);
+        fx.events.push(ClusterEvent::Disconnect(Vec::from([node])));
+        Ok(Reply::Changed { count: 1 })
+    }
+
+    /// Restores members to good standing, and clears their strikes and the ban policies' memory of them.
+    pub(crate) fn lift_nodes(
+        &mut self,
+        nodes: &[NodeId],
+        decision: Decision<'_>,
+        fx: &mut Effects,
+    ) -> Result<Reply, Rejection> {
+        // A node that is named twice counts once.
+        let nodes: BTreeSet<NodeId> = nodes.iter().copied().collect();
+        if nodes.is_empty() || nodes.len() > LIFTED_NODES {
+            return Err(Rejection::OutOfBounds { what: "nodes".into(), min: 1, max: LIFTED_NODES as u64 });
+        }
+        if let Some(node) = nodes.iter().find(|node| !self.members.contains_key(node)) {
+            return Err(self.no_member(node));
+        }
+        for node in &nodes {
+            self.override_standing(*node, Standing::Good, 0, RoundId(0), decision, fx);
+            let Some(number) = self.members.get(node).map(|member| member.profile.number) else { continue };
+            for saved in [false, true] {
+                self.clear_memory(Slot::Ban, saved, number, fx);
+            }
+        }
+        let to = match (nodes.first(), nodes.len()) {
+            (Some(node), 1) => format!("{node} is good"),
+            (_, count) => format!("{count} members are good"),
+        };
+        decision.log_change("bans lifted".into(), String::new(), to, fx);
+        Ok(Reply::Changed { count: nodes.len() as u64 })
+    }
+
+    /// Undoes the exclusions by a policy since a round. Members that the policy excluded return to good standing, even
+    /// if they are already on probation. If a guardrail held the policy's request, and another policy then excluded the
+    /// member, that exclusion is undone as well. A member whose exclusion was only held keeps its standing. All these
+    /// members lose their strikes and the policy's memory of them.
+    pub(crate) fn lift_policy(
+        &mut self,
+        policy: Digest,
+        since: RoundId,
+        decision: Decision<'_>,
+        fx: &mut Effects,
+    ) -> Result<Reply, Rejection> {
+        let was_held = |member: &Member| member.hot.held_by == Some(policy) && member.hot.held_at >= since;
+        let is_excluded = |member: &Member| {
+            let hot = &member.hot;
+            let is_affected = hot.standing.is_excluded() || hot.standing == Standing::Probation;
+            is_affected && hot.excluded_at >= since && (member.profile.decided_by == Some(policy) || was_held(member))
+        };
+        let affected: Vec<(NodeId, bool)> = self
+            .members
+            .iter()
+            .filter(|(_, member)| is_excluded(member) || was_held(member))
+            .map(|(node, member)| (*node, is_excluded(member)))
+            .collect();
+        for (node, is_excluded) in &affected {
+            let Some(member) = self.members.get(node) else { continue };
+            let hot = &member.hot;
+            let (to, until) = if *is_excluded { (Standing::Good, RoundId(0)) } else { (hot.standing, hot.until) };
+            self.override_standing(*node, to, 0, until, decision, fx);
+            self.clear_memory_of(policy, *node, fx);
+        }
+        let (all, lifted) = (affected.len(), affected.iter().filter(|(_, is_excluded)| *is_excluded).count());
+        let from = format!("by {policy} since round {since}");
+        decision.log_change(
+            "bans lifted".into(),
+            from,
+            format!("{lifted} members are good, {} were held", all - lifted),
+            fx,
+        );
+        Ok(Reply::Changed { count: all as u64 })
+    }
+
+    /// Clears a ban policy's memory of a member. If `policy` is the active or the previous policy, and these two have
+    /// separate memories, the memory of the other one stays. Otherwise both are cleared.
+    fn clear_memory_of(&mut self, policy: Digest, node: NodeId, fx: &mut Effects) {
+        let Some(number) = self.members.get(&node).map(|member| member.profile.number) else { return };
+        let row = &self.slot(Slot::Ban).row;
+        let (is_active, is_previous) = (row.active == Some(policy), row.previous == Some(policy));
+        let row_of = |digest: Option<Digest>| digest.and_then(|d| self.policies.get(&d));
+        let has_separate_memory = match (row_of(row.active), row_of(row.previous)) {
+            (Some(active), Some(previous)) => !self.inherits(active, previous),
+            _ => !self.slot(Slot::Ban).saved_memory.blocks.is_empty(),
+        };
+        if is_active || !(is_previous && has_separate_memory) {
+            self.clear_memory(Slot::Ban, false, number, fx);
+        }
+        if is_previous || !(is_active && has_separate_memory) {
+            self.clear_memory(Slot::Ban, true, number, fx);
+        }
+    }
+
+    /// Sets a member's standing for an operator. The queue changes only at the next settlement.
+    fn override_standing(
+        &mut self,
+        node: NodeId,
+        to: Standing,
+        strikes: u16,
+        until: RoundId,
+        decision: Decision<'_>,
+        fx: &mut Effects,
+    ) {
+        let Some(member) = self.members.get_mut(&node) else { return };
+        let hot = &mut member.hot;
+        let (from, is_same) = (hot.standing, (hot.standing, hot.until) == (to, until));
+        hot.standing = to;
+        hot.strikes = strikes;
+        hot.until = until;
+        if to != Standing::Probation {
+            hot.probation_left = 0;
+        }
+        hot.is_overridden = true;
+        hot.held_by = None;
+        hot.held_at = RoundId(0);
+        hot.pending_ban = None;
+        if !to.is_excluded() {
+            hot.excluded_at = RoundId(0);
+        }
+        fx.store_hot(member.profile.number);
+        if !is_same {
+            member.profile.reason = if to.is_excluded() { decision.reason.to_string() } else { String::new() };
+            member.profile.decided_by = None;
+            fx.store_profile(node, member);
+            fx.add_move(Move {
+                index: LogIndex(0),
+                node,
+                round: self.meta.settled,
+                now_ms: decision.now_ms,
+                from,
+                to,
+                strikes,
+                until: Some(until).filter(|until| *until > RoundId(0)),
+                reason: decision.reason.to_string(),
+                by: MoveCause::Operator(decision.by),
+            });
+        }
+    }
+}

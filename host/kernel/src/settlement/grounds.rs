@@ -1,0 +1,204 @@
+//! The grounds of a decision: one member's part of a settlement.
+//!
+//! They can be read from any stored settlement. Those of a ban are also stored with the ban, because a ban must be
+//! explained long after history has deleted its round.
+
+use alloc::boxed::Box;
+use alloc::vec::Vec;
+
+use minicbor::{Decode, Encode};
+
+use crate::base::id::{NodeId, RoundId, Seat};
+use crate::base::standing::Standing;
+use crate::machine::command::{Answer, Settle};
+use crate::machine::features::FeatureLevel;
+use crate::machine::outcome::{Move, MoveCause, RoundRecord, RowWrite, SlotRecord};
+use crate::machine::state::{Effects, State};
+use crate::policies::decide::Slot;
+use crate::round::{PartialReport, Presence, SeatReport, rtt_us};
+
+/// What one super reported about a member.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+#[cbor(index_only)]
+pub enum PingResult {
+    /// The member answered in time.
+    #[n(0)]
+    Answered,
+    /// The member did not answer in time.
+    #[n(1)]
+    Missed,
+    /// The member had no connection to this super, or the ping did not count.
+    #[n(2)]
+    NotPinged,
+    /// The super's report did not reach the leader in time.
+    #[n(3)]
+    NoReport,
+}
+
+/// The observation of one super.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Sighting {
+    /// The super's seat.
+    #[n(0)]
+    pub seat: Seat,
+    /// The super's key; `None` if it is not known.
+    #[n(1)]
+    pub observer: Option<NodeId>,
+    /// The result of its pings.
+    #[n(2)]
+    pub result: PingResult,
+    /// The lowest round trip, µs; 0 = none.
+    #[n(3)]
+    pub rtt_us: u32,
+}
+
+/// What the ban policy asked for, before the guardrails applied.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Verdict {
+    /// The standing.
+    #[n(0)]
+    pub standing: Standing,
+    /// The strikes after the round.
+    #[n(1)]
+    pub strikes: u16,
+    /// The length of a ban or suspension; 0 = none.
+    #[n(2)]
+    pub rounds: u32,
+    /// The reason code.
+    #[n(3)]
+    pub reason: u16,
+}
+
+/// One member's part of a settlement.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Grounds {
+    /// The merged observation.
+    #[n(0)]
+    pub presence: Presence,
+    /// Bits of [`fact`](crate::round::fact).
+    #[n(1)]
+    pub facts: u16,
+    /// The observation of each super.
+    #[n(2)]
+    pub sightings: Vec<Sighting>,
+    /// `None` if the ban policy did not decide.
+    #[n(3)]
+    pub verdict: Option<Verdict>,
+}
+
+impl Grounds {
+    /// Reads the part of the member at a position of the round's queue. `observers` has the keys of the supers.
+    #[must_use]
+    pub fn of(settle: &Settle, at: usize, observers: &[(Seat, NodeId)]) -> Self {
+        let report = &settle.report;
+        let sighting = |seat: &SeatReport| {
+            let has = |column: &[u8]| column.get(at).is_some_and(|seats| seat.seat.is_in(*seats));
+            let result = match (seat.reported, has(&report.pinged), has(&report.answered)) {
+                (false, ..) => PingResult::NoReport,
+                (true, false, _) => PingResult::NotPinged,
+                (true, true, false) => PingResult::Missed,
+                (true, true, true) => PingResult::Answered,
+            };
+            let observer = observers.iter().find(|(other, _)| *other == seat.seat).map(|(_, node)| *node);
+            Sighting { seat: seat.seat, observer, result, rtt_us: seat.rtt.get(at).copied().map_or(0, rtt_us) }
+        };
+        let verdict = || {
+            let Answer::Columns(columns) = &settle.ban.answer else { return None };
+            Some(Verdict {
+                standing: Standing::from_policy(*columns.standing.get(at)?)?,
+                strikes: *columns.strikes.get(at)?,
+                rounds: *columns.until.get(at)?,
+                reason: *columns.reasons.get(at)?,
+            })
+        };
+        Self {
+            presence: report.presence(at),
+            facts: report.facts.get(at).copied().unwrap_or_default(),
+            sightings: report.seats.iter().map(sighting).collect(),
+            verdict: verdict(),
+        }
+    }
+}
+
+impl Settle {
+    /// The seats and keys of the supers that reported. Another super may have the seat by now.
+    #[must_use]
+    pub fn observers(&self) -> Vec<(Seat, NodeId)> {
+        let seat = |payload| minicbor::decode::<PartialReport>(payload).ok().map(|partial| partial.seat);
+        self.partials.iter().filter_map(|signed| Some((seat(&signed.payload)?, signed.signer))).collect()
+    }
+}
+
+impl RoundRecord {
+    /// The part of a slot in this round.
+    #[must_use]
+    pub fn slot_record(&self, slot: Slot) -> Option<&SlotRecord> {
+        self.slots.iter().find(|part| part.slot == slot)
+    }
+}
+
+/// The number of members to which the ban policy gave a worse standing in one round.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct Hits {
+    /// Members that were warned.
+    #[n(0)]
+    pub warned: u32,
+    /// Members that were suspended.
+    #[n(1)]
+    pub suspended: u32,
+    /// Members that were banned.
+    #[n(2)]
+    pub banned: u32,
+}
+
+impl Hits {
+    /// Counts a move if it is such a decision. Returns whether it is.
+    pub fn count(&mut self, moved: &Move) -> bool {
+        let is_hit = matches!(moved.by, MoveCause::Policy(_)) && moved.to.is_worse_than(moved.from);
+        self.warned += u32::from(is_hit && moved.to == Standing::Warned);
+        self.suspended += u32::from(is_hit && moved.to == Standing::Suspended);
+        self.banned += u32::from(is_hit && moved.to == Standing::Banned);
+        is_hit
+    }
+}
+
+/// A ban as it is stored while its member is known.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct BanRecord {
+    /// The change of standing.
+    #[n(0)]
+    pub moved: Move,
+    /// The last round before the ban in which the member was up; 0 = none.
+    #[n(1)]
+    pub last_up: RoundId,
+    /// The other members that the same settlement hit.
+    #[n(2)]
+    pub others: Hits,
+    /// `None` if an operator banned the member.
+    #[n(3)]
+    pub grounds: Option<Grounds>,
+}
+
+impl State {
+    /// Adds a record for each ban of the command. For a settlement, call this before the queue changes.
+    pub(crate) fn record_bans(&self, settle: Option<&Settle>, fx: &mut Effects) {
+        if !self.has_level(FeatureLevel::THREE) {
+            return;
+        }
+        let (mut hits, mut bans) = (Hits::default(), Vec::new());
+        for write in &fx.writes {
+            let RowWrite::Move(moved) = write else { continue };
+            hits.count(moved);
+            bans.extend((moved.to == Standing::Banned).then(|| (**moved).clone()));
+        }
+        let others = Hits { banned: hits.banned.saturating_sub(1), ..hits };
+        let seats = self.meta.seats.iter().chain(&self.meta.removed_seats);
+        let observers: Vec<_> = seats.map(|row| (row.seat, row.holder.node)).collect();
+        for moved in bans {
+            let position = self.queue.binary_search(&moved.node).ok();
+            let grounds = settle.zip(position).map(|(settle, at)| Grounds::of(settle, at, &observers));
+            let last_up = self.members.get(&moved.node).map(|member| member.hot.last_up).unwrap_or_default();
+            fx.writes.push(RowWrite::Ban(Box::new(BanRecord { moved, last_up, others, grounds })));
+        }
+    }
+}

@@ -1,0 +1,339 @@
+//! Limits on what a policy may decide, so that a bad policy does little damage. See `protocol.md#guardrails`.
+//!
+//! - An answer is a *fault* if it has the wrong shape, changes too much memory or gives too many points. The slot's
+//!   decision is neutral then.
+//! - Single numbers beyond a limit are *clamped*.
+//! - Bans over the limit of a round are *deferred*: the member is suspended, and judged again in the next round.
+//! - Suspensions and bans over the limit of the last `moves_rounds` rounds are *held* until an operator accepts them.
+//!
+//! Deferred bans and held moves are no faults. Otherwise an outage of a data centre would cause the rollback of a good
+//! policy.
+
+use alloc::borrow::Cow;
+use alloc::boxed::Box;
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use crate::base::id::RoundId;
+use crate::base::units::BasisPoints;
+use crate::machine::command::{BanColumns, RewardColumns};
+use crate::machine::features::FeatureLevel;
+use crate::machine::outcome::RowWrite;
+use crate::machine::settings::Settings;
+use crate::machine::state::{Effects, Mode, PolicyUsage, State};
+use crate::policies::decide::{Description, Fault, FaultKind, Slot, Tariff};
+use crate::policies::{decide, deflate_delta, inflate_delta, xor};
+
+/// Fails if the sum of a reward policy's positive points exceeds the limit of a round. The points are not clamped,
+/// because there is no fair way to cut them.
+///
+/// # Errors
+/// [`FaultKind::Points`].
+pub fn check_points(points: &[i64], settings: &Settings) -> Result<(), Fault> {
+    let given = sum_positive(points);
+    let cap = i128::from(settings.points_member) * points.len() as i128;
+    if given <= cap {
+        return Ok(());
+    }
+    let text = format!("{given} points for {} members; guardrails.points_member allows {cap}", points.len());
+    Err(Fault::new(FaultKind::Points, &text))
+}
+
+pub(crate) fn sum_positive(points: &[i64]) -> i128 {
+    points.iter().filter(|points| **points > 0).map(|points| i128::from(*points)).sum()
+}
+
+/// Fails if a policy's change of memory is too large for the log.
+///
+/// # Errors
+/// [`FaultKind::Delta`].
+pub fn check_delta(delta: &[u8], population: usize, settings: &Settings) -> Result<(), Fault> {
+    let cap = delta_limit(population, settings);
+    if delta.len() as u64 <= cap {
+        return Ok(());
+    }
+    Err(Fault::new(
+        FaultKind::Delta,
+        &format!("the change of memory has {} bytes, at most {cap} are taken", delta.len()),
+    ))
+}
+
+const fn delta_limit(population: usize, settings: &Settings) -> u64 {
+    settings.delta_base_bytes.saturating_add(settings.delta_member_bytes.saturating_mul(population as u64))
+}
+
+/// The change of memory for a simulation: the XOR, not deflated. It fails if [`check_delta`] would.
+pub(crate) fn plain_delta(
+    before: &[u8],
+    after: &[u8],
+    population: usize,
+    settings: &Settings,
+) -> Result<Vec<u8>, Fault> {
+    let xor = xor(before, after);
+    // Deflating adds far less than an eighth, so only a change that may exceed the limit must be deflated.
+    if (xor.len() + xor.len() / 8) as u64 > delta_limit(population, settings) && before != after {
+        check_delta(&deflate_delta(&xor), population, settings)?;
+    }
+    Ok(xor)
+}
+
+/// The settings that limit a policy, each with the fault of a policy that exceeds it.
+const LIMITS: [(FaultKind, &str); 10] = [
+    (FaultKind::Points, "guardrails.points_member"),
+    (FaultKind::Fuel, "policy_limits.fuel_base"),
+    (FaultKind::Fuel, "policy_limits.fuel_member"),
+    (FaultKind::Memory, "policy_limits.memory_base_bytes"),
+    (FaultKind::Memory, "policy_limits.memory_member_bytes"),
+    (FaultKind::Output, "policy_limits.output_base_bytes"),
+    (FaultKind::Deadline, "policy_limits.deadline_ms"),
+    (FaultKind::Log, "policy_limits.log_bytes"),
+    (FaultKind::Delta, "policy_limits.delta_base_bytes"),
+    (FaultKind::Delta, "policy_limits.delta_member_bytes"),
+];
+
+/// The highest value that each limit has had since a policy became active. Contains only limits that have been above
+/// their defaults; `None` if there are none. `before`: the values so far.
+pub(crate) fn raised_limits(before: Option<&[(String, u64)]>, settings: &Settings) -> Option<Vec<(String, u64)>> {
+    let highest = LIMITS.iter().filter_map(|(_, name)| {
+        let highest = settings.number(name)?.max(highest_limit(name, before));
+        (highest > highest_limit(name, None)).then(|| ((*name).into(), highest))
+    });
+    Some(highest.collect::<Vec<_>>()).filter(|highest| !highest.is_empty())
+}
+
+/// The highest value that a limit has had since the policy became active, or its default if that is higher.
+fn highest_limit(name: &str, raised: Option<&[(String, u64)]>) -> u64 {
+    let default = Settings::KEYS.iter().find(|key| key.name == name).map_or(0, |key| key.default);
+    let raised = raised.unwrap_or_default().iter().find(|(key, _)| key == name);
+    raised.map_or(default, |(_, highest)| default.max(*highest))
+}
+
+impl State {
+    /// Stores for each active policy the highest limits that have applied to it. Called when settings change.
+    pub(crate) fn note_raised_limits(&mut self, fx: &mut Effects) {
+        if !self.has_level(FeatureLevel::ONE) {
+            return;
+        }
+        for slot in Slot::OF_ROUNDS {
+            let raised = raised_limits(self.slot(slot).row.raised_limits.as_deref(), &self.meta.settings);
+            let row = &mut self.slot_mut(slot).row;
+            if row.raised_limits != raised {
+                row.raised_limits = raised;
+                fx.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
+            }
+        }
+    }
+
+    /// The setting that makes a policy fail, if an operator lowered it below an earlier value. The policy is not to
+    /// blame then: it stays active, and decides again once the limit is raised. Only a lowered time limit can still
+    /// lead to a rollback, because [`State::count_fault`] counts wall-clock faults in any case.
+    pub(crate) fn lowered_limit(&self, slot: Slot, fault: FaultKind) -> Option<&'static str> {
+        if !self.has_level(FeatureLevel::ONE) {
+            return None;
+        }
+        let raised = self.slot(slot).row.raised_limits.as_deref();
+        let is_stricter =
+            |name: &str| self.meta.settings.number(name).is_some_and(|now| now < highest_limit(name, raised));
+        let (_, name) = LIMITS.iter().find(|(kind, name)| *kind == fault && is_stricter(name))?;
+        // The requested points are known, so a policy that also exceeds the earlier limit is still to blame.
+        let exceeds =
+            |needed: PolicyUsage| needed.points > highest_limit(name, raised).saturating_mul(needed.members.into());
+        Some(*name).filter(|_| fault != FaultKind::Points || !self.meta.policy_usage.is_some_and(exceeds))
+    }
+}
+
+/// Whether penalty and fees are within their limits.
+pub(crate) const fn tariff_fits(tariff: &Tariff, settings: &Settings) -> bool {
+    let max = settings.tariff_max;
+    tariff.overclaim_bp <= BasisPoints::WHOLE
+        && tariff.overclaim_min as u64 <= max
+        && tariff.record_fee as u64 <= max
+        && tariff.record_fee_kib as u64 <= max
+}
+
+/// Checks a ban policy's columns in a settlement. Returns the change of memory, one row per member.
+pub(crate) fn check_ban<'a>(
+    columns: &'a BanColumns,
+    population: usize,
+    description: &Description,
+    settings: &Settings,
+    mode: Mode,
+) -> Result<Cow<'a, [u8]>, Fault> {
+    decide::check_lengths(
+        &[
+            ("strikes", columns.strikes.len()),
+            ("standing", columns.standing.len()),
+            ("until", columns.until.len()),
+            ("reasons", columns.reasons.len()),
+        ],
+        population,
+    )?;
+    decide::check_standing_codes(&columns.standing)?;
+    decide::check_reason_codes(&columns.reasons, description)?;
+    memory_change(&columns.delta, population, description, settings, mode)
+}
+
+/// Checks a reward policy's columns in a settlement. Returns the change of memory, one row per member.
+pub(crate) fn check_reward<'a>(
+    columns: &'a RewardColumns,
+    population: usize,
+    description: &Description,
+    settings: &Settings,
+    mode: Mode,
+) -> Result<Cow<'a, [u8]>, Fault> {
+    decide::check_lengths(&[("points", columns.points.len()), ("reasons", columns.reasons.len())], population)?;
+    decide::check_reason_codes(&columns.reasons, description)?;
+    check_points(&columns.points, settings)?;
+    memory_change(&columns.delta, population, description, settings, mode)
+}
+
+fn memory_change<'a>(
+    delta: &'a [u8],
+    population: usize,
+    description: &Description,
+    settings: &Settings,
+    mode: Mode,
+) -> Result<Cow<'a, [u8]>, Fault> {
+    // In a simulation the change is not deflated, and `plain_delta` has checked its size.
+    if mode == Mode::Simulated {
+        return Ok(Cow::Borrowed(delta));
+    }
+    check_delta(delta, population, settings)?;
+    let size = population.saturating_mul(description.memory_bytes as usize);
+    inflate_delta(delta, size)
+        .map(Cow::Owned)
+        .ok_or_else(|| Fault::new(FaultKind::Delta, &format!("the change of memory does not inflate to {size} bytes")))
+}
+
+/// A member that the ban policy wants to exclude: to suspend or to ban.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct ExclusionRequest {
+    /// The last round in which it was up. Members that have been missing longest are excluded first.
+    pub last_up: RoundId,
+    /// Its index in the queue, which is in ascending order of key.
+    pub index: usize,
+    /// Whether it is to be banned.
+    pub ban: bool,
+    /// Whether the limit already counts the member, because it was excluded within the last `moves_rounds` rounds.
+    pub counted: bool,
+}
+
+/// The guardrails' decision on an exclusion.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Ruling {
+    /// The exclusion takes effect.
+    Allowed,
+    /// The ban is over the limit of the round: the member is suspended, and judged again in the next round.
+    Deferred,
+    /// The exclusion is over the limit of the last `moves_rounds` rounds: the member keeps its standing until an
+    /// operator accepts the move.
+    Held,
+}
+
+/// Applies the guardrails to all exclusions that a policy requests in a round. `counted`: number of members that were
+/// excluded within the last `moves_rounds` rounds. It includes members of `requests` that are marked as counted.
+pub(crate) fn limit_exclusions(
+    mut requests: Vec<ExclusionRequest>,
+    queue_len: usize,
+    counted: usize,
+    settings: &Settings,
+) -> Vec<(ExclusionRequest, Ruling)> {
+    let cap = |bp: u64, min: u64| BasisPoints(bp as u32).of(queue_len as u64).max(min);
+    let mut moves_left = cap(settings.moves_bp, settings.moves_min).saturating_sub(counted as u64);
+    let mut bans_left = cap(settings.bans_round_bp, settings.bans_round_min);
+    requests.sort_by_key(|request| (request.last_up, request.index));
+    let mut ruling = |request: ExclusionRequest| {
+        if !request.counted && moves_left == 0 {
+            return Ruling::Held;
+        }
+        moves_left -= u64::from(!request.counted);
+        if request.ban && bans_left == 0 {
+            return Ruling::Deferred;
+        }
+        bans_left -= u64::from(request.ban);
+        Ruling::Allowed
+    };
+    requests.into_iter().map(|request| (request, ruling(request))).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn request(at: usize, last_up: u64, ban: bool, counted: bool) -> ExclusionRequest {
+        ExclusionRequest { last_up: RoundId(last_up), index: at, ban, counted }
+    }
+
+    #[test]
+    fn members_that_are_missing_longest_are_banned_first_and_the_others_deferred() {
+        let requests = vec![
+            request(0, 9, true, false),
+            request(1, 7, true, false),
+            request(2, 8, true, false),
+            request(3, 7, true, false),
+        ];
+        let ruled = limit_exclusions(requests, 20, 0, &Settings::default());
+        let order: Vec<_> = ruled.iter().map(|(request, ruling)| (request.index, *ruling)).collect();
+        use Ruling::{Allowed, Deferred};
+        assert_eq!(order, [(1, Allowed), (3, Allowed), (2, Allowed), (0, Deferred)]);
+    }
+
+    #[test]
+    fn the_limit_of_bans_per_round_is_a_share_of_the_queue_with_a_minimum() {
+        for (queue, bans) in [(1, 1), (10, 3), (79, 3), (80, 4), (100, 5), (119, 5), (1_000, 50)] {
+            let requests = (0..queue).map(|at| request(at, 1, true, true)).collect();
+            let ruled = limit_exclusions(requests, queue, 0, &Settings::default());
+            let count = |expected| ruled.iter().filter(|(_, ruling)| *ruling == expected).count();
+            assert_eq!((count(Ruling::Allowed), count(Ruling::Deferred)), (bans, queue - bans), "{queue} members");
+        }
+    }
+
+    #[test]
+    fn every_number_of_a_tariff_has_a_limit() {
+        let fits = |change: &dyn Fn(&mut Tariff)| {
+            let mut tariff = Tariff::default();
+            change(&mut tariff);
+            tariff_fits(&tariff, &Settings { tariff_max: 500, ..Settings::default() })
+        };
+        assert!(fits(&|_| {}));
+        type Set = fn(&mut Tariff, u32);
+        let numbers: [(&str, Set, u32); 4] = [
+            ("overclaim_bp", |tariff, n| tariff.overclaim_bp = n, 10_000),
+            ("overclaim_min", |tariff, n| tariff.overclaim_min = n, 500),
+            ("record_fee", |tariff, n| tariff.record_fee = n, 500),
+            ("record_fee_kib", |tariff, n| tariff.record_fee_kib = n, 500),
+        ];
+        for (name, set, max) in numbers {
+            assert!(fits(&|tariff| set(tariff, max)), "{name}");
+            assert!(!fits(&|tariff| set(tariff, max + 1)), "{name}");
+        }
+    }
+
+    #[test]
+    fn a_member_that_was_excluded_recently_counts_only_once_towards_the_limit() {
+        let requests = vec![request(0, 1, false, true), request(1, 2, false, false), request(2, 3, false, false)];
+        let rulings: Vec<_> =
+            limit_exclusions(requests, 20, 4, &Settings::default()).iter().map(|(_, ruling)| *ruling).collect();
+        assert_eq!(rulings, [Ruling::Allowed, Ruling::Allowed, Ruling::Held]);
+    }
+
+    #[test]
+    fn a_simulation_has_the_same_limit_for_changes_of_memory() {
+        let settings = Settings { delta_base_bytes: 65_536, ..Settings::default() };
+        let noise: Vec<u8> = (0..2_500_u32).flat_map(|at| crate::base::id::Digest::of(&at.to_le_bytes()).0).collect();
+        for (after, fits) in [(&noise[..58_254], true), (&noise[..65_535], false), (&vec![1; 80_000][..], true)] {
+            let before = vec![0; after.len()];
+            let real = check_delta(&crate::policies::encode_delta(&before, after), 0, &settings);
+            assert_eq!(real.is_ok(), fits);
+            assert_eq!(plain_delta(&before, after, 0, &settings), real.map(|()| after.to_vec()));
+        }
+    }
+
+    #[test]
+    fn a_sum_that_overflows_is_a_fault_and_does_not_panic() {
+        let fault = check_points(&[i64::MAX, i64::MAX, i64::MIN], &Settings::default()).unwrap_err();
+        assert_eq!(fault.kind, FaultKind::Points);
+        check_points(&[1_000, 1_000, -5], &Settings::default()).unwrap();
+    }
+}

@@ -1,0 +1,456 @@
+//! Settling a round: applies observations and decisions in one step. See `protocol.md#settlement`.
+//!
+//! A settlement is rejected if it is not for the next round, does not fit the queue, or was made with policies or
+//! settings that are not active. A rejection changes nothing, so a policy swap is atomic and a retry is harmless. Any
+//! other error is a policy's fault. It does not stop the round, but the policy's slot decides nothing in that round.
+//!
+//! Invariants: every decoded settlement has an outcome. A member that ends the round suspended or banned is not paid. A
+//! member that left, or whose standing an operator changed since the last settlement, is not judged.
+
+use alloc::borrow::Cow;
+use alloc::boxed::Box;
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::format;
+use alloc::string::{String, ToString};
+use alloc::vec::Vec;
+
+use crate::base::id::{Digest, NodeId, RoundId};
+use crate::base::limits::{BLOCK_MEMBERS, PONG_ADDRESS_CHARS};
+use crate::base::units::Points;
+use crate::machine::command::{Answer, Settle, SlotDecision};
+use crate::machine::features::FeatureLevel;
+use crate::machine::outcome::{ClusterEvent, Rejection, Reply, RoundRecord, RowWrite, SlotRecord};
+use crate::machine::settings::Settings;
+use crate::machine::state::{Effects, Meta, Mode, State};
+use crate::members::{ABSENCE_COUNTED, Member, QueueState, is_printable};
+use crate::policies::decide::{Description, Fault, Slot};
+use crate::policies::{Memory, PolicyRow, SlotState};
+use crate::round::{Presence, Report, fact};
+use crate::settlement::guardrails;
+
+impl State {
+    pub(crate) fn settle(&mut self, settle: &Settle, fx: &mut Effects) -> Result<Reply, Rejection> {
+        self.check_settlement(settle)?;
+        let round = settle.round;
+        let now_ms = self.advance_time(settle.now_ms);
+        let mut record = self.new_record(settle, now_ms, fx);
+
+        let mut settlement = self.settlement(settle, &mut record, fx.mode);
+        settlement.apply_observations(fx);
+        settlement.judge(fx);
+        settlement.pay(fx);
+        if fx.mode != Mode::Simulated {
+            self.record_bans(Some(settle), fx);
+            self.count_uptime(&record, fx);
+        }
+
+        self.note_seats(&settle.report, round, fx);
+        self.note_guard(&record, fx);
+        self.note_settled(&record);
+        self.update_queue(round, fx);
+        self.drop_empty_wallets(now_ms, fx);
+        self.drop_expired_permits();
+        self.store_policy_usage(settle);
+        for part in record.slots.iter().filter(|part| part.called) {
+            self.count_fault(part.slot, round, part.fault.as_ref(), fx);
+        }
+        self.drop_stale_policies(round, fx);
+        for slot in Slot::ALL {
+            self.activate_scheduled(slot, round.next(), fx);
+        }
+        self.activate_scheduled_settings(round.next(), fx);
+        let is_compared = self.has_level(FeatureLevel::ONE) && fx.mode != Mode::Simulated;
+        self.meta.holdings_digest = is_compared.then(|| self.holdings_digest());
+
+        if fx.mode == Mode::Stored {
+            sort_by_number(&mut record);
+            fx.events.push(ClusterEvent::Round(Box::new(record.clone())));
+        }
+        fx.writes.push(RowWrite::Round(Box::new(record)));
+        Ok(Reply::Settled { round })
+    }
+
+    /// Checks that the settlement is for the next round, was made with the active policies and settings, and fits the
+    /// queue.
+    fn check_settlement(&self, settle: &Settle) -> Result<(), Rejection> {
+        let stale = |why: String| Err(Rejection::StaleSettlement { settled: self.meta.settled, why });
+        let (next, report) = (self.meta.settled.next(), &settle.report);
+        if settle.round != next {
+            return stale(format!("round {} is not the next one, {next}", settle.round));
+        }
+        if (report.round, report.term) != (settle.round, settle.term) {
+            return stale(format!("its report is of round {} in term {}", report.round, report.term));
+        }
+        if settle.settings_version != self.meta.settings_version {
+            return stale(format!("settings version {} is active", self.meta.settings_version));
+        }
+        for (slot, policy) in [(Slot::Reward, settle.reward.policy), (Slot::Ban, settle.ban.policy)] {
+            let active = self.slot(slot).row.active;
+            if policy != active {
+                let active = active.map_or_else(|| "none".to_string(), |digest| digest.to_string());
+                return stale(format!("the active {slot} policy is {active}"));
+            }
+        }
+        if !report.is_well_formed(self.queue.len()) {
+            return stale(format!("its columns do not fit a queue of {} members", self.queue.len()));
+        }
+        Ok(())
+    }
+
+    /// The round's record. The results are still empty; the settlement fills them in.
+    fn new_record(&self, settle: &Settle, now_ms: u64, fx: &Effects) -> RoundRecord {
+        let members = self.queue.len();
+        let judged = !settle.report.guard_result.is_suspect();
+        RoundRecord {
+            round: settle.round,
+            term: settle.term,
+            now_ms,
+            index: fx.index,
+            digest: if fx.mode == Mode::Simulated { Digest::default() } else { settle.digest() },
+            guard_result: settle.report.guard_result,
+            counts: (0, 0, 0),
+            slots: Vec::from([
+                slot_record(Slot::Reward, &settle.reward, true),
+                slot_record(Slot::Ban, &settle.ban, judged),
+            ]),
+            settings_version: settle.settings_version,
+            issued: Points::ZERO,
+            moves: 0,
+            deferred: 0,
+            held: 0,
+            clamped: 0,
+            members: Vec::with_capacity(members),
+            presence: Vec::with_capacity(members),
+            points: Vec::with_capacity(members),
+            reasons: Vec::new(),
+        }
+    }
+
+    fn settlement<'a>(&'a mut self, settle: &'a Settle, record: &'a mut RoundRecord, mode: Mode) -> Settlement<'a> {
+        let [reward, ban, _] = &mut self.slots;
+        let (span, accepted) = (self.meta.settings.moves_rounds, ban.row.moves_accepted);
+        let round = settle.round;
+        let is_counted = |member: &Member| {
+            let at = member.hot.excluded_at;
+            at > accepted && round.since(at) < span
+        };
+        let (mut rows, mut excluded_count) = (Vec::with_capacity(self.queue.len()), 0);
+        for (node, member) in self.members.iter_mut() {
+            member.profile.cache_summary();
+            excluded_count += usize::from(is_counted(member));
+            if member.hot.queue_state.is_queued() {
+                rows.push((node, member));
+            }
+        }
+        Settlement {
+            mode,
+            settle,
+            record,
+            rows,
+            excluded_count,
+            meta: &mut self.meta,
+            reward,
+            ban,
+            policies: &self.policies,
+        }
+    }
+
+    /// Stores the report's data about the supers. A removed super is forgotten when its grace period is over.
+    fn note_seats(&mut self, report: &Report, round: RoundId, fx: &mut Effects) {
+        for row in self.meta.seats.iter_mut().chain(&mut self.meta.removed_seats) {
+            if let Some(seat) = report.seats.iter().find(|seat| seat.seat == row.seat) {
+                row.reported = seat.reported;
+                row.open_since_ms = seat.open_since_ms;
+                row.grace_until = seat.grace_until;
+                row.load_rounds = seat.load_rounds;
+            }
+        }
+        self.forget_seats(|row| !row.reported && row.grace_until <= round, fx);
+    }
+
+    /// Stores whether the round is trusted. Alerts the operator after several suspect rounds in a row.
+    fn note_guard(&mut self, record: &RoundRecord, fx: &mut Effects) {
+        self.meta.suspect = record.guard_result.is_suspect();
+        if !self.meta.suspect {
+            self.meta.suspect_rounds = 0;
+            self.meta.trusted = record.round;
+            return;
+        }
+        self.meta.suspect_rounds = self.meta.suspect_rounds.saturating_add(1);
+        let rounds = self.meta.suspect_rounds;
+        if u64::from(rounds).is_multiple_of(self.meta.settings.suspect_rounds) {
+            fx.events.push(ClusterEvent::AskOperator { round: record.round, rounds });
+        }
+    }
+
+    fn note_settled(&mut self, record: &RoundRecord) {
+        self.meta.settled = record.round;
+        self.meta.settled_ms = record.now_ms;
+        self.meta.settled_term = record.term;
+        self.meta.settled_digest = record.digest;
+        self.meta.joins = 0;
+        self.meta.group_joins.clear();
+        if let Some(restored) = &mut self.meta.restored {
+            restored.returned = 0;
+        }
+    }
+
+    /// Stores the resources that the policies needed. Skips a policy that returned no answer, and a reward policy that
+    /// asked for no points.
+    fn store_policy_usage(&mut self, settle: &Settle) {
+        if !self.has_level(FeatureLevel::ONE) {
+            return;
+        }
+        let mut usage = self.meta.policy_usage.unwrap_or_default();
+        if let Answer::Columns(columns) = &settle.reward.answer
+            && let points @ 1.. = guardrails::sum_positive(&columns.points)
+        {
+            usage.members = columns.points.len() as u32;
+            usage.points = u64::try_from(points).unwrap_or(u64::MAX);
+            usage.reward_fuel = settle.reward.fuel;
+        }
+        if let Answer::Columns(_) = &settle.ban.answer {
+            usage.ban_fuel = settle.ban.fuel;
+        }
+        self.meta.policy_usage = Some(usage);
+    }
+
+    /// Activates settings that are due from the next round.
+    fn activate_scheduled_settings(&mut self, next: RoundId, fx: &mut Effects) {
+        let settings = self.meta.settings_next.take_if(|(from, _)| *from <= next);
+        let versions = self.meta.versions_next.take_if(|(from, _)| *from <= next);
+        if settings.is_none() && versions.is_none() {
+            return;
+        }
+        if let Some((_, settings)) = settings {
+            self.meta.settings = settings;
+            self.note_raised_limits(fx);
+        }
+        if let Some((_, versions)) = versions {
+            self.set_accepted_versions(&versions);
+        }
+        self.meta.settings_version = self.meta.settings_version.saturating_add(1);
+        self.shorten_bans(fx);
+    }
+}
+
+impl Settle {
+    /// SHA-256 of the settlement: the seed of the next round.
+    #[must_use]
+    pub fn digest(&self) -> Digest {
+        // Encoding into memory does not fail.
+        Digest::of(&crate::base::cbor::to_vec(self).unwrap_or_default())
+    }
+}
+
+/// Sorts a record's columns by member number. They were built in the order of the queue.
+fn sort_by_number(record: &mut RoundRecord) {
+    fn sorted<T: Copy>(column: &[T], order: &[u64]) -> Vec<T> {
+        order.iter().filter_map(|at| column.get(*at as u32 as usize).copied()).collect()
+    }
+    // Number and position are one integer, which is sorted much faster than a pair.
+    let mut order: Vec<u64> =
+        record.members.iter().zip(0..).map(|(number, at)| u64::from(number.0) << 32 | at).collect();
+    order.sort_unstable();
+    record.members = sorted(&record.members, &order);
+    record.presence = sorted(&record.presence, &order);
+    record.points = sorted(&record.points, &order);
+    record.reasons = sorted(&record.reasons, &order);
+}
+
+fn slot_record<T>(slot: Slot, decision: &SlotDecision<T>, may_call: bool) -> SlotRecord {
+    let called = may_call && decision.policy.is_some() && !matches!(decision.answer, Answer::NotCalled);
+    SlotRecord {
+        slot,
+        policy: decision.policy,
+        input: decision.input.filter(|_| called),
+        fault: None,
+        called,
+        fuel: if called { decision.fuel } else { 0 },
+    }
+}
+
+/// The data that a settlement reads and changes. Rows, report and columns are all in the order of the queue.
+pub(crate) struct Settlement<'a> {
+    pub mode: Mode,
+    pub settle: &'a Settle,
+    pub record: &'a mut RoundRecord,
+    pub rows: Vec<(&'a NodeId, &'a mut Member)>,
+    /// Number of members that the ban policy excluded within the last `moves_rounds` rounds, without those that an
+    /// operator accepted.
+    pub excluded_count: usize,
+    pub meta: &'a mut Meta,
+    pub reward: &'a mut SlotState,
+    pub ban: &'a mut SlotState,
+    pub policies: &'a BTreeMap<Digest, PolicyRow>,
+}
+
+/// A policy's answer that has passed its checks.
+pub(crate) struct CheckedAnswer<'a, T> {
+    pub policy: Digest,
+    pub description: &'a Description,
+    pub columns: &'a T,
+    /// Change of the policy's memory, one row per member.
+    pub memory_change: Cow<'a, [u8]>,
+}
+
+/// Checks the columns of an answer for a number of members. Returns the change of the policy's memory.
+pub(crate) type Check<T> = for<'a> fn(&'a T, usize, &Description, &Settings, Mode) -> Result<Cow<'a, [u8]>, Fault>;
+
+impl<'a> Settlement<'a> {
+    /// Stores the observations of each member.
+    fn apply_observations(&mut self, fx: &mut Effects) {
+        let (round, report) = (self.settle.round, &self.settle.report);
+        let trusted = !report.guard_result.is_suspect();
+        let (mut up, mut down, mut unknown) = (0, 0, 0);
+        for (at, (_, member)) in self.rows.iter_mut().enumerate() {
+            let hot = &mut member.hot;
+            hot.presence = report.presence(at);
+            hot.rtt_us = report.rtt_us(at);
+            hot.age = hot.age.saturating_add(1);
+            let facts = report.facts.get(at).copied().unwrap_or_default();
+            if let Some(seats) = report.pinged.get(at).filter(|seats| **seats != 0) {
+                hot.last_pinged_by = *seats;
+                hot.excused_absence_rounds = 0;
+            } else if trusted && facts & fact::ABSENT != 0 {
+                hot.excused_absence_rounds = match hot.presence {
+                    Presence::Down => ABSENCE_COUNTED,
+                    Presence::Unknown => hot.excused_absence_rounds.saturating_add(1),
+                    Presence::Up => hot.excused_absence_rounds,
+                };
+            }
+            match hot.presence {
+                Presence::Up => {
+                    up += 1;
+                    hot.last_up = round;
+                    hot.data = report.data.get(at).copied().unwrap_or_default();
+                    hot.trusted_up |= trusted;
+                }
+                Presence::Down => {
+                    down += 1;
+                    hot.trusted_up &= !trusted;
+                }
+                Presence::Unknown => unknown += 1,
+            }
+            self.record.members.push(member.profile.summary().number);
+            self.record.presence.push(hot.presence.code());
+            fx.store_hot(member.profile.summary().number);
+        }
+        self.record.counts = (up, down, unknown);
+        for reported in &report.addresses {
+            let Some((node, member)) = self.rows.get_mut(reported.index as usize) else { continue };
+            let address = Some(reported.value.clone()).filter(|address| !address.is_empty());
+            if is_printable(&reported.value, PONG_ADDRESS_CHARS) && member.profile.address != address {
+                member.profile.address = address;
+                fx.store_profile(**node, member);
+            }
+        }
+    }
+
+    /// Pays the reward policy's points and applies its tariff. Outdated and retired members get nothing. In a
+    /// suspect round, only members that are up are paid.
+    fn pay(&mut self, fx: &mut Effects) {
+        let suspect = self.settle.report.guard_result.is_suspect();
+        let is_included = move |member: &Member| {
+            member.hot.queue_state != QueueState::Outdated
+                && member.retirement().is_none()
+                && (!suspect || member.hot.presence == Presence::Up)
+        };
+        let answer =
+            match self.check_answer(self.reward.row.active, &self.settle.reward.answer, guardrails::check_reward) {
+                Ok(Some(answer)) => answer,
+                Ok(None) => return self.record.points.resize(self.rows.len(), 0),
+                Err(fault) => {
+                    self.record.points.resize(self.rows.len(), 0);
+                    return self.set_fault(Slot::Reward, fault);
+                }
+            };
+        let columns = answer.columns;
+        for ((_, member), (points, reason)) in self.rows.iter_mut().zip(columns.points.iter().zip(&columns.reasons)) {
+            let is_included = is_included(member);
+            let requested = Points(if is_included { *points } else { 0 });
+            let granted = match requested {
+                Points(0) => Points::ZERO,
+                Points(1..) if !member.hot.standing.is_paid() => Points::ZERO,
+                Points(1..) => self.meta.issue(&mut member.hot, requested),
+                Points(..0) => Points::ZERO.minus(self.meta.take(&mut member.hot, Points::ZERO.minus(requested))),
+            };
+            self.record.clamped += u32::from(granted != requested);
+            self.record.issued = self.record.issued.plus(granted.max(Points::ZERO));
+            self.record.points.push(granted.0);
+            self.record.reasons.push(if is_included { *reason } else { 0 });
+        }
+        if guardrails::tariff_fits(&columns.tariff, &self.meta.settings) {
+            self.meta.tariff = columns.tariff;
+            self.meta.tariff_policy = Some(answer.policy);
+        } else {
+            self.record.clamped += 1;
+        }
+        let Self { rows, reward, .. } = self;
+        apply_memory_change(Slot::Reward, &mut reward.memory, &answer.memory_change, rows, is_included, fx);
+    }
+
+    /// Checks a slot's answer; `None` if no policy was called.
+    pub(crate) fn check_answer<T>(
+        &self,
+        policy: Option<Digest>,
+        answer: &'a Answer<T>,
+        check: Check<T>,
+    ) -> Result<Option<CheckedAnswer<'a, T>>, Fault> {
+        let policies = self.policies;
+        let Some((policy, row)) = policy.and_then(|digest| policies.get(&digest).map(|row| (digest, row))) else {
+            return Ok(None);
+        };
+        let columns = match answer {
+            Answer::Columns(columns) => columns,
+            Answer::Fault(fault) => return Err(Fault::new(fault.kind, &fault.message)),
+            Answer::NotCalled => return Ok(None),
+        };
+        let description = &row.description;
+        let change = check(columns, self.rows.len(), description, &self.meta.settings, self.mode)?;
+        Ok(Some(CheckedAnswer { policy, description, columns, memory_change: change }))
+    }
+
+    pub(crate) fn set_fault(&mut self, slot: Slot, fault: Fault) {
+        if let Some(part) = self.record.slots.iter_mut().find(|part| part.slot == slot) {
+            part.fault = Some(fault);
+        }
+    }
+}
+
+/// Applies the change of a policy's memory to the members that `applies_to` selects.
+pub(crate) fn apply_memory_change(
+    slot: Slot,
+    memory: &mut Memory,
+    change: &[u8],
+    rows: &[(&NodeId, &mut Member)],
+    applies_to: impl Fn(&Member) -> bool,
+    fx: &mut Effects,
+) {
+    if memory.row_bytes == 0 {
+        return;
+    }
+    let mut changed_blocks = BTreeSet::new();
+    for (xor, (_, member)) in change.chunks_exact(memory.row_bytes).zip(rows) {
+        // Unlike `all`, this has no branch for each byte, and so it is vectorised.
+        if xor.iter().fold(0, |bits, byte| bits | byte) == 0 || !applies_to(member) {
+            continue;
+        }
+        let number = member.profile.summary().number;
+        for (byte, xor) in memory.row_mut(number).unwrap_or_default().iter_mut().zip(xor) {
+            *byte ^= xor;
+        }
+        if fx.mode != Mode::Simulated {
+            changed_blocks.insert(number.0 / BLOCK_MEMBERS);
+        }
+    }
+    fx.writes.extend(changed_blocks.into_iter().map(|block| RowWrite::Memory {
+        slot,
+        saved: false,
+        block,
+        bytes: memory.block_to_store(block),
+    }));
+}
+
+#[cfg(test)]
+mod tests;

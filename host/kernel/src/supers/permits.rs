@@ -1,0 +1,238 @@
+//! Who may become a super or a validator without a further command of an operator. See `protocol.md#joining`.
+//!
+//! A permit admits one node. The cluster stores only the digest of its secret, so neither a backup nor the history that
+//! validators receive can be used to join.
+//!
+//! Invariant: a permit belongs to the first key that uses it, and never admits that key a second time.
+
+use alloc::format;
+use alloc::string::{String, ToString as _};
+
+use minicbor::{Decode, Encode};
+
+use crate::base::id::{Digest, NodeId};
+use crate::base::limits::{PERMIT_MS, PERMITS};
+use crate::machine::command::AuthMethod;
+use crate::machine::outcome::{Rejection, Reply};
+use crate::machine::state::{Effects, State};
+use crate::operator::operate::Decision;
+use crate::records::validators::Validator;
+
+/// A role that needs the operator's consent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+#[cbor(index_only)]
+pub enum TrustedRole {
+    /// A voter in the group of supers.
+    #[n(0)]
+    Super,
+    /// A member of the set of validators.
+    #[n(1)]
+    Validator,
+}
+
+impl TrustedRole {
+    /// The word for the role in config, commands and API.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Super => "super",
+            Self::Validator => "validator",
+        }
+    }
+}
+
+/// The permission for one node to join.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Permit {
+    /// SHA-256 of the secret in the join token.
+    #[n(0)]
+    pub digest: Digest,
+    /// The role that the node gets.
+    #[n(1)]
+    pub role: TrustedRole,
+    /// The end of its validity, ms since 1970.
+    #[n(2)]
+    pub expires_ms: u64,
+    /// How the operator who issued it was authorized.
+    #[n(3)]
+    pub by: AuthMethod,
+    /// The only key that can still use it. A super needs several attempts if it has much to catch up.
+    #[n(4)]
+    pub used_by: Option<NodeId>,
+    /// Whether that key has got its role.
+    #[n(5)]
+    pub is_spent: bool,
+}
+
+/// A node that asks to join.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Applicant {
+    /// Its key.
+    #[n(0)]
+    pub node: NodeId,
+    /// The role that it asks for.
+    #[n(1)]
+    pub role: TrustedRole,
+    /// Its display name.
+    #[n(2)]
+    pub name: String,
+    /// `host:port` of its gRPC server.
+    #[n(3)]
+    pub address: String,
+}
+
+impl Applicant {
+    /// The applicant as a new entry in the set of validators.
+    #[must_use]
+    pub fn to_validator(&self) -> Validator {
+        Validator { node: self.node, name: self.name.clone(), address: self.address.clone(), has_connected: false }
+    }
+}
+
+/// Why a node may not join.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum PermitError {
+    /// The permit has expired, was revoked or was never issued for this role.
+    #[n(0)]
+    Unknown,
+    /// This key has used the permit.
+    #[n(1)]
+    Used(#[n(0)] NodeId),
+    /// The applicant has no permit, and was removed from the set of validators.
+    #[n(2)]
+    Removed,
+    /// The applicant has no permit, and its address belongs to this other key.
+    #[n(3)]
+    AddressTaken(#[n(0)] NodeId),
+}
+
+impl State {
+    /// The permits that are valid at a time, used or not.
+    pub fn permits(&self, now_ms: u64) -> impl Iterator<Item = &Permit> {
+        self.meta.permits.iter().flatten().filter(move |permit| now_ms < permit.expires_ms)
+    }
+
+    /// The role and the address of each super and validator.
+    pub fn trusted_nodes(&self) -> impl Iterator<Item = (NodeId, TrustedRole, &str)> {
+        let supers = self.meta.seats.iter().map(|row| (row.holder.node, TrustedRole::Super, &*row.holder.address));
+        supers.chain(self.validators.set.iter().map(|row| (row.node, TrustedRole::Validator, &*row.address)))
+    }
+
+    /// Checks whether an applicant can use a permit.
+    ///
+    /// # Errors
+    /// [`Rejection::Permit`], or [`Rejection::WrongRole`] if the key has another role.
+    pub fn check_permit(&self, digest: Digest, applicant: &Applicant, now_ms: u64) -> Result<Permit, Rejection> {
+        let permit = self.permits(now_ms).find(|permit| (permit.digest, permit.role) == (digest, applicant.role));
+        let permit = permit.ok_or(Rejection::Permit(PermitError::Unknown))?;
+        match permit.used_by {
+            Some(user) if permit.is_spent || user != applicant.node => Err(Rejection::Permit(PermitError::Used(user))),
+            Some(_) | None => self.check_single_role(applicant).map(|()| *permit),
+        }
+    }
+
+    /// Checks an applicant that has no permit, but whose address is in the config of the supers. The first key at an
+    /// address keeps it, and a config file does not undo the removal of a validator.
+    ///
+    /// # Errors
+    /// As [`State::check_permit`].
+    pub fn check_listed(&self, applicant: &Applicant) -> Result<(), Rejection> {
+        if self.validators.former.contains(&applicant.node) {
+            return Err(Rejection::Permit(PermitError::Removed));
+        }
+        match self.trusted_nodes().find(|(node, _, address)| *address == applicant.address && *node != applicant.node) {
+            Some((other, ..)) => Err(Rejection::Permit(PermitError::AddressTaken(other))),
+            None => self.check_single_role(applicant),
+        }
+    }
+
+    fn check_single_role(&self, applicant: &Applicant) -> Result<(), Rejection> {
+        let is_follower = self.members.get(&applicant.node).is_some_and(|member| !member.hot.queue_state.is_out());
+        let has_other_role =
+            self.trusted_nodes().any(|(node, role, _)| node == applicant.node && role != applicant.role);
+        if is_follower || has_other_role { Err(Rejection::WrongRole) } else { Ok(()) }
+    }
+
+    pub(crate) fn issue_permit(
+        &mut self,
+        (digest, role, valid_ms): (Digest, TrustedRole, u64),
+        decision: Decision<'_>,
+        fx: &mut Effects,
+    ) -> Result<Reply, Rejection> {
+        if !(1..=PERMIT_MS).contains(&valid_ms) {
+            return Err(Rejection::Malformed {
+                what: "the validity: a join token is valid for at most 30 days".into(),
+            });
+        }
+        if self.permits(decision.now_ms).any(|permit| permit.digest == digest) {
+            return Ok(Reply::Changed { count: 0 });
+        }
+        if self.permits(decision.now_ms).count() >= PERMITS {
+            return Err(Rejection::Full { what: format!("the list of join tokens: at most {PERMITS}; revoke one") });
+        }
+        self.drop_expired_permits();
+        let expires_ms = decision.now_ms.saturating_add(valid_ms);
+        let permit = Permit { digest, role, expires_ms, by: decision.by, used_by: None, is_spent: false };
+        self.meta.permits.get_or_insert_default().push(permit);
+        decision.log_change(subject(digest), String::new(), format!("issued for a {}", role.name()), fx);
+        Ok(Reply::Changed { count: 1 })
+    }
+
+    pub(crate) fn revoke_permit(
+        &mut self,
+        digest: Digest,
+        decision: Decision<'_>,
+        fx: &mut Effects,
+    ) -> Result<Reply, Rejection> {
+        self.permit_mut(digest).ok_or(Rejection::Permit(PermitError::Unknown))?.expires_ms = 0;
+        self.drop_expired_permits();
+        decision.log_change(subject(digest), String::new(), "revoked".to_string(), fx);
+        Ok(Reply::Changed { count: 1 })
+    }
+
+    /// Gives a permit to its applicant. A validator joins in the same step; for a super, the group changes afterwards.
+    pub(crate) fn use_permit(
+        &mut self,
+        digest: Digest,
+        applicant: &Applicant,
+        decision: Decision<'_>,
+        fx: &mut Effects,
+    ) -> Result<Reply, Rejection> {
+        let is_first_use = self.check_permit(digest, applicant, decision.now_ms)?.used_by.is_none();
+        let is_validator = applicant.role == TrustedRole::Validator;
+        if is_validator {
+            self.add_validator(&applicant.to_validator(), (decision.by, decision.reason), fx)?;
+        }
+        if let Some(permit) = self.permit_mut(digest).filter(|_| is_first_use) {
+            (permit.used_by, permit.is_spent) = (Some(applicant.node), is_validator);
+            decision.log_change(subject(digest), String::new(), format!("used by {}", applicant.node), fx);
+        }
+        Ok(Reply::Done)
+    }
+
+    /// Ends the permits of a super that gets its seat.
+    pub(crate) fn spend_permits(&mut self, node: NodeId) {
+        for permit in self.meta.permits.iter_mut().flatten() {
+            permit.is_spent |= permit.used_by == Some(node);
+        }
+    }
+
+    pub(crate) fn drop_expired_permits(&mut self) {
+        let now_ms = self.meta.stamp_ms;
+        self.meta.permits.take_if(|permits| {
+            permits.retain(|permit| now_ms < permit.expires_ms);
+            permits.is_empty()
+        });
+    }
+
+    fn permit_mut(&mut self, digest: Digest) -> Option<&mut Permit> {
+        self.meta.permits.iter_mut().flatten().find(|permit| permit.digest == digest)
+    }
+}
+
+fn subject(digest: Digest) -> String {
+    format!("join token {digest}")
+}
+
+#[cfg(test)]
+mod tests;

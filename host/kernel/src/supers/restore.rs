@@ -1,0 +1,376 @@
+//! Turns a state from a backup into a new cluster. See `protocol.md#identity`.
+//!
+//! Wallets, earned points, standings, strikes, policy memories, settings and policies stay. The genesis is new, so
+//! signatures for the original cluster are invalid in the new one, and both clusters can run side by side. The group
+//! consists only of the super that restores the backup.
+//!
+//! Nodes follow the cluster automatically. The new cluster lists the genesis of each earlier incarnation. A node that
+//! finds its own genesis in the list knows that this cluster continues its own. The restore removes all members from
+//! the queue, as a goodbye does, so that they are not judged before they return. Their return does not count as a join.
+
+use alloc::boxed::Box;
+use alloc::string::ToString;
+use alloc::vec::Vec;
+
+use minicbor::{Decode, Encode};
+
+use crate::base::id::{ClusterId, Digest, Genesis, LogIndex, RoundId, Seat};
+use crate::base::limits::ANCESTORS;
+use crate::machine::command::Restore;
+use crate::machine::features::FeatureLevel;
+use crate::machine::outcome::{ChangeLogEntry, Rejection, Reply, RowWrite};
+use crate::machine::state::{Effects, State};
+use crate::members::{QueueState, REMOVED_BY_RESTORE};
+use crate::round::{Presence, SeatRow};
+
+/// The past of a restored cluster.
+#[derive(Clone, Debug, PartialEq, Eq, Default, Encode, Decode)]
+pub struct RestoreHistory {
+    /// Genesis of each earlier incarnation, the latest last; at most [`ANCESTORS`].
+    #[n(0)]
+    pub ancestors: Vec<Genesis>,
+    /// Number of members that returned after the restore and enter the queue at the next settlement. They do not count
+    /// as joins.
+    #[n(1)]
+    pub returned: u32,
+}
+
+impl State {
+    /// The ancestors to send to a node that names `cluster`; empty if `cluster` is not one of them.
+    pub(crate) fn ancestors_for(&self, cluster: &str) -> Vec<Genesis> {
+        let ancestors = self.ancestors();
+        let named = cluster.parse::<ClusterId>().ok().filter(|named| named.id == self.meta.cluster.id);
+        named.filter(|named| ancestors.contains(&named.genesis)).map_or_else(Vec::new, |_| ancestors.to_vec())
+    }
+
+    /// Genesis of each earlier incarnation of this cluster, the latest last.
+    #[must_use]
+    pub fn ancestors(&self) -> &[Genesis] {
+        self.meta.restored.as_ref().map_or(&[], |restored| &restored.ancestors)
+    }
+
+    /// Removes all members from the queue without a strike. Standing, points, age and memory stay.
+    fn detach_members(&mut self, fx: &mut Effects) {
+        let settled = self.meta.settled;
+        for member in self.members.values_mut() {
+            let hot = &mut member.hot;
+            hot.queue_state = match hot.queue_state {
+                QueueState::Out | QueueState::OutOutdated => continue,
+                QueueState::Entering | QueueState::Queued | QueueState::Leaving => QueueState::Out,
+                QueueState::Outdated => QueueState::OutOutdated,
+            };
+            (hot.left_at, hot.excused_absence_rounds) = (settled, REMOVED_BY_RESTORE);
+            (hot.presence, hot.trusted_up, hot.rtt_us) = (Presence::Unknown, false, 0);
+            fx.store_hot(member.profile.number);
+        }
+        self.queue = [].into();
+        self.meta.joins = 0;
+        self.meta.group_joins.clear();
+    }
+
+    pub(crate) fn restore(&mut self, restore: &Restore, fx: &mut Effects) -> Result<Reply, Rejection> {
+        let from = self.meta.cluster.to_string();
+        if restore.genesis == self.meta.cluster.genesis {
+            return Err(Rejection::AlreadyFounded);
+        }
+        // A key has one role at a time, so a member of the queue cannot become a super.
+        if self.members.get(&restore.founder.node).is_some_and(|member| !member.hot.queue_state.is_out()) {
+            return Err(Rejection::WrongRole);
+        }
+        let now_ms = self.advance_time(restore.now_ms);
+        let before = core::mem::replace(&mut self.meta.cluster.genesis, restore.genesis);
+        self.meta.level = self.meta.level.max(restore.level);
+        // A log can contain a restore by release 0.1.0. It is applied as that release did, so that all replicas agree.
+        let earlier_sets = if restore.level >= FeatureLevel::ONE {
+            self.detach_members(fx);
+            let mut ancestors = self.meta.restored.take().unwrap_or_default().ancestors;
+            ancestors.push(before);
+            let surplus = ancestors.len().saturating_sub(ANCESTORS);
+            ancestors.drain(..surplus);
+            self.meta.restored = Some(RestoreHistory { ancestors, returned: 0 });
+            self.validators.earlier_sets(before)
+        } else {
+            None
+        };
+        self.meta.leader = None;
+        self.meta.membership_index = LogIndex(0);
+        self.meta.removed_seats.clear();
+        // A permit may have been used or revoked after the backup was made.
+        self.meta.permits = None;
+        self.meta.seats = Vec::from([SeatRow {
+            seat: Seat(0),
+            holder: restore.founder.clone(),
+            reported: false,
+            open_since_ms: 0,
+            grace_until: RoundId(0),
+            load_rounds: 0,
+            first_base: self.meta.settled.next(),
+        }]);
+        // The cluster's settings and policies apply, and not those of the config file on this machine.
+        self.meta.file_owner = None;
+        // The restoring super has pinged no member and compiled no policy yet.
+        for member in self.members.values_mut().filter(|member| member.hot.last_pinged_by != 0) {
+            member.hot.last_pinged_by = 0;
+            fx.store_hot(member.profile.number);
+        }
+        for (digest, row) in self.policies.iter_mut().filter(|(_, row)| row.is_acknowledged()) {
+            row.ready_seats.clear();
+            row.unready_seats.clear();
+            row.ready_validators.clear();
+            row.unready_validators.clear();
+            fx.writes.push(RowWrite::Policy(*digest, Some(Box::new(row.clone()))));
+        }
+        // Signatures name the genesis of the original cluster. The batches are therefore dropped, and an operator must
+        // add the validators again.
+        self.forget_records(fx);
+        if earlier_sets.is_some() {
+            self.validators.earlier = earlier_sets;
+            fx.writes.push(RowWrite::Validators(Box::new(self.validators.clone())));
+        }
+        self.drop_undone_requests(fx);
+        // Uploads in progress belong to the original cluster.
+        let uploads: Vec<Digest> = core::mem::take(&mut self.uploads).into_keys().collect();
+        self.meta.unused_components.retain(|(component, _)| !uploads.contains(component));
+        fx.writes.extend(uploads.into_iter().map(|component| RowWrite::Upload(component, None)));
+        let to = self.meta.cluster.to_string();
+        fx.add_change(ChangeLogEntry {
+            now_ms,
+            subject: "cluster restored from a backup".into(),
+            from,
+            to,
+            ..ChangeLogEntry::default()
+        });
+        Ok(Reply::Done)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::id::Genesis;
+    use crate::base::standing::Standing;
+    use crate::machine::command::{Command, Leave, Operation, RaiseLevel, SettingChange, Super, UpdateSupers};
+    use crate::machine::features::FeatureLevel;
+    use crate::machine::settings::Settings;
+    use crate::members::{Hello, HelloRejection};
+    use crate::records::validators::{EarlierSets, Validator};
+    use crate::scripts::world::{SimulatedRound, World, node};
+
+    fn restore_at(founder: &str, genesis: u8, level: FeatureLevel) -> Command {
+        let founder = Super { node: node(founder), name: founder.to_lowercase(), address: "b:1".into() };
+        Command::Restore(Box::new(Restore { genesis: Genesis([genesis; 16]), founder, now_ms: 0, level }))
+    }
+
+    fn restore(founder: &str, genesis: u8) -> Command {
+        restore_at(founder, genesis, FeatureLevel::NEWEST)
+    }
+
+    fn with_members(settings: Settings, names: &[&str]) -> World {
+        let mut world = World::create(settings, &["flat", "strikes"]);
+        for name in names {
+            let join = world.join(name);
+            world.apply(Command::Join(join)).reply.unwrap();
+        }
+        world.settle(&SimulatedRound::default());
+        world.settle(&SimulatedRound::default());
+        world
+    }
+
+    #[test]
+    fn a_restore_keeps_balances_and_decisions_and_changes_the_genesis() {
+        let mut world = with_members(Settings::default(), &["A", "B"]);
+        let before = world.state.clone();
+        assert!(world.apply(restore("new", 99)).reply.is_ok());
+        world.check_consistency();
+        let (old, new) = (&before.meta, &world.state.meta);
+        assert_eq!((&new.cluster.id, new.cluster.genesis), (&old.cluster.id, Genesis([99; 16])));
+        assert_eq!(
+            (new.settled, new.term, new.issued, new.treasury),
+            (old.settled, old.term, old.issued, old.treasury)
+        );
+        assert_eq!((&new.settings, new.settings_version), (&old.settings, old.settings_version));
+        assert_eq!((new.seats.len(), new.seats[0].holder.node, new.leader), (1, node("new"), None));
+        assert_eq!((world.state.sum(), world.state.wallets.clone()), (0, before.wallets.clone()));
+        for (key, member) in world.state.members.iter() {
+            let was = &before.members[key].hot;
+            assert_eq!(
+                (member.hot.earned, member.hot.standing, member.hot.strikes),
+                (was.earned, was.standing, was.strikes)
+            );
+            assert_eq!(member.hot.last_pinged_by, 0, "the earlier super pinged nobody in this cluster");
+        }
+        for slot in [0, 1] {
+            assert_eq!(world.state.slots[slot].row, before.slots[slot].row, "the same policies decide");
+            assert_eq!(world.state.slots[slot].memory, before.slots[slot].memory);
+        }
+        assert!(world.state.policies.values().all(|row| row.ready_seats.is_empty()), "the new super must compile them");
+    }
+
+    #[test]
+    fn the_same_genesis_or_a_members_key_is_refused() {
+        let mut world = World::create(Settings::default(), &["flat", "strikes"]);
+        let join = world.join("A");
+        world.apply(Command::Join(join));
+        world.settle(&SimulatedRound::default());
+        let (genesis, before) = (world.state.meta.cluster.genesis.0[0], world.state.meta.seats.clone());
+        assert_eq!(world.apply(restore("new", genesis)).reply, Err(Rejection::AlreadyFounded));
+        assert_eq!(world.apply(restore("A", 99)).reply, Err(Rejection::WrongRole));
+        assert_eq!(world.state.meta.seats, before);
+        assert!(restore("new", 99).is_leader_only(), "other nodes cannot submit it");
+    }
+
+    /// Reads a value from the config file of the only super, and returns the value that then applies.
+    fn read_file_setting(world: &mut World, value: &str) -> u64 {
+        let change = SettingChange { key: "round.grace_rounds".into(), value: value.into() };
+        world.operate("", Operation::ApplyFileSettings(vec![change])).reply.unwrap();
+        (0..2).for_each(|_| drop(world.settle(&SimulatedRound::default())));
+        world.state.meta.settings.grace_rounds
+    }
+
+    #[test]
+    fn the_file_of_another_super_changes_nothing_until_it_is_changed() {
+        let mut world = World::create(Settings::default(), &["flat", "strikes"]);
+        assert_eq!(read_file_setting(&mut world, "4"), 4, "the founder's file, at feature level 0");
+        world.apply(Command::RaiseLevel(RaiseLevel { level: FeatureLevel::ONE, now_ms: 0 }));
+        assert_eq!(read_file_setting(&mut world, "5"), 5, "the founder's file, still the only super");
+        assert!(world.apply(restore("super", 99)).reply.is_ok());
+        assert!(!world.state.follows_file());
+        assert_eq!(
+            read_file_setting(&mut world, "9"),
+            5,
+            "a restored cluster keeps its settings, also under the same key"
+        );
+        assert_eq!(read_file_setting(&mut world, "9"), 5);
+        assert_eq!(read_file_setting(&mut world, "8"), 8, "the file has changed");
+
+        let supers = |names: &[&str], index| {
+            let member = |name: &&str| Super { node: node(name), name: (*name).into(), address: "a:1".into() };
+            Command::UpdateSupers(UpdateSupers {
+                membership_index: LogIndex(index),
+                supers: names.iter().map(member).collect(),
+                now_ms: 0,
+                reason: None,
+            })
+        };
+        world.apply(supers(&["super", "b"], 1_000));
+        assert_eq!(read_file_setting(&mut world, "7"), 8, "config files have no effect in a group");
+        world.apply(supers(&["b"], 1_001));
+        assert_eq!(read_file_setting(&mut world, "6"), 8, "the remaining super has another file");
+        assert_eq!(read_file_setting(&mut world, "5"), 5);
+    }
+
+    #[test]
+    fn members_are_judged_only_after_their_return() {
+        let mut settings = Settings::default();
+        for (key, value) in [("guardrails.joins_round", "1"), ("guardrails.joins_group_round", "1")] {
+            settings.set_unchecked(key, value).unwrap();
+        }
+        let mut world = World::create(settings, &["flat", "strikes"]);
+        for name in ["A", "B", "C", "banned"] {
+            let join = world.join(name);
+            world.apply(Command::Join(join)).reply.unwrap();
+            world.settle(&SimulatedRound::default());
+        }
+        world.settle(&SimulatedRound { down: [node("C")].into(), ..SimulatedRound::default() });
+        world.operate("by hand", Operation::Ban { node: node("banned"), rounds: 50 });
+        world.settle(&SimulatedRound::default());
+        let before = world.state.clone();
+        world.apply(restore("new", 99)).reply.unwrap();
+        world.check_consistency();
+        assert!(world.state.queue.is_empty());
+        for _ in 0..10 {
+            world.settle(&SimulatedRound::default());
+        }
+        let assert_unchanged = |world: &World, name: &str| {
+            let (was, now) = (&before.members[&node(name)].hot, &world.state.members[&node(name)].hot);
+            assert_eq!(
+                (now.standing, now.strikes, now.earned, now.age, now.until),
+                (was.standing, was.strikes, was.earned, was.age, was.until),
+                "{name}"
+            );
+        };
+        ["A", "B", "C", "banned"].into_iter().for_each(|name| assert_unchanged(&world, name));
+        assert_eq!(world.state.slots[1].memory, before.slots[1].memory);
+        let banned = world.join("banned");
+        assert!(matches!(world.apply(Command::Join(banned)).reply, Err(Rejection::Banned { .. })));
+
+        // All return in one round although only one join is allowed, and a new member can still join.
+        for name in ["A", "B", "C", "new-one"] {
+            let join = world.join(name);
+            world.apply(Command::Join(join)).reply.unwrap();
+        }
+        let late = world.join("too-late");
+        assert_eq!(world.apply(Command::Join(late)).reply, Err(Rejection::SlowDown));
+        // A return does not count as a join, so leaving again before the settlement does not free one.
+        world.apply(Command::Leave(Leave { node: node("B"), now_ms: world.now_ms })).reply.unwrap();
+        assert_eq!(world.state.meta.joins, 1);
+        world.settle(&SimulatedRound::default());
+        world.check_consistency();
+        assert_eq!(world.state.queue.len(), 3);
+        assert_eq!(world.state.members[&node("A")].hot.standing, Standing::Good);
+    }
+
+    #[test]
+    fn a_node_of_an_earlier_incarnation_learns_the_ancestors() {
+        let mut world = with_members(Settings::default(), &["A"]);
+        let first = world.state.meta.cluster.clone();
+        let join = world.join("A");
+        let mut hello =
+            Hello { source_port: join.port, join, cluster: first.to_string(), port_taken: false, busy_ms: None };
+        let ancestors = |world: &World, hello: &Hello| match world.state.check_hello(hello) {
+            Err(HelloRejection::WrongCluster { ancestors, .. }) => ancestors,
+            other => panic!("{other:?}"),
+        };
+        world.apply(restore("new", 99)).reply.unwrap();
+        assert_eq!(ancestors(&world, &hello), [first.genesis]);
+        world.apply(restore("new", 100)).reply.unwrap();
+        assert_eq!(ancestors(&world, &hello), [first.genesis, Genesis([99; 16])]);
+        for stranger in ["lab#00000000000000000000000000000000", "other", "other#63636363636363636363636363636363"] {
+            hello.cluster = stranger.into();
+            assert_eq!(ancestors(&world, &hello), [], "{stranger}");
+        }
+        for genesis in 101..=130 {
+            world.apply(restore("new", genesis)).reply.unwrap();
+        }
+        assert_eq!(world.state.ancestors().len(), ANCESTORS);
+        assert_eq!(world.state.ancestors().last(), Some(&Genesis([129; 16])));
+    }
+
+    #[test]
+    fn earlier_sets_of_validators_are_kept() {
+        let mut world = with_members(Settings::default(), &[]);
+        let first = world.state.meta.cluster.genesis;
+        let validator = Validator { node: node("V"), name: "v".into(), address: "v:1".into(), has_connected: false };
+        world.operate("", Operation::AddValidator(validator));
+        let sets = world.state.validators.sets.clone();
+        world.apply(restore("new", 99)).reply.unwrap();
+        world.check_consistency();
+        let validators = &world.state.validators;
+        assert_eq!((validators.version, validators.set.len()), (0, 0), "validators must be added again");
+        assert_eq!(validators.earlier, Some(vec![EarlierSets { genesis: first, sets }]));
+    }
+
+    #[test]
+    fn a_request_that_the_restore_undoes_can_be_repeated() {
+        let mut world = with_members(Settings::default(), &["A"]);
+        let validator = Validator { node: node("V"), name: "v".into(), address: "v:1".into(), has_connected: false };
+        let add = Operation::AddValidator(validator);
+        let class = Operation::SetClass { node: node("A"), class: 1 };
+        let (validator_key, class_key) = (Digest::of(b"validator"), Digest::of(b"class"));
+        world.operate_once(validator_key, None, add.clone()).reply.unwrap();
+        world.operate_once(class_key, None, class).reply.unwrap();
+        world.apply(restore("new", 99)).reply.unwrap();
+        let is_answered = |key| world.state.answered_request(&key).is_some();
+        assert_eq!((is_answered(validator_key), is_answered(class_key)), (false, true));
+        world.operate_once(validator_key, None, add).reply.unwrap();
+        assert_eq!(world.state.validators.set.len(), 1);
+    }
+
+    #[test]
+    fn a_restore_by_release_0_1_0_is_replayed_as_it_was() {
+        let mut world = with_members(Settings::default(), &["A"]);
+        let queue = world.state.queue.clone();
+        world.apply(restore_at("new", 99, FeatureLevel::default())).reply.unwrap();
+        assert_eq!((world.state.queue.clone(), world.state.meta.restored.clone()), (queue, None));
+    }
+}
