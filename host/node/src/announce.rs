@@ -16,7 +16,7 @@ use wire::records::{self, NodeInfo};
 use wire::{pb, version};
 
 use crate::config::{PeerAddress, Role};
-use crate::records::super_streams::Dialer;
+use crate::dial::Dialer;
 
 /// Interval between the announcements of a node.
 const INTERVAL: Duration = Duration::from_secs(60);

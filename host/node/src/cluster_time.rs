@@ -7,7 +7,6 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
 
 use http::{HeaderMap, HeaderValue};
-pub use raft::system_time_ms;
 use tonic::metadata::MetadataMap;
 
 /// The header with the cluster's time, ms since 1970.
@@ -47,6 +46,13 @@ impl ClusterTime {
 /// Adds the cluster's time to the headers of an answer.
 pub fn add_header(now_ms: u64, headers: &mut HeaderMap) {
     headers.insert(HEADER, HeaderValue::from(now_ms));
+}
+
+
+/// This machine's time, ms since 1970.
+#[must_use]
+pub fn system_time_ms() -> u64 {
+    u64::try_from(jiff::Timestamp::now().as_millisecond()).unwrap_or(0)
 }
 
 #[cfg(test)]

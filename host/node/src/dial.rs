@@ -8,7 +8,7 @@ use std::time::Duration;
 use http::Uri;
 use hyper_util::rt::TokioIo;
 use kernel::base::id::NodeId;
-use raft::Io;
+use wire::Io;
 use tokio::net::{TcpSocket, TcpStream, lookup_host};
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
@@ -22,6 +22,8 @@ use crate::known_peers::{KnownPeers, KnownPeersError};
 use crate::network_faults::NetworkFaults;
 use crate::tls::{self, ClientTls, TlsError};
 
+/// Timeout for each step of a connection.
+pub const DIAL_TIMEOUT: Duration = Duration::from_secs(5);
 // The server uses the same values, see `listen::http`.
 const KEEP_ALIVE: Duration = Duration::from_secs(20);
 const KEEP_ALIVE_ANSWER: Duration = Duration::from_secs(10);
@@ -276,3 +278,30 @@ fn bind(target: SocketAddr, from: LocalEndpoint) -> io::Result<TcpSocket> {
     socket.bind((from.address.unwrap_or(any), from.port).into())?;
     Ok(socket)
 }
+
+/// Connects to other nodes.
+#[derive(Clone)]
+pub struct Dialer {
+    /// This node's key.
+    pub key: NodeKey,
+    /// The keys of other nodes.
+    pub known: KnownPeers,
+    /// Network faults that tests and the demo simulate.
+    pub network_faults: NetworkFaults,
+}
+
+impl Dialer {
+    /// Connects to a node.
+    ///
+    /// # Errors
+    /// A message for users that says why the connection failed.
+    pub async fn connect(&self, to: &PeerAddress) -> Result<(Channel, NodeId), String> {
+        dial(&self.key, &self.known, &self.network_faults, to, LocalEndpoint::ANY, DIAL_TIMEOUT).await.map_err(
+            |error| {
+                let source = std::error::Error::source(&error).map(|source| format!(": {source}")).unwrap_or_default();
+                format!("{error}{source}")
+            },
+        )
+    }
+}
+

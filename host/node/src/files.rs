@@ -6,6 +6,17 @@ use std::io::{self, Write as _};
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
+/// Name of the state's file in the data folder.
+pub const STATE_FILE: &str = "super.redb";
+/// Name of the log's file in the data folder.
+pub const LOG_FILE: &str = "raft.redb";
+/// The file in the data folder with the records of the current cluster incarnation.
+pub const RECORDS_FILE: &str = "records.redb";
+/// Name of the token's file in the data folder.
+pub const TOKEN_FILE: &str = "admin.token";
+/// Name of the socket in the data folder.
+pub const SOCKET_FILE: &str = "admin.sock";
+
 /// Creates a folder that only its owner may access. An existing folder keeps its mode.
 ///
 /// # Errors

@@ -16,6 +16,7 @@ use raft::{Batch, BlockingMode, GroupOptions, LogRetention, Timing, Watcher};
 use store::{Disk, SpoolLocation, Store, StoreError};
 
 use crate::disk_space;
+use crate::files::{LOG_FILE, STATE_FILE};
 use crate::metrics::SuperMetrics;
 use crate::tasks::Tasks;
 
@@ -24,10 +25,6 @@ mod connector;
 #[cfg(test)]
 mod tests;
 
-/// Name of the state's file in the data folder.
-pub(crate) const STATE_FILE: &str = "super.redb";
-/// Name of the log's file in the data folder.
-pub(crate) const LOG_FILE: &str = "raft.redb";
 /// Time that a stopping leader gives another super to take over leadership.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(5);
 

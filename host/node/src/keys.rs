@@ -17,7 +17,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use ed25519_dalek::{Signer as _, SigningKey};
 use hmac::{Hmac, KeyInit as _, Mac as _};
-use kernel::base::envelope::{PARTIAL_TYPE, pae};
+use kernel::base::envelope::{DIRECTORY_TYPE, PARTIAL_TYPE, pae};
 use kernel::base::id::{NodeId, Signature};
 use kernel::base::text::decode;
 use kernel::round::SignedPartialReport;
@@ -27,13 +27,13 @@ use sha2::Sha256;
 use zeroize::Zeroizing;
 
 use crate::envelope::{Envelope, EnvelopeSignature};
-use crate::files::{create_private_dir, write_new};
-use crate::group::{LOG_FILE, STATE_FILE};
+use crate::files::{LOG_FILE, STATE_FILE, create_private_dir, write_new};
+use crate::records::directory::Directory;
 
 /// PKCS#8 header of an ed25519 key; the 32 bytes of the seed follow.
 pub const PKCS8: [u8; 16] = [0x30, 0x2e, 2, 1, 0, 0x30, 5, 6, 3, 0x2b, 0x65, 0x70, 4, 0x22, 4, 0x20];
 /// The data folder of a node that has joined a cluster contains at least one of these files.
-const JOINED_NODE_FILES: [&str; 4] = [crate::known_peers::FILE, crate::records::archive::FILE, STATE_FILE, LOG_FILE];
+const JOINED_NODE_FILES: [&str; 4] = [crate::known_peers::FILE, crate::files::RECORDS_FILE, STATE_FILE, LOG_FILE];
 /// Maximum number of bytes that are read from a key file. Valid files are shorter.
 const FILE_BYTES: u64 = 4 << 10;
 
@@ -262,6 +262,13 @@ impl NodeKey {
             payload: BASE64.encode(payload),
             signatures: vec![EnvelopeSignature { keyid: self.id().to_string(), sig }],
         }
+    }
+
+    /// Signs a directory.
+    #[must_use]
+    pub fn sign_directory(&self, directory: &Directory) -> Envelope {
+        // Serializing a directory cannot fail.
+        self.envelope(DIRECTORY_TYPE, &serde_json::to_vec(directory).unwrap_or_default())
     }
 }
 

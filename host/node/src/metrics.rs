@@ -9,7 +9,6 @@ use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use kernel::round::cause;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::encoding::text::{encode, encode_registry};
 use prometheus_client::metrics::counter::Counter;
@@ -166,10 +165,6 @@ impl Series {
     }
 }
 
-/// Names of the bits of [`cause`] that are set.
-pub fn cause_names(causes: u8) -> impl Iterator<Item = &'static str> {
-    cause::NAMES.into_iter().enumerate().filter(move |(bit, _)| causes & (1 << bit) != 0).map(|(_, name)| name)
-}
 
 fn seconds() -> Histogram {
     Histogram::new(SECONDS)

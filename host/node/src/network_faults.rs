@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kernel::base::id::NodeId;
-use raft::Io;
+use wire::Io;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, ReadHalf, WriteHalf, duplex};
 use tokio::net::TcpStream;
 use tokio::sync::{mpsc, watch};

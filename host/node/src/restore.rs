@@ -15,7 +15,7 @@ use store::{Backup, Disk, Store, StoreError};
 
 use crate::config::{Config, Role, Storage};
 use crate::files;
-use crate::group::{LOG_FILE, STATE_FILE};
+use crate::files::{LOG_FILE, STATE_FILE};
 use crate::keys::{self, KeyError, NodeKey};
 use crate::problem::{Problem, ProblemView};
 

@@ -28,6 +28,7 @@ use crate::events::Events;
 use crate::group::{Applied, Group, GroupError};
 use crate::metrics::SuperMetrics;
 use crate::policy_manager::PolicyManager;
+use crate::view::ShadowStatus;
 
 /// Number of rounds whose differences are stored individually.
 pub const RECENT: usize = 100;
@@ -44,25 +45,6 @@ const LIVE_ROUNDS: u64 = 2;
 #[derive(Clone, Default)]
 pub struct Shadows {
     statuses: Arc<Mutex<BTreeMap<Slot, ShadowStatus>>>,
-}
-
-/// One shadow, as the API shows it.
-#[derive(Clone, Debug)]
-pub struct ShadowStatus {
-    /// The shadowed policy.
-    pub policy: Digest,
-    /// The last round that it processed.
-    pub settled: RoundId,
-    /// Whether earlier rounds are missing: this super joined later, or its history does not reach back.
-    pub is_partial: bool,
-    /// Whether the shadow waits for a policy that is not compiled on this super.
-    pub is_waiting: bool,
-    /// How its decisions differ from the real ones.
-    pub tally: Arc<Tally>,
-    /// Display names of the members in `tally`, if they have one.
-    pub names: Arc<BTreeMap<kernel::base::id::NodeId, String>>,
-    /// The differences in the last [`RECENT`] rounds, oldest first.
-    pub recent: VecDeque<RoundDifference>,
 }
 
 impl Shadows {

@@ -21,7 +21,7 @@ mod statements;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 pub use cluster::MemberView;
-pub use history::{
+pub use history::{cause_names, 
     BanView, ChangeView, FaultView, MarksView, MoveView, RoundMember, RoundSummary, RoundView, SlotPart,
 };
 pub use inputs::{FaultSaid, InputRow, InputsView, JudgedView, PaidView, RowAnswer, TariffView, hex};
@@ -45,7 +45,7 @@ pub use reliability::{
 pub use rules::{ComingRule, RuleView, RulesView, SlotRules};
 use serde::Serialize;
 use serde_json::Value;
-pub use shadow::{DiffersView, ShadowFault, ShadowRound, ShadowView, SumsView};
+pub use shadow::{DiffersView, ShadowFault, ShadowRound, ShadowStatus, ShadowView, SumsView};
 pub use statements::{HoldingView, StatementView};
 
 /// Converts a view to a JSON value.

@@ -57,4 +57,4 @@ pub use start::{GroupOptions, LogRetention, StartError};
 pub use state_lock::{StateLock, StateUpdate};
 pub use status::Member;
 pub use store::Exclusion;
-pub use time::{WallClock, system_time_ms};
+pub use time::WallClock;

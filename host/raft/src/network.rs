@@ -15,7 +15,7 @@ use hyper_util::rt::TokioIo;
 use kernel::base::id::NodeId;
 use openraft::RaftNetworkFactory;
 use store::Replica;
-use tokio::io::{AsyncRead, AsyncWrite};
+pub use wire::Io;
 use tonic::codegen::http::Uri;
 use tonic::transport::{Channel, Endpoint};
 use tower::service_fn;
@@ -63,10 +63,6 @@ pub enum Lane {
     Rounds,
 }
 
-/// A connection as a byte stream.
-pub trait Io: AsyncRead + AsyncWrite + Send + Unpin + 'static {}
-
-impl<T: AsyncRead + AsyncWrite + Send + Unpin + 'static> Io for T {}
 
 /// A connection that is being made.
 pub type Connecting = Pin<Box<dyn Future<Output = io::Result<Box<dyn Io>>> + Send>>;

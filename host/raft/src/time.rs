@@ -21,16 +21,11 @@ pub(crate) struct SystemClock;
 
 impl WallClock for SystemClock {
     fn now_ms(&self) -> u64 {
-        system_time_ms()
+        let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or(Duration::ZERO);
+        u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
     }
 }
 
-/// This machine's time, ms since 1970.
-#[must_use]
-pub fn system_time_ms() -> u64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or(Duration::ZERO);
-    u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
-}
 
 /// The cluster's time, as this replica knows it.
 #[derive(Debug)]

@@ -26,6 +26,8 @@ pub mod convert;
 
 pub mod codec;
 pub mod frames;
+mod group_error;
+mod io;
 pub mod raft;
 pub mod records;
 pub mod rejection;
@@ -34,6 +36,9 @@ pub mod service;
 pub mod setup;
 pub mod statements;
 pub mod version;
+
+pub use group_error::GroupError;
+pub use io::Io;
 
 /// Generated from `proto/pingward/v1`.
 #[allow(missing_docs, reason = "the proto file documents the messages")]

@@ -13,7 +13,7 @@ use kernel::records::certificate::{Attestation, Proof};
 use kernel::records::order::{Batch, BatchContents, OrderResult};
 use kernel::records::record::{Forward, Record};
 use kernel::records::seal::Seal;
-use kernel::records::sealed_batch::SealedBatch;
+use kernel::records::sealed_batch::{Proofs, SealedBatch};
 use kernel::records::validators::{Evidence, Validators};
 use minicbor::{Decode, Encode};
 
@@ -551,4 +551,21 @@ pub fn read_fetch_answer(from: pb::FetchAnswer) -> Result<Option<RecordWithProof
         What::Found(bytes) => decode(&bytes, "a record that cannot be read").map(Some),
         What::Missing(_) => Ok(None),
     }
+}
+
+/// A record of a batch with its proof; `None` if `index` is out of range.
+#[must_use]
+pub fn record_with_proof(batch: &SealedBatch, index: u32) -> Option<RecordWithProof> {
+    record_with_shared_proofs(batch, &batch.proofs(), index)
+}
+
+/// Like [`record_with_proof`], but with the batch's proofs, so that callers compute them only once for several records.
+#[must_use]
+pub fn record_with_shared_proofs(batch: &SealedBatch, proofs: &Proofs, index: u32) -> Option<RecordWithProof> {
+    Some(RecordWithProof {
+        record: batch.records.get(index as usize)?.clone(),
+        proof: proofs.proof(index)?,
+        ordered_ms: batch.ordered_ms,
+        at: batch.log_index,
+    })
 }

@@ -5,13 +5,13 @@ use std::sync::Arc;
 
 use anyhow::{Context as _, Result, ensure};
 use node::config::PeerAddress;
+use node::dial::Dialer;
 use node::events::Events;
 use node::keys::NodeKey;
 use node::known_peers::KnownPeers;
 use node::metrics::FollowerMetrics;
 use node::network_faults::NetworkFaults;
 use node::records::directory_cache::DirectoryCache;
-use node::records::super_streams::Dialer;
 use node::roles::follower::{FollowerFaults, FollowerSettings, FollowerView, discover_supers, run};
 use tokio::sync::watch;
 use tokio::task::JoinSet;

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
 use node::config::{self, Config};
-use node::rest::access::SOCKET_FILE;
+use node::files::SOCKET_FILE;
 use serde_json::json;
 
 use super::output::OutputOptions;

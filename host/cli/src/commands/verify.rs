@@ -262,7 +262,7 @@ mod tests {
     }
     use node::keys::NodeKey;
     use node::records::directory::{EarlierEntry, SetEntry, ValidatorSet};
-    use node::records::record_server::record_with_proof;
+    use wire::records::record_with_proof;
 
     fn key(number: u8) -> NodeKey {
         NodeKey::from_seed(&[number; 32])

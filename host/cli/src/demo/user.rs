@@ -3,7 +3,7 @@
 use kernel::base::envelope::RECORD_TYPE;
 use kernel::records::order::OrderResult;
 use kernel::records::record::Record;
-use node::cluster_time::system_time_ms as now_ms;
+use node::cluster_time::system_time_ms;
 use node::keys::NodeKey;
 use node::records::header::{Header, random_nonce};
 
@@ -35,7 +35,7 @@ impl User {
         let Some(cluster_id) = part.cluster.borrow().clone() else { return };
         let body = format!("{{\"reading\":{},\"received_by\":\"{name}\"}}", self.number);
         let Ok(nonce) = random_nonce() else { return };
-        let header = Header { cluster: cluster_id.to_string(), nonce, expires_ms: now_ms() + EXPIRES_MS };
+        let header = Header { cluster: cluster_id.to_string(), nonce, expires_ms: system_time_ms() + EXPIRES_MS };
         let payload = header.payload(body.as_bytes());
         let signature = Some(self.key.sign(RECORD_TYPE, &payload));
         let record = Record::new(self.key.id(), payload, signature);

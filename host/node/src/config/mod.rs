@@ -30,7 +30,7 @@ use kernel::base::text::decode;
 use kernel::machine::settings::Settings;
 use kernel::policies::decide::Slot;
 use kernel::supers::permits::TrustedRole;
-pub use notify::{NotifyConfig, WebhookUrl};
+pub use notify::{Kind, NotifyConfig, WebhookUrl};
 pub use problem::{ConfigError, ConfigProblem, SourceLocation};
 pub use read::nearest;
 pub use value::parse_address;

@@ -5,8 +5,7 @@ use std::path::PathBuf;
 
 use http::Uri;
 use kernel::base::text::trim_copied;
-
-use crate::notify::Kind;
+use serde::Serialize;
 
 /// The hooks of a node, and the notifications that they receive.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -89,6 +88,60 @@ pub(super) fn hide_secrets(line: &str, before: &str) -> String {
         return line.into();
     }
     key.chars().chain(value.chars().map(|c| if c.is_alphanumeric() { '*' } else { c })).collect()
+}
+
+macro_rules! kinds {
+    ($($(#[$doc:meta])* $variant:ident $name:literal,)*) => {
+        /// What a notification reports.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+        pub enum Kind {
+            $($(#[$doc])* #[serde(rename = $name)] $variant,)*
+        }
+
+        impl Kind {
+            /// The names of all kinds.
+            pub const NAMES: &'static [&'static str] = &[$($name),*];
+
+            /// The name in the config and in JSON.
+            #[must_use]
+            pub const fn name(self) -> &'static str {
+                match self {
+                    $(Self::$variant => $name,)*
+                }
+            }
+        }
+    };
+}
+
+kinds! {
+    /// A node has a new warning, such as the early warning of a ban.
+    Warning "warning",
+    /// A node's standing became `warned`.
+    Warned "warned",
+    /// A node was suspended.
+    Suspended "suspended",
+    /// A node was banned.
+    Banned "banned",
+    /// A node is back in good standing, or on probation.
+    Recovered "recovered",
+    /// A node has had no contact with the supers for some time.
+    Offline "offline",
+    /// A node that was offline is back.
+    Online "online",
+    /// An owner objected to a ban or suspension.
+    Objection "objection",
+    /// An operator answered an objection.
+    Answer "answer",
+    /// An owner declared or ended maintenance.
+    Maintenance "maintenance",
+    /// An owner retired a node.
+    Retired "retired",
+    /// A problem of the cluster or of the sender began.
+    Alert "alert",
+    /// Such a problem ended.
+    Resolved "resolved",
+    /// A person tests the hooks.
+    Test "test",
 }
 
 #[cfg(test)]

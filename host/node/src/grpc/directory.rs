@@ -5,7 +5,7 @@ use tokio::sync::watch;
 use tonic::{Request, Response, Status};
 use wire::pb;
 
-use crate::records::hub::same_cluster_id;
+use crate::records::directory::same_cluster_id;
 
 /// The gRPC service that serves the directory.
 pub type DirectoryServer = pb::intake_server::IntakeServer<DirectoryService>;

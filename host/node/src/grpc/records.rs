@@ -20,8 +20,8 @@ use super::stream::Peer;
 use crate::announce::AnnouncedNodes;
 use crate::group::Group;
 use crate::keys::NodeKey;
-use crate::records::directory::Directory;
-use crate::records::hub::{Hub, same_cluster};
+use crate::records::directory::{Directory, same_cluster};
+use crate::records::hub::Hub;
 use crate::records::ordering::RecordOrderer;
 
 /// Maximum number of answers that wait to be sent to a node. While the queue is full, the super reads no more records
@@ -92,7 +92,7 @@ impl RecordsService {
             let about = records::read_node_info(about);
             self.announced.insert(node, about.map_err(|error| Status::invalid_argument(error.to_string()))?);
         }
-        let envelope = directory.sign(&self.key);
+        let envelope = self.key.sign_directory(&directory);
         let envelope = serde_json::to_vec(&envelope).map_err(|error| Status::internal(error.to_string()))?;
         Ok(Response::new(pb::DirectoryAnswer { envelope }))
     }

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use kernel::base::id::NodeId;
 use kernel::supers::permits::{Applicant, TrustedRole};
 use tokio::time::sleep;
 use wire::pb;
@@ -13,7 +14,6 @@ use super::client::{SetupClient, SetupError, admit_request};
 use super::token::JoinToken;
 use crate::config::{Config, PeerAddress};
 use crate::dial::host_port;
-use crate::group::{Group, SuperConnector};
 use crate::keys::NodeKey;
 use crate::known_peers::KnownPeers;
 use crate::retry::RetryDelay;
@@ -25,6 +25,18 @@ const MAX_DELAY: Duration = Duration::from_secs(5);
 #[must_use]
 pub fn token_file(data_dir: &Path) -> PathBuf {
     data_dir.join("join.token")
+}
+
+/// What a super that asks to join knows of its own place in the group.
+pub trait Candidacy: Send + Sync {
+    /// Whether the super is a voter, or excluded. It then stops asking.
+    fn is_decided(&self) -> bool;
+
+    /// The number of its replica; `None` before the leader has invited it.
+    fn replica(&self) -> Option<u64>;
+
+    /// Lets another super connect to this one.
+    fn expect_super(&self, key: NodeId, address: &PeerAddress);
 }
 
 /// A node's request to join.
@@ -44,22 +56,21 @@ impl Application {
         Some(Self { key: key.clone(), request: admit_request(&config.cluster_id, &applicant, &secret), token_file })
     }
 
-    /// Asks the supers in turn until the node has joined, or its token is refused. A super passes its own group and
-    /// connector.
-    pub(crate) async fn run(self, known: KnownPeers, supers: Vec<PeerAddress>, own: Option<(Group, SuperConnector)>) {
-        let (group, connector) = own.unzip();
+    /// Asks the supers in turn until the node has joined, or its token is refused. A validator has no `candidacy`.
+    pub(crate) async fn run(self, known: KnownPeers, supers: Vec<PeerAddress>, candidacy: Option<Box<dyn Candidacy>>) {
+        let candidacy = candidacy.as_deref();
         let (mut delay, mut log) = (RetryDelay::new(FIRST_DELAY, MAX_DELAY), ErrorLog::default());
         for to in supers.iter().cycle() {
-            if group.as_ref().is_some_and(|group| group.is_voter() || group.exclusion().is_some()) {
+            if candidacy.is_some_and(Candidacy::is_decided) {
                 break;
             }
-            let request = pb::AdmitRequest { replica: group.as_ref().and_then(Group::replica), ..self.request.clone() };
+            let request = pb::AdmitRequest { replica: candidacy.and_then(Candidacy::replica), ..self.request.clone() };
             let ask = async {
                 let mut client = SetupClient::connect(&self.key, &known, to, 0).await?;
                 // The invitation comes from the leader, which may have joined after this node's config was written.
-                if let Some(connector) = connector.as_ref().filter(|_| to.key.is_some()) {
+                if let Some(candidacy) = candidacy.filter(|_| to.key.is_some()) {
                     for address in client.describe(None).await?.supers {
-                        address.key.inspect(|key| connector.add_address(*key, &address));
+                        address.key.inspect(|key| candidacy.expect_super(*key, &address));
                     }
                 }
                 client.admit(request).await

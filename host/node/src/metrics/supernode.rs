@@ -10,8 +10,9 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::{ConstGauge, Gauge};
 use prometheus_client::metrics::histogram::Histogram;
 
-use super::{Label, Series, cause_names, seconds};
+use super::{Label, Series, seconds};
 use crate::alerts::Health;
+use crate::view::cause_names;
 
 /// The result of a ping, or of a message from a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

@@ -7,7 +7,7 @@ use kernel::supers::permits::PermitError;
 use wire::rejection::{RecordRejection, RejectionCode};
 
 use super::{Code, Problem};
-use crate::group::GroupError;
+use wire::GroupError;
 use crate::text::{format_utc, pluralize};
 
 fn describe_permit_error(error: PermitError) -> String {

@@ -8,12 +8,11 @@ use std::time::Duration;
 
 use kernel::base::id::{ClusterId, Digest, Genesis};
 use store::{Disk, Records, StoreError};
-use wire::records::RecordWithProof;
+use wire::records::{RecordWithProof, record_with_proof};
 
-use super::record_server::record_with_proof;
+use super::directory::parse_genesis;
+use crate::files::RECORDS_FILE;
 
-/// The file in the data folder with the records of the current cluster incarnation.
-pub const FILE: &str = "records.redb";
 /// Maximum number of retries while another process has locked the file. The previous process of this node may still be
 /// stopping.
 const TRIES: u32 = 50;
@@ -78,13 +77,6 @@ impl Archive {
     }
 }
 
-/// Parses a genesis, alone or as `id#genesis`.
-#[must_use]
-pub fn parse_genesis(text: &str) -> Option<Genesis> {
-    let with_id = if text.contains('#') { text.to_owned() } else { format!("any#{text}") };
-    with_id.parse::<ClusterId>().ok().map(|cluster| cluster.genesis)
-}
-
 fn file_name(genesis: Genesis) -> String {
     format!("records-{genesis}.redb")
 }
@@ -95,7 +87,7 @@ fn file_name(genesis: Genesis) -> String {
 /// # Errors
 /// [`StoreError`].
 pub async fn open(folder: &Path, genesis: Genesis) -> Result<Records, StoreError> {
-    let (file, archived) = (folder.join(FILE), folder.join(file_name(genesis)));
+    let (file, archived) = (folder.join(RECORDS_FILE), folder.join(file_name(genesis)));
     let mut tries = 0;
     loop {
         // The current file is also missing if an earlier process ended right after it had archived that file.
@@ -141,7 +133,7 @@ mod tests {
         assert_eq!(open(dir.path(), old).await.unwrap().abstain_to().unwrap(), 7);
         assert_eq!(Archive::new(Some(dir.path())).incarnations(), [new]);
         // As after a crash between the two renames.
-        std::fs::rename(dir.path().join(FILE), dir.path().join(file_name(old))).unwrap();
+        std::fs::rename(dir.path().join(RECORDS_FILE), dir.path().join(file_name(old))).unwrap();
         assert_eq!(open(dir.path(), old).await.unwrap().abstain_to().unwrap(), 7);
     }
 

@@ -12,7 +12,6 @@ use utoipa::ToSchema;
 
 use crate::config::PeerAddress;
 use crate::envelope::{Envelope, from_base64};
-use crate::keys::NodeKey;
 
 /// A directory is valid for this time after it was signed, ms.
 pub const VALID_MS: u64 = 7 * 24 * 3_600_000;
@@ -164,12 +163,6 @@ impl Directory {
         }
     }
 
-    /// The directory as a signed envelope.
-    #[must_use]
-    pub fn sign(&self, key: &NodeKey) -> Envelope {
-        // Serializing a directory cannot fail.
-        key.envelope(DIRECTORY_TYPE, &serde_json::to_vec(self).unwrap_or_default())
-    }
 
     /// Decodes an envelope, checks its signature, and returns the directory with its signer. It does not check whether
     /// the signer is trusted; use [`Directory::check_trust`] for that.
@@ -279,3 +272,23 @@ fn pinned_address(node: &str, address: &str) -> Option<PeerAddress> {
     let address = crate::config::parse_address(address).ok()?;
     Some(PeerAddress { key: Some(key), ..address })
 }
+
+/// Whether `named`, either `id#genesis` or only the id, means this cluster.
+#[must_use]
+pub fn same_cluster(named: &str, ours: &ClusterId) -> bool {
+    named == ours.id || named == ours.to_string()
+}
+
+/// Whether `named`, with or without a genesis, has this cluster id.
+#[must_use]
+pub fn same_cluster_id(named: &str, id: &str) -> bool {
+    named.split('#').next() == Some(id)
+}
+
+/// Parses a genesis, alone or as `id#genesis`.
+#[must_use]
+pub fn parse_genesis(text: &str) -> Option<Genesis> {
+    let with_id = if text.contains('#') { text.to_owned() } else { format!("any#{text}") };
+    with_id.parse::<ClusterId>().ok().map(|cluster| cluster.genesis)
+}
+

@@ -13,13 +13,15 @@ use tokio_util::sync::CancellationToken;
 use wire::pb::intake_client::IntakeClient;
 use wire::{pb, records};
 
-use super::archive;
-use super::directory::{Directory, DirectoryError};
-use super::hub::same_cluster_id;
-use super::submit::{Supers, now_ms};
-use super::super_streams::Dialer;
+use super::directory::{Directory, DirectoryError, parse_genesis};
+use crate::cluster_time::system_time_ms;
 use crate::config::PeerAddress;
+use crate::dial::Dialer;
+use crate::records::directory::same_cluster_id;
 use crate::retry::RetryDelay;
+
+/// The supers to forward to. If the leader is known, it is the first.
+pub type Supers = watch::Receiver<Vec<PeerAddress>>;
 
 /// The file in the data folder with the last directory.
 pub const FILE: &str = "directory.json";
@@ -134,7 +136,7 @@ impl DirectoryCache {
         let before = self.inner.current.borrow().clone();
         if directory.is_restored_from(cluster) {
             // Only a super whose key was known before may announce that the cluster was restored from a backup.
-            directory.check_trust(signer, known_keys, &directory.cluster, now_ms())?;
+            directory.check_trust(signer, known_keys, &directory.cluster, system_time_ms())?;
             self.follow_restored(&directory)?;
         } else if before.as_ref().is_some_and(|before| before.is_restored_from(&directory.cluster)) {
             // The sender belongs to an earlier incarnation that still runs.
@@ -146,7 +148,7 @@ impl DirectoryCache {
             Some(before) => trusted.extend(before.super_keys()),
             None => trusted.extend(directory.super_keys()),
         }
-        directory.check_trust(signer, &trusted, cluster, now_ms())?;
+        directory.check_trust(signer, &trusted, cluster, system_time_ms())?;
         let directory = Arc::new(directory);
         if before.is_some_and(|before| before.version > directory.version && before.cluster == directory.cluster) {
             // The node already has a newer directory, so there is nothing to update.
@@ -168,7 +170,7 @@ impl DirectoryCache {
         let malformed = |error: &dyn std::fmt::Display| DirectoryError::Malformed(error.to_string());
         let restored: ClusterId = directory.cluster.parse().map_err(|error| malformed(&error))?;
         let ancestors: Vec<Genesis> =
-            directory.ancestors.iter().filter_map(|ancestor| archive::parse_genesis(ancestor)).collect();
+            directory.ancestors.iter().filter_map(|ancestor| parse_genesis(ancestor)).collect();
         self.inner.dialer.known.follow_restored(&restored, &ancestors).map(drop).map_err(|error| malformed(&error))
     }
 
@@ -258,12 +260,12 @@ mod tests {
         let directory = Directory {
             cluster: cluster(genesis).to_string(),
             version: 1,
-            time_ms: now_ms(),
+            time_ms: system_time_ms(),
             supers: vec![SuperEntry { node, name: "super-1".into(), address: "10.0.0.1:7001".into(), seat: 0 }],
             validators: ValidatorSet::default(),
             ancestors: ancestors.iter().map(|genesis| cluster(*genesis).to_string()).collect(),
         };
-        serde_json::to_vec(&directory.sign(&key())).unwrap()
+        serde_json::to_vec(&key().sign_directory(directory)).unwrap()
     }
 
     fn cache(known: &KnownPeers) -> DirectoryCache {

@@ -24,6 +24,7 @@ use tokio_util::sync::CancellationToken;
 use wire::records::{FromValidator, SigningSetup, ToValidator, UnsealedBatch, ValidatorHello};
 use wire::rejection::{RecordRejection, RejectionCode};
 
+use super::directory::same_cluster;
 use crate::events::Events;
 use crate::group::Group;
 use crate::metrics::SuperMetrics;
@@ -457,16 +458,6 @@ impl ValidatorStream {
 
 fn signing_policies(state: &State) -> BTreeSet<Digest> {
     state.policies.iter().filter(|(_, row)| row.slot == Slot::Signing).map(|(digest, _)| *digest).collect()
-}
-
-/// Whether `named`, either `id#genesis` or only the id, means this cluster.
-pub(crate) fn same_cluster(named: &str, ours: &ClusterId) -> bool {
-    named == ours.id || named == ours.to_string()
-}
-
-/// Whether `named`, with or without a genesis, has this cluster id.
-pub(crate) fn same_cluster_id(named: &str, id: &str) -> bool {
-    named.split('#').next() == Some(id)
 }
 
 /// Waits for an event about records, validators or signing policies.

@@ -18,11 +18,11 @@ use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status};
 use wire::pb;
 use wire::pb::keeper_server::Keeper;
-use wire::records::{self, RecordWithProof, SealedPart};
+use wire::records::{self, RecordWithProof, SealedPart, record_with_proof};
 
-use super::hub::same_cluster;
 use super::signer::Signer;
 use crate::grpc::stream::Peer;
+use crate::records::directory::same_cluster;
 
 /// Maximum size of a read from the store, bytes.
 const PAGE_BYTES: usize = 2 << 20;
@@ -146,23 +146,6 @@ impl RecordServer {
             Err(_) => Err(Status::internal("reading failed")),
         }
     }
-}
-
-/// A record of a batch with its proof; `None` if `index` is out of range.
-#[must_use]
-pub fn record_with_proof(batch: &SealedBatch, index: u32) -> Option<RecordWithProof> {
-    record_with_shared_proofs(batch, &batch.proofs(), index)
-}
-
-/// Like [`record_with_proof`], but with the batch's proofs, so that callers compute them only once for several records.
-#[must_use]
-pub fn record_with_shared_proofs(batch: &SealedBatch, proofs: &Proofs, index: u32) -> Option<RecordWithProof> {
-    Some(RecordWithProof {
-        record: batch.records.get(index as usize)?.clone(),
-        proof: proofs.proof(index)?,
-        ordered_ms: batch.ordered_ms,
-        at: batch.log_index,
-    })
 }
 
 type FollowStream = Pin<Box<dyn Stream<Item = Result<pb::SealedPart, Status>> + Send>>;

@@ -10,7 +10,7 @@ use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
-use super::submit::now_ms;
+use crate::cluster_time::system_time_ms;
 use crate::config::RecordsConfig;
 
 /// The shortest interval between two checks.
@@ -53,7 +53,7 @@ impl RetentionLimits {
         let pruning = async {
             loop {
                 let store = Arc::clone(&store);
-                let pruned = tokio::task::spawn_blocking(move || self.prune(&store, now_ms())).await;
+                let pruned = tokio::task::spawn_blocking(move || self.prune(&store, system_time_ms())).await;
                 if let Ok(Err(error)) = pruned {
                     tracing::error!(%error, "cannot delete sealed records beyond the limits");
                 }

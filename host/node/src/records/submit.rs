@@ -23,10 +23,10 @@ use wire::records::{self, ForwardedRecords};
 use wire::rejection::{RecordRejection, RejectionCode};
 
 use super::batching::{BatchLimits, Batcher};
-use super::super_streams::Dialer;
+use super::directory_cache::Supers;
 use crate::cluster_time::ClusterTime;
-pub(crate) use crate::cluster_time::system_time_ms as now_ms;
 use crate::config::PeerAddress;
+use crate::dial::Dialer;
 
 /// Records that may wait to be forwarded. When the queue is full, a submitter waits and then gets the error `busy`.
 const QUEUE_CAPACITY: usize = 2_048;
@@ -57,9 +57,6 @@ struct PendingRecord {
     record: Record,
     answer: oneshot::Sender<Result<OrderResult, RecordRejection>>,
 }
-
-/// The supers to forward to. If the leader is known, it is the first.
-pub type Supers = watch::Receiver<Vec<PeerAddress>>;
 
 impl Ingress {
     /// Creates the ingress, and a future that forwards its records until `stop`. The caller must spawn the future.

@@ -21,14 +21,9 @@ use wire::rejection::RejectionCode;
 use super::directory::Directory;
 use super::signer::{SignatureClient, Signer};
 use crate::config::PeerAddress;
-use crate::dial::{LocalEndpoint, dial};
-use crate::keys::NodeKey;
-use crate::known_peers::KnownPeers;
-use crate::network_faults::NetworkFaults;
+use crate::dial::{DIAL_TIMEOUT, Dialer};
 use crate::retry::RetryDelay;
 
-/// Timeout for each step of a connection.
-pub(crate) const DIAL_TIMEOUT: Duration = Duration::from_secs(5);
 /// The first wait between two attempts.
 const FIRST_RETRY_DELAY: Duration = Duration::from_millis(500);
 /// The longest wait between two attempts.
@@ -41,31 +36,7 @@ const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(5);
 const LEADER_SEARCH_INTERVAL: Duration = Duration::from_secs(2);
 const NO_ANSWER: &str = "the super does not answer";
 
-/// Connects to other nodes.
-#[derive(Clone)]
-pub struct Dialer {
-    /// This node's key.
-    pub key: NodeKey,
-    /// The keys of other nodes.
-    pub known: KnownPeers,
-    /// Network faults that tests and the demo simulate.
-    pub network_faults: NetworkFaults,
-}
 
-impl Dialer {
-    /// Connects to a node.
-    ///
-    /// # Errors
-    /// A message for users that says why the connection failed.
-    pub async fn connect(&self, to: &PeerAddress) -> Result<(Channel, NodeId), String> {
-        dial(&self.key, &self.known, &self.network_faults, to, LocalEndpoint::ANY, DIAL_TIMEOUT).await.map_err(
-            |error| {
-                let source = std::error::Error::source(&error).map(|source| format!(": {source}")).unwrap_or_default();
-                format!("{error}{source}")
-            },
-        )
-    }
-}
 
 /// Connections to the other validators, one for each.
 #[derive(Clone)]

@@ -21,8 +21,8 @@ use wire::pb::keeper_client::KeeperClient;
 use wire::records::{self, RecordWithProof, SealedPart};
 
 use super::directory::Directory;
-use super::super_streams::Dialer;
 use crate::config::PeerAddress;
+use crate::dial::Dialer;
 use crate::retry::RetryDelay;
 
 /// The first wait when no validator sends anything; it doubles up to `MAX_RETRY_DELAY`.

@@ -20,14 +20,9 @@ use kernel::base::text::decode;
 use kernel::machine::command::AuthMethod;
 
 use super::App;
-use crate::files::write_new;
+use crate::files::{SOCKET_FILE, TOKEN_FILE, write_new};
 use crate::listen::proxy::ForwardedRequest;
 use crate::problem::{Code, Problem};
-
-/// Name of the token's file in the data folder.
-pub const TOKEN_FILE: &str = "admin.token";
-/// Name of the socket in the data folder.
-pub const SOCKET_FILE: &str = "admin.sock";
 
 /// The admin token that requests are checked against.
 #[derive(Clone, Debug)]

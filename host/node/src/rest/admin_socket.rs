@@ -14,7 +14,7 @@ use tokio::net::UnixListener;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
-use super::access::SOCKET_FILE;
+use crate::files::SOCKET_FILE;
 use crate::listen::http::serve_http_connection;
 use crate::listen::{CLOSE_WITHIN, Limits};
 

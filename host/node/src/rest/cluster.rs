@@ -20,7 +20,7 @@ use super::tag::{ChangeAuthor, Tag, Tagged};
 use super::{App, unexpected_reply};
 use crate::config::{self, PeerAddress};
 use crate::problem::{Code, Problem};
-use crate::view::{MemberView, nonzero_round};
+use crate::view::{MemberView, name_of, non_empty, nonzero_round};
 
 /// The group of supers.
 #[derive(Clone, Debug, Serialize, ToSchema)]
@@ -42,7 +42,7 @@ pub async fn members(
     let group = app.super_part()?.group.clone();
     let read = app.read(app.await_freshness(query.level()).await?, move |state| {
         let (index, members) = group.members_with_index()?;
-        Ok::<_, Problem>((Some(index), Members { members: MemberView::all(&members, state) }))
+        Ok::<_, Problem>((Some(index), Members { members: member_views(&members, state) }))
     });
     Ok(Tagged::uncached(read.await?.transpose()?))
 }
@@ -258,4 +258,23 @@ fn change_problem(error: ChangeError) -> Problem {
             Problem::new(code, detail)
         }
     }
+}
+
+/// All members, ordered by replica number.
+fn member_views(members: &[raft::Member], state: &kernel::machine::state::State) -> Vec<MemberView> {
+    let is_leader_known = members.iter().any(|member| member.leader);
+    let view = |member: &raft::Member| MemberView {
+        node: member.key.to_string(),
+        name: name_of(state, &member.key).or_else(|| non_empty(&member.name)),
+        address: member.address.clone(),
+        replica: member.replica,
+        seat: member.seat.map(|seat| seat.0),
+        state: if member.voter { "voter" } else { "learner" },
+        leader: is_leader_known.then_some(member.leader),
+        lag: member.lag,
+        reachable: member.reachable,
+        silent_ms: member.since_answer.map(|silent| u64::try_from(silent.as_millis()).unwrap_or(u64::MAX)),
+        problem: member.problem.clone(),
+    };
+    members.iter().map(view).collect()
 }

@@ -19,7 +19,7 @@ use kernel::records::sealed_batch::{Proofs, SealedBatch};
 use serde::{Deserialize, Serialize};
 use store::{Direction, Records, Seek, SequencePosition, StoreError};
 use utoipa::{IntoParams, ToSchema};
-use wire::records::RecordWithProof;
+use wire::records::{RecordWithProof, record_with_proof, record_with_shared_proofs};
 
 use super::App;
 use super::access::Caller;
@@ -32,8 +32,8 @@ use super::signed::{UnverifiedPayload, read_envelope};
 use crate::context::RecordsPart;
 use crate::group::Group;
 use crate::problem::{Code, Problem};
-use crate::records::record_server::{record_with_proof, record_with_shared_proofs};
-use crate::records::{archive, header};
+use crate::records::directory::parse_genesis;
+use crate::records::header;
 use crate::view::{CertificateView, RecordView};
 
 /// How long a record without the author's signature is valid, unless it has an `Idempotency-Key`.
@@ -381,7 +381,7 @@ pub async fn list(State(app): State<App>, QueryParams(query): QueryParams<Record
     if let Some(part) = app.context().as_super() {
         let group = part.group.clone();
         let ours = group.read(|state| state.meta.cluster.genesis);
-        if cluster.is_some_and(|cluster| archive::parse_genesis(&cluster) != Some(ours)) {
+        if cluster.is_some_and(|cluster| parse_genesis(&cluster) != Some(ours)) {
             return Err(Problem::new(Code::BadQuery, "cluster: a super has only records of the current incarnation")
                 .hint("ask a follower or validator that belonged to the earlier incarnation"));
         }
@@ -403,7 +403,7 @@ pub async fn list(State(app): State<App>, QueryParams(query): QueryParams<Record
 /// The stored records of the current cluster, or of an earlier incarnation.
 async fn records_of_cluster(part: &RecordsPart, cluster: &str) -> Result<Option<Arc<Records>>, Problem> {
     let unreadable = || Problem::new(Code::BadQuery, format!("cluster: `{cluster}` is not `id#genesis`"));
-    let genesis = archive::parse_genesis(cluster).ok_or_else(unreadable)?;
+    let genesis = parse_genesis(cluster).ok_or_else(unreadable)?;
     if part.cluster.borrow().as_ref().is_some_and(|ours| ours.genesis == genesis) {
         return Ok(part.store.borrow().clone());
     }

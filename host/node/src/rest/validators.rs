@@ -267,7 +267,7 @@ pub async fn directory(State(app): State<App>) -> Result<Response, Problem> {
     }
     let part = app.super_part()?;
     let (key, now_ms) = (std::sync::Arc::clone(&part.key), part.group.now_ms());
-    let read = app.read(app.await_linearizable().await?, move |state| Directory::of(state, now_ms).sign(&key)).await?;
+    let read = app.read(app.await_linearizable().await?, move |state| key.sign_directory(&Directory::of(state, now_ms))).await?;
     Ok(Json(read.body).into_response())
 }
 

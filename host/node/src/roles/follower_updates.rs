@@ -11,8 +11,8 @@ use wire::message::{FollowerStatus, ToFollower, Welcome};
 
 use super::hello::welcome;
 use super::supernode::Supernode;
+use crate::cluster_time::system_time_ms;
 use crate::early_warnings::EarlyWarnings;
-use crate::records::submit::now_ms;
 
 /// Maximum number of followers that are notified in one step. Between steps, the loop checks the mailbox and the
 /// deadlines.
@@ -92,7 +92,7 @@ impl Supernode {
             .iter()
             .any(|node| self.followers.welcome_version(node).is_some_and(|version| version != self.welcome_version));
         has_changed.then(|| {
-            let (spread_ms, now_ms) = (self.spread_ms(), now_ms());
+            let (spread_ms, now_ms) = (self.spread_ms(), system_time_ms());
             self.group.read(|state| welcome(state, spread_ms, now_ms))
         })
     }

@@ -20,9 +20,9 @@ use wire::message::{
 
 use super::follower_links::FollowerLink;
 use super::supernode::{Supernode, TaskResult};
+use crate::cluster_time::system_time_ms;
 use crate::group::GroupError;
 use crate::mailbox::AttachRequest;
-use crate::records::submit::now_ms;
 
 /// Maximum number of joins in progress. Above this limit, the super refuses further hellos as `Busy`, with a time for
 /// the retry.
@@ -114,7 +114,7 @@ impl Supernode {
     fn accept(&mut self, attach: AttachRequest) {
         let AttachRequest { stream, node, hello, ip, source_port, out, answer } = attach;
         let spread_ms = self.spread_ms();
-        let now_ms = now_ms();
+        let now_ms = system_time_ms();
         let (welcome, requires_declared_port) =
             self.group.read(|state| (welcome(state, spread_ms, now_ms), state.meta.settings.requires_declared_port()));
         // Another key may have connected from this address and port while the join was in progress.

@@ -7,17 +7,16 @@ use anyhow::bail;
 use tokio::sync::watch;
 
 use super::{Base, Node, StartOptions, bind, infallible};
-use crate::announce;
+use crate::cluster_time::system_time_ms;
 use crate::config::Storage;
 use crate::context::{BootstrapPart, Part};
+use crate::dial::Dialer;
 use crate::events::Events;
 use crate::grpc::NodeServices;
 use crate::known_peers::KnownPeers;
 use crate::listen::Gate;
 use crate::records::directory_cache::DirectoryCache;
-use crate::records::submit::now_ms;
-use crate::records::super_streams::Dialer;
-use crate::{grpc, tls};
+use crate::{announce, grpc, tls};
 
 pub(super) async fn start(base: Base, options: StartOptions) -> anyhow::Result<Node> {
     let config = &base.config;
@@ -63,7 +62,7 @@ pub(super) async fn start(base: Base, options: StartOptions) -> anyhow::Result<N
 
     let (node, rest) = (base.key.id(), base.rest_address);
     let context = base.context(
-        Events::new(now_ms()),
+        Events::new(system_time_ms()),
         Part::Bootstrap(BootstrapPart { directory: directory_cache.directory(), envelope: directory_cache.envelope() }),
     );
     tracing::info!(

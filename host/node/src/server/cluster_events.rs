@@ -10,8 +10,9 @@ use tokio_util::sync::CancellationToken;
 
 use crate::events::Events;
 use crate::group::Group;
-use crate::metrics::{SuperMetrics, cause_names};
+use crate::metrics::SuperMetrics;
 use crate::text::capture_hint;
+use crate::view::cause_names;
 
 /// Publishes the cluster's events in the node's event stream, and counts them in the metrics.
 pub(super) async fn publish_cluster_events(

@@ -16,6 +16,7 @@ use super::{Base, Node, StartOptions, infallible};
 use crate::cluster_time::system_time_ms;
 use crate::config::{PeerAddress, Storage};
 use crate::context::{Context, FollowerPart, Part, RecordsPart};
+use crate::dial::Dialer;
 use crate::events::Events;
 use crate::known_peers::KnownPeers;
 use crate::notify;
@@ -25,7 +26,6 @@ use crate::records::directory_cache::{DirectoryCache, REFRESH_INTERVAL};
 use crate::records::recovery;
 use crate::records::retention::RetentionLimits;
 use crate::records::submit::Ingress;
-use crate::records::super_streams::Dialer;
 use crate::records::sync::RecordSync;
 use crate::roles::follower::{self, FollowerView};
 use crate::tasks::Tasks;
@@ -272,7 +272,7 @@ async fn open_records(given_disk: Option<Disk>, folder: Option<&Path>, genesis: 
             (None, Some(folder)) => match archive::open(folder, genesis).await {
                 // The disk is probably full. `recovery::open` waits until it has free space.
                 Err(StoreError::MustReopen { .. }) => {
-                    recovery::open(&Disk::file(folder.join(archive::FILE)), genesis, Some(folder)).await
+                    recovery::open(&Disk::file(folder.join(crate::files::RECORDS_FILE)), genesis, Some(folder)).await
                 }
                 opened => opened,
             },

@@ -23,10 +23,11 @@ use crate::announce::{self, AnnouncedNodes};
 use crate::config::{Config, ConfigError, PeerAddress, Storage, parse_address};
 use crate::connected_followers::ConnectedFollowers;
 use crate::context::{Context, Part, SuperPart};
+use crate::dial::Dialer;
 use crate::events::Events;
 use crate::group::{self, Disks, Group, GroupSetup, StartError, SuperConnector};
 use crate::grpc::{NodeServices, SuperServices, rounds};
-use crate::joining::applicant::Application;
+use crate::joining::applicant::{Application, Candidacy};
 use crate::joining::service::{self as setup, ListedNodes};
 use crate::known_peers::KnownPeers;
 use crate::listen::Gate;
@@ -34,7 +35,6 @@ use crate::mailbox::RoundMessage;
 use crate::policy_manager::{PolicyManager, ProposalResult, ReloadResult};
 use crate::records::hub::Hub;
 use crate::records::ordering::RecordOrderer;
-use crate::records::super_streams::Dialer;
 use crate::roles::peers::Peers;
 use crate::roles::supernode::{PingOrder, Supernode, SupernodeParts};
 use crate::shadow::{self, Shadows};
@@ -196,7 +196,7 @@ pub(super) async fn start(base: Base, options: StartOptions) -> anyhow::Result<N
         let applying = application.run(
             KnownPeers::read_only(&config.data_dir),
             addresses.others.clone(),
-            Some((group.clone(), connector.clone())),
+            Some(Box::new(Candidate { group: group.clone(), connector: connector.clone() })),
         );
         base.tasks.spawn_connection("asking to join", run_until(draining.clone(), applying));
     }
@@ -272,6 +272,26 @@ pub(super) async fn start(base: Base, options: StartOptions) -> anyhow::Result<N
         });
     }
     Ok(Node { tasks, context, grpc: Some(grpc_address), rest: rest_address })
+}
+
+/// A super that asks to join its group.
+struct Candidate {
+    group: Group,
+    connector: SuperConnector,
+}
+
+impl Candidacy for Candidate {
+    fn is_decided(&self) -> bool {
+        self.group.is_voter() || self.group.exclusion().is_some()
+    }
+
+    fn replica(&self) -> Option<u64> {
+        self.group.replica()
+    }
+
+    fn expect_super(&self, key: NodeId, address: &PeerAddress) {
+        self.connector.add_address(key, address);
+    }
 }
 
 /// The addresses of the other supers.

@@ -10,8 +10,10 @@ use store::{Disk, Records};
 use tokio::sync::{Notify, watch};
 
 use super::{Base, Node, StartOptions, bind, infallible, run_until};
+use crate::cluster_time::system_time_ms;
 use crate::config::{PeerAddress, Storage};
 use crate::context::{Part, RecordsPart, ValidatorPart};
+use crate::dial::Dialer;
 use crate::events::Events;
 use crate::grpc::NodeServices;
 use crate::joining::applicant::Application;
@@ -21,8 +23,8 @@ use crate::records::archive::{self, Archive};
 use crate::records::directory_cache::{DirectoryCache, REFRESH_INTERVAL};
 use crate::records::retention::RetentionLimits;
 use crate::records::signer::Signer;
-use crate::records::submit::{Ingress, now_ms};
-use crate::records::super_streams::{Dialer, SuperStreams, ValidatorConnections, ValidatorView};
+use crate::records::submit::Ingress;
+use crate::records::super_streams::{SuperStreams, ValidatorConnections, ValidatorView};
 use crate::records::sync::RecordSync;
 use crate::records::{record_server, recovery};
 use crate::statements::validator::{CHECKPOINT_FILE, StatementSigner};
@@ -169,7 +171,7 @@ pub(super) async fn start(base: Base, options: StartOptions) -> anyhow::Result<N
     }
 
     let (node, rest) = (base.key.id(), base.rest_address);
-    let events = Events::new(now_ms());
+    let events = Events::new(system_time_ms());
     let context = base.context(
         events.clone(),
         Part::Validator(ValidatorPart {

@@ -24,9 +24,10 @@ use wire::statements::{self, AuditReport, AuditStart, read_row};
 
 use crate::audit::policies::ReplayPolicies;
 use crate::config::PeerAddress;
+use crate::dial::Dialer;
 use crate::files;
 use crate::keys::NodeKey;
-use crate::records::super_streams::{Dialer, ValidatorView};
+use crate::records::super_streams::ValidatorView;
 use crate::retry::RetryDelay;
 
 /// The file with the checkpoint, in the data folder.

@@ -1,11 +1,8 @@
 //! The group of supers as JSON.
 
-use kernel::machine::state::State;
-use raft::Member;
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use super::{name_of, non_empty};
 
 /// A super of the group. Fields that only the leader knows are null when another super answers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
@@ -34,23 +31,3 @@ pub struct MemberView {
     pub problem: Option<String>,
 }
 
-impl MemberView {
-    /// All members, ordered by replica number.
-    pub fn all(members: &[Member], state: &State) -> Vec<Self> {
-        let is_leader_known = members.iter().any(|member| member.leader);
-        let view = |member: &Member| Self {
-            node: member.key.to_string(),
-            name: name_of(state, &member.key).or_else(|| non_empty(&member.name)),
-            address: member.address.clone(),
-            replica: member.replica,
-            seat: member.seat.map(|seat| seat.0),
-            state: if member.voter { "voter" } else { "learner" },
-            leader: is_leader_known.then_some(member.leader),
-            lag: member.lag,
-            reachable: member.reachable,
-            silent_ms: member.since_answer.map(|silent| u64::try_from(silent.as_millis()).unwrap_or(u64::MAX)),
-            problem: member.problem.clone(),
-        };
-        members.iter().map(view).collect()
-    }
-}

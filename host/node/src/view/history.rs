@@ -9,7 +9,7 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 use super::{name_of, non_empty, nonzero_round, operator_name};
-use crate::metrics::cause_names;
+use kernel::round::cause;
 
 /// A settled round in a list.
 #[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
@@ -347,3 +347,9 @@ impl ChangeView {
         }
     }
 }
+
+/// Names of the bits of [`cause`] that are set.
+pub fn cause_names(causes: u8) -> impl Iterator<Item = &'static str> {
+    cause::NAMES.into_iter().enumerate().filter(move |(bit, _)| causes & (1 << bit) != 0).map(|(_, name)| name)
+}
+

@@ -6,7 +6,28 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 use super::non_empty;
-use crate::shadow::ShadowStatus;
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+use kernel::base::id::{Digest, RoundId};
+
+/// One shadow, as the API shows it.
+#[derive(Clone, Debug)]
+pub struct ShadowStatus {
+    /// The shadowed policy.
+    pub policy: Digest,
+    /// The last round that it processed.
+    pub settled: RoundId,
+    /// Whether earlier rounds are missing: this super joined later, or its history does not reach back.
+    pub is_partial: bool,
+    /// Whether the shadow waits for a policy that is not compiled on this super.
+    pub is_waiting: bool,
+    /// How its decisions differ from the real ones.
+    pub tally: Arc<Tally>,
+    /// Display names of the members in `tally`, if they have one.
+    pub names: Arc<BTreeMap<NodeId, String>>,
+    /// The differences in the most recent rounds, oldest first.
+    pub recent: VecDeque<RoundDifference>,
+}
 
 /// Maximum number of members in one answer.
 const MAX_MEMBERS: usize = 1_000;

@@ -4,8 +4,8 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
 use node::config::Config;
+use node::files::TOKEN_FILE;
 use node::keys::{self, KeyError, NodeKey};
-use node::rest::access::TOKEN_FILE;
 use rustix::fs::{Access, access};
 
 use super::Finding;

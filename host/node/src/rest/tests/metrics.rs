@@ -23,12 +23,13 @@ use wire::records::SigningSetup;
 use super::rig::{Rig, ask, key, no_records, node};
 use crate::config::Role;
 use crate::context::{BootstrapPart, FollowerPart, Part, RecordsPart, ValidatorPart};
+use crate::dial::Dialer;
 use crate::known_peers::KnownPeers;
 use crate::metrics::{Metrics, PingOutcome};
 use crate::network_faults::NetworkFaults;
 use crate::records::directory::{Directory, ValidatorSet};
 use crate::records::signer::Signer;
-use crate::records::super_streams::{Dialer, ValidatorConnections, ValidatorView};
+use crate::records::super_streams::{ValidatorConnections, ValidatorView};
 use crate::records::sync::RecordSync;
 use crate::roles::follower::FollowerView;
 

@@ -9,7 +9,7 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use super::rig::{Rig, key};
-use crate::rest::access::SOCKET_FILE;
+use crate::files::SOCKET_FILE;
 use crate::rest::admin_socket::{AdminSocket, SocketError, bind_socket};
 
 fn serve(rig: &Rig, socket: AdminSocket) -> (CancellationToken, JoinHandle<()>) {

@@ -6,12 +6,12 @@ use kernel::base::id::{ClusterId, LogIndex};
 use kernel::records::order::Batch;
 use store::Records;
 use tokio::sync::watch;
+use wire::records::record_with_shared_proofs;
 
 use super::{RecordPosition, end_of_batch};
 use crate::group::Group;
 use crate::problem::Problem;
 use crate::records::directory::Directory;
-use crate::records::record_server::record_with_shared_proofs;
 use crate::rest::records::BatchSnapshot;
 use crate::rest::{App, capacity, store_failed};
 use crate::roles::follower::FollowerView;

@@ -14,16 +14,15 @@ use kernel::records::validators::Validator;
 use serde_json::Value;
 use store::Disk;
 use tokio::sync::watch;
-use wire::records::RecordWithProof;
+use wire::records::{RecordWithProof, record_with_proof};
 
 use super::cluster::TestCluster;
 use super::*;
+use crate::cluster_time::system_time_ms;
 use crate::context::RecordsPart;
 use crate::records::directory::Directory;
 use crate::records::header::{Header, random_nonce};
-use crate::records::record_server::record_with_proof;
 use crate::records::signer::ValidatorFaults;
-use crate::records::submit::now_ms;
 
 mod description;
 mod disks;
@@ -112,7 +111,7 @@ async fn submit(node: &Node, body: &str) -> (Digest, u64) {
     let part = part(node);
     let cluster = wait_for_value(part.cluster.clone()).await;
     let author = NodeKey::from_seed(&[50; 32]);
-    let header = Header { cluster: cluster.to_string(), nonce: random_nonce().unwrap(), expires_ms: now_ms() + 60_000 };
+    let header = Header { cluster: cluster.to_string(), nonce: random_nonce().unwrap(), expires_ms: system_time_ms() + 60_000 };
     let payload = header.payload(body.as_bytes());
     let signature = author.sign(RECORD_TYPE, &payload);
     let record = Record::new(author.id(), payload, Some(signature));

@@ -14,8 +14,8 @@ use super::cluster::TestCluster;
 use super::*;
 use crate::audit::{AuditError, AuditResult};
 use crate::config::Storage;
+use crate::dial::Dialer;
 use crate::known_peers::KnownPeers;
-use crate::records::super_streams::Dialer;
 
 async fn operate(cluster: &TestCluster, operation: Operation) {
     let leader = cluster.leader().await;
