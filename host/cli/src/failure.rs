@@ -122,8 +122,8 @@ impl fmt::Display for Failure {
     }
 }
 
-impl From<node::config::ConfigError> for Failure {
-    fn from(error: node::config::ConfigError) -> Self {
+impl From<config::ConfigError> for Failure {
+    fn from(error: config::ConfigError) -> Self {
         let count = error.problems.len();
         let summary =
             if count == 1 { "the config has a problem".into() } else { format!("the config has {count} problems") };
@@ -168,7 +168,7 @@ mod tests {
     #[test]
     fn every_problem_of_a_config_is_listed() {
         let text = "[node]\nrole = \"super\"\nnmae = \"a\"\n[round]\ninterval_ms = \"x\"\n";
-        let error = node::config::parse(std::path::Path::new("node.toml"), text, &[]).unwrap_err();
+        let error = config::parse(std::path::Path::new("node.toml"), text, &[]).unwrap_err();
         let json = Failure::from(error).to_json();
         let places: Vec<&str> =
             json["problems"].as_array().unwrap().iter().map(|problem| problem["where"].as_str().unwrap()).collect();

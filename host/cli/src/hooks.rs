@@ -14,14 +14,13 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use node::config::NotifyConfig;
+use command::CommandHook;
+use config::NotifyConfig;
+pub use message::Message;
 use node::notify::{Notification, Sink};
+use queue::Queue;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
-
-use command::CommandHook;
-pub use message::Message;
-use queue::Queue;
 use webhook::Webhook;
 
 /// Time limit of one attempt.

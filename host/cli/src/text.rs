@@ -3,7 +3,7 @@
 use std::io::{ErrorKind, Write};
 
 use comfy_table::{ContentArrangement, Table, presets};
-pub use node::text::{capture_hint, format_duration, format_utc, pluralize, rounds};
+pub use config::text::{capture_hint, format_duration, format_utc, pluralize, rounds};
 use serde_json::Value;
 
 use crate::failure::Failure;

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use config::text::format_duration;
 use kernel::base::id::{NodeId, RoundId};
 use kernel::policies::decide::Slot;
 use prometheus_client::metrics::gauge::Gauge;
@@ -20,7 +21,6 @@ use wire::statements::AuditReport;
 use crate::group::Group;
 use crate::records::hub::Hub;
 use crate::statements::AuditReports;
-use crate::text::format_duration;
 
 /// Time between two checks.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);

@@ -85,7 +85,7 @@ pub fn audit(store: &Store, engine: Engine, progress: &mut dyn FnMut(u64, u64)) 
         members: derived.members.len(),
         wallets: derived.wallets.len(),
         first_skipped: replay.first_skipped,
-        name: difference.as_ref().and_then(|found| crate::view::name_of(derived, &found.node?)),
+        name: difference.as_ref().and_then(|found| api::view::name_of(derived, &found.node?)),
         difference,
     })
 }

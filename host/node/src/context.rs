@@ -3,23 +3,23 @@
 use std::sync::Arc;
 use std::time::Instant;
 
+use api::directory::Directory;
+use api::events::Events;
+use config::Role;
 use kernel::base::id::{ClusterId, LogIndex, NodeId};
+use net::announce::AnnouncedNodes;
+use net::keys::NodeKey;
 use store::{Records, Store};
 use tokio::sync::watch;
 
 use crate::alerts::Alerts;
-use crate::announce::AnnouncedNodes;
-use crate::config::Role;
 use crate::connected_followers::ConnectedFollowers;
 use crate::early_warnings::LatestWarnings;
-use crate::events::Events;
 use crate::group::Group;
 use crate::joining::service::ListedNodes;
-use crate::keys::NodeKey;
 use crate::metrics::Metrics;
 use crate::policy_manager::PolicyManager;
 use crate::records::archive::Archive;
-use crate::records::directory::Directory;
 use crate::records::hub::Hub;
 use crate::records::signer::Signer;
 use crate::records::submit::Ingress;

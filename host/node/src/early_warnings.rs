@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use api::events::Events;
+use api::view::name_of;
 use kernel::base::id::{NodeId, RoundId};
 use kernel::machine::state::State;
 use kernel::members::Member;
@@ -13,10 +15,8 @@ use kernel::replay::outlook::{AnnouncedWarnings, Outlook, Projection};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use crate::events::Events;
 use crate::group::Group;
 use crate::policy_manager::PolicyManager;
-use crate::view::name_of;
 
 /// The warnings of a round may take its interval divided by this. A slow policy is then run over fewer rounds.
 const TIME_DIVISOR: u64 = 10;

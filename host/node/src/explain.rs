@@ -7,6 +7,12 @@
 mod sentences;
 mod stored;
 
+use api::view::explanation::{
+    Explanation, OthersHit, PolicyPart, SeenView, SightingView, Situation, ThresholdView, VerdictView,
+};
+use api::view::{
+    FaultView, MaintenanceWindow, MoveView, ReliabilityView, RoundSummary, name_of, non_empty, nonzero_round,
+};
 use kernel::base::id::{NodeId, RoundId};
 use kernel::base::standing::Standing;
 use kernel::machine::outcome::Move;
@@ -22,12 +28,6 @@ use stored::StoredRound;
 
 use crate::early_warnings::EarlyWarnings;
 use crate::group::Group;
-use crate::view::explanation::{
-    Explanation, OthersHit, PolicyPart, SeenView, SightingView, Situation, ThresholdView, VerdictView,
-};
-use crate::view::{
-    FaultView, MaintenanceWindow, MoveView, ReliabilityView, RoundSummary, name_of, non_empty, nonzero_round,
-};
 
 /// Short access to a state that may change between two calls.
 pub trait ReadState {

@@ -9,6 +9,7 @@ mod search;
 use std::ops::Range;
 use std::sync::Arc;
 
+use config::text::pluralize;
 use kernel::machine::state::State;
 use kernel::members::reliability::{FailureRate, HORIZON_HOURS, KEPT_HOURS, Past, PastBlock, Prior};
 use kernel::round::Presence;
@@ -17,8 +18,6 @@ pub use score::{HorizonScore, ScoredConstants};
 use search::Histogram;
 use serde::Serialize;
 use utoipa::ToSchema;
-
-use crate::text::pluralize;
 
 /// The longest horizon. The outcome of a forecast is known only this many hours later.
 const OUTCOME_HOURS: usize = 24;

@@ -11,14 +11,14 @@ use std::time::Duration;
 pub use connector::SuperConnector;
 use kernel::machine::command::CreateCluster;
 use kernel::machine::outcome::ClusterEvent;
+use net::disk_space;
+use net::files::{LOG_FILE, STATE_FILE};
+use net::tasks::Tasks;
 pub use raft::{Applied, Group, GroupError, Leadership, StartError};
 use raft::{Batch, BlockingMode, GroupOptions, LogRetention, Timing, Watcher};
 use store::{Disk, SpoolLocation, Store, StoreError};
 
-use crate::disk_space;
-use crate::files::{LOG_FILE, STATE_FILE};
 use crate::metrics::SuperMetrics;
-use crate::tasks::Tasks;
 
 mod connector;
 

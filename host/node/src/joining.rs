@@ -1,6 +1,3 @@
 //! How a new node finds its cluster, and how it becomes a super or a validator. `kernel::supers::permits` has the rules.
 
-pub mod applicant;
-pub mod client;
 pub mod service;
-pub mod token;

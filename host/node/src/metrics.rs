@@ -9,6 +9,7 @@ use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use config::Role;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::encoding::text::{encode, encode_registry};
 use prometheus_client::metrics::counter::Counter;
@@ -16,8 +17,6 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::{Metric, Registry, Unit};
-
-use crate::config::Role;
 
 mod bootstrap;
 mod disk;
@@ -164,7 +163,6 @@ impl Series {
         format.convert(text)
     }
 }
-
 
 fn seconds() -> Histogram {
     Histogram::new(SECONDS)

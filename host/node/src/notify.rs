@@ -5,12 +5,11 @@
 
 use std::sync::Arc;
 
+pub use config::Kind;
+use config::text::format_utc;
 use kernel::base::id::{Digest, NodeId};
 use kernel::base::standing::Standing;
 use serde::Serialize;
-
-pub use crate::config::Kind;
-use crate::text::format_utc;
 
 pub mod condition;
 pub(crate) mod follower;
@@ -18,8 +17,6 @@ pub(crate) mod supernode;
 
 /// Receives notifications. It must not block.
 pub type Sink = Arc<dyn Fn(Notification) + Send + Sync>;
-
-
 
 /// One change that a person should learn of.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]

@@ -6,11 +6,10 @@
 
 use std::path::{Path, PathBuf};
 
+use config::builtin;
 use kernel::base::id::Digest;
+use net::keys::NodeKey;
 use policy::{Cache, Child, CompileLimits, Compiler, Engine, EngineError, EngineOptions};
-
-use crate::builtin;
-use crate::keys::NodeKey;
 
 /// The hidden command that makes this program a compiler: see [`policy::compile_for_parent`].
 pub const COMMAND: &str = "compile-component";

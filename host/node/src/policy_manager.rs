@@ -9,6 +9,9 @@ use std::path::Path;
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
+use api::problem::Problem;
+use config::text::pluralize;
+use config::{Component, PolicySource, builtin};
 use kernel::base::id::{Digest, NodeId, RoundId, Seat};
 use kernel::base::limits::{CHUNK_BYTES, COMPONENT_BYTES};
 use kernel::machine::command::{AuthMethod, Chunk, Command, Operate, Operation, Ready, Stage};
@@ -16,11 +19,7 @@ use kernel::machine::outcome::{Rejection, Removed, Reply};
 use kernel::policies::decide::{LimitSettings, Slot};
 use policy::{Admitted, Engine, Findings, PreparedPolicy, admit};
 
-use crate::builtin;
-use crate::config::{Component, PolicySource};
 use crate::group::{Group, GroupError};
-use crate::problem::Problem;
-use crate::text::pluralize;
 
 mod compiling;
 mod config_file;

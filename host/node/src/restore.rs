@@ -8,16 +8,15 @@ use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use api::problem::{Problem, ProblemView};
+use config::{Config, Role, Storage};
 use kernel::base::id::{ClusterId, Genesis, LogIndex, NodeId, RoundId};
 use kernel::machine::command::{Command, Entry, Restore, Super};
 use kernel::machine::features::FeatureLevel;
+use net::files::{LOG_FILE, STATE_FILE};
+use net::keys::{KeyError, NodeKey};
+use net::{files, keys};
 use store::{Backup, Disk, Store, StoreError};
-
-use crate::config::{Config, Role, Storage};
-use crate::files;
-use crate::files::{LOG_FILE, STATE_FILE};
-use crate::keys::{self, KeyError, NodeKey};
-use crate::problem::{Problem, ProblemView};
 
 /// A cluster that was created from a backup.
 #[derive(Clone, Debug, PartialEq, Eq)]

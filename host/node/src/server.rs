@@ -8,23 +8,25 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, bail};
+use api::events::Events;
+use config::{Config, PolicySource, Role, Storage};
 use kernel::machine::command::AuthMethod;
 use kernel::policies::decide::Slot;
+use net::keys;
+use net::keys::NodeKey;
+use net::listen::http::serve_http;
+use net::listen::{Gate, Limits};
+use net::network_faults::NetworkFaults;
+use net::tasks::Tasks;
 use policy::Compiler;
 use store::Disk;
 use tokio::net::TcpListener;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
-use crate::config::{Config, PolicySource, Role, Storage};
 use crate::context::{Context, Part, SuperPart};
-use crate::events::Events;
 use crate::group::Disks;
-use crate::keys::{self, NodeKey};
-use crate::listen::http::serve_http;
-use crate::listen::{Gate, Limits};
 use crate::metrics::Metrics;
-use crate::network_faults::NetworkFaults;
 use crate::notify::Sink;
 use crate::policy_manager::{PolicyError, ProposalResult, ReloadResult};
 use crate::records::signer::ValidatorFaults;
@@ -32,7 +34,6 @@ use crate::rest;
 use crate::rest::access::AdminAuth;
 use crate::rest::startup::StartupRouter;
 use crate::roles::follower::FollowerFaults;
-use crate::tasks::Tasks;
 
 mod addresses;
 mod bootstrap;
@@ -118,7 +119,7 @@ impl Node {
     /// # Errors
     /// An error whose message says what is missing or wrong, where, and how to fix it.
     pub async fn start(config: Config, options: StartOptions) -> anyhow::Result<Self> {
-        crate::tls::install_provider();
+        net::tls::install_provider();
         let started = Instant::now();
         let has_folder = options.key.is_none() || config.storage == Storage::Disk && options.disk.is_none();
         if has_folder {
@@ -147,7 +148,7 @@ impl Node {
             started,
             has_folder,
             admin: options.admin_token.as_deref().map_or(AdminAuth::none(), AdminAuth::with_token),
-            descriptors: crate::listen::raise_descriptor_limit(),
+            descriptors: net::listen::raise_descriptor_limit(),
         };
         let tasks = base.tasks.clone();
         // If the start fails or is cancelled, everything that has begun is stopped.

@@ -13,6 +13,8 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use api::events::Events;
+use api::view::ShadowStatus;
 use kernel::base::id::{Digest, LogIndex, RoundId};
 use kernel::machine::command::{Command, Settle};
 use kernel::machine::state::State;
@@ -24,11 +26,9 @@ use policy::PreparedPolicy;
 use store::{Store, StoreError};
 use tokio_util::sync::CancellationToken;
 
-use crate::events::Events;
 use crate::group::{Applied, Group, GroupError};
 use crate::metrics::SuperMetrics;
 use crate::policy_manager::PolicyManager;
-use crate::view::ShadowStatus;
 
 /// Number of rounds whose differences are stored individually.
 pub const RECENT: usize = 100;

@@ -15,10 +15,10 @@ use hyper_util::rt::TokioIo;
 use kernel::base::id::NodeId;
 use openraft::RaftNetworkFactory;
 use store::Replica;
-pub use wire::Io;
 use tonic::codegen::http::Uri;
 use tonic::transport::{Channel, Endpoint};
 use tower::service_fn;
+pub use wire::Io;
 use wire::pb::raft_client::RaftClient;
 use wire::raft::{MESSAGE_BYTES, Route};
 
@@ -62,7 +62,6 @@ pub enum Lane {
     /// Messages about rounds. They are not part of the log, but supers connect for them in the same way.
     Rounds,
 }
-
 
 /// A connection that is being made.
 pub type Connecting = Pin<Box<dyn Future<Output = io::Result<Box<dyn Io>>> + Send>>;

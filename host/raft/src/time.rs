@@ -26,7 +26,6 @@ impl WallClock for SystemClock {
     }
 }
 
-
 /// The cluster's time, as this replica knows it.
 #[derive(Debug)]
 pub(crate) struct ClusterClock {

@@ -13,7 +13,7 @@ use kernel::machine::features::FeatureLevel;
 use kernel::machine::settings::Settings;
 use kernel::policies::columns::DecisionInputs;
 use kernel::round::{Bits, OpenRound, PartialReport, merge, rtt_code};
-use node::keys::NodeKey;
+use net::keys::NodeKey;
 use store::{Disk, KEYFRAME_ROUNDS, Store};
 
 use crate::cluster::{BenchCluster, DefaultPolicies, founder, join};
@@ -48,7 +48,7 @@ pub(crate) struct Options {
 /// Runs the benchmark. Returns whether the target was met.
 pub(crate) fn run(options: &Options) -> Result<bool> {
     let policies =
-        DefaultPolicies::with_ban_config(node::builtin::for_slot(kernel::policies::decide::Slot::Ban).config)?;
+        DefaultPolicies::with_ban_config(config::builtin::for_slot(kernel::policies::decide::Slot::Ban).config)?;
     let dir = tempfile::tempdir_in(&options.dir)
         .with_context(|| format!("making a directory in {}", options.dir.display()))?;
     let store = Store::open(&Disk::file(dir.path().join("state.redb")), u64::MAX)?;

@@ -15,7 +15,7 @@ use kernel::policies::decide::{Description, LimitSettings, Slot};
 use kernel::round::{
     Bits, GuardResult, Indexed, OpenRound, PartialReport, Report, SeatReport, SignedPartialReport, fact, rtt_code,
 };
-use node::keys::NodeKey;
+use net::keys::NodeKey;
 use policy::{Admitted, Engine};
 use store::Store;
 

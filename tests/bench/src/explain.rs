@@ -50,7 +50,7 @@ pub(crate) fn run(options: &Options) -> Result<bool> {
             let (round, warnings) = (Some(RoundId(round)), EarlyWarnings::default());
             let explanation = node::explain::explain(state, &cluster.store, *node, round, &outlook, &warnings)?;
             ensure!(explanation.verdict.is_some() && !explanation.now.thresholds.is_empty(), "incomplete explanation");
-            Ok(node::view::to_json(&explanation).to_string())
+            Ok(api::view::to_json(&explanation).to_string())
         })?;
     }
     print_head(&format!("{} members, {} rounds", options.members, options.rounds));

@@ -13,15 +13,15 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
+use api::events::Events;
 use clap::Args;
-use node::config::PeerAddress;
-use node::events::Events;
-use node::keys::NodeKey;
-use node::known_peers::KnownPeers;
+use config::PeerAddress;
+use config::text::pluralize;
+use net::keys::NodeKey;
+use net::known_peers::KnownPeers;
+use net::network_faults::NetworkFaults;
 use node::metrics::FollowerMetrics;
-use node::network_faults::NetworkFaults;
 use node::roles::follower::{FollowerFaults, FollowerSettings, FollowerView, run as run_follower};
-use node::text::pluralize;
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
@@ -208,7 +208,7 @@ pub(crate) fn run_followers(arguments: &str) -> Result<()> {
         Ok(PeerAddress { key: None, host: address.ip().to_string(), port: address.port() })
     });
     let supers: Vec<_> = supers.collect::<Result<_>>()?;
-    let descriptors = node::listen::raise_descriptor_limit();
+    let descriptors = net::listen::raise_descriptor_limit();
     let needed = count * supers.len().min(2) as u64 + 100;
     ensure!(descriptors > needed, "too few file descriptors ({descriptors}): raise `ulimit -n`");
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;

@@ -3,13 +3,13 @@
 use std::hint::black_box;
 
 use anyhow::{Context, Result, anyhow};
+use api::view::{NetworkForecast, ReliabilityView};
 use clap::Args;
 use kernel::machine::command::{Command, RaiseLevel};
 use kernel::machine::features::FeatureLevel;
 use kernel::members::reliability::{HOUR_MS, KEPT_HOURS};
 use kernel::policies::columns::DecisionInputs;
 use node::forecast_fit::StoredHours;
-use node::view::{NetworkForecast, ReliabilityView};
 use store::{Disk, Store};
 
 use crate::cluster::{BenchCluster, DefaultPolicies};

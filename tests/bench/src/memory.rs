@@ -8,17 +8,17 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use clap::Args;
+use config::PeerAddress;
 use http_body_util::StreamBody;
 use http_body_util::combinators::BoxBody;
 use hyper::Request;
 use hyper::body::{Bytes, Frame};
 use hyper::client::conn::http2;
 use hyper_util::rt::{TokioExecutor, TokioIo};
-use node::config::PeerAddress;
-use node::dial::{LocalEndpoint, dial};
-use node::keys::NodeKey;
-use node::known_peers::KnownPeers;
-use node::network_faults::NetworkFaults;
+use net::dial::{LocalEndpoint, dial};
+use net::keys::NodeKey;
+use net::known_peers::KnownPeers;
+use net::network_faults::NetworkFaults;
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::task::JoinSet;
@@ -101,7 +101,7 @@ pub(crate) fn run(options: &Options) -> Result<bool> {
     let quiet = node.peak_mib()?;
     println!("peak memory of a super with {} followers and {} clients, MiB", options.count, options.connections);
     println!("  {:<46} {quiet:>8.0}", "without clients");
-    node::listen::raise_descriptor_limit().checked_sub(options.connections.into()).context("raise `ulimit -n`")?;
+    net::listen::raise_descriptor_limit().checked_sub(options.connections.into()).context("raise `ulimit -n`")?;
     let runtime = tokio::runtime::Runtime::new()?;
     for (name, misbehaviour) in MISBEHAVIOURS {
         runtime.block_on(flood(options, node, misbehaviour));

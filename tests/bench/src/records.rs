@@ -13,18 +13,18 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
+use api::header::{Header, create_record, random_nonce};
 use clap::Args;
+use config::{Config, PeerAddress, Role, Storage};
 use kernel::base::envelope::{RECORD_TYPE, verify};
 use kernel::base::id::{Digest, LogIndex};
 use kernel::machine::command::{AuthMethod, Command, Operate, Operation};
 use kernel::records::order::OrderResult;
 use kernel::records::record::Record;
 use kernel::records::validators::Validator;
-use node::cluster_time::system_time_ms;
-use node::config::{Config, PeerAddress, Role, Storage};
+use net::cluster_time::system_time_ms;
+use net::keys::NodeKey;
 use node::context::RecordsPart;
-use node::keys::NodeKey;
-use node::records::header::{Header, create_record, random_nonce};
 use node::server::Node;
 use tokio::sync::oneshot;
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::Result;
-use node::config::Config;
+use config::Config;
 use node::server::{Node, StartOptions};
 use tokio::runtime::{Builder, Runtime};
 

@@ -5,11 +5,11 @@ mod tab;
 
 use std::path::Path;
 
+use api::view::CertificateView;
 use kernel::base::id::{ClusterId, Digest};
 use kernel::records::certificate::{Attestation, Certificate, Proof, Verdict, leaves};
 use kernel::records::tree::Tree;
-use node::keys::NodeKey;
-use node::view::CertificateView;
+use net::keys::NodeKey;
 use serde_json::json;
 use tab::Tab;
 

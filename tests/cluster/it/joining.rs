@@ -59,7 +59,7 @@ fn each_role_joins_with_a_token_and_a_permit_works_once() {
     let first = site.run_ok(&["key", "show"]);
     site.run_ok(&["cluster", "remove", first.trim()]);
     let second = run_ok(&folder.join("super-2"), &["key", "show"]);
-    let config = node::config::load(&folder.join("val/node.toml"), &[]).unwrap();
+    let config = config::load(&folder.join("val/node.toml"), &[]).unwrap();
     until("the new leader", || {
         try_get(&config.rest.to_string(), "/v1/status").filter(|status| status["leader"] == second.trim())
     });

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
 use kernel::base::id::NodeId;
-use node::keys::NodeKey;
+use net::keys::NodeKey;
 use pingward::client::ApiClient;
 use pingward::text::pluralize;
 use serde_json::Value;

@@ -9,7 +9,7 @@ use anyhow::{Context as _, Result};
 use clap::Args;
 use kernel::base::id::NodeId;
 use kernel::base::random::Random;
-use node::keys::NodeKey;
+use net::keys::NodeKey;
 use pingward::client::ApiClient;
 use pingward::text::pluralize;
 use raft::Timing;

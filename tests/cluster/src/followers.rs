@@ -4,14 +4,14 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use anyhow::{Context as _, Result, ensure};
-use node::config::PeerAddress;
-use node::dial::Dialer;
-use node::events::Events;
-use node::keys::NodeKey;
-use node::known_peers::KnownPeers;
+use api::events::Events;
+use config::PeerAddress;
+use net::dial::Dialer;
+use net::directory_cache::DirectoryCache;
+use net::keys::NodeKey;
+use net::known_peers::KnownPeers;
+use net::network_faults::NetworkFaults;
 use node::metrics::FollowerMetrics;
-use node::network_faults::NetworkFaults;
-use node::records::directory_cache::DirectoryCache;
 use node::roles::follower::{FollowerFaults, FollowerSettings, FollowerView, discover_supers, run};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -33,7 +33,7 @@ impl Followers {
     /// # Errors
     /// The system does not allow this process to open enough files.
     pub fn start(count: usize, cluster: &str, supers: &[PeerAddress], from: &[IpAddr]) -> Result<Self> {
-        let descriptors = node::listen::raise_descriptor_limit();
+        let descriptors = net::listen::raise_descriptor_limit();
         let wanted = count as u64 * 2 + 200;
         ensure!(descriptors >= wanted, "too few file descriptors ({descriptors}): run `ulimit -n {wanted}`");
         let (stop, mut tasks) = (CancellationToken::new(), JoinSet::new());

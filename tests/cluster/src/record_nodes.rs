@@ -5,9 +5,9 @@ use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context as _, Result, anyhow};
+use config::PeerAddress;
 use kernel::base::id::NodeId;
-use node::config::PeerAddress;
-use node::keys::NodeKey;
+use net::keys::NodeKey;
 use pingward::client::ApiClient;
 
 use crate::process::Process;

@@ -4,10 +4,10 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, anyhow, ensure};
+use config::PeerAddress;
 use http::Method;
 use kernel::base::id::NodeId;
-use node::config::PeerAddress;
-use node::keys::NodeKey;
+use net::keys::NodeKey;
 use pingward::client::ApiClient;
 use rustix::process::Signal;
 use serde_json::{Value, json};

@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
+use api::header::random_nonce;
 use http::Method;
-use node::records::header::random_nonce;
 use serde_json::Value;
 use tokio::time::{sleep, timeout};
 

@@ -4,9 +4,10 @@ use std::io::{IsTerminal as _, Write as _};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use net::files;
 use node::audit::{AuditError, AuditResult, audit};
+use node::policy_compiler;
 use node::restore::open_backup;
-use node::{files, policy_compiler};
 use serde_json::{Value, json};
 use store::{Backup, Disk, Store, StoreError};
 
@@ -132,7 +133,7 @@ fn to_json(result: &AuditResult, verdict: &str) -> Value {
     });
     json!({
         "result": verdict, "difference": difference, "cluster": result.cluster.to_string(),
-        "trusted_round": node::view::nonzero_round(result.trusted_until), "last_round": result.last_round.0,
+        "trusted_round": api::view::nonzero_round(result.trusted_until), "last_round": result.last_round.0,
         "rounds": totals.rounds, "commands": totals.commands, "operator_commands": totals.operator_commands,
         "reports": totals.reports, "missing_reports": totals.missing_reports, "policy_calls": totals.policy_calls,
         "faults": totals.faults, "skipped_rounds": totals.skipped_rounds, "statements": totals.statements,

@@ -4,11 +4,11 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
+use config::{Component, PolicySource, builtin, json};
 use kernel::base::limits::COMPONENT_BYTES;
 use kernel::machine::settings::Settings;
 use kernel::policies::decide::Slot;
-use node::config::{Component, PolicySource, json};
-use node::{builtin, policy_compiler};
+use node::policy_compiler;
 use policy::FailedCall;
 use serde_json::Value;
 

@@ -25,7 +25,7 @@ use history::History;
 use kernel::policies::decide::Slot;
 use kernel::replay::backtest::{Score, Step, Trial};
 use kernel::replay::simulation::Rules;
-use node::files;
+use net::files;
 pub(super) use period::PeriodOptions;
 use report::{Report, Source};
 use serde_json::Value;

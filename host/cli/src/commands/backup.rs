@@ -4,6 +4,10 @@ use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use config;
+use net::cluster_time::system_time_ms;
+use net::files;
+use node::restore::{self, open_backup};
 use serde_json::json;
 
 use super::operate::AdminOptions;
@@ -11,10 +15,6 @@ use super::output::OutputOptions;
 use super::source::ReadLevel;
 use crate::failure::Failure;
 use crate::text::field;
-use node::cluster_time::system_time_ms;
-use node::config;
-use node::files;
-use node::restore::{self, open_backup};
 
 /// Write the cluster's state, settings and history to a file
 ///

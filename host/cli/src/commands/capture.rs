@@ -2,12 +2,12 @@
 
 use std::path::{Path, PathBuf};
 
+use api::view::{InputsView, RowAnswer};
 use clap::Args;
 use kernel::base::id::Digest;
 use kernel::machine::settings::Settings;
 use kernel::policies::columns::Inputs;
 use kernel::policies::decide::{Column, Description, FaultKind, Judgement, Members, Reward, RoundInput, Slot, Tariff};
-use node::view::{InputsView, RowAnswer};
 use policy::{CaseWriter, Expected, FailedCall};
 use serde_json::json;
 
@@ -365,7 +365,7 @@ pub(super) fn inputs(view: &InputsView) -> Result<Inputs, String> {
     let seed = unhex(&view.seed).and_then(|bytes| bytes.try_into().ok()).ok_or("the seed is not a digest")?;
     Ok(Inputs {
         slot: view.slot.parse().map_err(|_| format!("there is no slot `{}`", view.slot))?,
-        config: node::config::json::canonical(&view.config.to_string()).map_err(|error| error.to_string())?,
+        config: config::json::canonical(&view.config.to_string()).map_err(|error| error.to_string())?,
         round: RoundInput {
             number: view.round,
             now_ms: view.now_ms,

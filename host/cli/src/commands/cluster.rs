@@ -1,9 +1,9 @@
 //! Commands for the group of supers and for the whole cluster.
 
 use clap::{Args, Subcommand};
+use config::{self, PeerAddress};
 use http::Method;
 use kernel::base::id::NodeId;
-use node::config::{self, PeerAddress};
 use serde_json::{Value, json};
 
 use super::backup::{Backup, Restore};

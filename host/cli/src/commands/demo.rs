@@ -5,11 +5,11 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
+use config::{Component, PolicySource, builtin, json};
 use kernel::base::limits::{SEATS, VALIDATORS};
 use kernel::machine::settings::Settings;
 use kernel::policies::decide::Slot;
-use node::config::{Component, PolicySource, json};
-use node::{builtin, policy_compiler};
+use node::policy_compiler;
 
 use super::author::{check_configured_policy, read_config};
 use super::logs::Logs;

@@ -11,7 +11,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Args;
-use node::config::{self, Config};
+use config::{self, Config};
 use serde::Serialize;
 use serde_json::json;
 

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use api::events::EventKind;
 use clap::Args;
 use clap::builder::PossibleValuesParser;
 use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
-use node::events::EventKind;
 use serde_json::{Value, json};
 
 use super::output::Format;

@@ -3,7 +3,7 @@
 use std::io::{self, Write as _};
 use std::path::Path;
 
-use node::files;
+use net::files;
 use serde_json::json;
 
 use super::output::OutputOptions;

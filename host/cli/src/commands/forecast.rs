@@ -1,7 +1,7 @@
 //! `pingward forecast`: shows which nodes are likely to go down, and learns the constants of the forecast.
 
+use api::view::Percent;
 use clap::{Args, Subcommand};
-use node::view::Percent;
 use serde_json::Value;
 
 use super::operate::AdminOptions;

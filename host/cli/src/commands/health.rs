@@ -4,8 +4,8 @@ use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
-use node::config::{self, Config};
-use node::files::SOCKET_FILE;
+use config::{self, Config};
+use net::files::SOCKET_FILE;
 use serde_json::json;
 
 use super::output::OutputOptions;

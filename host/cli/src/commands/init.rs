@@ -5,11 +5,11 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use config::{self, Config, PeerAddress, Role, parse_address, template};
 use futures_util::future::join_all;
 use kernel::base::id::is_name;
-use node::config::{self, Config, PeerAddress, Role, parse_address, template};
-use node::files::write_new;
-use node::keys::NodeKey;
+use net::files::write_new;
+use net::keys::NodeKey;
 use serde_json::{Value, json};
 
 use super::output::OutputOptions;

@@ -4,16 +4,16 @@ use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use config::text::format_utc;
+use config::{self, Config, Role};
 use kernel::base::id::ProtocolVersion;
 use kernel::supers::permits::Applicant;
-use node::config::{self, Config, Role};
-use node::files;
-use node::joining::applicant::token_file;
-use node::joining::client::{Description, SetupClient, SetupError};
-use node::joining::token::JoinToken;
-use node::keys::{self, NodeKey};
-use node::known_peers::KnownPeers;
-use node::text::format_utc;
+use net::joining::applicant::token_file;
+use net::joining::client::{Description, SetupClient, SetupError};
+use net::joining::token::JoinToken;
+use net::keys::NodeKey;
+use net::known_peers::KnownPeers;
+use net::{files, keys};
 
 use super::init::{NewNode, NodeOptions, folder_name, print_files};
 use super::logs::Logs;

@@ -2,12 +2,12 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
 
+use config::PeerAddress;
 use futures_util::future::select_ok;
 use kernel::base::id::is_name;
-use node::config::PeerAddress;
-use node::joining::client::{Description, SetupClient, SetupError};
-use node::keys::NodeKey;
-use node::known_peers::KnownPeers;
+use net::joining::client::{Description, SetupClient, SetupError};
+use net::keys::NodeKey;
+use net::known_peers::KnownPeers;
 
 /// The first part of the machine's name, if it is valid as the name of a node.
 pub fn host_name() -> Option<String> {

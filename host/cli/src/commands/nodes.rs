@@ -47,7 +47,7 @@ pub struct Nodes {
     #[arg(long, value_name = "STANDING", value_parser = ["good", "warned", "suspended", "banned", "probation"])]
     standing: Option<String>,
     /// Show only nodes with this role
-    #[arg(long, value_name = "ROLE", value_parser = node::config::Role::NAMES)]
+    #[arg(long, value_name = "ROLE", value_parser = config::Role::NAMES)]
     role: Option<String>,
     /// Show only nodes with this display name; several nodes can have the same
     #[arg(long, value_name = "NAME", value_parser = display_name)]

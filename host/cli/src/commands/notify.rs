@@ -5,8 +5,8 @@ mod watch;
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
-use node::cluster_time::system_time_ms;
-use node::config::{self, NotifyConfig, WebhookUrl};
+use config::{self, NotifyConfig, WebhookUrl};
+use net::cluster_time::system_time_ms;
 use node::notify::{Kind, Notification};
 use serde_json::json;
 

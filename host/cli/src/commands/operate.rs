@@ -4,10 +4,10 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use config;
 use http::Method;
 use kernel::base::limits::REASON_BYTES;
 use kernel::base::text::trim_copied;
-use node::config;
 use serde_json::{Value, json};
 
 use super::output::OutputOptions;

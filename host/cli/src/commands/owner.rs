@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::Args;
 use http::Method;
 use kernel::base::envelope::RETIREMENT_TYPE;
-use node::keys::NodeKey;
+use net::keys::NodeKey;
 use serde_json::{Value, json};
 
 use super::operate::reason;

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueEnum};
-use node::files;
+use net::files;
 use node::rest::MAX_PROFILE_SECONDS;
 use profile::{Measure, flame_graph, pprof};
 use serde_json::{Value, json};

@@ -3,14 +3,14 @@
 use std::io::Read as _;
 use std::path::PathBuf;
 
+use api::envelope::{Envelope, from_base64 as decode};
+use api::header::{Header, random_nonce};
 use clap::{Args, Subcommand, ValueEnum};
 use http::Method;
 use kernel::base::envelope::RECORD_TYPE;
 use kernel::base::id::IdPrefix;
 use kernel::base::limits::RECORD_BODY;
-use node::envelope::{Envelope, from_base64 as decode};
-use node::keys::NodeKey;
-use node::records::header::{Header, random_nonce};
+use net::keys::NodeKey;
 use serde_json::Value;
 
 use super::events::{Event, EventReader};

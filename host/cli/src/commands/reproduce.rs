@@ -4,14 +4,14 @@
 use std::io::Write as _;
 use std::path::Path;
 
+use api::view::{InputsView, JudgedView, PaidView, RowAnswer, TariffView, hex};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use kernel::base::id::Digest;
 use kernel::base::standing::Standing;
 use kernel::policies::columns::Inputs;
 use kernel::policies::decide::{Fault, FaultKind, LimitSettings, Policy, Slot};
-use node::files;
-use node::view::{InputsView, JudgedView, PaidView, RowAnswer, TariffView, hex};
+use net::files;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 

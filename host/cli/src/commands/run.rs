@@ -4,13 +4,13 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
+use config::{self, Config};
+use node::policy_compiler;
+use node::server::{self, StartOptions};
 
 use super::logs::Logs;
 use crate::failure::Failure;
 use crate::hooks::Notifier;
-use node::config::{self, Config};
-use node::policy_compiler;
-use node::server::{self, StartOptions};
 
 /// How long to wait for background work, mostly DNS lookups, after the node has stopped.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);

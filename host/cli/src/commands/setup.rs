@@ -4,14 +4,14 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 use clap_complete::Shell;
+use config::{self, Role};
+use net::keys::NodeKey;
 use serde_json::{Map, Value, json};
 
 use super::author::check_configured_policy;
 use super::output::OutputOptions;
 use crate::failure::Failure;
 use crate::text::{Columns, note, print};
-use node::config::{self, Role};
-use node::keys::NodeKey;
 
 /// Create or show a node's key
 #[derive(Debug, Subcommand)]

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use kernel::machine::command::Amount;
-use node::keys::NodeKey;
+use net::keys::NodeKey;
 use serde_json::Value;
 
 use super::resolve;

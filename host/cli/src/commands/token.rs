@@ -4,14 +4,14 @@ use std::net::IpAddr;
 use std::sync::Once;
 use std::time::Duration;
 
+use api::directory::Directory;
 use clap::{Args, Subcommand};
+use config::text::format_utc;
+use config::{PeerAddress, Role};
 use http::Method;
 use kernel::base::id::Digest;
 use kernel::base::text::trim_copied;
-use node::config::{PeerAddress, Role};
-use node::joining::token::{JoinToken, new_secret};
-use node::records::directory::Directory;
-use node::text::format_utc;
+use net::joining::token::{JoinToken, new_secret};
 use serde_json::{Value, json};
 
 use super::duration::duration_ms;

@@ -3,15 +3,15 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
+use api::directory::Directory;
+use api::header::Header;
+use api::view::{CertificateView, RecordView, SignatureView};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use clap::Args;
 use kernel::base::id::{Digest, NodeId, Signature};
 use kernel::records::certificate::{Attestation, Certificate, Proof, Verdict};
 use kernel::records::record::Record;
-use node::records::directory::Directory;
-use node::records::header::Header;
-use node::view::{CertificateView, RecordView, SignatureView};
 use serde_json::Value;
 
 use crate::failure::Failure;
@@ -260,8 +260,8 @@ mod tests {
     fn read_records(file: &Path) -> Result<Vec<RecordView>, Failure> {
         parse_records(file, &read_text(file, "the file", FILE_BYTES, FILE_HINT)?)
     }
-    use node::keys::NodeKey;
-    use node::records::directory::{EarlierEntry, SetEntry, ValidatorSet};
+    use api::directory::{EarlierEntry, SetEntry, ValidatorSet};
+    use net::keys::NodeKey;
     use wire::records::record_with_proof;
 
     fn key(number: u8) -> NodeKey {
@@ -422,7 +422,7 @@ mod tests {
             check_trust("lab#00000000000000000000000000000000", &trusts, now_ms).unwrap_err().contains("belongs to")
         );
         assert!(check_trust("lab", &BTreeSet::new(), now_ms).unwrap_err().contains("does not know"));
-        let late = node::records::directory::VALID_MS + 2;
+        let late = api::directory::VALID_MS + 2;
         assert!(check_trust("lab", &trusts, late).unwrap_err().contains("off by 168 hours"));
     }
 }

@@ -3,8 +3,8 @@
 use std::io::{BufRead as _, Read as _};
 use std::time::Duration;
 
+use config::nearest;
 use kernel::policies::decide::Slot;
-use node::config::nearest;
 use tokio::sync::mpsc;
 
 use super::cluster::MAX_LAG;

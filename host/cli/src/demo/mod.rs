@@ -21,12 +21,12 @@ use std::time::Duration;
 
 use cluster::Cluster;
 pub use cluster::source;
+use config::PolicySource;
 use console::ConsoleCommand;
 use kernel::base::id::NodeId;
 use kernel::machine::command::Operation;
 use kernel::machine::outcome::ClusterEvent;
 use kernel::policies::decide::Slot;
-use node::config::PolicySource;
 use policy::Compiler;
 use screen::Screen;
 use script::{FlakyFollower, FollowerState, ScriptStep};

@@ -4,7 +4,7 @@
 use std::collections::VecDeque;
 use std::path::Path;
 
-use node::files::TOKEN_FILE;
+use net::files::TOKEN_FILE;
 
 use super::cluster::{ADMIN_TOKEN, FOUNDER};
 use crate::client::printable;

@@ -1,11 +1,11 @@
 //! Turns events into lines of text, and counts them for the summary.
 
+use api::view::operator_name;
 use kernel::base::id::NodeId;
 use kernel::base::standing::Standing;
 use kernel::machine::outcome::{ClusterEvent, Move, MoveCause, RoundRecord};
 use kernel::machine::state::State;
 use kernel::records::order::Batch;
-use node::view::operator_name;
 
 use crate::client::printable;
 use crate::text::pluralize;
@@ -78,7 +78,7 @@ impl Tally {
                 state.quorum()
             )],
             ClusterEvent::Owner { node, now_ms, change } => {
-                let event = node::view::OwnerEvent::of(node, *now_ms, change, state);
+                let event = api::view::OwnerEvent::of(node, *now_ms, change, state);
                 vec![format!("owner       {}: {}", event.name.unwrap_or_else(|| node.short()), event.what)]
             }
             ClusterEvent::Sealed(batch) => self.sealed(batch, state),

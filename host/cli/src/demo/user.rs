@@ -1,11 +1,11 @@
 //! The demo's user: submits one signed record per round, to a different follower each time.
 
+use api::header::{Header, random_nonce};
 use kernel::base::envelope::RECORD_TYPE;
 use kernel::records::order::OrderResult;
 use kernel::records::record::Record;
-use node::cluster_time::system_time_ms;
-use node::keys::NodeKey;
-use node::records::header::{Header, random_nonce};
+use net::cluster_time::system_time_ms;
+use net::keys::NodeKey;
 
 use super::cluster::Cluster;
 use crate::failure::Failure;

@@ -4,8 +4,8 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
+use net::retry::RetryDelay;
 use node::notify::Notification;
-use node::retry::RetryDelay;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until};
 

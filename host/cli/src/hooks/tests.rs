@@ -1,8 +1,8 @@
 use std::cell::RefCell;
 use std::future::ready;
 
+use config::WebhookUrl;
 use http_body_util::BodyExt as _;
-use node::config::WebhookUrl;
 use node::notify::Kind;
 
 use super::queue::{ATTEMPTS, CAPACITY};

@@ -22,7 +22,7 @@ ANY_PORT = "127.0.0.1:0"
 TIMEOUT_SECONDS = 60
 # The alerts that a busy machine or its disk can cause.
 DEPENDS_ON_MACHINE = re.compile("Disk|SlowCommits|SuspectRounds|PolicyFaults|LeaderFlapping|MissesRounds")
-BAN_POLICY = FOLDER.parent.parent / "node/assets/policies/ban-strikes.wasm"
+BAN_POLICY = FOLDER.parent.parent / "config/assets/policies/ban-strikes.wasm"
 
 
 class Lab:

@@ -1,11 +1,10 @@
 //! An explanation in sentences for the node's owner. They say nothing that the JSON does not contain.
 
+use api::view::MoveView;
+use api::view::explanation::{Explanation, OthersHit, Paragraph, PolicyPart, SightingView, Situation};
+use config::text::{format_utc, pluralize, rounds};
 use kernel::operator::preview::format_duration;
 use kernel::settlement::judge::BAN_DEFERRED;
-
-use crate::text::{format_utc, pluralize, rounds};
-use crate::view::MoveView;
-use crate::view::explanation::{Explanation, OthersHit, Paragraph, PolicyPart, SightingView, Situation};
 
 /// Number of other bans that are named.
 const NAMED_BANS: usize = 5;

@@ -5,19 +5,18 @@ use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 use std::{fmt, io};
 
+use config::PeerAddress;
 use kernel::base::id::NodeId;
+use net::dial::{LocalEndpoint, dial};
+use net::keys::NodeKey;
+use net::known_peers::KnownPeers;
+use net::network_faults::NetworkFaults;
+use net::tls::ClientTls;
 use raft::{Connecting, Connector, Io, Lane, Roster};
 use store::Replica;
 use tokio::net::TcpStream;
 use tokio::time::sleep;
 use tokio_rustls::TlsConnector;
-
-use crate::config::PeerAddress;
-use crate::dial::{LocalEndpoint, dial};
-use crate::keys::NodeKey;
-use crate::known_peers::KnownPeers;
-use crate::network_faults::NetworkFaults;
-use crate::tls::ClientTls;
 
 /// Timeout for each step of an attempt to learn a key.
 const STEP_TIMEOUT: Duration = Duration::from_secs(5);

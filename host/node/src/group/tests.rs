@@ -4,9 +4,9 @@ use kernel::base::id::{ClusterId, Genesis, LogIndex, ProtocolVersion, Term};
 use kernel::machine::command::{Command, Entry, Ip, Join, StartTerm, Super};
 use kernel::machine::settings::Settings;
 use kernel::machine::state::State;
+use net::keys::NodeKey;
 
 use super::*;
-use crate::keys::NodeKey;
 
 fn new_cluster(id: &str, founder: u8) -> CreateCluster {
     let node = NodeKey::from_seed(&[founder; 32]).id();

@@ -11,10 +11,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
+use net::listen::network;
 use tonic::body::Body;
 
 use super::stream::Peer;
-use crate::listen::network;
 
 /// The buffers of all calls together.
 const TOTAL_BYTES: usize = 128 << 20;

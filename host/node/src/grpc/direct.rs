@@ -1,14 +1,15 @@
-//! Serves a follower's stream on a [direct connection](crate::frames), in one task.
+//! Serves a follower's stream on a [direct connection](net::frames), in one task.
 
 use futures_util::StreamExt as _;
+use net::frames;
+use net::frames::FrameReader;
+use net::listen::CLOSE_WITHIN;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use wire::pb;
 
 use super::stream::{AttachService, Inbound, Peer};
-use crate::frames::{self, FrameReader};
-use crate::listen::CLOSE_WITHIN;
 
 /// After the end of its stream, a follower may send this many bytes before its connection is reset.
 const LATE_BYTES: u64 = 64 << 10;

@@ -1,11 +1,10 @@
 //! The gRPC service of a bootstrap node: it serves the directory, and nothing else.
 
+use api::directory::same_cluster_id;
 use prometheus_client::metrics::counter::Counter;
 use tokio::sync::watch;
 use tonic::{Request, Response, Status};
 use wire::pb;
-
-use crate::records::directory::same_cluster_id;
 
 /// The gRPC service that serves the directory.
 pub type DirectoryServer = pb::intake_server::IntakeServer<DirectoryService>;

@@ -12,6 +12,9 @@ use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use kernel::base::id::NodeId;
+use net::listen::http::http2_bounded;
+use net::listen::{CLOSE_WITHIN, Gate, accept, first_byte};
+use net::{cluster_time, tls};
 use rustls::ServerConfig;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
@@ -23,11 +26,8 @@ use tonic::body::Body;
 use tower::Service as _;
 
 use crate::joining::service::SetupServer;
-use crate::listen::http::http2_bounded;
-use crate::listen::{CLOSE_WITHIN, Gate, accept, first_byte};
 use crate::mailbox::FollowerEvent;
 use crate::statements::service::StatementsServer;
-use crate::{cluster_time, tls};
 
 mod buffers;
 mod direct;

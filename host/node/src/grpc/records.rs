@@ -5,7 +5,10 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use api::directory::{Directory, same_cluster};
 use kernel::base::id::NodeId;
+use net::announce::AnnouncedNodes;
+use net::keys::NodeKey;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tokio_stream::Stream;
@@ -17,10 +20,7 @@ use wire::records::{self, FromValidator, ToValidator};
 use wire::rejection::{RecordRejection, RejectionCode};
 
 use super::stream::Peer;
-use crate::announce::AnnouncedNodes;
 use crate::group::Group;
-use crate::keys::NodeKey;
-use crate::records::directory::{Directory, same_cluster};
 use crate::records::hub::Hub;
 use crate::records::ordering::RecordOrderer;
 

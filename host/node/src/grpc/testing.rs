@@ -4,8 +4,12 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use config::PeerAddress;
 use kernel::base::id::{ClusterId, Genesis, NodeId, RoundId, Term};
 use kernel::members::HelloRejection;
+use net::keys::NodeKey;
+use net::listen::{Gate, Limits};
+use net::tls;
 use prometheus_client::metrics::counter::Counter;
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
@@ -14,11 +18,7 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use wire::message::{FromFollower, Ping, Welcome};
 
-use crate::config::PeerAddress;
-use crate::keys::NodeKey;
-use crate::listen::{Gate, Limits};
 use crate::mailbox::{AttachRequest, FollowerEvent, FollowerSender, StreamId};
-use crate::tls;
 
 /// A test fails if it waits longer than this.
 const TEST_TIMEOUT: Duration = Duration::from_secs(30);

@@ -10,6 +10,13 @@ use kernel::base::units::Points;
 use kernel::machine::outcome::MemberStatus;
 use kernel::members::HelloRejection;
 use kernel::round::Presence;
+use net::dial;
+use net::frames::FrameReader;
+use net::keys::NodeKey;
+use net::known_peers::KnownPeers;
+use net::listen::Limits;
+use net::network_faults::NetworkFaults;
+use net::tls::ClientTls;
 use tokio::io::{AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::sync::mpsc;
@@ -22,14 +29,7 @@ use wire::message::{FollowerStatus, FromFollower, Hello, Pong, RefusalMessage, R
 use wire::{convert, pb};
 
 use super::testing::{StubSuper, in_time, ping, welcome};
-use crate::dial;
-use crate::frames::FrameReader;
-use crate::keys::NodeKey;
-use crate::known_peers::KnownPeers;
-use crate::listen::Limits;
 use crate::mailbox::FollowerEvent;
-use crate::network_faults::NetworkFaults;
-use crate::tls::ClientTls;
 
 /// A valid message, or raw bytes to send instead of one.
 enum ClientMessage {
@@ -409,7 +409,7 @@ async fn clients_without_tls_or_certificate_are_rejected() {
     let _any_answer = in_time(plain.read_to_end(&mut Vec::new())).await;
 
     let mut dial = ClientTls::new(&stub.key, None).unwrap();
-    dial.config = crate::tls::anonymous();
+    dial.config = net::tls::anonymous();
     let socket = TcpStream::connect(stub.address).await.unwrap();
     // In TLS 1.3 the client's handshake succeeds; it sees the rejection at its first read.
     if let Ok(mut stream) = in_time(TlsConnector::from(dial.config).connect(dial.name, socket)).await {

@@ -3,10 +3,14 @@
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 
+use api::problem::Problem;
+use config::{Config, PeerAddress, parse_address};
 use kernel::base::id::{Digest, NodeId};
 use kernel::machine::command::{AuthMethod, Command, Operate, Operation};
 use kernel::machine::outcome::Rejection;
 use kernel::supers::permits::{Applicant, TrustedRole};
+use net::dial::host_port;
+use net::joining::client::CONNECT_TIMEOUT;
 use raft::{Connector as _, Lane};
 use store::Replica;
 use tokio::sync::Semaphore;
@@ -14,12 +18,8 @@ use tokio::time::timeout;
 use tonic::{Request, Response, Status};
 use wire::pb;
 
-use super::client::CONNECT_TIMEOUT;
-use crate::config::{Config, PeerAddress, parse_address};
-use crate::dial::host_port;
 use crate::group::{Group, SuperConnector};
 use crate::grpc::stream::Peer;
-use crate::problem::Problem;
 
 /// Any key can ask for a call back, so their number at a time is limited.
 const CALLS_BACK: usize = 32;

@@ -2,8 +2,10 @@
 
 use std::path::Path;
 
+use net::disk_space;
+use net::disk_space::Space;
+
 use super::Series;
-use crate::disk_space::{self, Space};
 
 /// Figures of a data folder. A figure is `None` if it cannot be read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

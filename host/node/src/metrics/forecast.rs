@@ -2,11 +2,11 @@
 
 use std::sync::atomic::AtomicU64;
 
+use api::view::NetworkForecast;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 
 use super::{Label, Series};
-use crate::view::NetworkForecast;
 
 type ByHorizon = [(&'static str, String); 1];
 

@@ -1,5 +1,6 @@
 //! The process and the release that runs in it. The names are those that Prometheus clients in all languages use.
 
+use config::Role;
 use kernel::base::id::ProtocolVersion;
 use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
@@ -9,7 +10,6 @@ use rustix::param::{clock_ticks_per_second, page_size};
 use rustix::process::{Resource, getrlimit};
 
 use super::Series;
-use crate::config::Role;
 
 /// The commit of this program, which sets it at its start. As a constant, it would rebuild this crate at each commit.
 pub static COMMIT: std::sync::OnceLock<&str> = std::sync::OnceLock::new();

@@ -1,5 +1,6 @@
 //! The series of a super: its pings, the rounds, the policies, and the condition of the cluster.
 
+use api::view::cause_names;
 use kernel::base::id::Digest;
 use kernel::base::standing::Standing;
 use kernel::machine::state::State;
@@ -12,7 +13,6 @@ use prometheus_client::metrics::histogram::Histogram;
 
 use super::{Label, Series, seconds};
 use crate::alerts::Health;
-use crate::view::cause_names;
 
 /// The result of a ping, or of a message from a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

@@ -6,6 +6,7 @@ use kernel::base::id::RoundId;
 use kernel::base::standing::Standing;
 use kernel::members::HelloRejection;
 use kernel::policies::decide::{FaultKind, Slot};
+use kernel::round::cause;
 use raft::Member;
 use wire::statements::AuditReport;
 

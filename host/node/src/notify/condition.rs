@@ -3,11 +3,11 @@
 
 use std::time::Duration;
 
+use config::text::format_duration;
 use kernel::base::standing::Standing;
 use serde_json::Value;
 
 use super::{Kind, Notification, Subject, parse_standing};
-use crate::text::format_duration;
 
 /// The condition of a node. The default is that of a healthy node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -5,12 +5,12 @@ use std::time::Duration;
 use kernel::base::id::NodeId;
 use kernel::base::standing::Standing;
 use kernel::members::HelloRejection;
+use net::cluster_time::system_time_ms;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
 use super::condition::Condition;
 use super::{Sink, Subject};
-use crate::cluster_time::system_time_ms;
 use crate::roles::follower::FollowerView;
 
 /// A follower without a super for this time is offline. A restart of a super takes less.

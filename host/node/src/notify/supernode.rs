@@ -5,17 +5,17 @@
 
 use std::time::Duration;
 
+use api::events::{Event, EventKind, Start, Subscription, Update};
+use config::text::format_utc;
 use kernel::base::id::NodeId;
+use net::cluster_time::system_time_ms;
+use net::tasks::Tasks;
 use serde_json::Value;
 use tokio::time::MissedTickBehavior;
 
 use super::{Kind, Notification, Sink, Subject, parse_standing};
 use crate::alerts::Alert;
-use crate::cluster_time::system_time_ms;
 use crate::context::Context;
-use crate::events::{Event, EventKind, Start, Subscription, Update};
-use crate::tasks::Tasks;
-use crate::text::format_utc;
 
 /// The kinds of events that [`Reporter::run`] needs.
 const EVENT_KINDS: &[EventKind] =

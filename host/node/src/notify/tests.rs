@@ -1,6 +1,8 @@
 use std::time::Duration;
 
+use api::events::{EventKind, Events};
 use kernel::members::HelloRejection;
+use net::keys::NodeKey;
 use serde_json::{Value, json};
 use tokio::sync::{mpsc, watch};
 
@@ -8,8 +10,6 @@ use super::condition::{Condition, is_new_warning};
 use super::supernode::Reporter;
 use super::*;
 use crate::alerts::Alert;
-use crate::events::{EventKind, Events};
-use crate::keys::NodeKey;
 use crate::roles::follower::messages::explain_rejection;
 use crate::roles::follower::{FollowerView, RejectionInfo};
 

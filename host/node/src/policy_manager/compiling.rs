@@ -12,12 +12,12 @@ use kernel::base::id::Digest;
 use kernel::machine::command::{Command, Unready};
 use kernel::machine::outcome::ClusterEvent;
 use kernel::policies::decide::{LimitSettings, Slot};
+use net::retry::doubled;
 use policy::{PreparedPolicy, admit, prepare};
 use tokio::sync::broadcast::error::RecvError;
 use tokio_util::sync::CancellationToken;
 
 use super::{PolicyError, PolicyManager, Preparation, ignore_retryable, lines};
-use crate::retry::doubled;
 
 /// Wait before the first retry of a failed compilation. It doubles with each retry.
 const FIRST_WAIT: Duration = Duration::from_secs(1);

@@ -8,6 +8,7 @@
 use std::sync::PoisonError;
 use std::time::Duration;
 
+use config::{Component, Config, PolicySource, builtin};
 use kernel::base::id::Digest;
 use kernel::machine::command::{AuthMethod, Operation, SettingChange};
 use kernel::machine::state::State;
@@ -16,8 +17,6 @@ use kernel::policies::decide::Slot;
 use super::{
     PolicyError, PolicyManager, ProposalResult, ReloadResult, describe_memory_reset, describe_rejection, digest_of,
 };
-use crate::builtin;
-use crate::config::{Component, Config, PolicySource};
 
 /// The policies and settings in a config file.
 #[derive(Clone, Debug, Default)]

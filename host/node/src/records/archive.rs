@@ -6,12 +6,11 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use api::directory::parse_genesis;
 use kernel::base::id::{ClusterId, Digest, Genesis};
+use net::files::RECORDS_FILE;
 use store::{Disk, Records, StoreError};
 use wire::records::{RecordWithProof, record_with_proof};
-
-use super::directory::parse_genesis;
-use crate::files::RECORDS_FILE;
 
 /// Maximum number of retries while another process has locked the file. The previous process of this node may still be
 /// stopping.

@@ -10,6 +10,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use api::directory::same_cluster;
+use api::events::Events;
 use kernel::base::id::{ClusterId, Digest, LogIndex, NodeId};
 use kernel::machine::command::Command;
 use kernel::machine::outcome::{ClusterEvent, Rejection};
@@ -24,8 +26,6 @@ use tokio_util::sync::CancellationToken;
 use wire::records::{FromValidator, SigningSetup, ToValidator, UnsealedBatch, ValidatorHello};
 use wire::rejection::{RecordRejection, RejectionCode};
 
-use super::directory::same_cluster;
-use crate::events::Events;
 use crate::group::Group;
 use crate::metrics::SuperMetrics;
 

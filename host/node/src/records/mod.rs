@@ -8,10 +8,6 @@
 //! The kernel makes all decisions. This module does the I/O: it sends, receives and retries.
 
 pub mod archive;
-pub mod batching;
-pub mod directory;
-pub mod directory_cache;
-pub mod header;
 pub mod hub;
 pub mod ordering;
 pub mod record_server;

@@ -8,21 +8,21 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
+use api::header;
+use api::problem::Problem;
 use kernel::base::id::NodeId;
 use kernel::machine::command::Command;
 use kernel::machine::outcome::Reply;
 use kernel::records::order::{Order, OrderResult, SubmittedRecord};
 use kernel::records::record::Forward;
+use net::batching::{BatchLimits, Batcher};
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use wire::records::{ForwardedRecords, ForwardedRecordsAnswer};
 use wire::rejection::{RecordRejection, RejectionCode};
 
-use super::batching::{BatchLimits, Batcher};
-use super::header;
 use crate::group::{Group, GroupError};
-use crate::problem::Problem;
 
 /// Maximum number of [`BatchPart`]s that wait for a batch.
 const QUEUE_CAPACITY: usize = 256;

@@ -8,6 +8,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use api::directory::same_cluster;
 use kernel::base::id::{ClusterId, LogIndex, NodeId};
 use kernel::records::sealed_batch::{Proofs, SealedBatch};
 use store::Records;
@@ -22,7 +23,6 @@ use wire::records::{self, RecordWithProof, SealedPart, record_with_proof};
 
 use super::signer::Signer;
 use crate::grpc::stream::Peer;
-use crate::records::directory::same_cluster;
 
 /// Maximum size of a read from the store, bytes.
 const PAGE_BYTES: usize = 2 << 20;

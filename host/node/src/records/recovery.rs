@@ -7,12 +7,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kernel::base::id::Genesis;
+use net::disk_space;
+use net::retry::RetryDelay;
 use store::{Disk, Records, StoreError};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
-
-use crate::disk_space;
-use crate::retry::RetryDelay;
 
 /// Interval between checks of a working store.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);

@@ -4,14 +4,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use config::RecordsConfig;
 use kernel::base::id::LogIndex;
+use net::cluster_time::system_time_ms;
 use store::{Records, StoreError};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
-
-use crate::cluster_time::system_time_ms;
-use crate::config::RecordsConfig;
 
 /// The shortest interval between two checks.
 const MIN_INTERVAL: Duration = Duration::from_secs(1);

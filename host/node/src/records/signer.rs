@@ -17,6 +17,7 @@ use kernel::policies::decide::{LimitSettings, Slot};
 use kernel::records::order::{Batch, BatchContents};
 use kernel::records::validators::{Evidence, Validators};
 use kernel::records::witness::Witness;
+use net::keys::NodeKey;
 use persist::{PendingWrite, write_all};
 use policy::{Engine, PreparedPolicy, prepare};
 use store::Records;
@@ -24,7 +25,6 @@ use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::AbortHandle;
 use wire::records::{AttestRequest, SigningSetup};
 
-use crate::keys::NodeKey;
 use crate::metrics::{SignerFigures, SignerMetrics};
 
 /// Maximum number of batches that wait to be written.

@@ -8,11 +8,16 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use config::PeerAddress;
 use kernel::base::envelope::FORWARD_TYPE;
 use kernel::base::id::ClusterId;
 use kernel::base::limits::FORWARD_RECORDS;
 use kernel::records::order::OrderResult;
 use kernel::records::record::{Forward, ForwardPayload, Record};
+use net::batching::{BatchLimits, Batcher};
+use net::cluster_time::ClusterTime;
+use net::dial::Dialer;
+use net::directory_cache::Supers;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep, timeout};
 use tokio_stream::wrappers::ReceiverStream;
@@ -21,12 +26,6 @@ use wire::pb;
 use wire::pb::intake_client::IntakeClient;
 use wire::records::{self, ForwardedRecords};
 use wire::rejection::{RecordRejection, RejectionCode};
-
-use super::batching::{BatchLimits, Batcher};
-use super::directory_cache::Supers;
-use crate::cluster_time::ClusterTime;
-use crate::config::PeerAddress;
-use crate::dial::Dialer;
 
 /// Records that may wait to be forwarded. When the queue is full, a submitter waits and then gets the error `busy`.
 const QUEUE_CAPACITY: usize = 2_048;

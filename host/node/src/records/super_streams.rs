@@ -5,7 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use api::directory::Directory;
+use config::PeerAddress;
 use kernel::base::id::{ClusterId, NodeId, Signature};
+use net::dial::{DIAL_TIMEOUT, Dialer};
+use net::retry::RetryDelay;
 use store::Records;
 use tokio::sync::{Notify, mpsc, watch};
 use tokio::task::JoinSet;
@@ -18,11 +22,7 @@ use wire::pb::keeper_client::KeeperClient;
 use wire::records::{self, AttestRequest, FromValidator, ToValidator, UnsealedBatch, ValidatorHello};
 use wire::rejection::RejectionCode;
 
-use super::directory::Directory;
 use super::signer::{SignatureClient, Signer};
-use crate::config::PeerAddress;
-use crate::dial::{DIAL_TIMEOUT, Dialer};
-use crate::retry::RetryDelay;
 
 /// The first wait between two attempts.
 const FIRST_RETRY_DELAY: Duration = Duration::from_millis(500);
@@ -35,8 +35,6 @@ const OUTBOUND_CAPACITY: usize = 256;
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(5);
 const LEADER_SEARCH_INTERVAL: Duration = Duration::from_secs(2);
 const NO_ANSWER: &str = "the super does not answer";
-
-
 
 /// Connections to the other validators, one for each.
 #[derive(Clone)]
@@ -57,7 +55,7 @@ impl ValidatorConnections {
         if let Some((_, channel)) = known.filter(|(known_address, _)| known_address == address) {
             return Ok(channel);
         }
-        let to = crate::config::parse_address(address).map_err(|error| format!("{address}: {error}"))?;
+        let to = config::parse_address(address).map_err(|error| format!("{address}: {error}"))?;
         let (channel, _) = self.dialer.connect(&PeerAddress { key: Some(node), ..to }).await?;
         let mut channels = self.channels.lock().unwrap_or_else(PoisonError::into_inner);
         channels.insert(node, (address.to_owned(), channel.clone()));

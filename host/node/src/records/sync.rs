@@ -9,9 +9,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use api::directory::Directory;
+use config::PeerAddress;
 use futures_util::FutureExt as _;
 use kernel::base::id::{Digest, LogIndex};
 use kernel::records::sealed_batch::SealedBatch;
+use net::dial::Dialer;
+use net::retry::RetryDelay;
 use store::{KEEP_SIGNED_ROOTS, Records, SealResult};
 use tokio::sync::{Notify, watch};
 use tokio::time::{sleep, timeout};
@@ -19,11 +23,6 @@ use tokio_util::sync::CancellationToken;
 use wire::pb;
 use wire::pb::keeper_client::KeeperClient;
 use wire::records::{self, RecordWithProof, SealedPart};
-
-use super::directory::Directory;
-use crate::config::PeerAddress;
-use crate::dial::Dialer;
-use crate::retry::RetryDelay;
 
 /// The first wait when no validator sends anything; it doubles up to `MAX_RETRY_DELAY`.
 const FIRST_RETRY_DELAY: Duration = Duration::from_millis(250);

@@ -9,6 +9,7 @@ use std::io::{self, Read as _};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
+use api::problem::{Code, Problem};
 use axum::extract::{FromRequestParts, Request};
 use axum::http::request::Parts;
 use axum::http::uri::Authority;
@@ -18,11 +19,10 @@ use axum::response::{IntoResponse as _, Response};
 use kernel::base::id::Digest;
 use kernel::base::text::decode;
 use kernel::machine::command::AuthMethod;
+use net::files::{SOCKET_FILE, TOKEN_FILE, write_new};
+use net::listen::proxy::ForwardedRequest;
 
 use super::App;
-use crate::files::{SOCKET_FILE, TOKEN_FILE, write_new};
-use crate::listen::proxy::ForwardedRequest;
-use crate::problem::{Code, Problem};
 
 /// The admin token that requests are checked against.
 #[derive(Clone, Debug)]

@@ -1,5 +1,7 @@
 //! Balances of keys.
 
+use api::problem::{Code, Problem};
+use api::view::AccountView;
 use axum::extract::State;
 use kernel::base::id::{IdPrefix, NodeId};
 
@@ -7,8 +9,6 @@ use super::App;
 use super::input::{PathParam, PathValue, QueryParams, ReadQuery};
 use super::response::ReadResponse;
 use super::short_ids::find_node;
-use crate::problem::{Code, Problem};
-use crate::view::AccountView;
 
 /// The owner of an account.
 #[derive(Clone, Copy, Debug)]

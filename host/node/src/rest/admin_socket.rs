@@ -10,13 +10,12 @@ use std::time::Duration;
 
 use axum::{Extension, Router};
 use kernel::machine::command::AuthMethod;
+use net::files::SOCKET_FILE;
+use net::listen::http::serve_http_connection;
+use net::listen::{CLOSE_WITHIN, Limits};
 use tokio::net::UnixListener;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
-
-use crate::files::SOCKET_FILE;
-use crate::listen::http::serve_http_connection;
-use crate::listen::{CLOSE_WITHIN, Limits};
 
 /// Maximum bytes of a socket's path that all systems support, without the terminating zero byte.
 const PATH_BYTES: usize = 103;

@@ -3,6 +3,7 @@
 use std::io;
 use std::time::Duration;
 
+use api::problem::{Code, Problem};
 use axum::body::{Body, Bytes};
 use axum::extract::State;
 use axum::http::{HeaderValue, header};
@@ -17,7 +18,6 @@ use super::access::OperatorAuth;
 use super::capacity::blocking;
 use super::input::{QueryParams, ReadQuery};
 use super::{App, store_failed};
-use crate::problem::{Code, Problem};
 
 /// Bytes per read. Only a few such chunks are in memory at a time.
 const CHUNK_BYTES: usize = 256 << 10;

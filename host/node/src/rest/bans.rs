@@ -1,5 +1,7 @@
 //! The list of bans.
 
+use api::problem::Problem;
+use api::view::BanView;
 use axum::extract::State;
 use kernel::base::standing::Standing;
 use serde::Serialize;
@@ -10,8 +12,6 @@ use super::App;
 use super::input::QueryParams;
 use super::paging::{HISTORY_PAGE, HistoryLinks, ListQuery};
 use super::response::ReadResponse;
-use crate::problem::Problem;
-use crate::view::BanView;
 
 /// A page of bans.
 #[derive(Clone, Debug, Serialize, ToSchema)]

@@ -10,10 +10,10 @@
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use api::problem::{Code, Problem};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::unsent::UnsentResponses;
-use crate::problem::{Code, Problem};
 
 /// Maximum number of concurrent requests.
 pub const REQUESTS: usize = 256;

@@ -1,5 +1,7 @@
 //! Claims: a node signs a request to move its earned points to a wallet.
 
+use api::envelope::Envelope;
+use api::problem::{Code, Problem};
 use axum::extract::{Request, State};
 use axum::http::StatusCode;
 use kernel::base::envelope::CLAIM_TYPE;
@@ -13,8 +15,6 @@ use super::App;
 use super::input::{BODY_BYTES, body};
 use super::response::ChangeResponse;
 use super::signed::{VerifiedPayload, check_cluster, verify_envelope};
-use crate::envelope::Envelope;
-use crate::problem::{Code, Problem};
 
 /// The payload of a claim, type `application/vnd.pingward.claim+json`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]

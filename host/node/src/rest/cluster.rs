@@ -1,7 +1,10 @@
 //! Membership of the group of supers. Any super accepts requests for changes, and the leader decides on them.
 
+use api::problem::{Code, Problem};
+use api::view::{MemberView, name_of, non_empty, nonzero_round};
 use axum::extract::State;
 use axum::http::StatusCode;
+use config::{self, PeerAddress};
 use kernel::base::id::{Digest, NodeId};
 use kernel::base::limits::REASON_BYTES;
 use kernel::machine::command::{Command, Operate, OperateOnce, Operation};
@@ -18,9 +21,6 @@ use super::input::{JsonBody, PathParam, QueryParams, ReadQuery, parse_id};
 use super::response::{ChangeResponse, ReadResponse};
 use super::tag::{ChangeAuthor, Tag, Tagged};
 use super::{App, unexpected_reply};
-use crate::config::{self, PeerAddress};
-use crate::problem::{Code, Problem};
-use crate::view::{MemberView, name_of, non_empty, nonzero_round};
 
 /// The group of supers.
 #[derive(Clone, Debug, Serialize, ToSchema)]

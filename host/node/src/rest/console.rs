@@ -3,17 +3,17 @@
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
+use api::problem::{Code, Problem};
 use axum::Extension;
 use axum::extract::State;
 use axum::http::{StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
 use kernel::base::id::Digest;
+use net::listen::proxy::ForwardedRequest;
 
 use super::App;
 use super::tag::{IfNoneMatch, Tag};
 use crate::context::Part;
-use crate::listen::proxy::ForwardedRequest;
-use crate::problem::{Code, Problem};
 
 /// The route of the files. It is not in the API's description, because any release may change the files.
 pub const FILE_ROUTE: &str = "/console/{*path}";

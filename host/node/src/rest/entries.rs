@@ -2,10 +2,14 @@
 
 use std::io;
 
+use api::period::Period;
+use api::problem::{Code, Problem};
+use api::view::EntryView;
 use axum::body::{Body, Bytes};
 use axum::extract::State;
 use axum::http::{HeaderMap, HeaderValue, header};
 use axum::response::{IntoResponse as _, Response};
+use config::text::format_utc;
 use futures_util::stream::try_unfold;
 use kernel::base::id::MemberNumber;
 use serde::{Deserialize, Serialize};
@@ -16,11 +20,7 @@ use super::App;
 use super::accounts::{AccountOwner, unknown_account};
 use super::input::{PathParam, QueryParams, ReadLevel};
 use super::paging::{self, HISTORY_PAGE, HistoryLinks, MAX_PAGE_ITEMS};
-use super::period::Period;
 use super::response::Freshness;
-use crate::problem::{Code, Problem};
-use crate::text::format_utc;
-use crate::view::EntryView;
 
 /// A page of movements.
 #[derive(Clone, Debug, Serialize, ToSchema)]

@@ -3,6 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use api::events::{EventId, EventKind, Gap, Start, Subscription, Update};
+use api::problem::{Code, Problem};
 use axum::extract::State;
 use axum::http::HeaderMap;
 use axum::response::Response;
@@ -16,9 +18,7 @@ use utoipa::IntoParams;
 use super::App;
 use super::event_stream::{self, POSITION_INTERVAL};
 use super::input::QueryParams;
-use crate::events::{EventId, EventKind, Gap, Start, Subscription, Update};
 use crate::metrics::Metrics;
-use crate::problem::{Code, Problem};
 
 /// Path of the route. The `layers` module leaves it out of the metric of response times.
 pub const ROUTE: &str = "/v1/events";
@@ -163,12 +163,12 @@ struct Disconnected;
 
 #[cfg(test)]
 mod tests {
+    use api::events::Events;
     use axum::body::to_bytes;
     use tokio::sync::Semaphore;
     use tokio_stream::StreamExt as _;
 
     use super::*;
-    use crate::events::Events;
 
     #[tokio::test(start_paused = true)]
     async fn a_client_that_does_not_read_frees_its_capacity() {

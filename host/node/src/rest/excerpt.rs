@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use api::problem::{Code, Problem};
 use axum::extract::State;
 use kernel::base::id::{Digest, LogIndex};
 use serde::Deserialize;
@@ -11,7 +12,6 @@ use utoipa::IntoParams;
 use super::access::OperatorAuth;
 use super::input::{PathParam, QueryParams};
 use super::{App, store_failed};
-use crate::problem::{Code, Problem};
 
 /// The rounds of an excerpt. The default is all stored rounds.
 #[derive(Clone, Copy, Debug, Default, Deserialize, IntoParams)]

@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use api::problem::{Code, Problem};
+use api::view::explanation::Explanation;
 use axum::extract::State;
 use kernel::base::id::{NodeId, RoundId};
 use serde::Deserialize;
@@ -13,8 +15,6 @@ use super::rounds::unknown_round;
 use super::{App, store_failed};
 use crate::early_warnings::outlook_of;
 use crate::explain::ExplainError;
-use crate::problem::{Code, Problem};
-use crate::view::explanation::Explanation;
 
 /// Time for which the ban policy is run forward, ms. A slow policy is run over fewer rounds.
 const OUTLOOK_MS: u64 = 40;

@@ -1,5 +1,7 @@
 //! Uptimes and forecasts: of one node, of the network, and the constants that fit the network best.
 
+use api::problem::{Code, Problem};
+use api::view::{NetworkForecast, ReliabilityView};
 use axum::extract::State;
 use kernel::base::id::NodeId;
 use serde::Serialize;
@@ -10,8 +12,6 @@ use super::access::OperatorAuth;
 use super::input::{PathParam, QueryParams, ReadQuery};
 use super::response::ReadResponse;
 use crate::forecast_fit::{ForecastFit, StoredHours};
-use crate::problem::{Code, Problem};
-use crate::view::{NetworkForecast, ReliabilityView};
 
 /// A follower's uptime and forecast.
 #[derive(Clone, Debug, Serialize, ToSchema)]

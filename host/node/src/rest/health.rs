@@ -2,6 +2,8 @@
 
 use std::sync::LazyLock;
 
+use api::problem;
+use api::problem::{Code, Problem, ProblemTable};
 use axum::Json;
 use axum::extract::State;
 use axum::http::header;
@@ -16,7 +18,6 @@ use super::capacity::blocking;
 use super::openapi::openapi_text;
 use super::response::Freshness;
 use crate::context::{Part, RecordsPart};
-use crate::problem::{self, Code, Problem, ProblemTable};
 
 /// Routes that are not limited by the capacity for requests.
 pub const UNLIMITED_ROUTES: [&str; 4] = ["/startupz", "/livez", "/readyz", "/metrics"];

@@ -5,6 +5,7 @@
 //! super. Keys of records are in [`record_keys`](super::record_keys). Other signed requests have a sequence, which has
 //! the same purpose, so the header has no further effect on them.
 
+use api::problem::{Code, Problem};
 use axum::http::HeaderMap;
 use kernel::base::id::Digest;
 use kernel::machine::features::FeatureLevel;
@@ -13,7 +14,6 @@ use utoipa::openapi::schema::Type;
 use utoipa::openapi::{ObjectBuilder, RefOr, Required};
 
 use super::App;
-use crate::problem::{Code, Problem};
 
 /// Name of the header.
 pub const HEADER: &str = "idempotency-key";

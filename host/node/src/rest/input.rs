@@ -3,10 +3,12 @@
 use std::str::FromStr;
 use std::time::Duration;
 
+use api::problem::{Code, Problem};
 use axum::body::Bytes;
 use axum::extract::{FromRequest, FromRequestParts, Path, Query, Request};
 use axum::http::header;
 use axum::http::request::Parts;
+use config::json_input;
 use http_body_util::BodyExt as _;
 use kernel::base::id::{IdPrefix, NodeId, RoundId};
 use serde::Deserialize;
@@ -16,8 +18,6 @@ use utoipa::{IntoParams, ToSchema};
 use super::capacity::RequestPermit;
 use super::short_ids::find_node;
 use super::{App, idempotency};
-use crate::json_input;
-use crate::problem::{Code, Problem};
 
 /// Maximum bytes of a body: an envelope with the largest record, in base64.
 pub const BODY_BYTES: usize = 96 << 10;

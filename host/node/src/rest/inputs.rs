@@ -1,6 +1,8 @@
 //! The input of a policy in a settled round, rebuilt from history and checked against the digest in the settlement.
 //! Rebuilding takes seconds of CPU time, so only operators can request it, unless `rest.public_inputs` is set.
 
+use api::problem::{Code, Problem};
+use api::view::{FaultSaid, InputRow, InputsView, JudgedView, PaidView, RowAnswer, TariffView, hex, non_empty};
 use axum::extract::{FromRequestParts, State};
 use axum::http::request::Parts;
 use kernel::base::id::{Digest, NodeId, RoundId};
@@ -20,8 +22,6 @@ use super::input::{PathParam, QueryParams, ReadLevel, require_round_slot};
 use super::response::{Freshness, ReadResponse};
 use super::rounds::unknown_round;
 use super::short_ids::find_node;
-use crate::problem::{Code, Problem};
-use crate::view::{FaultSaid, InputRow, InputsView, JudgedView, PaidView, RowAnswer, TariffView, hex, non_empty};
 
 /// Maximum number of members per response.
 const MAX_MEMBERS: usize = 10_000;

@@ -5,21 +5,20 @@ use std::any::Any;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
+use api::problem::{Code, Problem};
 use axum::Router;
 use axum::extract::{ConnectInfo, MatchedPath, Request, State};
 use axum::http::{HeaderName, HeaderValue, Method, header};
 use axum::middleware::{Next, from_fn, from_fn_with_state};
 use axum::response::{IntoResponse as _, Response};
+use net::tasks::panic_text;
 use tower_http::catch_panic::CatchPanicLayer;
 
-use super::App;
 use super::access::reject_cross_site;
 use super::capacity::RequestPermit;
-use super::compression;
 use super::tag::reject_unused_if_match;
 use super::unsent::Client;
-use crate::problem::{Code, Problem};
-use crate::tasks::panic_text;
+use super::{App, compression};
 
 /// Timeout for the start of a response: longer than any commit, shorter than the timeouts of clients.
 pub const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);

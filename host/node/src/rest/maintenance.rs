@@ -1,5 +1,8 @@
 //! Planned maintenance: owners declare and end it, and anybody can read it.
 
+use api::envelope::Envelope;
+use api::problem::{Code, Problem};
+use api::view::{MaintenanceView, MaintenanceWindow, non_empty};
 use axum::extract::{Request, State};
 use kernel::base::envelope::{MAINTENANCE_END_TYPE, MAINTENANCE_TYPE};
 use kernel::base::id::NodeId;
@@ -13,9 +16,6 @@ use super::input::{PathParam, QueryParams, ReadQuery};
 use super::owner::{Content, OwnerPayload, no_member, require_support, respond, submit};
 use super::paging::{HISTORY_PAGE, ListQuery, PageLinks, filtered_page_of_map};
 use super::response::{ChangeResponse, ReadResponse};
-use crate::envelope::Envelope;
-use crate::problem::{Code, Problem};
-use crate::view::{MaintenanceView, MaintenanceWindow, non_empty};
 
 /// The payload that declares maintenance, type `application/vnd.pingward.maintenance+json`.
 #[derive(Clone, Debug, Deserialize, ToSchema)]

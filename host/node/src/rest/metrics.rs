@@ -3,18 +3,18 @@
 use std::sync::Arc;
 use std::time::Instant;
 
+use api::problem::Problem;
+use api::view::NetworkForecast;
 use axum::extract::State;
 use axum::http::{HeaderMap, header};
 use axum::response::{IntoResponse as _, Response};
+use net::cluster_time::system_time_ms;
 
 use super::App;
 use super::capacity::blocking;
 use super::response::Freshness;
-use crate::cluster_time::system_time_ms;
 use crate::context::{Part, RecordsPart, SuperPart};
 use crate::metrics::{DiskFigures, Format, RecordFigures, Series, StateFigures};
-use crate::problem::Problem;
-use crate::view::NetworkForecast;
 
 /// Returns the metrics of this node, for Prometheus.
 ///

@@ -1,7 +1,7 @@
 //! The REST API: reads, signed requests, and changes by operators.
 //!
 //! Each file has a family of routes. Every route is declared together with its description, so `openapi.json` is
-//! complete. Responses use the views of [`view`](crate::view), and every error is a [`problem`](crate::problem) from
+//! complete. Responses use the views of [`view`](api::view), and every error is a [`problem`](api::problem) from
 //! one table. Reads run outside of the node's main loops. Requests are limited in number, size and duration.
 //!
 //! Invariants: no client input causes a panic. Each change of the cluster is an entry in the log, and the response is
@@ -44,7 +44,6 @@ pub(crate) mod openapi;
 mod operate;
 mod owner;
 mod paging;
-mod period;
 mod permits;
 mod policies;
 mod profile;
@@ -78,12 +77,12 @@ use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use access::{AdminAuth, Caller};
+use api::problem::{Code, Problem};
 use axum::Router;
 use capacity::{Capacity, ReadLimiter, blocking};
 use input::ReadLevel;
 use kernel::machine::features::FeatureLevel;
 use kernel::machine::state::State;
-pub use period::Period;
 pub use profile::MAX_PROFILE_SECONDS;
 use queue_order::QueueOrders;
 use record_keys::RecordKeys;
@@ -95,7 +94,6 @@ use utoipa_axum::routes;
 
 use crate::context::{Context, SuperPart};
 use crate::group::GroupError;
-use crate::problem::{Code, Problem};
 use crate::statements::trees::StatementTrees;
 
 /// The context of all routes, for one listener.

@@ -3,7 +3,10 @@
 use std::collections::BTreeSet;
 use std::ops::RangeBounds as _;
 
+use api::problem::{Code, Problem};
+use api::view::{NodeView, OtherNode, is_connected, other_view};
 use axum::extract::State;
+use config::Role;
 use kernel::base::id::NodeId;
 use kernel::machine::state::State as Cluster;
 use kernel::members::Member;
@@ -18,9 +21,6 @@ use super::node_order::{Order, SortedNodes, SortedPosition};
 use super::observations::Observations;
 use super::paging::{self, MAX_PAGE_ITEMS, PageLinks};
 use super::response::ReadResponse;
-use crate::config::Role;
-use crate::problem::{Code, Problem};
-use crate::view::{NodeView, OtherNode, is_connected, other_view};
 
 /// A page of nodes, ordered by public key unless the client chose another order.
 #[derive(Clone, Debug, Serialize, ToSchema)]

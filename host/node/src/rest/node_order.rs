@@ -3,6 +3,8 @@
 use std::cmp::Ordering;
 use std::ops::Bound;
 
+use api::problem::{Code, Problem};
+use api::view::last_answer_ms;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use kernel::base::id::NodeId;
@@ -12,8 +14,6 @@ use store::{Direction, Page, Seek};
 use super::node_list::{NodesQuery, Row, STANDINGS};
 use super::observations::Observations;
 use super::paging::Cursor;
-use crate::problem::{Code, Problem};
-use crate::view::last_answer_ms;
 
 /// An order of the list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -248,7 +248,7 @@ mod tests {
 
     #[test]
     fn positions_round_trip() {
-        let node = crate::keys::NodeKey::from_seed(&[7; 32]).id();
+        let node = net::keys::NodeKey::from_seed(&[7; 32]).id();
         for value in [None, Some(SortValue::Number(5)), Some(SortValue::Text("follower-1".into()))] {
             let position = SortedPosition { value, node };
             assert_eq!(SortedPosition::read(&position.write()), Some(position));

@@ -1,5 +1,6 @@
 //! Removal of members that left. The cluster removes them itself after `guardrails.forget_days`.
 
+use api::problem::{Code, Problem};
 use axum::extract::State;
 use axum::http::StatusCode;
 use kernel::base::id::NodeId;
@@ -14,7 +15,6 @@ use super::input::{JsonBody, PathParam};
 use super::operate::{Changed, Reason, apply_change};
 use super::response::ChangeResponse;
 use super::tag::ChangeAuthor;
-use crate::problem::{Code, Problem};
 
 /// Removes a member that is out of the queue, not suspended or banned, and has no unclaimed points.
 ///

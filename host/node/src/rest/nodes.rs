@@ -1,5 +1,7 @@
 //! The details of a node, and its changes of standing.
 
+use api::problem::{Code, Problem};
+use api::view::{MoveView, NodeDetail};
 use axum::extract::State;
 use kernel::base::id::NodeId;
 use serde::Serialize;
@@ -13,8 +15,6 @@ use super::observations::Observations;
 use super::paging::{HISTORY_PAGE, HistoryLinks, ListQuery};
 use super::response::ReadResponse;
 use super::tag::Tagged;
-use crate::problem::{Code, Problem};
-use crate::view::{MoveView, NodeDetail};
 
 /// Returns the details of a node.
 ///

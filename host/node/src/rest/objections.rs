@@ -1,5 +1,8 @@
 //! Objections to bans and suspensions: owners make them, operators answer them, and anybody can read them.
 
+use api::envelope::Envelope;
+use api::problem::Problem;
+use api::view::ObjectionView;
 use axum::extract::{Request, State};
 use kernel::base::envelope::OBJECTION_TYPE;
 use kernel::base::id::NodeId;
@@ -16,9 +19,6 @@ use super::owner::{Content, OwnerPayload, require_support, respond, submit};
 use super::paging::{self, HISTORY_PAGE, PageLinks, filtered_page_of_map};
 use super::response::{ChangeResponse, ReadResponse};
 use super::tag::ChangeAuthor;
-use crate::envelope::Envelope;
-use crate::problem::Problem;
-use crate::view::ObjectionView;
 
 /// The payload of an objection, type `application/vnd.pingward.objection+json`.
 #[derive(Clone, Debug, Deserialize, ToSchema)]

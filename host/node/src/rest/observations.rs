@@ -2,6 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use api::problem::Problem;
+use api::view::{NodeObservation, OtherNode};
+use config::Role;
 use kernel::base::id::NodeId;
 use kernel::machine::state::State as Cluster;
 use kernel::members::Member;
@@ -9,10 +12,7 @@ use wire::records::NodeInfo;
 
 use super::App;
 use super::access::Caller;
-use crate::config::Role;
 use crate::connected_followers::ConnectedFollowers;
-use crate::problem::Problem;
-use crate::view::{NodeObservation, OtherNode};
 
 /// Live data of this super about all nodes.
 #[derive(Clone, Debug)]

@@ -7,6 +7,10 @@ mod events;
 
 use std::collections::BTreeMap;
 
+use api::header::Header;
+use api::problem;
+use api::problem::ProblemView;
+use events::EventData;
 use utoipa::openapi::path::Operation;
 use utoipa::openapi::schema::{AdditionalProperties, AnyOfBuilder, ArrayItems, SchemaType};
 use utoipa::openapi::security::{HttpAuthScheme, HttpBuilder, SecurityScheme};
@@ -23,9 +27,6 @@ use super::maintenance::{MaintenanceEndPayload, MaintenancePayload};
 use super::objections::ObjectionPayload;
 use super::owner::RetirementPayload;
 use super::transfers::TransferPayload;
-use crate::problem::{self, ProblemView};
-use crate::records::header::Header;
-use events::EventData;
 
 #[derive(utoipa::OpenApi)]
 #[openapi(

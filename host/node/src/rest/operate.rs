@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use api::problem::{Code, Problem};
+use api::view::non_empty;
 use axum::extract::State;
 use axum::http::StatusCode;
 use kernel::base::id::{Digest, NodeId, RoundId};
@@ -27,8 +29,6 @@ use super::response::{ChangeResponse, Freshness};
 use super::short_ids::{find_node, find_policy};
 use super::tag::ChangeAuthor;
 use super::{App, unexpected_reply};
-use crate::problem::{Code, Problem};
-use crate::view::non_empty;
 
 /// The reason for a change.
 #[derive(Clone, Debug, Default, Deserialize, ToSchema)]

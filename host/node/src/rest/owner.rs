@@ -1,5 +1,8 @@
 //! The steps that all signed requests of owners share, and the retirement of a node.
 
+use api::envelope::Envelope;
+use api::problem::{Code, Problem};
+use api::view::RetirementView;
 use axum::extract::{Request, State};
 use axum::http::StatusCode;
 use kernel::base::envelope::RETIREMENT_TYPE;
@@ -18,9 +21,6 @@ use super::App;
 use super::input::{BODY_BYTES, body};
 use super::response::ChangeResponse;
 use super::signed::{VerifiedPayload, check_cluster, verify_envelope};
-use crate::envelope::Envelope;
-use crate::problem::{Code, Problem};
-use crate::view::RetirementView;
 
 /// The payload of an owner's request.
 pub trait OwnerPayload: DeserializeOwned + Send {

@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
+use api::problem::{Code, Problem};
 use kernel::base::id::{LogIndex, NodeId, RoundId};
 use kernel::machine::state::State as Cluster;
 use kernel::members::NodeTable;
@@ -15,7 +16,6 @@ use store::{Direction, LineKey, MoveKey, Page, Seek, Since};
 use utoipa::{IntoParams, ToSchema};
 
 use super::input::ReadLevel;
-use crate::problem::{Code, Problem};
 
 /// Maximum number of items per page.
 pub const MAX_PAGE_ITEMS: u16 = 1_000;

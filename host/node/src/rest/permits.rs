@@ -1,5 +1,6 @@
 //! The permits in join tokens. The client creates the secret, so the secret never passes through this API.
 
+use api::problem::{Code, Problem};
 use axum::extract::State;
 use kernel::machine::command::Operation;
 use kernel::machine::features::FeatureLevel;
@@ -13,7 +14,6 @@ use super::input::{JsonBody, QueryParams, ReadQuery, parse_id};
 use super::operate::{Changed, apply_change};
 use super::response::{ChangeResponse, ReadResponse};
 use super::tag::ChangeAuthor;
-use crate::problem::{Code, Problem};
 
 /// A role that needs a permit.
 #[derive(Clone, Copy, Debug, Deserialize, ToSchema)]

@@ -1,12 +1,12 @@
 //! The policies of all slots.
 
+use api::problem::Problem;
+use api::view::PoliciesView;
 use axum::extract::State;
 
 use super::App;
 use super::input::{QueryParams, ReadQuery};
 use super::tag::{IfNoneMatch, Tagged};
-use crate::problem::Problem;
-use crate::view::PoliciesView;
 
 /// Returns the policies of each slot: active, previous, staged, shadowed and scheduled.
 #[utoipa::path(get, path = "/v1/policies", tag = "read",

@@ -3,6 +3,7 @@
 use std::io;
 use std::time::Duration;
 
+use api::problem::{Code, Problem};
 use axum::body::Body;
 use axum::http::header;
 use axum::response::{IntoResponse as _, Response};
@@ -15,7 +16,6 @@ use utoipa::{IntoParams, ToSchema};
 use super::access::OperatorAuth;
 use super::capacity::blocking;
 use super::input::QueryParams;
-use crate::problem::{Code, Problem};
 
 /// The longest recording.
 pub const MAX_PROFILE_SECONDS: u64 = 600;

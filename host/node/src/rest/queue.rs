@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use api::problem::{Code, Problem};
+use api::view::QueueEntry;
 use axum::extract::State;
 use kernel::base::id::{NodeId, RoundId};
 use kernel::machine::state::State as Cluster;
@@ -15,8 +17,6 @@ use super::input::QueryParams;
 use super::observations::version_mismatch;
 use super::paging::{Cursor, ListQuery, MAX_PAGE_ITEMS, PageLinks};
 use super::response::ReadResponse;
-use crate::problem::{Code, Problem};
-use crate::view::QueueEntry;
 
 /// The queue after the last settled round.
 #[derive(Clone, Debug, Serialize, ToSchema)]

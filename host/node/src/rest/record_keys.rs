@@ -8,6 +8,10 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use api::directory::Directory;
+use api::header;
+use api::header::NONCE_CHARS;
+use api::problem::{Code, Problem};
 use kernel::base::id::{Digest, NodeId};
 use kernel::machine::outcome::Rejection;
 use kernel::records::order::OrderResult;
@@ -16,9 +20,6 @@ use wire::records::RecordWithProof;
 use super::idempotency::IdempotencyKey;
 use super::records::{find_stored, known_cluster};
 use crate::context::RecordsPart;
-use crate::problem::{Code, Problem};
-use crate::records::directory::Directory;
-use crate::records::header::{self, NONCE_CHARS};
 
 /// Time for which a key is valid at least, and the step of the records' expiry.
 pub const STEP_MS: u64 = 60 * 60 * 1_000;
@@ -150,9 +151,10 @@ impl RecordKeys {
 
 #[cfg(test)]
 mod tests {
+    use api::directory::{ValidatorEntry, ValidatorSet};
+    use net::keys::NodeKey;
+
     use super::*;
-    use crate::keys::NodeKey;
-    use crate::records::directory::{ValidatorEntry, ValidatorSet};
 
     #[test]
     fn a_key_belongs_to_one_body_for_an_hour() {

@@ -5,6 +5,10 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
+use api::directory::parse_genesis;
+use api::header;
+use api::problem::{Code, Problem};
+use api::view::{CertificateView, RecordView};
 use axum::Json;
 use axum::extract::{Request, State};
 use axum::http::{HeaderMap, StatusCode};
@@ -31,10 +35,6 @@ use super::short_ids::find_record;
 use super::signed::{UnverifiedPayload, read_envelope};
 use crate::context::RecordsPart;
 use crate::group::Group;
-use crate::problem::{Code, Problem};
-use crate::records::directory::parse_genesis;
-use crate::records::header;
-use crate::view::{CertificateView, RecordView};
 
 /// How long a record without the author's signature is valid, unless it has an `Idempotency-Key`.
 const UNSIGNED_VALIDITY_MS: u64 = 10 * 60 * 1_000;
@@ -89,7 +89,7 @@ pub struct Submitted {
 #[utoipa::path(post, path = "/v1/records", tag = "records", params(SubmitQuery,
         ("Idempotency-Key" = Option<String>, Header, description = "For a body without a signature: for an hour, the same key and body give the same record on this node")),
     request_body(description = "An envelope, or the body of a record without a signature",
-        content((crate::envelope::Envelope = "application/json"), (Vec<u8> = "application/octet-stream"))),
+        content((api::envelope::Envelope = "application/json"), (Vec<u8> = "application/octet-stream"))),
     responses((status = 202, body = Submitted, description = "The record is ordered; with wait=sealed: it is not sealed yet"),
         (status = 201, body = Submitted, description = "wait=sealed: a quorum has signed or refused it"),
         (status = 401, description = "sign_it"), (status = 403, description = "ask_a_node: supers accept no records"),

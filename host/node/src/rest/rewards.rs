@@ -1,5 +1,7 @@
 //! The points of members.
 
+use api::problem::Problem;
+use api::view::RewardView;
 use axum::extract::State;
 use kernel::base::id::NodeId;
 use serde::Serialize;
@@ -10,8 +12,6 @@ use super::access::Caller;
 use super::input::QueryParams;
 use super::paging::{ListQuery, MAX_PAGE_ITEMS, PageLinks, page_of_map};
 use super::response::ReadResponse;
-use crate::problem::Problem;
-use crate::view::RewardView;
 
 /// A page of members' points, ordered by public key.
 #[derive(Clone, Debug, Serialize, ToSchema)]

@@ -1,5 +1,7 @@
 //! Settled rounds.
 
+use api::problem::{Code, Problem};
+use api::view::{RoundMember, RoundSummary, RoundView};
 use axum::extract::State;
 use kernel::base::id::RoundId;
 use serde::Serialize;
@@ -10,8 +12,6 @@ use super::App;
 use super::input::{PathParam, QueryParams, ReadQuery};
 use super::paging::{HISTORY_PAGE, HistoryLinks, ListQuery, MAX_PAGE_ITEMS, PageLinks};
 use super::response::ReadResponse;
-use crate::problem::{Code, Problem};
-use crate::view::{RoundMember, RoundSummary, RoundView};
 
 /// A page of rounds.
 #[derive(Clone, Debug, Serialize, ToSchema)]

@@ -1,5 +1,6 @@
 //! Rounds as time series for plots: of the network, and of one member.
 
+use api::problem::{Code, Problem};
 use axum::extract::State;
 use kernel::base::id::{NodeId, RoundId};
 use kernel::machine::outcome::RoundRecord;
@@ -13,7 +14,6 @@ use super::App;
 use super::input::{PathParam, QueryParams, ReadLevel};
 use super::paging::{self, HISTORY_PAGE, HistoryLinks, ListQuery, MAX_PAGE_ITEMS};
 use super::response::ReadResponse;
-use crate::problem::{Code, Problem};
 
 /// Maximum number of rounds in a series. A day has 8,640 rounds of the default length.
 const MAX_SERIES_ROUNDS: u64 = 10_000;

@@ -1,5 +1,7 @@
 //! The cluster's settings, and the log of changes.
 
+use api::problem::Problem;
+use api::view::{ChangeView, SettingsView};
 use axum::Json;
 use axum::extract::State;
 use kernel::machine::settings::{SettingKey, Settings};
@@ -13,8 +15,6 @@ use super::input::{QueryParams, ReadQuery};
 use super::paging::{HISTORY_PAGE, HistoryLinks, ListQuery};
 use super::response::ReadResponse;
 use super::tag::{IfNoneMatch, Tagged};
-use crate::problem::Problem;
-use crate::view::{ChangeView, SettingsView};
 
 /// Returns the active settings, and the scheduled changes.
 #[utoipa::path(get, path = "/v1/settings", tag = "read",

@@ -1,5 +1,7 @@
 //! Simulation of policies beside the active ones.
 
+use api::problem::{Code, Problem};
+use api::view::ShadowView;
 use axum::extract::State;
 use axum::http::StatusCode;
 use kernel::machine::command::Operation;
@@ -13,8 +15,6 @@ use super::operate::{EffectiveFrom, schedule_change};
 use super::response::{ChangeResponse, Freshness, ReadResponse};
 use super::short_ids::find_policy;
 use super::tag::ChangeAuthor;
-use crate::problem::{Code, Problem};
-use crate::view::ShadowView;
 
 /// The policy to simulate.
 #[derive(Clone, Debug, Deserialize, ToSchema)]

@@ -5,13 +5,13 @@
 
 use std::collections::BTreeSet;
 
+use api::problem::{Code, Problem};
 use kernel::base::id::{Digest, IdPrefix, NodeId, ParseIdError};
 use kernel::machine::state::State;
 
 use super::capacity::blocking;
 use super::response::Freshness;
 use super::{App, store_failed};
-use crate::problem::{Code, Problem};
 
 /// Maximum number of candidates in an error.
 const MAX_LISTED: usize = 10;

@@ -3,14 +3,14 @@
 //! The signature covers the payload's bytes as received, so [`verify_envelope`] verifies it before it parses the
 //! payload. It also covers the payload's type, so that a payload cannot be reused for another purpose.
 
+use api::envelope::{Envelope, from_base64};
+use api::problem::{Code, Problem};
 use kernel::base::envelope;
 use kernel::base::id::{ClusterId, Digest, NodeId, Signature};
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 
 use super::input::parse_object;
-use crate::envelope::{Envelope, from_base64};
-use crate::problem::{Code, Problem};
 
 /// A payload with a verified signature.
 #[derive(Clone, Debug)]
@@ -119,10 +119,10 @@ pub fn check_cluster(payload_cluster: &str, own_cluster: &ClusterId) -> Result<(
 
 #[cfg(test)]
 mod tests {
+    use net::keys::NodeKey;
     use serde_json::json;
 
     use super::*;
-    use crate::keys::NodeKey;
 
     #[test]
     fn a_record_with_the_fields_of_an_envelope_is_never_a_plain_body() {

@@ -4,10 +4,13 @@
 
 use std::sync::Arc;
 
+use api::problem::{Code, Problem};
+use api::view::{ReplicaView, ShadowView, non_empty, replicas};
 use axum::body::Body;
 use axum::extract::{FromRequest as _, Multipart, Request, State};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
+use config::json::canonical;
 use kernel::base::id::{Digest, RoundId};
 use kernel::base::limits::{COMPONENT_BYTES, CONFIG_BYTES};
 use kernel::base::text::decode;
@@ -25,11 +28,8 @@ use super::response::ChangeResponse;
 use super::short_ids::find_policy;
 use super::tag::ChangeAuthor;
 use super::{App, store_failed};
-use crate::config::json::canonical;
 use crate::policy_manager::PolicyError;
-use crate::problem::{Code, Problem};
 use crate::shadow;
-use crate::view::{ReplicaView, ShadowView, non_empty, replicas};
 
 /// Maximum bytes of a body: the largest component, the largest config with spaces and escaped characters, and the form
 /// around them.

@@ -6,6 +6,7 @@
 
 use std::sync::{Arc, Mutex, PoisonError};
 
+use api::problem::{Code, Problem};
 use axum::Router;
 use axum::extract::Request;
 use axum::response::{IntoResponse as _, Response};
@@ -15,7 +16,6 @@ use tower::ServiceExt as _;
 
 use super::Routers;
 use super::layers::RESPONSE_TIMEOUT;
-use crate::problem::{Code, Problem};
 
 /// The routes of a node that may still be starting. Clones share their state.
 #[derive(Clone, Default)]

@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use api::problem::{Code, Problem};
+use api::view::{HoldingView, StatementView, non_empty, nonzero_round};
 use axum::extract::State;
 use kernel::base::id::{NodeId, RoundId};
 use kernel::machine::features::FeatureLevel;
@@ -12,8 +14,6 @@ use utoipa::{IntoParams, ToSchema};
 use super::App;
 use super::input::{PathParam, QueryParams, ReadLevel, ReadQuery};
 use super::response::ReadResponse;
-use crate::problem::{Code, Problem};
-use crate::view::{HoldingView, StatementView, non_empty, nonzero_round};
 
 /// The latest statement, and the progress towards the next one.
 #[derive(Clone, Debug, Serialize, ToSchema)]

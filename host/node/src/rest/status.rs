@@ -1,5 +1,7 @@
 //! The status of this node.
 
+use api::problem::{Problem, ProblemView};
+use api::view;
 use axum::Json;
 use axum::extract::State;
 use axum::response::{IntoResponse as _, Response};
@@ -16,9 +18,7 @@ use super::input::{QueryParams, ReadLevel};
 use super::response::Freshness;
 use crate::alerts::Alert;
 use crate::context::{Context, FollowerPart, Part, RecordsPart, ValidatorPart};
-use crate::problem::{Problem, ProblemView};
 use crate::roles::follower::{FollowerView, RejectionInfo};
-use crate::view;
 
 /// The status of a node.
 ///

@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
 
+use api::problem::Problem;
+use api::view::non_empty;
 use axum::extract::State;
 use kernel::base::id::{NodeId, RoundId};
 use kernel::machine::state::State as Cluster;
@@ -16,8 +18,6 @@ use super::App;
 use super::input::{QueryParams, ReadQuery};
 use super::node_list::{MAX_ROWS_READ, STANDINGS};
 use super::response::ReadResponse;
-use crate::problem::Problem;
-use crate::view::non_empty;
 
 /// Maximum number of held members, and of reasons, in a summary.
 const MAX_LISTED: usize = 100;

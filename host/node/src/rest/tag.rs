@@ -5,6 +5,7 @@
 //! A tag covers values that operators change, but not values that change in every round: see `kernel::operator::tags`. So a read
 //! returns 304 (not modified) only if the tag covers the complete response.
 
+use api::problem::{Code, Problem};
 use axum::extract::{FromRequestParts, MatchedPath, Request};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
@@ -18,7 +19,6 @@ use super::App;
 use super::access::OperatorAuth;
 use super::idempotency::IdempotencyKey;
 use super::response::ReadResponse;
-use crate::problem::{Code, Problem};
 
 /// Routes whose changes support `If-Match`.
 const IF_MATCH_ROUTES: [&str; 11] = [

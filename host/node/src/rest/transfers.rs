@@ -1,5 +1,7 @@
 //! Transfers: the owner of a wallet signs a request to move points to another wallet.
 
+use api::envelope::Envelope;
+use api::problem::{Code, Problem};
 use axum::extract::{Request, State};
 use axum::http::StatusCode;
 use kernel::base::envelope::TRANSFER_TYPE;
@@ -13,8 +15,6 @@ use super::App;
 use super::input::{BODY_BYTES, body};
 use super::response::ChangeResponse;
 use super::signed::{VerifiedPayload, check_cluster, verify_envelope};
-use crate::envelope::Envelope;
-use crate::problem::{Code, Problem};
 
 /// The payload of a transfer, type `application/vnd.pingward.transfer+json`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]

@@ -7,12 +7,11 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use api::problem::{Code, Problem};
 use axum::body::{Body, Bytes, HttpBody as _};
 use axum::extract::{ConnectInfo, Request};
 use axum::response::Response;
-
-use crate::listen::network;
-use crate::problem::{Code, Problem};
+use net::listen::network;
 
 /// A response up to this size does not count. The limit of connections is enough for those.
 pub const SMALL_BYTES: usize = 64 << 10;

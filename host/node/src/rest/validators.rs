@@ -1,9 +1,13 @@
 //! The set of validators, the directory, and evidence against a validator.
 
+use api::directory::Directory;
+use api::envelope::{Envelope, from_base64};
+use api::problem::{Code, Problem};
 use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Response};
+use config;
 use kernel::base::id::NodeId;
 use kernel::machine::command::{Command, Operation};
 use kernel::machine::outcome::Reply;
@@ -16,11 +20,7 @@ use super::operate::{Changed, Reason, apply_change};
 use super::response::{ChangeResponse, Freshness};
 use super::tag::{ChangeAuthor, Tagged};
 use super::{App, unexpected_reply};
-use crate::config;
 use crate::context::Part;
-use crate::envelope::{Envelope, from_base64};
-use crate::problem::{Code, Problem};
-use crate::records::directory::Directory;
 use crate::records::hub::CollectorFailure;
 
 /// The set of validators, and the state of the records.
@@ -94,7 +94,7 @@ pub async fn validators(
                 .iter()
                 .map(|validator| ValidatorView {
                     node: validator.node.to_string(),
-                    name: crate::view::non_empty(&validator.name),
+                    name: api::view::non_empty(&validator.name),
                     address: validator.address.clone(),
                     connected: streams.contains(&validator.node),
                 })
@@ -267,7 +267,9 @@ pub async fn directory(State(app): State<App>) -> Result<Response, Problem> {
     }
     let part = app.super_part()?;
     let (key, now_ms) = (std::sync::Arc::clone(&part.key), part.group.now_ms());
-    let read = app.read(app.await_linearizable().await?, move |state| key.sign_directory(&Directory::of(state, now_ms))).await?;
+    let read = app
+        .read(app.await_linearizable().await?, move |state| key.sign_directory(&Directory::of(state, now_ms)))
+        .await?;
     Ok(Json(read.body).into_response())
 }
 

@@ -9,12 +9,15 @@ use std::str::FromStr;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use api::problem::{Code, Problem};
+use api::view::RecordView;
 use axum::Extension;
 use axum::extract::State;
 use axum::http::HeaderMap;
 use axum::response::Response;
 use axum::response::sse::Event as Line;
 use kernel::base::id::{LogIndex, NodeId};
+use net::listen::http::ConnectionCloser;
 use serde::Deserialize;
 use serde_json::json;
 use tokio::sync::mpsc;
@@ -27,9 +30,6 @@ use self::source::{Page, Source};
 use super::App;
 use super::event_stream::{self, POSITION_INTERVAL};
 use super::input::QueryParams;
-use crate::listen::http::ConnectionCloser;
-use crate::problem::{Code, Problem};
-use crate::view::RecordView;
 
 pub mod grpc;
 mod source;
@@ -123,7 +123,7 @@ impl StreamItem for event_stream::Item {
     }
 
     fn record(position: RecordPosition, record: &RecordView) -> Self {
-        Ok(Line::default().id(position.to_string()).event("record").data(crate::view::to_json(record).to_string()))
+        Ok(Line::default().id(position.to_string()).event("record").data(api::view::to_json(record).to_string()))
     }
 
     fn position(position: RecordPosition) -> Option<Self> {
@@ -376,6 +376,7 @@ impl<T: StreamItem> StreamWriter<T> {
 mod tests {
     use std::sync::Arc;
 
+    use api::directory::{Directory, ValidatorSet};
     use axum::body::to_bytes;
     use kernel::base::id::{ClusterId, Genesis};
     use store::Records;
@@ -383,7 +384,6 @@ mod tests {
 
     use super::source::LocalStore;
     use super::*;
-    use crate::records::directory::{Directory, ValidatorSet};
     use crate::roles::follower::FollowerView;
 
     type Event = event_stream::Item;

@@ -13,37 +13,35 @@ use std::sync::atomic::AtomicU32;
 use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
+use api::events::Events;
+use config::PeerAddress;
 use kernel::base::id::{ClusterId, NodeId, ProtocolVersion};
 use kernel::members::HelloRejection;
+use net::cluster_time::system_time_ms;
+use net::keys::NodeKey;
+use net::known_peers::{KnownPeers, KnownPeersError};
+use net::network_faults::NetworkFaults;
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use wire::message::{FollowerStatus, SUPERS};
 
-use crate::cluster_time::system_time_ms;
-use crate::config::PeerAddress;
-use crate::events::Events;
-use crate::keys::NodeKey;
-use crate::known_peers::{KnownPeers, KnownPeersError};
 use crate::metrics::FollowerMetrics;
-use crate::network_faults::NetworkFaults;
 
 mod absence;
 mod backoff;
 mod discovery;
 mod link;
 pub mod messages;
-pub mod policies;
 mod super_selector;
 mod super_stream;
 mod transport;
 
+use api::announced_policies::KnownPolicies;
 pub use discovery::discover_supers;
-use policies::KnownPolicies;
+use net::dial;
+pub use net::dial::DialError;
 use super_selector::SuperSelector;
-
-use crate::dial;
-pub use crate::dial::DialError;
 
 /// Supers that a follower attaches to at once, until a welcome contains the cluster's setting.
 pub const OBSERVERS: usize = 2;

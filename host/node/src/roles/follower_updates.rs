@@ -7,11 +7,11 @@ use kernel::base::standing::Standing;
 use kernel::machine::state::State;
 use kernel::members::{HelloRejection, Member, QueueState};
 use kernel::settlement::ban::Ban;
+use net::cluster_time::system_time_ms;
 use wire::message::{FollowerStatus, ToFollower, Welcome};
 
 use super::hello::welcome;
 use super::supernode::Supernode;
-use crate::cluster_time::system_time_ms;
 use crate::early_warnings::EarlyWarnings;
 
 /// Maximum number of followers that are notified in one step. Between steps, the loop checks the mailbox and the

@@ -13,6 +13,7 @@ use kernel::members::{Hello, HelloRejection};
 use kernel::policies::ScheduledActivation;
 use kernel::policies::decide::Slot;
 use kernel::round::merge::grace_rounds;
+use net::cluster_time::system_time_ms;
 use wire::message::{
     Policies, PolicyName, RefusalMessage, Role, SUPERS, ScheduledKind, ScheduledPolicy, SlotPolicies, SuperAddress,
     Welcome,
@@ -20,7 +21,6 @@ use wire::message::{
 
 use super::follower_links::FollowerLink;
 use super::supernode::{Supernode, TaskResult};
-use crate::cluster_time::system_time_ms;
 use crate::group::GroupError;
 use crate::mailbox::AttachRequest;
 

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
+use api::events::Events;
 use kernel::base::id::{Digest, RoundId};
 use kernel::machine::command::{Command, RaiseLevel, Settle};
 use kernel::machine::divergence::Divergence;
@@ -27,7 +28,6 @@ use policy::PreparedPolicy;
 use tokio::sync::oneshot;
 
 use super::supernode::{PendingSettlement, Supernode, TaskResult};
-use crate::events::Events;
 use crate::group::{Group, GroupError};
 use crate::metrics::SuperMetrics;
 use crate::policy_manager::PolicyManager;

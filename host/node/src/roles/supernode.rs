@@ -14,6 +14,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
+use api::events::Events;
 use kernel::base::id::{NodeId, ProtocolVersion, RoundId, Term};
 use kernel::machine::command::{Command, Leave, ReportOutdated};
 use kernel::machine::outcome::{ClusterEvent, Rejection, Reply};
@@ -22,6 +23,9 @@ use kernel::round::OpenRound;
 use kernel::round::leader::LeaderRounds;
 use kernel::round::opening::{Availability, Queues};
 use kernel::round::walk::{Carry, MessageResult, PingOut, Timing};
+use net::keys::NodeKey;
+use net::listen::Gate;
+use net::tasks::Tasks;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::{mpsc, watch};
 use wire::message::{FromFollower, Ping, ToFollower};
@@ -33,14 +37,10 @@ use super::peers::Peers;
 use super::walks::OpenWalk;
 use crate::connected_followers::ConnectedFollowers;
 use crate::early_warnings::LatestWarnings;
-use crate::events::Events;
 use crate::group::{Applied, Group, GroupError, Leadership};
-use crate::keys::NodeKey;
-use crate::listen::Gate;
 use crate::mailbox::{AttachRequest, FollowerEvent, RoundMessage, StreamId};
 use crate::metrics::{PingOutcome, SuperMetrics};
 use crate::policy_manager::PolicyManager;
-use crate::tasks::Tasks;
 
 #[cfg(test)]
 mod tests;

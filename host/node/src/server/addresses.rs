@@ -7,14 +7,14 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 
 use anyhow::bail;
+use config::{Config, PeerAddress};
 use kernel::base::id::NodeId;
+use net::dial::host_port;
+use net::files;
+use net::joining::applicant::others_are_empty;
+use net::keys::NodeKey;
 
-use crate::config::{Config, PeerAddress};
-use crate::dial::host_port;
-use crate::files;
 use crate::group::Group;
-use crate::joining::applicant::others_are_empty;
-use crate::keys::NodeKey;
 
 /// The address at which others reach this super, and the other supers in its config.
 pub(super) struct SuperAddresses {

@@ -4,19 +4,20 @@
 use std::time::Duration;
 
 use anyhow::bail;
+use api::events::Events;
+use config::Storage;
+use net::cluster_time::system_time_ms;
+use net::dial::Dialer;
+use net::directory_cache::DirectoryCache;
+use net::known_peers::KnownPeers;
+use net::listen::Gate;
+use net::{announce, tls};
 use tokio::sync::watch;
 
 use super::{Base, Node, StartOptions, bind, infallible};
-use crate::cluster_time::system_time_ms;
-use crate::config::Storage;
 use crate::context::{BootstrapPart, Part};
-use crate::dial::Dialer;
-use crate::events::Events;
+use crate::grpc;
 use crate::grpc::NodeServices;
-use crate::known_peers::KnownPeers;
-use crate::listen::Gate;
-use crate::records::directory_cache::DirectoryCache;
-use crate::{announce, grpc, tls};
 
 pub(super) async fn start(base: Base, options: StartOptions) -> anyhow::Result<Node> {
     let config = &base.config;

@@ -2,17 +2,17 @@
 
 use std::sync::Arc;
 
+use api::events::Events;
+use api::view::cause_names;
+use config::text::capture_hint;
 use kernel::base::id::Digest;
 use kernel::machine::outcome::ClusterEvent;
 use kernel::round::cause;
 use tokio::sync::broadcast::error::RecvError;
 use tokio_util::sync::CancellationToken;
 
-use crate::events::Events;
 use crate::group::Group;
 use crate::metrics::SuperMetrics;
-use crate::text::capture_hint;
-use crate::view::cause_names;
 
 /// Publishes the cluster's events in the node's event stream, and counts them in the metrics.
 pub(super) async fn publish_cluster_events(

@@ -6,7 +6,7 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::config::{Component, Config};
+use config::{Component, Config};
 
 const INTERVAL: Duration = Duration::from_secs(1);
 

@@ -5,30 +5,30 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::bail;
+use api::directory::Directory;
+use api::events::Events;
+use config::{PeerAddress, Storage};
 use kernel::base::id::{ClusterId, Genesis, LogIndex};
 use kernel::records::certificate::Verdict;
+use net::cluster_time::system_time_ms;
+use net::dial::Dialer;
+use net::directory_cache::{DirectoryCache, REFRESH_INTERVAL};
+use net::known_peers::KnownPeers;
+use net::tasks::Tasks;
 use store::{Disk, Records, StoreError};
 use tokio::sync::watch;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use super::{Base, Node, StartOptions, infallible};
-use crate::cluster_time::system_time_ms;
-use crate::config::{PeerAddress, Storage};
 use crate::context::{Context, FollowerPart, Part, RecordsPart};
-use crate::dial::Dialer;
-use crate::events::Events;
-use crate::known_peers::KnownPeers;
 use crate::notify;
 use crate::records::archive::{self, Archive};
-use crate::records::directory::Directory;
-use crate::records::directory_cache::{DirectoryCache, REFRESH_INTERVAL};
 use crate::records::recovery;
 use crate::records::retention::RetentionLimits;
 use crate::records::submit::Ingress;
 use crate::records::sync::RecordSync;
 use crate::roles::follower::{self, FollowerView};
-use crate::tasks::Tasks;
 
 /// Wait between two attempts to open the stored records.
 const OPEN_RETRY_DELAY: Duration = Duration::from_secs(60);
@@ -155,7 +155,7 @@ pub(super) fn watch_supers(
                 let listed = directory.borrow_and_update().as_ref().map(|directory| directory.super_addresses());
                 let current = view.borrow_and_update().clone();
                 let links = current.supers.iter().filter_map(|link| {
-                    let address = crate::config::parse_address(&link.address).ok()?;
+                    let address = config::parse_address(&link.address).ok()?;
                     Some(PeerAddress { key: link.key, ..address })
                 });
                 let mut all: Vec<PeerAddress> = Vec::new();
@@ -272,7 +272,7 @@ async fn open_records(given_disk: Option<Disk>, folder: Option<&Path>, genesis: 
             (None, Some(folder)) => match archive::open(folder, genesis).await {
                 // The disk is probably full. `recovery::open` waits until it has free space.
                 Err(StoreError::MustReopen { .. }) => {
-                    recovery::open(&Disk::file(folder.join(crate::files::RECORDS_FILE)), genesis, Some(folder)).await
+                    recovery::open(&Disk::file(folder.join(net::files::RECORDS_FILE)), genesis, Some(folder)).await
                 }
                 opened => opened,
             },

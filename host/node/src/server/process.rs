@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, bail};
+use config::{self, Config};
 use sd_notify::NotifyState;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::watch;
@@ -12,7 +13,6 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::config_watch::ConfigWatch;
 use super::{Node, StartOptions, systemd};
-use crate::config::{self, Config};
 use crate::group::GroupError;
 use crate::policy_manager::{PolicyError, ProposalResult};
 

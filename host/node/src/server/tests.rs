@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use api::events::{EventKind, Start, Update};
+use config::{Component, ConfigProblem, PeerAddress, SourceLocation};
 use kernel::base::id::{Digest, NodeId, RoundId};
 use kernel::base::standing::Standing;
 use kernel::machine::command::{Amount, Claim, Command};
@@ -14,8 +16,6 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::*;
-use crate::config::{Component, ConfigProblem, PeerAddress, SourceLocation};
-use crate::events::{EventKind, Start, Update};
 use crate::group::{Disks, Group};
 use crate::policy_manager::Scheduled;
 

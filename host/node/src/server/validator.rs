@@ -4,23 +4,24 @@
 use std::sync::Arc;
 
 use anyhow::{Context as _, bail};
+use api::events::Events;
+use config::{PeerAddress, Storage};
 use kernel::base::id::{ClusterId, RoundId};
 use kernel::supers::permits::TrustedRole;
+use net::cluster_time::system_time_ms;
+use net::dial::Dialer;
+use net::directory_cache::{DirectoryCache, REFRESH_INTERVAL};
+use net::joining::applicant::Application;
+use net::known_peers::KnownPeers;
+use net::listen::Gate;
+use net::{announce, disk_space, tls};
 use store::{Disk, Records};
 use tokio::sync::{Notify, watch};
 
 use super::{Base, Node, StartOptions, bind, infallible, run_until};
-use crate::cluster_time::system_time_ms;
-use crate::config::{PeerAddress, Storage};
 use crate::context::{Part, RecordsPart, ValidatorPart};
-use crate::dial::Dialer;
-use crate::events::Events;
 use crate::grpc::NodeServices;
-use crate::joining::applicant::Application;
-use crate::known_peers::KnownPeers;
-use crate::listen::Gate;
 use crate::records::archive::{self, Archive};
-use crate::records::directory_cache::{DirectoryCache, REFRESH_INTERVAL};
 use crate::records::retention::RetentionLimits;
 use crate::records::signer::Signer;
 use crate::records::submit::Ingress;
@@ -28,7 +29,7 @@ use crate::records::super_streams::{SuperStreams, ValidatorConnections, Validato
 use crate::records::sync::RecordSync;
 use crate::records::{record_server, recovery};
 use crate::statements::validator::{CHECKPOINT_FILE, StatementSigner};
-use crate::{announce, disk_space, grpc, policy_compiler, tls};
+use crate::{grpc, policy_compiler};
 
 pub(super) async fn start(base: Base, options: StartOptions) -> anyhow::Result<Node> {
     let config = &base.config;

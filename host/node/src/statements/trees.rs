@@ -3,13 +3,12 @@
 
 use std::sync::Arc;
 
+use api::problem::{Code, Problem};
 use kernel::base::id::RoundId;
 use kernel::points::statement::{SignedStatement, StatementLink, StatementTree};
 use store::{Store, StoreError};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep_until};
-
-use crate::problem::{Code, Problem};
 
 /// The pause after a rebuild, as a multiple of its duration. Anybody may request statements, and must not be able to
 /// occupy a core with that.

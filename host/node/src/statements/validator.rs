@@ -8,9 +8,14 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use config::PeerAddress;
 use kernel::base::envelope::STATEMENT_TYPE;
 use kernel::base::id::{ClusterId, Digest, NodeId, RoundId};
 use kernel::replay::audit::{Checkpoint, Cosigner, Stop};
+use net::dial::Dialer;
+use net::files;
+use net::keys::NodeKey;
+use net::retry::RetryDelay;
 use policy::Engine;
 use store::{StoreError, pack_checkpoint, unpack_checkpoint, unpack_command, unpack_state};
 use tokio::sync::watch;
@@ -23,12 +28,7 @@ use wire::pb::statements_client::StatementsClient;
 use wire::statements::{self, AuditReport, AuditStart, read_row};
 
 use crate::audit::policies::ReplayPolicies;
-use crate::config::PeerAddress;
-use crate::dial::Dialer;
-use crate::files;
-use crate::keys::NodeKey;
 use crate::records::super_streams::ValidatorView;
-use crate::retry::RetryDelay;
 
 /// The file with the checkpoint, in the data folder.
 pub const CHECKPOINT_FILE: &str = "statements.checkpoint";
@@ -140,7 +140,7 @@ impl Session {
     }
 
     async fn connect(&self, key: NodeId, address: &str) -> Result<Client, String> {
-        let to = crate::config::parse_address(address).map_err(|error| error.to_string())?;
+        let to = config::parse_address(address).map_err(|error| error.to_string())?;
         let (channel, _) = self.dialer.connect(&PeerAddress { key: Some(key), ..to }).await?;
         Ok(Client::new(channel).max_decoding_message_size(statements::ANSWER_BYTES))
     }

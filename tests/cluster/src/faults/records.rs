@@ -8,13 +8,13 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
+use api::header::{Header, random_nonce};
+use config::PeerAddress;
 use http::Method;
 use kernel::base::envelope::RECORD_TYPE;
 use kernel::base::random::Random;
-use node::cluster_time::system_time_ms;
-use node::config::PeerAddress;
-use node::keys::NodeKey;
-use node::records::header::{Header, random_nonce};
+use net::cluster_time::system_time_ms;
+use net::keys::NodeKey;
 use pingward::client::ApiClient;
 use serde_json::{Value, json};
 use tokio::task::JoinSet;

@@ -2,8 +2,8 @@
 //! and before and after the new policy decides its first round. Some changes are rollbacks.
 
 use anyhow::{Context as _, Result, ensure};
+use config::builtin;
 use http::Method;
-use node::builtin;
 use serde_json::{Value, json};
 
 use super::{Run, print_progress};

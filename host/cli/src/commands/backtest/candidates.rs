@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use config::builtin;
 use kernel::base::id::{Digest, RoundId};
 use kernel::machine::settings::Settings;
 use kernel::machine::state::State;
 use kernel::policies::PolicyRow;
 use kernel::policies::decide::{LimitSettings, Slot};
-use node::builtin;
 use policy::{Engine, PreparedPolicy};
 use serde_json::{Value, json};
 

@@ -1,9 +1,9 @@
 //! `pingward policy stage --dry-run`: a backtest of one policy, with the answer of a shadow.
 
+use api::view::ShadowView;
 use kernel::policies::decide::Slot;
 use kernel::replay::backtest::{Score, Trial};
 use kernel::replay::simulation::Rules;
-use node::view::ShadowView;
 use serde_json::{Value, json};
 
 use super::candidates::Library;

@@ -1,7 +1,7 @@
 //! The options `--since` and `--until`.
 
+use api::period::Period;
 use clap::Args;
-use node::rest::Period;
 use store::RoundFilter;
 
 use crate::commands::duration::duration_ms;

@@ -3,9 +3,10 @@
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
-use node::config::Config;
-use node::files::TOKEN_FILE;
-use node::keys::{self, KeyError, NodeKey};
+use config::Config;
+use net::files::TOKEN_FILE;
+use net::keys;
+use net::keys::{KeyError, NodeKey};
 use rustix::fs::{Access, access};
 
 use super::Finding;

@@ -2,14 +2,14 @@
 
 use std::net::SocketAddr;
 
+use api::directory::Directory;
+use config::{Config, PeerAddress, Role};
 use futures_util::future::join_all;
 use kernel::base::id::{NodeId, ProtocolVersion};
-use node::config::{Config, PeerAddress, Role};
-use node::dial::{free_port, host_port};
-use node::joining::client::{Description, SetupClient, SetupError, answer_calls_back};
-use node::keys::NodeKey;
-use node::known_peers::KnownPeers;
-use node::records::directory::Directory;
+use net::dial::{free_port, host_port};
+use net::joining::client::{Description, SetupClient, SetupError, answer_calls_back};
+use net::keys::NodeKey;
+use net::known_peers::KnownPeers;
 use tokio::net::TcpListener;
 
 use super::super::health::local_api;

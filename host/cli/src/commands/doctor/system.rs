@@ -4,8 +4,9 @@ use std::io::{self, Write as _};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use node::config::{Config, Role, Storage};
-use node::disk_space::{self, Space};
+use config::{Config, Role, Storage};
+use net::disk_space;
+use net::disk_space::Space;
 use rustix::process::{Resource, getrlimit};
 
 use super::Finding;
@@ -92,7 +93,7 @@ fn judge_open_files(subject: &str, limit: u64, needed: u64) -> Finding {
 
 /// The median time to make a small write durable.
 fn time_flush(folder: &Path) -> io::Result<Duration> {
-    let (path, mut file) = node::files::create_draft(&folder.join("doctor"))?;
+    let (path, mut file) = net::files::create_draft(&folder.join("doctor"))?;
     std::fs::remove_file(path)?;
     let mut times = [Duration::ZERO; FLUSHES];
     for time in &mut times {

@@ -9,12 +9,12 @@ use std::time::Duration;
 
 use clap::Args;
 use clap::builder::PossibleValuesParser;
+use config::NotifyConfig;
 use kernel::base::id::NodeId;
-use node::cluster_time::system_time_ms;
-use node::config::NotifyConfig;
+use net::cluster_time::system_time_ms;
+use net::retry::RetryDelay;
 use node::notify::condition::Condition;
 use node::notify::{Kind, Notification, Sink, Subject};
-use node::retry::RetryDelay;
 use serde_json::{Value, json};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::{Instant, sleep, timeout_at};

@@ -1,11 +1,11 @@
 //! Checks the output of `statement get` offline.
 
+use api::directory::Directory;
+use api::view::{HoldingView, to_json};
 use kernel::base::id::{LogIndex, RoundId};
 use kernel::base::standing::Standing;
 use kernel::base::units::Points;
 use kernel::points::statement::{Holding, HoldingProof, SignedStatement, Statement};
-use node::records::directory::Directory;
-use node::view::{HoldingView, to_json};
 use serde_json::Value;
 
 use super::{parse_exact, parse_signatures};
@@ -84,7 +84,7 @@ mod tests {
     use kernel::machine::state::State;
     use kernel::points::ledger::Wallet;
     use kernel::points::statement::StatementTree;
-    use node::keys::NodeKey;
+    use net::keys::NodeKey;
 
     use super::*;
 

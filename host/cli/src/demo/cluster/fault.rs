@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use config::Role;
 use kernel::base::id::NodeId;
 use kernel::base::standing::Standing;
 use kernel::machine::state::State;
-use node::config::Role;
 
 use super::Cluster;
 use crate::failure::Failure;

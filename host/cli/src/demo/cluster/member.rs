@@ -3,18 +3,18 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use config::{Config, PeerAddress, Role, Storage};
+use net::keys::NodeKey;
+use net::network_faults::NetworkFaults;
+use node::context::{Context, SuperPart};
+use node::group::{Disks, Leadership};
+use node::roles::follower::FollowerFaults;
+use node::server::{Node, StartOptions};
 use policy::Compiler;
 use store::Disk;
 
 use crate::demo::Options;
 use crate::failure::Failure;
-use node::config::{Config, PeerAddress, Role, Storage};
-use node::context::{Context, SuperPart};
-use node::group::{Disks, Leadership};
-use node::keys::NodeKey;
-use node::network_faults::NetworkFaults;
-use node::roles::follower::FollowerFaults;
-use node::server::{Node, StartOptions};
 
 const CLUSTER: &str = "demo";
 

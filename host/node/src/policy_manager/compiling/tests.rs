@@ -2,17 +2,17 @@
 
 use std::path::Path;
 
+use config::Config;
 use kernel::base::id::{ClusterId, Genesis};
 use kernel::machine::command::{CreateCluster, Super};
 use kernel::machine::settings::Settings;
+use net::keys::NodeKey;
+use net::tasks::Tasks;
 use policy::Engine;
 use tokio::time::timeout;
 
 use super::*;
-use crate::config::Config;
 use crate::group::{self, Disks, Group};
-use crate::keys::NodeKey;
-use crate::tasks::Tasks;
 
 /// Timeout that only detects hangs. No test depends on its length.
 const HANG: Duration = Duration::from_secs(60);
@@ -33,7 +33,7 @@ async fn start_super(disk: &Disks) -> (Tasks, Group, PolicyManager) {
 }
 
 fn config() -> Config {
-    Config::in_memory(crate::config::Role::Super, "super-1", Path::new(""))
+    Config::in_memory(config::Role::Super, "super-1", Path::new(""))
 }
 
 fn active(group: &Group) -> Digest {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use api::header;
 use kernel::base::id::Digest;
 use kernel::policies::decide::Policy as _;
 use kernel::records::certificate::leaves;
@@ -15,7 +16,6 @@ use tokio::time::sleep;
 
 use super::persist::PendingWrite;
 use super::{BatchEvaluation, JudgeResult, MAX_EVALUATIONS, Preparation, Ready, Signer};
-use crate::records::header;
 
 /// Wait before a failed evaluation is retried.
 const RETRY_DELAY: Duration = Duration::from_millis(500);

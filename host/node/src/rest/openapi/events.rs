@@ -1,11 +1,10 @@
 //! The form of the events of `GET /v1/events`.
 //!
-//! [`Events`](crate::events::Events) creates the events. A test compares each kind with the types of this file.
+//! [`Events`](api::events::Events) creates the events. A test compares each kind with the types of this file.
 #![allow(dead_code, reason = "these types only describe the form of events")]
 
+use api::view::{ChangeView, MoveView, OwnerEvent, RoundSummary};
 use utoipa::ToSchema;
-
-use crate::view::{ChangeView, MoveView, OwnerEvent, RoundSummary};
 
 /// The data of the events of `GET /v1/events`: each field describes the data of the events with its name.
 #[derive(ToSchema)]

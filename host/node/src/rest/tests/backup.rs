@@ -2,12 +2,12 @@ use std::path::Path;
 
 use axum::body::Body;
 use axum::http::{Request, StatusCode};
+use config::{Config, Role, Storage};
 use kernel::base::envelope::CLAIM_TYPE;
 use serde_json::json;
 use tower::ServiceExt as _;
 
 use super::rig::{Rig, TOKEN, key};
-use crate::config::{Config, Role, Storage};
 use crate::group::Disks;
 use crate::restore::{open_backup, restore};
 

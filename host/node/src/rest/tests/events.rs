@@ -1,3 +1,4 @@
+use api::events::{EventKind, STORED_EVENTS};
 use axum::body::Body;
 use axum::http::Request;
 use http_body_util::BodyExt as _;
@@ -6,7 +7,6 @@ use tower::ServiceExt as _;
 
 use super::event_source::{EventSource, Message};
 use super::rig::{RUN, Rig, key};
-use crate::events::{EventKind, STORED_EVENTS};
 
 /// Connects as a browser.
 async fn connect(rig: &Rig, path: &str, source: &EventSource) -> Body {

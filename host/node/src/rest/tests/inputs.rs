@@ -1,11 +1,11 @@
 //! The input of a policy in a past round is rebuilt exactly, or not at all.
 
+use api::view::{InputsView, RowAnswer};
 use axum::http::StatusCode;
 use kernel::base::id::RoundId;
 use serde_json::{Value, json};
 
 use super::rig::{Rig, key};
-use crate::view::{InputsView, RowAnswer};
 
 async fn inputs(rig: &Rig, round: RoundId, more: &str) -> InputsView {
     let answer = rig.operate("GET", &format!("/v1/rounds/{round}/inputs?slot=ban{more}"), &json!({})).await;

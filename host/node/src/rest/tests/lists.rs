@@ -1,12 +1,12 @@
 //! The pages and ends of lists, and the filters and orders of the list of nodes.
 
+use config::Role;
 use kernel::machine::command::Operation;
 use kernel::records::validators::Validator;
+use net::announce;
 use serde_json::{Value, json};
 
 use super::rig::{Rig, key};
-use crate::announce;
-use crate::config::Role;
 
 /// Reads a list in pages of two items, from the page at `first`. Follows `next` or `previous`, and returns all items.
 async fn read_pages(rig: &Rig, path: &str, list: &str, first: &str, link: &str) -> Vec<Value> {

@@ -1,6 +1,9 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use api::announced_policies::{PolicyChange, PolicyChangeKind};
+use api::events::EventKind;
+use api::header::Header;
 use axum::body::Body;
 use axum::http::Request;
 use kernel::base::id::{Digest, RoundId, Term};
@@ -17,12 +20,9 @@ use serde_json::{Value, json};
 use test_support::openapi::{check_value, described_content, schema};
 
 use super::rig::{Rig, key};
-use crate::events::EventKind;
-use crate::records::header::Header;
 use crate::rest::claims::ClaimPayload;
 use crate::rest::openapi::openapi_text;
 use crate::rest::transfers::TransferPayload;
-use crate::roles::follower::policies::{PolicyChange, PolicyChangeKind};
 
 fn api_description() -> Value {
     serde_json::from_str(&openapi_text(&crate::rest::openapi())).unwrap()

@@ -255,6 +255,6 @@ async fn the_table_of_codes_is_served() {
     let rig = Rig::new().await;
     let table = rig.read("/v1/problems").await;
     let rows = table["problems"].as_array().unwrap();
-    assert_eq!(rows.len(), crate::problem::Code::ALL.len());
+    assert_eq!(rows.len(), api::problem::Code::ALL.len());
     assert!(rows.iter().all(|row| row["cause"].is_string() && row["hint"].is_string()));
 }

@@ -1,5 +1,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
+use api::announced_policies::KnownPolicies;
 use axum::body::Body;
 use axum::http::{Request, StatusCode};
 use kernel::base::id::{Digest, LogIndex, RoundId};
@@ -18,7 +19,6 @@ use crate::connected_followers::ConnectedFollowers;
 use crate::rest::node_list::{NodesQuery, page};
 use crate::rest::observations::Observations;
 use crate::roles::follower::FollowerView;
-use crate::roles::follower::policies::KnownPolicies;
 
 /// The fields of an object, sorted.
 fn fields(value: &Value) -> Vec<&str> {

@@ -4,9 +4,11 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use api::events::Events;
 use axum::Router;
 use axum::body::Body;
 use axum::http::{HeaderMap, Request, StatusCode};
+use config::Role;
 use http_body_util::BodyExt as _;
 use kernel::base::id::{ClusterId, Digest, Genesis, LogIndex, NodeId, ProtocolVersion, RoundId, Seat};
 use kernel::machine::command::{
@@ -18,6 +20,12 @@ use kernel::machine::settings::Settings;
 use kernel::policies::columns::DecisionInputs;
 use kernel::policies::decide::{Call, Description, Evaluation, Judgement, Policy, Reward, Slot, Tariff, presence};
 use kernel::round::{Bits, Report, SeatReport};
+use net::announce::AnnouncedNodes;
+use net::dial::Dialer;
+use net::keys::NodeKey;
+use net::known_peers::KnownPeers;
+use net::network_faults::NetworkFaults;
+use net::tasks::Tasks;
 use prometheus_client::metrics::gauge::Gauge;
 use serde_json::Value;
 use store::Store;
@@ -27,17 +35,10 @@ use tokio_util::sync::CancellationToken;
 use tower::ServiceExt as _;
 
 use crate::alerts::Alerts;
-use crate::announce::AnnouncedNodes;
-use crate::config::Role;
 use crate::connected_followers::ConnectedFollowers;
 use crate::context::{Context, FollowerPart, Part, RecordsPart, SuperPart};
-use crate::dial::Dialer;
-use crate::events::Events;
 use crate::group::{self, Disks, Group};
-use crate::keys::NodeKey;
-use crate::known_peers::KnownPeers;
 use crate::metrics::Metrics;
-use crate::network_faults::NetworkFaults;
 use crate::policy_manager::PolicyManager;
 use crate::records::archive::Archive;
 use crate::records::hub::Hub;
@@ -47,7 +48,6 @@ use crate::rest::{App, Routers, app, create_routers};
 use crate::roles::follower::FollowerView;
 use crate::roles::supernode::PingOrder;
 use crate::shadow::Shadows;
-use crate::tasks::Tasks;
 
 /// The admin token of every rig.
 pub const TOKEN: &str = "00000000000000000000000000000000000000000000000000000000000000aa";

@@ -2,6 +2,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::os::unix::net::UnixListener;
 use std::path::Path;
 
+use net::files::SOCKET_FILE;
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::UnixStream;
@@ -9,7 +10,6 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use super::rig::{Rig, key};
-use crate::files::SOCKET_FILE;
 use crate::rest::admin_socket::{AdminSocket, SocketError, bind_socket};
 
 fn serve(rig: &Rig, socket: AdminSocket) -> (CancellationToken, JoinHandle<()>) {

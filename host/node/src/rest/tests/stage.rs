@@ -2,11 +2,11 @@
 
 use axum::body::Body;
 use axum::http::{Request, StatusCode};
+use config::builtin;
 use kernel::policies::decide::Slot;
 use serde_json::{Value, json};
 
 use super::rig::{Answer, Rig, TOKEN};
-use crate::builtin;
 
 /// The parts of a form: names and bytes.
 type Parts<'a> = &'a [(&'a str, &'a [u8])];

@@ -4,11 +4,11 @@ use axum::Router;
 use axum::body::{Body, Bytes};
 use axum::http::{HeaderMap, Request, StatusCode};
 use http_body_util::BodyExt as _;
+use net::listen::proxy::ForwardedRequest;
 use serde_json::json;
 use tower::ServiceExt as _;
 
 use super::rig::{Answer, Rig, TOKEN, ask};
-use crate::listen::proxy::ForwardedRequest;
 use crate::rest::cors::allow_origins;
 
 const PAGE: &str = "https://dash.example.org";

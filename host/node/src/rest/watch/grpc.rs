@@ -1,17 +1,17 @@
 //! The stream of sealed records over gRPC.
 
+use api::problem::Problem;
 use axum::Router;
 use axum::body::Body;
 use axum::extract::{MatchedPath, State};
 use axum::middleware::{Next, from_fn_with_state};
+use net::listen::http::ConnectionCloser;
 use tokio::time::timeout;
 use tonic::{Code, Request, Response, Status};
 use wire::pb;
 use wire::pb::records_server::{Records, RecordsServer};
 
 use super::{RecordPosition, RecordView, Stream, StreamItem, WatchParams, open_stream};
-use crate::listen::http::ConnectionCloser;
-use crate::problem::Problem;
 use crate::rest::App;
 
 /// Maximum bytes of a request, which has a position and an author.
@@ -57,7 +57,7 @@ impl StreamItem for WatchItem {
     }
 
     fn record(position: RecordPosition, record: &RecordView) -> Self {
-        Ok(pb::WatchedRecord { id: position.to_string(), record: crate::view::to_json(record).to_string() })
+        Ok(pb::WatchedRecord { id: position.to_string(), record: api::view::to_json(record).to_string() })
     }
 
     /// Older clients would not understand a message without a record.

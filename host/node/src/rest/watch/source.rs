@@ -2,6 +2,9 @@
 
 use std::sync::Arc;
 
+use api::directory::Directory;
+use api::problem::Problem;
+use api::view::RecordView;
 use kernel::base::id::{ClusterId, LogIndex};
 use kernel::records::order::Batch;
 use store::Records;
@@ -10,12 +13,9 @@ use wire::records::record_with_shared_proofs;
 
 use super::{RecordPosition, end_of_batch};
 use crate::group::Group;
-use crate::problem::Problem;
-use crate::records::directory::Directory;
 use crate::rest::records::BatchSnapshot;
 use crate::rest::{App, capacity, store_failed};
 use crate::roles::follower::FollowerView;
-use crate::view::RecordView;
 
 /// Number of batches read at once per client: a batch with its views can take 4 MiB.
 const BATCHES_PER_PAGE: usize = 1;

@@ -4,9 +4,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use net::retry::RetryDelay;
 use tokio::time::Instant;
-
-use crate::retry::RetryDelay;
 
 /// A reason is logged again after this time, then after twice as long, and so on.
 const FIRST_REPEAT_DELAY: Duration = Duration::from_secs(60);

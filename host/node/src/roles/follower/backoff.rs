@@ -6,9 +6,8 @@ use std::time::Duration;
 use kernel::base::limits::{BACKOFF_MS, REFUSED_WAIT_MS};
 use kernel::base::random::Random;
 use kernel::members::HelloRejection;
+use net::retry::doubled;
 use wire::message::{RefusalMessage, Welcome};
-
-use crate::retry::doubled;
 
 /// Upper limit of the backoff before any welcome, ms: half the grace at default settings.
 const CAP_MS: u64 = 15_000;

@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
+use config::{self, PeerAddress};
+use net::directory_cache::DirectoryCache;
+use net::retry::RetryDelay;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
 use super::FollowerView;
 use super::backoff::seeded_random;
-use crate::config::{self, PeerAddress};
-use crate::records::directory_cache::DirectoryCache;
-use crate::retry::RetryDelay;
 
 /// If a super cannot be reached for this time, the follower fetches a newer directory. Each further wait is twice as
 /// long.

@@ -5,21 +5,21 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use api::announced_policies::KnownPolicies;
+use config::PeerAddress;
+use config::text::format_duration;
 use kernel::base::id::{ClusterId, NodeId};
 use kernel::members::HelloRejection;
+use net::dial;
 use tokio::sync::{Semaphore, SemaphorePermit, watch};
 use tokio::time::sleep_until;
 use tokio_util::sync::CancellationToken;
 use wire::message::{Policies, RefusalMessage};
 
 use super::absence::Absence;
-use super::policies::KnownPolicies;
 use super::super_selector::SuperSelector;
 use super::super_stream::{self, StreamEnd};
 use super::{FollowerError, FollowerSettings, FollowerView, RejectionInfo, messages, system_time_ms};
-use crate::config::PeerAddress;
-use crate::dial;
-use crate::text::format_duration;
 
 /// Upper limit of the timeout for a dial, which is half a round.
 const MAX_DIAL_TIMEOUT: Duration = Duration::from_secs(5);

@@ -1,13 +1,12 @@
 //! Texts about a follower, for its log and its status.
 
+use api::announced_policies::{NoticePeriod, PolicyChange, PolicyChangeKind};
+use config::text::{format_duration, rounds};
 use jiff::Timestamp;
 use kernel::base::standing::Standing;
 use kernel::members::HelloRejection;
 use wire::message::{FollowerStatus, PolicyName, ScheduledKind};
 use wire::version::OURS;
-
-use super::policies::{NoticePeriod, PolicyChange, PolicyChangeKind};
-use crate::text::{format_duration, rounds};
 
 /// An explanation in two sentences.
 #[derive(Clone, Debug, PartialEq, Eq)]

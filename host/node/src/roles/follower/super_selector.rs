@@ -7,17 +7,17 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
+use config::{self, PeerAddress};
 use kernel::base::id::{Digest, NodeId};
 use kernel::base::random::Random;
 use kernel::members::HelloRejection;
+use net::dial;
+use net::known_peers::KnownPeers;
 use tokio::time::Instant;
 use wire::message::{RefusalMessage, SuperAddress, Welcome};
 
 use super::backoff::Backoff;
 use super::{KnownSuper, OBSERVERS};
-use crate::config::{self, PeerAddress};
-use crate::dial;
-use crate::known_peers::KnownPeers;
 
 /// Maximum number of supers that a follower knows: those of its config, and those that a welcome or a directory names.
 const MAX_KNOWN_SUPERS: usize = 32;
@@ -297,9 +297,9 @@ fn is_listen_only(to: &PeerAddress) -> bool {
 #[cfg(test)]
 mod tests {
     use kernel::base::id::{ClusterId, RoundId};
+    use net::keys::NodeKey;
 
     use super::*;
-    use crate::keys::NodeKey;
 
     fn id(seed: u8) -> NodeId {
         NodeKey::from_seed(&[seed; 32]).id()

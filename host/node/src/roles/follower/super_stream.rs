@@ -2,9 +2,14 @@
 
 use std::time::Duration;
 
+use config::PeerAddress;
+use config::text::format_duration;
 use kernel::base::id::RoundId;
 use kernel::base::standing::Standing;
 use kernel::round::Presence;
+use net::dial;
+use net::dial::{DialError, SuperConnection};
+use net::known_peers::KnownPeersError;
 use tokio::sync::{SemaphorePermit, mpsc};
 use tokio::time::{Instant, sleep_until, timeout};
 use wire::message::{FollowerStatus, FromFollower, Hello, Ping, Pong, RefusalMessage, Role, ToFollower, Welcome};
@@ -14,10 +19,6 @@ use super::absence::PauseDetector;
 use super::link::SharedState;
 use super::transport::Transport;
 use super::{messages, system_time_ms};
-use crate::config::PeerAddress;
-use crate::dial::{self, DialError, SuperConnection};
-use crate::known_peers::KnownPeersError;
-use crate::text::format_duration;
 
 /// Capacity of the channel for messages to the super.
 const OUTBOUND_CAPACITY: usize = 16;

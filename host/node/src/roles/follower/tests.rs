@@ -6,6 +6,7 @@ use kernel::base::units::Points;
 use kernel::machine::outcome::MemberStatus;
 use kernel::policies::decide::Slot;
 use kernel::round::Presence;
+use net::listen::Limits;
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 use wire::message::{
@@ -16,7 +17,6 @@ use wire::version;
 
 use super::*;
 use crate::grpc::testing::{CLUSTER_TIME_MS, StubSuper, in_time, ping, welcome};
-use crate::listen::Limits;
 use crate::mailbox::FollowerEvent;
 
 struct RunningFollower {

@@ -2,6 +2,10 @@
 
 use futures_util::StreamExt as _;
 use futures_util::future::{BoxFuture, Fuse, FutureExt as _};
+use net::cluster_time::ClusterTime;
+use net::dial::{SuperConnection, TlsConnection};
+use net::frames;
+use net::frames::FrameReader;
 use tokio::io::ReadHalf;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
@@ -9,10 +13,6 @@ use tonic::Streaming;
 use wire::codec::MESSAGE_BYTES;
 use wire::pb;
 use wire::pb::node_client::NodeClient;
-
-use crate::cluster_time::ClusterTime;
-use crate::dial::{SuperConnection, TlsConnection};
-use crate::frames::{self, FrameReader};
 
 /// An open stream. Its errors are messages for users.
 pub enum Transport {

@@ -4,6 +4,7 @@ use kernel::base::id::{ClusterId, Digest, Genesis, Seat};
 use kernel::machine::command::{AuthMethod, Chunk, CreateCluster, Operate, Operation, Ready, Stage, Super};
 use kernel::machine::settings::Settings;
 use kernel::policies::decide::{Description, Slot};
+use net::listen::Limits;
 use policy::Engine;
 use prometheus_client::metrics::counter::Counter;
 use tokio::sync::oneshot;
@@ -12,7 +13,6 @@ use wire::message::{Hello, Policies as SentPolicies, RefusalMessage, Role, Sched
 
 use super::*;
 use crate::group::{self, Disks};
-use crate::listen::Limits;
 use crate::mailbox::FollowerSender;
 
 /// A test that waits longer than this hangs.

@@ -5,12 +5,12 @@ use std::convert::Infallible;
 use bytes::Bytes;
 use http_body_util::{BodyExt as _, StreamBody};
 use hyper::body::Frame;
+use net::dial::{LocalEndpoint, dial};
+use net::known_peers::KnownPeers;
 use tokio_stream::StreamExt as _;
 use tower::ServiceExt as _;
 
 use super::*;
-use crate::dial::{LocalEndpoint, dial};
-use crate::known_peers::KnownPeers;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_super_closes_a_connection_when_unfinished_messages_exceed_its_limit() {

@@ -1,10 +1,10 @@
 //! Tests how a follower learns of active, scheduled and cancelled policies.
 
+use api::events::Subscription;
 use kernel::machine::command::{AuthMethod, Operate, Operation, Stage};
 use serde_json::Value;
 
 use super::*;
-use crate::events::Subscription;
 
 async fn propose(node: &Node, command: Command) -> Reply {
     group(node).propose(command).await.unwrap().unwrap()

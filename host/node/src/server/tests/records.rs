@@ -4,6 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
 
+use api::directory::Directory;
+use api::header::{Header, random_nonce};
 use http_body_util::BodyExt as _;
 use kernel::base::envelope::RECORD_TYPE;
 use kernel::machine::command::{AuthMethod, Operate, Operation};
@@ -11,6 +13,7 @@ use kernel::records::certificate::Verdict;
 use kernel::records::order::OrderResult;
 use kernel::records::record::Record;
 use kernel::records::validators::Validator;
+use net::cluster_time::system_time_ms;
 use serde_json::Value;
 use store::Disk;
 use tokio::sync::watch;
@@ -18,10 +21,7 @@ use wire::records::{RecordWithProof, record_with_proof};
 
 use super::cluster::TestCluster;
 use super::*;
-use crate::cluster_time::system_time_ms;
 use crate::context::RecordsPart;
-use crate::records::directory::Directory;
-use crate::records::header::{Header, random_nonce};
 use crate::records::signer::ValidatorFaults;
 
 mod description;
@@ -111,7 +111,8 @@ async fn submit(node: &Node, body: &str) -> (Digest, u64) {
     let part = part(node);
     let cluster = wait_for_value(part.cluster.clone()).await;
     let author = NodeKey::from_seed(&[50; 32]);
-    let header = Header { cluster: cluster.to_string(), nonce: random_nonce().unwrap(), expires_ms: system_time_ms() + 60_000 };
+    let header =
+        Header { cluster: cluster.to_string(), nonce: random_nonce().unwrap(), expires_ms: system_time_ms() + 60_000 };
     let payload = header.payload(body.as_bytes());
     let signature = author.sign(RECORD_TYPE, &payload);
     let record = Record::new(author.id(), payload, Some(signature));

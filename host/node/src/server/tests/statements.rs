@@ -1,5 +1,6 @@
 //! Tests statements and audits with whole nodes and real policies.
 
+use config::Storage;
 use kernel::base::id::LogIndex;
 use kernel::machine::command::{Answer, AuthMethod, Entry, Operate, Operation, SettingChange};
 use kernel::machine::features::FeatureLevel;
@@ -7,15 +8,14 @@ use kernel::policies::columns::DecisionInputs;
 use kernel::policies::decide::Policy;
 use kernel::records::validators::Validator;
 use kernel::round::{OpenRound, merge};
+use net::dial::Dialer;
+use net::known_peers::KnownPeers;
 use serde_json::Value;
 use store::{Backup, Disk, SpoolLocation, Store};
 
 use super::cluster::TestCluster;
 use super::*;
 use crate::audit::{AuditError, AuditResult};
-use crate::config::Storage;
-use crate::dial::Dialer;
-use crate::known_peers::KnownPeers;
 
 async fn operate(cluster: &TestCluster, operation: Operation) {
     let leader = cluster.leader().await;

@@ -1,11 +1,11 @@
 //! Tests policy changes in a group: staging on any super, compiling on all of them, shadowing, activation and rollback.
 
+use config::builtin;
 use kernel::machine::command::{AuthMethod, Operate, Operation};
 use kernel::machine::outcome::Rejection;
 use kernel::policies::decide::FaultKind;
 
 use super::*;
-use crate::builtin;
 
 /// The ban policy with a different config each time. Its decisions about members that are up stay the same.
 fn config(ban_rounds: u64) -> String {

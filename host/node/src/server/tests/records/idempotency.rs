@@ -1,7 +1,8 @@
 //! Records that a node authors, submitted twice with the same `Idempotency-Key`.
 
+use api::problem::Code;
+
 use super::*;
-use crate::problem::Code;
 use crate::rest::idempotency::IdempotencyKey;
 use crate::rest::record_keys::{RecordKeys, STEP_MS, submit_once};
 

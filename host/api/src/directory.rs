@@ -1,0 +1,292 @@
+//! The directory: the addresses of supers and validators, and the keys of all validator sets, signed by a super. See
+//! `protocol.md#identity`. `pingward verify` can read the validators' keys from it.
+
+use std::collections::BTreeSet;
+
+use config::PeerAddress;
+use kernel::base::envelope::{DIRECTORY_TYPE, verify};
+use kernel::base::id::{ClusterId, Genesis, NodeId, Signature};
+use kernel::machine::state::State;
+use kernel::records::validators::least_quorum;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use crate::envelope::{Envelope, from_base64};
+
+/// A directory is valid for this time after it was signed, ms.
+pub const VALID_MS: u64 = 7 * 24 * 3_600_000;
+/// Maximum size of a directory, bytes. A directory with 8 supers, 64 validators and 256 earlier sets has about 1.2 MB.
+pub const BYTES: usize = 4 << 20;
+
+/// The signed content. Its type is `application/vnd.pingward.directory+json`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Directory {
+    /// The cluster, as `id#genesis`.
+    pub cluster: String,
+    /// The log index that the directory reflects; a newer directory has a higher one.
+    pub version: u64,
+    /// When it was signed, ms since 1970. It is valid for 7 days.
+    pub time_ms: u64,
+    /// The supers.
+    pub supers: Vec<SuperEntry>,
+    /// The validators and their keys.
+    pub validators: ValidatorSet,
+    /// Earlier incarnations of a cluster that was restored from a backup, as `id#genesis`, latest last.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub ancestors: Vec<String>,
+}
+
+/// A super.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct SuperEntry {
+    /// The public key, 64 hex digits.
+    pub node: String,
+    /// Its display name.
+    pub name: String,
+    /// The gRPC address, `host:port`.
+    pub address: String,
+    /// The number of its seat.
+    pub seat: u8,
+}
+
+/// The set of validators.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct ValidatorSet {
+    /// Version of the set; 0 = the cluster never had validators.
+    pub version: u64,
+    /// Number of signatures that seal a batch.
+    pub quorum: u64,
+    /// The current validators.
+    pub set: Vec<ValidatorEntry>,
+    /// The keys of this set and of earlier ones. A certificate is checked against the version that it names.
+    pub sets: Vec<SetEntry>,
+    /// The sets of earlier cluster incarnations, to verify the records that they sealed.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub earlier: Vec<EarlierEntry>,
+}
+
+/// The validator sets of an earlier cluster incarnation.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct EarlierEntry {
+    /// The incarnation, as `id#genesis`.
+    pub cluster: String,
+    /// Its validator sets.
+    pub sets: Vec<SetEntry>,
+}
+
+/// A validator.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct ValidatorEntry {
+    /// The public key, 64 hex digits.
+    pub node: String,
+    /// Its display name.
+    pub name: String,
+    /// The gRPC address, `host:port`.
+    pub address: String,
+}
+
+/// The keys of one version of a validator set.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct SetEntry {
+    /// The version of the set.
+    pub version: u64,
+    /// The public keys, 64 hex digits each.
+    pub keys: Vec<String>,
+}
+
+/// Why a directory is rejected.
+#[derive(Debug, thiserror::Error)]
+pub enum DirectoryError {
+    /// It cannot be decoded.
+    #[error("this is not a valid directory: {0}")]
+    Malformed(String),
+    /// The signature is invalid.
+    #[error("the directory's signature does not verify")]
+    Forged,
+    /// An unknown node signed it.
+    #[error(
+        "the directory is signed by {0}, a super that this node does not know; pin its key in the config to trust it"
+    )]
+    UnknownSigner(NodeId),
+    /// It is for another cluster.
+    #[error("the directory is for cluster {found}, but this node belongs to {expected}")]
+    OtherCluster {
+        /// The cluster of the directory.
+        found: String,
+        /// This node's cluster.
+        expected: String,
+    },
+    /// It has expired, or this node's clock is wrong. The difference is in hours.
+    #[error(
+        "this node's clock or the directory is off by {0} hours: set the clock, or ask another node for a newer \
+         directory"
+    )]
+    Stale(u64),
+}
+
+impl Directory {
+    /// Builds the directory from the state. `now_ms` is ms since 1970.
+    #[must_use]
+    pub fn of(state: &State, now_ms: u64) -> Self {
+        let supers = state.meta.seats.iter().map(|row| SuperEntry {
+            node: row.holder.node.to_string(),
+            name: row.holder.name.clone(),
+            address: row.holder.address.clone(),
+            seat: row.seat.0,
+        });
+        let validators = &state.validators;
+        let set = validators.set.iter().map(|validator| ValidatorEntry {
+            node: validator.node.to_string(),
+            name: validator.name.clone(),
+            address: validator.address.clone(),
+        });
+        let cluster = |genesis| ClusterId { genesis, ..state.meta.cluster.clone() }.to_string();
+        let earlier = validators.earlier.iter().flatten();
+        Self {
+            cluster: state.meta.cluster.to_string(),
+            version: state.meta.applied.0,
+            time_ms: now_ms,
+            supers: supers.collect(),
+            validators: ValidatorSet {
+                version: validators.version,
+                quorum: state.quorum() as u64,
+                set: set.collect(),
+                sets: entries(&validators.sets),
+                earlier: earlier
+                    .map(|incarnation| EarlierEntry {
+                        cluster: cluster(incarnation.genesis),
+                        sets: entries(&incarnation.sets),
+                    })
+                    .collect(),
+            },
+            ancestors: state.ancestors().iter().map(|genesis| cluster(*genesis)).collect(),
+        }
+    }
+
+    /// Decodes an envelope, checks its signature, and returns the directory with its signer. It does not check whether
+    /// the signer is trusted; use [`Directory::check_trust`] for that.
+    ///
+    /// # Errors
+    /// [`DirectoryError::Malformed`], [`DirectoryError::Forged`].
+    pub fn open(bytes: &[u8]) -> Result<(Self, NodeId), DirectoryError> {
+        let malformed = |reason: &str| DirectoryError::Malformed(reason.to_owned());
+        if bytes.len() > BYTES {
+            return Err(malformed("it is too long"));
+        }
+        let envelope: Envelope = serde_json::from_slice(bytes).map_err(|error| malformed(&error.to_string()))?;
+        let [signature] = envelope.signatures.as_slice() else {
+            return Err(malformed("it must have exactly one signature"));
+        };
+        let payload = from_base64(&envelope.payload).ok_or_else(|| malformed("its payload is not base64"))?;
+        let sig = from_base64(&signature.sig).and_then(|sig| sig.try_into().ok());
+        let sig: [u8; 64] = sig.ok_or_else(|| malformed("its signature is not 64 bytes in base64"))?;
+        let signer = NodeId::parse(&signature.keyid).map_err(|error| malformed(&error.to_string()))?;
+        if envelope.payload_type != DIRECTORY_TYPE || !verify(&signer, DIRECTORY_TYPE, &payload, &Signature(sig)) {
+            return Err(DirectoryError::Forged);
+        }
+        let directory: Self = serde_json::from_slice(&payload).map_err(|error| malformed(&error.to_string()))?;
+        Ok((directory, signer))
+    }
+
+    /// Checks that a trusted super signed the directory, that it is for this cluster, and that it has not expired.
+    ///
+    /// # Errors
+    /// [`DirectoryError`], for the first failed check.
+    pub fn check_trust(
+        &self,
+        signer: NodeId,
+        trusted_keys: &BTreeSet<NodeId>,
+        cluster: &str,
+        now_ms: u64,
+    ) -> Result<(), DirectoryError> {
+        // `cluster` may be only the id, without the genesis.
+        let named =
+            if cluster.contains('#') { self.cluster.as_str() } else { self.cluster.split('#').next().unwrap_or("") };
+        if named != cluster {
+            return Err(DirectoryError::OtherCluster { found: self.cluster.clone(), expected: cluster.to_owned() });
+        }
+        if !trusted_keys.contains(&signer) {
+            return Err(DirectoryError::UnknownSigner(signer));
+        }
+        let off_ms = now_ms.abs_diff(self.time_ms);
+        if off_ms > VALID_MS {
+            return Err(DirectoryError::Stale(off_ms / 3_600_000));
+        }
+        Ok(())
+    }
+
+    /// Whether the directory's cluster was restored, directly or indirectly, from a backup of `cluster`.
+    #[must_use]
+    pub fn is_restored_from(&self, cluster: &str) -> bool {
+        self.ancestors.iter().any(|ancestor| ancestor == cluster)
+    }
+
+    /// The keys of the supers.
+    #[must_use]
+    pub fn super_keys(&self) -> BTreeSet<NodeId> {
+        self.supers.iter().filter_map(|entry| NodeId::parse(&entry.node).ok()).collect()
+    }
+
+    /// The addresses of the supers, with pinned keys.
+    #[must_use]
+    pub fn super_addresses(&self) -> Vec<PeerAddress> {
+        self.supers.iter().filter_map(|entry| pinned_address(&entry.node, &entry.address)).collect()
+    }
+
+    /// The addresses of the validators, with pinned keys.
+    #[must_use]
+    pub fn validator_addresses(&self) -> Vec<PeerAddress> {
+        self.validators.set.iter().filter_map(|entry| pinned_address(&entry.node, &entry.address)).collect()
+    }
+
+    /// The keys of one version of the validator set, and its smallest possible quorum.
+    #[must_use]
+    pub fn set_of(&self, version: u64) -> Option<(BTreeSet<NodeId>, usize)> {
+        self.set_in(&self.cluster, version)
+    }
+
+    /// Like [`Self::set_of`], for this cluster or an earlier incarnation.
+    #[must_use]
+    pub fn set_in(&self, cluster: &str, version: u64) -> Option<(BTreeSet<NodeId>, usize)> {
+        let earlier = || self.validators.earlier.iter().find(|entry| entry.cluster == cluster).map(|entry| &entry.sets);
+        let sets = if cluster == self.cluster { &self.validators.sets } else { earlier()? };
+        let set = sets.iter().find(|set| set.version == version)?;
+        let keys: BTreeSet<NodeId> = set.keys.iter().filter_map(|key| NodeId::parse(key).ok()).collect();
+        // No setting allows a quorum below two thirds plus one, so any sealed batch has at least this many signatures.
+        let quorum = least_quorum(set.keys.len());
+        Some((keys, quorum))
+    }
+}
+
+fn entries(sets: &[(u64, Vec<NodeId>)]) -> Vec<SetEntry> {
+    let entry = |(version, keys): &(u64, Vec<NodeId>)| SetEntry {
+        version: *version,
+        keys: keys.iter().map(ToString::to_string).collect(),
+    };
+    sets.iter().map(entry).collect()
+}
+
+fn pinned_address(node: &str, address: &str) -> Option<PeerAddress> {
+    let key = NodeId::parse(node).ok()?;
+    let address = config::parse_address(address).ok()?;
+    Some(PeerAddress { key: Some(key), ..address })
+}
+
+/// Whether `named`, either `id#genesis` or only the id, means this cluster.
+#[must_use]
+pub fn same_cluster(named: &str, ours: &ClusterId) -> bool {
+    named == ours.id || named == ours.to_string()
+}
+
+/// Whether `named`, with or without a genesis, has this cluster id.
+#[must_use]
+pub fn same_cluster_id(named: &str, id: &str) -> bool {
+    named.split('#').next() == Some(id)
+}
+
+/// Parses a genesis, alone or as `id#genesis`.
+#[must_use]
+pub fn parse_genesis(text: &str) -> Option<Genesis> {
+    let with_id = if text.contains('#') { text.to_owned() } else { format!("any#{text}") };
+    with_id.parse::<ClusterId>().ok().map(|cluster| cluster.genesis)
+}

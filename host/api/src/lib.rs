@@ -1,0 +1,30 @@
+//! The JSON that clients see. Nodes write these types, and the command line reads them.
+//!
+//! - [`view`] has the bodies of responses, converted from the types of the kernel.
+//! - [`problem`] has the errors, with one table of all codes.
+//! - [`events`] has the event stream and its buffer.
+//! - [`envelope`], [`header`] and [`directory`] are the documents that are signed.
+//!
+//! This crate opens no socket and has no route. Field names are released: they may be added, but never renamed. Doc
+//! comments of these types are published in `openapi.json`, so every public item needs one.
+#![cfg_attr(
+    test,
+    allow(
+        clippy::unwrap_used,
+        clippy::expect_used,
+        clippy::panic,
+        clippy::indexing_slicing,
+        reason = "a test that fails may panic"
+    )
+)]
+#![forbid(unsafe_code)]
+#![warn(missing_docs)]
+
+pub mod announced_policies;
+pub mod directory;
+pub mod envelope;
+pub mod events;
+pub mod header;
+pub mod period;
+pub mod problem;
+pub mod view;

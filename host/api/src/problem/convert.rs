@@ -1,0 +1,238 @@
+//! Converts rejections by the group, the state and the stream to errors of the API.
+
+use config::text::{format_utc, pluralize};
+use kernel::base::units::Points;
+use kernel::machine::outcome::Rejection;
+use kernel::members::HelloRejection;
+use kernel::supers::permits::PermitError;
+use wire::GroupError;
+use wire::rejection::{RecordRejection, RejectionCode};
+
+use super::{Code, Problem};
+
+fn describe_permit_error(error: PermitError) -> String {
+    match error {
+        PermitError::Unknown => "the token was revoked or has expired".into(),
+        PermitError::Used(node) => format!("the token was used already, by the node {node}"),
+        PermitError::Removed => "this validator was removed; `pingward validators add` adds it again".into(),
+        PermitError::AddressTaken(node) => {
+            format!("this address belongs to the key {node}; put that key back, or remove that node from the cluster")
+        }
+    }
+}
+
+impl From<GroupError> for Problem {
+    fn from(error: GroupError) -> Self {
+        match error {
+            GroupError::Stopped => Self::of(Code::Stopping),
+            GroupError::NoLeader => Self::of(Code::NoLeader),
+            GroupError::Unknown => Self::of(Code::OutcomeUnknown),
+            GroupError::TooLong => Self::of(Code::BodyTooLarge),
+            GroupError::NotInGroup => Self::of(Code::NotInGroup),
+            GroupError::Excluded => Self::new(Code::NotInGroup, error.to_string())
+                .hint("GET /readyz of this super shows why, and what to do"),
+        }
+    }
+}
+
+impl From<Rejection> for Problem {
+    fn from(reject: Rejection) -> Self {
+        match reject {
+            Rejection::AlreadyFounded => Self::of(Code::AlreadyFounded),
+            Rejection::ClusterNotCreated => Self::of(Code::ClusterNotCreated),
+            Rejection::StaleTerm { term } => Self::of(Code::StaleTerm).with("term", term.0),
+            Rejection::StaleSettlement { settled, why } => {
+                Self::new(Code::StaleSettlement, why).with("settled", settled.0)
+            }
+            Rejection::UnknownNode => Self::of(Code::UnknownNode),
+            Rejection::WrongRole => Self::new(
+                Code::WrongRole,
+                "a super cannot be banned, compensated or assigned a class, and a key can have only one role",
+            )
+            .hint("name a follower, or use another key: GET /v1/nodes shows each node's role"),
+            Rejection::Banned { until, reason } => {
+                Self::new(Code::Banned, format!("banned through round {until}: {reason}"))
+                    .with("until_round", until.0)
+                    .with("reason", reason)
+            }
+            Rejection::OutdatedVersion { accept } => {
+                Self::new(Code::Outdated, format!("accepted protocol versions: {accept}")).with("accept", accept)
+            }
+            Rejection::Full { what } => Self::new(Code::Full, format!("no capacity left in {what}")),
+            Rejection::SlowDown => Self::of(Code::SlowDown),
+            Rejection::Malformed { what } => Self::new(Code::Malformed, what),
+            Rejection::Overclaim { penalty, earned } => {
+                let detail = format!("nothing is paid; the penalty is {penalty}, {earned} earned points are left");
+                Self::new(Code::Overclaim, detail).with("penalty", penalty.0).with("earned", earned.0)
+            }
+            Rejection::SequenceUsed { next, points, to } => {
+                let usage = if points == Points::ZERO {
+                    "a claim above the earned points: nothing was paid".to_owned()
+                } else {
+                    format!("{}, to the wallet {to}", pluralize(&points, "point", "points"))
+                };
+                Self::new(
+                    Code::StaleSequence,
+                    format!("this sequence was used for {usage}; the lowest free sequence is {next}"),
+                )
+                .with("next", next)
+                .with("points", points.0)
+                .with("to", to.to_string())
+                .hint("this request had no effect; to move points again, sign it with a free sequence")
+            }
+            Rejection::PaidBefore { round, now_ms } => {
+                let at = format_utc(now_ms);
+                Self::new(
+                    Code::PaidBefore,
+                    format!("a compensation with this key was paid at {at}, after round {round}"),
+                )
+                .with("round", round.0)
+                .with("time_ms", now_ms)
+            }
+            Rejection::Retired => Self::of(Code::Retired),
+            Rejection::Maintenance(error) => error.into(),
+            Rejection::Objection(error) => error.into(),
+            Rejection::Permit(error) => Self::new(Code::NoPermit, describe_permit_error(error)),
+            Rejection::NotRemovable { why } => Self::new(Code::NotRemovable, why),
+            Rejection::KeyUsed { now_ms } => {
+                let at = format_utc(now_ms);
+                Self::new(Code::KeyUsed, format!("another request with this Idempotency-Key was applied at {at}"))
+                    .with("time_ms", now_ms)
+            }
+            Rejection::StaleSequence { next } => {
+                Self::new(Code::StaleSequence, format!("the lowest free sequence is {next}")).with("next", next)
+            }
+            Rejection::Expired { now_ms } => {
+                let now = format_utc(now_ms);
+                Self::new(Code::Expired, format!("the cluster's time is {now}")).with("now_ms", now_ms)
+            }
+            Rejection::ExpiresTooLate { latest_ms } => {
+                let latest = format_utc(latest_ms);
+                Self::new(Code::ExpiresTooLate, format!("the latest expiry is {latest} by the cluster's time"))
+                    .with("latest_ms", latest_ms)
+            }
+            Rejection::NothingToPay { least, earned } => {
+                let points = pluralize(&earned, "point", "points");
+                Self::new(Code::NothingToPay, format!("{points} earned, but a claim needs at least {least}"))
+                    .with("least", least.0)
+                    .with("earned", earned.0)
+            }
+            Rejection::Setting { key, error } => {
+                Self::new(Code::BadSetting, format!("{key}: {error}")).with("key", key)
+            }
+            Rejection::UnknownPolicy => Self::of(Code::UnknownPolicy),
+            Rejection::NothingToRollBack => Self::of(Code::NothingToRollBack),
+            Rejection::NotReady { missing } => {
+                let missing: Vec<u8> = missing.iter().map(|seat| seat.0).collect();
+                Self::new(
+                    Code::PolicyNotReady,
+                    format!("the supers on the seats {missing:?} have not acknowledged the policy"),
+                )
+                .with("missing", missing)
+            }
+            Rejection::TooEarly { earliest } => {
+                Self::new(Code::TooEarly, format!("the earliest round is {earliest}")).with("earliest", earliest.0)
+            }
+            Rejection::BadChunk { received, why } => Self::new(Code::BadChunk, why).with("received", received),
+            Rejection::NothingSettled => Self::of(Code::NothingSettled),
+            Rejection::NoPolicy => Self::of(Code::NoPolicy),
+            Rejection::NoValidators => Self::of(Code::NoValidators),
+            Rejection::RecordsFull { what } => Self::new(Code::RecordsFull, what),
+            Rejection::Insufficient { needed, balance } => {
+                let points = pluralize(&needed, "point", "points");
+                Self::new(Code::Insufficient, format!("this costs {points}, and the wallet has {balance}"))
+                    .with("needed", needed.0)
+                    .with("balance", balance.0)
+            }
+            Rejection::UnknownBatch => Self::of(Code::UnknownBatch),
+            Rejection::StaleAttempt { attempt } => {
+                Self::new(Code::Unsigned, format!("the current attempt is {attempt}")).with("attempt", attempt)
+            }
+            Rejection::StaleSet { version } => {
+                Self::new(Code::StaleSet, format!("the current set has version {version}")).with("version", version)
+            }
+            Rejection::Unsigned { why } => Self::new(Code::Unsigned, why),
+            Rejection::UnknownValidator => Self::of(Code::UnknownValidator),
+            Rejection::ValidatorsNotReady { ready, needed } => Self::new(
+                Code::PolicyNotReady,
+                format!("{} acknowledged the policy, but {needed} must", pluralize(&ready, "validator", "validators")),
+            )
+            .with("ready", ready)
+            .with("needed", needed),
+            Rejection::Changed { tag } => Self::changed(format!("\"{tag}\""), "the resource"),
+            Rejection::OutOfBounds { what, min, max } => {
+                Self::new(Code::OutOfBounds, format!("{what} must be from {min} to {max}"))
+                    .with("field", what)
+                    .with("min", min)
+                    .with("max", max)
+            }
+        }
+    }
+}
+
+impl From<&HelloRejection> for Problem {
+    fn from(refusal: &HelloRejection) -> Self {
+        match refusal {
+            HelloRejection::WrongCluster { ours, .. } => {
+                Self::new(Code::WrongCluster, format!("the super belongs to {ours}"))
+                    .hint("correct cluster.id; if the cluster was created again, remove data_dir/known.json")
+            }
+            HelloRejection::Outdated { accept } => {
+                Self::new(Code::Outdated, format!("accepted protocol versions: {accept}"))
+                    .with("accept", accept.clone())
+            }
+            HelloRejection::Banned { until, until_ms, reason } => {
+                Self::new(Code::Banned, format!("banned through round {until}: {reason}"))
+                    .with("until_round", until.0)
+                    .with("until_ms", *until_ms)
+                    .with("reason", reason.clone())
+            }
+            HelloRejection::PortMismatch { declared, seen } => Self::new(
+                Code::PortMismatch,
+                format!("the node declares port {declared}, but connects from port {seen}"),
+            )
+            .with("declared", *declared)
+            .with("seen", *seen),
+            HelloRejection::Retired => Self::of(Code::Retired),
+            HelloRejection::PortTaken => Self::of(Code::PortTaken),
+            HelloRejection::Busy { retry_ms } => {
+                Self::new(Code::Busy, format!("retry after {retry_ms} ms")).with("retry_ms", *retry_ms)
+            }
+            HelloRejection::Full { what, retry_ms } => {
+                Self::new(Code::Full, format!("no capacity left in {what}; retry after {retry_ms} ms"))
+                    .with("retry_ms", *retry_ms)
+            }
+            HelloRejection::SlowDown { retry_ms } => {
+                Self::new(Code::SlowDown, format!("retry after {retry_ms} ms")).with("retry_ms", *retry_ms)
+            }
+            HelloRejection::WrongRole => Self::new(Code::WrongRole, "the key belongs to a super or a validator")
+                .hint("give the follower its own key: name another file in node.key_file"),
+            HelloRejection::SameKey { from } => {
+                Self::new(Code::SameKey, format!("another machine connects with the same key from {from}"))
+                    .with("from", from.clone())
+            }
+            HelloRejection::Malformed { what } => Self::new(Code::Malformed, what.clone()),
+        }
+    }
+}
+
+impl From<RecordRejection> for Problem {
+    fn from(rejection: RecordRejection) -> Self {
+        let code = match rejection.code {
+            RejectionCode::Busy => Code::Busy,
+            RejectionCode::Stopping => Code::Stopping,
+            RejectionCode::OutcomeUnknown => Code::OutcomeUnknown,
+            RejectionCode::NoLeader => Code::NoLeader,
+            RejectionCode::Forged => Code::Forged,
+            RejectionCode::Expired => Code::Expired,
+            RejectionCode::NotANode | RejectionCode::NoSuper => Code::NoSuper,
+            RejectionCode::Refused
+            | RejectionCode::Internal
+            | RejectionCode::WrongCluster
+            | RejectionCode::NotAValidator
+            | RejectionCode::Malformed
+            | RejectionCode::Other(_) => Code::Internal,
+        };
+        Self::new(code, rejection.detail)
+    }
+}

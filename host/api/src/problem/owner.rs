@@ -1,0 +1,71 @@
+//! Converts the rejections of owners' requests to errors of the API.
+
+use config::text::{format_duration, format_utc};
+use kernel::base::limits::MAINTENANCE_WINDOWS;
+use kernel::members::owner::maintenance::MaintenanceError;
+use kernel::members::owner::objection::ObjectionError;
+
+use super::{Code, Problem};
+
+impl From<MaintenanceError> for Problem {
+    fn from(error: MaintenanceError) -> Self {
+        match error {
+            MaintenanceError::Start { earliest_ms, latest_ms } => {
+                let (earliest, latest) = (format_utc(earliest_ms), format_utc(latest_ms));
+                Self::new(Code::BadWindow, format!("the start must be after {earliest} and before {latest}"))
+                    .hint("choose another start, or leave it out to start one round from now")
+                    .with("earliest_ms", earliest_ms)
+                    .with("latest_ms", latest_ms)
+            }
+            MaintenanceError::TooShort { min_ms } => {
+                let detail = format!("the window must last at least one round: {}", format_duration(min_ms));
+                Self::new(Code::BadWindow, detail).with("min_ms", min_ms)
+            }
+            MaintenanceError::Overlap(other) => {
+                let (start, end) = (format_utc(other.start_ms), format_utc(other.end_ms));
+                Self::new(Code::BadWindow, format!("the node has maintenance from {start} to {end} already"))
+                    .hint("to extend that window, declare another one that starts at its end")
+                    .with("start_ms", other.start_ms)
+                    .with("end_ms", other.end_ms)
+            }
+            MaintenanceError::Quota { quota_ms: 0, .. } => {
+                Self::new(Code::MaintenanceQuota, "this cluster allows no maintenance")
+                    .hint("ask the operator to raise guardrails.maintenance_minutes")
+            }
+            MaintenanceError::Quota { quota_ms, available_ms } => {
+                let (quota, available) = (format_duration(quota_ms), format_duration(available_ms));
+                let detail =
+                    format!("the quota is {quota} in any 30 days, and {available} of it is left at this start");
+                Self::new(Code::MaintenanceQuota, detail).with("quota_ms", quota_ms).with("available_ms", available_ms)
+            }
+            MaintenanceError::TooMany => {
+                let detail =
+                    format!("the node has {MAINTENANCE_WINDOWS} planned or recent windows, which is the limit");
+                Self::new(Code::MaintenanceQuota, detail)
+                    .hint("cancel a planned window, or wait until one is 30 days old")
+            }
+            MaintenanceError::NoWindow => Self::of(Code::NoWindow),
+        }
+    }
+}
+
+impl From<ObjectionError> for Problem {
+    fn from(error: ObjectionError) -> Self {
+        match error {
+            ObjectionError::NotExcluded => {
+                Self::new(Code::CannotObject, "the node has no ban or suspension to object to")
+                    .hint("`pingward nodes NODE` shows its standing")
+            }
+            ObjectionError::StillOpen => {
+                Self::new(Code::CannotObject, "the node's last objection still waits for an answer")
+            }
+            ObjectionError::Answered { earliest_ms } => {
+                let earliest = format_utc(earliest_ms);
+                let detail =
+                    format!("an objection to this decision was rejected; another is possible after {earliest}");
+                Self::new(Code::CannotObject, detail).with("earliest_ms", earliest_ms)
+            }
+            ObjectionError::NoneOpen => Self::of(Code::NoObjection),
+        }
+    }
+}

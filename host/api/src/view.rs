@@ -1,0 +1,95 @@
+//! The JSON of the API, converted from types of the kernel.
+//!
+//! Unknown values are `null`, never 0. Examples are a presence or a round trip that was not observed, and an address
+//! that the client may not see. Times are whole ms since 1970, points are whole numbers, nodes and wallets are 64 hex
+//! digits.
+
+mod cluster;
+pub mod explanation;
+mod history;
+mod inputs;
+mod ledger;
+mod nodes;
+mod owner;
+mod policies;
+mod records;
+mod reliability;
+mod rules;
+mod shadow;
+mod statements;
+
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+
+pub use cluster::MemberView;
+pub use history::{
+    BanView, ChangeView, FaultView, MarksView, MoveView, RoundMember, RoundSummary, RoundView, SlotPart, cause_names,
+};
+pub use inputs::{FaultSaid, InputRow, InputsView, JudgedView, PaidView, RowAnswer, TariffView, hex};
+use kernel::base::id::{NodeId, RoundId};
+use kernel::machine::command::{AuthMethod, Ip};
+use kernel::machine::state::State;
+pub use ledger::{AccountView, EntryView, RewardView};
+pub use nodes::{
+    BanNow, NodeDetail, NodeObservation, NodeView, OtherNode, QueueEntry, is_connected, last_answer_ms, other_view,
+};
+pub use owner::{MaintenanceView, MaintenanceWindow, ObjectionView, OwnerEvent, RetirementView};
+pub use policies::{
+    PoliciesView, PolicyView, ReplicaView, ScheduledView, SettingsNext, SettingsView, SlotFault, SlotView, Slots,
+    replicas,
+};
+pub use records::{CertificateView, RecordView, SignatureView};
+pub use reliability::{
+    ForecastColumns, HorizonView, MedianUptime, NetworkForecast, Percent, ReliabilityColumns, ReliabilityView,
+    UptimeView,
+};
+pub use rules::{ComingRule, RuleView, RulesView, SlotRules};
+use serde::Serialize;
+use serde_json::Value;
+pub use shadow::{DiffersView, ShadowFault, ShadowRound, ShadowStatus, ShadowView, SumsView};
+pub use statements::{HoldingView, StatementView};
+
+/// Converts a view to a JSON value.
+pub fn to_json<T: Serialize>(view: &T) -> Value {
+    // Views are plain structs with string keys, so serialising them cannot fail.
+    serde_json::to_value(view).unwrap_or(Value::Null)
+}
+
+/// The text; `None` if it is empty.
+#[must_use]
+pub fn non_empty(text: &str) -> Option<String> {
+    (!text.is_empty()).then(|| text.to_string())
+}
+
+/// The round number; `None` for round 0, which stands for no round.
+#[must_use]
+pub const fn nonzero_round(round: RoundId) -> Option<u64> {
+    if round.0 == 0 { None } else { Some(round.0) }
+}
+
+/// The display name of a member or super; `None` if it has none or is unknown.
+#[must_use]
+pub fn name_of(state: &State, node: &NodeId) -> Option<String> {
+    let member = state.members.get(node).map(|member| member.profile.name.as_str());
+    let seat = || state.meta.seats.iter().find(|row| row.holder.node == *node).map(|row| row.holder.name.as_str());
+    member.or_else(seat).and_then(non_empty)
+}
+
+/// Formats an IP address.
+#[must_use]
+pub fn format_ip(ip: &Ip) -> String {
+    match ip {
+        Ip::V4(bytes) => IpAddr::V4(Ipv4Addr::from(*bytes)).to_string(),
+        Ip::V6(bytes) => IpAddr::V6(Ipv6Addr::from(*bytes)).to_string(),
+    }
+}
+
+/// The name of an operator's authentication method.
+#[must_use]
+pub const fn operator_name(by: AuthMethod) -> &'static str {
+    match by {
+        AuthMethod::Token => "token",
+        AuthMethod::Socket => "socket",
+        AuthMethod::File => "file",
+        AuthMethod::Console => "console",
+    }
+}

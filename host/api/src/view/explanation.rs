@@ -1,0 +1,169 @@
+//! Why a member has its standing and points, as JSON. [`explain`](node::explain) collects the values.
+
+use serde::Serialize;
+use serde_json::Value;
+use utoipa::ToSchema;
+
+use super::{FaultView, MaintenanceWindow, MoveView, ReliabilityView, RoundSummary};
+
+/// What was seen and decided about a member in a round, and what comes next.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct Explanation {
+    /// The member's public key.
+    pub node: String,
+    /// Display name; null if it has none.
+    pub name: Option<String>,
+    /// The round that is explained; 0 before the first one.
+    pub round: u64,
+    /// The round as a whole; null if history has deleted it.
+    pub summary: Option<RoundSummary>,
+    /// What the supers saw; null if the member was not in the queue, or if this is no longer stored.
+    pub seen: Option<SeenView>,
+    /// The member's presence in up to 30 stored rounds that end with this one, oldest first: `up`, `down`, `unknown`,
+    /// `suspect` (down in a round that did not count) or `out` (not in the queue).
+    pub recent: Vec<&'static str>,
+    /// The last round up to this one in which the member was up; null if none is known.
+    pub last_up_round: Option<u64>,
+    /// The ban policy's part; null if there was none, or if `seen` is null.
+    pub ban_policy: Option<PolicyPart>,
+    /// What the ban policy asked for. Guardrails and probation may have led to another standing.
+    pub verdict: Option<VerdictView>,
+    /// The reward policy's part; null if there was none, or if `points` is null.
+    pub reward_policy: Option<PolicyPart>,
+    /// Points that the member gained or lost; null if it was not in the queue, or if history has deleted the round.
+    pub points: Option<i64>,
+    /// Changes of its standing, from the settlement of this round until the next one.
+    pub moves: Vec<MoveView>,
+    /// The other members that the ban policy hit in this round; null if that is no longer stored.
+    pub others: Option<OthersHit>,
+    /// The member's situation after the last settled round.
+    pub now: Situation,
+    /// Its uptime beside the network's median, and its forecast, after the last settled round.
+    pub reliability: ReliabilityView,
+    /// The rounds of its bans, oldest first. Each can be explained.
+    pub ban_rounds: Vec<u64>,
+    /// All this in sentences for the node's owner. Their wording may change.
+    pub text: Vec<Paragraph>,
+}
+
+/// The observations of a member in a round.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct SeenView {
+    /// `up` or `down`; null if it had no fair chance to answer.
+    pub presence: Option<&'static str>,
+    /// `absent`, `missed`, `late`, `stale_nonce`, `out_of_turn`, `malformed`, `flood`, `unconfirmed`.
+    pub facts: Vec<&'static str>,
+    /// The observation of each super.
+    pub supers: Vec<SightingView>,
+}
+
+/// The observation of one super.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct SightingView {
+    /// The super's seat in that round.
+    pub seat: u8,
+    /// The super's public key; null if it is not known.
+    pub node: Option<String>,
+    /// Display name; null if it has none, or has left the group.
+    pub name: Option<String>,
+    /// `answered`, `missed`, `not_pinged` (no connection, or the ping did not count) or `no_report`.
+    pub result: &'static str,
+    /// Round-trip time, µs.
+    pub rtt_us: Option<u32>,
+}
+
+/// A policy, and its reason for the decision on one member. Name, version and config are null if the cluster dropped the
+/// policy before release 0.4.0.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct PolicyPart {
+    /// Digest of the policy.
+    pub policy: String,
+    /// The policy's name, from its own description.
+    pub name: Option<String>,
+    /// The policy's version, from its own description.
+    pub version: Option<String>,
+    /// The policy's config. Keys that it lacks had the policy's defaults.
+    #[schema(value_type = Option<Object>)]
+    pub config: Option<Value>,
+    /// The policy's reason; null if it gave none.
+    pub reason: Option<String>,
+    /// Why the policy failed; null if it did not.
+    pub fault: Option<FaultView>,
+}
+
+/// The answer of a ban policy about one member.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct VerdictView {
+    /// `good`, `warned`, `suspended` or `banned`.
+    pub standing: &'static str,
+    /// Number of strikes after the round.
+    pub strikes: u16,
+    /// Length of the ban or suspension, rounds.
+    pub rounds: Option<u32>,
+}
+
+/// The other members that got a worse standing from the ban policy in a round.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct OthersHit {
+    /// Number of members that were warned.
+    pub warned: u32,
+    /// Number of members that were suspended.
+    pub suspended: u32,
+    /// Number of members that were banned.
+    pub banned: u32,
+    /// Up to 10 of these changes, while history has them.
+    pub moves: Vec<MoveView>,
+}
+
+/// A member's situation after the last settled round.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct Situation {
+    /// The last settled round.
+    pub round: u64,
+    /// `good`, `warned`, `suspended`, `banned` or `probation`.
+    pub standing: &'static str,
+    /// Number of strikes.
+    pub strikes: u16,
+    /// Why it has its standing.
+    pub reason: Option<String>,
+    /// Whether it is out of the queue, and has not connected again.
+    pub out: bool,
+    /// Whether its owner has retired the node.
+    pub retired: bool,
+    /// The active or next maintenance window; null if there is none.
+    pub maintenance: Option<MaintenanceWindow>,
+    /// Status of the owner's latest objection: `open`, `accepted` or `rejected`; null if there is none.
+    pub objection: Option<&'static str>,
+    /// Last round of its ban, or earliest return from its suspension.
+    pub until_round: Option<u64>,
+    /// Estimated end of that round, ms since 1970; null if it is settled.
+    pub until_ms: Option<u64>,
+    /// Remaining rounds of probation; null if it is not on probation.
+    pub probation_left: Option<u32>,
+    /// A problem that needs attention; null if there is none.
+    pub warning: Option<String>,
+    /// The worse standings that it reaches if it misses all rounds from now on.
+    pub thresholds: Vec<ThresholdView>,
+    /// Number of rounds over which the ban policy was run to find the thresholds; 0 if it was not run.
+    pub rounds_ahead: u32,
+}
+
+/// A standing that a member reaches if it stays away.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct ThresholdView {
+    /// `warned`, `suspended` or `banned`.
+    pub standing: &'static str,
+    /// Number of further misses in a row that lead to it.
+    pub misses: u32,
+    /// The time that these rounds take, ms.
+    pub in_ms: u64,
+}
+
+/// Sentences about one subject.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct Paragraph {
+    /// The subject.
+    pub title: String,
+    /// Plain text. It may contain texts of policies and operators.
+    pub sentences: Vec<String>,
+}

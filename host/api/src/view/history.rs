@@ -1,0 +1,354 @@
+//! Settled rounds, changes of standing and the change log as JSON.
+
+use kernel::base::id::RoundId;
+use kernel::machine::outcome::{ChangeLogEntry, Move, MoveCause, RoundRecord, SlotRecord};
+use kernel::machine::state::State;
+use kernel::policies::decide::Slot;
+use kernel::round::Presence;
+use serde::Serialize;
+use utoipa::ToSchema;
+
+use super::{name_of, non_empty, nonzero_round, operator_name};
+use kernel::round::cause;
+
+/// A settled round in a list.
+#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
+pub struct RoundSummary {
+    /// Round number.
+    pub round: u64,
+    /// Raft term in which the round was observed.
+    pub term: u64,
+    /// Time of the settlement, ms since 1970.
+    pub time_ms: u64,
+    /// Whether the guard distrusted the observations; no strikes are given in a suspect round.
+    pub suspect: bool,
+    /// Why the round is suspect: `many_missing`, `lag`, `leader_change`, `disagreement`, `cut_off`.
+    pub causes: Vec<&'static str>,
+    /// Number of members that answered.
+    pub up: u32,
+    /// Number of members that had a fair chance to answer, but did not.
+    pub down: u32,
+    /// Number of members that had no fair chance to answer.
+    pub unknown: u32,
+    /// Points issued in this round.
+    pub issued: i64,
+    /// Number of changes of standing.
+    pub moves: u32,
+    /// Number of new bans deferred by the limit per round.
+    pub deferred: u32,
+    /// Number of moves paused by the limit over time.
+    pub held: u32,
+    /// Number of decisions that did not apply in full: they exceeded a limit, or gave points to a member that is not
+    /// paid.
+    pub clamped: u32,
+    /// Digests of the policies that decided the round; null for a slot without a policy.
+    pub policies: Digests,
+    /// Version of the settings that applied.
+    pub settings_version: u64,
+    /// SHA-256 of the settlement.
+    pub digest: String,
+}
+
+/// Digests of the policies, by slot.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+pub struct Digests {
+    /// Digest of the reward policy.
+    pub reward: Option<String>,
+    /// Digest of the ban policy.
+    pub ban: Option<String>,
+}
+
+impl RoundSummary {
+    /// Converts a round from history.
+    #[must_use]
+    pub fn of(record: &RoundRecord) -> Self {
+        let digest = |slot: Slot| {
+            let part = record.slots.iter().find(|part| part.slot == slot);
+            part.and_then(|part| part.policy).map(|digest| digest.to_string())
+        };
+        let (up, down, unknown) = record.counts;
+        Self {
+            round: record.round.0,
+            term: record.term.0,
+            time_ms: record.now_ms,
+            suspect: record.guard_result.is_suspect(),
+            causes: cause_names(record.guard_result.causes).collect(),
+            up,
+            down,
+            unknown,
+            issued: record.issued.0,
+            moves: record.moves,
+            deferred: record.deferred,
+            held: record.held,
+            clamped: record.clamped,
+            policies: Digests { reward: digest(Slot::Reward), ban: digest(Slot::Ban) },
+            settings_version: record.settings_version,
+            digest: record.digest.to_string(),
+        }
+    }
+}
+
+/// A settled round with the numbers on which the guard's decision is based.
+#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
+pub struct RoundView {
+    /// The same fields as in the list of rounds.
+    #[serde(flatten)]
+    pub summary: RoundSummary,
+    /// The numbers from which the guard derives every cause except `cut_off`.
+    pub marks: MarksView,
+    /// What each slot did in this round.
+    pub slots: Vec<SlotPart>,
+    /// Number of members in the round.
+    pub members: usize,
+}
+
+/// The numbers on which the guard's decision is based. See `protocol.md#guard`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+pub struct MarksView {
+    /// Members that were up in the last trusted round, are still in the queue and are down in this round.
+    pub missing: u32,
+    /// Members that were up in the last trusted round and are still in the queue.
+    pub trusted_up: u32,
+    /// Number of partial reports received.
+    pub partials: u32,
+    /// Partial reports from supers that were late themselves.
+    pub lagging: u32,
+    /// Number of members pinged by two or more supers.
+    pub asked_twice: u32,
+    /// Of these, members that answered one super and not another.
+    pub disputed: u32,
+    /// Raft term of the previous settlement.
+    pub term_before: u64,
+}
+
+/// What a slot did in a round.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+pub struct SlotPart {
+    /// `reward` or `ban`.
+    pub slot: &'static str,
+    /// Digest of the active policy; null if the slot had none.
+    pub policy: Option<String>,
+    /// Whether the policy was called. A ban policy is not called in a suspect round.
+    pub called: bool,
+    /// SHA-256 of the policy's input.
+    pub input: Option<String>,
+    /// Why the policy failed; null if it did not. After a failure, the neutral decision applies.
+    pub fault: Option<FaultView>,
+    /// Fuel that the call used; null if the policy was not called.
+    pub fuel: Option<u64>,
+}
+
+/// Why a policy's answer was discarded.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+pub struct FaultView {
+    /// `trap`, `fuel`, `deadline`, `memory`, `stack`, `output`, `length`, `code`, `refused`, `delta`, `points`, `log`
+    /// or `not_prepared`.
+    pub kind: &'static str,
+    /// Description for people; the panic message after a panic.
+    pub message: String,
+}
+
+impl RoundView {
+    /// Converts a round from history.
+    #[must_use]
+    pub fn of(record: &RoundRecord) -> Self {
+        let marks = &record.guard_result;
+        Self {
+            summary: RoundSummary::of(record),
+            marks: MarksView {
+                missing: marks.missing,
+                trusted_up: marks.trusted_up,
+                partials: marks.partials,
+                lagging: marks.lagging,
+                asked_twice: marks.pinged_twice,
+                disputed: marks.disputed,
+                term_before: marks.term_before.0,
+            },
+            slots: record.slots.iter().map(SlotPart::of).collect(),
+            members: record.members.len(),
+        }
+    }
+}
+
+impl SlotPart {
+    fn of(part: &SlotRecord) -> Self {
+        Self {
+            slot: part.slot.name(),
+            policy: part.policy.map(|digest| digest.to_string()),
+            called: part.called,
+            input: part.input.map(|digest| digest.to_string()),
+            fault: part
+                .fault
+                .as_ref()
+                .map(|fault| FaultView { kind: fault.kind.name(), message: fault.message.clone() }),
+            fuel: part.called.then_some(part.fuel),
+        }
+    }
+}
+
+/// A member in a settled round.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+pub struct RoundMember {
+    /// The member's number in the cluster, assigned at its first join and never reused.
+    pub number: u32,
+    /// The member's public key; null if the cluster has forgotten the member since.
+    pub node: Option<String>,
+    /// Display name; null if it has none.
+    pub name: Option<String>,
+    /// `up` or `down`; null if the member had no fair chance to answer.
+    pub presence: Option<&'static str>,
+    /// Points that it gained or lost; null if there was no decision.
+    pub points: Option<i64>,
+    /// Reason code of the reward policy, 0 = none; null if there was no decision.
+    pub reason_code: Option<u16>,
+}
+
+impl RoundMember {
+    /// The member at a position of the round's columns; `None` if there is none.
+    #[must_use]
+    pub fn at(record: &RoundRecord, at: usize, state: &State) -> Option<Self> {
+        let number = record.members.get(at)?;
+        let node = state.numbers.get(number);
+        Some(Self {
+            number: number.0,
+            node: node.map(ToString::to_string),
+            name: node.and_then(|node| name_of(state, node)),
+            presence: record.presence.get(at).and_then(|code| Presence::from_code(*code).name()),
+            points: record.points.get(at).copied(),
+            reason_code: record.reasons.get(at).copied(),
+        })
+    }
+}
+
+/// A change of standing.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+pub struct MoveView {
+    /// Log index of the change.
+    pub index: u64,
+    /// The member's public key.
+    pub node: String,
+    /// Display name; null if it has none.
+    pub name: Option<String>,
+    /// The round whose settlement changed the standing; for a change outside of a settlement, the last settled round.
+    pub round: Option<u64>,
+    /// Time of the change, ms since 1970.
+    pub time_ms: u64,
+    /// Standing before.
+    pub from: &'static str,
+    /// Standing after.
+    pub to: &'static str,
+    /// Number of strikes after the change.
+    pub strikes: u16,
+    /// Last round of a ban, or earliest return from a suspension.
+    pub until_round: Option<u64>,
+    /// Estimated time of that round, ms since 1970; rounds can be late.
+    pub until_ms: Option<u64>,
+    /// Why the standing changed.
+    pub reason: Option<String>,
+    /// Who decided: `policy`; `host`, when a ban or a probation ended; or an operator, by authentication: `token`,
+    /// `socket`, `file`, `console`.
+    pub by: &'static str,
+    /// Digest of the deciding policy; null if no policy decided.
+    pub policy: Option<String>,
+}
+
+impl MoveView {
+    /// Converts a change from history or from an event.
+    #[must_use]
+    pub fn of(moved: &Move, state: &State) -> Self {
+        let (by, policy) = match moved.by {
+            MoveCause::Policy(digest) => ("policy", Some(digest.to_string())),
+            MoveCause::Host => ("host", None),
+            MoveCause::Operator(by) => (operator_name(by), None),
+        };
+        Self {
+            index: moved.index.0,
+            node: moved.node.to_string(),
+            name: name_of(state, &moved.node),
+            round: nonzero_round(moved.round),
+            time_ms: moved.now_ms,
+            from: moved.from.name(),
+            to: moved.to.name(),
+            strikes: moved.strikes,
+            until_round: moved.until.map(|until| until.0),
+            until_ms: moved.until.map(|until| until_ms(moved, until, state)),
+            reason: non_empty(&moved.reason),
+            by,
+            policy,
+        }
+    }
+}
+
+/// Estimates the end of the round `until`. The estimate starts from the time of the change, so that later reads return
+/// the same value unless the interval changes.
+fn until_ms(moved: &Move, until: RoundId, state: &State) -> u64 {
+    let rounds = until.since(moved.round);
+    moved.now_ms.saturating_add(rounds.saturating_mul(state.meta.settings.interval_ms))
+}
+
+/// A ban.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+pub struct BanView {
+    /// The change of standing that started the ban.
+    #[serde(flatten)]
+    pub began: MoveView,
+    /// Whether this ban still applies to the member. After its last round, this stays true until the member connects
+    /// again.
+    pub active: bool,
+    /// Whether the last round of the ban is over, so that the member may connect again; null if `active` is false.
+    pub over: Option<bool>,
+}
+
+impl BanView {
+    /// Converts a ban from history. Whether it still applies is read from the state.
+    #[must_use]
+    pub fn of(moved: &Move, state: &State) -> Self {
+        let began = MoveView::of(moved, state);
+        let ban = state.members.get(&moved.node).and_then(|member| member.ban(state.meta.settled));
+        let ban = ban.filter(|ban| Some(ban.until) == moved.until);
+        Self { began, active: ban.is_some(), over: ban.map(|ban| ban.is_over) }
+    }
+}
+
+/// An entry of the change log.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+pub struct ChangeView {
+    /// Log index of the change.
+    pub index: u64,
+    /// Number of this change among those with the same log index.
+    pub part: u32,
+    /// Time of the change, ms since 1970.
+    pub time_ms: u64,
+    /// Who made the change: an operator (`token`, `socket`, `file`, `console`), or `cluster` for an automatic change.
+    pub by: &'static str,
+    /// What changed.
+    pub what: String,
+    /// The value before; null if there was none.
+    pub from: Option<String>,
+    /// The value after; null if there is none.
+    pub to: Option<String>,
+    /// Why it changed; null if no reason was given.
+    pub reason: Option<String>,
+}
+
+impl ChangeView {
+    /// Converts a change from history or from an event.
+    #[must_use]
+    pub fn of(change: &ChangeLogEntry) -> Self {
+        Self {
+            index: change.index.0,
+            part: change.part,
+            time_ms: change.now_ms,
+            by: change.by.map_or("cluster", operator_name),
+            what: change.subject.clone(),
+            from: non_empty(&change.from),
+            to: non_empty(&change.to),
+            reason: non_empty(&change.reason),
+        }
+    }
+}
+
+/// Names of the bits of [`cause`] that are set.
+pub fn cause_names(causes: u8) -> impl Iterator<Item = &'static str> {
+    cause::NAMES.into_iter().enumerate().filter(move |(bit, _)| causes & (1 << bit) != 0).map(|(_, name)| name)
+}

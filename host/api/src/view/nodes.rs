@@ -1,0 +1,365 @@
+//! Members and supers as JSON.
+
+use config::Role;
+use kernel::base::id::{NodeId, RoundId};
+use kernel::base::standing::Standing;
+use kernel::machine::state::State;
+use kernel::members::{Member, QueueState};
+use kernel::round::Presence;
+use serde::Serialize;
+use utoipa::ToSchema;
+use wire::records::NodeInfo;
+
+use super::{
+    MaintenanceWindow, ObjectionView, ReliabilityColumns, RetirementView, format_ip, non_empty, nonzero_round,
+};
+
+/// What this super observes of a node at the moment, in addition to the replicated state.
+#[derive(Clone, Debug, PartialEq, Eq, Default)]
+pub struct NodeObservation {
+    /// Whether the node has a stream to this super.
+    pub connected: bool,
+    /// Seats of the other supers, one bit each.
+    pub other_seats: u8,
+    /// When its last pong arrived, ms since 1970.
+    pub last_pong_ms: Option<u64>,
+    /// Round trip of its last pong, µs.
+    pub rtt_us: Option<u32>,
+    /// The cluster's current time, ms since 1970.
+    pub now_ms: u64,
+    /// Address of another machine that connects with the same key.
+    pub same_key: Option<String>,
+    /// Whether the client may see addresses.
+    pub shows_addresses: bool,
+    /// The protocol versions that the cluster accepts, if the node supports none of them.
+    pub accepted_versions: Option<String>,
+}
+
+/// A member's position in the queue, as of the last settled round.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+pub struct QueueEntry {
+    /// Position from 1, in the ping order of the last settled round. The order of the current round is secret.
+    pub position: u64,
+    /// The member's public key.
+    pub node: String,
+    /// Display name; null if it has none.
+    pub name: Option<String>,
+    /// Address that the member reports in its pongs; null if the client may not see addresses.
+    pub address: Option<String>,
+    /// `good`, `warned`, `suspended`, `banned` or `probation`.
+    pub standing: &'static str,
+}
+
+impl QueueEntry {
+    /// Reads a member's entry from the state.
+    #[must_use]
+    pub fn of(position: u64, node: &NodeId, member: &Member, shows_addresses: bool) -> Self {
+        Self {
+            position,
+            node: node.to_string(),
+            name: non_empty(&member.profile.name),
+            address: member.profile.address.clone().filter(|_| shows_addresses),
+            standing: member.hot.standing.name(),
+        }
+    }
+}
+
+/// A node of any role.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+pub struct NodeView {
+    /// The node's public key, 64 hex digits.
+    pub node: String,
+    /// Display name; not unique, so identify nodes by `node`.
+    pub name: Option<String>,
+    /// `super`, `follower`, `validator` or `bootstrap`.
+    pub role: &'static str,
+    /// IP address of a follower's last connection, or the host in another node's gRPC address; null if the client may
+    /// not see addresses.
+    pub ip: Option<String>,
+    /// The port that a follower declared, or the port of another node's gRPC address; null if the client may not see
+    /// addresses.
+    pub port: Option<u16>,
+    /// REST address that the node reports; null if the client may not see addresses.
+    pub rest: Option<String>,
+    /// Address that a follower reports in its pongs, or the gRPC address of a super or validator; null if the client may
+    /// not see addresses.
+    pub address: Option<String>,
+    /// Protocol version of the node.
+    pub version: Option<String>,
+    /// Software version of the node.
+    pub software: Option<String>,
+    /// `good`, `warned`, `suspended`, `banned`, `probation`; null for other roles than followers.
+    pub standing: Option<&'static str>,
+    /// For a follower: whether it has a stream to this super, or answered another super in the last settled round. For
+    /// a super: whether it answers the leader. For a validator: whether it has a stream to this super. For a bootstrap
+    /// node: whether this super has heard from it in the last minutes.
+    pub connected: bool,
+    /// Whether the node is in the queue.
+    pub queued: bool,
+    /// Whether its owner has retired the node.
+    pub retired: bool,
+    /// `up` or `down` in the last settled round; null if it had no fair chance to answer.
+    pub presence: Option<&'static str>,
+    /// The last settled round when it first joined; null for a super, or if no round was settled yet.
+    pub joined_round: Option<u64>,
+    /// When its last pong arrived at this super, ms since 1970.
+    pub last_pong_ms: Option<u64>,
+    /// Round-trip time, µs.
+    pub rtt_us: Option<u32>,
+    /// Time since it last answered a super, ms; estimated if it has no stream to this one. Null for a super, or if it
+    /// never answered.
+    pub last_answer_ago_ms: Option<u64>,
+    /// Uptimes and forecast.
+    #[serde(flatten)]
+    pub reliability: ReliabilityColumns,
+    /// The accepted range of protocol versions, if the node is excluded because of its version; otherwise null.
+    pub outdated: Option<String>,
+}
+
+/// Estimates when a round was or will be settled, ms since 1970; rounds can be late.
+fn estimated_ms(round: RoundId, state: &State) -> u64 {
+    let rounds_ago = state.meta.settled.since(round);
+    let ago_ms = rounds_ago.saturating_mul(state.meta.settings.interval_ms);
+    if rounds_ago == 0 { state.round_end_ms(round) } else { state.meta.settled_ms.saturating_sub(ago_ms) }
+}
+
+impl NodeView {
+    /// Describes a member.
+    #[must_use]
+    pub fn of(node: &NodeId, member: &Member, observation: &NodeObservation, state: &State) -> Self {
+        let (profile, hot) = (&member.profile, &member.hot);
+        let settled_rtt = (hot.rtt_us != 0).then_some(hot.rtt_us);
+        Self {
+            node: node.to_string(),
+            name: non_empty(&profile.name),
+            role: "follower",
+            ip: observation.shows_addresses.then(|| format_ip(&profile.ip)),
+            port: observation.shows_addresses.then_some(profile.port),
+            rest: profile.rest.clone().filter(|_| observation.shows_addresses),
+            address: profile.address.clone().filter(|_| observation.shows_addresses),
+            version: Some(profile.version.to_string()),
+            software: non_empty(&profile.software),
+            standing: Some(hot.standing.name()),
+            connected: is_connected(member, observation),
+            queued: hot.queue_state.is_queued(),
+            retired: member.retirement().is_some(),
+            presence: if hot.queue_state.is_queued() { hot.presence.name() } else { None },
+            joined_round: nonzero_round(profile.joined),
+            last_pong_ms: observation.last_pong_ms,
+            rtt_us: observation.rtt_us.or(settled_rtt),
+            last_answer_ago_ms: last_answer_ms(member, observation, state)
+                .map(|at| observation.now_ms.saturating_sub(at)),
+            reliability: ReliabilityColumns::of(member, state),
+            outdated: observation.accepted_versions.clone(),
+        }
+    }
+}
+
+/// When a member last answered a super, ms since 1970; estimated if it has no stream to this one. `None` if it never
+/// answered.
+#[must_use]
+pub fn last_answer_ms(member: &Member, observation: &NodeObservation, state: &State) -> Option<u64> {
+    let last_up = member.hot.last_up;
+    observation.last_pong_ms.or_else(|| nonzero_round(last_up).map(|_| estimated_ms(last_up, state)))
+}
+
+/// Whether a member has a stream to this super, or answered another one in the last settled round.
+#[must_use]
+pub fn is_connected(member: &Member, observation: &NodeObservation) -> bool {
+    let hot = &member.hot;
+    let is_up = hot.queue_state.is_queued() && hot.presence == Presence::Up;
+    observation.connected || is_up && hot.last_pinged_by & observation.other_seats != 0
+}
+
+/// A super, a validator or a bootstrap node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct OtherNode<'a> {
+    /// Its role.
+    pub role: Role,
+    /// Its display name; may be empty.
+    pub name: &'a str,
+    /// Its gRPC address, `host:port`; may be empty.
+    pub address: &'a str,
+    /// What it says about itself, if this super has received it.
+    pub info: Option<&'a NodeInfo>,
+}
+
+/// Describes a super, a validator or a bootstrap node.
+#[must_use]
+pub fn other_view(node: &NodeId, other: OtherNode<'_>, observation: &NodeObservation) -> NodeView {
+    let (host, port) = other.address.rsplit_once(':').unwrap_or((other.address, ""));
+    let reported = |text: fn(&NodeInfo) -> &str| other.info.map(text).and_then(non_empty);
+    NodeView {
+        node: node.to_string(),
+        name: non_empty(other.name),
+        role: other.role.name(),
+        ip: observation
+            .shows_addresses
+            .then(|| host.trim_matches(['[', ']']).to_string())
+            .filter(|host| !host.is_empty()),
+        port: port.parse().ok().filter(|_| observation.shows_addresses),
+        rest: reported(|info| &info.rest).filter(|_| observation.shows_addresses),
+        address: non_empty(other.address).filter(|_| observation.shows_addresses),
+        version: reported(|info| &info.version),
+        software: reported(|info| &info.software),
+        standing: None,
+        connected: observation.connected,
+        queued: false,
+        retired: false,
+        presence: None,
+        joined_round: None,
+        last_pong_ms: None,
+        rtt_us: None,
+        last_answer_ago_ms: None,
+        reliability: ReliabilityColumns::default(),
+        outdated: None,
+    }
+}
+
+/// A ban. The member stays banned and out of the queue until it connects again after the ban's last round.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+pub struct BanNow {
+    /// Last round of the ban.
+    pub until_round: u64,
+    /// Estimated end of that round, ms since 1970; rounds can be late.
+    pub until_ms: u64,
+    /// Why the member was banned.
+    pub reason: Option<String>,
+    /// Whether the last round is settled: the member may return on probation, but has not connected yet.
+    pub over: bool,
+}
+
+/// Details of a node.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+pub struct NodeDetail {
+    /// The same fields as in the list of nodes.
+    #[serde(flatten)]
+    pub node: NodeView,
+    /// Number of strikes; null for a super.
+    pub strikes: Option<u16>,
+    /// The member's ban, even if its last round is over; null if the member is not banned.
+    pub ban: Option<BanNow>,
+    /// Why it has its standing.
+    pub reason: Option<String>,
+    /// Digest of the policy that decided its standing.
+    pub decided_by: Option<String>,
+    /// Estimated earliest return from a suspension or ban, ms since 1970.
+    pub earliest_return: Option<u64>,
+    /// Remaining rounds of probation; null if it is not on probation.
+    pub probation_left: Option<u32>,
+    /// The active or next maintenance window; null if there is none.
+    pub maintenance: Option<MaintenanceWindow>,
+    /// The owner's latest objection, with its answer; null if there is none.
+    pub objection: Option<ObjectionView>,
+    /// When and why the node was retired; null if it is not retired.
+    pub retirement: Option<RetirementView>,
+    /// The lowest free sequence for maintenance, an objection or a retirement; null for a super.
+    pub next_owner_sequence: Option<u64>,
+    /// Points earned and not claimed yet; null for a super.
+    pub earned: Option<i64>,
+    /// Balance of the node's own wallet.
+    pub wallet: i64,
+    /// A problem that needs attention, such as a ban that comes if the node stays away; null if there is none.
+    pub warning: Option<String>,
+    /// `ip:port` of another machine that was rejected for using the same key; `hidden` if the client may not see
+    /// addresses. Otherwise null.
+    pub same_key: Option<String>,
+    /// The last round in which it was up; null if there was none.
+    pub last_up_round: Option<u64>,
+    /// Number of rounds in the queue; null for a super.
+    pub age_rounds: Option<u32>,
+    /// When it first joined, ms since 1970; null for a super.
+    pub joined_ms: Option<u64>,
+    /// Class that the operator assigned; an input of policies. Null for a super.
+    pub class: Option<u32>,
+    /// Index of its network group; null for a super.
+    pub group: Option<u32>,
+    /// State in the queue: `out`, `entering`, `queued`, `leaving`, `outdated`; null for a super.
+    pub place: Option<&'static str>,
+}
+
+impl NodeDetail {
+    /// Describes a member.
+    #[must_use]
+    pub fn of(
+        node: &NodeId,
+        member: &Member,
+        observation: &NodeObservation,
+        warning: Option<String>,
+        state: &State,
+    ) -> Self {
+        let (profile, hot) = (&member.profile, &member.hot);
+        let until = nonzero_round(hot.until).filter(|_| hot.standing.is_excluded());
+        let until_ms = until.map(|until| estimated_ms(RoundId(until), state));
+        let ban = member.ban(state.meta.settled).map(|ban| BanNow {
+            until_round: ban.until.0,
+            until_ms: estimated_ms(ban.until, state),
+            reason: non_empty(ban.reason),
+            over: ban.is_over,
+        });
+        Self {
+            node: NodeView::of(node, member, observation, state),
+            strikes: Some(hot.strikes),
+            ban,
+            reason: non_empty(&profile.reason),
+            decided_by: profile.decided_by.map(|digest| digest.to_string()),
+            earliest_return: until_ms,
+            probation_left: (hot.standing == Standing::Probation).then_some(hot.probation_left),
+            maintenance: MaintenanceWindow::next(member, observation.now_ms),
+            objection: member.objection().map(|objection| ObjectionView::of(node, objection, state)),
+            retirement: member.retirement().map(RetirementView::of),
+            next_owner_sequence: Some(member.next_owner_sequence()),
+            earned: Some(hot.earned.0),
+            wallet: state.wallets.get(node).map_or(0, |wallet| wallet.balance.0),
+            warning,
+            same_key: observation
+                .same_key
+                .clone()
+                .map(|from| if observation.shows_addresses { from } else { "hidden".into() }),
+            last_up_round: nonzero_round(hot.last_up),
+            age_rounds: Some(hot.age),
+            joined_ms: Some(profile.joined_ms),
+            class: Some(profile.class),
+            group: Some(profile.network_group),
+            place: Some(queue_state(hot.queue_state)),
+        }
+    }
+
+    /// Describes a super, a validator or a bootstrap node.
+    #[must_use]
+    pub fn of_other(node: &NodeId, other: OtherNode<'_>, observation: &NodeObservation, state: &State) -> Self {
+        Self {
+            node: other_view(node, other, observation),
+            strikes: None,
+            ban: None,
+            reason: None,
+            decided_by: None,
+            earliest_return: None,
+            probation_left: None,
+            maintenance: None,
+            objection: None,
+            retirement: None,
+            next_owner_sequence: None,
+            earned: None,
+            wallet: state.wallets.get(node).map_or(0, |wallet| wallet.balance.0),
+            warning: None,
+            same_key: None,
+            last_up_round: None,
+            age_rounds: None,
+            joined_ms: None,
+            class: None,
+            group: None,
+            place: None,
+        }
+    }
+}
+
+const fn queue_state(state: QueueState) -> &'static str {
+    match state {
+        QueueState::Out => "out",
+        QueueState::Entering => "entering",
+        QueueState::Queued => "queued",
+        QueueState::Leaving => "leaving",
+        QueueState::Outdated | QueueState::OutOutdated => "outdated",
+    }
+}

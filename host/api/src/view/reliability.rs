@@ -1,0 +1,268 @@
+//! Uptimes and forecasts as JSON, and in words.
+
+use std::fmt;
+
+use config::text::{format_duration, pluralize, rounds};
+use kernel::machine::state::State;
+use kernel::members::Member;
+use kernel::members::reliability::{HORIZON_HOURS, MILLION, NoForecast, Past, Uptime};
+use serde::{Serialize, Serializer};
+use utoipa::ToSchema;
+
+/// A share in per cent, from 0 to 100.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ToSchema)]
+#[schema(value_type = f64)]
+pub struct Percent(u32);
+
+/// Millionths in one per cent.
+const PER_CENT: u32 = MILLION / 100;
+
+impl Percent {
+    /// Reads a number of the API.
+    #[must_use]
+    pub fn from_number(percent: f64) -> Self {
+        Self((percent * f64::from(PER_CENT)).round() as u32)
+    }
+
+    /// The share from 0 to 1.
+    #[must_use]
+    pub fn ratio(self) -> f64 {
+        f64::from(self.0) / f64::from(MILLION)
+    }
+
+    /// The text of a chance. It has few digits and is never certain, because it is an estimate.
+    #[must_use]
+    pub fn chance_text(self) -> String {
+        match self.0 {
+            0..1_000 => "under 0.1 %".into(),
+            1_000..9_500 => format!("{:.1} %", self.ratio() * 100.0),
+            9_500..=990_000 => format!("{:.0} %", self.ratio() * 100.0),
+            _ => "over 99 %".into(),
+        }
+    }
+}
+
+/// At most two decimals, rounded down: only a node without any miss has 100 %.
+impl fmt::Display for Percent {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} %", f64::from(self.0 / 100) / 100.0)
+    }
+}
+
+impl Serialize for Percent {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_f64(f64::from(self.0) / f64::from(PER_CENT))
+    }
+}
+
+/// A node's failures and its forecast. The chances are null in a cluster's first week, and for a node that is new or
+/// not up.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Default, Serialize, ToSchema)]
+pub struct ForecastColumns {
+    /// How often in the last 7 days it was down at the end of an hour, after being up at the end of the hour before.
+    pub failures_7d: Option<u32>,
+    /// Chance of such a failure within 1 hour.
+    pub down_1h_percent: Option<Percent>,
+    /// Chance of such a failure within 6 hours.
+    pub down_6h_percent: Option<Percent>,
+    /// Chance of such a failure within 24 hours.
+    pub down_24h_percent: Option<Percent>,
+}
+
+impl ForecastColumns {
+    fn of(member: &Member, state: &State) -> Self {
+        let [down_1h_percent, down_6h_percent, down_24h_percent] =
+            state.forecast(member).map_or([None; 3], |chances| chances.map(|chance| Some(Percent(chance))));
+        let failures_7d = state.past(member).map(Past::failures_in_week);
+        Self { failures_7d, down_1h_percent, down_6h_percent, down_24h_percent }
+    }
+}
+
+/// Uptimes and forecast in the list of nodes; null for other roles than followers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Default, Serialize, ToSchema)]
+pub struct ReliabilityColumns {
+    /// Uptime in this hour and the one before.
+    pub uptime_hour_percent: Option<Percent>,
+    /// Uptime in this hour and the 24 before.
+    pub uptime_day_percent: Option<Percent>,
+    /// Uptime on this day (UTC) and the 30 before.
+    pub uptime_month_percent: Option<Percent>,
+    /// Failures and forecast.
+    #[serde(flatten)]
+    pub forecast: ForecastColumns,
+}
+
+impl ReliabilityColumns {
+    /// Reads a member's figures.
+    #[must_use]
+    pub fn of(member: &Member, state: &State) -> Self {
+        let [uptime_hour_percent, uptime_day_percent, uptime_month_percent] =
+            state.uptimes(member).map(|uptime| uptime.millionths().map(Percent));
+        let forecast = ForecastColumns::of(member, state);
+        Self { uptime_hour_percent, uptime_day_percent, uptime_month_percent, forecast }
+    }
+}
+
+/// The names of the periods, in the order of the kernel's arrays.
+const PERIODS: [&str; 3] = ["hour", "day", "month"];
+
+/// A node's uptime in one period. Suspect rounds do not count, nor do those in which the node had no fair chance.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
+pub struct UptimeView {
+    /// `hour`, `day` or `month`.
+    pub period: &'static str,
+    /// Length of the period, ms. It begins with a full hour or day, and ends with the last settled round.
+    pub length_ms: u64,
+    /// Rounds in which the node answered.
+    pub rounds_up: u32,
+    /// Rounds in which it could have answered and did not.
+    pub rounds_down: u32,
+    /// Share of these rounds in which it answered; null if there are none.
+    pub percent: Option<Percent>,
+    /// The median of the nodes in the queue.
+    pub median_percent: Option<Percent>,
+}
+
+impl UptimeView {
+    fn sentence(&self) -> String {
+        let length = format_duration(self.length_ms);
+        let Some(percent) = self.percent else {
+            return format!("No round of the last {length} counts for this node's uptime.");
+        };
+        let all = rounds(u64::from(self.rounds_up) + u64::from(self.rounds_down));
+        let median = self.median_percent.map(|median| format!("; the network's median is {median}"));
+        let (up, median) = (self.rounds_up, median.unwrap_or_default());
+        format!("Uptime in the last {length} is {percent} ({up} of {all}){median}.")
+    }
+}
+
+/// How reliable a follower was, and how likely it is to go down.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+pub struct ReliabilityView {
+    /// Uptime over an hour, a day and a month; empty until the cluster has counted a round.
+    pub uptime: Vec<UptimeView>,
+    /// Failures and forecast.
+    #[serde(flatten)]
+    pub forecast: ForecastColumns,
+    /// Why there is no forecast: `first_week`, `not_up` or `new`; null if there is one.
+    pub no_forecast: Option<&'static str>,
+}
+
+impl ReliabilityView {
+    /// Reads a member's figures as of the last settled round. The medians take one pass over the queue.
+    #[must_use]
+    pub fn of(member: &Member, state: &State) -> Self {
+        let periods = PERIODS.into_iter().zip(state.uptime_starts_ms().into_iter().flatten());
+        let figures = state.uptimes(member).into_iter().zip(state.median_uptimes());
+        let view = |((period, start_ms), (uptime, median)): (_, (Uptime, Option<u32>))| UptimeView {
+            period,
+            length_ms: state.meta.settled_ms.saturating_sub(start_ms),
+            rounds_up: uptime.up,
+            rounds_down: uptime.down,
+            percent: uptime.millionths().map(Percent),
+            median_percent: median.map(Percent),
+        };
+        Self {
+            uptime: periods.zip(figures).map(view).collect(),
+            forecast: ForecastColumns::of(member, state),
+            no_forecast: state.forecast(member).err().map(|reason| match reason {
+                NoForecast::FirstWeek => "first_week",
+                NoForecast::NotUp => "not_up",
+                NoForecast::New => "new",
+            }),
+        }
+    }
+
+    /// The figures in words, for the node's owner. They mention the forecast only if there is one.
+    #[must_use]
+    pub fn sentences(&self) -> Vec<String> {
+        let mut sentences: Vec<String> = self.uptime.iter().map(UptimeView::sentence).collect();
+        // In a young cluster, several periods are the same.
+        sentences.dedup();
+        let ForecastColumns { failures_7d, down_1h_percent, down_6h_percent, down_24h_percent } = self.forecast;
+        sentences.extend(failures_7d.map(|failures| {
+            let failures = pluralize(&failures, "failure", "failures");
+            format!("Checked once an hour, the node had {failures} in the last 7 days.")
+        }));
+        let chances = [down_1h_percent, down_6h_percent, down_24h_percent];
+        if let [Some(hour), Some(six_hours), Some(day)] = chances.map(|chance| chance.map(Percent::chance_text)) {
+            sentences.push(format!(
+                "Its chance of going down is {hour} within an hour, {six_hours} within 6 hours and {day} within 24 \
+                 hours."
+            ));
+            sentences.push("This estimate follows from the node's own past, and affects neither pay nor bans.".into());
+        }
+        sentences
+    }
+}
+
+/// The median uptime of the nodes in the queue.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
+pub struct MedianUptime {
+    /// `hour`, `day` or `month`.
+    pub period: &'static str,
+    /// The median; null if no node has an uptime.
+    pub median_percent: Option<Percent>,
+}
+
+/// The forecasts of all nodes for one horizon.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, ToSchema)]
+pub struct HorizonView {
+    /// 1, 6 or 24.
+    pub hours: u32,
+    /// Number of nodes that are expected to go down within these hours: the sum of their chances.
+    pub expected_failures: f64,
+    /// Number of nodes with a chance of 50 % or more.
+    pub at_risk: u32,
+}
+
+/// Uptime and forecast of the whole network.
+#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
+pub struct NetworkForecast {
+    /// Hours that the cluster must still observe before it makes forecasts; 0 after its first week.
+    pub hours_until_forecasts: u32,
+    /// Number of nodes with a forecast.
+    pub forecasts: u32,
+    /// The sums for 1, 6 and 24 hours; empty in the first week.
+    pub horizons: Vec<HorizonView>,
+    /// The median uptime over an hour, a day and a month.
+    pub uptime: Vec<MedianUptime>,
+}
+
+impl NetworkForecast {
+    /// Sums up the nodes of the queue.
+    #[must_use]
+    pub fn of(state: &State) -> Self {
+        let (mut forecasts, mut sums) = (0, [(0_u64, 0); 3]);
+        for chances in state.queued().filter_map(|(_, member)| state.forecast(member).ok()) {
+            forecasts += 1;
+            for ((sum, at_risk), chance) in sums.iter_mut().zip(chances) {
+                *sum += u64::from(chance);
+                *at_risk += u32::from(chance >= MILLION / 2);
+            }
+        }
+        let horizons = HORIZON_HOURS.into_iter().zip(sums).map(|(hours, (sum, at_risk))| HorizonView {
+            hours,
+            expected_failures: sum as f64 / f64::from(MILLION),
+            at_risk,
+        });
+        let medians = PERIODS.into_iter().zip(state.median_uptimes());
+        let uptime = medians.map(|(period, median)| MedianUptime { period, median_percent: median.map(Percent) });
+        let hours_until_forecasts = state.hours_until_forecasts();
+        let horizons = if hours_until_forecasts == 0 { horizons.collect() } else { Vec::new() };
+        Self { hours_until_forecasts, forecasts, horizons, uptime: uptime.collect() }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn texts_never_round_to_certainty() {
+        let uptimes = [0, 995_000, 999_999, MILLION].map(|share| Percent(share).to_string());
+        assert_eq!(uptimes, ["0 %", "99.5 %", "99.99 %", "100 %"]);
+        let chances = [0, 8_254, 53_738, 999_832].map(|chance| Percent(chance).chance_text());
+        assert_eq!(chances, ["under 0.1 %", "0.8 %", "5 %", "over 99 %"]);
+    }
+}

@@ -1,0 +1,99 @@
+//! The policies that a follower has received from its super. A super shows more details: see `PoliciesView`.
+
+use kernel::policies::decide::Slot;
+use serde::Serialize;
+use utoipa::ToSchema;
+use wire::message::{PolicyName, ScheduledKind};
+
+use super::non_empty;
+use crate::announced_policies::{KnownPolicies, KnownSlot, ScheduledChange};
+
+/// The active and the scheduled policies; null for a slot about which the node has received nothing.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+pub struct RulesView {
+    /// The slot of the policy that decides the points for a round, and the tariff.
+    pub reward: Option<SlotRules>,
+    /// The slot of the policy that decides the standing of members.
+    pub ban: Option<SlotRules>,
+    /// The slot of the policy that decides whether a record is signed or refused.
+    pub signing: Option<SlotRules>,
+}
+
+/// The policies of a slot.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+pub struct SlotRules {
+    /// The policy that decides the next round; null if the slot is neutral.
+    pub active: Option<RuleView>,
+    /// The next change of the active policy; null if there is none.
+    pub scheduled: Option<ComingRule>,
+}
+
+/// A policy with its name and version.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+pub struct RuleView {
+    /// Digest that identifies the policy.
+    pub digest: String,
+    /// The policy's name, from its own description.
+    pub name: Option<String>,
+    /// The policy's version, from its own description.
+    pub version: Option<String>,
+}
+
+/// A scheduled policy.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+pub struct ComingRule {
+    /// Digest that identifies the policy; null if the slot becomes neutral.
+    pub digest: Option<String>,
+    /// The policy's name, from its own description.
+    pub name: Option<String>,
+    /// The policy's version, from its own description.
+    pub version: Option<String>,
+    /// The first round that it decides.
+    pub round: u64,
+    /// Number of rounds between the notification of this node and `round`.
+    pub notice_rounds: u64,
+    /// Estimated length of the notice period, ms.
+    pub notice_ms: u64,
+    /// `scheduled` by an operator, `returned` automatically after the active policy failed too often, or an operator's
+    /// `emergency`. Null if this release does not know the reason.
+    pub kind: Option<&'static str>,
+}
+
+impl RulesView {
+    /// Converts the policies that a follower knows.
+    #[must_use]
+    pub fn of(known: &KnownPolicies) -> Self {
+        let slot = |slot| known.slot(slot).map(SlotRules::of);
+        Self { reward: slot(Slot::Reward), ban: slot(Slot::Ban), signing: slot(Slot::Signing) }
+    }
+}
+
+impl SlotRules {
+    fn of(slot: &KnownSlot) -> Self {
+        Self { active: slot.active.as_ref().map(RuleView::of), scheduled: slot.change.as_ref().map(ComingRule::of) }
+    }
+}
+
+impl RuleView {
+    fn of(policy: &PolicyName) -> Self {
+        Self { digest: policy.digest.to_string(), name: non_empty(&policy.name), version: non_empty(&policy.version) }
+    }
+}
+
+impl ComingRule {
+    fn of(change: &ScheduledChange) -> Self {
+        let ScheduledChange { scheduled, notice } = change;
+        let rule = scheduled.policy.as_ref().map(RuleView::of);
+        let (digest, name, version) =
+            rule.map_or((None, None, None), |rule| (Some(rule.digest), rule.name, rule.version));
+        Self {
+            digest,
+            name,
+            version,
+            round: scheduled.round.0,
+            notice_rounds: notice.rounds,
+            notice_ms: notice.ms,
+            kind: scheduled.kind.map(ScheduledKind::name),
+        }
+    }
+}

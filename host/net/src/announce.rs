@@ -1,0 +1,154 @@
+//! Supers, validators and bootstrap nodes announce themselves to all supers, so that every super can list them with
+//! their version and REST address. Followers send the same data in their hello.
+//!
+//! An announcement is part of a request for the directory. Supers of older releases ignore it. It is only shown, so
+//! nothing depends on it, and it is not replicated.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use config::{PeerAddress, Role};
+use kernel::base::id::{NodeId, ProtocolVersion};
+use tokio::time::{Instant, sleep, timeout};
+use tokio_util::sync::CancellationToken;
+use wire::pb::intake_client::IntakeClient;
+use wire::records::{self, NodeInfo};
+use wire::{pb, version};
+
+use crate::dial::Dialer;
+
+/// Interval between the announcements of a node.
+const INTERVAL: Duration = Duration::from_secs(60);
+/// Interval while a super has not answered yet.
+const RETRY_INTERVAL: Duration = Duration::from_secs(5);
+/// Timeout for the answer of a super.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
+/// A node without a new announcement for this time is forgotten.
+const VALIDITY: Duration = Duration::from_secs(5 * 60);
+/// Maximum number of nodes. Any key can announce itself, so the memory must be limited. A newer announcement replaces
+/// the oldest one.
+const MAX_NODES: usize = 256;
+
+/// The nodes that announced themselves to this super. Clones share them.
+#[derive(Clone, Debug, Default)]
+pub struct AnnouncedNodes {
+    own: Option<(NodeId, NodeInfo)>,
+    nodes: Arc<Mutex<BTreeMap<NodeId, (Instant, NodeInfo)>>>,
+}
+
+impl AnnouncedNodes {
+    /// Creates the list of a super, which contains the super itself.
+    #[must_use]
+    pub fn of_super(node: NodeId, info: NodeInfo) -> Self {
+        Self { own: Some((node, info)), nodes: Arc::default() }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<NodeId, (Instant, NodeInfo)>> {
+        // The map is consistent even if a thread panicked.
+        self.nodes.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Stores the announcement of a node.
+    pub fn insert(&self, node: NodeId, info: NodeInfo) {
+        let mut nodes = self.lock();
+        nodes.insert(node, (Instant::now(), info));
+        if nodes.len() > MAX_NODES {
+            let oldest = nodes.iter().min_by_key(|(_, (at, _))| *at).map(|(node, _)| *node);
+            oldest.and_then(|oldest| nodes.remove(&oldest));
+        }
+    }
+
+    /// The nodes whose announcement is still valid.
+    #[must_use]
+    pub fn current(&self) -> BTreeMap<NodeId, NodeInfo> {
+        let mut nodes = self.lock();
+        nodes.retain(|_, (at, _)| at.elapsed() < VALIDITY);
+        nodes.iter().map(|(node, (_, info))| (*node, info.clone())).chain(self.own.clone()).collect()
+    }
+}
+
+/// What a node of this release says about itself.
+#[must_use]
+pub fn own_info(role: Role, name: &str, rest: std::net::SocketAddr) -> NodeInfo {
+    NodeInfo {
+        role: role.name().into(),
+        name: name.into(),
+        software: version::SOFTWARE.into(),
+        version: ProtocolVersion::OURS.to_string(),
+        rest: rest.to_string(),
+    }
+}
+
+/// Announces this node to the supers that `supers` returns, until `stop` is cancelled.
+pub async fn run(
+    dialer: Dialer,
+    cluster_id: String,
+    supers: impl Fn() -> Vec<PeerAddress> + Send + Sync,
+    info: NodeInfo,
+    stop: CancellationToken,
+) {
+    let announcing = async {
+        loop {
+            let (targets, mut all_answered) = (supers(), true);
+            for to in &targets {
+                if let Err(why) = announce(&dialer, &cluster_id, to, &info).await {
+                    tracing::debug!(%to, why, "cannot announce this node");
+                    all_answered = false;
+                }
+            }
+            let supers_changed = async {
+                while supers() == targets {
+                    sleep(RETRY_INTERVAL).await;
+                }
+            };
+            let _is_early = timeout(if all_answered { INTERVAL } else { RETRY_INTERVAL }, supers_changed).await;
+        }
+    };
+    tokio::select! {
+        () = stop.cancelled() => {}
+        () = announcing => {}
+    }
+}
+
+async fn announce(dialer: &Dialer, cluster_id: &str, to: &PeerAddress, info: &NodeInfo) -> Result<(), String> {
+    let (channel, _) = dialer.connect(to).await?;
+    let mut client = IntakeClient::new(channel).max_decoding_message_size(records::MESSAGE_BYTES);
+    let request = pb::DirectoryRequest { cluster: cluster_id.into(), about: Some(records::write_node_info(info)) };
+    let answer =
+        timeout(ANSWER_TIMEOUT, client.directory(request)).await.map_err(|_| "no answer in time".to_owned())?;
+    answer.map(drop).map_err(|status| status.message().to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn info(name: &str) -> NodeInfo {
+        own_info(Role::Bootstrap, name, ([127, 0, 0, 1], 8080).into())
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn announcements_expire() {
+        let nodes = AnnouncedNodes::default();
+        nodes.insert(NodeId([1; 32]), info("a"));
+        tokio::time::advance(VALIDITY / 2).await;
+        nodes.insert(NodeId([2; 32]), info("b"));
+        assert_eq!(nodes.current().len(), 2);
+        tokio::time::advance(VALIDITY / 2).await;
+        assert_eq!(nodes.current().into_keys().collect::<Vec<_>>(), [NodeId([2; 32])]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_number_of_nodes_is_limited() {
+        let nodes = AnnouncedNodes::default();
+        for n in 0..=MAX_NODES {
+            let mut key = [0; 32];
+            key[..8].copy_from_slice(&(n as u64).to_be_bytes());
+            nodes.insert(NodeId(key), info("a"));
+            tokio::time::advance(Duration::from_millis(1)).await;
+        }
+        let current = nodes.current();
+        assert_eq!((current.len(), current.contains_key(&NodeId([0; 32]))), (MAX_NODES, false));
+    }
+}

@@ -1,0 +1,306 @@
+//! Connects to another node over TLS, in which both nodes prove their keys. A follower connects from the port that it
+//! declares in its hello.
+
+use std::io;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::time::Duration;
+
+use config::PeerAddress;
+use http::Uri;
+use hyper_util::rt::TokioIo;
+use kernel::base::id::NodeId;
+use tokio::net::{TcpSocket, TcpStream, lookup_host};
+use tokio::time::timeout;
+use tokio_rustls::TlsConnector;
+use tokio_rustls::client::TlsStream;
+use tonic::transport::{Channel, Endpoint};
+use tower::service_fn;
+use wire::Io;
+
+use crate::keys::NodeKey;
+use crate::known_peers::{KnownPeers, KnownPeersError};
+use crate::network_faults::NetworkFaults;
+use crate::tls::{self, ClientTls, TlsError};
+
+/// Timeout for each step of a connection.
+pub const DIAL_TIMEOUT: Duration = Duration::from_secs(5);
+// The server uses the same values, see `listen::http`.
+const KEEP_ALIVE: Duration = Duration::from_secs(20);
+const KEEP_ALIVE_ANSWER: Duration = Duration::from_secs(10);
+/// Flow-control window, bytes. A whole batch of records fits into it, so its transfer takes one round trip.
+const WINDOW_BYTES: u32 = 1 << 20;
+
+/// Why a super could not be reached.
+#[derive(Debug, thiserror::Error)]
+pub enum DialError {
+    /// The host name cannot be resolved to an address.
+    #[error("{address} cannot be resolved; check cluster.supers and the name service")]
+    Resolve {
+        /// The super's `host:port`.
+        address: String,
+        /// The system's error.
+        source: io::Error,
+    },
+    /// The port from which this node must connect is not free.
+    #[error(
+        "cannot connect from port {port}, because another program or node on this machine uses it; set \
+         follower.connect_port to a free one"
+    )]
+    Port {
+        /// The port from which this node connects.
+        port: u16,
+        /// The system's error.
+        source: io::Error,
+    },
+    /// No process answers at the address, or the TLS handshake failed.
+    #[error("{address} cannot be reached; is the super running, and is that its listen.grpc?")]
+    Connect {
+        /// The super's `host:port`.
+        address: String,
+        /// The system's error.
+        source: io::Error,
+    },
+    /// The super's key differs from the one in the config.
+    #[error(
+        "{address} has the key {presented}, but the config names {expected}; if that super really has a new key, \
+         change cluster.supers"
+    )]
+    OtherKey {
+        /// The super's `host:port`.
+        address: String,
+        /// The key in the config.
+        expected: NodeId,
+        /// The key that the super presented.
+        presented: NodeId,
+    },
+    /// The super's key differs from the stored one.
+    #[error(transparent)]
+    Known(#[from] KnownPeersError),
+    /// A TLS problem of this node.
+    #[error(transparent)]
+    Tls(#[from] TlsError),
+    /// The peer does not speak gRPC.
+    #[error("{address} does not speak gRPC; is that its listen.grpc?")]
+    Grpc {
+        /// The super's `host:port`.
+        address: String,
+        /// The transport's error.
+        source: tonic::transport::Error,
+    },
+}
+
+impl DialError {
+    /// Whether only an operator can fix the problem.
+    #[must_use]
+    pub const fn needs_operator(&self) -> bool {
+        match self {
+            Self::Port { .. } | Self::OtherKey { .. } | Self::Known(_) | Self::Tls(_) => true,
+            Self::Resolve { .. } | Self::Connect { .. } | Self::Grpc { .. } => false,
+        }
+    }
+}
+
+/// The address and port from which to connect.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct LocalEndpoint {
+    /// The address; `None` = the system chooses.
+    pub address: Option<IpAddr>,
+    /// The port; 0 = any free one.
+    pub port: u16,
+}
+
+impl LocalEndpoint {
+    /// Any address and port.
+    pub const ANY: Self = Self { address: None, port: 0 };
+}
+
+/// Connects to a super and returns the connection and the super's key. `within` is the timeout for each attempt to
+/// connect, and for the handshake.
+///
+/// # Errors
+/// [`DialError`] with the step that failed.
+pub async fn dial(
+    key: &NodeKey,
+    known: &KnownPeers,
+    network_faults: &NetworkFaults,
+    to: &PeerAddress,
+    from: LocalEndpoint,
+    within: Duration,
+) -> Result<(Channel, NodeId), DialError> {
+    let (stream, presented) = open_tls(key, known, network_faults, to, from, within, |_| ()).await?;
+    Ok((open_channel(stream, to).await?, presented))
+}
+
+/// A TLS connection to another node.
+pub type TlsConnection = TlsStream<Box<dyn Io>>;
+
+/// The connection for a follower's stream.
+pub enum SuperConnection {
+    /// A [direct connection](crate::frames).
+    Direct(Box<TlsConnection>),
+    /// The peer offers only gRPC: it runs an earlier release, or is no super.
+    Grpc(Channel),
+}
+
+/// Like [`dial`], for a follower's stream.
+///
+/// # Errors
+/// [`DialError`] with the step that failed.
+pub async fn dial_for_stream(
+    key: &NodeKey,
+    known: &KnownPeers,
+    network_faults: &NetworkFaults,
+    to: &PeerAddress,
+    from: LocalEndpoint,
+    within: Duration,
+) -> Result<(SuperConnection, NodeId), DialError> {
+    let (stream, presented) = open_tls(key, known, network_faults, to, from, within, ClientTls::offer_direct).await?;
+    if tls::is_direct(stream.get_ref().1) {
+        return Ok((SuperConnection::Direct(stream), presented));
+    }
+    Ok((SuperConnection::Grpc(open_channel(stream, to).await?), presented))
+}
+
+async fn open_tls(
+    key: &NodeKey,
+    known: &KnownPeers,
+    network_faults: &NetworkFaults,
+    to: &PeerAddress,
+    from: LocalEndpoint,
+    within: Duration,
+    adjust: fn(&mut ClientTls),
+) -> Result<(Box<TlsConnection>, NodeId), DialError> {
+    let address = host_port(to);
+    let socket = connect(to, &address, from, within).await?;
+    let known_key = known.key(&address);
+    let socket = network_faults.wrap(socket, key.id(), to.key.or(known_key));
+    let mut client_tls = ClientTls::new(key, to.key.or(known_key))?;
+    adjust(&mut client_tls);
+    let handshake =
+        timeout(within, TlsConnector::from(client_tls.config.clone()).connect(client_tls.name.clone(), socket)).await;
+    let unreachable = |source| DialError::Connect { address: address.clone(), source };
+    let stream = match handshake.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())) {
+        Ok(stream) => stream,
+        Err(source) => {
+            return Err(match (client_tls.presented_key(), to.key, known_key) {
+                (Some(presented), Some(expected), _) if presented != expected => {
+                    DialError::OtherKey { address, expected, presented }
+                }
+                (Some(presented), None, Some(remembered)) if presented != remembered => {
+                    DialError::Known(KnownPeersError::OtherKey { address, presented, remembered, file: known.file() })
+                }
+                _ => unreachable(source),
+            });
+        }
+    };
+    let presented = tls::peer(stream.get_ref().1).map_err(|error| unreachable(io::Error::other(error)))?;
+    if to.key.is_none() {
+        known.pin_key(&address, presented)?;
+    }
+    Ok((Box::new(stream), presented))
+}
+
+async fn open_channel(stream: Box<TlsConnection>, to: &PeerAddress) -> Result<Channel, DialError> {
+    // When the connection ends, the channel tries to reconnect. That must fail, because each new connection must start
+    // with a new hello.
+    let mut io = Some(TokioIo::new(stream));
+    let connector = service_fn(move |_: Uri| {
+        let io = io.take();
+        async move { io.ok_or_else(|| io::Error::from(io::ErrorKind::NotConnected)) }
+    });
+    Endpoint::from_static("http://pingward.node")
+        .http2_keep_alive_interval(KEEP_ALIVE)
+        .keep_alive_timeout(KEEP_ALIVE_ANSWER)
+        .keep_alive_while_idle(true)
+        .initial_stream_window_size(WINDOW_BYTES)
+        .initial_connection_window_size(WINDOW_BYTES)
+        .buffer_size(4)
+        .connect_with_connector(connector)
+        .await
+        .map_err(|source| DialError::Grpc { address: host_port(to), source })
+}
+
+/// Finds a free port, for a node without a configured one.
+///
+/// # Errors
+/// When the system has no free port.
+pub fn free_port() -> io::Result<u16> {
+    let socket = TcpSocket::new_v4()?;
+    socket.set_reuseaddr(true)?;
+    socket.bind((Ipv4Addr::UNSPECIFIED, 0).into())?;
+    socket.local_addr().map(|address| address.port())
+}
+
+/// `host:port`, without the key.
+#[must_use]
+pub fn host_port(of: &PeerAddress) -> String {
+    PeerAddress { key: None, ..of.clone() }.to_string()
+}
+
+async fn connect(
+    to: &PeerAddress,
+    address: &str,
+    from: LocalEndpoint,
+    within: Duration,
+) -> Result<TcpStream, DialError> {
+    let resolved = lookup_host((to.host.as_str(), to.port)).await;
+    let resolved = resolved.map_err(|source| DialError::Resolve { address: address.to_owned(), source })?;
+    let mut last = io::Error::from(io::ErrorKind::NotFound);
+    for target in resolved {
+        let socket = bind(target, from).map_err(|source| DialError::Port { port: from.port, source })?;
+        match timeout(within, socket.connect(target)).await {
+            Ok(Ok(stream)) => {
+                let _best_effort = stream.set_nodelay(true);
+                return Ok(stream);
+            }
+            // This port already has a connection to the same super.
+            Ok(Err(source)) if source.kind() == io::ErrorKind::AddrNotAvailable => {
+                return Err(DialError::Port { port: from.port, source });
+            }
+            Ok(Err(error)) => last = error,
+            Err(_) => last = io::ErrorKind::TimedOut.into(),
+        }
+    }
+    Err(DialError::Connect { address: address.to_owned(), source: last })
+}
+
+/// Creates a socket at the port from which to connect. Several connections to different supers can share one port.
+fn bind(target: SocketAddr, from: LocalEndpoint) -> io::Result<TcpSocket> {
+    let (socket, any) = if target.is_ipv4() {
+        (TcpSocket::new_v4()?, IpAddr::V4(Ipv4Addr::UNSPECIFIED))
+    } else {
+        (TcpSocket::new_v6()?, IpAddr::V6(Ipv6Addr::UNSPECIFIED))
+    };
+    socket.set_reuseaddr(true)?;
+    // Otherwise the system would keep a closed connection for a while, and this port could not connect to the same
+    // super again until then.
+    socket.set_zero_linger()?;
+    socket.bind((from.address.unwrap_or(any), from.port).into())?;
+    Ok(socket)
+}
+
+/// Connects to other nodes.
+#[derive(Clone)]
+pub struct Dialer {
+    /// This node's key.
+    pub key: NodeKey,
+    /// The keys of other nodes.
+    pub known: KnownPeers,
+    /// Network faults that tests and the demo simulate.
+    pub network_faults: NetworkFaults,
+}
+
+impl Dialer {
+    /// Connects to a node.
+    ///
+    /// # Errors
+    /// A message for users that says why the connection failed.
+    pub async fn connect(&self, to: &PeerAddress) -> Result<(Channel, NodeId), String> {
+        dial(&self.key, &self.known, &self.network_faults, to, LocalEndpoint::ANY, DIAL_TIMEOUT).await.map_err(
+            |error| {
+                let source = std::error::Error::source(&error).map(|source| format!(": {source}")).unwrap_or_default();
+                format!("{error}{source}")
+            },
+        )
+    }
+}

@@ -1,0 +1,304 @@
+//! The directory cache: fetches the directory from a super, or from a bootstrap node if no super answers, and refreshes
+//! it. The data folder has a copy, so the node can restart without a bootstrap node. See `protocol.md#identity`.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use api::directory::{Directory, DirectoryError, parse_genesis, same_cluster_id};
+use config::PeerAddress;
+use kernel::base::id::{ClusterId, Genesis, NodeId};
+use tokio::sync::{Notify, watch};
+use tokio::time::{sleep, timeout};
+use tokio_util::sync::CancellationToken;
+use wire::pb::intake_client::IntakeClient;
+use wire::{pb, records};
+
+use crate::cluster_time::system_time_ms;
+use crate::dial::Dialer;
+use crate::retry::RetryDelay;
+
+/// The supers to forward to. If the leader is known, it is the first.
+pub type Supers = watch::Receiver<Vec<PeerAddress>>;
+
+/// The file in the data folder with the last directory.
+pub const FILE: &str = "directory.json";
+/// Timeout for a node's answer.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
+/// Interval between refreshes. A directory expires after 7 days, even if it did not change.
+pub const REFRESH_INTERVAL: Duration = Duration::from_secs(600);
+/// The first wait between two attempts; it doubles up to `MAX_RETRY_DELAY`.
+const FIRST_RETRY_DELAY: Duration = Duration::from_millis(250);
+const MAX_RETRY_DELAY: Duration = Duration::from_secs(15);
+
+/// The cached directory of a node. Clones share it.
+#[derive(Clone)]
+pub struct DirectoryCache {
+    inner: Arc<Inner>,
+}
+
+struct Inner {
+    dialer: Dialer,
+    cluster_id: String,
+    file: Option<PathBuf>,
+    /// The supers in the stored directory, even if it is from an earlier cluster incarnation.
+    hints: Vec<PeerAddress>,
+    current: watch::Sender<Option<Arc<Directory>>>,
+    /// The signed bytes, which bootstrap nodes forward.
+    envelope: watch::Sender<Vec<u8>>,
+    /// Notified when the directory is outdated.
+    stale: Arc<Notify>,
+}
+
+impl DirectoryCache {
+    /// Opens the cache. It begins with the copy in the data folder, if that copy is for this cluster.
+    #[must_use]
+    pub fn open(dialer: Dialer, cluster_id: &str, data_dir: Option<&Path>) -> Self {
+        let file = data_dir.map(|folder| folder.join(FILE));
+        let stored = file.as_ref().and_then(|file| std::fs::read(file).ok()).unwrap_or_default();
+        let (mut current, mut hints) = (None, Vec::new());
+        if let Ok((directory, _)) = Directory::open(&stored)
+            && same_cluster_id(&directory.cluster, cluster_id)
+        {
+            dialer.known.set_supers(directory.super_keys());
+            hints = directory.super_addresses();
+            let ours = dialer.known.cluster().map(|cluster| cluster.to_string());
+            current = Some(directory).filter(|directory| ours.is_none_or(|ours| ours == directory.cluster));
+        }
+        let envelope = if current.is_some() { stored } else { Vec::new() };
+        let inner = Inner {
+            dialer,
+            cluster_id: cluster_id.into(),
+            file,
+            hints,
+            current: watch::Sender::new(current.map(Arc::new)),
+            envelope: watch::Sender::new(envelope),
+            stale: Arc::new(Notify::new()),
+        };
+        Self { inner: Arc::new(inner) }
+    }
+
+    /// The addresses of the supers in the stored directory, even if it is from an earlier cluster incarnation.
+    #[must_use]
+    pub fn hints(&self) -> &[PeerAddress] {
+        &self.inner.hints
+    }
+
+    /// The current directory and its updates; `None` until the first one arrives.
+    #[must_use]
+    pub fn directory(&self) -> watch::Receiver<Option<Arc<Directory>>> {
+        self.inner.current.subscribe()
+    }
+
+    /// The signed bytes of the directory and its updates; empty until the first one arrives.
+    #[must_use]
+    pub fn envelope(&self) -> watch::Receiver<Vec<u8>> {
+        self.inner.envelope.subscribe()
+    }
+
+    /// Triggers a refresh when it is notified. Callers notify it if the directory is outdated.
+    #[must_use]
+    pub fn stale(&self) -> Arc<Notify> {
+        Arc::clone(&self.inner.stale)
+    }
+
+    /// Fetches the directory from one node, checks it and stores it.
+    ///
+    /// # Errors
+    /// A message for users that says why the directory was rejected.
+    pub async fn fetch_from(&self, to: &PeerAddress) -> Result<Arc<Directory>, String> {
+        // Read the known keys before the connection adds one: a key that is new in this call must not be trusted to
+        // announce a restored cluster.
+        let known_keys: BTreeSet<NodeId> = self.inner.dialer.known.keys().into_iter().chain(to.key).collect();
+        let (channel, key) = self.inner.dialer.connect(to).await?;
+        let known = self.inner.dialer.known.cluster().map(|cluster| cluster.to_string());
+        let cluster = known.unwrap_or_else(|| self.inner.cluster_id.clone());
+        let mut client = IntakeClient::new(channel).max_decoding_message_size(records::MESSAGE_BYTES);
+        let call = client.directory(pb::DirectoryRequest { cluster: cluster.clone(), about: None });
+        let answer = timeout(ANSWER_TIMEOUT, call).await.map_err(|_| "no answer in time".to_owned())?;
+        let envelope = answer.map_err(|status| status.message().to_owned())?.into_inner().envelope;
+        self.accept(envelope, key, &cluster, &known_keys).map_err(|error| error.to_string())
+    }
+
+    /// Checks and stores a directory that the node `sender` sent. The signer must be that node or a super in the
+    /// previous directory. If there is no previous directory, the signer may be any super that the new one lists,
+    /// because the sender's address comes from the config.
+    fn accept(
+        &self,
+        envelope: Vec<u8>,
+        sender: NodeId,
+        cluster: &str,
+        known_keys: &BTreeSet<NodeId>,
+    ) -> Result<Arc<Directory>, DirectoryError> {
+        let (directory, signer) = Directory::open(&envelope)?;
+        let before = self.inner.current.borrow().clone();
+        if directory.is_restored_from(cluster) {
+            // Only a super whose key was known before may announce that the cluster was restored from a backup.
+            directory.check_trust(signer, known_keys, &directory.cluster, system_time_ms())?;
+            self.follow_restored(&directory)?;
+        } else if before.as_ref().is_some_and(|before| before.is_restored_from(&directory.cluster)) {
+            // The sender belongs to an earlier incarnation that still runs.
+            return Err(DirectoryError::OtherCluster { found: directory.cluster, expected: cluster.to_owned() });
+        }
+        let cluster = if directory.is_restored_from(cluster) { directory.cluster.as_str() } else { cluster };
+        let mut trusted: BTreeSet<NodeId> = [sender].into();
+        match &before {
+            Some(before) => trusted.extend(before.super_keys()),
+            None => trusted.extend(directory.super_keys()),
+        }
+        directory.check_trust(signer, &trusted, cluster, system_time_ms())?;
+        let directory = Arc::new(directory);
+        if before.is_some_and(|before| before.version > directory.version && before.cluster == directory.cluster) {
+            // The node already has a newer directory, so there is nothing to update.
+            return Ok(directory);
+        }
+        self.inner.dialer.known.set_supers(directory.super_keys());
+        if let Some(file) = &self.inner.file
+            && let Err(error) = crate::files::replace_file(file, &envelope)
+        {
+            tracing::warn!(file = %file.display(), %error, "cannot store the directory for the next start");
+        }
+        self.inner.envelope.send_replace(envelope);
+        self.inner.current.send_replace(Some(Arc::clone(&directory)));
+        Ok(directory)
+    }
+
+    /// Switches this node to the restored cluster.
+    fn follow_restored(&self, directory: &Directory) -> Result<(), DirectoryError> {
+        let malformed = |error: &dyn std::fmt::Display| DirectoryError::Malformed(error.to_string());
+        let restored: ClusterId = directory.cluster.parse().map_err(|error| malformed(&error))?;
+        let ancestors: Vec<Genesis> =
+            directory.ancestors.iter().filter_map(|ancestor| parse_genesis(ancestor)).collect();
+        self.inner.dialer.known.follow_restored(&restored, &ancestors).map(drop).map_err(|error| malformed(&error))
+    }
+
+    /// Asks the bootstrap nodes in turn until one sends a valid directory.
+    pub async fn fetch_first(&self, bootstrap: &[PeerAddress]) -> Arc<Directory> {
+        let (mut retry, mut logged) = (RetryDelay::new(FIRST_RETRY_DELAY, MAX_RETRY_DELAY), BTreeSet::new());
+        loop {
+            for to in bootstrap {
+                match self.fetch_from(to).await {
+                    Ok(directory) => return directory,
+                    Err(why) => {
+                        if logged.insert((to.to_string(), why.clone())) {
+                            tracing::warn!(bootstrap = %to, why, "no directory from this bootstrap node; retrying");
+                        }
+                    }
+                }
+            }
+            sleep(retry.after_failure()).await;
+        }
+    }
+
+    /// Refreshes the directory from the supers, or from the bootstrap nodes if no super answers. Starts when
+    /// `is_needed` becomes true. Repeats at the interval `refresh`, and whenever [`Self::stale`] is notified.
+    pub async fn run(
+        self,
+        supers: Supers,
+        bootstrap: Vec<PeerAddress>,
+        refresh: Duration,
+        mut is_needed: watch::Receiver<bool>,
+        stop: CancellationToken,
+    ) {
+        let refreshing = async {
+            if is_needed.wait_for(|is_needed| *is_needed).await.is_err() {
+                std::future::pending::<()>().await;
+            }
+            let (mut retry, mut attempt) = (RetryDelay::new(FIRST_RETRY_DELAY, MAX_RETRY_DELAY), 0_usize);
+            loop {
+                let all: Vec<PeerAddress> = supers.borrow().iter().chain(&bootstrap).cloned().collect();
+                let result = match all.get(attempt.checked_rem(all.len()).unwrap_or(0)) {
+                    Some(to) => self.fetch_from(to).await,
+                    None => Err("this node knows no super yet".into()),
+                };
+                match result {
+                    Ok(_) => {
+                        retry.reset();
+                        // This wait limits the rate of fetches. A notification that arrives meanwhile triggers the next
+                        // fetch after it.
+                        sleep(FIRST_RETRY_DELAY).await;
+                        let _in_time = timeout(refresh, self.inner.stale.notified()).await;
+                    }
+                    Err(why) => {
+                        tracing::debug!(why, "no directory from a super");
+                        attempt = attempt.wrapping_add(1);
+                        if attempt.is_multiple_of(all.len().max(1)) {
+                            sleep(retry.after_failure()).await;
+                        }
+                    }
+                }
+            }
+        };
+        tokio::select! {
+            () = stop.cancelled() => {}
+            () = refreshing => {}
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use api::directory::{SuperEntry, ValidatorSet};
+
+    use super::*;
+    use crate::keys::NodeKey;
+    use crate::known_peers::KnownPeers;
+    use crate::network_faults::NetworkFaults;
+
+    fn cluster(genesis: u8) -> ClusterId {
+        ClusterId { id: "lab".into(), genesis: Genesis([genesis; 16]) }
+    }
+
+    fn key() -> NodeKey {
+        NodeKey::from_seed(&[1; 32])
+    }
+
+    /// A signed directory of a cluster incarnation.
+    fn signed(genesis: u8, ancestors: &[u8]) -> Vec<u8> {
+        let node = key().id().to_string();
+        let directory = Directory {
+            cluster: cluster(genesis).to_string(),
+            version: 1,
+            time_ms: system_time_ms(),
+            supers: vec![SuperEntry { node, name: "super-1".into(), address: "10.0.0.1:7001".into(), seat: 0 }],
+            validators: ValidatorSet::default(),
+            ancestors: ancestors.iter().map(|genesis| cluster(*genesis).to_string()).collect(),
+        };
+        serde_json::to_vec(&key().sign_directory(&directory)).unwrap()
+    }
+
+    fn cache(known: &KnownPeers) -> DirectoryCache {
+        let dialer = Dialer {
+            key: NodeKey::from_seed(&[2; 32]),
+            known: known.clone(),
+            network_faults: NetworkFaults::default(),
+        };
+        DirectoryCache::open(dialer, "lab", None)
+    }
+
+    #[test]
+    fn only_a_known_super_can_announce_a_restored_cluster() {
+        let known = KnownPeers::in_memory();
+        known.pin_cluster(&cluster(1)).unwrap();
+        let (cache, ours) = (cache(&known), cluster(1).to_string());
+        let stranger = cache.accept(signed(2, &[1]), key().id(), &ours, &BTreeSet::new());
+        assert!(matches!(stranger, Err(DirectoryError::UnknownSigner(_))), "{stranger:?}");
+        let other = cache.accept(signed(2, &[3]), key().id(), &ours, &[key().id()].into());
+        assert!(matches!(other, Err(DirectoryError::OtherCluster { .. })), "{other:?}");
+        assert_eq!(known.cluster(), Some(cluster(1)));
+        cache.accept(signed(2, &[1]), key().id(), &ours, &[key().id()].into()).unwrap();
+        assert_eq!(known.cluster(), Some(cluster(2)));
+        assert_eq!(cache.directory().borrow().as_ref().unwrap().cluster, cluster(2).to_string());
+    }
+
+    #[test]
+    fn a_bootstrap_node_rejects_an_earlier_incarnation() {
+        let cache = cache(&KnownPeers::in_memory());
+        cache.accept(signed(1, &[]), key().id(), "lab", &BTreeSet::new()).unwrap();
+        cache.accept(signed(2, &[1]), key().id(), "lab", &BTreeSet::new()).unwrap();
+        let earlier = cache.accept(signed(1, &[]), key().id(), "lab", &BTreeSet::new());
+        assert!(matches!(earlier, Err(DirectoryError::OtherCluster { .. })), "{earlier:?}");
+        assert_eq!(cache.directory().borrow().as_ref().unwrap().cluster, cluster(2).to_string());
+    }
+}

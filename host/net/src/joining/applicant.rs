@@ -1,0 +1,129 @@
+//! The part of a new super or validator: it asks the supers until they have admitted it.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use config::{Config, PeerAddress};
+use futures_util::future::join_all;
+use kernel::base::id::NodeId;
+use kernel::supers::permits::{Applicant, TrustedRole};
+use tokio::time::sleep;
+use wire::pb;
+
+use super::client::{SetupClient, SetupError, admit_request};
+use super::token::JoinToken;
+use crate::dial::host_port;
+use crate::keys::NodeKey;
+use crate::known_peers::KnownPeers;
+use crate::retry::RetryDelay;
+
+const FIRST_DELAY: Duration = Duration::from_millis(200);
+const MAX_DELAY: Duration = Duration::from_secs(5);
+
+/// The file in which a node keeps its join token until it has joined.
+#[must_use]
+pub fn token_file(data_dir: &Path) -> PathBuf {
+    data_dir.join("join.token")
+}
+
+/// What a super that asks to join knows of its own place in the group.
+pub trait Candidacy: Send + Sync {
+    /// Whether the super is a voter, or excluded. It then stops asking.
+    fn is_decided(&self) -> bool;
+
+    /// The number of its replica; `None` before the leader has invited it.
+    fn replica(&self) -> Option<u64>;
+
+    /// Lets another super connect to this one.
+    fn expect_super(&self, key: NodeId, address: &PeerAddress);
+}
+
+/// A node's request to join.
+pub struct Application {
+    key: NodeKey,
+    request: pb::AdmitRequest,
+    token_file: PathBuf,
+}
+
+impl Application {
+    /// `None` if the node has neither a token nor `cluster.auto_join`. An operator then adds it.
+    pub fn of(config: &Config, key: &NodeKey, role: TrustedRole, address: String) -> Option<Self> {
+        let token_file = token_file(&config.data_dir);
+        let token = std::fs::read_to_string(&token_file).ok().and_then(|text| text.parse::<JoinToken>().ok());
+        let secret = token.map(|token| token.secret).or_else(|| config.auto_join.then(Vec::new))?;
+        let applicant = Applicant { node: key.id(), role, name: config.name.clone(), address };
+        Some(Self { key: key.clone(), request: admit_request(&config.cluster_id, &applicant, &secret), token_file })
+    }
+
+    /// Asks the supers in turn until the node has joined, or its token is refused. A validator has no `candidacy`.
+    pub async fn run(self, known: KnownPeers, supers: Vec<PeerAddress>, candidacy: Option<Box<dyn Candidacy>>) {
+        let candidacy = candidacy.as_deref();
+        let (mut delay, mut log) = (RetryDelay::new(FIRST_DELAY, MAX_DELAY), ErrorLog::default());
+        for to in supers.iter().cycle() {
+            if candidacy.is_some_and(Candidacy::is_decided) {
+                break;
+            }
+            let request = pb::AdmitRequest { replica: candidacy.and_then(Candidacy::replica), ..self.request.clone() };
+            let ask = async {
+                let mut client = SetupClient::connect(&self.key, &known, to, 0).await?;
+                // The invitation comes from the leader, which may have joined after this node's config was written.
+                if let Some(candidacy) = candidacy.filter(|_| to.key.is_some()) {
+                    for address in client.describe(None).await?.supers {
+                        address.key.inspect(|key| candidacy.expect_super(*key, &address));
+                    }
+                }
+                client.admit(request).await
+            };
+            match ask.await {
+                Ok(()) => {
+                    tracing::info!(address = self.request.address, "this node has joined the cluster");
+                    break;
+                }
+                Err(SetupError::Refused(why)) if !self.request.secret.is_empty() => {
+                    tracing::error!(why, "cannot join; stop this node, and run `pingward join` with a new token");
+                    return;
+                }
+                // Without a token, the config of a super may still change.
+                Err(error) => log.report(to, &error, "not admitted yet; retrying"),
+            }
+            sleep(delay.after_failure()).await;
+        }
+        let _missing = std::fs::remove_file(&self.token_file);
+    }
+}
+
+/// Waits until it is certain whether the other supers have a cluster. A super that does not answer may have one, and a
+/// second cluster would split the network.
+pub async fn others_are_empty(key: &NodeKey, others: &[PeerAddress]) -> bool {
+    let (mut delay, mut log) = (RetryDelay::new(FIRST_DELAY, MAX_DELAY), ErrorLog::default());
+    let known = KnownPeers::in_memory();
+    loop {
+        let asked =
+            others.iter().map(|to| async { SetupClient::connect(key, &known, to, 0).await?.describe(None).await });
+        let answers = join_all(asked).await;
+        if answers.iter().flatten().any(|answer| answer.cluster.is_some()) {
+            return false;
+        }
+        if answers.iter().all(Result::is_ok) {
+            return true;
+        }
+        for (to, error) in others.iter().zip(answers).filter_map(|(to, answer)| Some((to, answer.err()?))) {
+            log.report(to, &error, "waiting for all supers before creating a cluster");
+        }
+        sleep(delay.after_failure()).await;
+    }
+}
+
+/// Logs the error of a super only when it differs from the last one.
+#[derive(Default)]
+struct ErrorLog(BTreeMap<String, SetupError>);
+
+impl ErrorLog {
+    fn report(&mut self, to: &PeerAddress, error: &SetupError, message: &str) {
+        let asked = host_port(to);
+        if self.0.insert(asked.clone(), error.clone()).as_ref() != Some(error) {
+            tracing::warn!(asked, why = error.to_string(), "{message}");
+        }
+    }
+}

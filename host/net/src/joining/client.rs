@@ -1,0 +1,156 @@
+//! Calls to the setup service of a super.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use config::{PeerAddress, parse_address};
+use kernel::base::id::{ClusterId, NodeId, VersionRange};
+use kernel::supers::permits::{Applicant, TrustedRole};
+use tokio::net::TcpListener;
+use tokio::time::timeout;
+use tokio_rustls::TlsAcceptor;
+use tonic::transport::Channel;
+use tonic::{Code, Response, Status};
+use wire::pb;
+
+use crate::cluster_time::system_time_ms;
+use crate::dial::{LocalEndpoint, dial, host_port};
+use crate::keys::NodeKey;
+use crate::known_peers::KnownPeers;
+use crate::network_faults::NetworkFaults;
+use crate::tls;
+
+/// Long enough to resend a lost first packet.
+pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(4);
+/// Covers a call back.
+const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(15);
+/// Covers three changes of the group.
+const ADMIT_TIMEOUT: Duration = Duration::from_secs(75);
+
+/// Why a call has failed, in words for users.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum SetupError {
+    /// The node may not join. Repeating the call does not change that.
+    #[error("{0}")]
+    Refused(String),
+    /// The super answers, but lacks this service.
+    #[error("the node there is not a super, or runs a release before 0.5.0")]
+    Unsupported,
+    /// A later call, or a call to another super, may succeed.
+    #[error("{0}")]
+    Failed(String),
+}
+
+/// What a super reports about its cluster and about this machine.
+#[derive(Clone, Debug)]
+pub struct Description {
+    /// `None` if the super is empty.
+    pub cluster: Option<ClusterId>,
+    /// The cluster's time, ms since 1970.
+    pub time_ms: u64,
+    /// How far this machine's clock is ahead of the cluster's time, ms.
+    pub clock_ahead_ms: i64,
+    /// The super's release.
+    pub release: String,
+    /// The protocol versions that may connect.
+    pub accept_versions: Option<VersionRange>,
+    /// Whether a follower must arrive from the port that it declares.
+    pub requires_declared_port: bool,
+    /// This machine's address as the super sees it.
+    pub seen_as: SocketAddr,
+    /// All supers with their keys.
+    pub supers: Vec<PeerAddress>,
+    /// The address that the super has called back, and whether this node answered there.
+    pub call_back: Option<(String, bool)>,
+}
+
+/// A connection to one super.
+#[derive(Debug)]
+pub struct SetupClient {
+    client: pb::setup_client::SetupClient<Channel>,
+    /// The key that the super has proved.
+    pub key: NodeId,
+}
+
+impl SetupClient {
+    /// Connects to a super from a port; 0 = any.
+    ///
+    /// # Errors
+    /// The super cannot be reached, or has another key than `to` or `known` names.
+    pub async fn connect(key: &NodeKey, known: &KnownPeers, to: &PeerAddress, port: u16) -> Result<Self, SetupError> {
+        tls::install_provider();
+        let from = LocalEndpoint { address: None, port };
+        // Only the node's usual connections store keys. This one may run in another process, or as another user.
+        let to = PeerAddress { key: to.key.or_else(|| known.key(&host_port(to))), ..to.clone() };
+        let dialed = dial(key, &KnownPeers::in_memory(), &NetworkFaults::default(), &to, from, CONNECT_TIMEOUT).await;
+        let (channel, key) = dialed.map_err(|error| SetupError::Failed(error.to_string()))?;
+        Ok(Self { client: pb::setup_client::SetupClient::new(channel), key })
+    }
+
+    /// Asks the super about its cluster. With a port, the super also tries to connect to this node.
+    ///
+    /// # Errors
+    /// [`SetupError`].
+    pub async fn describe(&mut self, call_back_port: Option<u16>) -> Result<Description, SetupError> {
+        let request = pb::DescribeRequest { call_back_port: call_back_port.map_or(0, u32::from) };
+        let answer = await_answer(DESCRIBE_TIMEOUT, self.client.describe(request)).await?;
+        let invalid = || SetupError::Failed("the super's answer is invalid".into());
+        let cluster = Some(answer.cluster).filter(|cluster| !cluster.is_empty());
+        Ok(Description {
+            cluster: cluster.map(|cluster| cluster.parse().map_err(|_| invalid())).transpose()?,
+            time_ms: answer.time_ms,
+            clock_ahead_ms: system_time_ms().wrapping_sub(answer.time_ms).cast_signed(),
+            release: answer.release,
+            accept_versions: answer.accept_versions.parse().ok(),
+            requires_declared_port: answer.requires_declared_port,
+            seen_as: answer.caller.parse().map_err(|_| invalid())?,
+            supers: answer.supers.iter().filter_map(|address| parse_address(address).ok()).collect(),
+            call_back: Some((answer.called_back, answer.has_answered)).filter(|(address, _)| !address.is_empty()),
+        })
+    }
+
+    /// Checks that the applicant may join, without using its permit.
+    ///
+    /// # Errors
+    /// [`SetupError`].
+    pub async fn check(&mut self, cluster: &str, applicant: &Applicant, secret: &[u8]) -> Result<(), SetupError> {
+        self.admit(pb::AdmitRequest { check_only: true, ..admit_request(cluster, applicant, secret) }).await
+    }
+
+    pub(super) async fn admit(&mut self, request: pb::AdmitRequest) -> Result<(), SetupError> {
+        await_answer(ADMIT_TIMEOUT, self.client.admit(request)).await.map(drop)
+    }
+}
+
+pub(super) fn admit_request(cluster: &str, applicant: &Applicant, secret: &[u8]) -> pb::AdmitRequest {
+    pb::AdmitRequest {
+        cluster: cluster.into(),
+        is_super: applicant.role == TrustedRole::Super,
+        name: applicant.name.clone(),
+        address: applicant.address.clone(),
+        secret: secret.into(),
+        ..pb::AdmitRequest::default()
+    }
+}
+
+async fn await_answer<T>(
+    limit: Duration,
+    call: impl Future<Output = Result<Response<T>, Status>>,
+) -> Result<T, SetupError> {
+    match timeout(limit, call).await {
+        Ok(Ok(answer)) => Ok(answer.into_inner()),
+        Ok(Err(status)) if status.code() == Code::PermissionDenied => Err(SetupError::Refused(status.message().into())),
+        Ok(Err(status)) if status.code() == Code::Unimplemented => Err(SetupError::Unsupported),
+        Ok(Err(status)) => Err(SetupError::Failed(status.message().into())),
+        Err(_) => Err(SetupError::Failed(format!("the super did not answer within {} s", limit.as_secs()))),
+    }
+}
+
+/// Answers the calls back of supers in place of a node that does not run. It proves the key and serves nothing.
+pub async fn answer_calls_back(listener: TcpListener, key: NodeKey) {
+    tls::install_provider();
+    let Ok(acceptor) = tls::server_config(&key).map(TlsAcceptor::from) else { return };
+    while let Ok((socket, _)) = listener.accept().await {
+        tokio::spawn(timeout(CONNECT_TIMEOUT, acceptor.accept(socket)));
+    }
+}

@@ -1,0 +1,112 @@
+//! Join tokens as text: `pingward-ROLE.` and base64 of the content with a checksum.
+
+use std::fmt;
+use std::str::FromStr;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
+use config::{PeerAddress, Role, parse_address};
+use kernel::base::id::{ClusterId, Digest};
+use kernel::base::text::trim_copied;
+use wire::setup::TokenContent;
+
+use crate::dial::host_port;
+
+/// The checksum detects a token that was cut or changed while it was copied.
+const CHECKSUM_BYTES: usize = 4;
+
+/// What an operator gives to the owner of a new node. It has no `Debug`, because it contains a secret.
+#[derive(Clone, PartialEq, Eq)]
+pub struct JoinToken {
+    /// The role of the new node.
+    pub role: Role,
+    /// The cluster.
+    pub cluster: ClusterId,
+    /// The supers, each with its key.
+    pub supers: Vec<PeerAddress>,
+    /// The secret of the permit; empty if the role needs none.
+    pub secret: Vec<u8>,
+    /// The end of the permit, ms since 1970.
+    pub expires_ms: Option<u64>,
+}
+
+/// Why a text is not a join token.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum TokenError {
+    /// It has another beginning.
+    #[error("this is not a join token: those begin with `pingward-` and a role")]
+    NotAToken,
+    /// Its checksum or its content is wrong.
+    #[error("the join token is incomplete or was changed")]
+    Damaged,
+}
+
+/// Creates the secret of a permit.
+///
+/// # Errors
+/// The system provides no random bytes.
+pub fn new_secret() -> Result<Vec<u8>, getrandom::Error> {
+    let mut secret = vec![0; 24];
+    getrandom::fill(&mut secret).map(|()| secret)
+}
+
+fn checksum(role: Role, content: &[u8]) -> [u8; CHECKSUM_BYTES] {
+    Digest::of_parts(&[role.name().as_bytes(), content]).0.first_chunk().copied().unwrap_or_default()
+}
+
+impl fmt::Display for JoinToken {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { role, cluster, supers, secret, expires_ms } = self.clone();
+        let supers = supers.iter().filter_map(|address| Some((address.key?, host_port(address)))).collect();
+        let mut bytes = TokenContent { cluster, supers, secret, expires_ms }.to_bytes();
+        bytes.extend(checksum(role, &bytes));
+        write!(f, "pingward-{role}.{}", BASE64.encode(bytes))
+    }
+}
+
+impl FromStr for JoinToken {
+    type Err = TokenError;
+
+    fn from_str(text: &str) -> Result<Self, TokenError> {
+        // Mail programs and terminals break long lines.
+        let text: String = trim_copied(text).split_whitespace().collect();
+        let parts = text.strip_prefix("pingward-").and_then(|rest| rest.split_once('.'));
+        let (name, encoded) = parts.ok_or(TokenError::NotAToken)?;
+        let role = Role::ALL.into_iter().find(|role| role.name() == name).ok_or(TokenError::NotAToken)?;
+        let decode = || {
+            let bytes = BASE64.decode(encoded).ok()?;
+            let (content, _) = bytes.split_last_chunk().filter(|(content, sum)| checksum(role, content) == **sum)?;
+            let TokenContent { cluster, supers, secret, expires_ms } = TokenContent::from_bytes(content)?;
+            let supers = supers.iter().map(|(key, address)| parse_address(&format!("{key}@{address}")).ok());
+            Some(Self { role, cluster, supers: supers.collect::<Option<_>>()?, secret, expires_ms })
+        };
+        decode().ok_or(TokenError::Damaged)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kernel::base::id::Genesis;
+
+    use super::*;
+
+    #[test]
+    fn a_token_survives_copying_and_any_damage_is_noticed() {
+        let token = JoinToken {
+            role: Role::Validator,
+            cluster: ClusterId { id: "lab".into(), genesis: Genesis([3; 16]) },
+            supers: vec![PeerAddress {
+                key: Some(crate::keys::NodeKey::from_seed(&[7; 32]).id()),
+                host: "2001:db8::1".into(),
+                port: 7_001,
+            }],
+            secret: vec![9; 24],
+            expires_ms: Some(5),
+        };
+        let text = token.to_string();
+        assert!(format!("\u{201c}{}\r\n  {}\u{201d}\n", &text[..70], &text[70..]).parse() == Ok(token));
+        assert!((0..text.len()).all(|end| text[..end].parse::<JoinToken>().is_err()));
+        assert_eq!(text.replace("validator", "super").parse::<JoinToken>().err(), Some(TokenError::Damaged));
+        assert_eq!("ab".repeat(32).parse::<JoinToken>().err(), Some(TokenError::NotAToken));
+    }
+}

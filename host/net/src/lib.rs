@@ -1,0 +1,36 @@
+//! Who a node is, and how it reaches other nodes. Every role uses this crate.
+//!
+//! A node is its key ([`keys`]). Connections between nodes use [`tls`], in which both sides prove their keys. A node
+//! opens them with [`dial`], remembers the keys that it has met in [`known_peers`], and accepts connections within the
+//! limits of [`listen`]. It learns the addresses of supers and validators from the [`directory_cache`], and enters a
+//! cluster through [`joining`].
+//!
+//! All background work of a node runs in [`tasks`], so that a node can drain or stop as a whole.
+#![cfg_attr(
+    test,
+    allow(
+        clippy::unwrap_used,
+        clippy::expect_used,
+        clippy::panic,
+        clippy::indexing_slicing,
+        reason = "a test that fails may panic"
+    )
+)]
+#![forbid(unsafe_code)]
+
+pub mod announce;
+pub mod batching;
+pub mod cluster_time;
+pub mod dial;
+pub mod directory_cache;
+pub mod disk_space;
+pub mod files;
+pub mod frames;
+pub mod joining;
+pub mod keys;
+pub mod known_peers;
+pub mod listen;
+pub mod network_faults;
+pub mod retry;
+pub mod tasks;
+pub mod tls;

@@ -1,0 +1,360 @@
+//! The accept loop for REST clients ([`http`]) and for nodes (gRPC over TLS).
+//!
+//! A connection costs memory and a file descriptor before its peer is known. So it passes a gate with four limits: all
+//! connections, connections per address, concurrent handshakes, and a deadline for the first bytes. Without them,
+//! silent connections would stay open forever. A limit on all connections alone would let one address block all others.
+//!
+//! Invariant: dropping the loop's future ends all its connections.
+
+pub mod http;
+pub mod proxy;
+
+mod half_close;
+
+use std::collections::{BTreeMap, VecDeque};
+use std::future::Future;
+use std::io;
+use std::net::{IpAddr, Ipv6Addr, SocketAddr};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use prometheus_client::metrics::counter::Counter;
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+use tokio_util::sync::CancellationToken;
+
+use proxy::TrustedProxies;
+
+/// Pause after `accept` failed for lack of descriptors or memory. Other connections can close meanwhile. The pause is
+/// short, so that waiting clients hardly notice it.
+const EXHAUSTED_PAUSE: Duration = Duration::from_millis(50);
+/// Descriptors that are reserved for files, databases, other listeners and outgoing connections.
+const OWN_DESCRIPTORS: u64 = 256;
+/// Number of connections that are accepted above the limit if they come from addresses of supers. It is enough for all
+/// Raft connections of all other supers.
+const RESERVED: usize = 64;
+/// Number of remembered addresses of supers.
+const MAX_SUPER_NETWORKS: usize = 32;
+/// Time without a request after which the connection of a trusted proxy is closed. Proxies reuse connections, and keep
+/// them open for up to a minute. If the node closed them earlier, a request that was just being sent would be lost.
+const PROXY_IDLE_TIMEOUT: Duration = Duration::from_secs(75);
+/// A connection that does not finish within this time after a stop is closed.
+pub const CLOSE_WITHIN: Duration = Duration::from_secs(5);
+
+/// Limits of one listener.
+#[derive(Clone, Copy, Debug)]
+pub struct Limits {
+    /// Open connections. Requests over HTTP/2 or through a trusted proxy have a separate limit of the same size.
+    pub connections: usize,
+    /// Open connections of one IPv4 address or IPv6 /64. Loopback is exempt, because it is this machine itself, and so
+    /// are the addresses of supers and of trusted proxies. REST requests over HTTP/2 count too, and so do all requests
+    /// of a client behind a trusted proxy.
+    pub per_address: usize,
+    /// Concurrent TLS handshakes. Each costs about 0.4 ms of CPU time.
+    pub handshakes: usize,
+    /// Timeout for a free handshake slot, and again for the handshake itself.
+    pub handshake_timeout: Duration,
+    /// Timeout for the first bytes of a connection, for the head of an HTTP request, and for a node's first gRPC call.
+    /// A client of the REST address is also disconnected after this time without a request.
+    pub first_bytes_timeout: Duration,
+    /// A client that reads nothing for this time, although data is waiting, is disconnected. This includes clients of
+    /// event streams.
+    pub write_timeout: Duration,
+}
+
+impl Limits {
+    /// Limits for HTTP.
+    pub const HTTP: Self = Self {
+        connections: 1_000,
+        per_address: 64,
+        handshakes: 64,
+        handshake_timeout: Duration::from_secs(5),
+        first_bytes_timeout: Duration::from_secs(5),
+        write_timeout: Duration::from_secs(20),
+    };
+    /// Limits for nodes. Many share an address behind one router or in one data centre.
+    pub const GRPC: Self = Self { connections: 20_000, per_address: 256, handshakes: 256, ..Self::HTTP };
+
+    /// Lowers the limit of connections to the number of `descriptors` that the process may open, minus `others`,
+    /// the number reserved for other listeners. The limit is never below 16, so that an operator can still connect.
+    #[must_use]
+    pub fn capped_to(self, descriptors: u64, others: usize) -> Self {
+        let available = descriptors.saturating_sub(OWN_DESCRIPTORS).saturating_sub(others as u64);
+        Self { connections: self.connections.min(usize::try_from(available).unwrap_or(usize::MAX)).max(16), ..self }
+    }
+}
+
+/// Raises the limit of open files to what the system allows, and returns it.
+#[must_use]
+pub fn raise_descriptor_limit() -> u64 {
+    let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
+    // If the limit cannot be raised, the old one applies.
+    let _raised = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
+    getrlimit(Resource::Nofile).current.or(current).unwrap_or(u64::MAX)
+}
+
+/// Decides which connections a listener accepts.
+#[derive(Debug)]
+pub struct Gate {
+    limits: Limits,
+    proxies: TrustedProxies,
+    open: Mutex<OpenConnections>,
+    handshakes: Semaphore,
+    /// Connections that were rejected or sent nothing, for `/metrics`.
+    rejected: Counter,
+    overloaded: AtomicU64,
+}
+
+#[derive(Debug, Default)]
+struct OpenConnections {
+    total: usize,
+    requests: usize,
+    by_network: BTreeMap<IpAddr, usize>,
+    /// The addresses from which supers connected, the newest last.
+    super_networks: VecDeque<IpAddr>,
+}
+
+impl Gate {
+    /// Starts without connections.
+    #[must_use]
+    pub fn new(limits: Limits, rejected: Counter) -> Arc<Self> {
+        Self::behind(TrustedProxies::default(), limits, rejected)
+    }
+
+    /// Starts without connections, and trusts these proxies.
+    #[must_use]
+    pub fn behind(proxies: TrustedProxies, limits: Limits, rejected: Counter) -> Arc<Self> {
+        let handshakes = Semaphore::new(limits.handshakes);
+        Arc::new(Self { limits, proxies, open: Mutex::default(), handshakes, rejected, overloaded: AtomicU64::new(0) })
+    }
+
+    /// The limits of this gate.
+    #[must_use]
+    pub const fn limits(&self) -> Limits {
+        self.limits
+    }
+
+    /// The limits of a connection from this address.
+    fn limits_for(&self, from: IpAddr) -> Limits {
+        if !self.proxies.contains(from) {
+            return self.limits;
+        }
+        Limits { first_bytes_timeout: self.limits.first_bytes_timeout.max(PROXY_IDLE_TIMEOUT), ..self.limits }
+    }
+
+    /// The number of open connections.
+    #[must_use]
+    pub fn open_connections(&self) -> usize {
+        self.open.lock().unwrap_or_else(PoisonError::into_inner).total
+    }
+
+    /// Connections rejected since the start because the process was at capacity. Rejections of a single address at its
+    /// own limit do not count.
+    #[must_use]
+    pub fn overloaded(&self) -> u64 {
+        self.overloaded.load(Ordering::Relaxed)
+    }
+
+    /// Accepts a connection, which counts as open until its permit is dropped. `None` if a limit is reached.
+    fn admit(self: &Arc<Self>, from: IpAddr) -> Option<Permit> {
+        let mut open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
+        let is_super = open.super_networks.contains(&network(from));
+        let reserve = if is_super { RESERVED } else { 0 };
+        if open.total >= self.limits.connections + reserve {
+            drop(open);
+            self.count_overloaded("connections");
+            return None;
+        }
+        let network = if is_super { None } else { self.limited_network(from) };
+        if !self.count(&mut open, network) {
+            return None;
+        }
+        open.total += 1;
+        Some(Permit { gate: Arc::clone(self), network, is_connection: true })
+    }
+
+    /// Accepts a request that counts like a connection, until its permit is dropped.
+    fn admit_request(self: &Arc<Self>, client: IpAddr) -> Result<Permit, TooManyRequests> {
+        let network = self.limited_network(client);
+        let mut open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
+        if open.requests >= self.limits.connections {
+            self.rejected.inc();
+            return Err(TooManyRequests::OfAllClients);
+        }
+        if !self.count(&mut open, network) {
+            return Err(TooManyRequests::OfThisAddress);
+        }
+        open.requests += 1;
+        Ok(Permit { gate: Arc::clone(self), network, is_connection: false })
+    }
+
+    /// The network whose limit applies to this address; `None` if it has no limit.
+    fn limited_network(&self, from: IpAddr) -> Option<IpAddr> {
+        let is_exempt = from.to_canonical().is_loopback() || self.proxies.contains(from);
+        (!is_exempt).then(|| network(from))
+    }
+
+    /// Counts a connection or request of this network, unless the network has reached its limit.
+    fn count(&self, open: &mut OpenConnections, network: Option<IpAddr>) -> bool {
+        let Some(network) = network else { return true };
+        let count = open.by_network.entry(network).or_default();
+        if *count >= self.limits.per_address {
+            self.rejected.inc();
+            return false;
+        }
+        *count += 1;
+        true
+    }
+
+    /// Remembers the address of a super that has proven its key. Connections from there are accepted even if others
+    /// have reached the limit.
+    pub fn add_super_address(&self, from: IpAddr) {
+        let from = network(from);
+        let mut open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
+        if !open.super_networks.contains(&from) {
+            open.super_networks.push_back(from);
+            while open.super_networks.len() > MAX_SUPER_NETWORKS {
+                open.super_networks.pop_front();
+            }
+        }
+    }
+
+    /// Takes a handshake slot; `None` if no slot became free in time.
+    pub async fn acquire_handshake(&self) -> Option<SemaphorePermit<'_>> {
+        match timeout(self.limits.handshake_timeout, self.handshakes.acquire()).await {
+            Ok(Ok(permit)) => Some(permit),
+            Ok(Err(_)) | Err(_) => {
+                self.count_overloaded("handshakes");
+                None
+            }
+        }
+    }
+
+    /// Counts a connection that the node closed because the client sent nothing valid in time, or did not read.
+    pub fn count_rejected(&self) {
+        self.rejected.inc();
+    }
+
+    fn count_overloaded(&self, limit: &'static str) {
+        self.rejected.inc();
+        // Log only at powers of two, because a flood of connections must not fill the log.
+        let before = self.overloaded.fetch_add(1, Ordering::Relaxed);
+        if (before + 1).is_power_of_two() {
+            tracing::warn!(what = limit, turned_away = before + 1, "rejecting connections: limit reached");
+        }
+    }
+}
+
+/// The limit that a request would exceed.
+#[derive(Debug)]
+enum TooManyRequests {
+    OfAllClients,
+    OfThisAddress,
+}
+
+/// Counts one open connection, or one request, until it is dropped.
+#[derive(Debug)]
+struct Permit {
+    gate: Arc<Gate>,
+    /// The network that it counts for; `None` if that has no limit.
+    network: Option<IpAddr>,
+    is_connection: bool,
+}
+
+impl Drop for Permit {
+    fn drop(&mut self) {
+        let mut open = self.gate.open.lock().unwrap_or_else(PoisonError::into_inner);
+        let count = if self.is_connection { &mut open.total } else { &mut open.requests };
+        *count = count.saturating_sub(1);
+        if let Some(network) = self.network
+            && let Some(count) = open.by_network.get_mut(&network)
+        {
+            *count = count.saturating_sub(1);
+            if *count == 0 {
+                open.by_network.remove(&network);
+            }
+        }
+    }
+}
+
+/// The network to which the limit per address applies. For IPv6 that is the /64, because one client usually has a whole
+/// /64.
+pub fn network(ip: IpAddr) -> IpAddr {
+    match ip.to_canonical() {
+        v4 @ IpAddr::V4(_) => v4,
+        IpAddr::V6(v6) => IpAddr::V6(Ipv6Addr::from_bits(v6.to_bits() & !u128::from(u64::MAX))),
+    }
+}
+
+/// Accepts connections until `stop`. Then waits up to [`CLOSE_WITHIN`] for the open ones and closes the rest. `serve`
+/// runs in a separate task for each connection, and should end soon after `stop`.
+pub async fn accept<F>(
+    listener: TcpListener,
+    gate: Arc<Gate>,
+    stop: CancellationToken,
+    serve: impl Fn(TcpStream, SocketAddr) -> F,
+) where
+    F: Future<Output = ()> + Send + 'static,
+{
+    let mut connections = JoinSet::new();
+    loop {
+        tokio::select! {
+            biased;
+            () = stop.cancelled() => break,
+            Some(ended) = connections.join_next() => log_panic(ended),
+            accepted = listener.accept() => match accepted {
+                Ok((socket, from)) => {
+                    let Some(permit) = gate.admit(from.ip()) else { continue };
+                    // Send small messages at once, because the peer waits for each of them.
+                    let _best_effort = socket.set_nodelay(true);
+                    // Without the box, the task would have room for this large future twice.
+                    let serving = Box::pin(serve(socket, from));
+                    connections.spawn(async move {
+                        serving.await;
+                        drop(permit);
+                    });
+                }
+                Err(error) if is_exhausted(&error) => {
+                    gate.count_overloaded("descriptors");
+                    sleep(EXHAUSTED_PAUSE).await;
+                }
+                // This error concerns only the connection that was being accepted, which is closed already.
+                Err(error) => tracing::debug!(%error, "cannot accept a connection"),
+            },
+        }
+    }
+    drop(listener);
+    let remaining = async {
+        while let Some(ended) = connections.join_next().await {
+            log_panic(ended);
+        }
+    };
+    let _is_closed = timeout(CLOSE_WITHIN, remaining).await;
+}
+
+fn log_panic(ended: Result<(), tokio::task::JoinError>) {
+    if let Err(error) = ended
+        && error.is_panic()
+    {
+        tracing::error!(%error, "a connection's task panicked");
+    }
+}
+
+fn is_exhausted(error: &io::Error) -> bool {
+    use rustix::io::Errno;
+    [Errno::MFILE, Errno::NFILE, Errno::NOBUFS, Errno::NOMEM]
+        .iter()
+        .any(|errno| error.raw_os_error() == Some(errno.raw_os_error()))
+}
+
+/// Waits for the client's first byte, and returns whether it arrived in time. Later bytes have their own deadlines.
+pub async fn first_byte(socket: &TcpStream, within: Duration) -> bool {
+    matches!(timeout(within, socket.peek(&mut [0; 1])).await, Ok(Ok(1)))
+}
+
+#[cfg(test)]
+mod tests;
