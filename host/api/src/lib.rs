@@ -3,6 +3,7 @@
 //! - [`view`] has the bodies of responses, converted from the types of the kernel.
 //! - [`problem`] has the errors, with one table of all codes.
 //! - [`events`] has the event stream and its buffer.
+//! - [`notify`] has the notifications that hooks receive.
 //! - [`envelope`], [`header`] and [`directory`] are the documents that are signed.
 //!
 //! This crate opens no socket and has no route. Field names are released: they may be added, but never renamed. Doc
@@ -25,6 +26,7 @@ pub mod directory;
 pub mod envelope;
 pub mod events;
 pub mod header;
+pub mod notify;
 pub mod period;
 pub mod problem;
 pub mod view;

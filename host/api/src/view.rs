@@ -17,6 +17,7 @@ mod reliability;
 mod rules;
 mod shadow;
 mod statements;
+mod status;
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
@@ -47,6 +48,7 @@ use serde::Serialize;
 use serde_json::Value;
 pub use shadow::{DiffersView, ShadowFault, ShadowRound, ShadowStatus, ShadowView, SumsView};
 pub use statements::{HoldingView, StatementView};
+pub use status::{Alert, Check, GroupStatus, OwnStatus, Ready, RecordsStatus, Status, ValidatorStatus};
 
 /// Converts a view to a JSON value.
 pub fn to_json<T: Serialize>(view: &T) -> Value {

@@ -139,11 +139,13 @@ impl From<config::ConfigError> for Failure {
     }
 }
 
-impl From<node::restore::RestoreError> for Failure {
-    fn from(error: node::restore::RestoreError) -> Self {
+impl From<supernode::restore::RestoreError> for Failure {
+    fn from(error: supernode::restore::RestoreError) -> Self {
         let location = error.file().map(|file| file.display().to_string());
-        let usage =
-            matches!(error, node::restore::RestoreError::Role { .. } | node::restore::RestoreError::Memory { .. });
+        let usage = matches!(
+            error,
+            supernode::restore::RestoreError::Role { .. } | supernode::restore::RestoreError::Memory { .. }
+        );
         Self { location, hint: error.hint(), is_usage_error: usage, ..Self::plain(error.to_string()) }
     }
 }

@@ -14,10 +14,10 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use api::notify::{Notification, Sink};
 use command::CommandHook;
 use config::NotifyConfig;
 pub use message::Message;
-use node::notify::{Notification, Sink};
 use queue::Queue;
 use tokio::task::JoinSet;
 use tokio::time::timeout;

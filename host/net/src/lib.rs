@@ -2,7 +2,8 @@
 //!
 //! A node is its key ([`keys`]). Connections between nodes use [`tls`], in which both sides prove their keys. A node
 //! opens them with [`dial`], remembers the keys that it has met in [`known_peers`], and accepts connections within the
-//! limits of [`listen`]. It learns the addresses of supers and validators from the [`directory_cache`], and enters a
+//! limits of [`listen`], for the services of [`grpc`].
+//! It learns the addresses of supers and validators from the [`directory_cache`], and enters a
 //! cluster through [`joining`].
 //!
 //! All background work of a node runs in [`tasks`], so that a node can drain or stop as a whole.
@@ -18,6 +19,7 @@
 )]
 #![forbid(unsafe_code)]
 
+pub mod addresses;
 pub mod announce;
 pub mod batching;
 pub mod cluster_time;
@@ -26,6 +28,7 @@ pub mod directory_cache;
 pub mod disk_space;
 pub mod files;
 pub mod frames;
+pub mod grpc;
 pub mod joining;
 pub mod keys;
 pub mod known_peers;

@@ -207,6 +207,20 @@ pub fn panic_text(panic: &(dyn Any + Send)) -> String {
         .unwrap_or_else(|| "no text".to_owned())
 }
 
+/// Wraps work that ends only with the node and cannot fail.
+pub async fn infallible(work: impl Future<Output = ()>) -> Result<(), std::convert::Infallible> {
+    work.await;
+    Ok(())
+}
+
+/// Runs `work` until it ends or `stop` is cancelled.
+pub async fn run_until(stop: CancellationToken, work: impl Future<Output = ()>) {
+    tokio::select! {
+        () = stop.cancelled() => {}
+        () = work => {}
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use tokio::sync::oneshot;

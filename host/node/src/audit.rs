@@ -10,9 +10,7 @@ use kernel::replay::audit::{Auditor, Difference, Stop, Totals};
 use policy::Engine;
 use store::{HistoryRows, Store, StoreError, unpack_command, unpack_state};
 
-pub(crate) mod policies;
-
-use policies::ReplayPolicies;
+use compiler::replay::ReplayPolicies;
 
 /// Bytes of commands that are read at a time.
 const READ_BYTES: usize = 1 << 20;

@@ -6,8 +6,8 @@ use kernel::base::id::RoundId;
 use kernel::machine::command::Command;
 use kernel::policies::columns::DecisionInputs;
 use kernel::replay::outlook::Projection;
-use node::early_warnings::EarlyWarnings;
 use store::{Disk, Store};
+use supernode::early_warnings::EarlyWarnings;
 
 use crate::cluster::{BenchCluster, DefaultPolicies};
 use crate::figures::{Samples, print_head, print_target};
@@ -48,7 +48,7 @@ pub(crate) fn run(options: &Options) -> Result<bool> {
             let projection = Projection::gather(state, |other, _| other == node).context("no ban policy")?;
             let outlook = projection.run(ban, || true).remove(node).context("no outlook")?;
             let (round, warnings) = (Some(RoundId(round)), EarlyWarnings::default());
-            let explanation = node::explain::explain(state, &cluster.store, *node, round, &outlook, &warnings)?;
+            let explanation = supernode::explain::explain(state, &cluster.store, *node, round, &outlook, &warnings)?;
             ensure!(explanation.verdict.is_some() && !explanation.now.thresholds.is_empty(), "incomplete explanation");
             Ok(api::view::to_json(&explanation).to_string())
         })?;

@@ -29,7 +29,7 @@ pub(crate) fn run() -> Result<bool> {
         in_process.print("compiled in this process");
         let program = std::env::current_exe()?;
         time(slot, bytes, config, || {
-            let arguments = vec![node::policy_compiler::COMMAND.into()];
+            let arguments = vec![compiler::COMMAND.into()];
             let child = Child { program: program.clone(), arguments, limits: CompileLimits::default() };
             EngineOptions { compiler: Compiler::Child(child), ..Default::default() }
         })?

@@ -94,7 +94,7 @@ enum Command {
 fn main() -> anyhow::Result<ExitCode> {
     // This binary also serves as the measured super and as its compiler, so that one command builds and runs
     // everything.
-    let compiles = std::env::args().nth(1).is_some_and(|command| command == node::policy_compiler::COMMAND);
+    let compiles = std::env::args().nth(1).is_some_and(|command| command == compiler::COMMAND);
     if compiles || std::env::var_os(process::AS_NODE).is_some() {
         return Ok(pingward::main());
     }

@@ -24,9 +24,11 @@ use kernel::records::record::Record;
 use kernel::records::validators::Validator;
 use net::cluster_time::system_time_ms;
 use net::keys::NodeKey;
-use node::context::RecordsPart;
-use node::server::Node;
+use records::RecordsPart;
+use server::Node;
+use supernode::SuperPart;
 use tokio::sync::oneshot;
+use validator::ValidatorPart;
 
 use crate::commits::measure_fdatasync;
 use crate::etcd::Etcd;
@@ -233,7 +235,7 @@ impl TestCluster {
             let mut config = config(Role::Follower, &format!("follower-{number}"), folder);
             config.supers.clone_from(&addresses);
             let node = runtimes.start(config).await?;
-            let part = node.context().records().context("the follower does not accept records")?.clone();
+            let part = node::records_of(&node.context()).context("the follower does not accept records")?.clone();
             let mut store = part.store.clone();
             tokio::time::timeout(TIMEOUT, store.wait_for(Option::is_some))
                 .await
@@ -245,7 +247,7 @@ impl TestCluster {
         }
         for validator in &validators {
             let context = validator.context();
-            let mut view = context.as_validator().context("the node is not a validator")?.view.clone();
+            let mut view = context.part::<ValidatorPart>().context("the node is not a validator")?.view.clone();
             let attached = view.wait_for(|view| view.supers.len() >= options.supers && view.leader.is_some());
             tokio::time::timeout(TIMEOUT, attached).await.context("a validator is not attached")??;
         }
@@ -339,7 +341,7 @@ impl TestCluster {
         let (ordered, sealed_to) = group.read(|state| (state.meta.records.sequence, state.meta.records.sealed_at));
         for node in self.nodes.iter().chain(&self.validators) {
             let context = node.context();
-            let part = context.records().context("the node does not store records")?;
+            let part = node::records_of(&context).context("the node does not store records")?;
             let mut sealed = part.sealed_index.clone();
             let complete = sealed.wait_for(|at| *at >= sealed_to);
             tokio::time::timeout(TIMEOUT, complete)
@@ -420,7 +422,7 @@ fn peer_address(node: &Node) -> Result<PeerAddress> {
     Ok(PeerAddress { key: Some(node.context().node), host: grpc.ip().to_string(), port: grpc.port() })
 }
 
-fn group(node: &Node) -> Result<node::group::Group> {
+fn group(node: &Node) -> Result<supernode::group::Group> {
     let context = node.context();
-    Ok(context.as_super().context("the node is not a super")?.group.clone())
+    Ok(context.part::<SuperPart>().context("the node is not a super")?.group.clone())
 }

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use anyhow::Result;
 use config::Config;
-use node::server::{Node, StartOptions};
+use node::StartOptions;
+use server::Node;
 use tokio::runtime::{Builder, Runtime};
 
 use crate::process::cpu_seconds;
@@ -20,7 +21,7 @@ impl NodeRuntimes {
         // The time of a thread cannot be read after it has ended.
         builder.worker_threads(1).thread_name(&config.name).thread_keep_alive(Duration::from_secs(3_600));
         let runtime = self.0.entry(config.name.clone()).or_insert(builder.enable_all().build()?);
-        runtime.spawn(Node::start(config, StartOptions::default())).await?
+        runtime.spawn(node::start(config, StartOptions::default())).await?
     }
 
     /// The processor time of each node so far, seconds. Each super also counts the busiest thread that writes a log.

@@ -27,7 +27,7 @@ struct Cli {
 
 fn main() -> anyhow::Result<ExitCode> {
     // This binary also serves as the supers and their compilers, so that one command builds and runs everything.
-    let compiles = std::env::args().nth(1).is_some_and(|command| command == node::policy_compiler::COMMAND);
+    let compiles = std::env::args().nth(1).is_some_and(|command| command == compiler::COMMAND);
     if compiles || std::env::var_os(AS_NODE).is_some() {
         return Ok(pingward::main());
     }

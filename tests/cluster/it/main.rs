@@ -11,7 +11,7 @@
 #[path = "../../../host/policy/tests/compile/bombs.rs"]
 #[allow(dead_code, reason = "these tests do not use all of its functions")]
 mod bombs;
-#[path = "../../../host/node/src/rest/tests/event_source.rs"]
+#[path = "../../../host/node/src/tests/rest/event_source.rs"]
 mod event_source;
 mod support;
 

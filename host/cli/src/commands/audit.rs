@@ -6,10 +6,9 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use net::files;
 use node::audit::{AuditError, AuditResult, audit};
-use node::policy_compiler;
-use node::restore::open_backup;
 use serde_json::{Value, json};
 use store::{Backup, Disk, Store, StoreError};
+use supernode::restore::open_backup;
 
 use super::operate::AdminOptions;
 use super::source::ReadLevel;
@@ -46,7 +45,7 @@ impl Audit {
         let store = temporary(|path| Store::open(&Disk::file(path), u64::MAX))?.1.map_err(store_failed)?;
         store.restore_backup(&backup).map_err(store_failed)?;
         drop(backup);
-        let engine = policy_compiler::engine(policy_compiler::author_compiler(), None);
+        let engine = compiler::engine(compiler::author_compiler(), None);
         let engine = engine.map_err(|error| Failure::plain(error.to_string()))?;
         let (is_terminal, mut shown) = (std::io::stderr().is_terminal(), None);
         let result = audit(&store, engine, &mut |done, all| {

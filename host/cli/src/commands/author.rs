@@ -8,7 +8,6 @@ use config::{Component, PolicySource, builtin, json};
 use kernel::base::limits::COMPONENT_BYTES;
 use kernel::machine::settings::Settings;
 use kernel::policies::decide::Slot;
-use node::policy_compiler;
 use policy::FailedCall;
 use serde_json::Value;
 
@@ -310,7 +309,7 @@ fn memory_text(description: &kernel::policies::decide::Description) -> String {
 }
 
 pub(super) fn create_engine() -> Result<policy::Engine, Failure> {
-    policy_compiler::engine(policy_compiler::author_compiler(), None)
+    compiler::engine(compiler::author_compiler(), None)
         .map_err(|error| Failure::plain(format!("cannot start the engine: {error}")))
 }
 

@@ -7,8 +7,9 @@ use clap::Args;
 use config;
 use net::cluster_time::system_time_ms;
 use net::files;
-use node::restore::{self, open_backup};
 use serde_json::json;
+use supernode::restore;
+use supernode::restore::open_backup;
 
 use super::operate::AdminOptions;
 use super::output::OutputOptions;

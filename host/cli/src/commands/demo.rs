@@ -9,7 +9,6 @@ use config::{Component, PolicySource, builtin, json};
 use kernel::base::limits::{SEATS, VALIDATORS};
 use kernel::machine::settings::Settings;
 use kernel::policies::decide::Slot;
-use node::policy_compiler;
 
 use super::author::{check_configured_policy, read_config};
 use super::logs::Logs;
@@ -109,7 +108,7 @@ impl Demo {
         // Hide warnings that are normal in the demo: flaky followers are rejected, record streams to killed supers are
         // retried, and new supers ask an operator to add them to the group, which the demo does itself.
         let default_filter =
-            "warn,node::roles::follower=error,node::records::super_streams=error,node::server::addresses=error";
+            "warn,follower::role=error,validator::super_streams=error,supernode::start::addresses=error";
         let _flush_guard = self.logs.start(default_filter)?;
         let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
         let runtime = runtime.map_err(|error| {
@@ -160,7 +159,7 @@ impl Demo {
             duration: self.duration.map(Duration::from_secs),
             policies,
             data_dir: self.data_dir.clone(),
-            compiler: policy_compiler::node_compiler(),
+            compiler: compiler::node_compiler(),
         })
     }
 }

@@ -136,7 +136,7 @@ impl Init {
         let cluster = self.cluster.clone().unwrap_or_else(|| DEFAULT_CLUSTER.into());
         // A super whose entry is in cluster.supers has its address from there.
         let names_supers = !self.supers.is_empty() || self.node.set.iter().any(|(key, _)| key == "cluster.supers");
-        let own_ip = node::server::only_ip().filter(|_| !names_supers);
+        let own_ip = net::addresses::only_ip().filter(|_| !names_supers);
         Ok(NewNode { role, cluster, supers: self.supers.clone(), own_ip, options: self.node.clone() })
     }
 
@@ -145,7 +145,7 @@ impl Init {
         let key = NodeKey::generate().map_err(anyhow::Error::new)?;
         match machine::first_answer(&key, &config.supers).await {
             Ok((_, description)) => {
-                let entries = config.supers.iter().map(|to| node::server::is_own_address(to, key.id(), config.grpc));
+                let entries = config.supers.iter().map(|to| net::addresses::is_own_address(to, key.id(), config.grpc));
                 let names_itself = join_all(entries).await.contains(&true);
                 new.own_ip = (!names_itself).then_some(description.seen_as.ip());
                 if let Some(cluster) = description.cluster.filter(|_| self.cluster.is_none()) {

@@ -69,7 +69,7 @@ impl Join {
         let config =
             if file.exists() { continue_node(&file, &token)? } else { block_on(create_node(self.node, &token))? };
         if !self.no_run {
-            return run::run_node(config, &self.logs, node::server::StartOptions::default());
+            return run::run_node(config, &self.logs, node::StartOptions::default());
         }
         note(&format!("start it: {}", super::init::start_command(&file)));
         print_files(&config, self.output)

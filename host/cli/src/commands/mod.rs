@@ -61,10 +61,9 @@ use std::process::ExitCode;
 
 use clap::error::ErrorKind;
 use clap::{ArgMatches, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
+use output::Format;
 
 use crate::failure::Failure;
-use node::policy_compiler;
-use output::Format;
 
 /// Ping the nodes of a network, pay those that answer, and warn, suspend and ban those that do not
 ///
@@ -139,7 +138,7 @@ enum Command {
     Cluster(cluster::Cluster),
     Profile(profile::Profile),
     /// Internal: compile one component for the parent process, over pipes
-    #[command(name = policy_compiler::COMMAND, hide = true)]
+    #[command(name = compiler::COMMAND, hide = true)]
     CompileComponent,
 }
 
@@ -147,7 +146,7 @@ enum Command {
 #[must_use]
 pub fn main() -> ExitCode {
     if let Some(commit) = version::COMMIT {
-        node::metrics::COMMIT.get_or_init(|| commit);
+        rest::metrics::COMMIT.get_or_init(|| commit);
     }
     let arguments: Vec<OsString> = std::env::args_os().collect();
     let done = |()| ExitCode::SUCCESS;

@@ -4,10 +4,10 @@ mod watch;
 
 use std::path::PathBuf;
 
+use api::notify::{Kind, Notification};
 use clap::{Args, Subcommand};
 use config::{self, NotifyConfig, WebhookUrl};
 use net::cluster_time::system_time_ms;
-use node::notify::{Kind, Notification};
 use serde_json::json;
 
 use super::output::OutputOptions;

@@ -4,8 +4,8 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueEnum};
 use net::files;
-use node::rest::MAX_PROFILE_SECONDS;
 use profile::{Measure, flame_graph, pprof};
+use rest::profiling::MAX_PROFILE_SECONDS;
 use serde_json::{Value, json};
 
 use super::operate::AdminOptions;

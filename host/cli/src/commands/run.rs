@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use clap::Args;
 use config::{self, Config};
-use node::policy_compiler;
-use node::server::{self, StartOptions};
+use node::StartOptions;
+use server::node as server;
 
 use super::logs::Logs;
 use crate::failure::Failure;
@@ -62,7 +62,7 @@ pub fn run_node(config: Config, logs: &Logs, options: StartOptions) -> Result<()
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
     let runtime = runtime
         .map_err(|error| Failure::new(format!("cannot start the runtime: {error}"), "check this process's limits"))?;
-    let options = StartOptions { compiler: policy_compiler::node_compiler(), ..options };
+    let options = StartOptions { compiler: compiler::node_compiler(), ..options };
     let ended = runtime.block_on(async {
         let notifier = Notifier::start(&config.notify);
         let ended = Box::pin(server::run(config, StartOptions { notifications: notifier.sink(), ..options })).await;

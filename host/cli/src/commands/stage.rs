@@ -9,8 +9,8 @@ use kernel::base::id::IdPrefix;
 use kernel::base::limits::CANDIDATES;
 use kernel::base::text::trim_copied;
 use kernel::policies::decide::Slot;
-use node::policy_manager::describe_memory_reset;
 use serde_json::{Value, json};
+use supernode::policy_manager::describe_memory_reset;
 
 use super::author::{read_component, read_config};
 use super::backtest::{DryRun, PeriodOptions, dry_run};

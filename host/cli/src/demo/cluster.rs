@@ -19,11 +19,13 @@ use kernel::policies::decide::Slot;
 use kernel::records::validators::Validator;
 use member::DemoNode;
 use net::network_faults::NetworkFaults;
-use node::context::{RecordsPart, SuperPart};
-use node::group::Group;
-use node::policy_manager::{ProposalResult, describe_memory_reset};
-use node::server::{Node, StartOptions};
+use node::StartOptions;
 use raft::ChangeError;
+use records::RecordsPart;
+use server::Node;
+use supernode::SuperPart;
+use supernode::group::Group;
+use supernode::policy_manager::{ProposalResult, describe_memory_reset};
 use tokio::sync::broadcast::Receiver;
 
 use super::Options;
@@ -34,7 +36,7 @@ use crate::text::pluralize;
 /// The super that creates the cluster.
 pub(super) const FOUNDER: &str = "super-1";
 /// The admin token of all nodes of a demo without a data folder.
-pub(super) static ADMIN_TOKEN: LazyLock<Option<String>> = LazyLock::new(|| node::rest::access::generate_token().ok());
+pub(super) static ADMIN_TOKEN: LazyLock<Option<String>> = LazyLock::new(|| rest::access::generate_token().ok());
 /// Timeout for a new super to catch up and become a voter.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(60);
 /// Interval between two attempts to make a new super a voter.
@@ -167,7 +169,7 @@ impl Cluster {
         }
         let up: Vec<&DemoNode> = self.followers.iter().filter(|member| member.node.is_some()).collect();
         let member = up.get(number.checked_rem(up.len())?)?;
-        Some((member.name().to_owned(), member.context.as_ref()?.records()?.clone()))
+        Some((member.name().to_owned(), node::records_of(member.context.as_ref()?)?.clone()))
     }
 
     /// Starts the followers.
@@ -191,7 +193,7 @@ impl Cluster {
                     ..StartOptions::default()
                 };
                 let config = member.config.clone();
-                starting.spawn(async move { (at, Node::start(config, parts).await) });
+                starting.spawn(async move { (at, node::start(config, parts).await) });
             }
             while let Some(started) = starting.join_next().await {
                 let (at, node) = started

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use node::notify::Notification;
+use api::notify::Notification;
 use serde_json::{Value, json};
 
 use crate::text::pluralize;

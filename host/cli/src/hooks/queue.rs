@@ -4,8 +4,8 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
+use api::notify::Notification;
 use net::retry::RetryDelay;
-use node::notify::Notification;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until};
 

@@ -1,9 +1,9 @@
 use std::cell::RefCell;
 use std::future::ready;
 
+use api::notify::Kind;
 use config::WebhookUrl;
 use http_body_util::BodyExt as _;
-use node::notify::Kind;
 
 use super::queue::{ATTEMPTS, CAPACITY};
 use super::*;

@@ -114,7 +114,7 @@ impl Library {
             Failure { code: Some("not_admitted".into()), ..failure }
         })?;
         self.lock().insert(admitted.digest, admitted.policy.clone());
-        let row = node::shadow::unstaged_row(slot, &admitted, config, RoundId(0));
+        let row = supernode::shadow::unstaged_row(slot, &admitted, config, RoundId(0));
         let label = if row.description.name.is_empty() { "unnamed".into() } else { row.description.name.clone() };
         Ok(Candidate { label, digest: admitted.digest, row, policy: admitted.policy })
     }

@@ -7,14 +7,14 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::time::Duration;
 
+use api::notify::condition::Condition;
+use api::notify::{Kind, Notification, Sink, Subject};
 use clap::Args;
 use clap::builder::PossibleValuesParser;
 use config::NotifyConfig;
 use kernel::base::id::NodeId;
 use net::cluster_time::system_time_ms;
 use net::retry::RetryDelay;
-use node::notify::condition::Condition;
-use node::notify::{Kind, Notification, Sink, Subject};
 use serde_json::{Value, json};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::{Instant, sleep, timeout_at};

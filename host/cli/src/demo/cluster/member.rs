@@ -4,14 +4,16 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use config::{Config, PeerAddress, Role, Storage};
+use follower::role::FollowerFaults;
 use net::keys::NodeKey;
 use net::network_faults::NetworkFaults;
-use node::context::{Context, SuperPart};
-use node::group::{Disks, Leadership};
-use node::roles::follower::FollowerFaults;
-use node::server::{Node, StartOptions};
+use node::StartOptions;
 use policy::Compiler;
+use rest::Context;
+use server::Node;
 use store::Disk;
+use supernode::SuperPart;
+use supernode::group::{Disks, Leadership};
 
 use crate::demo::Options;
 use crate::failure::Failure;
@@ -77,7 +79,7 @@ impl DemoNode {
     }
 
     pub(super) fn super_part(&self) -> Option<&SuperPart> {
-        self.context.as_ref().and_then(|context| context.as_super())
+        self.context.as_ref().and_then(|context| context.part::<SuperPart>())
     }
 
     /// This super's view of the leadership. `ready` means that it is the leader and may open rounds. `None` if the node
@@ -98,7 +100,7 @@ impl DemoNode {
             admin_token: super::ADMIN_TOKEN.clone(),
             ..StartOptions::default()
         };
-        let node = Node::start(self.config.clone(), options).await.map_err(|error| {
+        let node = node::start(self.config.clone(), options).await.map_err(|error| {
             Failure::new(
                 format!("{} cannot start: {error:#}", self.name()),
                 "fix the cause and start the demo again; `pingward demo --help` lists the options",

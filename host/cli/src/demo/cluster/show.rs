@@ -4,7 +4,7 @@ use kernel::base::id::{Digest, NodeId};
 use kernel::base::standing::Standing;
 use kernel::machine::state::State;
 use kernel::policies::decide::Slot;
-use node::context::SuperPart;
+use supernode::SuperPart;
 
 use super::{Cluster, DemoNode, FOUNDER};
 use crate::demo::screen::Row;

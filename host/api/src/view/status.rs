@@ -1,0 +1,223 @@
+//! The status and the health of a node.
+
+use serde::Serialize;
+use utoipa::ToSchema;
+
+use super::RulesView;
+use crate::problem::ProblemView;
+
+/// The status of a node.
+///
+/// A super also has the fields of GroupStatus, a follower those of OwnStatus, and a validator those of ValidatorStatus.
+/// Followers and validators have those of RecordsStatus too.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct Status {
+    /// The node's public key, 64 hex digits.
+    pub node: String,
+    /// Display name; null if it has none.
+    pub name: Option<String>,
+    /// `super`, `follower`, `validator` or `bootstrap`.
+    pub role: &'static str,
+    /// Release version of the software.
+    pub version: &'static str,
+    /// Protocol version of the node.
+    pub protocol: String,
+    /// The cluster, as `id#genesis`; null if the node has not joined one yet.
+    pub cluster: Option<String>,
+    /// Public key of the leader; null if this node knows none.
+    pub leader: Option<String>,
+    /// The last settled round, 0 before the first; null if the node does not know it.
+    pub round: Option<u64>,
+    /// Whether the last settled round is suspect; null before the first, and on nodes that do not know it.
+    pub suspect: Option<bool>,
+    /// Time since the start of the process, ms.
+    pub uptime_ms: u64,
+    /// The cluster's time, ms since 1970; null if this node does not know it. Signed payloads expire by this time, not
+    /// by the signer's clock.
+    pub time_ms: Option<u64>,
+    /// Fields of a super.
+    #[serde(flatten)]
+    pub group: Option<GroupStatus>,
+    /// Fields of a follower.
+    #[serde(flatten)]
+    pub own: Option<OwnStatus>,
+    /// Fields of a validator.
+    #[serde(flatten)]
+    pub validator: Option<ValidatorStatus>,
+    /// Fields of a node that accepts records.
+    #[serde(flatten)]
+    pub kept: Option<RecordsStatus>,
+}
+
+/// The status of a super.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct GroupStatus {
+    /// `disk`, or `memory` if no data survives a restart.
+    pub storage: &'static str,
+    /// The version of the rules and of the stored data. It rises when all supers run a release that supports it.
+    pub feature_level: u32,
+    /// The current Raft term.
+    pub term: u64,
+    /// Time of the last settlement, ms since 1970; null before the first.
+    pub settled_ms: Option<u64>,
+    /// Number of consecutive suspect rounds up to the last one.
+    pub suspect_rounds: u32,
+    /// The last round that was not suspect; null if there was none.
+    pub trusted_round: Option<u64>,
+    /// Number of members in the queue.
+    pub queue: usize,
+    /// Number of known members, including those outside of the queue.
+    pub members: usize,
+    /// Number of followers that are connected to this super.
+    pub connected: usize,
+    /// Slots whose moves are paused until an operator accepts them.
+    pub held: Vec<&'static str>,
+    /// Limits that an operator has lowered so far that a policy's answers are rejected. Until such a limit is raised
+    /// again, the decisions of that policy are neutral: they change nothing.
+    pub refused_by: Vec<String>,
+    /// Deviation of this machine's clock from the cluster's time, ms; negative if it is behind. Null if it is small.
+    pub clock_off_ms: Option<i64>,
+    /// Version of the active settings.
+    pub settings_version: u64,
+    /// Number of validators in the set.
+    pub validators: usize,
+    /// Number of signatures that seal a batch of records.
+    pub quorum: usize,
+    /// State of the records: `ok`, `tolerates no failure`, `no validators`, `no policy`, or `stuck(b)` with the first
+    /// batch that gets no quorum.
+    pub records: String,
+    /// Number of voters in the group of supers.
+    pub voters: usize,
+    /// Number of voters that answer; null if this super does not know.
+    pub voters_answering: Option<usize>,
+    /// Number of validators that are connected to this super.
+    pub validators_connected: usize,
+    /// Problems that need an operator.
+    pub alerts: Vec<Alert>,
+}
+
+/// The records on a follower or validator.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct RecordsStatus {
+    /// Number of records stored here; null if the node stores none.
+    pub records_kept: Option<u64>,
+    /// Disk space that the stored records use, bytes.
+    pub records_bytes: Option<u64>,
+    /// The highest stored sequence number.
+    pub last_sequence: Option<u64>,
+    /// Log index up to which all sealed records are stored.
+    pub complete_to: Option<u64>,
+    /// Version of the validator set that this node knows.
+    pub set_version: Option<u64>,
+    /// The system's error if records cannot be stored at the moment; otherwise null.
+    pub records_failure: Option<String>,
+}
+
+/// The status of a validator.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct ValidatorStatus {
+    /// The supers that it is connected to.
+    pub connected_to: Vec<String>,
+    /// Why a super last rejected it; null once a super has accepted it.
+    pub refused: Option<String>,
+}
+
+/// The status of a follower, as last received from its supers. Unknown values are null.
+#[derive(Clone, Debug, Default, Serialize, ToSchema)]
+pub struct OwnStatus {
+    /// `good`, `warned`, `suspended`, `banned`, `probation`.
+    pub standing: Option<&'static str>,
+    /// Why it has its standing.
+    pub reason: Option<String>,
+    /// Points earned and not claimed yet.
+    pub earned: Option<i64>,
+    /// Balance of the node's own wallet.
+    pub wallet: Option<i64>,
+    /// A problem that needs attention, such as a protocol version that the cluster will reject; null if there is none.
+    pub warning: Option<String>,
+    /// Estimated earliest return from a suspension or ban, ms since 1970.
+    pub earliest_return: Option<u64>,
+    /// `up` or `down` in the last settled round; null also if it had no fair chance to answer.
+    pub presence: Option<&'static str>,
+    /// The active and scheduled policies; null if no super has sent them.
+    pub rules: Option<RulesView>,
+    /// The supers that it is connected to.
+    pub connected_to: Vec<String>,
+    /// Why a super last rejected it, and how to fix it; null if it is accepted.
+    pub refused: Option<ProblemView>,
+    /// Time of the next attempt after a rejection, ms since 1970.
+    pub retry_ms: Option<u64>,
+    /// Why it cannot reach a super; null once a super has accepted it.
+    pub failed: Option<String>,
+    /// Deviation of this machine's clock from the cluster's time, ms; negative if it is behind. Null if it is small.
+    pub clock_off_ms: Option<i64>,
+}
+
+/// A check of one condition that a node needs for its work.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct Check {
+    /// Name of the check.
+    pub name: &'static str,
+    /// Whether the check passed.
+    pub ok: bool,
+    /// What is wrong and how to fix it; null if the check passed.
+    pub why: Option<String>,
+    /// Whether the node must pass this check to be ready. If an optional check fails, the node is ready, but an
+    /// operator should act.
+    pub required: bool,
+}
+
+/// The readiness of a node.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct Ready {
+    /// Whether the node is ready.
+    pub ready: bool,
+    /// All checks of this node.
+    pub checks: Vec<Check>,
+}
+
+impl Check {
+    /// A check that a node must pass to be ready. `why` is `None` if it passes.
+    #[must_use]
+    pub const fn required(name: &'static str, why: Option<String>) -> Self {
+        Self { name, ok: why.is_none(), why, required: true }
+    }
+
+    /// A check that needs an operator's attention but does not make the node unready.
+    #[must_use]
+    pub fn optional(name: &'static str, why: Option<String>) -> Self {
+        Self { required: false, ..Self::required(name, why) }
+    }
+}
+
+/// A problem that needs an operator.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, ToSchema)]
+pub struct Alert {
+    /// The kind of problem. Codes stay the same in later releases.
+    pub code: &'static str,
+    /// What is wrong, with the names of the affected nodes.
+    pub summary: String,
+    /// What to do, with the command that helps.
+    pub hint: String,
+    /// What the alert is about, to distinguish alerts of the same kind.
+    #[serde(skip)]
+    pub about: String,
+}
+
+impl Alert {
+    /// An alert that is the only one of its kind.
+    pub fn new(code: &'static str, summary: impl Into<String>, hint: impl Into<String>) -> Self {
+        Self { code, summary: summary.into(), hint: hint.into(), about: String::new() }
+    }
+
+    /// Whether both alerts report the same problem. The summary of a problem can change while it lasts.
+    pub fn is_same_problem(&self, other: &Self) -> bool {
+        (self.code, &self.about) == (other.code, &other.about)
+    }
+
+    /// Names what the alert is about, so that several of its kind can be open.
+    #[must_use]
+    pub fn about(self, about: impl ToString) -> Self {
+        Self { about: about.to_string(), ..self }
+    }
+}

@@ -1,0 +1,77 @@
+//! Compiles policies to machine code. A child process, which runs this same program, does the work. A super caches the
+//! result in its data folder for the next start.
+//!
+//! Every component that is not built into the binary is compiled in the child, even one that the config file names: it
+//! may be somebody else's code.
+#![cfg_attr(
+    test,
+    allow(
+        clippy::unwrap_used,
+        clippy::expect_used,
+        clippy::panic,
+        clippy::indexing_slicing,
+        reason = "a test that fails may panic"
+    )
+)]
+#![forbid(unsafe_code)]
+
+pub mod replay;
+
+use std::path::{Path, PathBuf};
+
+use config::builtin;
+use kernel::base::id::Digest;
+use net::keys::NodeKey;
+use policy::{Cache, Child, CompileLimits, Compiler, Engine, EngineError, EngineOptions};
+
+/// The hidden command that makes this program a compiler: see [`policy::compile_for_parent`].
+pub const COMMAND: &str = "compile-component";
+/// Folder of the cache, in the data folder.
+const FOLDER: &str = "compiled";
+/// Context string from which the cache's key is derived.
+const PURPOSE: &[u8] = b"pingward compiled cache 1";
+/// Maximum number of compiler threads for a policy author. More threads gain little, and each one uses part of the
+/// limited address space.
+const MAX_AUTHOR_THREADS: usize = 4;
+/// The file of the running program, even if an update has replaced it since the start.
+const SELF: &str = "/proc/self/exe";
+
+/// A compiler in a child process, for a node. The running program must support [`COMMAND`], as `pingward` does, because
+/// the child runs the same program.
+#[must_use]
+pub fn node_compiler() -> Compiler {
+    compiler_with(CompileLimits::default())
+}
+
+/// A compiler for a policy author. It uses more threads, because the author waits for the result and this machine runs
+/// no rounds.
+#[must_use]
+pub fn author_compiler() -> Compiler {
+    let threads = std::thread::available_parallelism().map_or(1, |all| all.get().min(MAX_AUTHOR_THREADS));
+    compiler_with(CompileLimits { threads: u8::try_from(threads).unwrap_or(1), ..CompileLimits::default() })
+}
+
+fn compiler_with(limits: CompileLimits) -> Compiler {
+    let own_file = Path::new(SELF);
+    let program = if own_file.exists() { Ok(own_file.to_owned()) } else { std::env::current_exe() };
+    let program = program.unwrap_or_else(|_| PathBuf::from("pingward"));
+    Compiler::Child(Child { program, arguments: vec![COMMAND.into()], limits })
+}
+
+/// The cache in a node's data folder. The key that authenticates it is derived from the node's own key, so there is no
+/// second secret to protect. A cache that was copied to another node is not valid there.
+#[must_use]
+pub fn cache(data_dir: &Path, key: &NodeKey) -> Cache {
+    Cache::new(data_dir.join(FOLDER), key.derive(PURPOSE), |file, why| {
+        tracing::warn!(file = %file.display(), why, "ignoring a cached policy; compiling it again");
+    })
+}
+
+/// An engine for this program, which trusts its own builtins.
+///
+/// # Errors
+/// [`EngineError`] when the engine cannot be created.
+pub fn engine(compiler: Compiler, cache: Option<Cache>) -> Result<Engine, EngineError> {
+    let trusted = builtin::ALL.iter().map(|builtin| Digest::of(builtin.component)).collect();
+    Engine::with(EngineOptions { compiler, trusted, cache })
+}

@@ -1,0 +1,72 @@
+//! Compiles the policies that re-execution needs.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use kernel::base::id::Digest;
+use kernel::machine::state::State;
+use kernel::policies::decide::{LimitSettings, Policy};
+use kernel::replay::audit::Policies;
+use policy::{Engine, PreparedPolicy};
+
+/// Time limit of a call, ms. The cluster's limit does not apply, because this machine may be slower than the leader.
+const DEADLINE_MS: u64 = 60_000;
+
+/// A call gets this multiple of the cluster's fuel, because another version of the engine may count differently.
+const FUEL_FACTOR: u64 = 4;
+
+/// Compiles each policy at its first call.
+pub struct ReplayPolicies {
+    engine: Engine,
+    /// Components whose bytes the state lacks, because it came from a keyframe.
+    components: BTreeMap<Digest, Arc<[u8]>>,
+    compiled: BTreeMap<Digest, Result<PreparedPolicy, String>>,
+    missing: Option<Digest>,
+}
+
+impl ReplayPolicies {
+    pub const fn new(engine: Engine) -> Self {
+        Self { engine, components: BTreeMap::new(), compiled: BTreeMap::new(), missing: None }
+    }
+
+    /// Adds a component. Returns its digest.
+    pub fn add_component(&mut self, bytes: Arc<[u8]>) -> Digest {
+        let digest = Digest::of(&bytes);
+        self.components.insert(digest, bytes);
+        digest
+    }
+
+    /// A component that a call needed and did not find.
+    pub const fn take_missing(&mut self) -> Option<Digest> {
+        self.missing.take()
+    }
+
+    fn compile(&mut self, state: &State, digest: Digest) -> Result<PreparedPolicy, String> {
+        let row = state.policies.get(&digest);
+        let row = row.filter(|row| Digest::of_policy(row.component, Digest::of(row.config.as_bytes())) == digest);
+        let row = row.ok_or_else(|| format!("its component and config do not have the digest {digest}"))?;
+        let uploaded = state.components.get(&row.component).filter(|bytes| !bytes.is_empty());
+        let Some(bytes) = uploaded.or_else(|| self.components.get(&row.component)) else {
+            self.missing = Some(row.component);
+            return Err(format!("history does not contain its component {}", row.component));
+        };
+        let prepared = policy::prepare(&self.engine, row.slot, bytes, &row.config, &LimitSettings::default());
+        let prepared = prepared.map_err(|findings| findings.to_string());
+        self.compiled.retain(|known, _| state.policies.contains_key(known));
+        self.compiled.insert(digest, prepared.clone());
+        prepared
+    }
+}
+
+impl Policies for ReplayPolicies {
+    fn get(&mut self, state: &State, policy: Digest) -> Result<Box<dyn Policy>, String> {
+        let prepared = self.compiled.get(&policy).cloned().unwrap_or_else(|| self.compile(state, policy))?;
+        let limits = state.meta.settings.policy_limits();
+        Ok(Box::new(prepared.with_limits(LimitSettings {
+            deadline_ms: limits.deadline_ms.max(DEADLINE_MS),
+            fuel_base: limits.fuel_base.saturating_mul(FUEL_FACTOR),
+            fuel_member: limits.fuel_member.saturating_mul(FUEL_FACTOR),
+            ..limits
+        })))
+    }
+}

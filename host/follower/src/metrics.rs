@@ -1,0 +1,99 @@
+//! The series of a follower: whether it is pinged and paid, and if not, why.
+
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use kernel::base::standing::Standing;
+use kernel::members::HelloRejection;
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::gauge::Gauge;
+use rest::metrics::{Label, Series};
+
+use crate::role::FollowerView;
+
+/// The metrics that a follower updates while it works. Clones share them.
+#[derive(Clone, Debug, Default)]
+pub struct FollowerMetrics {
+    /// Pings that this node answered.
+    pub pings_answered: Counter,
+    /// Settled rounds in which this node was attached, but the supers got no answer.
+    pub rounds_missed: Counter,
+    refusals: Family<Label, Counter>,
+    /// When the last ping arrived, and how long a round was then.
+    last_ping: Arc<Mutex<Option<(Instant, Duration)>>>,
+}
+
+impl FollowerMetrics {
+    /// Counts a refusal by its code.
+    pub fn count_refusal(&self, code: &'static str) {
+        self.refusals.get_or_create(&[("code", code)]).inc();
+    }
+
+    /// Records that a ping arrived. `interval` is the length of a round.
+    pub fn record_ping(&self, at: Instant, interval: Duration) {
+        *self.last_ping.lock().unwrap_or_else(PoisonError::into_inner) = Some((at, interval));
+    }
+
+    /// Whole rounds since the last ping; `None` before the first ping.
+    fn rounds_since_ping(&self, now: Instant) -> Option<u64> {
+        let (at, interval) = (*self.last_ping.lock().unwrap_or_else(PoisonError::into_inner))?;
+        u64::try_from(now.saturating_duration_since(at).as_millis() / interval.as_millis().max(1)).ok()
+    }
+
+    /// Adds the series of a follower with this view.
+    pub fn add_to(&self, series: &mut Series, view: &FollowerView, now: Instant) {
+        let help = "1 if this node is attached to a super";
+        series.add_gauge("follower_attached", help, Some(u32::from(view.is_attached())));
+        let (current, until_ms) = standing(view);
+        if let Some(current) = current {
+            let standings = Family::<Label, Gauge>::default();
+            for standing in Standing::ALL {
+                let is_current = i64::from(standing == current);
+                standings.get_or_create(&[("standing", standing.name())]).set(is_current);
+            }
+            series.add("follower_standing", "1 for the standing of this node, 0 for the others", standings);
+        }
+        let help = "Estimated end of the ban or suspension of this node, seconds since 1970";
+        let until = until_ms.map(|until_ms| until_ms as f64 / 1_000.0);
+        series.add_gauge("follower_ban_end_timestamp_seconds", help, until);
+        series.add("follower_pings_answered", "Pings that this node answered", self.pings_answered.clone());
+        let help = "Settled rounds in which this node was attached, but the supers got no answer";
+        series.add("follower_rounds_missed", help, self.rounds_missed.clone());
+        let help = "Whole rounds since the last ping";
+        series.add_gauge("follower_rounds_since_ping", help, self.rounds_since_ping(now));
+        let status = view.status.as_ref().map(|report| &report.status);
+        let help = "Points that this node has earned and not claimed";
+        series.add_gauge("follower_earned_points", help, status.map(|status| status.earned.0));
+        let help = "Points in the wallet of this node";
+        series.add_gauge("follower_wallet_points", help, status.map(|status| status.wallet.0));
+        series.add("follower_refusals", "Refusals by supers, by code", self.refusals.clone());
+    }
+}
+
+/// The node's standing, and the estimated end of its ban or suspension, ms since 1970.
+fn standing(view: &FollowerView) -> (Option<Standing>, Option<u64>) {
+    // A banned node receives no status, so the refusal is newer than the last status.
+    if let Some(HelloRejection::Banned { until_ms, .. }) = view.refused.as_ref().map(|refused| &refused.refusal) {
+        return (Some(Standing::Banned), Some(*until_ms));
+    }
+    let report = view.status.as_ref();
+    (report.map(|report| report.status.standing), report.and_then(|report| report.until_ms))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rounds_since_the_last_ping_are_whole_and_unknown_before_it() {
+        let (metrics, start) = (FollowerMetrics::default(), Instant::now());
+        assert_eq!(metrics.rounds_since_ping(start), None);
+        metrics.record_ping(start, Duration::from_secs(10));
+        for (seconds, rounds) in [(0, 0), (9, 0), (10, 1), (35, 3)] {
+            assert_eq!(metrics.rounds_since_ping(start + Duration::from_secs(seconds)), Some(rounds));
+        }
+        metrics.record_ping(start, Duration::ZERO);
+        assert_eq!(metrics.rounds_since_ping(start), Some(0), "an interval of zero is no division by zero");
+    }
+}

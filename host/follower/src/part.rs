@@ -1,0 +1,131 @@
+//! What a follower's API shows.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use api::directory::Directory;
+use api::problem::Problem;
+use api::view::{self, OwnStatus};
+use api::view::{Check, Status};
+use axum::Json;
+use axum::response::{IntoResponse as _, Response};
+use config::Role;
+use kernel::base::standing::Standing;
+use kernel::members::HelloRejection;
+use records::RecordsPart;
+use records::metrics::add_records_behind;
+use rest::metrics::Series;
+use rest::records::RecordReader;
+use rest::{Answer, App, Part, Routes};
+use tokio::sync::watch;
+
+use crate::metrics::FollowerMetrics;
+use crate::role::{FollowerView, RejectionInfo};
+
+/// The data of a running follower.
+pub struct FollowerPart {
+    /// The follower's connections and standing, as its supers report them.
+    pub view: watch::Receiver<FollowerView>,
+    pub records: RecordsPart,
+    pub metrics: FollowerMetrics,
+}
+
+impl Part for FollowerPart {
+    fn routes(self: Arc<Self>, app: &App) -> Routes {
+        self.records.routes(app)
+    }
+
+    fn links(&self) -> &'static [&'static str] {
+        RecordsPart::LINKS
+    }
+
+    fn directory(self: Arc<Self>, _: &App) -> Answer<'_, Option<Directory>> {
+        Box::pin(async move { Ok(self.records.directory.borrow().as_deref().cloned()) })
+    }
+
+    fn records(&self) -> Result<&dyn RecordReader, Problem> {
+        Ok(&self.records)
+    }
+
+    fn status(self: Arc<Self>, _: &App, common: Status) -> Answer<'_, Response> {
+        Box::pin(async move { Ok(Json(follower_status(&self, common)).into_response()) })
+    }
+
+    fn checks(self: Arc<Self>, _: &App) -> Answer<'_, Vec<Check>> {
+        let view = self.view.borrow();
+        let why = match (view.refused.as_ref().map(refusal_problem), view.is_attached()) {
+            (_, true) => None,
+            (Some(problem), false) => Some(problem.detail),
+            (None, false) => Some(view.failed.clone().unwrap_or_else(|| "not connected to a super yet".into())),
+        };
+        Box::pin(std::future::ready(Ok(vec![Check::required("attached", why), self.records.check()])))
+    }
+
+    fn add_series<'a>(self: Arc<Self>, _: &'a App, series: &'a mut Series) -> Answer<'a, ()> {
+        Box::pin(async move {
+            self.metrics.add_to(series, &self.view.borrow(), Instant::now());
+            self.records.add_series(series).await?;
+            let sync = self.records.sync.borrow().clone();
+            add_records_behind(series, sync.and_then(|sync| sync.behind_ms()));
+            Ok(())
+        })
+    }
+
+    fn refusal(&self, role: Role, _: &str) -> Problem {
+        let problem = rest::wrong_role(role);
+        match connected_supers(&self.view.borrow()).as_slice() {
+            [] => problem,
+            supers => problem.hint(format!("ask a super: this node is attached to {}", supers.join(", "))),
+        }
+    }
+}
+
+fn follower_status(part: &FollowerPart, common: Status) -> Status {
+    let follower = part.view.borrow();
+    let last_status = follower.status.as_ref();
+    let mut status = OwnStatus {
+        standing: last_status.map(|last| last.status.standing.name()),
+        reason: last_status.and_then(|last| view::non_empty(&last.status.reason)),
+        earned: last_status.map(|last| last.status.earned.0),
+        wallet: last_status.map(|last| last.status.wallet.0),
+        warning: last_status.and_then(|last| last.warning.clone()),
+        earliest_return: last_status.and_then(|last| last.until_ms),
+        presence: last_status.and_then(|last| last.status.presence.name()),
+        rules: follower.policies.as_ref().map(view::RulesView::of),
+        connected_to: connected_supers(&follower),
+        refused: follower.refused.as_ref().map(|refused| refusal_problem(refused).view(None)),
+        retry_ms: follower.refused.as_ref().map(|refused| refused.retry_ms),
+        failed: follower.failed.clone(),
+        clock_off_ms: follower.clock_off_ms,
+    };
+    // A banned node receives no status, so the rejection is newer than the last status.
+    if let Some(HelloRejection::Banned { until_ms, reason, .. }) =
+        follower.refused.as_ref().map(|refused| &refused.refusal)
+    {
+        status.standing = Some(Standing::Banned.name());
+        status.reason = view::non_empty(reason);
+        status.earliest_return = Some(*until_ms);
+        status.presence = None;
+    }
+    Status {
+        cluster: follower.cluster.as_ref().map(ToString::to_string),
+        leader: follower.leader.map(|leader| leader.to_string()),
+        round: last_status.map(|last| last.status.round.0),
+        own: Some(status),
+        ..part.records.complete_status(common)
+    }
+}
+
+/// Converts a follower's rejection to a problem, with the same texts as in the follower's log.
+fn refusal_problem(refused: &RejectionInfo) -> Problem {
+    let problem = Problem::from(&refused.refusal).hint(refused.explanation.remedy.clone());
+    Problem { detail: refused.explanation.what.clone(), ..problem }
+}
+
+/// The supers that a follower is connected to, with their keys if known.
+fn connected_supers(view: &FollowerView) -> Vec<String> {
+    let attached = view.supers.iter().filter(|link| link.attached);
+    attached
+        .map(|link| link.key.map_or_else(|| link.address.clone(), |key| format!("{key}@{}", link.address)))
+        .collect()
+}

@@ -1,0 +1,285 @@
+//! The follower: it attaches to supers, answers their pings, receives its standing, and reconnects after an
+//! interruption.
+//!
+//! A follower attaches to several supers at once: to [`OBSERVERS`] of them, until a welcome contains the cluster's
+//! setting. Each attached super has its own link. A link dials, sends hello, answers pings, and waits before it
+//! retries. The wait is long enough not to overload the super, and short enough to reconnect before the super's grace
+//! period ends. If a super is gone, the link dials the next one. Each problem is logged with a remedy.
+//!
+//! A follower cannot prefer a super, on purpose: the order follows from the keys (`super_selector`).
+
+use std::net::IpAddr;
+use std::sync::atomic::AtomicU32;
+use std::sync::{Arc, Mutex};
+use std::time::Instant;
+
+use api::events::Events;
+use config::PeerAddress;
+use kernel::base::id::{ClusterId, NodeId, ProtocolVersion};
+use kernel::members::HelloRejection;
+use net::cluster_time::system_time_ms;
+use net::keys::NodeKey;
+use net::known_peers::{KnownPeers, KnownPeersError};
+use net::network_faults::NetworkFaults;
+use tokio::sync::{Semaphore, watch};
+use tokio::task::JoinSet;
+use tokio_util::sync::CancellationToken;
+use wire::message::{FollowerStatus, SUPERS};
+
+use crate::metrics::FollowerMetrics;
+
+mod absence;
+mod backoff;
+mod discovery;
+mod link;
+pub mod messages;
+mod super_selector;
+mod super_stream;
+mod transport;
+
+use api::announced_policies::KnownPolicies;
+pub use discovery::discover_supers;
+use net::dial;
+pub use net::dial::DialError;
+use super_selector::SuperSelector;
+
+/// Supers that a follower attaches to at once, until a welcome contains the cluster's setting.
+pub const OBSERVERS: usize = 2;
+
+/// The configuration and shared parts of a follower.
+#[derive(Debug)]
+pub struct FollowerSettings {
+    /// Its key.
+    pub key: NodeKey,
+    /// The keys and the cluster that the node remembers.
+    pub known: KnownPeers,
+    /// The cluster's name, without a genesis.
+    pub cluster: String,
+    /// Its display name.
+    pub name: String,
+    /// The supers of the config.
+    pub supers: Vec<PeerAddress>,
+    /// The supers of the newest directory, updated with each new directory.
+    pub directory_supers: watch::Receiver<Vec<PeerAddress>>,
+    /// The port from which the follower connects; 0 = the follower chooses a free one.
+    pub connect_port: u16,
+    /// The address from which the follower connects; `None` = the system chooses.
+    pub connect_from: Option<IpAddr>,
+    /// The address that its pongs contain.
+    pub address: String,
+    /// Its own REST address, which its hello contains.
+    pub rest: Option<String>,
+    /// Whether the follower stops at the first refusal or failure.
+    pub stop_at_first_failure: bool,
+    /// Simulated network faults, for the demo and for tests.
+    pub network_faults: NetworkFaults,
+    /// Receives events about policies.
+    pub events: Events,
+    /// Counts pings and refusals.
+    pub metrics: FollowerMetrics,
+    /// Deliberate faults, for the demo and for tests.
+    pub faults: Arc<FollowerFaults>,
+}
+
+/// The follower's state, for its log, its API and the demo's screen.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct FollowerView {
+    /// Its cluster, once a super has welcomed it.
+    pub cluster: Option<ClusterId>,
+    /// The leading super, as of the last welcome.
+    pub leader: Option<NodeId>,
+    /// The known supers, in the order in which they are dialled.
+    pub supers: Vec<KnownSuper>,
+    /// The last report about this node's standing.
+    pub status: Option<FollowerStatus>,
+    /// Version of the set of validators, as of the last welcome; 0 = there is none.
+    pub set_version: u64,
+    /// The active and scheduled policies; `None` until a super has sent them.
+    pub policies: Option<KnownPolicies>,
+    /// The last refusal; `None` after the next welcome.
+    pub refused: Option<RejectionInfo>,
+    /// The last other failure, as a sentence; `None` after the next welcome.
+    pub failed: Option<String>,
+    /// The difference between this machine's clock and the super's, ms; negative: this clock is behind. `None` if the
+    /// difference is small.
+    pub clock_off_ms: Option<i64>,
+}
+
+impl server::SuperLinks for FollowerView {
+    fn addresses(&self) -> Vec<PeerAddress> {
+        let address =
+            |link: &KnownSuper| Some(PeerAddress { key: link.key, ..config::parse_address(&link.address).ok()? });
+        self.supers.iter().filter_map(address).collect()
+    }
+
+    fn leader(&self) -> Option<NodeId> {
+        self.leader
+    }
+}
+
+impl FollowerView {
+    /// Whether this node is attached to at least one super.
+    #[must_use]
+    pub fn is_attached(&self) -> bool {
+        self.supers.iter().any(|link| link.attached)
+    }
+}
+
+/// A super that a follower knows.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct KnownSuper {
+    /// `host:port`.
+    pub address: String,
+    /// Its key, once known.
+    pub key: Option<NodeId>,
+    /// Whether the node is attached to this super.
+    pub attached: bool,
+}
+
+/// A refusal, its explanation and the next attempt.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RejectionInfo {
+    /// The refusal as the super sent it.
+    pub refusal: HelloRejection,
+    /// The explanation and the remedy, as sentences.
+    pub explanation: messages::Explanation,
+    /// Time of the next attempt, ms since 1970.
+    pub retry_ms: u64,
+}
+
+/// Deliberate faults of a follower, for the demo and for tests. All are off at first.
+#[derive(Debug, Default)]
+pub struct FollowerFaults {
+    current: watch::Sender<Faults>,
+}
+
+/// The faults of [`FollowerFaults`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
+pub struct Faults {
+    /// The follower receives pings and does not answer.
+    pub mute: bool,
+    /// The follower disconnects without a goodbye and does not reconnect.
+    pub offline: bool,
+    /// The follower declares this protocol version instead of its own.
+    pub version: Option<ProtocolVersion>,
+    /// The follower declares this port, but connects from its own.
+    pub port: Option<u16>,
+}
+
+impl FollowerFaults {
+    /// Changes the faults; this takes effect at once.
+    pub fn change(&self, change: impl FnOnce(&mut Faults)) {
+        self.current.send_modify(change);
+    }
+
+    /// The current faults.
+    #[must_use]
+    pub fn current(&self) -> Faults {
+        *self.current.borrow()
+    }
+
+    /// Waits until the `offline` fault has this value.
+    async fn until_offline(&self, offline: bool) {
+        // `self` owns the sender, so waiting cannot fail.
+        let _changed = self.current.subscribe().wait_for(|faults| faults.offline == offline).await.is_ok();
+    }
+}
+
+/// Why a follower stopped.
+#[derive(Debug, thiserror::Error)]
+pub enum FollowerError {
+    /// No super is configured.
+    #[error("cluster.supers is empty; name at least one super as \"host:port\"")]
+    NoSupers,
+    /// The system has no free port or no random bytes.
+    #[error("cannot start: {0}")]
+    System(std::io::Error),
+    /// A super refused the node, and the node is retired or `stop_at_first_failure` is set.
+    #[error("refused ({code}): {what}; {cure}")]
+    Refused {
+        /// The refusal's code.
+        code: &'static str,
+        /// What happened.
+        what: String,
+        /// What to do about it.
+        cure: String,
+    },
+    /// A super could not be reached, and `stop_at_first_failure` is set.
+    #[error("{0}")]
+    Unreachable(Box<DialError>),
+    /// The super belongs to another cluster, and `stop_at_first_failure` is set.
+    #[error("{0}")]
+    OtherCluster(Box<KnownPeersError>),
+    /// The stream ended, and `stop_at_first_failure` is set.
+    #[error("the stream to {address} ended: {why}")]
+    Lost {
+        /// The super's `host:port`.
+        address: String,
+        /// The reason, as far as it is known.
+        why: String,
+    },
+}
+
+/// Runs a follower until `stop` is cancelled. It then says goodbye.
+///
+/// # Errors
+/// [`FollowerError`]: a missing requirement at the start, or the first failure if `stop_at_first_failure` is set.
+pub async fn run(
+    settings: FollowerSettings,
+    view: watch::Sender<FollowerView>,
+    stop: CancellationToken,
+) -> Result<(), FollowerError> {
+    if settings.supers.is_empty() {
+        return Err(FollowerError::NoSupers);
+    }
+    let port = match settings.connect_port {
+        0 => dial::free_port().map_err(FollowerError::System)?,
+        port => port,
+    };
+    let rng = backoff::seeded_random().map_err(|error| FollowerError::System(std::io::Error::other(error)))?;
+    let selector = SuperSelector::new(settings.key.id(), &settings.supers, &settings.known, rng);
+    view.send_modify(|view| {
+        view.cluster = settings.known.cluster();
+        view.supers = selector.links();
+    });
+    let mut directory_supers = settings.directory_supers.clone();
+    let shared = Arc::new(link::SharedState {
+        settings,
+        view,
+        stop,
+        started: Instant::now(),
+        selector: Mutex::new(selector),
+        policies: Mutex::default(),
+        dialing: Semaphore::new(1),
+        port: watch::Sender::new(port),
+        interval: watch::Sender::new(None),
+        absence: Mutex::default(),
+        missed_pings: AtomicU32::new(0),
+    });
+    let mut links = JoinSet::new();
+    // One link for each possible super. The selector limits how many of them dial.
+    for _ in 0..SUPERS {
+        links.spawn(link::run(Arc::clone(&shared)));
+    }
+    // If one link fails, this function returns and drops the set, which ends the other links.
+    loop {
+        let ended = tokio::select! {
+            Ok(()) = directory_supers.changed() => {
+                let supers = directory_supers.borrow_and_update().clone();
+                shared.update_selector(|selector| selector.add_from_directory(&supers));
+                continue;
+            }
+            ended = links.join_next() => ended,
+        };
+        let Some(ended) = ended else { break };
+        match ended {
+            Ok(ended) => ended?,
+            Err(error) => {
+                if let Ok(panic) = error.try_into_panic() {
+                    std::panic::resume_unwind(panic);
+                }
+            }
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,174 @@
+//! A follower's records: it forwards new ones, and stores the sealed ones once the cluster has validators.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use kernel::base::id::{ClusterId, Genesis, LogIndex};
+use net::dial::Dialer;
+use net::directory_cache::{DirectoryCache, REFRESH_INTERVAL};
+use net::tasks::infallible;
+use records::archive::Archive;
+use records::retention::RetentionLimits;
+use records::submit::Ingress;
+use records::sync::RecordSync;
+use records::{RecordsPart, archive, recovery};
+use server::{Base, watch_supers};
+use store::{Disk, Records, StoreError};
+use tokio::sync::watch;
+use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
+
+use crate::role::FollowerView;
+
+/// Wait between two attempts to open the stored records.
+const OPEN_RETRY_DELAY: Duration = Duration::from_secs(60);
+
+/// Starts the tasks for records. The node stores records only after a super has reported that there are validators.
+pub(super) fn start_records(
+    base: &Base,
+    given_disk: Option<Disk>,
+    dialer: Dialer,
+    directory_cache: &DirectoryCache,
+    folder: Option<&Path>,
+    follower_view: watch::Receiver<FollowerView>,
+) -> RecordsPart {
+    let (config, tasks) = (&base.config, &base.tasks);
+    let draining = tasks.draining();
+    let supers = watch_supers(&config.supers, directory_cache.directory(), Some(follower_view.clone()), tasks);
+    let (ingress, forwarding) = Ingress::new(dialer.clone(), supers.clone(), draining.clone());
+    tasks.spawn("forwarding records", infallible(forwarding));
+    // Without validators there are no records, and no directory is needed.
+    let (is_needed_tx, is_needed) = watch::channel(false);
+    let refreshing =
+        directory_cache.clone().run(supers, config.bootstrap.clone(), REFRESH_INTERVAL, is_needed, draining.clone());
+    tasks.spawn("the directory", infallible(refreshing));
+    let (no_validators_tx, has_no_validators) = watch::channel(false);
+    let following =
+        follow_validators(follower_view.clone(), directory_cache.clone(), no_validators_tx, draining.clone());
+    tasks.spawn("the set of validators", infallible(following));
+    let (cluster_tx, cluster) = watch::channel(None);
+    let (sync_tx, sync) = watch::channel(None);
+    let (store_tx, store) = watch::channel(None);
+    let (sealed_tx, sealed) = watch::channel(LogIndex(0));
+    let part = RecordsPart {
+        cluster,
+        ingress,
+        sync,
+        store,
+        archive: Archive::new(folder),
+        sealed_index: sealed.clone(),
+        accepts_raw: config.records.raw_open,
+        directory: directory_cache.directory(),
+        has_no_validators,
+        keys: Arc::default(),
+    };
+    let folder = folder.map(Path::to_path_buf);
+    let records_folder = folder.clone();
+    let (stores_all, retention) = (config.records.keep, RetentionLimits::of(&config.records));
+    let (directory, stale, spawner) = (directory_cache.directory(), directory_cache.stale(), tasks.clone());
+    tasks.spawn("storing records", async move {
+        let Some(cluster_id) = wait_for_validators(follower_view, &draining).await else { return anyhow::Ok(()) };
+        is_needed_tx.send_replace(true);
+        let given = if stores_all { given_disk } else { Some(Disk::memory()) };
+        let opened = open_records(given, folder.as_deref(), cluster_id.genesis);
+        let Some((store, complete_to)) = draining.run_until_cancelled(opened).await else { return Ok(()) };
+        let store = Arc::new(store);
+        sealed_tx.send_replace(complete_to);
+        let record_sync = RecordSync {
+            dialer,
+            directory,
+            stale,
+            store: Arc::clone(&store),
+            sealed: sealed_tx,
+            cluster: cluster_id.to_string(),
+            streams_all: stores_all,
+            complete_until_ms: Arc::default(),
+        };
+        spawner.spawn(
+            "the disk of records",
+            infallible(recovery::keep_open(Arc::clone(&store), records_folder, draining.clone())),
+        );
+        let pruning = retention.run(Arc::clone(&store), sealed.clone(), draining.clone());
+        spawner.spawn("limiting stored records", infallible(pruning));
+        store_tx.send_replace(Some(store));
+        sync_tx.send_replace(Some(record_sync.clone()));
+        cluster_tx.send_replace(Some(cluster_id));
+        if stores_all {
+            spawner.spawn("following records", infallible(record_sync.run(None, draining.clone())));
+        }
+        // The channels must stay open as long as the node runs.
+        draining.cancelled().await;
+        Ok(())
+    });
+    part
+}
+
+/// Opens the stored records, and retries after an error. The node does not stop, because it can answer pings without
+/// them.
+async fn open_records(given_disk: Option<Disk>, folder: Option<&Path>, genesis: Genesis) -> (Records, LogIndex) {
+    loop {
+        let opened = match (&given_disk, folder) {
+            (Some(disk), _) => recovery::open(disk, genesis, None).await,
+            (None, Some(folder)) => match archive::open(folder, genesis).await {
+                // The disk is probably full. `recovery::open` waits until it has free space.
+                Err(StoreError::MustReopen { .. }) => {
+                    recovery::open(&Disk::file(folder.join(net::files::RECORDS_FILE)), genesis, Some(folder)).await
+                }
+                opened => opened,
+            },
+            (None, None) => Records::open(&Disk::memory(), genesis),
+        };
+        match opened.and_then(|records| records.complete_to().map(|at| (records, at))) {
+            Ok(opened) => return opened,
+            Err(error) => {
+                let retry_in_s = OPEN_RETRY_DELAY.as_secs();
+                tracing::error!(
+                    %error, retry_in_s,
+                    "cannot open the records; this node answers pings, but stores no records"
+                );
+                sleep(OPEN_RETRY_DELAY).await;
+            }
+        }
+    }
+}
+
+/// Requests a newer directory when a super announces a newer set of validators than the known one, and reports
+/// whether the cluster has none.
+async fn follow_validators(
+    mut follower_view: watch::Receiver<FollowerView>,
+    directory_cache: DirectoryCache,
+    has_no_validators: watch::Sender<bool>,
+    draining: CancellationToken,
+) {
+    loop {
+        let (announced, knows_leader) = {
+            let view = follower_view.borrow_and_update();
+            (view.set_version, view.leader.is_some())
+        };
+        has_no_validators.send_replace(knows_leader && announced == 0);
+        let known = directory_cache.directory().borrow().as_ref().map_or(0, |directory| directory.validators.version);
+        if announced > known {
+            directory_cache.stale().notify_one();
+        }
+        tokio::select! {
+            () = draining.cancelled() => return,
+            changed = follower_view.changed() => if changed.is_err() {
+                return;
+            },
+        }
+    }
+}
+
+/// Waits until a super reports that there are validators. Returns the cluster's id, or `None` if the node drains first.
+async fn wait_for_validators(
+    mut follower_view: watch::Receiver<FollowerView>,
+    draining: &CancellationToken,
+) -> Option<ClusterId> {
+    tokio::select! {
+        () = draining.cancelled() => None,
+        view = follower_view.wait_for(|view| view.set_version > 0 && view.cluster.is_some()) => {
+            view.ok()?.cluster.clone()
+        }
+    }
+}

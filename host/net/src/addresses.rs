@@ -1,0 +1,60 @@
+//! Finds out which addresses belong to this machine.
+
+use std::net::{IpAddr, SocketAddr};
+
+use config::PeerAddress;
+use kernel::base::id::NodeId;
+
+/// Whether an address belongs to this super.
+pub async fn is_own_address(address: &PeerAddress, node: NodeId, grpc: SocketAddr) -> bool {
+    if let Some(key) = address.key {
+        return key == node;
+    }
+    if address.port != grpc.port() {
+        return false;
+    }
+    // A name that cannot be resolved does not belong to this super.
+    let Ok(mut resolved) = tokio::net::lookup_host((address.host.as_str(), address.port)).await else { return false };
+    if !grpc.ip().is_unspecified() {
+        return resolved.any(|to| to.ip() == grpc.ip());
+    }
+    let interfaces: Vec<IpAddr> = match if_addrs::get_if_addrs() {
+        Ok(interfaces) => interfaces.iter().map(if_addrs::Interface::ip).collect(),
+        Err(error) => {
+            tracing::warn!(
+                %error,
+                "cannot read the addresses of this machine; name this super with its key in cluster.supers"
+            );
+            Vec::new()
+        }
+    };
+    resolved.any(|to| is_local_ip(to.ip(), &interfaces))
+}
+
+/// The IPv4 address of this machine, if it has exactly one that other machines can use.
+#[must_use]
+pub fn only_ip() -> Option<IpAddr> {
+    let interfaces = if_addrs::get_if_addrs().ok()?;
+    let mut usable = interfaces.iter().filter(|it| it.ip().is_ipv4() && !it.is_loopback() && !it.is_link_local());
+    usable.next().filter(|_| usable.next().is_none()).map(if_addrs::Interface::ip)
+}
+
+/// Whether an address belongs to this machine. Binding it proves nothing: with `ip_nonlocal_bind` a process can bind
+/// the address of another machine.
+fn is_local_ip(ip: IpAddr, interfaces: &[IpAddr]) -> bool {
+    ip.is_loopback() || interfaces.contains(&ip)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_address_belongs_to_this_machine_only_if_an_interface_has_it() {
+        let ip = |text: &str| text.parse::<IpAddr>().unwrap();
+        let interfaces = [ip("127.0.0.1"), ip("10.0.0.5")];
+        for (text, here) in [("10.0.0.5", true), ("127.0.0.7", true), ("::1", true), ("10.0.0.6", false)] {
+            assert_eq!(is_local_ip(ip(text), &interfaces), here, "{text}");
+        }
+    }
+}

@@ -1,3 +1,0 @@
-//! How a new node finds its cluster, and how it becomes a super or a validator. `kernel::supers::permits` has the rules.
-
-pub mod service;

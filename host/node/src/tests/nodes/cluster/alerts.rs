@@ -1,0 +1,36 @@
+//! Tests the alerts of a group.
+
+use supernode::SuperPart;
+
+use super::*;
+
+/// Waits until a super has exactly these alerts.
+async fn wait_for_alerts(node: &Node, wanted: &[&str]) {
+    let context = node.context();
+    let alerts = &context.part::<SuperPart>().unwrap().alerts;
+    let mut codes = Vec::new();
+    let expected = timeout(HANG, async {
+        loop {
+            codes = alerts.firing().iter().map(|alert| alert.code).collect::<Vec<_>>();
+            if codes == wanted {
+                return;
+            }
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+    });
+    if expected.await.is_err() {
+        panic!("the alerts are {codes:?}, expected {wanted:?}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_dead_super_causes_an_alert_until_it_is_back() {
+    let mut cluster = TestCluster::of(3, 500).await;
+    let (leader, _) = cluster.leading().await;
+    let dead = (leader + 1) % 3;
+    cluster.kill(dead).await;
+    wait_for_alerts(cluster.supers[leader].node(), &["super_silent"]).await;
+    cluster.start(dead).await;
+    wait_for_alerts(cluster.supers[leader].node(), &[]).await;
+    cluster.stop().await;
+}

@@ -1,0 +1,30 @@
+//! Records that a node authors, submitted twice with the same `Idempotency-Key`.
+
+use ::records::record_keys::{RecordKeys, STEP_MS, submit_once};
+use api::problem::Code;
+use rest::idempotency::IdempotencyKey;
+
+use super::*;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_repeated_key_gives_the_same_record_after_an_hour_mark_and_a_restart() {
+    let (cluster, validators) = start_cluster(1, 1).await;
+    let followers = cluster.followers(1).await;
+    let (records, author) = (part(&followers[0]), followers[0].context().node);
+    wait_for_value(records.cluster.clone()).await;
+    let (keys, key) = (RecordKeys::default(), IdempotencyKey("order-7".into()));
+    let now_ms = records.ingress.now_ms();
+    let first = submit_once((&records, &keys), author, &key, b"hello", now_ms).await.unwrap();
+
+    // In the next hour, and without the keys in memory.
+    let next_hour_ms = now_ms + STEP_MS;
+    let fresh = RecordKeys::default();
+    for keys in [&keys, &fresh] {
+        let again = submit_once((&records, keys), author, &key, b"hello", next_hour_ms).await;
+        assert_eq!(again, Ok(first));
+    }
+    let other = submit_once((&records, &keys), author, &key, b"other", now_ms).await;
+    assert_eq!(other.map_err(|problem| problem.code), Err(Code::KeyUsed));
+    assert_eq!(cluster.leader().await.read(|state| state.meta.records.sequence), 1);
+    stop_all(cluster, validators, followers).await;
+}

@@ -1,0 +1,120 @@
+use kernel::base::id::RoundId;
+use kernel::machine::command::{Command, Leave, Operation};
+use serde_json::{Value, json};
+use supernode::group::Disks;
+
+use super::rig::{Rig, RigOptions, key};
+
+fn path(follower: u8, query: &str) -> String {
+    format!("/v1/nodes/{}/explain{query}", key(follower).id())
+}
+
+fn assert_says(explanation: &Value, sentences: &[&str]) {
+    let all: Vec<_> =
+        explanation["text"].as_array().unwrap().iter().flat_map(|p| p["sentences"].as_array().unwrap()).collect();
+    for sentence in sentences {
+        assert!(all.iter().any(|text| text.as_str().unwrap().contains(sentence)), "{sentence}: {all:#?}");
+    }
+}
+
+#[tokio::test]
+async fn a_ban_is_explained_after_history_has_deleted_its_round() {
+    let options = RigOptions { history_bytes: 20_000, ..RigOptions::default() };
+    let mut rig = Rig::with_options(&Disks::memory(), options).await.with_followers(6).await;
+    rig.raise_level().await;
+    for down in [&[][..], &[1], &[1, 2], &[]] {
+        rig.settle(down).await;
+    }
+    let fresh = rig.read(&path(1, "")).await;
+    assert_eq!((&fresh["round"], &fresh["recent"]), (&json!(4), &json!(["out", "up", "down", "down"])));
+    assert_eq!(fresh["verdict"], json!({ "standing": "banned", "strikes": 2, "rounds": 5 }));
+    let day = &fresh["reliability"]["uptime"][1];
+    assert_eq!(json!([day["rounds_up"], day["rounds_down"], day["median_percent"]]), json!([1, 2, 100.0]));
+    let lasting = [
+        "follower-1 is banned: \"missed\".",
+        "super-1 sent a ping and got no answer in time.",
+        "Its last answer was in round 2, 2 rounds earlier.",
+        "with the config {\"level\":3}.",
+        "The standing changed automatically from warned to banned through round 9.",
+    ];
+    assert_says(&fresh, &lasting);
+    assert_says(&fresh, &["1 warned (follower-2).", "The ban ends after round 9", "pingward object"]);
+
+    for _ in 0..20 {
+        rig.settle(&[3]).await;
+        rig.settle(&[]).await;
+    }
+    assert_eq!(rig.read(&format!("/v1/nodes/{}/moves", key(1).id())).await["moves"], json!([]));
+    assert_eq!(rig.get(&path(1, "?round=3")).await.code(), "unknown_round");
+    let old = rig.read(&path(1, "")).await;
+    assert_eq!(old["summary"], Value::Null);
+    for field in ["round", "seen", "verdict", "ban_policy", "moves", "ban_rounds"] {
+        assert_eq!(old[field], fresh[field], "{field}");
+    }
+    assert_says(&old, &lasting);
+    assert_says(&old, &["Other members in this round: 1 warned.", "The ban is over."]);
+}
+
+#[tokio::test]
+async fn each_member_gets_its_own_part_of_a_round_even_if_others_were_removed() {
+    let mut rig = Rig::new().await.with_followers(8).await;
+    rig.raise_level().await;
+    let mut by_key: Vec<u8> = (1..=8).collect();
+    by_key.sort_by_key(|n| key(*n).id());
+    let (removed, down) = (by_key[0], [by_key[0], by_key[2], by_key[5]]);
+    rig.propose(Command::Leave(Leave { node: key(removed).id(), now_ms: 0 })).await;
+    assert_eq!(rig.settle(&down).await, RoundId(2));
+    for _ in 0..=kernel::base::limits::STORED_QUEUES {
+        rig.settle(&[]).await;
+    }
+    rig.decide(Operation::RemoveMember(key(removed).id())).await;
+    assert_eq!(rig.get(&path(removed, "")).await.code(), "unknown_node");
+    for follower in &by_key[1..] {
+        let got = rig.read(&path(*follower, "?round=2")).await;
+        let expected = if down.contains(follower) {
+            json!(["missed", "warned", 0, 1])
+        } else {
+            json!(["answered", "good", 10, 2])
+        };
+        let parts = json!([
+            got["seen"]["supers"][0]["result"],
+            got["verdict"]["standing"],
+            got["points"],
+            got["others"]["warned"]
+        ]);
+        assert_eq!(parts, expected);
+    }
+    let rig = rig.with_followers(8).await;
+    let returned = rig.read(&path(removed, "?round=2")).await;
+    assert_eq!(returned["seen"]["supers"][0]["result"], "missed", "the key had another number in that round");
+}
+
+#[tokio::test]
+async fn a_ban_by_an_operator_is_not_blamed_on_the_policy() {
+    let mut rig = Rig::new().await.with_followers(1).await;
+    rig.raise_level().await;
+    rig.settle(&[]).await;
+    rig.decide(Operation::Ban { node: key(1).id(), rounds: 3 }).await;
+    rig.settle(&[]).await;
+    let banned =
+        ["Its verdict was good", "an operator changed the standing from good to banned through round 5: \"test\"."];
+    assert_says(&rig.read(&path(1, "")).await, &banned);
+    assert_says(&rig.read(&path(1, "?round=1")).await, &["was not in the queue", "The node was banned in round 2."]);
+    assert_eq!(rig.get(&path(1, "?round=18446744073709551615")).await.code(), "unknown_round");
+}
+
+#[tokio::test]
+async fn the_inputs_of_policies_are_public_only_if_the_config_says_so() {
+    for public_inputs in [false, true] {
+        let options = RigOptions { public_inputs, ..RigOptions::default() };
+        let mut rig = Rig::with_options(&Disks::memory(), options).await.with_followers(3).await;
+        rig.settle(&[]).await;
+        let inputs = rig.get("/v1/rounds/2/inputs?slot=ban&skip=1").await;
+        let component = rig.get("/v1/rounds/2/component?slot=ban").await;
+        if public_inputs {
+            assert_eq!((inputs.json()["members"].as_array().unwrap().len(), component.text.as_str()), (2, "ban"));
+        } else {
+            assert_eq!([inputs.code(), component.code()], ["no_token", "no_token"]);
+        }
+    }
+}

@@ -1,0 +1,260 @@
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::body::{Body, Bytes};
+use axum::http::{Request, StatusCode};
+use axum::response::Response;
+use axum::routing::get;
+use kernel::base::envelope::CLAIM_TYPE;
+use rest::App;
+use rest::capacity::REQUESTS;
+use serde_json::json;
+use tower::ServiceExt as _;
+
+use super::rig::{Rig, TOKEN, ask, key};
+
+#[tokio::test]
+async fn every_invalid_request_gives_a_problem_with_a_code() {
+    let rig = Rig::new().await.with_followers(1).await;
+    let before = rig.fingerprint();
+    let node = key(1).id();
+    for (method, path, code, status) in [
+        ("GET", "/v1/nothing".to_string(), "unknown_route", 404),
+        ("GET", "/v2/status".into(), "unknown_route", 404),
+        ("POST", "/v1/status".into(), "wrong_method", 405),
+        ("DELETE", "/v1/bans".into(), "wrong_method", 405),
+        ("GET", "/v1/claims".into(), "wrong_method", 405),
+        ("GET", "/v1/nodes?limit=0".into(), "bad_query", 400),
+        ("GET", "/v1/nodes?limit=1001".into(), "bad_query", 400),
+        ("GET", "/v1/nodes?limit=-1".into(), "bad_query", 400),
+        ("GET", "/v1/nodes?limit=many".into(), "bad_query", 400),
+        ("GET", "/v1/nodes?after=x".into(), "bad_query", 400),
+        ("GET", "/v1/nodes?lim=5".into(), "bad_query", 400),
+        ("GET", "/v1/rounds?after=x".into(), "bad_query", 400),
+        ("GET", "/v1/rounds?after=99999999999999999999999".into(), "bad_query", 400),
+        ("GET", "/v1/bans?after=1".into(), "bad_query", 400),
+        ("GET", "/v1/changes?after=1-x".into(), "bad_query", 400),
+        ("GET", "/v1/followers/queue?after=1".into(), "bad_query", 400),
+        ("GET", "/v1/nodes/abc".into(), "bad_path", 400),
+        ("GET", "/v1/nodes/%ff".into(), "bad_path", 400),
+        ("GET", format!("/v1/nodes/{}", "0".repeat(64)), "bad_path", 400),
+        ("GET", format!("/v1/nodes/{}", key(90).id()), "unknown_node", 404),
+        ("GET", format!("/v1/accounts/{}", key(90).id()), "unknown_account", 404),
+        ("GET", format!("/v1/accounts/{}/entries", key(90).id()), "unknown_account", 404),
+        ("GET", "/v1/accounts/bank".into(), "bad_path", 400),
+        ("GET", "/v1/rounds/99".into(), "unknown_round", 404),
+        ("GET", "/v1/rounds/0".into(), "unknown_round", 404),
+        ("GET", "/v1/rounds/-1".into(), "bad_path", 400),
+        ("GET", format!("/v1/nodes/{node}/nothing"), "unknown_route", 404),
+    ] {
+        let answer = rig.ask(Request::builder().method(method).uri(&path).body(Body::empty()).unwrap()).await;
+        assert_eq!(
+            (answer.code().as_str(), answer.status.as_u16()),
+            (code, status),
+            "{method} {path}: {}",
+            answer.text
+        );
+        assert_eq!(answer.headers.contains_key("allow"), code == "wrong_method", "{method} {path}");
+        let id = answer.headers["x-request-id"].to_str().unwrap();
+        assert_eq!(answer.json()["instance"], format!("urn:uuid:{id}"));
+    }
+    assert_eq!(rig.fingerprint(), before);
+}
+
+/// A body that ends too early.
+fn truncated() -> Body {
+    let pieces =
+        [Ok(Bytes::from_static(b"{\"reason\":")), Err(std::io::Error::from(std::io::ErrorKind::UnexpectedEof))];
+    Body::from_stream(tokio_stream::iter(pieces))
+}
+
+#[tokio::test]
+async fn bodies_must_be_small_complete_and_json() {
+    let rig = Rig::new().await.with_followers(1).await;
+    let before = rig.fingerprint();
+    let big = "x".repeat(96 * 1024 + 1);
+    let endless = || {
+        let pieces = std::iter::repeat_n(Ok::<_, Infallible>(Bytes::from_static(&[b' '; 4096])), 40);
+        Body::from_stream(tokio_stream::iter(pieces))
+    };
+    for path in ["/v1/claims", "/v1/rounds/accept"] {
+        let request =
+            |body: Body| Request::post(path).header("authorization", format!("Bearer {TOKEN}")).body(body).unwrap();
+        for (body, code, status) in [
+            (Body::from(big.clone()), "body_too_large", 413),
+            (endless(), "body_too_large", 413),
+            (truncated(), "body_truncated", 400),
+        ] {
+            let answer = rig.ask(request(body)).await;
+            assert_eq!((answer.code().as_str(), answer.status.as_u16()), (code, status), "{path}");
+        }
+        let mut wrong_length = request(Body::from("{}"));
+        wrong_length.headers_mut().insert("content-length", "99999999999".parse().unwrap());
+        assert_eq!(rig.ask(wrong_length).await.code(), "body_too_large");
+    }
+    for body in [
+        "{",
+        "[]",
+        "\"x\"",
+        "{\"reason\": 5}",
+        "{\"why\": \"x\"}",
+        "{\"reason\":\"a\",\"reason\":\"b\"}",
+        "nul\0l",
+        "{} {}",
+    ] {
+        let request = Request::post("/v1/rounds/accept").header("authorization", format!("Bearer {TOKEN}"));
+        let answer = rig.ask(request.body(Body::from(body)).unwrap()).await;
+        assert_eq!((answer.code().as_str(), answer.status), ("bad_json", StatusCode::BAD_REQUEST), "{body}");
+    }
+    assert_eq!(rig.fingerprint(), before);
+}
+
+#[tokio::test]
+async fn a_body_that_never_ends_times_out() {
+    let router = axum::Router::new().route(
+        "/",
+        axum::routing::post(async |request: axum::extract::Request| {
+            rest::input::body_within(request, 100, Duration::from_millis(5)).await.map(|_| ())
+        }),
+    );
+    let endless = Body::from_stream(tokio_stream::pending::<Result<Bytes, Infallible>>());
+    let answer = ask(&router, Request::post("/").body(endless).unwrap()).await;
+    assert_eq!((answer.status, &answer.json()["code"]), (StatusCode::REQUEST_TIMEOUT, &json!("body_timeout")));
+}
+
+#[tokio::test]
+async fn a_body_in_pieces_keeps_no_buffer_of_the_connection() {
+    let buffer = Bytes::from(b"abc".to_vec());
+    let pieces = (0..3).map(move |at| {
+        assert!(buffer.is_unique(), "an earlier piece is still held");
+        Ok::<_, Infallible>(buffer.slice(at..=at))
+    });
+    let request = Request::post("/").body(Body::from_stream(tokio_stream::iter(pieces))).unwrap();
+    assert_eq!(rest::input::body(request, 3).await.unwrap(), "abc");
+}
+
+#[tokio::test]
+async fn panics_and_timeouts_give_problems() {
+    let rig = Rig::new().await;
+    let app = rig.app.clone();
+    let routes = axum::Router::new()
+        .route("/panic", get(async || -> &'static str { panic!("a secret detail") }))
+        .route("/never", get(std::future::pending::<&'static str>));
+    let router = rest::layers::add_middleware(routes, &app);
+    let panic = ask(&router, Request::get("/panic").body(Body::empty()).unwrap()).await;
+    assert_eq!((panic.code().as_str(), panic.status), ("internal", StatusCode::INTERNAL_SERVER_ERROR));
+    assert!(!panic.text.contains("secret"));
+    let never = ask(&router, Request::get("/never").body(Body::empty()).unwrap()).await;
+    assert_eq!((never.code().as_str(), never.status), ("outcome_unknown", StatusCode::GATEWAY_TIMEOUT));
+}
+
+#[tokio::test]
+async fn requests_over_capacity_are_rejected_as_busy() {
+    let rig = Rig::new().await;
+    let app = rig.app.clone();
+    let routes = axum::Router::new().route("/", get(async || "ok"));
+    let router = rest::layers::add_middleware(routes, &app);
+    let all = app.capacity.requests.clone().acquire_many_owned(u32::try_from(REQUESTS).unwrap()).await.unwrap();
+    let busy = ask(&router, Request::get("/").body(Body::empty()).unwrap()).await;
+    assert_eq!(
+        (busy.code().as_str(), &busy.headers["retry-after"]),
+        ("busy", &"1".parse::<http::HeaderValue>().unwrap())
+    );
+    drop(all);
+    assert_eq!(ask(&router, Request::get("/").body(Body::empty()).unwrap()).await.text, "ok");
+}
+
+/// The app of a rig with its own capacity and a timeout that suits slow machines.
+fn app_with_timeout(rig: &Rig) -> App {
+    App { response_timeout: Duration::from_secs(2), capacity: Arc::default(), ..rig.app.clone() }
+}
+
+#[tokio::test]
+async fn incomplete_bodies_use_no_capacity() {
+    let rig = Rig::new().await;
+    let endless = || Body::from_stream(tokio_stream::pending::<Result<Bytes, Infallible>>());
+    let mut slow = tokio::task::JoinSet::new();
+    for _ in 0..=REQUESTS {
+        let (router, request) = (rig.router.clone(), Request::post("/v1/claims").body(endless()).unwrap());
+        slow.spawn(async move { ask(&router, request).await.code() });
+    }
+    // On a single thread, each task runs until it waits.
+    tokio::task::yield_now().await;
+    assert_eq!(rig.get("/v1/status").await.status, StatusCode::OK);
+    assert_eq!(rig.post("/v1/claims", "{").await.code(), "bad_envelope");
+    assert!(slow.try_join_next().is_none(), "the requests still wait for their bodies");
+}
+
+#[tokio::test]
+async fn health_routes_answer_when_all_capacity_is_used() {
+    let rig = Rig::new().await.with_followers(1).await;
+    let app = app_with_timeout(&rig);
+    let (tcp, all) = (app.router(), u32::try_from(REQUESTS).unwrap());
+    let _requests = app.capacity.requests.clone().acquire_many_owned(all).await.unwrap();
+    let _reads = (app.capacity.lists.take_all(), app.capacity.history.take_all());
+    let get = |path: &str| Request::get(path).body(Body::empty()).unwrap();
+    assert_eq!(ask(&tcp, get("/v1/nodes")).await.code(), "busy");
+    assert_eq!(ask(&tcp, get("/livez")).await.text, "ok\n");
+    assert_eq!(
+        ask(&tcp, get("/readyz")).await.code(),
+        "not_ready",
+        "the route reports the failed checks, and not that it is busy"
+    );
+    assert_eq!(ask(&tcp, get("/metrics")).await.status, StatusCode::OK);
+}
+
+#[tokio::test]
+async fn the_admin_socket_has_its_own_capacity() {
+    let rig = Rig::new().await.with_followers(1).await;
+    let read = |router: &axum::Router| router.clone().oneshot(Request::get("/v1/events").body(Body::empty()).unwrap());
+    let mut streams = Vec::new();
+    while streams.last().is_none_or(|response: &Response| response.status() == StatusCode::OK) {
+        streams.push(read(&rig.router).await.unwrap());
+        assert!(streams.len() < 10_000, "event streams are limited");
+    }
+    assert_eq!(streams.pop().unwrap().status(), StatusCode::SERVICE_UNAVAILABLE);
+    assert_eq!(read(&rig.socket).await.unwrap().status(), StatusCode::OK);
+}
+
+#[tokio::test]
+async fn concurrent_reads_are_limited_and_rejected_as_busy_after_a_wait() {
+    let rig = Rig::new().await.with_followers(1).await;
+    let app = app_with_timeout(&rig);
+    let router = app.router();
+    let get = |path: &str| Request::get(path).body(Body::empty()).unwrap();
+    let entries = format!("/v1/accounts/{}/entries", key(1).id());
+    let history = app.capacity.history.take_all();
+    assert!(!history.is_empty() && history.len() <= 64, "the limit is small: {}", history.len());
+    for path in ["/v1/bans?after=0", "/v1/rounds", "/v1/rounds/1/members", entries.as_str()] {
+        let busy = ask(&router, get(path)).await;
+        assert_eq!((busy.code().as_str(), busy.status), ("busy", StatusCode::SERVICE_UNAVAILABLE), "{path}");
+        assert!(busy.headers.contains_key("retry-after"));
+    }
+    assert_eq!(ask(&router, get("/v1/nodes")).await.status, StatusCode::OK, "lists have their own limit");
+    drop(history);
+    assert_eq!(ask(&router, get("/v1/bans?after=0")).await.status, StatusCode::OK);
+    let _lists = (app.capacity.lists.take_all(), app.capacity.history.take_all());
+    for path in ["/v1/nodes?name=zzz", "/v1/followers/queue", "/v1/rewards"] {
+        assert_eq!(ask(&router, get(path)).await.code(), "busy", "{path}");
+    }
+    // Reads of one or two rows have no limit. Claims need such reads.
+    let cluster = rig.group.read(|state| state.meta.cluster.to_string());
+    let expires_ms = rig.group.now_ms() + 60_000;
+    let payload = json!({ "cluster": cluster, "sequence": 1, "expires_ms": expires_ms, "amount": 1 }).to_string();
+    let claim = serde_json::to_string(&key(1).envelope(CLAIM_TYPE, payload.as_bytes())).unwrap();
+    let claim = Request::post("/v1/claims").body(Body::from(claim)).unwrap();
+    assert_eq!(ask(&router, claim).await.code(), "overclaim");
+    for path in ["/v1/status", "/v1/accounts/treasury", "/metrics"] {
+        assert_eq!(ask(&router, get(path)).await.status, StatusCode::OK, "{path}");
+    }
+}
+
+#[tokio::test]
+async fn the_table_of_codes_is_served() {
+    let rig = Rig::new().await;
+    let table = rig.read("/v1/problems").await;
+    let rows = table["problems"].as_array().unwrap();
+    assert_eq!(rows.len(), api::problem::Code::ALL.len());
+    assert!(rows.iter().all(|row| row["cause"].is_string() && row["hint"].is_string()));
+}

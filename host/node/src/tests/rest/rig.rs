@@ -1,0 +1,426 @@
+//! A super with a cluster in memory and native policies. A member that is up gets 10 points per round. A member that is
+//! down gets a strike, and two strikes lead to a ban of five rounds.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use api::events::Events;
+use axum::Router;
+use axum::body::Body;
+use axum::http::{HeaderMap, Request, StatusCode};
+use config::Role;
+use follower::FollowerPart;
+use follower::role::FollowerView;
+use http_body_util::BodyExt as _;
+use kernel::base::id::{ClusterId, Digest, Genesis, LogIndex, NodeId, ProtocolVersion, RoundId, Seat};
+use kernel::machine::command::{
+    AuthMethod, Chunk, Command, CreateCluster, Ip, Join, Operate, Operation, RaiseLevel, Ready, Stage, Super,
+};
+use kernel::machine::features::FeatureLevel;
+use kernel::machine::outcome::{ClusterEvent, Reply};
+use kernel::machine::settings::Settings;
+use kernel::policies::columns::DecisionInputs;
+use kernel::policies::decide::{Call, Description, Evaluation, Judgement, Policy, Reward, Slot, Tariff, presence};
+use kernel::round::{Bits, Report, SeatReport};
+use net::announce::AnnouncedNodes;
+use net::dial::Dialer;
+use net::keys::NodeKey;
+use net::known_peers::KnownPeers;
+use net::network_faults::NetworkFaults;
+use net::tasks::Tasks;
+use prometheus_client::metrics::gauge::Gauge;
+use records::RecordsPart;
+use records::archive::Archive;
+use records::submit::Ingress;
+use rest::access::AdminAuth;
+use rest::metrics::Metrics;
+use rest::{App, Context, Part, Routers, create_routers};
+use serde_json::Value;
+use store::Store;
+use supernode::alerts::Alerts;
+use supernode::connected_followers::ConnectedFollowers;
+use supernode::group::{Disks, Group};
+use supernode::metrics::SuperMetrics;
+use supernode::policy_manager::PolicyManager;
+use supernode::records::hub::Hub;
+use supernode::rounds::main_loop::PingOrder;
+use supernode::shadow::Shadows;
+use supernode::{SuperPart, group};
+use test_support::openapi::check_response;
+use tokio::sync::{broadcast, watch};
+use tokio_util::sync::CancellationToken;
+use tower::ServiceExt as _;
+
+/// The admin token of every rig.
+pub const TOKEN: &str = "00000000000000000000000000000000000000000000000000000000000000aa";
+/// The run id in the ids of events.
+pub const RUN: u64 = 77;
+
+/// A super with its API.
+pub struct Rig {
+    pub router: Router,
+    /// The routes as served on the admin socket.
+    pub socket: Router,
+    /// The context of the same routes, with a response timeout of only 20 ms.
+    pub app: App,
+    pub part: Arc<SuperPart>,
+    pub group: Group,
+    pub events: Events,
+    notices: broadcast::Receiver<Arc<ClusterEvent>>,
+    order: watch::Sender<PingOrder>,
+    _tasks: Tasks,
+}
+
+/// The parts of a super's config that tests change.
+pub struct RigOptions {
+    pub public_addresses: bool,
+    pub public_inputs: bool,
+    pub history_bytes: u64,
+}
+
+impl Default for RigOptions {
+    fn default() -> Self {
+        Self { public_addresses: false, public_inputs: false, history_bytes: 64 << 20 }
+    }
+}
+
+/// A complete response.
+pub struct Answer {
+    pub status: StatusCode,
+    pub headers: HeaderMap,
+    pub text: String,
+}
+
+impl Answer {
+    pub fn json(&self) -> Value {
+        serde_json::from_str(&self.text).unwrap_or_else(|error| panic!("{error}: {}", self.text))
+    }
+
+    /// The code of an error response, after checking that the response is complete.
+    pub fn code(&self) -> String {
+        let problem = self.json();
+        assert_eq!(self.headers["content-type"], "application/problem+json", "{}", self.text);
+        assert_eq!(problem["status"], self.status.as_u16(), "{}", self.text);
+        for field in ["type", "title", "detail", "code", "hint", "instance"] {
+            assert!(problem[field].as_str().is_some_and(|text| !text.is_empty()), "{field}: {}", self.text);
+        }
+        assert!(!self.text.contains("/src/") && !self.text.contains("/tmp/"), "no internals: {}", self.text);
+        problem["code"].as_str().unwrap().to_string()
+    }
+}
+
+/// The key of follower number `n`.
+pub fn key(n: u8) -> NodeKey {
+    NodeKey::from_seed(&[n; 32])
+}
+
+impl Rig {
+    pub async fn new() -> Self {
+        Self::with_addresses(false).await
+    }
+
+    pub async fn with_addresses(public_addresses: bool) -> Self {
+        Self::on(&Disks::memory(), public_addresses).await
+    }
+
+    /// Uses these disks, and creates a cluster if they have none.
+    pub async fn on(disks: &Disks, public_addresses: bool) -> Self {
+        Self::with_options(disks, RigOptions { public_addresses, ..RigOptions::default() }).await
+    }
+
+    pub async fn with_options(disks: &Disks, options: RigOptions) -> Self {
+        let RigOptions { public_addresses, public_inputs, history_bytes } = options;
+        let (metrics, tasks) = (participating_metrics(), Tasks::new());
+        let store = Arc::new(disks.open(history_bytes).unwrap());
+        let node = key(200).id();
+        let create_cluster = CreateCluster {
+            cluster: ClusterId { id: "lab".into(), genesis: Genesis([7; 16]) },
+            founder: Super { node, name: "super-1".into(), address: "127.0.0.1:7001".into() },
+            settings: Settings::default(),
+            now_ms: 0,
+        };
+        let (group, is_created) =
+            group::open_single(disks, Arc::clone(&store), create_cluster, Arc::clone(&metrics), &tasks).await.unwrap();
+        let (order, order_receiver) = watch::channel(PingOrder::default());
+        let events = Events::new(RUN);
+        let part = super_part(node, group.clone(), store, order_receiver);
+        let part = Arc::new(SuperPart { metrics, public_inputs, ..part });
+        let context =
+            Context { events: events.clone(), public_addresses, ..super_context("super-1", Arc::clone(&part)) };
+        let (context, admin) = (Arc::new(context), AdminAuth::with_token(TOKEN));
+        let Routers { tcp, grpc: _, socket } = create_routers(Arc::clone(&context), admin.clone());
+        let app = App { response_timeout: Duration::from_millis(20), ..App::new(context, admin) };
+        let rig = Self { router: tcp, socket, app, part, notices: group.events(), group, events, order, _tasks: tasks };
+        if is_created {
+            for slot in Slot::ALL {
+                rig.install(slot).await;
+            }
+        }
+        rig
+    }
+
+    async fn install(&self, slot: Slot) {
+        let bytes = slot.name().as_bytes().to_vec();
+        let (component, now_ms) = (Digest::of(&bytes), self.group.now_ms());
+        let size = u32::try_from(bytes.len()).unwrap();
+        self.propose(Command::Chunk(Chunk { component, size, offset: 0, bytes })).await;
+        let config = "{\"level\":3}".to_string();
+        let description = NativePolicy.description().clone();
+        let by = AuthMethod::File;
+        let staged = Command::Stage(Stage { slot, component, config, description, by, now_ms });
+        let Reply::Staged { policy, .. } = self.propose(staged).await else { panic!("not staged") };
+        self.propose(Command::Ready(Ready { seat: Seat(0), policy })).await;
+        self.decide(Operation::Activate { slot, policy, round: None }).await;
+    }
+
+    pub async fn propose(&self, command: Command) -> Reply {
+        self.group.propose(command).await.unwrap().unwrap()
+    }
+
+    /// Activates the latest feature level.
+    pub async fn raise_level(&self) {
+        self.propose(Command::RaiseLevel(RaiseLevel { level: FeatureLevel::NEWEST, now_ms: self.group.now_ms() }))
+            .await;
+    }
+
+    pub async fn decide(&self, operation: Operation) -> Reply {
+        let now_ms = self.group.now_ms();
+        self.propose(Command::Operate(Operate { by: AuthMethod::Console, reason: "test".into(), now_ms, operation }))
+            .await
+    }
+
+    /// Lets followers 1 to `count` join and enter the queue, in round 1.
+    pub async fn with_followers(mut self, count: u8) -> Self {
+        for n in 1..=count {
+            let join = Join {
+                node: key(n).id(),
+                name: format!("follower-{n}"),
+                version: ProtocolVersion::OURS,
+                software: "0.1.0".into(),
+                ip: Ip::V4([127, 0, 0, n]),
+                port: 7_100 + u16::from(n),
+                rest: None,
+                now_ms: self.group.now_ms(),
+            };
+            self.propose(Command::Join(join)).await;
+        }
+        self.settle(&[]).await;
+        self
+    }
+
+    /// Settles the next round: the given followers are down, all others are up.
+    pub async fn settle(&mut self, down: &[u8]) -> RoundId {
+        self.settle_at(down, self.group.now_ms()).await
+    }
+
+    /// Like [`Rig::settle`], at a time in ms since 1970.
+    pub async fn settle_at(&mut self, down: &[u8], now_ms: u64) -> RoundId {
+        let down: Vec<NodeId> = down.iter().map(|n| key(*n).id()).collect();
+        let decision = self.group.read(|state| {
+            let queue = &state.queue;
+            let up = |node: &NodeId| if down.contains(node) { presence::DOWN } else { presence::UP };
+            let report = Report {
+                round: state.meta.settled.next(),
+                term: state.meta.term,
+                presence: queue.iter().map(up).collect(),
+                facts: vec![0; queue.len()],
+                pinged: vec![1; queue.len()],
+                answered: queue.iter().map(|node| u8::from(!down.contains(node))).collect(),
+                data: vec![0; queue.len()],
+                return_requests: Bits::zeros(queue.len()),
+                seats: vec![SeatReport {
+                    seat: Seat(0),
+                    reported: true,
+                    lag_ms: 0,
+                    open_since_ms: 1,
+                    refused: 0,
+                    grace_until: RoundId(0),
+                    load_rounds: 0,
+                    rtt: vec![250; queue.len()],
+                }],
+                ..Report::default()
+            };
+            DecisionInputs::gather(state, report, Vec::new(), now_ms)
+        });
+        let settle = decision.run(Some(&NativePolicy), Some(&NativePolicy), "native").0;
+        let Reply::Settled { round } = self.propose(Command::Settle(Box::new(settle))).await else {
+            panic!("not settled")
+        };
+        let nodes = self.group.read(|state| state.queue.iter().rev().copied().collect());
+        self.order.send_replace(PingOrder { round, nodes });
+        self.publish();
+        round
+    }
+
+    /// Publishes events. In a real node, a task does this.
+    pub fn publish(&mut self) {
+        while let Ok(notice) = self.notices.try_recv() {
+            self.group.read(|state| self.events.publish_cluster_event(&notice, state));
+        }
+    }
+
+    pub async fn ask(&self, request: Request<Body>) -> Answer {
+        ask(&self.router, request).await
+    }
+
+    pub async fn get(&self, path: &str) -> Answer {
+        self.ask(Request::get(path).body(Body::empty()).unwrap()).await
+    }
+
+    /// Reads JSON; the request must succeed.
+    pub async fn read(&self, path: &str) -> Value {
+        let answer = self.get(path).await;
+        assert_eq!(answer.status, StatusCode::OK, "{path}: {}", answer.text);
+        answer.json()
+    }
+
+    /// Sends a request with the admin token.
+    pub async fn operate(&self, method: &str, path: &str, body: &Value) -> Answer {
+        let request = Request::builder().method(method).uri(path).header("authorization", format!("Bearer {TOKEN}"));
+        self.ask(request.body(Body::from(body.to_string())).unwrap()).await
+    }
+
+    pub async fn post(&self, path: &str, body: impl Into<Body>) -> Answer {
+        self.ask(Request::post(path).body(body.into()).unwrap()).await
+    }
+
+    /// Values that a rejected request must leave unchanged: the last log index, the sum of all balances and the last
+    /// settled round.
+    pub fn fingerprint(&self) -> (u64, i128, u64) {
+        self.group.read(|state| (state.meta.applied.0, state.sum(), state.meta.settled.0))
+    }
+}
+
+/// Metrics of a super that participates in rounds. This rig opens no rounds, so the metric is set by hand.
+fn participating_metrics() -> Arc<SuperMetrics> {
+    let metrics = SuperMetrics::new();
+    metrics.open.set(1);
+    Arc::new(metrics)
+}
+
+/// The context of a super's API.
+pub fn super_context(name: &str, part: Arc<SuperPart>) -> Context {
+    Context { node: part.node, name: name.into(), ..context(Role::Super, Metrics::new(), part) }
+}
+
+pub fn super_part(node: NodeId, group: Group, store: Arc<Store>, order: watch::Receiver<PingOrder>) -> SuperPart {
+    SuperPart {
+        node,
+        metrics: participating_metrics(),
+        queue_orders: Default::default(),
+        statement_trees: Default::default(),
+        listed: Default::default(),
+        policies: PolicyManager::new(group.clone(), node, policy::Engine::new().unwrap()),
+        shadows: Shadows::default(),
+        warnings: watch::channel(Arc::default()).1,
+        public_inputs: false,
+        alerts: Alerts::new(node, group.clone(), Hub::new(group.clone(), node), Default::default(), Gauge::default()),
+        audit_reports: Default::default(),
+        hub: Hub::new(group.clone(), node),
+        key: Arc::new(key(1)),
+        group,
+        store,
+        streams: ConnectedFollowers::default(),
+        announced: AnnouncedNodes::default(),
+        order,
+        in_memory: true,
+    }
+}
+
+/// The API of a follower.
+pub fn follower(view: FollowerView) -> Router {
+    let part = FollowerPart { view: watch::channel(view).1, records: no_records(), metrics: Default::default() };
+    node(Role::Follower, Metrics::new(), part)
+}
+
+/// The API of a node that is not a super.
+pub fn node(role: Role, metrics: Metrics, part: impl Part) -> Router {
+    create_routers(Arc::new(context(role, metrics, Arc::new(part))), AdminAuth::none()).tcp
+}
+
+fn context(role: Role, metrics: Metrics, part: Arc<dyn Part>) -> Context {
+    Context {
+        node: key(1).id(),
+        name: format!("{role}-1"),
+        role,
+        started: Instant::now(),
+        metrics: Arc::new(metrics),
+        events: Events::new(RUN),
+        public_addresses: false,
+        part,
+    }
+}
+
+/// The record service of a node that knows no validators yet.
+pub fn no_records() -> RecordsPart {
+    let dialer = Dialer { key: key(1), known: KnownPeers::in_memory(), network_faults: NetworkFaults::default() };
+    // These tests forward no records, so nothing receives them.
+    let (ingress, _) = Ingress::new(dialer, watch::channel(Vec::new()).1, CancellationToken::new());
+    RecordsPart {
+        cluster: watch::channel(None).1,
+        ingress,
+        sync: watch::channel(None).1,
+        store: watch::channel(None).1,
+        archive: Archive::default(),
+        sealed_index: watch::channel(LogIndex(0)).1,
+        accepts_raw: false,
+        directory: watch::channel(None).1,
+        has_no_validators: watch::channel(false).1,
+        keys: Arc::default(),
+    }
+}
+
+/// Sends a request and reads the response, which must match the API's description.
+pub async fn ask(router: &Router, request: Request<Body>) -> Answer {
+    let (method, path) = (request.method().to_string(), request.uri().path().to_owned());
+    let response = router.clone().oneshot(request).await.unwrap();
+    let (parts, body) = response.into_parts();
+    let bytes = body.collect().await.unwrap().to_bytes();
+    let text = String::from_utf8(bytes.to_vec()).unwrap();
+    let media_type = parts.headers.get("content-type").map_or("", |value| value.to_str().unwrap());
+    check_response(&method, &path, parts.status.as_u16(), media_type, &text);
+    Answer { status: parts.status, headers: parts.headers, text }
+}
+
+/// The native reward and ban policies of the rig.
+struct NativePolicy;
+
+impl Policy for NativePolicy {
+    fn description(&self) -> &Description {
+        static DESCRIPTION: std::sync::OnceLock<Description> = std::sync::OnceLock::new();
+        DESCRIPTION.get_or_init(|| Description {
+            name: "rule".into(),
+            version: "1.0.0".into(),
+            reasons: vec!["missed".into(), "answered".into()],
+            ..Description::default()
+        })
+    }
+
+    fn reward(&self, call: &Call<'_>) -> Evaluation<Reward> {
+        let up: Vec<bool> = call.members.presence.iter().map(|code| *code == presence::UP).collect();
+        Evaluation::native(Ok(Reward {
+            points: up.iter().map(|up| if *up { 10 } else { 0 }).collect(),
+            reasons: up.iter().map(|up| if *up { 2 } else { 0 }).collect(),
+            memory: Vec::new(),
+            tariff: Tariff::default(),
+        }))
+    }
+
+    fn judge(&self, call: &Call<'_>) -> Evaluation<Judgement> {
+        let members = call.members;
+        let strikes: Vec<u16> = members
+            .presence
+            .iter()
+            .zip(&members.strikes)
+            .map(|(code, strikes)| if *code == presence::DOWN { strikes + 1 } else { 0 })
+            .collect();
+        let banned: Vec<bool> = strikes.iter().map(|strikes| *strikes >= 2).collect();
+        Evaluation::native(Ok(Judgement {
+            standing: strikes.iter().map(|strikes| (*strikes).min(1) as u8 + 2 * u8::from(*strikes >= 2)).collect(),
+            until: banned.iter().map(|banned| if *banned { 5 } else { 0 }).collect(),
+            reasons: strikes.iter().map(|strikes| u16::from(*strikes > 0)).collect(),
+            strikes,
+            memory: Vec::new(),
+        }))
+    }
+}

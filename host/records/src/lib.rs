@@ -1,0 +1,36 @@
+//! Users' records on a follower or validator: accepting them, storing the sealed ones, and reading them. See
+//! `protocol.md#records`.
+//!
+//! 1. A client posts a record ([`routes`]), and the node forwards it to a super ([`submit`]).
+//! 2. The crate `supernode` orders it, and the crate `validator` signs it. Neither step is here, so that a follower
+//!    needs no WebAssembly.
+//! 3. The node streams the sealed batches into its store ([`sync`]), and deletes old ones ([`retention`]).
+//!
+//! [`RecordsPart`] is what a role keeps of all this. The kernel makes all decisions; this crate sends, receives and
+//! retries.
+#![cfg_attr(
+    test,
+    allow(
+        clippy::unwrap_used,
+        clippy::expect_used,
+        clippy::panic,
+        clippy::indexing_slicing,
+        reason = "a test that fails may panic"
+    )
+)]
+#![forbid(unsafe_code)]
+
+pub mod archive;
+mod events;
+pub mod metrics;
+mod part;
+mod reader;
+pub mod record_keys;
+pub mod recovery;
+pub mod retention;
+pub mod routes;
+mod source;
+pub mod submit;
+pub mod sync;
+
+pub use part::RecordsPart;

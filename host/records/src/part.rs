@@ -1,0 +1,93 @@
+//! What the API shows of a node's records.
+
+use std::sync::Arc;
+
+use api::directory::Directory;
+use api::events::Events;
+use api::problem::Problem;
+use api::view::{Check, RecordsStatus, Status};
+use kernel::base::id::{ClusterId, LogIndex};
+use net::tasks::{Tasks, infallible};
+use rest::capacity::blocking;
+use rest::metrics::Series;
+use store::Records;
+use tokio::sync::watch;
+
+use crate::archive::Archive;
+use crate::events::publish_sealed_batches;
+use crate::metrics::RecordFigures;
+use crate::record_keys::RecordKeys;
+use crate::submit::Ingress;
+use crate::sync::RecordSync;
+
+/// The parts of a node that accepts records and stores sealed ones. Parts that need the cluster's genesis are `None`
+/// until it is known.
+#[derive(Clone)]
+pub struct RecordsPart {
+    /// The cluster, once known.
+    pub cluster: watch::Receiver<Option<ClusterId>>,
+    /// Submits records to the supers.
+    pub ingress: Ingress,
+    /// Fetches single records from validators.
+    pub sync: watch::Receiver<Option<RecordSync>>,
+    /// The stored records.
+    pub store: watch::Receiver<Option<Arc<Records>>>,
+    /// The stored records of earlier cluster incarnations.
+    pub archive: Archive,
+    /// The log index up to which sealed batches are stored.
+    pub sealed_index: watch::Receiver<LogIndex>,
+    /// Whether anybody may submit raw bodies, which this node then signs and pays for.
+    pub accepts_raw: bool,
+    /// The addresses of supers and validators.
+    pub directory: watch::Receiver<Option<Arc<Directory>>>,
+    /// Whether a super has reported that the cluster has no validators, and so no records.
+    pub has_no_validators: watch::Receiver<bool>,
+    pub keys: Arc<RecordKeys>,
+}
+
+impl RecordsPart {
+    /// The routes that the console of a node with records lists.
+    pub const LINKS: &[&str] =
+        &["/v1/status", "/v1/records", "/v1/events", "/v1/problems", "/readyz", "/metrics", "/openapi.json"];
+
+    /// Starts to report each sealed batch as an event.
+    pub fn publish_events(&self, events: Events, tasks: &Tasks) {
+        tasks.spawn("events of records", infallible(publish_sealed_batches(self.clone(), events, tasks.draining())));
+    }
+
+    /// Adds the fields of a node that accepts records.
+    #[must_use]
+    pub fn complete_status(&self, status: Status) -> Status {
+        Status { time_ms: Some(self.ingress.now_ms()), kept: Some(records_status(self)), ..status }
+    }
+
+    /// Checks whether records can be written to disk. A node that stores no records passes.
+    #[must_use]
+    pub fn check(&self) -> Check {
+        let failure = self.store.borrow().as_ref().and_then(|store| store.failure());
+        let why = failure.map(|why| format!("no records are stored: {why}; free disk space to continue"));
+        Check::required("keeps_records", why)
+    }
+
+    /// Adds the metrics of the stored records.
+    pub async fn add_series(&self, series: &mut Series) -> Result<(), Problem> {
+        let store = self.store.borrow().clone();
+        if let Some(store) = store {
+            blocking(move || RecordFigures::of(&store)).await?.add_to(series);
+        }
+        Ok(())
+    }
+}
+
+fn records_status(part: &RecordsPart) -> RecordsStatus {
+    let store = part.store.borrow().clone();
+    let figures = store.as_ref().and_then(|store| store.totals().ok());
+    RecordsStatus {
+        records_kept: figures.as_ref().map(|figures| figures.records),
+        records_bytes: figures.as_ref().map(|figures| figures.bytes),
+        last_sequence: figures.as_ref().and_then(|figures| figures.last_sequence),
+        complete_to: figures.as_ref().map(|figures| figures.complete_to.0),
+        set_version: part.directory.borrow().as_ref().map(|directory| directory.validators.version),
+        records_failure: store.and_then(|store| store.failure()),
+    }
+}

@@ -1,0 +1,245 @@
+//! The route that submits a record.
+#![allow(unused_qualifications, reason = "the macros that describe routes generate full paths")]
+
+use std::sync::LazyLock;
+use std::time::Duration;
+
+use api::header;
+use api::problem::{Code, Problem};
+use api::view::CertificateView;
+use axum::Json;
+use axum::extract::{Request, State};
+use axum::http::{HeaderMap, StatusCode};
+use axum::response::{IntoResponse as _, Response};
+use kernel::base::id::{ClusterId, Digest};
+use kernel::base::limits::RECORD_BODY;
+use kernel::records::order::OrderResult;
+use kernel::records::record::Record;
+use rest::access::Caller;
+use rest::idempotency::IdempotencyKey;
+use rest::input::{BODY_BYTES, QueryParams, body};
+use rest::signed::{UnverifiedPayload, read_envelope};
+use rest::{App, Route, RouteTable, Routes};
+use serde::{Deserialize, Serialize};
+use utoipa::{IntoParams, ToSchema};
+use utoipa_axum::routes;
+use wire::records::RecordWithProof;
+
+use crate::RecordsPart;
+use crate::reader::find_stored;
+use crate::record_keys::{OrderedRecord, submit_once};
+
+pub const ROUTES: &[Route<RecordsApp>] = &[|| routes!(submit)];
+
+/// How long a record without the author's signature is valid, unless it has an `Idempotency-Key`.
+const UNSIGNED_VALIDITY_MS: u64 = 10 * 60 * 1_000;
+/// Maximum wait for a record to be sealed. The response timeout reduces it to 25 s.
+const MAX_WAIT: Duration = Duration::from_secs(30);
+
+/// The state of these routes.
+#[derive(Clone)]
+pub struct RecordsApp {
+    app: App,
+    part: RecordsPart,
+}
+
+impl AsRef<App> for RecordsApp {
+    fn as_ref(&self) -> &App {
+        &self.app
+    }
+}
+
+impl RecordsPart {
+    /// The routes of a node that accepts records.
+    #[must_use]
+    pub fn routes(&self, app: &App) -> Routes {
+        static TABLE: LazyLock<RouteTable<RecordsApp>> = LazyLock::new(|| RouteTable::new(ROUTES));
+        TABLE.with_state(RecordsApp { app: app.clone(), part: self.clone() })
+    }
+}
+
+/// Parameters of a submission.
+#[derive(Clone, Debug, Default, Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub struct SubmitQuery {
+    /// `sealed`: respond when a quorum has signed or refused the record, with the certificate, but after at most 25 s.
+    #[param(inline)]
+    pub wait: Option<Wait>,
+}
+
+/// The event to wait for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, ToSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum Wait {
+    /// A quorum has signed or refused the record.
+    Sealed,
+}
+
+/// An accepted record.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct Submitted {
+    /// Digest that identifies the record: `sha256:` and 64 hex digits.
+    pub digest: String,
+    /// Sequence number of the record.
+    pub sequence: u64,
+    /// Number of the record's batch.
+    pub batch: u64,
+    /// `ordered`, `signed` or `refused`.
+    pub state: &'static str,
+    /// Proof of the verdict; null until the record is sealed.
+    pub certificate: Option<CertificateView>,
+    /// Always null: the fee does not limit how long the record is stored.
+    pub expires_ms: Option<u64>,
+}
+
+/// Submits a record.
+///
+/// The body is a DSSE envelope signed by its author, type `application/vnd.pingward.record`. Its payload is one line of
+/// JSON, as described by RecordHeader, then a newline and the record's body: any bytes, at most 65,536.
+///
+/// For any other body, this node is the author and pays the fee. It accepts such bodies only from its operator, unless
+/// `records.raw` is `open`.
+/// Submitting the same record again gives the same response.
+#[utoipa::path(post, path = "/v1/records", tag = "records", params(SubmitQuery,
+        ("Idempotency-Key" = Option<String>, Header, description = "For a body without a signature: for an hour, the same key and body give the same record on this node")),
+    request_body(description = "An envelope, or the body of a record without a signature",
+        content((api::envelope::Envelope = "application/json"), (Vec<u8> = "application/octet-stream"))),
+    responses((status = 202, body = Submitted, description = "The record is ordered; with wait=sealed: it is not sealed yet"),
+        (status = 201, body = Submitted, description = "wait=sealed: a quorum has signed or refused it"),
+        (status = 401, description = "sign_it"), (status = 403, description = "ask_a_node: supers accept no records"),
+        (status = 409, description = "insufficient: the fee is above the balance of the author's wallet"),
+        (status = 503, description = "no_policy, no_validators, records_full, no_super")))]
+pub async fn submit(
+    caller: Caller,
+    State(RecordsApp { app, part }): State<RecordsApp>,
+    QueryParams(query): QueryParams<SubmitQuery>,
+    headers: HeaderMap,
+    request: Request,
+) -> Result<Response, Problem> {
+    let part = &part;
+    let body = body(request, BODY_BYTES).await?;
+    let ordered = match read_signed_record(part, &body)? {
+        Some(record) => submit_record(part, record).await?,
+        None => {
+            check_unsigned(part, caller, &body)?;
+            match IdempotencyKey::read(&headers)? {
+                Some(key) => {
+                    let (author, now_ms) = (app.context().node, part.ingress.now_ms());
+                    submit_once((part, &*part.keys), author, &key, &body, now_ms).await?
+                }
+                None => submit_record(part, create_record(part, &app, &body)?).await?,
+            }
+        }
+    };
+    let OrderedRecord { digest, sequence, batch } = ordered;
+    let mut response = Submitted {
+        digest: digest.to_string(),
+        sequence,
+        batch,
+        state: "ordered",
+        certificate: None,
+        expires_ms: None,
+    };
+    if query.wait == Some(Wait::Sealed) {
+        let timeout = MAX_WAIT.min(app.response_timeout / 6 * 5);
+        if let Some(sealed) = wait_until_sealed(part, digest, timeout).await? {
+            response.state = sealed.proof.verdict.name();
+            response.certificate = Some(CertificateView::of(&sealed.proof));
+            return Ok((StatusCode::CREATED, Json(response)).into_response());
+        }
+    }
+    Ok((StatusCode::ACCEPTED, Json(response)).into_response())
+}
+
+async fn submit_record(part: &RecordsPart, record: Record) -> Result<OrderedRecord, Problem> {
+    let digest = record.digest();
+    match part.ingress.submit(record).await.map_err(Problem::from)? {
+        OrderResult::At { sequence, batch } => Ok(OrderedRecord { digest, sequence, batch }),
+        OrderResult::Refused(reject) => Err((*reject).into()),
+    }
+}
+
+/// Reads a record that its author has signed; `None` if the body is not an envelope.
+fn read_signed_record(part: &RecordsPart, body: &[u8]) -> Result<Option<Record>, Problem> {
+    let cluster = known_cluster(part)?;
+    let Some(signed) = read_envelope(body) else { return Ok(None) };
+    let UnverifiedPayload { signer, payload, signature } = signed?;
+    let record = Record::new(signer, payload, Some(signature));
+    header::read(&record, &cluster).map_err(|why| match why {
+        header::BadRecord::OtherCluster(named) => Problem::new(
+            Code::WrongCluster,
+            format!("the record is signed for `{named}`, but this cluster is `{cluster}`"),
+        )
+        .with("cluster", cluster.to_string()),
+        why @ (header::BadRecord::NoHeader | header::BadRecord::BadHeader(_) | header::BadRecord::BodyTooLong(_)) => {
+            Problem::new(Code::BadPayload, why.to_string())
+        }
+    })?;
+    // This verifies the signature on this thread: that takes 0.05 ms, as long as a switch to another thread.
+    if !record.is_signed() {
+        return Err(Problem::of(Code::BadSignature));
+    }
+    Ok(Some(record))
+}
+
+/// Checks that this node may author a record with this body.
+fn check_unsigned(part: &RecordsPart, caller: Caller, body: &[u8]) -> Result<(), Problem> {
+    if caller.operator.is_none() && !part.accepts_raw {
+        return Err(Problem::of(Code::SignIt));
+    }
+    if body.len() > RECORD_BODY {
+        let detail = format!("a record's body has at most {RECORD_BODY} bytes, this one has {}", body.len());
+        return Err(Problem::new(Code::BodyTooLarge, detail).with("limit_bytes", RECORD_BODY as u64));
+    }
+    Ok(())
+}
+
+/// Creates a record whose author is this node.
+fn create_record(part: &RecordsPart, app: &App, body: &[u8]) -> Result<Record, Problem> {
+    let expires_ms = part.ingress.now_ms().saturating_add(UNSIGNED_VALIDITY_MS);
+    header::create_record(app.context().node, &known_cluster(part)?, None, expires_ms, body)
+        .map_err(|error| Problem::new(Code::Internal, format!("no randomness: {error}")))
+}
+
+pub(super) fn known_cluster(part: &RecordsPart) -> Result<ClusterId, Problem> {
+    part.cluster.borrow().clone().ok_or_else(|| {
+        Problem::new(Code::NoValidators, "this node has not received the validator set from a super yet")
+    })
+}
+
+/// Waits until a record is sealed; `None` after the timeout.
+async fn wait_until_sealed(
+    part: &RecordsPart,
+    digest: Digest,
+    timeout: Duration,
+) -> Result<Option<RecordWithProof>, Problem> {
+    let deadline = tokio::time::Instant::now() + timeout;
+    let mut sealed = part.sealed_index.clone();
+    // A node that stores sealed records waits for its own store. Other nodes ask a validator.
+    let stores_records = stores_records(part);
+    loop {
+        sealed.mark_unchanged();
+        if let Some(found) = find_stored(part, digest).await? {
+            return Ok(Some(found));
+        }
+        if !stores_records {
+            let sync = part.sync.borrow().clone();
+            let Some(sync) = sync else { return Ok(None) };
+            let remaining = deadline.saturating_duration_since(tokio::time::Instant::now());
+            let fetched = tokio::time::timeout(remaining, sync.fetch(digest, remaining)).await;
+            return Ok(fetched.ok().and_then(Result::ok).flatten());
+        }
+        tokio::select! {
+            changed = sealed.changed() => if changed.is_err() {
+                return Ok(None);
+            },
+            () = tokio::time::sleep_until(deadline) => return Ok(None),
+        }
+    }
+}
+
+/// Whether this node stores all sealed records.
+fn stores_records(part: &RecordsPart) -> bool {
+    part.store.borrow().is_some() && part.sync.borrow().as_ref().is_some_and(|sync| sync.follows())
+}

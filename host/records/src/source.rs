@@ -1,0 +1,191 @@
+//! Reads the stored records for a stream of the API.
+
+use std::sync::Arc;
+
+use api::directory::Directory;
+use api::view::RecordView;
+use futures_util::future::BoxFuture;
+use kernel::base::id::{ClusterId, LogIndex};
+use rest::capacity::blocking;
+use rest::watch::{BATCHES_PER_PAGE, Page, RecordPosition, Source, end_of_batch, is_gap};
+use rest::{Answer, store_failed};
+use store::Records;
+use tokio::sync::watch;
+use wire::records::record_with_shared_proofs;
+
+/// The store of a follower or validator.
+pub(crate) struct LocalStore {
+    /// `None` until the node has opened it.
+    pub(crate) store: watch::Receiver<Option<Arc<Records>>>,
+    /// The log index up to which sealed batches are stored.
+    pub(crate) sealed: watch::Receiver<LogIndex>,
+    /// The cluster, once the store is open.
+    pub(crate) cluster: watch::Receiver<Option<ClusterId>>,
+    /// The last directory that the node received.
+    pub(crate) directory: watch::Receiver<Option<Arc<Directory>>>,
+    pub(crate) has_no_validators: watch::Receiver<bool>,
+}
+
+impl Source for LocalStore {
+    fn end(&self) -> Option<RecordPosition> {
+        self.end_index().map(end_of_batch)
+    }
+
+    fn wait_for_end(&mut self) -> BoxFuture<'_, RecordPosition> {
+        Box::pin(async {
+            loop {
+                if let Some(end) = self.end() {
+                    return end;
+                }
+                self.changed().await;
+            }
+        })
+    }
+
+    fn page(&mut self, after: RecordPosition) -> Answer<'_, Option<Page>> {
+        // Batches that are sealed from here on end the next wait.
+        self.sealed.mark_unchanged();
+        let store = self.store.borrow().clone();
+        Box::pin(async move {
+            let Some(store) = store else { return Ok(None) };
+            blocking(move || page_of_store(&store, after)).await?.map_err(store_failed)
+        })
+    }
+
+    fn wait_for_more(&mut self, _: RecordPosition) -> BoxFuture<'_, bool> {
+        Box::pin(async {
+            if self.store.borrow().is_none() {
+                return self.store.wait_for(Option::is_some).await.is_ok();
+            }
+            self.sealed.changed().await.is_ok()
+        })
+    }
+}
+
+impl LocalStore {
+    /// A log index after which all seals are new. A new follower still has to fetch the older ones, so its own store
+    /// does not tell. But a directory names the log index at which a super signed it.
+    fn end_index(&self) -> Option<LogIndex> {
+        let Some(cluster) = self.cluster.borrow().as_ref().map(ToString::to_string) else {
+            // A follower opens its store when the cluster has validators. Without them, there are no records.
+            return self.has_no_validators.borrow().then_some(LogIndex(0));
+        };
+        let sealed = *self.sealed.borrow();
+        let directory = self.directory.borrow();
+        match directory.as_ref().filter(|directory| directory.cluster == cluster) {
+            Some(directory) => Some(sealed.max(LogIndex(directory.version))),
+            None => Some(sealed).filter(|sealed| *sealed > LogIndex(0)),
+        }
+    }
+
+    /// Waits until [`Self::end_index`] may have changed.
+    async fn changed(&mut self) {
+        let Self { cluster, sealed, directory, has_no_validators, .. } = self;
+        tokio::select! {
+            () = changed(cluster) => {}
+            () = changed(sealed) => {}
+            () = changed(directory) => {}
+            () = changed(has_no_validators) => {}
+        }
+    }
+}
+
+/// Waits for a change. A value whose sender is gone never changes.
+async fn changed<T>(value: &mut watch::Receiver<T>) {
+    if value.changed().await.is_err() {
+        std::future::pending::<()>().await;
+    }
+}
+
+fn page_of_store(store: &Records, after: RecordPosition) -> Result<Option<Page>, store::StoreError> {
+    let mut batches = store.after(after.sealed_at, usize::MAX, BATCHES_PER_PAGE)?;
+    let has_gap = batches.first().is_some_and(|batch| is_gap(after, batch.previous));
+    // A client that reconnects may have received only a part of the batch at `after`.
+    if after.index < u32::MAX {
+        batches.splice(0..0, store.sealed_at(after.sealed_at)?);
+    }
+    let Some(last) = batches.last().map(|batch| end_of_batch(batch.log_index)) else { return Ok(None) };
+    if last <= after {
+        return Ok(None);
+    }
+    let mut records = Vec::new();
+    for batch in &batches {
+        let proofs = batch.proofs();
+        for index in 0..batch.certificate.attestation.count {
+            let position = RecordPosition { sealed_at: batch.log_index, index };
+            if position > after {
+                records.extend(
+                    record_with_shared_proofs(batch, &proofs, index).map(|record| (position, RecordView::of(&record))),
+                );
+            }
+        }
+    }
+    Ok(Some(Page { has_gap, records, last }))
+}
+
+#[cfg(test)]
+mod tests {
+    use api::directory::ValidatorSet;
+    use kernel::base::id::Genesis;
+
+    use super::*;
+
+    /// The senders of a follower's [`LocalStore`].
+    struct Node {
+        _store: watch::Sender<Option<Arc<Records>>>,
+        cluster: watch::Sender<Option<ClusterId>>,
+        sealed: watch::Sender<LogIndex>,
+        directory: watch::Sender<Option<Arc<Directory>>>,
+        no_validators: watch::Sender<bool>,
+    }
+
+    /// A follower that has just started.
+    fn new_node() -> (Node, LocalStore) {
+        let (_store, store) = watch::channel(None);
+        let ((cluster, cluster_rx), (sealed, sealed_rx)) = (watch::channel(None), watch::channel(LogIndex(0)));
+        let ((directory, directory_rx), (no_validators, has_no_validators)) =
+            (watch::channel(None), watch::channel(false));
+        let source =
+            LocalStore { store, sealed: sealed_rx, cluster: cluster_rx, directory: directory_rx, has_no_validators };
+        (Node { _store, cluster, sealed, directory, no_validators }, source)
+    }
+
+    fn directory(genesis: u8, version: u64) -> Option<Arc<Directory>> {
+        Some(Arc::new(Directory {
+            cluster: cluster(genesis).to_string(),
+            version,
+            time_ms: 0,
+            supers: Vec::new(),
+            validators: ValidatorSet::default(),
+            ancestors: Vec::new(),
+        }))
+    }
+
+    fn cluster(genesis: u8) -> ClusterId {
+        ClusterId { id: "lab".into(), genesis: Genesis([genesis; 16]) }
+    }
+
+    /// A new follower fetches all older records. They are not new for a client that connects meanwhile.
+    #[tokio::test]
+    async fn a_new_follower_knows_where_new_records_start() {
+        let (node, mut source) = new_node();
+        assert_eq!(source.end(), None);
+        // Without validators, the first record is new.
+        node.no_validators.send_replace(true);
+        assert_eq!(source.end(), Some(end_of_batch(LogIndex(0))));
+        node.no_validators.send_replace(false);
+        assert_eq!(source.end(), None);
+        // The store is open, but the follower has an earlier incarnation's directory.
+        node.cluster.send_replace(Some(cluster(2)));
+        node.directory.send_replace(directory(1, 99));
+        assert_eq!(source.end(), None);
+        let sending = async {
+            tokio::task::yield_now().await;
+            node.directory.send_replace(directory(2, 40));
+        };
+        let (end, ()) = tokio::join!(source.wait_for_end(), sending);
+        assert_eq!(end, end_of_batch(LogIndex(40)));
+        node.sealed.send_replace(LogIndex(41));
+        assert_eq!(source.end(), Some(end_of_batch(LogIndex(41))));
+    }
+}

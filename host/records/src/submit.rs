@@ -1,0 +1,275 @@
+//! A follower or validator accepts users' records and forwards them to a super. See `protocol.md#records`.
+//!
+//! The node forwards records that arrive at about the same time together, and signs them once. If a super fails or does
+//! not answer, the node retries with another super. That is safe, because a record is identified by its digest and gets
+//! only one sequence number.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use config::PeerAddress;
+use kernel::base::envelope::FORWARD_TYPE;
+use kernel::base::id::ClusterId;
+use kernel::base::limits::FORWARD_RECORDS;
+use kernel::records::order::OrderResult;
+use kernel::records::record::{Forward, ForwardPayload, Record};
+use net::batching::{BatchLimits, Batcher};
+use net::cluster_time::ClusterTime;
+use net::dial::Dialer;
+use net::directory_cache::Supers;
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::{Instant, sleep, timeout};
+use tokio_stream::wrappers::ReceiverStream;
+use tokio_util::sync::CancellationToken;
+use wire::pb;
+use wire::pb::intake_client::IntakeClient;
+use wire::records::{self, ForwardedRecords};
+use wire::rejection::{RecordRejection, RejectionCode};
+
+/// Records that may wait to be forwarded. When the queue is full, a submitter waits and then gets the error `busy`.
+const QUEUE_CAPACITY: usize = 2_048;
+/// Maximum size of the records in one forward, bytes.
+const FORWARD_BYTES: usize = 1 << 20;
+/// While a forward is in flight, the next one waits this long for more records.
+const BATCH_WAIT: Duration = Duration::from_millis(2);
+/// Maximum number of forwards in flight.
+const IN_FLIGHT: usize = 2;
+/// Timeout for a super's answer. After it, the node tries another super.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
+/// No new attempt starts after this time; the submitter then gets the last error.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(10);
+/// Wait between two attempts.
+const RETRY_DELAY: Duration = Duration::from_millis(100);
+/// Lifetime of a forward's signature, ms. A forward normally arrives within a second.
+const FORWARD_LIFETIME_MS: u64 = 10 * 60 * 1_000;
+
+/// Accepts records. Clones share the queue.
+#[derive(Clone, Debug)]
+pub struct Ingress {
+    queue: mpsc::Sender<PendingRecord>,
+    time: ClusterTime,
+}
+
+#[derive(Debug)]
+struct PendingRecord {
+    record: Record,
+    answer: oneshot::Sender<Result<OrderResult, RecordRejection>>,
+}
+
+impl Ingress {
+    /// Creates the ingress, and a future that forwards its records until `stop`. The caller must spawn the future.
+    pub fn new(
+        dialer: Dialer,
+        supers: Supers,
+        stop: CancellationToken,
+    ) -> (Self, impl Future<Output = ()> + Send + 'static) {
+        let (queue, pending) = mpsc::channel(QUEUE_CAPACITY);
+        let time = dialer.known.time().clone();
+        let link =
+            Arc::new(SuperLink { dialer, supers, current: tokio::sync::Mutex::new(None), next_super: Mutex::new(0) });
+        (Self { queue, time }, forward_all(link, pending, stop))
+    }
+
+    /// This node's estimate of the cluster's time, ms since 1970.
+    #[must_use]
+    pub fn now_ms(&self) -> u64 {
+        self.time.now_ms()
+    }
+
+    /// Forwards a record whose signature was checked. Returns when its sequence number is durable.
+    ///
+    /// # Errors
+    /// [`RecordRejection`]. The record was rejected, or it is unknown whether it was accepted.
+    pub async fn submit(&self, record: Record) -> Result<OrderResult, RecordRejection> {
+        let (answer, answered) = oneshot::channel();
+        match timeout(ANSWER_TIMEOUT, self.queue.send(PendingRecord { record, answer })).await {
+            Ok(Ok(())) => {}
+            Ok(Err(_)) => return Err(RecordRejection::new(RejectionCode::Stopping, "this node is stopping")),
+            Err(_) => {
+                let detail = "this node's queue of records is full; try again";
+                return Err(RecordRejection::new(RejectionCode::Busy, detail));
+            }
+        }
+        match timeout(RETRY_TIMEOUT + ANSWER_TIMEOUT, answered).await {
+            Ok(Ok(answer)) => answer,
+            Ok(Err(_)) | Err(_) => Err(RecordRejection::new(
+                RejectionCode::OutcomeUnknown,
+                "no super answered in time; the record may or may not have been accepted",
+            )),
+        }
+    }
+}
+
+async fn forward_all(link: Arc<SuperLink>, pending: mpsc::Receiver<PendingRecord>, stop: CancellationToken) {
+    let mut batcher = Batcher::new(pending, IN_FLIGHT, |pending| (1, pending.record.payload.len()));
+    let limits = || BatchLimits { records: FORWARD_RECORDS, bytes: FORWARD_BYTES, wait: BATCH_WAIT };
+    while let Some(Some((batch, permit))) = stop.run_until_cancelled(batcher.next(limits)).await {
+        let link = Arc::clone(&link);
+        tokio::spawn(async move {
+            link.deliver(batch).await;
+            drop(permit);
+        });
+    }
+}
+
+/// Connects to one super at a time, and to the next one after a failure.
+struct SuperLink {
+    dialer: Dialer,
+    supers: Supers,
+    current: tokio::sync::Mutex<Option<Arc<SubmitStream>>>,
+    next_super: Mutex<usize>,
+}
+
+/// An open stream to a super.
+struct SubmitStream {
+    cluster: ClusterId,
+    out: mpsc::Sender<pb::ForwardRecords>,
+    waiting: Arc<Mutex<PendingCalls>>,
+    /// Cancelled when the stream has ended or must not be used again.
+    broken: CancellationToken,
+}
+
+#[derive(Default)]
+struct PendingCalls {
+    next: u64,
+    calls: BTreeMap<u64, oneshot::Sender<Result<Vec<OrderResult>, RecordRejection>>>,
+}
+
+impl SuperLink {
+    /// Delivers records to a super, and retries until `RETRY_TIMEOUT` has passed.
+    async fn deliver(&self, batch: Vec<PendingRecord>) {
+        let deadline = Instant::now() + RETRY_TIMEOUT;
+        let (records, answers): (Vec<Record>, Vec<_>) =
+            batch.into_iter().map(|pending| (pending.record, pending.answer)).unzip();
+        let mut last = RecordRejection::new(RejectionCode::NoSuper, "no super can be reached");
+        let result = loop {
+            if Instant::now() >= deadline {
+                break Err(last);
+            }
+            match self.attempt(&records).await {
+                Ok(answers) => break Ok(answers),
+                // Sending the same records again is safe, even if they were ordered.
+                Err(why) if why.code.can_retry() => last = why,
+                Err(why) => break Err(why),
+            }
+            sleep(RETRY_DELAY).await;
+        };
+        match result {
+            Ok(results) => {
+                for (answer, ordered) in answers.into_iter().zip(results) {
+                    let _gone = answer.send(Ok(ordered));
+                }
+            }
+            Err(why) => {
+                for answer in answers {
+                    let _gone = answer.send(Err(why.clone()));
+                }
+            }
+        }
+    }
+
+    async fn attempt(&self, records: &[Record]) -> Result<Vec<OrderResult>, RecordRejection> {
+        let stream = self.open().await.map_err(|why| RecordRejection::new(RejectionCode::NoSuper, why))?;
+        let forward = self.sign_forward(&stream.cluster, records)?;
+        let (answer, answered) = oneshot::channel();
+        let call = {
+            let mut waiting = stream.waiting.lock().unwrap_or_else(PoisonError::into_inner);
+            waiting.next += 1;
+            let call = waiting.next;
+            waiting.calls.insert(call, answer);
+            call
+        };
+        let request = records::write_forwarded_records(&ForwardedRecords { call, forward, records: records.to_vec() });
+        let unknown =
+            || RecordRejection::new(RejectionCode::OutcomeUnknown, "the super disconnected before it answered");
+        if stream.out.send(request).await.is_err() {
+            stream.broken.cancel();
+            return Err(unknown());
+        }
+        match timeout(ANSWER_TIMEOUT, answered).await {
+            Ok(Ok(Ok(results))) if results.len() == records.len() => Ok(results),
+            Ok(Ok(Ok(_))) => {
+                Err(RecordRejection::new(RejectionCode::Internal, "the super sent a wrong number of results"))
+            }
+            Ok(Ok(Err(why))) => {
+                if why.code.can_retry() {
+                    // Another super may accept the records, so the next attempt uses another one.
+                    stream.broken.cancel();
+                }
+                Err(why)
+            }
+            Ok(Err(_)) => Err(unknown()),
+            Err(_) => {
+                stream.broken.cancel();
+                Err(unknown())
+            }
+        }
+    }
+
+    fn sign_forward(&self, cluster: &ClusterId, records: &[Record]) -> Result<Forward, RecordRejection> {
+        let mut nonce = [0; 16];
+        getrandom::fill(&mut nonce)
+            .map_err(|error| RecordRejection::new(RejectionCode::Internal, format!("no randomness: {error}")))?;
+        let digests = records.iter().map(Record::digest).collect();
+        let expires_ms = self.dialer.known.time().now_ms().saturating_add(FORWARD_LIFETIME_MS);
+        let payload = ForwardPayload { cluster: cluster.clone(), nonce, expires_ms, digests };
+        let payload = payload.payload();
+        let signature = self.dialer.key.sign(FORWARD_TYPE, &payload);
+        Ok(Forward { ingress: self.dialer.key.id(), payload, signature })
+    }
+
+    /// Returns the open stream, or opens one to the next super.
+    async fn open(&self) -> Result<Arc<SubmitStream>, String> {
+        let mut current = self.current.lock().await;
+        if let Some(open) = current.as_ref().filter(|open| !open.broken.is_cancelled()) {
+            return Ok(Arc::clone(open));
+        }
+        *current = None;
+        let supers = self.supers.borrow().clone();
+        let next = {
+            let mut next_super = self.next_super.lock().unwrap_or_else(PoisonError::into_inner);
+            let next = *next_super;
+            *next_super = next_super.wrapping_add(1);
+            next
+        };
+        let to = supers.get(next.checked_rem(supers.len()).unwrap_or(0)).ok_or("this node knows no super yet")?;
+        let open = Arc::new(self.connect(to).await?);
+        *current = Some(Arc::clone(&open));
+        Ok(open)
+    }
+
+    async fn connect(&self, to: &PeerAddress) -> Result<SubmitStream, String> {
+        let cluster = self.dialer.known.cluster().ok_or("no super has accepted this node yet")?;
+        let (channel, _) = self.dialer.connect(to).await?;
+        let mut client = IntakeClient::new(channel)
+            .max_decoding_message_size(records::MESSAGE_BYTES)
+            .max_encoding_message_size(records::MESSAGE_BYTES);
+        let (out, outbound) = mpsc::channel(IN_FLIGHT);
+        let answer = timeout(ANSWER_TIMEOUT, client.forward(ReceiverStream::new(outbound))).await;
+        let answer = answer.map_err(|_| "no answer in time".to_owned())?;
+        let answer = answer.map_err(|status| status.message().to_owned())?;
+        self.dialer.known.time().update_from(answer.metadata());
+        let mut inbound = answer.into_inner();
+        let open = SubmitStream { cluster, out, waiting: Arc::default(), broken: CancellationToken::new() };
+        let (waiting, broken) = (Arc::clone(&open.waiting), open.broken.clone());
+        tokio::spawn(async move {
+            loop {
+                let message = tokio::select! {
+                    () = broken.cancelled() => break,
+                    message = inbound.message() => message,
+                };
+                let Ok(Some(message)) = message else { break };
+                let Ok(response) = records::read_forwarded_records_answer(message) else { break };
+                let call = waiting.lock().unwrap_or_else(PoisonError::into_inner).calls.remove(&response.call);
+                if let Some(answer) = call {
+                    let _gone = answer.send(response.results);
+                }
+            }
+            // Drop the pending calls, so that their callers retry with another super.
+            broken.cancel();
+            waiting.lock().unwrap_or_else(PoisonError::into_inner).calls.clear();
+        });
+        Ok(open)
+    }
+}

@@ -1,0 +1,118 @@
+//! The routes that every role has, and the state that they share.
+
+use std::sync::{Arc, LazyLock};
+use std::time::Duration;
+
+use api::problem::{Code, Problem};
+use axum::Router;
+use store::StoreError;
+use utoipa_axum::routes;
+
+use crate::access::{AdminAuth, Caller};
+use crate::capacity::Capacity;
+use crate::route_table::{Route, RouteTable};
+use crate::{
+    Context, console, cors, directory, events, health, layers, metrics, other_roles, profiling, records, status, watch,
+};
+
+/// The routes of all roles.
+pub const ROUTES: &[Route<App>] = &[
+    || routes!(status::status),
+    || routes!(records::list),
+    || routes!(records::get_record),
+    || routes!(watch::watch),
+    || routes!(directory::directory),
+    || routes!(directory::validator_keys),
+    || routes!(profiling::record_profile),
+    || routes!(events::events),
+    || routes!(health::problems),
+    || routes!(health::startupz),
+    || routes!(health::livez),
+    || routes!(health::readyz),
+    || routes!(metrics::route::metrics),
+    || routes!(health::openapi_json),
+    || routes!(console::index),
+];
+
+/// The state of all routes, for one listener.
+#[derive(Clone)]
+pub struct App {
+    pub context: Arc<Context>,
+    pub admin: Arc<AdminAuth>,
+    /// Maximum time until the start of a response.
+    pub response_timeout: Duration,
+    pub capacity: Arc<Capacity>,
+}
+
+impl AsRef<Self> for App {
+    fn as_ref(&self) -> &Self {
+        self
+    }
+}
+
+impl App {
+    #[must_use]
+    pub fn new(context: Arc<Context>, admin: AdminAuth) -> Self {
+        Self { context, admin: Arc::new(admin), response_timeout: layers::RESPONSE_TIMEOUT, capacity: Arc::default() }
+    }
+
+    #[must_use]
+    pub fn context(&self) -> &Context {
+        &self.context
+    }
+
+    /// All routes of the node, with their middleware.
+    pub fn router(&self) -> Router {
+        static SHARED: LazyLock<RouteTable<App>> = LazyLock::new(|| RouteTable::new(ROUTES));
+        let served = SHARED.with_state(self.clone()).merge(Arc::clone(&self.context.part).routes(self));
+        let router = other_roles::add_refusals(served, self);
+        layers::add_middleware(router.route(console::FILE_ROUTE, axum::routing::get(console::file)), self)
+    }
+
+    /// Maximum wait for capacity. It is well below the response timeout, so that the client receives `busy` in time.
+    #[must_use]
+    pub fn capacity_timeout(&self) -> Duration {
+        self.response_timeout / 10
+    }
+
+    /// Whether the client may see IP addresses, ports and other addresses of nodes.
+    #[must_use]
+    pub fn shows_addresses(&self, caller: Caller) -> bool {
+        self.context().public_addresses || caller.operator.is_some()
+    }
+}
+
+/// The routes, once per listener. Each listener has its own capacity, so that a flood over TCP does not block
+/// operators.
+#[derive(Clone, Debug)]
+pub struct Routers {
+    /// For all clients over TCP.
+    pub tcp: Router,
+    /// For gRPC clients on the same port, with the capacity of the TCP listener.
+    pub grpc: Router,
+    /// For the admin socket.
+    pub socket: Router,
+}
+
+impl Routers {
+    /// Lets web pages of these origins read the public routes. `*` stands for all origins.
+    #[must_use]
+    pub fn allow_origins(self, origins: &[String]) -> Self {
+        Self { tcp: cors::allow_origins(self.tcp, origins), ..self }
+    }
+}
+
+/// Creates the routes of a node. `admin` authenticates operators over TCP.
+#[must_use]
+pub fn create_routers(context: Arc<Context>, admin: AdminAuth) -> Routers {
+    let tcp = App::new(context, admin);
+    let socket = App { capacity: Arc::default(), ..tcp.clone() };
+    Routers { grpc: watch::grpc::router(&tcp), tcp: tcp.router(), socket: socket.router() }
+}
+
+/// Logs an error of the store, and returns a problem without its details.
+#[allow(clippy::needless_pass_by_value, reason = "`map_err` passes the error by value")]
+pub fn store_failed(error: StoreError) -> Problem {
+    tracing::error!(%error, "cannot read history");
+    Problem::of(Code::StoreFailed)
+}

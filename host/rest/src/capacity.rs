@@ -1,0 +1,149 @@
+//! Limits on concurrent requests per listener. Requests over the limit are rejected as `busy`.
+//!
+//! Lists and history need CPU time that pings on the same machine need too. So only a few are read concurrently, and
+//! lists leave one core free if the machine has several. Decoding history can take a second, so it has its own limit.
+//!
+//! Reads of one or two rows are not limited, because they only wait for the current commit. With a limit, claims would
+//! wait for each other and be committed one by one instead of together. Health routes do not count towards the limit,
+//! because a flood of requests must not make the node look dead.
+
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use api::problem::{Code, Problem};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+use super::unsent::UnsentResponses;
+
+/// Maximum number of concurrent requests.
+pub const REQUESTS: usize = 256;
+/// Maximum number of open event streams.
+const EVENT_STREAMS: usize = 256;
+/// Maximum number of record streams: each may buffer a batch with its proofs, about 4 MiB.
+const RECORD_STREAMS: usize = 64;
+
+/// The capacity of one listener.
+#[derive(Debug)]
+pub struct Capacity {
+    /// Requests in progress whose body is complete.
+    pub requests: Arc<Semaphore>,
+    /// Large responses that clients have not read yet.
+    pub unsent: UnsentResponses,
+    /// Event streams.
+    pub event_streams: Arc<Semaphore>,
+    /// Streams of sealed records.
+    pub record_streams: Arc<Semaphore>,
+    /// Lists from the state.
+    pub lists: ReadLimiter,
+    /// Reads of history.
+    pub history: ReadLimiter,
+    /// Explanations, one at a time: each runs the ban policy, and rounds must not wait for the engine.
+    pub explanations: ReadLimiter,
+    /// Reads of the complete state: counts of members for metrics, and the state's digest.
+    pub counts: ReadLimiter,
+    /// Dry runs of policies, and fits of the forecast; each uses a core for seconds.
+    pub dry_runs: ReadLimiter,
+    /// Backups, one at a time: a backup stores a copy of the state on disk.
+    pub backups: Arc<Semaphore>,
+}
+
+impl Default for Capacity {
+    fn default() -> Self {
+        let cores = std::thread::available_parallelism().map_or(1, std::num::NonZeroUsize::get);
+        Self {
+            requests: Arc::new(Semaphore::new(REQUESTS)),
+            unsent: UnsentResponses::default(),
+            event_streams: Arc::new(Semaphore::new(EVENT_STREAMS)),
+            record_streams: Arc::new(Semaphore::new(RECORD_STREAMS)),
+            lists: ReadLimiter::new(cores - 1),
+            history: ReadLimiter::new(cores / 2),
+            explanations: ReadLimiter::new(1),
+            counts: ReadLimiter::new(1),
+            dry_runs: ReadLimiter::new(1),
+            backups: Arc::new(Semaphore::new(1)),
+        }
+    }
+}
+
+/// A limit on concurrent reads.
+#[derive(Debug)]
+pub struct ReadLimiter {
+    semaphore: Arc<Semaphore>,
+}
+
+impl ReadLimiter {
+    fn new(max: usize) -> Self {
+        Self { semaphore: Arc::new(Semaphore::new(max.max(1))) }
+    }
+
+    /// Runs a read on a blocking thread when there is capacity.
+    ///
+    /// # Errors
+    /// `busy` if there is no capacity within `max_wait`.
+    pub async fn run<T: Send + 'static>(
+        &self,
+        max_wait: Duration,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, Problem> {
+        let permit = tokio::time::timeout(max_wait, Arc::clone(&self.semaphore).acquire_owned()).await;
+        let Ok(Ok(permit)) = permit else {
+            return Err(Problem::new(Code::Busy, "this node is processing its maximum number of reads"));
+        };
+        // The read counts until it ends, even if its client has disconnected.
+        let work = move || {
+            let done = work();
+            drop(permit);
+            done
+        };
+        blocking(work).await
+    }
+
+    /// Takes all capacity, until the permits are dropped.
+    #[cfg(any(test, feature = "testing"))]
+    pub fn take_all(&self) -> Vec<OwnedSemaphorePermit> {
+        std::iter::from_fn(|| Arc::clone(&self.semaphore).try_acquire_owned().ok()).collect()
+    }
+}
+
+/// Runs a read on a blocking thread.
+///
+/// # Errors
+/// `internal` if it panicked.
+pub async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, Problem> {
+    let (sender, result) = tokio::sync::oneshot::channel();
+    run_blocking(Box::new(move || drop(sender.send(work())))).await;
+    result.await.map_err(|_| Problem::of(Code::Internal))
+}
+
+/// Takes a trait object, because tokio's code is compiled again for each type of closure.
+async fn run_blocking(work: Box<dyn FnOnce() + Send>) {
+    if let Err(error) = tokio::task::spawn_blocking(work).await {
+        tracing::error!(%error, "read failed: it panicked, or the node is stopping");
+    }
+}
+
+/// The capacity that a request uses until its response is ready. A request without a body takes the capacity
+/// immediately. A request with a body takes it when the body is complete, so slow clients only use a connection.
+#[derive(Clone, Debug)]
+pub struct RequestPermit {
+    requests: Arc<Semaphore>,
+    permit: Arc<OnceLock<OwnedSemaphorePermit>>,
+}
+
+impl RequestPermit {
+    /// Creates a permit that uses no capacity yet.
+    pub fn new(requests: &Arc<Semaphore>) -> Self {
+        Self { requests: Arc::clone(requests), permit: Arc::default() }
+    }
+
+    /// Takes the capacity.
+    ///
+    /// # Errors
+    /// `busy` if there is none.
+    pub fn acquire(&self) -> Result<(), Problem> {
+        let permit = Arc::clone(&self.requests).try_acquire_owned().map_err(|_| Problem::of(Code::Busy))?;
+        // If the request has a permit already, the second one is dropped here.
+        let _second = self.permit.set(permit);
+        Ok(())
+    }
+}

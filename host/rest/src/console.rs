@@ -1,0 +1,147 @@
+//! The console for browsers: its page at `/`, and its files from `assets/console`, which are part of the binary.
+
+use std::collections::BTreeMap;
+use std::sync::LazyLock;
+
+use api::problem::{Code, Problem};
+use axum::Extension;
+use axum::extract::State;
+use axum::http::{StatusCode, Uri, header};
+use axum::response::{IntoResponse, Response};
+use kernel::base::id::Digest;
+use net::listen::proxy::ForwardedRequest;
+
+use super::tag::{IfNoneMatch, Tag};
+use crate::App;
+
+/// The route of the files. It is not in the API's description, because any release may change the files.
+pub const FILE_ROUTE: &str = "/console/{*path}";
+
+/// Forbids inline scripts and styles, other hosts, frames, and turning any text into markup.
+const SECURITY_POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; \
+    connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'";
+
+const PAGE: &str = include_str!("../assets/console/index.html");
+
+macro_rules! embed {
+    ($($path:literal),* $(,)?) => {
+        &[$(($path, include_str!(concat!("../assets/console/", $path)))),*]
+    };
+}
+
+/// Paths and contents. A test compares this list with the folder.
+const FILES: &[(&str, &str)] = embed![
+    "app.js",
+    "icon.svg",
+    "theme.js",
+    "theme.css",
+    "layout.css",
+    "components.css",
+    "lib/api.js",
+    "lib/format.js",
+    "lib/live.js",
+    "lib/node-list.js",
+    "lib/proof.js",
+    "lib/resource.js",
+    "lib/router.js",
+    "lib/store.js",
+    "parts/attention.js",
+    "parts/basics.js",
+    "parts/chart.js",
+    "parts/dialog.js",
+    "parts/differences.js",
+    "parts/node-actions.js",
+    "parts/policy-actions.js",
+    "parts/record-list.js",
+    "parts/shell.js",
+    "parts/strip.js",
+    "parts/table.js",
+    "screens/bootstrap.js",
+    "screens/changes.js",
+    "screens/follower.js",
+    "screens/group.js",
+    "screens/network.js",
+    "screens/node.js",
+    "screens/nodes.js",
+    "screens/policies.js",
+    "screens/record.js",
+    "screens/records.js",
+    "screens/settings.js",
+    "screens/validator.js",
+    "vendor/LICENSES.txt",
+    "vendor/noble.js",
+    "vendor/preact.js",
+    "vendor/uplot.css",
+    "vendor/uplot.js",
+];
+
+/// The modules that every screen needs. With this list, a browser requests them at once instead of import by import.
+const PRELOADED: [&str; 10] = [
+    "vendor/preact.js",
+    "lib/api.js",
+    "lib/format.js",
+    "lib/live.js",
+    "lib/resource.js",
+    "lib/router.js",
+    "lib/store.js",
+    "parts/basics.js",
+    "parts/dialog.js",
+    "parts/shell.js",
+];
+
+static TAGGED_FILES: LazyLock<BTreeMap<&str, (&str, Tag)>> =
+    LazyLock::new(|| FILES.iter().map(|(path, text)| (*path, (*text, Digest::of(text.as_bytes()).into()))).collect());
+
+/// Returns the console for browsers, with links to the routes.
+#[utoipa::path(get, path = "/", tag = "health", responses((status = 200, description = "A page with links", content_type = "text/html", body = String)))]
+pub async fn index(
+    forwarded: Option<Extension<ForwardedRequest>>,
+    known: IfNoneMatch,
+    State(app): State<App>,
+) -> Response {
+    // Behind a proxy, the page can have another path than `/`. If the proxy does not report it, links that are relative
+    // to the page are right.
+    let prefix = forwarded.map(|Extension(request)| request.prefix).filter(|prefix| !prefix.is_empty());
+    let prefix = prefix.as_deref().unwrap_or(".");
+    let link = |path: &&str| format!("<li><a href=\"{prefix}{path}\">{path}</a></li>");
+    let links: Vec<String> = app.context().part.links().iter().map(link).collect();
+    let preloads = PRELOADED.map(|path| format!("<link rel=\"modulepreload\" href=\"{prefix}/console/{path}\">"));
+    // Names and prefixes are checked where they are read, and have no character that HTML interprets.
+    let page = PAGE
+        .replace("{name}", &app.context().name)
+        .replace("{role}", app.context().role.name())
+        .replace("{prefix}", prefix)
+        .replace("{preloads}", &preloads.join("\n"))
+        .replace("{links}", &links.join("\n"));
+    respond("text/html; charset=utf-8", &Digest::of(page.as_bytes()).into(), &known, page)
+}
+
+/// Returns a file of the console.
+pub async fn file(uri: Uri, known: IfNoneMatch) -> Result<Response, Problem> {
+    let path = uri.path();
+    let found = path.strip_prefix("/console/").and_then(|path| TAGGED_FILES.get(path));
+    let (text, tag) = found.ok_or_else(|| {
+        Problem::new(Code::UnknownRoute, format!("the console has no file {path}")).hint("the console is at /")
+    })?;
+    let content_type = match path.rsplit('.').next() {
+        Some("js") => "text/javascript; charset=utf-8",
+        Some("css") => "text/css; charset=utf-8",
+        Some("svg") => "image/svg+xml",
+        _ => "text/plain; charset=utf-8",
+    };
+    Ok(respond(content_type, tag, &known, *text))
+}
+
+fn respond(content_type: &'static str, tag: &Tag, known: &IfNoneMatch, body: impl IntoResponse) -> Response {
+    let headers = [
+        (header::ETAG, tag.as_str()),
+        // Browsers store the files but check their tags, so an upgrade shows at the next visit.
+        (header::CACHE_CONTROL, "no-cache"),
+        (header::CONTENT_SECURITY_POLICY, SECURITY_POLICY),
+        (header::REFERRER_POLICY, "same-origin"),
+    ];
+    if known.has(tag) {
+        return (StatusCode::NOT_MODIFIED, headers).into_response();
+    }
+    (headers, [(header::CONTENT_TYPE, content_type)], body).into_response()
+}

@@ -1,0 +1,92 @@
+//! The data of a running node that its API shows, and what each role adds to it.
+
+use std::any::Any;
+use std::sync::Arc;
+use std::time::Instant;
+
+use api::directory::Directory;
+use api::events::Events;
+use api::problem::{Code, Problem};
+use api::view::{Check, Status};
+use axum::response::Response;
+use config::Role;
+use futures_util::future::BoxFuture;
+use kernel::base::id::NodeId;
+
+use crate::metrics::{Metrics, Series};
+use crate::records::RecordReader;
+use crate::{App, Routes};
+
+/// A running node, shared by reference. It owns no tasks.
+pub struct Context {
+    pub node: NodeId,
+    pub name: String,
+    pub role: Role,
+    /// When this process or, in the demo, this node started.
+    pub started: Instant,
+    pub metrics: Arc<Metrics>,
+    pub events: Events,
+    /// Whether anonymous readers see addresses.
+    pub public_addresses: bool,
+    /// What only nodes of its role have.
+    pub part: Arc<dyn Part>,
+}
+
+impl Context {
+    /// The part of the node's role, for programs that run nodes in their own process; `None` on a node of another role.
+    #[must_use]
+    pub fn part<P: Part>(&self) -> Option<&P> {
+        (self.part.as_ref() as &dyn Any).downcast_ref()
+    }
+
+    #[must_use]
+    pub fn uptime_ms(&self) -> u64 {
+        u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX)
+    }
+}
+
+/// The answer of a role to a request.
+pub type Answer<'a, T> = BoxFuture<'a, Result<T, Problem>>;
+
+/// What a role adds to the API: its own routes, and its answers to the routes that all roles have.
+pub trait Part: Any + Send + Sync {
+    /// The routes that only this role has.
+    fn routes(self: Arc<Self>, app: &App) -> Routes;
+
+    /// The routes that the console lists for readers without JavaScript.
+    fn links(&self) -> &'static [&'static str];
+
+    /// Completes `common`, which has the fields that every node knows.
+    fn status(self: Arc<Self>, app: &App, common: Status) -> Answer<'_, Response>;
+
+    /// The checks of `/readyz`.
+    fn checks(self: Arc<Self>, app: &App) -> Answer<'_, Vec<Check>>;
+
+    /// Adds the metrics of the role.
+    fn add_series<'a>(self: Arc<Self>, app: &'a App, series: &'a mut Series) -> Answer<'a, ()>;
+
+    /// The directory by which this node checks certificates; `None` until a super has sent one.
+    fn directory(self: Arc<Self>, app: &App) -> Answer<'_, Option<Directory>>;
+
+    /// The directory in an envelope that a super has signed.
+    fn signed_directory(self: Arc<Self>, app: &App) -> Answer<'_, Response> {
+        Box::pin(std::future::ready(Err(self.refusal(app.context().role, "/v1/directory"))))
+    }
+
+    /// Reads the records of this node.
+    ///
+    /// # Errors
+    /// The role has no records.
+    fn records(&self) -> Result<&dyn RecordReader, Problem>;
+
+    /// The error for a route of another role. Its hint names a node to ask.
+    fn refusal(&self, role: Role, _route: &str) -> Problem {
+        wrong_role(role)
+    }
+}
+
+/// The error for a route that only supers have.
+#[must_use]
+pub fn wrong_role(role: Role) -> Problem {
+    Problem::new(Code::WrongRole, format!("this node is a {}", role.name())).hint("ask a super of the cluster")
+}

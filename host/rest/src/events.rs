@@ -1,0 +1,207 @@
+//! The event stream, as server-sent events.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::App;
+use api::events::{EventId, EventKind, Gap, Start, Subscription, Update};
+use api::problem::{Code, Problem};
+use axum::extract::State;
+use axum::http::HeaderMap;
+use axum::response::Response;
+use axum::response::sse::Event as Line;
+use serde::Deserialize;
+use tokio::sync::{OwnedSemaphorePermit, mpsc};
+use tokio::time::timeout;
+use tokio_stream::wrappers::ReceiverStream;
+use utoipa::IntoParams;
+
+use super::event_stream::{self, POSITION_INTERVAL};
+use super::input::QueryParams;
+use crate::metrics::Metrics;
+
+/// Path of the route. The `layers` module leaves it out of the metric of response times.
+pub const ROUTE: &str = "/v1/events";
+/// Maximum number of events buffered for one client.
+const BUFFERED_EVENTS: usize = 16;
+/// The stream of a client that reads nothing for this time, although events are waiting, ends.
+const READ_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// Parameters of the stream.
+#[derive(Clone, Debug, Default, Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub struct EventsQuery {
+    /// Continue after the event with this id. The header `Last-Event-ID`, which browsers send when they reconnect, does
+    /// the same and takes precedence.
+    pub after: Option<String>,
+    /// Send only these kinds, separated by commas: `round`, `standing`, `ban`, `claim`, `record`, `policy`, `shadow`,
+    /// `leader`, `settings`, `change`, `suspect`, `clock`, `warning`, `owner`.
+    pub kinds: Option<String>,
+    /// Start with this number of recent events of these kinds; not valid with `after`. Ignored with `Last-Event-ID`.
+    pub recent: Option<u16>,
+    /// `false` ends the stream after the stored events; the default is to continue with new ones.
+    pub follow: Option<bool>,
+}
+
+/// Streams events as they happen (server-sent events).
+///
+/// The stream begins with its position: an `id` without data, which browsers remember. Each event has an `id` too. A
+/// client that reconnects with the last id receives the events that it missed. If one of them is no longer stored, it
+/// receives an event `lagged` and must reload its data.
+#[utoipa::path(get, path = "/v1/events", tag = "read", params(EventsQuery),
+    responses((status = 200, description = "Events with JSON data; EventData describes the data by the name of the event",
+        content_type = "text/event-stream", body = String)))]
+pub async fn events(
+    State(app): State<App>,
+    headers: HeaderMap,
+    QueryParams(query): QueryParams<EventsQuery>,
+) -> Result<Response, Problem> {
+    let kinds = parse_kinds(query.kinds.as_deref())?;
+    let parse = |text: &str| {
+        text.parse::<EventId>()
+            .map_err(|()| Problem::new(Code::BadQuery, format!("after: `{text}` is not the id of an event")))
+    };
+    let after = query.after.as_deref().map(parse).transpose()?;
+    let start = match (event_stream::last_event_id(&headers), after, query.recent) {
+        (_, Some(_), Some(_)) => return Err(Problem::new(Code::BadQuery, "recent: not valid with `after`")),
+        // An id in another format matches no event, so the client receives `lagged`.
+        (Some(id), ..) => Start::After(id.parse().unwrap_or(UNKNOWN_EVENT_ID)),
+        (None, Some(after), None) => Start::After(after),
+        (None, None, Some(recent)) => Start::Recent(recent.into()),
+        (None, None, None) => Start::Now,
+    };
+    let Ok(permit) = app.capacity.event_streams.clone().try_acquire_owned() else {
+        return Err(Problem::of(Code::TooManyStreams));
+    };
+    let subscription = app.context().events.subscribe(start, &kinds).ok_or_else(|| Problem::of(Code::Stopping))?;
+    let (sender, lines) = mpsc::channel(BUFFERED_EVENTS);
+    let writer = EventWriter { sender, metrics: Arc::clone(&app.context().metrics), _permit: permit };
+    tokio::spawn(writer.run(subscription, query.follow.unwrap_or(true)));
+    Ok(event_stream::respond(ReceiverStream::new(lines)))
+}
+
+const UNKNOWN_EVENT_ID: EventId = EventId { run: 0, number: 0 };
+
+fn parse_kinds(text: Option<&str>) -> Result<Vec<EventKind>, Problem> {
+    let Some(text) = text else { return Ok(EventKind::ALL.to_vec()) };
+    let parse_kind = |name: &str| {
+        let names = EventKind::ALL.map(EventKind::name).join(", ");
+        let unknown = || Problem::new(Code::BadQuery, format!("kinds: `{name}` is not one of {names}"));
+        EventKind::ALL.into_iter().find(|kind| kind.name() == name).ok_or_else(unknown)
+    };
+    text.split(',').map(str::trim).map(parse_kind).collect()
+}
+
+/// The stream to one client. It ends when the client disconnects or stops reading, or when the node stops; without
+/// `follow`, after the stored events.
+struct EventWriter {
+    sender: mpsc::Sender<event_stream::Item>,
+    metrics: Arc<Metrics>,
+    _permit: OwnedSemaphorePermit,
+}
+
+impl EventWriter {
+    async fn run(self, subscription: Subscription, follow: bool) {
+        if self.send_all(subscription, follow).await.is_err() {
+            tracing::trace!("event stream client disconnected");
+        }
+    }
+
+    async fn send_all(&self, mut subscription: Subscription, follow: bool) -> Result<(), Disconnected> {
+        // `lagged` is part of the first event. If it came later, a client that loses its connection in between would
+        // resume at the new position and never learn of the gap.
+        let gap = subscription.skip_gap();
+        let mut sent = subscription.position();
+        let first = event_stream::first_event().id(sent.to_string());
+        self.send(match gap {
+            Some(gap) => self.lagged(first, gap),
+            None => first,
+        })
+        .await?;
+        loop {
+            let next = if follow {
+                tokio::select! {
+                    () = self.sender.closed() => return Err(Disconnected),
+                    next = timeout(POSITION_INTERVAL, subscription.next()) => next,
+                }
+            } else {
+                Ok(subscription.try_next())
+            };
+            let position = subscription.position();
+            let line = Line::default().id(position.to_string());
+            let line = match next {
+                Ok(Some(Update::Event(event))) => line.event(event.kind.name()).data(&event.data),
+                Ok(Some(Update::Gap(gap))) => self.lagged(line, gap),
+                Ok(None) => return Ok(()),
+                Err(_) if position == sent => continue,
+                // Only events of other kinds were published. With the new position, the client skips them when it
+                // reconnects.
+                Err(_) => line,
+            };
+            self.send(line).await?;
+            sent = position;
+        }
+    }
+
+    /// Adds the event `lagged` to a line.
+    fn lagged(&self, line: Line, gap: Gap) -> Line {
+        self.metrics.events_lagged.inc();
+        let hint = "events were missed: reload the data that you show";
+        let data = serde_json::json!({ "missed": gap.missed, "hint": hint });
+        line.event("lagged").data(data.to_string())
+    }
+
+    async fn send(&self, line: Line) -> Result<(), Disconnected> {
+        let sent = timeout(READ_TIMEOUT, self.sender.send(Ok(line))).await.map_err(|_| Disconnected)?;
+        sent.map_err(|_| Disconnected)
+    }
+}
+
+/// The client has disconnected or does not read.
+struct Disconnected;
+
+#[cfg(test)]
+mod tests {
+    use api::events::Events;
+    use axum::body::to_bytes;
+    use tokio::sync::Semaphore;
+    use tokio_stream::StreamExt as _;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_client_that_does_not_read_frees_its_capacity() {
+        let (events, (sender, _unread)) = (Events::new(7), mpsc::channel(1));
+        let capacity = Arc::new(Semaphore::new(1));
+        let permit = Arc::clone(&capacity).try_acquire_owned().unwrap();
+        let writer = EventWriter { sender, metrics: Arc::new(Metrics::new()), _permit: permit };
+        let subscription = events.subscribe(Start::Now, &[EventKind::Round]).unwrap();
+        events.publish(EventKind::Round, 1, serde_json::json!({}));
+        let began = tokio::time::Instant::now();
+        writer.run(subscription, true).await;
+        assert_eq!((began.elapsed(), capacity.available_permits()), (READ_TIMEOUT, 1));
+    }
+
+    /// Skipped events move the client's position, at most once per interval.
+    #[tokio::test(start_paused = true)]
+    async fn a_stream_without_wanted_events_sends_its_position() {
+        let (events, (sender, lines)) = (Events::new(7), mpsc::channel(BUFFERED_EVENTS));
+        let permit = Arc::new(Semaphore::new(1)).try_acquire_owned().unwrap();
+        let writer = EventWriter { sender, metrics: Arc::new(Metrics::new()), _permit: permit };
+        let subscription = events.subscribe(Start::Now, &[EventKind::Ban]).unwrap();
+        let publishing = async {
+            for _ in 0..3 {
+                events.publish(EventKind::Round, 1, serde_json::json!({}));
+            }
+            // The position is sent once, although more intervals pass.
+            tokio::time::sleep(POSITION_INTERVAL * 5 / 2).await;
+            events.close();
+        };
+        tokio::join!(writer.run(subscription, true), publishing);
+        let lines = ReceiverStream::new(lines).collect::<Vec<_>>().await;
+        let body = event_stream::respond(tokio_stream::iter(lines)).into_body();
+        let text = String::from_utf8(to_bytes(body, 1_000).await.unwrap().to_vec()).unwrap();
+        assert_eq!(text, ": pingward\nretry: 1000\nid: 7-0\n\nid: 7-3\n\n");
+    }
+}

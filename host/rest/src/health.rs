@@ -1,0 +1,60 @@
+//! Health checks and the API's description.
+
+use std::sync::Arc;
+
+use api::problem;
+use api::problem::{Code, Problem, ProblemTable};
+use api::view::{Check, Ready};
+use axum::Json;
+use axum::extract::State;
+use axum::http::header;
+use axum::response::{IntoResponse, Response};
+use serde_json::Value;
+
+use crate::App;
+
+/// The description of the routes of all roles. A test compares this file with what the routes declare.
+pub const DESCRIPTION: &str = include_str!("../assets/openapi.json");
+/// Routes that are not limited by the capacity for requests.
+pub const UNLIMITED_ROUTES: [&str; 4] = ["/startupz", "/livez", "/readyz", "/metrics"];
+
+/// Returns the OpenAPI 3.1 description of this API.
+#[utoipa::path(get, path = "/openapi.json", tag = "health",
+    responses((status = 200, description = "This document", content_type = "application/json", body = Object)))]
+pub async fn openapi_json() -> Response {
+    ([(header::CONTENT_TYPE, "application/json")], DESCRIPTION).into_response()
+}
+
+/// Lists all error codes with status, cause and hint.
+#[utoipa::path(get, path = "/v1/problems", tag = "health", responses((status = 200, body = ProblemTable)))]
+pub async fn problems() -> Json<ProblemTable> {
+    Json(problem::table())
+}
+
+/// Returns 200 once the node has opened its data and prepared its policies, and 503 before.
+#[utoipa::path(get, path = "/startupz", tag = "health", responses((status = 200, description = "`ok`", content_type = "text/plain", body = String)))]
+pub async fn startupz() -> &'static str {
+    "ok\n"
+}
+
+/// Returns 200 while the process is alive.
+#[utoipa::path(get, path = "/livez", tag = "health", responses((status = 200, description = "`ok`", content_type = "text/plain", body = String)))]
+pub async fn livez() -> &'static str {
+    "ok\n"
+}
+
+/// Returns whether this node can do its work.
+///
+/// If it cannot, the status is 503 and the error contains the failed checks.
+#[utoipa::path(get, path = "/readyz", tag = "health", responses((status = 200, body = Ready)))]
+pub async fn readyz(State(app): State<App>) -> Result<Json<Ready>, Problem> {
+    let checks = Arc::clone(&app.context.part).checks(&app).await?;
+    let failed = |check: &&Check| check.required && !check.ok;
+    let why: Vec<String> = checks.iter().filter(failed).filter_map(|check| check.why.clone()).collect();
+    if why.is_empty() {
+        return Ok(Json(Ready { ready: true, checks }));
+    }
+    Err(Problem::new(Code::NotReady, why.join("; "))
+        .with("ready", false)
+        .with("checks", serde_json::to_value(checks).unwrap_or(Value::Null)))
+}

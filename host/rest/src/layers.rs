@@ -1,0 +1,176 @@
+//! Middleware for the REST routes. It assigns request ids, counts requests, handles panics, limits the number and the
+//! duration of requests, rejects changes that come from other sites, and compresses responses.
+
+use std::any::Any;
+use std::net::SocketAddr;
+use std::time::{Duration, Instant};
+
+use crate::App;
+use api::problem::{Code, Problem};
+use axum::Router;
+use axum::extract::{ConnectInfo, MatchedPath, Request, State};
+use axum::http::{HeaderName, HeaderValue, Method, header};
+use axum::middleware::{Next, from_fn, from_fn_with_state};
+use axum::response::{IntoResponse as _, Response};
+use net::tasks::panic_text;
+use tower_http::catch_panic::CatchPanicLayer;
+
+use super::access::reject_cross_site;
+use super::capacity::RequestPermit;
+use super::compression;
+use super::tag::reject_unused_if_match;
+use super::unsent::Client;
+
+/// Timeout for the start of a response: longer than any commit, shorter than the timeouts of clients.
+pub const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
+/// Response header with the id of the request, which is also in the log.
+pub const REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
+
+/// Adds the middleware to the routes.
+pub fn add_middleware(routes: Router, app: &App) -> Router {
+    routes
+        // The fallback for wrong methods is added later, so this layer does not apply to it.
+        .layer(from_fn(reject_unused_if_match))
+        .fallback(unknown_route)
+        .method_not_allowed_fallback(wrong_method)
+        .layer(from_fn_with_state(app.clone(), limit_request))
+        .layer(from_fn(reject_cross_site))
+        .layer(CatchPanicLayer::custom(panic_response))
+        .layer(from_fn_with_state(app.clone(), track_request))
+        .layer(compression::layer())
+        .layer(from_fn(compression::adapt_headers))
+}
+
+async fn unknown_route(request: Request) -> Problem {
+    let path = request.uri().path();
+    let problem = Problem::new(Code::UnknownRoute, format!("there is no route {path}"));
+    match path.trim_end_matches('/') {
+        shorter if shorter == path || shorter.is_empty() => problem,
+        shorter => problem.hint(format!("routes have no slash at the end: use {shorter}")),
+    }
+}
+
+async fn wrong_method(request: Request) -> Problem {
+    Problem::new(Code::WrongMethod, format!("{} does not support {}", request.uri().path(), request.method()))
+}
+
+/// Assigns an id to the request, counts the request, and adds the id to an error response. All layers that can reject a
+/// request are inside of this one, so it covers their errors too.
+async fn track_request(State(app): State<App>, request: Request, next: Next) -> Response {
+    let began = Instant::now();
+    let id = generate_request_id();
+    let method = method_name(request.method());
+    let route = request.extensions().get::<MatchedPath>().map_or("none", MatchedPath::as_str).to_string();
+    let client = request.extensions().get::<ConnectInfo<SocketAddr>>().map(|ConnectInfo(client)| client.ip());
+    let mut response = next.run(request).await;
+    if let Some(problem) = response.extensions_mut().remove::<Problem>() {
+        if needs_warning(problem.code) {
+            tracing::warn!(
+                request = id,
+                client = client.map(tracing::field::display),
+                route,
+                code = problem.code.row().code,
+                detail = problem.detail,
+                "request failed"
+            );
+        }
+        // The new response has none of the old headers. Only Allow is needed, which the router has set.
+        let allow = response.headers_mut().remove(header::ALLOW);
+        response = problem.response(Some(&id));
+        if let Some(allow) = allow {
+            response.headers_mut().insert(header::ALLOW, allow);
+        }
+    }
+    let headers = response.headers_mut();
+    headers.insert(header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
+    headers.entry(header::CACHE_CONTROL).or_insert(HeaderValue::from_static("no-store"));
+    if let Ok(id) = HeaderValue::from_str(&id) {
+        headers.insert(REQUEST_ID, id);
+    }
+    let metrics = &app.context().metrics;
+    metrics.count_request(method, &route, response.status().as_u16());
+    if ![super::events::ROUTE, super::watch::ROUTE].contains(&route.as_str()) {
+        metrics.request_seconds.observe(began.elapsed().as_secs_f64());
+    }
+    response
+}
+
+/// Whether an operator should learn of this error from the log. Load balancers ask every few seconds whether a node is
+/// ready, and would fill the log.
+fn needs_warning(code: Code) -> bool {
+    code.row().status >= 500 && code != Code::NotReady
+}
+
+/// Rejects requests over capacity, and requests that take too long. Only the start of the response is limited, because
+/// an event stream has no end.
+async fn limit_request(State(app): State<App>, mut request: Request, next: Next) -> Response {
+    let route = request.extensions().get::<MatchedPath>().map(MatchedPath::as_str);
+    let permit = RequestPermit::new(&app.capacity.requests);
+    let is_limited = !route.is_some_and(|route| super::health::UNLIMITED_ROUTES.contains(&route));
+    let (is_read, client) = (request.method().is_safe(), Client::of(&request));
+    if is_limited {
+        // Requests with a body acquire the permit in `input::body`, when the body is complete.
+        if is_read && let Err(busy) = permit.acquire() {
+            return busy.into_response();
+        }
+        request.extensions_mut().insert(permit.clone());
+    }
+    match tokio::time::timeout(app.response_timeout, next.run(request)).await {
+        // The response to a change is always sent, because the change has happened.
+        Ok(response) if is_limited && is_read => app.capacity.unsent.admit(client, response).await.into_response(),
+        Ok(response) => response,
+        Err(_) => Problem::of(Code::OutcomeUnknown).into_response(),
+    }
+}
+
+#[allow(clippy::needless_pass_by_value, reason = "`CatchPanicLayer` passes the panic by value")]
+fn panic_response(panic: Box<dyn Any + Send>) -> Response {
+    tracing::error!(panic = panic_text(&*panic), "request panicked");
+    Problem::of(Code::Internal).into_response()
+}
+
+/// The method's name for metrics. Unusual methods share one name, because clients could otherwise create any number of
+/// metrics.
+fn method_name(method: &Method) -> &'static str {
+    match *method {
+        Method::GET => "GET",
+        Method::HEAD => "HEAD",
+        Method::POST => "POST",
+        Method::PUT => "PUT",
+        Method::DELETE => "DELETE",
+        Method::OPTIONS => "OPTIONS",
+        _ => "other",
+    }
+}
+
+/// Generates a UUID of version 4, which has 122 random bits.
+fn generate_request_id() -> String {
+    let mut bytes = [0_u8; 16];
+    // Without randomness, ids repeat. That only makes logs harder to read.
+    let _ = getrandom::fill(&mut bytes);
+    let [_, _, _, _, _, _, version, _, variant, ..] = &mut bytes;
+    *version = (*version & 0x0f) | 0x40;
+    *variant = (*variant & 0x3f) | 0x80;
+    let hex: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
+    let part = |range| hex.get(range).unwrap_or_default();
+    format!("{}-{}-{}-{}-{}", part(0..8), part(8..12), part(12..16), part(16..20), part(20..32))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_faults_of_the_node_are_logged() {
+        assert!(needs_warning(Code::StoreFailed) && needs_warning(Code::Busy));
+        assert!(!needs_warning(Code::NotReady) && !needs_warning(Code::BadQuery));
+    }
+
+    #[test]
+    fn request_ids_are_uuids_of_version_4() {
+        let id = generate_request_id();
+        assert_eq!((id.len(), &id[14..15]), (36, "4"), "{id}");
+        assert!(matches!(&id[19..20], "8" | "9" | "a" | "b"), "{id}");
+        assert_ne!(id, generate_request_id());
+    }
+}

@@ -1,0 +1,56 @@
+//! The part of the REST API that every role has: its middleware, the console, and the routes of status, health,
+//! metrics, events and records.
+//!
+//! A role implements [`Part`]. It brings its own routes as a [`RouteTable`], and its answers to the shared ones.
+//! [`create_routers`] combines both. A route of another role gives an error that names a node to ask.
+//!
+//! A request passes the [`layers`], which limit the number and the duration of requests. Handlers read it through
+//! [`input`] and [`access`], and do slow work within the [`capacity`]. Every error is an [`api::problem::Problem`].
+//!
+//! Invariants: no client input causes a panic. Operators authenticate with the admin token or the admin socket. Other
+//! clients can only read, send signed data and, if `records.raw` is `open`, submit unsigned records.
+#![cfg_attr(
+    test,
+    allow(
+        clippy::unwrap_used,
+        clippy::expect_used,
+        clippy::panic,
+        clippy::indexing_slicing,
+        reason = "a test that fails may panic"
+    )
+)]
+#![forbid(unsafe_code)]
+#![allow(unused_qualifications, reason = "the macros that describe routes generate full paths")]
+
+pub mod access;
+pub mod admin_socket;
+mod app;
+pub mod capacity;
+mod compression;
+mod console;
+mod context;
+pub mod cors;
+mod directory;
+mod event_stream;
+mod events;
+mod health;
+pub mod idempotency;
+pub mod input;
+pub mod layers;
+pub mod metrics;
+mod other_roles;
+pub mod paging;
+pub mod profiling;
+pub mod records;
+mod route_table;
+pub mod short_ids;
+pub mod signed;
+pub mod startup;
+mod status;
+pub mod tag;
+pub mod unsent;
+pub mod watch;
+
+pub use app::{App, ROUTES, Routers, create_routers, store_failed};
+pub use context::{Answer, Context, Part, wrong_role};
+pub use route_table::{Route, RouteTable, Routes, describe};

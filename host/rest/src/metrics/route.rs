@@ -1,0 +1,31 @@
+//! The route that Prometheus reads.
+
+use std::sync::Arc;
+
+use api::problem::Problem;
+use axum::extract::State;
+use axum::http::{HeaderMap, header};
+use axum::response::{IntoResponse as _, Response};
+
+use crate::App;
+use crate::capacity::blocking;
+use crate::metrics::{DiskFigures, Format};
+
+/// Returns the metrics of this node, for Prometheus.
+///
+/// The format is OpenMetrics, or the classic text format 0.0.4 if the `Accept` header prefers `text/plain`. Each role has
+/// its own metrics, and a value that the node does not know is left out.
+#[utoipa::path(get, path = "/metrics", tag = "health",
+    responses((status = 200, description = "The metrics, one per line",
+        content((String = "text/plain"), (String = "application/openmetrics-text")))))]
+pub async fn metrics(State(app): State<App>, headers: HeaderMap) -> Result<Response, Problem> {
+    let context = app.context();
+    let mut series = context.metrics.common_series(context.role);
+    if let Some(folder) = context.metrics.data_dir.clone() {
+        blocking(move || DiskFigures::of(&folder)).await?.add_to(&mut series);
+    }
+    Arc::clone(&context.part).add_series(&app, &mut series).await?;
+    let format = Format::preferred(&headers);
+    let headers = [(header::CONTENT_TYPE, format.content_type()), (header::VARY, "accept")];
+    Ok((headers, series.text(format)).into_response())
+}

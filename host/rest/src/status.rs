@@ -1,0 +1,51 @@
+//! The status of this node.
+
+use std::sync::Arc;
+
+use api::problem::Problem;
+use api::view;
+use api::view::Status;
+use axum::extract::State;
+use axum::response::Response;
+use kernel::base::id::ProtocolVersion;
+use serde::Deserialize;
+use utoipa::IntoParams;
+
+use super::input::{QueryParams, ReadLevel};
+use crate::{App, Context};
+
+/// Parameters of the status.
+#[derive(Clone, Debug, Default, Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub struct StatusQuery {
+    /// Has no effect on this route: the response contains what this node knows at the moment.
+    #[allow(dead_code, reason = "other reads have this parameter, so clients may send it")]
+    pub read: Option<ReadLevel>,
+}
+
+/// Returns the status of this node.
+#[utoipa::path(get, path = "/v1/status", tag = "read", params(StatusQuery), responses((status = 200, body = Status)))]
+pub async fn status(State(app): State<App>, QueryParams(_): QueryParams<StatusQuery>) -> Result<Response, Problem> {
+    Arc::clone(&app.context.part).status(&app, common_status(&app.context)).await
+}
+
+fn common_status(context: &Context) -> Status {
+    Status {
+        node: context.node.to_string(),
+        name: view::non_empty(&context.name),
+        role: context.role.name(),
+        version: env!("CARGO_PKG_VERSION"),
+        protocol: ProtocolVersion::OURS.to_string(),
+        cluster: None,
+        leader: None,
+        round: None,
+        suspect: None,
+        uptime_ms: context.uptime_ms(),
+        time_ms: None,
+        group: None,
+        own: None,
+        validator: None,
+        kept: None,
+    }
+}

@@ -1,0 +1,505 @@
+//! The stream of sealed records, as server-sent events and over gRPC.
+//!
+//! Batches are not sealed in the order of their numbers. So the stream follows the order of the seals. The id of each
+//! event is a position in this order, and a client that reconnects continues from it, not from a sequence number.
+
+use std::fmt;
+use std::pin::Pin;
+use std::str::FromStr;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use api::problem::{Code, Problem};
+use api::view::RecordView;
+use axum::Extension;
+use axum::extract::State;
+use axum::http::HeaderMap;
+use axum::response::Response;
+use axum::response::sse::Event as Line;
+use kernel::base::id::{LogIndex, NodeId};
+use net::listen::http::ConnectionCloser;
+use serde::Deserialize;
+use serde_json::json;
+use tokio::sync::mpsc;
+use tokio::time::{Instant, sleep_until, timeout};
+use tokio_stream::wrappers::ReceiverStream;
+use tokio_util::sync::{CancellationToken, DropGuard};
+use utoipa::IntoParams;
+
+pub use self::source::{BATCHES_PER_PAGE, Page, Source, is_gap};
+use super::event_stream::{self, POSITION_INTERVAL};
+use super::input::QueryParams;
+use crate::App;
+
+pub mod grpc;
+mod source;
+
+/// Path of the route. The `layers` module leaves it out of the metric of response times.
+pub const ROUTE: &str = "/v1/records/watch";
+/// Maximum number of records buffered for one client.
+const BUFFERED_RECORDS: usize = 16;
+
+/// Parameters of the stream.
+#[derive(Clone, Debug, Default, Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub struct WatchQuery {
+    /// Continue after the event with this id. The header `Last-Event-ID`, which browsers send when they reconnect, does
+    /// the same and takes precedence. `0` starts with the oldest stored record. Without an id, the stream starts with
+    /// new records.
+    pub after: Option<String>,
+    /// Send only records of this author: a public key, 64 hex digits.
+    pub author: Option<String>,
+    /// `false` ends the stream after the stored records; the default is to continue with new ones.
+    pub follow: Option<bool>,
+}
+
+/// Streams records with their certificates as they are sealed (server-sent events).
+///
+/// The stream begins with its position: an `id` without data, which browsers remember. Each event `record` contains a
+/// RecordView. A client that reconnects with its last event id receives all later records that this node stores.
+///
+/// An event `lagged` with `ends_at` means that the client's position is beyond the last record, which is at `ends_at`.
+/// The cluster was restored, or this node is behind. Without `ends_at`, it means that this node no longer stores some
+/// of the records after the client's position. On a super, the bodies of sealed records are null.
+#[utoipa::path(get, path = "/v1/records/watch", tag = "records", params(WatchQuery),
+    responses((status = 200, description = "A stream of sealed records", content_type = "text/event-stream", body = String)))]
+pub async fn watch(
+    State(app): State<App>,
+    headers: HeaderMap,
+    closer: Option<Extension<ConnectionCloser>>,
+    QueryParams(query): QueryParams<WatchQuery>,
+) -> Result<Response, Problem> {
+    let last = event_stream::last_event_id(&headers);
+    let after = last.as_deref().or(query.after.as_deref());
+    let params = WatchParams::parse(after, query.author.as_deref(), query.follow.unwrap_or(true))?;
+    // Over HTTP/1, the listener detects a client that does not read. The connection of a trusted proxy stays open.
+    let disconnect = Box::new(move || closer.iter().for_each(|Extension(closer)| closer.close()));
+    let lines: Stream<event_stream::Item> = open_stream(&app, params, disconnect)?;
+    Ok(event_stream::respond(lines))
+}
+
+/// The parameters of a client's stream.
+struct WatchParams {
+    /// `None` starts with new records.
+    after: Option<RecordPosition>,
+    author: Option<NodeId>,
+    follow: bool,
+}
+
+impl WatchParams {
+    fn parse(after: Option<&str>, author: Option<&str>, follow: bool) -> Result<Self, Problem> {
+        let wrong = |field: &str, why: String| Problem::new(Code::BadQuery, format!("{field}: {why}"));
+        let not_an_id = |text: &str| wrong("after", format!("`{text}` is not the id of a record's event"));
+        let after = after.map(|text| text.parse::<RecordPosition>().map_err(|()| not_an_id(text))).transpose()?;
+        let author = author.map(|text| text.parse::<NodeId>().map_err(|error| wrong("author", error.to_string())));
+        Ok(Self { after, author: author.transpose()?, follow })
+    }
+}
+
+/// An item of a stream, for one of the two transports. A method returns `None` if the transport cannot send the item.
+trait StreamItem: Sized + Send + 'static {
+    /// The first item, with the position at which the stream starts, if it is known yet.
+    fn first(start: Option<RecordPosition>) -> Option<Self>;
+    /// A record with its position.
+    fn record(position: RecordPosition, record: &RecordView) -> Self;
+    /// Moves the client's position without a record.
+    fn position(position: RecordPosition) -> Option<Self>;
+    /// The error that ends the stream.
+    fn failed(problem: Problem) -> Option<Self>;
+    /// Reports that the client's position is beyond the end.
+    fn beyond_end(end: RecordPosition) -> Option<Self>;
+    /// Reports that records after the client's position are no longer stored.
+    fn gap() -> Option<Self>;
+}
+
+impl StreamItem for event_stream::Item {
+    fn first(start: Option<RecordPosition>) -> Option<Self> {
+        let first = event_stream::first_event();
+        Some(Ok(match start {
+            Some(start) => first.id(start.to_string()),
+            None => first,
+        }))
+    }
+
+    fn record(position: RecordPosition, record: &RecordView) -> Self {
+        Ok(Line::default().id(position.to_string()).event("record").data(api::view::to_json(record).to_string()))
+    }
+
+    fn position(position: RecordPosition) -> Option<Self> {
+        Some(Ok(Line::default().id(position.to_string())))
+    }
+
+    fn failed(_problem: Problem) -> Option<Self> {
+        None
+    }
+
+    // Neither event below has an id. A client that reconnects after one of them resumes at its old position, so that it
+    // cannot miss a record.
+
+    fn beyond_end(end: RecordPosition) -> Option<Self> {
+        let data = json!({ "ends_at": end.to_string() });
+        Some(Ok(Line::default().event("lagged").data(data.to_string())))
+    }
+
+    fn gap() -> Option<Self> {
+        let hint = "this node no longer stores some of the records after your position; other nodes may have them";
+        Some(Ok(Line::default().event("lagged").data(json!({ "hint": hint }).to_string())))
+    }
+}
+
+/// Disconnects a client that stopped reading.
+type DisconnectFn = Box<dyn FnOnce() + Send>;
+
+/// The stream to a client.
+struct Stream<T> {
+    /// The last position, if the client asked for one beyond it.
+    ends_at: Option<RecordPosition>,
+    items: ReceiverStream<T>,
+    /// Cancels a token when the stream is dropped, because it has ended or the client has disconnected.
+    _closed: DropGuard,
+}
+
+impl<T> tokio_stream::Stream for Stream<T> {
+    type Item = T;
+
+    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<T>> {
+        Pin::new(&mut self.items).poll_next(cx)
+    }
+}
+
+/// Opens a stream, if there is capacity.
+fn open_stream<T: StreamItem>(app: &App, params: WatchParams, disconnect: DisconnectFn) -> Result<Stream<T>, Problem> {
+    let source = app.context.part.records()?.source();
+    let node_stopped = app.context().events.closed().ok_or_else(|| Problem::of(Code::Stopping))?;
+    let Ok(permit) = app.capacity.record_streams.clone().try_acquire_owned() else {
+        return Err(Problem::of(Code::TooManyStreams));
+    };
+    let WatchParams { after, author, follow } = params;
+    let end = source.end();
+    let ends_at = end.filter(|end| after.is_some_and(|after| after > *end));
+    let (sender, items) = mpsc::channel(BUFFERED_RECORDS);
+    let closed = CancellationToken::new();
+    let stream = Stream { ends_at, items: ReceiverStream::new(items), _closed: closed.clone().drop_guard() };
+    let read_timeout = app.response_timeout * 2 / 3;
+    let writer = StreamWriter { sender, read_timeout, author, source };
+    tokio::spawn(async move {
+        // The permit is held until the stream is closed, because unread records use memory.
+        let _permit = permit;
+        let result = tokio::select! {
+            result = writer.run(after, end, follow) => result,
+            () = node_stopped => Ok(()),
+        };
+        // The channel is empty, but the transport may still have the last item. Wait until the client has read that
+        // too.
+        let stopped_reading =
+            result == Err(EndReason::StoppedReading) || timeout(read_timeout, closed.cancelled()).await.is_err();
+        if stopped_reading {
+            disconnect();
+            closed.cancelled().await;
+        }
+    });
+    Ok(stream)
+}
+
+/// The position of a record in the order of the seals.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct RecordPosition {
+    /// Log index at which its batch was sealed.
+    pub sealed_at: LogIndex,
+    /// Position in the batch, from 0.
+    pub index: u32,
+}
+
+/// The position after all records of the batch that was sealed at this log index.
+#[must_use]
+pub const fn end_of_batch(at: LogIndex) -> RecordPosition {
+    RecordPosition { sealed_at: at, index: u32::MAX }
+}
+
+impl fmt::Display for RecordPosition {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}-{}", self.sealed_at, self.index)
+    }
+}
+
+impl FromStr for RecordPosition {
+    type Err = ();
+
+    fn from_str(text: &str) -> Result<Self, ()> {
+        // A log index alone is the position after its whole batch: see `end_of_batch`.
+        let (at, index) = text.split_once('-').unwrap_or((text, "4294967295"));
+        let index = index.parse().map_err(|_| ())?;
+        at.parse().map(|at| Self { sealed_at: LogIndex(at), index }).map_err(|_| ())
+    }
+}
+
+/// Why a stream ended early.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum EndReason {
+    /// The client disconnected.
+    Disconnected,
+    /// The client stopped reading.
+    StoppedReading,
+}
+
+/// Writes the stream of one client. It ends when the client disconnects or stops reading, when reading records fails,
+/// or when the node stops; without `follow`, after the stored records.
+struct StreamWriter<T> {
+    sender: mpsc::Sender<T>,
+    /// Timeout after which a client that reads nothing is disconnected.
+    read_timeout: Duration,
+    author: Option<NodeId>,
+    source: Box<dyn Source>,
+}
+
+impl<T: StreamItem> StreamWriter<T> {
+    async fn send(&self, item: T) -> Result<(), EndReason> {
+        let sent = timeout(self.read_timeout, self.sender.send(item)).await.map_err(|_| EndReason::StoppedReading)?;
+        sent.map_err(|_| EndReason::Disconnected)
+    }
+
+    /// Sends an item if the transport supports it.
+    async fn send_if_some(&self, item: Option<T>) -> Result<(), EndReason> {
+        match item {
+            Some(item) => self.send(item).await,
+            None => Ok(()),
+        }
+    }
+
+    /// Sends all records, and waits until the client has read them. `end` is the position after which records are new,
+    /// if the node knows it yet.
+    async fn run(
+        mut self,
+        after: Option<RecordPosition>,
+        end: Option<RecordPosition>,
+        follow: bool,
+    ) -> Result<(), EndReason> {
+        if let Some(start) = self.send_start(after, end, follow).await? {
+            self.send_records(start, follow).await?;
+        }
+        // Wait for one more free slot at a time, so that a slow client has the full timeout for each record.
+        for free_slots in 1..=self.sender.max_capacity() {
+            let permits = timeout(self.read_timeout, self.sender.reserve_many(free_slots))
+                .await
+                .map_err(|_| EndReason::StoppedReading)?;
+            permits.map_err(|_| EndReason::Disconnected)?;
+        }
+        Ok(())
+    }
+
+    /// Reports a gap after the client's `position`, unless that was `reported`. There can be a gap before each of
+    /// thousands of batches.
+    async fn send_gap(&self, position: RecordPosition, reported: &mut Option<RecordPosition>) -> Result<(), EndReason> {
+        if reported.replace(position) == Some(position) {
+            return Ok(());
+        }
+        self.send_if_some(T::gap()).await
+    }
+
+    /// Sends the position at which the stream starts, and returns it. `None` if there is nothing to send after it.
+    async fn send_start(
+        &mut self,
+        after: Option<RecordPosition>,
+        end: Option<RecordPosition>,
+        follow: bool,
+    ) -> Result<Option<RecordPosition>, EndReason> {
+        self.send_if_some(T::first(after.or(end))).await?;
+        let end = match end {
+            Some(end) => end,
+            // The node has just started and has no records yet.
+            None if !follow => return Ok(None),
+            None => {
+                let end = tokio::select! {
+                    () = self.sender.closed() => return Err(EndReason::Disconnected),
+                    end = self.source.wait_for_end() => end,
+                };
+                if after.is_none() {
+                    self.send_if_some(T::position(end)).await?;
+                }
+                end
+            }
+        };
+        if after.is_some_and(|after| after > end) {
+            self.send_if_some(T::beyond_end(end)).await?;
+        }
+        Ok(Some(after.unwrap_or(end)))
+    }
+
+    async fn send_records(&mut self, start: RecordPosition, follow: bool) -> Result<(), EndReason> {
+        let author = self.author.map(|author| author.to_string());
+        // The stream is complete up to `position`, and the client knows this up to `sent`.
+        let (mut position, mut sent) = (start, start);
+        let mut reported_gap = None;
+        let mut position_due = Instant::now() + POSITION_INTERVAL;
+        loop {
+            if sent < position && position_due <= Instant::now() {
+                self.send_if_some(T::position(position)).await?;
+                (sent, position_due) = (position, Instant::now() + POSITION_INTERVAL);
+            }
+            let page = match self.source.page(position).await {
+                Ok(page) => page,
+                Err(problem) => {
+                    tracing::warn!(?problem, "closing record stream: reading records failed");
+                    return self.send_if_some(T::failed(problem)).await;
+                }
+            };
+            if let Some(Page { has_gap, records, last }) = page {
+                if has_gap {
+                    self.send_gap(sent, &mut reported_gap).await?;
+                }
+                for (at, view) in records {
+                    let is_wanted = author.as_ref().is_none_or(|author| *author == view.author);
+                    if is_wanted {
+                        self.send(T::record(at, &view)).await?;
+                        (sent, position_due) = (at, Instant::now() + POSITION_INTERVAL);
+                    }
+                }
+                position = last;
+                continue;
+            }
+            if !follow {
+                return Ok(());
+            }
+            let more = tokio::select! {
+                () = self.sender.closed() => return Ok(()),
+                more = self.source.wait_for_more(position) => more,
+                () = sleep_until(position_due), if sent < position => true,
+            };
+            if !more {
+                return Ok(());
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+
+    use axum::body::to_bytes;
+    use futures_util::future::BoxFuture;
+    use tokio::sync::watch;
+
+    use super::*;
+
+    type Event = event_stream::Item;
+
+    /// A node without records, which learns where new ones start from a channel.
+    struct EmptySource(watch::Receiver<Option<RecordPosition>>);
+
+    impl Source for EmptySource {
+        fn end(&self) -> Option<RecordPosition> {
+            *self.0.borrow()
+        }
+
+        fn wait_for_end(&mut self) -> BoxFuture<'_, RecordPosition> {
+            Box::pin(async { self.0.wait_for(Option::is_some).await.unwrap().unwrap() })
+        }
+
+        fn page(&mut self, _: RecordPosition) -> crate::Answer<'_, Option<Page>> {
+            Box::pin(async { Ok(None) })
+        }
+
+        fn wait_for_more(&mut self, _: RecordPosition) -> BoxFuture<'_, bool> {
+            Box::pin(std::future::pending())
+        }
+    }
+
+    /// A node that has just started.
+    fn new_node() -> (watch::Sender<Option<RecordPosition>>, Box<dyn Source>) {
+        let (end, receiver) = watch::channel(None);
+        (end, Box::new(EmptySource(receiver)))
+    }
+
+    /// A stream from an empty store, with a buffer of `buffer` items.
+    fn writer(buffer: usize) -> (StreamWriter<Event>, mpsc::Receiver<Event>) {
+        let (sender, items) = mpsc::channel(buffer);
+        let (_, source) = new_node();
+        (StreamWriter { sender, read_timeout: Duration::from_secs(20), author: None, source }, items)
+    }
+
+    /// The next item, as it is sent to a client.
+    async fn next_text(items: &mut mpsc::Receiver<Event>) -> String {
+        let item = items.recv().await.unwrap();
+        let body = event_stream::respond(tokio_stream::iter([item])).into_body();
+        String::from_utf8(to_bytes(body, 1_000).await.unwrap().to_vec()).unwrap()
+    }
+
+    #[tokio::test]
+    async fn a_stream_begins_with_its_position_or_sends_it_once_it_is_known() {
+        let (known, mut items) = writer(2);
+        let end = end_of_batch(LogIndex(7));
+        let (result, first) = tokio::join!(known.run(None, Some(end), false), next_text(&mut items));
+        assert_eq!((result, first.as_str()), (Ok(()), ": pingward\nretry: 1000\nid: 7-4294967295\n\n"));
+
+        let ((node, source), (sender, mut items)) = (new_node(), mpsc::channel(2));
+        let starting = StreamWriter { sender, read_timeout: Duration::from_secs(20), author: None, source };
+        let reading = async {
+            assert_eq!(next_text(&mut items).await, ": pingward\nretry: 1000\n\n");
+            node.send_replace(Some(end_of_batch(LogIndex(40))));
+            assert_eq!(next_text(&mut items).await, "id: 40-4294967295\n\n");
+            drop(items);
+        };
+        let (result, ()) = tokio::join!(starting.run(None, None, true), reading);
+        assert_eq!(result, Err(EndReason::Disconnected));
+    }
+
+    #[tokio::test]
+    async fn a_position_beyond_the_end_is_reported() {
+        let (writer, mut items) = writer(3);
+        let (after, end) = (end_of_batch(LogIndex(9)), end_of_batch(LogIndex(7)));
+        let reading = async { (next_text(&mut items).await, next_text(&mut items).await) };
+        let (result, (first, second)) = tokio::join!(writer.run(Some(after), Some(end), false), reading);
+        assert_eq!((result, first.as_str()), (Ok(()), ": pingward\nretry: 1000\nid: 9-4294967295\n\n"));
+        assert_eq!(second, "event: lagged\ndata: {\"ends_at\":\"7-4294967295\"}\n\n");
+    }
+
+    #[tokio::test]
+    async fn a_gap_is_reported_once_for_each_position_of_the_client() {
+        let (writer, mut items) = writer(3);
+        let mut reported = None;
+        for at in [7, 7, 7, 8] {
+            assert_eq!(writer.send_gap(end_of_batch(LogIndex(at)), &mut reported).await, Ok(()));
+        }
+        drop(writer);
+        for _ in [7, 8] {
+            assert!(next_text(&mut items).await.starts_with("event: lagged\n"));
+        }
+        assert!(items.recv().await.is_none());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_client_that_stops_reading_is_disconnected() {
+        let (writer, mut items) = writer(1);
+        let line = || Ok(Line::default());
+        assert_eq!(writer.send(line()).await, Ok(()));
+        let began = tokio::time::Instant::now();
+        assert_eq!(writer.send(line()).await, Err(EndReason::StoppedReading));
+        assert_eq!(began.elapsed(), writer.read_timeout);
+        assert!(items.recv().await.is_some());
+        assert_eq!(writer.send(line()).await, Ok(()));
+        drop(items);
+        assert_eq!(writer.send(line()).await, Err(EndReason::Disconnected));
+    }
+
+    /// All items were sent, but the client leaves the last one in the channel.
+    #[tokio::test(start_paused = true)]
+    async fn a_client_that_does_not_read_the_last_item_is_disconnected() {
+        let end = Some(end_of_batch(LogIndex(0)));
+        let (unread, _items) = writer(2);
+        assert_eq!(unread.run(None, end, false).await, Err(EndReason::StoppedReading));
+        let (drained, mut items) = writer(2);
+        let (result, line) = tokio::join!(drained.run(None, end, false), items.recv());
+        assert_eq!((result, line.is_some()), (Ok(()), true));
+    }
+
+    #[test]
+    fn a_position_parses_as_formatted_and_a_bare_number_means_a_whole_batch() {
+        let position = RecordPosition { sealed_at: LogIndex(7), index: 3 };
+        assert_eq!((position.to_string().as_str(), "7-3".parse()), ("7-3", Ok(position)));
+        assert_eq!("7".parse(), Ok(end_of_batch(LogIndex(7))));
+        for wrong in ["", "-", "x", "7-", "7-x", "-3", "7-4294967296"] {
+            assert_eq!(wrong.parse::<RecordPosition>(), Err(()), "{wrong}");
+        }
+    }
+}

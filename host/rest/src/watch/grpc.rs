@@ -1,0 +1,118 @@
+//! The stream of sealed records over gRPC.
+
+use crate::App;
+use api::problem::Problem;
+use axum::Router;
+use axum::body::Body;
+use axum::extract::{MatchedPath, State};
+use axum::middleware::{Next, from_fn_with_state};
+use net::listen::http::ConnectionCloser;
+use tokio::time::timeout;
+use tonic::{Code, Request, Response, Status};
+use wire::pb;
+use wire::pb::records_server::{Records, RecordsServer};
+
+use super::{RecordPosition, RecordView, Stream, StreamItem, WatchParams, open_stream};
+
+/// Maximum bytes of a request, which has a position and an author.
+const REQUEST_BYTES: usize = 1 << 10;
+const PATH: &str = "/pingward.v1.Records/{call}";
+/// The route's name in metrics. It is fixed, because clients could otherwise create any number of metrics.
+const ROUTE: &str = "/pingward.v1.Records";
+
+/// The routes for gRPC clients.
+pub fn router(app: &App) -> Router {
+    let service = RecordsServer::new(WatchService { app: app.clone() }).max_decoding_message_size(REQUEST_BYTES);
+    let unknown_service = async || {
+        let message =
+            "gRPC supports only pingward.v1.Records; requests for other routes must not have a gRPC content type";
+        Status::unimplemented(message).into_http::<Body>()
+    };
+    let middleware = from_fn_with_state(app.clone(), track_request);
+    Router::new().route_service(PATH, service).fallback(unknown_service).layer(middleware)
+}
+
+/// Counts requests, and limits the time until the response starts, because a client may send its request slowly.
+async fn track_request(State(app): State<App>, request: http::Request<Body>, next: Next) -> http::Response<Body> {
+    let route = request.extensions().get::<MatchedPath>().map_or("none", |_| ROUTE);
+    let timed_out = || Status::deadline_exceeded("the request did not arrive in time").into_http();
+    let response = timeout(app.response_timeout, next.run(request)).await.unwrap_or_else(|_| timed_out());
+    app.context().metrics.count_request("POST", route, response.status().as_u16());
+    response
+}
+
+/// Response header with the last position, if the client asked for one beyond it.
+const ENDS_AT: &str = "pingward-ends-at";
+
+struct WatchService {
+    app: App,
+}
+
+type WatchItem = Result<pb::WatchedRecord, Status>;
+
+impl StreamItem for WatchItem {
+    /// gRPC clients resume from the id of their last record.
+    fn first(_start: Option<RecordPosition>) -> Option<Self> {
+        None
+    }
+
+    fn record(position: RecordPosition, record: &RecordView) -> Self {
+        Ok(pb::WatchedRecord { id: position.to_string(), record: api::view::to_json(record).to_string() })
+    }
+
+    /// Older clients would not understand a message without a record.
+    fn position(_position: RecordPosition) -> Option<Self> {
+        None
+    }
+
+    fn failed(problem: Problem) -> Option<Self> {
+        Some(Err(status(&problem)))
+    }
+
+    /// The response header `pingward-ends-at` has the position.
+    fn beyond_end(_end: RecordPosition) -> Option<Self> {
+        None
+    }
+
+    fn gap() -> Option<Self> {
+        None
+    }
+}
+
+wire::service! {
+    impl Records => WatchService {
+        type WatchStream = Stream<WatchItem>;
+        fn watch(pb::WatchRequest) -> Stream<WatchItem>;
+    }
+}
+
+impl WatchService {
+    async fn watch(&self, request: Request<pb::WatchRequest>) -> Result<Response<Stream<WatchItem>>, Status> {
+        let pb::WatchRequest { after, author, no_follow } = request.get_ref();
+        let after = Some(after.as_str()).filter(|text| !text.is_empty());
+        let author = Some(author.as_str()).filter(|text| !text.is_empty());
+        let params = WatchParams::parse(after, author, !no_follow).map_err(|problem| status(&problem))?;
+        let closer = request.extensions().get::<ConnectionCloser>().cloned();
+        let disconnect = Box::new(move || closer.iter().for_each(ConnectionCloser::close));
+        let stream = open_stream(&self.app, params, disconnect).map_err(|problem| status(&problem))?;
+        let ends_at = stream.ends_at.and_then(|end| end.to_string().parse().ok());
+        let mut response = Response::new(stream);
+        if let Some(ends_at) = ends_at {
+            response.metadata_mut().insert(ENDS_AT, ends_at);
+        }
+        Ok(response)
+    }
+}
+
+/// Converts a problem to a gRPC status.
+fn status(problem: &Problem) -> Status {
+    let code = match problem.code.row().status {
+        400 => Code::InvalidArgument,
+        // `wrong_role`: nodes of this role do not serve the stream.
+        404 => Code::Unimplemented,
+        401..500 => Code::FailedPrecondition,
+        503 => Code::Unavailable,
+        _ => Code::Internal,
+    };
+    Status::new(code, problem.summary())
+}

@@ -1,0 +1,152 @@
+//! What a node of every role has before its role starts: its key, its tasks and its REST listener.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Instant;
+
+use anyhow::Context as _;
+use api::events::Events;
+use api::notify::Sink;
+use config::{Config, Storage};
+use net::keys::{self, NodeKey};
+use net::listen::http::serve_http;
+use net::listen::{Gate, Limits};
+use net::network_faults::NetworkFaults;
+use net::tasks::{Tasks, infallible};
+use rest::access::AdminAuth;
+use rest::metrics::Metrics;
+use rest::startup::StartupRouter;
+use rest::{Context, Part};
+use tokio::net::TcpListener;
+use tokio_util::sync::CancellationToken;
+
+use crate::Node;
+
+/// Options for starting a node of any role, besides its config.
+#[derive(Clone, Default)]
+pub struct Options {
+    /// The node's key, instead of the key file.
+    pub key: Option<NodeKey>,
+    /// Whether the caller gives the role its storage, instead of the configured one.
+    pub has_own_disks: bool,
+    /// Whether a follower stops at the first refusal or failure.
+    pub stop_at_first_failure: bool,
+    /// The network, with or without deliberate faults.
+    pub network_faults: NetworkFaults,
+    /// Cancelled when the node must restart, because its cluster was restored from a backup. Without this token, the
+    /// node continues without a restart.
+    pub restart: Option<CancellationToken>,
+    /// Receives the notifications of a super or follower.
+    pub notifications: Option<Sink>,
+    /// Whether [`run`](crate::run) reloads the config file when it changes, and applies its edits also in a group of supers.
+    pub watches_config: bool,
+    /// The admin token of a node without a data folder.
+    pub admin_token: Option<String>,
+}
+
+/// The parts that a node of every role needs to start.
+pub struct Base {
+    pub config: Config,
+    pub key: NodeKey,
+    pub tasks: Tasks,
+    pub metrics: Arc<Metrics>,
+    /// Answers REST requests while the node starts, and passes them to the API's routes once these are set.
+    pub startup_router: StartupRouter,
+    pub rest_address: SocketAddr,
+    pub started: Instant,
+    /// Whether the node has its own data folder, which contains its admin token and socket.
+    pub has_folder: bool,
+    pub options: Options,
+    /// Maximum number of files that the process may open.
+    pub descriptors: u64,
+}
+
+impl Base {
+    /// Creates the data folder and the key, and binds the REST listener.
+    pub async fn open(config: Config, options: Options) -> anyhow::Result<(Self, TcpListener)> {
+        net::tls::install_provider();
+        let started = Instant::now();
+        let has_folder = options.key.is_none() || config.storage == Storage::Disk && !options.has_own_disks;
+        if has_folder {
+            keys::create_data_dir(&config.data_dir)?;
+        }
+        let key = match &options.key {
+            Some(key) => key.clone(),
+            None => {
+                let (key, is_new) = NodeKey::load_or_create_for(&config.key_file, &config.data_dir)?;
+                if is_new {
+                    tracing::info!(file = %config.key_file.display(), node = %key.id(), "created a new key");
+                }
+                key
+            }
+        };
+        let rest = bind(config.rest, "listen.rest").await?;
+        let rest_address = rest.local_addr()?;
+        let metrics = Arc::new(Metrics::with_data_dir(has_folder.then(|| config.data_dir.clone())));
+        let base = Self {
+            config,
+            key,
+            tasks: Tasks::new(),
+            metrics,
+            startup_router: StartupRouter::default(),
+            rest_address,
+            started,
+            has_folder,
+            options,
+            descriptors: net::listen::raise_descriptor_limit(),
+        };
+        Ok((base, rest))
+    }
+
+    /// Creates the data that the node's API shows.
+    pub fn context(&self, events: Events, part: Arc<dyn Part>) -> Arc<Context> {
+        Arc::new(Context {
+            node: self.key.id(),
+            name: self.config.name.clone(),
+            role: self.config.role,
+            started: self.started,
+            metrics: Arc::clone(&self.metrics),
+            events,
+            public_addresses: self.config.public_addresses,
+            part,
+        })
+    }
+
+    /// The limits of the gRPC listener. They leave enough open files for REST.
+    pub fn grpc_limits(&self) -> Limits {
+        Limits::GRPC.capped_to(self.descriptors, Limits::HTTP.connections.min(self.descriptors as usize / 8))
+    }
+
+    /// Starts the REST listener.
+    pub(crate) fn start_rest_listener(&self, rest: TcpListener) {
+        let limits = Limits::HTTP.capped_to(self.descriptors / 8, 0);
+        let proxies = self.config.trusted_proxies.clone().into();
+        let gate = Gate::behind(proxies, limits, self.metrics.connections_refused.clone());
+        let served =
+            serve_http(rest, gate, self.startup_router.tcp(), self.startup_router.grpc(), self.tasks.draining());
+        self.tasks.spawn("REST", infallible(served));
+    }
+
+    /// Opens the REST routes, which completes the start. If the node has a data folder, this also creates its admin
+    /// token and its admin socket. `grpc` is the address of the listener for other nodes.
+    pub fn finish(self, context: &Arc<Context>, grpc: Option<SocketAddr>) -> anyhow::Result<Node> {
+        let folder = Some(&self.config.data_dir).filter(|_| self.has_folder);
+        let given = self.options.admin_token.as_deref().map_or(AdminAuth::none(), AdminAuth::with_token);
+        let admin = folder.map_or(Ok(given), |folder| AdminAuth::load_or_create(folder))?;
+        let routes = rest::create_routers(Arc::clone(context), admin).allow_origins(&self.config.allowed_origins);
+        let socket = folder.map(|folder| rest::admin_socket::bind_socket(folder)).transpose()?;
+        if let Some(socket) = socket {
+            let served = socket.serve(routes.socket.clone(), self.tasks.draining());
+            self.tasks.spawn("the admin socket", infallible(served));
+        }
+        self.startup_router.set_routes(routes);
+        Ok(Node { tasks: self.tasks, context: Arc::clone(context), grpc, rest: self.rest_address, replica: None })
+    }
+}
+
+/// Opens a listener. `key` is the config key that contains the address.
+pub async fn bind(address: SocketAddr, key: &str) -> anyhow::Result<TcpListener> {
+    TcpListener::bind(address).await.with_context(|| {
+        format!("{key} = \"{address}\" cannot be bound; is another process using it? choose another address or port")
+    })
+}

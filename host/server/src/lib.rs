@@ -1,0 +1,31 @@
+//! Runs a node, whatever its role is.
+//!
+//! [`Node::start`] prepares a [`Base`]: the key, the tasks, and a REST listener that already answers health checks. It
+//! passes the base to the role, which starts its tasks and returns the [`Node`] from [`Base::finish`]. [`run`] does the
+//! same for a process of its own, with signals, reloads and systemd.
+//!
+//! A process may run many nodes, as the demo does. Nodes share only the TLS provider and the process's limit of open
+//! files.
+#![cfg_attr(
+    test,
+    allow(
+        clippy::unwrap_used,
+        clippy::expect_used,
+        clippy::panic,
+        clippy::indexing_slicing,
+        reason = "a test that fails may panic"
+    )
+)]
+#![forbid(unsafe_code)]
+
+mod base;
+mod config_watch;
+pub mod node;
+mod process;
+mod supers;
+mod systemd;
+
+pub use base::{Base, Options, bind};
+pub use node::{Node, Reloaded, Replica, StartRole, Starting};
+pub use process::run;
+pub use supers::{SuperLinks, watch_supers};

@@ -1,0 +1,141 @@
+//! Runs a node as a process of its own: signals, reloads and restarts.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context as _, bail};
+use config::{self, Config};
+use futures_util::future::BoxFuture;
+use sd_notify::NotifyState;
+use tokio::signal::unix::{Signal, SignalKind, signal};
+use tokio::sync::watch;
+use tokio::task::JoinHandle;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::AbortOnDropHandle;
+
+use super::config_watch::ConfigWatch;
+use super::{Node, systemd};
+use crate::{Options, Reloaded, StartRole};
+
+/// How long a node that restarts at once waits for work in progress.
+const RESTART_DRAIN_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Runs one node as its own process, until a signal or a failure stops it. `SIGTERM` and `SIGINT` drain, a second one
+/// stops at once, `SIGHUP` reloads the config file.
+///
+/// # Errors
+/// When the node cannot start, or stops without a signal. The message contains the reason.
+pub fn run(config: Config, options: Options, start_role: StartRole) -> BoxFuture<'static, anyhow::Result<()>> {
+    Box::pin(run_until_signal(config, options, start_role))
+}
+
+async fn run_until_signal(config: Config, options: Options, start_role: StartRole) -> anyhow::Result<()> {
+    let mut terminate = signal(SignalKind::terminate())?;
+    let mut interrupt = signal(SignalKind::interrupt())?;
+    let mut hang_up = signal(SignalKind::hangup())?;
+    let mut config_watch = options.watches_config.then(|| ConfigWatch::new(&config));
+    let running = watch::Sender::new(None);
+    let _watchdog = AbortOnDropHandle::new(tokio::spawn(systemd::feed_watchdog(running.subscribe())));
+    let mut restart = CancellationToken::new();
+    let start = |restart: &CancellationToken| {
+        let options = Options { restart: Some(restart.clone()), ..options.clone() };
+        Node::start(config.clone(), options, Arc::clone(&start_role))
+    };
+    // In a separate task, so that a hanging disk does not block signals.
+    let mut starting = tokio::spawn(start(&restart));
+    let mut node = tokio::select! {
+        node = &mut starting => node.context("the start panicked")??,
+        _ = terminate.recv() => return abort_start(&starting),
+        _ = interrupt.recv() => return abort_start(&starting),
+    };
+    loop {
+        running.send_replace(node.replica.clone());
+        systemd::notify(&[NotifyState::Ready]);
+        tokio::select! {
+            () = restart.cancelled() => {
+                // The cluster was restored from a backup. This node must start again to join the restored incarnation.
+                running.send_replace(None);
+                if let Err(error) = node.stop_within(RESTART_DRAIN_TIMEOUT).await {
+                    tracing::debug!(%error, "not everything ended in time before the restart");
+                }
+                restart = CancellationToken::new();
+                node = start(&restart).await?;
+            }
+            _ = terminate.recv() => break,
+            _ = interrupt.recv() => break,
+            why = node.wait_until_failed() => {
+                node.kill().await;
+                bail!("the node stopped: {why}");
+            }
+            // Compiling the policies of the file may take a minute; stopping a node must not wait for that.
+            () = wait_for_reload(&mut hang_up, config_watch.as_mut()) => tokio::select! {
+                () = reload_config(&node, &config, config_watch.as_mut()) => {}
+                _ = terminate.recv() => break,
+                _ = interrupt.recv() => break,
+            },
+        }
+    }
+    running.send_replace(None);
+    systemd::notify(&[NotifyState::Stopping]);
+    tracing::info!("draining; a second signal stops the node at once");
+    tokio::select! {
+        ended = node.stop() => {
+            ended?;
+            tracing::info!("stopped");
+            Ok(())
+        }
+        _ = terminate.recv() => bail!("stopped before everything was finished"),
+        _ = interrupt.recv() => bail!("stopped before everything was finished"),
+    }
+}
+
+/// Stops a start that has not finished. Everything that was acknowledged is on disk.
+fn abort_start(starting: &JoinHandle<anyhow::Result<Node>>) -> anyhow::Result<()> {
+    starting.abort();
+    tracing::info!("stopped before the node had started");
+    Ok(())
+}
+
+async fn wait_for_reload(hang_up: &mut Signal, config_watch: Option<&mut ConfigWatch>) {
+    let changed = async {
+        config_watch?.changed().await;
+        Some(())
+    };
+    tokio::select! {
+        _ = hang_up.recv() => {}
+        Some(()) = changed => {}
+    }
+}
+
+/// Reloads the config file. Logs which changes apply and which need a restart.
+async fn reload_config(node: &Node, initial_config: &Config, mut config_watch: Option<&mut ConfigWatch>) {
+    if let Ok(now) = NotifyState::monotonic_usec_now() {
+        systemd::notify(&[NotifyState::Reloading, now]);
+    }
+    let file = &initial_config.file;
+    if file.as_os_str().is_empty() {
+        tracing::warn!("no config file to reload");
+        return;
+    }
+    let config = match config::load(file, &config::environment()) {
+        Ok(config) => config,
+        Err(error) => {
+            tracing::error!(%error, "invalid config file; nothing changes");
+            return;
+        }
+    };
+    let is_watched = config_watch.as_mut().map(|watch| watch.follow(&config)).is_some();
+    let changed_keys = initial_config.changed_node_settings(&config);
+    if !changed_keys.is_empty() {
+        let keys = changed_keys.join(", ");
+        tracing::warn!(keys, "config file changed; restart the node to apply these changes");
+    }
+    let Some(replica) = &node.replica else {
+        let role = initial_config.role;
+        tracing::info!("a {role} reads its config file only at the start; nothing to reload");
+        return;
+    };
+    if let (Reloaded::NoAnswer, Some(watch)) = (replica.reload(&config, is_watched).await, config_watch) {
+        watch.repeat();
+    }
+}

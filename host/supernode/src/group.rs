@@ -1,0 +1,183 @@
+//! Connects the group of supers, which the crate `raft` implements, to one node.
+//!
+//! This module provides the storage and the connections to the other supers, and measures commits. The group stops when
+//! the node stops, and the node stops when the group fails, for example because of a full disk.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+pub use connector::SuperConnector;
+use kernel::machine::command::CreateCluster;
+use kernel::machine::outcome::ClusterEvent;
+use net::disk_space;
+use net::files::{LOG_FILE, STATE_FILE};
+use net::tasks::Tasks;
+pub use raft::{Applied, Group, GroupError, Leadership, StartError};
+use raft::{Batch, BlockingMode, GroupOptions, LogRetention, Timing, Watcher};
+use store::{Disk, SpoolLocation, Store, StoreError};
+
+use crate::metrics::SuperMetrics;
+
+mod connector;
+
+#[cfg(test)]
+mod tests;
+
+/// Time that a stopping leader gives another super to take over leadership.
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The storage of a super. Clones share the same disks.
+#[derive(Clone, Debug)]
+pub struct Disks {
+    state: Disk,
+    log: Disk,
+    spool_location: SpoolLocation,
+    /// The folder of the files; `None` in memory.
+    folder: Option<PathBuf>,
+}
+
+impl Disks {
+    /// Storage in a data folder.
+    #[must_use]
+    pub fn folder(folder: &Path) -> Self {
+        Self {
+            state: Disk::file(folder.join(STATE_FILE)),
+            log: Disk::file(folder.join(LOG_FILE)),
+            spool_location: SpoolLocation::folder(folder),
+            folder: Some(folder.to_path_buf()),
+        }
+    }
+
+    /// Storage in memory. The data is lost when the last clone is dropped.
+    #[must_use]
+    pub fn memory() -> Self {
+        Self { state: Disk::memory(), log: Disk::memory(), spool_location: SpoolLocation::memory(), folder: None }
+    }
+
+    /// Opens the state.
+    ///
+    /// # Errors
+    /// [`StoreError`] when the file is damaged, locked or of a newer release.
+    pub fn open(&self, history_max_bytes: u64) -> Result<Store, StoreError> {
+        Store::open(&self.state, history_max_bytes)
+    }
+}
+
+/// The storage, connections and settings with which a group is opened.
+pub struct GroupSetup {
+    /// The disks, which contain the log.
+    pub disks: Disks,
+    /// The open state.
+    pub store: Arc<Store>,
+    /// Whether the store contains no cluster yet.
+    pub is_empty: bool,
+    /// The cluster to create, if allowed. An existing cluster must have the same id.
+    pub create_cluster: CreateCluster,
+    /// Whether this super may create a cluster.
+    pub may_create_cluster: bool,
+    /// Connects to the other supers.
+    pub connector: SuperConnector,
+    /// The leader's heartbeat interval.
+    pub heartbeat: Duration,
+    /// The super's metrics.
+    pub metrics: Arc<SuperMetrics>,
+}
+
+/// Opens this super's replica of the group, which stops after the node's tasks. Returns the group, and whether this
+/// call created the cluster.
+///
+/// # Errors
+/// [`StartError`], for example when the storage belongs to another cluster.
+pub async fn open(setup: GroupSetup, tasks: &Tasks) -> Result<(Group, bool), StartError> {
+    let GroupSetup { disks, store, is_empty, create_cluster, may_create_cluster, connector, heartbeat, metrics } =
+        setup;
+    let connector = Arc::new(connector);
+    let folder = disks.folder;
+    let options = GroupOptions {
+        key: create_cluster.founder.node,
+        address: create_cluster.founder.address.clone(),
+        log: disks.log,
+        store,
+        spool_location: disks.spool_location,
+        connector: Arc::clone(&connector) as Arc<dyn raft::Connector>,
+        roster: connector,
+        timing: Timing::from_heartbeat(heartbeat),
+        log_retention: LogRetention::default(),
+        blocking: BlockingMode::OnThreads,
+        watcher: Arc::new(CommitMetrics { metrics, commands_since_checkpoint: AtomicUsize::new(0) }),
+        create_cluster,
+        may_create_cluster,
+    };
+    let group = Group::open(options).await?;
+    // This is not one of the node's tasks: it must outlive them, because they use the group.
+    tokio::spawn(supervise(group.clone(), tasks.clone(), folder));
+    // The super that creates a cluster always has the replica id 0.
+    let created = is_empty && may_create_cluster && group.replica() == Some(0);
+    Ok((group, created))
+}
+
+/// Stops the group when the node stops, and the node when the group fails.
+async fn supervise(group: Group, tasks: Tasks, folder: Option<PathBuf>) {
+    let (killed, drained) = (tasks.killed(), tasks.drained());
+    tokio::select! {
+        biased;
+        () = killed.cancelled() => {}
+        why = group.wait_until_failed() => {
+            let disk = folder.map(|folder| format!(" ({})", disk_space::describe(&folder))).unwrap_or_default();
+            tasks.fail(format!("a commit failed; restart the node: {why}{disk}"));
+        }
+        () = drained.cancelled() => tokio::select! {
+            () = killed.cancelled() => {}
+            () = group.stop(TRANSFER_TIMEOUT) => return,
+        },
+    }
+    group.kill().await;
+}
+
+/// Records the duration and the size of commits in the metrics.
+struct CommitMetrics {
+    metrics: Arc<SuperMetrics>,
+    commands_since_checkpoint: AtomicUsize,
+}
+
+impl Watcher for CommitMetrics {
+    fn on_applied(&self, batch: &Batch) {
+        self.commands_since_checkpoint.fetch_add(batch.commands, Ordering::Relaxed);
+    }
+
+    fn on_checkpoint(&self, duration: Duration) {
+        if let commands @ 1.. = self.commands_since_checkpoint.swap(0, Ordering::Relaxed) {
+            self.metrics.commit_seconds.observe(duration.as_secs_f64());
+            self.metrics.commit_commands.observe(commands as f64);
+        }
+    }
+
+    fn on_events(&self, _: Vec<ClusterEvent>) {}
+}
+
+/// A group of one super for tests: on these disks, without connections.
+#[cfg(any(test, feature = "testing"))]
+pub async fn open_single(
+    disks: &Disks,
+    store: Arc<Store>,
+    create_cluster: CreateCluster,
+    metrics: Arc<SuperMetrics>,
+    tasks: &Tasks,
+) -> Result<(Group, bool), StartError> {
+    let is_empty = !store.load().map_err(raft::OpenError::from)?.is_created();
+    let heartbeat = Timing::default().heartbeat;
+    let disks = disks.clone();
+    let setup = GroupSetup {
+        disks,
+        store,
+        is_empty,
+        create_cluster,
+        may_create_cluster: true,
+        connector: SuperConnector::none(),
+        heartbeat,
+        metrics,
+    };
+    open(setup, tasks).await
+}

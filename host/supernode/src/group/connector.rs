@@ -1,0 +1,129 @@
+//! Connections to other supers over TCP and TLS 1.3. Each side checks the other's pinned key.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, PoisonError, RwLock};
+use std::time::Duration;
+use std::{fmt, io};
+
+use config::PeerAddress;
+use kernel::base::id::NodeId;
+use net::dial::{LocalEndpoint, dial};
+use net::keys::NodeKey;
+use net::known_peers::KnownPeers;
+use net::network_faults::NetworkFaults;
+use net::tls::ClientTls;
+use raft::{Connecting, Connector, Io, Lane, Roster};
+use store::Replica;
+use tokio::net::TcpStream;
+use tokio::time::sleep;
+use tokio_rustls::TlsConnector;
+
+/// Timeout for each step of an attempt to learn a key.
+const STEP_TIMEOUT: Duration = Duration::from_secs(5);
+/// Wait between two attempts to learn a key.
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Opens connections to other supers, and stores the supers that the config names. Clones share that list.
+#[derive(Clone)]
+pub struct SuperConnector {
+    /// This super's key. It is `None` only in tests, which cannot connect.
+    key: Option<NodeKey>,
+    network_faults: NetworkFaults,
+    /// The supers of the config, each with its expected addresses.
+    configured: Arc<RwLock<BTreeMap<NodeId, BTreeSet<String>>>>,
+}
+
+impl fmt::Debug for SuperConnector {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("SuperConnector").field("configured", &self.configured).finish_non_exhaustive()
+    }
+}
+
+impl SuperConnector {
+    /// Starts with this super's key and the supers of its config. [`SuperConnector::learn_keys`] adds the supers
+    /// without a configured key.
+    #[must_use]
+    pub fn new(key: NodeKey, supers: &[PeerAddress], network_faults: NetworkFaults) -> Self {
+        let connector = Self { key: Some(key), network_faults, configured: Arc::default() };
+        for address in supers {
+            if let Some(key) = address.key {
+                connector.add_address(key, address);
+            }
+        }
+        connector
+    }
+
+    /// Adds an address at which a super is expected.
+    pub(crate) fn add_address(&self, key: NodeId, at: &PeerAddress) {
+        let address = PeerAddress { key: None, ..at.clone() }.to_string();
+        self.configured.write().unwrap_or_else(PoisonError::into_inner).entry(key).or_default().insert(address);
+    }
+
+    /// Creates a connector whose connections always fail, for a group of one super.
+    #[cfg(any(test, feature = "testing"))]
+    pub fn none() -> Self {
+        Self { key: None, network_faults: NetworkFaults::default(), configured: Arc::default() }
+    }
+
+    /// Asks supers without a configured key for their key, until all have answered. The first key is pinned, and
+    /// another one is rejected later. See `protocol.md#identity`.
+    pub async fn learn_keys(self, known: Arc<KnownPeers>, supers: Vec<PeerAddress>) {
+        let Some(key) = self.key.clone() else { return };
+        let mut remaining = supers;
+        let mut logged_errors: BTreeSet<String> = BTreeSet::new();
+        while !remaining.is_empty() {
+            let mut unanswered = Vec::new();
+            for to in remaining {
+                match dial(&key, &known, &self.network_faults, &to, LocalEndpoint::ANY, STEP_TIMEOUT).await {
+                    Ok((_, presented)) => {
+                        tracing::info!(address = %to, key = %presented, "learned the key of a super");
+                        self.add_address(presented, &to);
+                    }
+                    Err(error) => {
+                        let why = error.to_string();
+                        if logged_errors.insert(why.clone()) {
+                            tracing::warn!(address = %to, why, "cannot learn the key of a super yet; retrying");
+                        }
+                        unanswered.push(to);
+                    }
+                }
+            }
+            remaining = unanswered;
+            if !remaining.is_empty() {
+                sleep(RETRY_INTERVAL).await;
+            }
+        }
+    }
+}
+
+impl Connector for SuperConnector {
+    fn connect(&self, to: &Replica, _: Lane) -> Connecting {
+        let (key, network_faults, to) = (self.key.clone(), self.network_faults.clone(), to.clone());
+        Box::pin(async move {
+            let key = key.ok_or(io::ErrorKind::NotConnected)?;
+            let socket = TcpStream::connect(to.address.as_str()).await?;
+            socket.set_nodelay(true)?;
+            let socket = network_faults.wrap(socket, key.id(), Some(to.key));
+            let tls = ClientTls::new(&key, Some(to.key)).map_err(io::Error::other)?;
+            let handshake = TlsConnector::from(tls.config.clone()).connect(tls.name.clone(), socket).await;
+            let stream = handshake.map_err(|error| match tls.presented_key() {
+                Some(presented) if presented != to.key => {
+                    io::Error::other(format!("{} presents the key {presented}, not {}", to.address, to.key))
+                }
+                Some(_) | None => error,
+            })?;
+            Ok(Box::new(stream) as Box<dyn Io>)
+        })
+    }
+
+    fn addresses(&self, key: &NodeId) -> Vec<String> {
+        let configured = self.configured.read().unwrap_or_else(PoisonError::into_inner);
+        configured.get(key).into_iter().flatten().cloned().collect()
+    }
+}
+
+impl Roster for SuperConnector {
+    fn admits(&self, key: &NodeId) -> bool {
+        self.configured.read().unwrap_or_else(PoisonError::into_inner).contains_key(key)
+    }
+}

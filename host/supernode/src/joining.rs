@@ -1,0 +1,232 @@
+//! The setup service of a super: it describes the cluster, calls nodes back, and admits supers and validators.
+
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use api::problem::Problem;
+use config::{Config, PeerAddress, parse_address};
+use kernel::base::id::{Digest, NodeId};
+use kernel::machine::command::{AuthMethod, Command, Operate, Operation};
+use kernel::machine::outcome::Rejection;
+use kernel::supers::permits::{Applicant, TrustedRole};
+use net::dial::host_port;
+use net::grpc::Peer;
+use net::joining::client::CONNECT_TIMEOUT;
+use raft::{Connector as _, Lane};
+use store::Replica;
+use tokio::sync::Semaphore;
+use tokio::time::timeout;
+use tonic::{Request, Response, Status};
+use wire::pb;
+
+use crate::group::{Group, SuperConnector};
+
+/// Any key can ask for a call back, so their number at a time is limited.
+const CALLS_BACK: usize = 32;
+const REQUEST_BYTES: usize = 2 << 10;
+
+/// The gRPC service.
+pub type SetupServer = pb::setup_server::SetupServer<SetupService>;
+
+/// The addresses whose nodes need no token. Clones share them, so that a reload of the config can add more.
+///
+/// They are unknown until the super has started: a founder sets the first policies only while it is alone.
+#[derive(Clone, Debug, Default)]
+pub struct ListedNodes(Arc<Mutex<Option<Vec<ListedNode>>>>);
+
+type ListedNode = (TrustedRole, PeerAddress);
+
+impl ListedNodes {
+    /// Takes the addresses from a config; none without `cluster.auto_join`.
+    pub fn set(&self, config: &Config) {
+        let supers = config.supers.iter().map(|address| (TrustedRole::Super, address.clone()));
+        let validators = config.validators.iter().map(|address| (TrustedRole::Validator, address.clone()));
+        let listed = supers.chain(validators).filter(|_| config.auto_join).collect();
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(listed);
+    }
+
+    fn contains(&self, applicant: &Applicant) -> Option<bool> {
+        Some(self.0.lock().unwrap_or_else(PoisonError::into_inner).as_ref()?.iter().any(|(role, listed)| {
+            let has_key = listed.key.is_none_or(|key| key == applicant.node);
+            *role == applicant.role && has_key && host_port(listed) == applicant.address
+        }))
+    }
+}
+
+/// Implements the gRPC service.
+#[derive(Debug)]
+pub struct SetupService {
+    group: Group,
+    connector: SuperConnector,
+    listed: ListedNodes,
+    calls_back: Semaphore,
+}
+
+/// Creates the service.
+#[must_use]
+pub fn server(group: Group, connector: SuperConnector, listed: ListedNodes) -> SetupServer {
+    SetupServer::new(SetupService { group, connector, listed, calls_back: Semaphore::new(CALLS_BACK) })
+        .max_decoding_message_size(REQUEST_BYTES)
+}
+
+wire::service! {
+    impl pb::setup_server::Setup => SetupService {
+        fn describe(pb::DescribeRequest) -> pb::DescribeAnswer;
+        fn admit(pb::AdmitRequest) -> pb::AdmitAnswer;
+    }
+}
+
+impl SetupService {
+    async fn describe(&self, request: Request<pb::DescribeRequest>) -> Result<Response<pb::DescribeAnswer>, Status> {
+        let (node, from) = caller(&request)?;
+        let mut answer = pb::DescribeAnswer::default();
+        if let Ok(port @ 1..) = u16::try_from(request.get_ref().call_back_port) {
+            let _permit = self.calls_back.try_acquire().map_err(|_| unavailable("the super is busy; retry"))?;
+            // The caller cannot choose the host, so it cannot make this super connect to a third machine.
+            let stored =
+                self.group.read(|state| state.trusted_nodes().find(|row| row.0 == node).map(|row| row.2.into()));
+            answer.called_back = stored.unwrap_or_else(|| SocketAddr::new(from.ip(), port).to_string());
+            answer.has_answered = self.answers_at(node, &answer.called_back).await;
+        }
+        let time_ms = self.group.now_ms();
+        Ok(Response::new(self.group.read(|state| pb::DescribeAnswer {
+            cluster: if state.is_created() { state.meta.cluster.to_string() } else { String::new() },
+            time_ms,
+            release: wire::version::SOFTWARE.into(),
+            accept_versions: state.meta.settings.accept_versions.to_string(),
+            requires_declared_port: state.meta.settings.require_declared_port != 0,
+            caller: from.to_string(),
+            supers: state.meta.seats.iter().map(|row| format!("{}@{}", row.holder.node, row.holder.address)).collect(),
+            ..answer
+        })))
+    }
+
+    async fn admit(&self, request: Request<pb::AdmitRequest>) -> Result<Response<pb::AdmitAnswer>, Status> {
+        let (node, _) = caller(&request)?;
+        let pb::AdmitRequest { cluster, is_super, name, address, secret, check_only, replica } = request.into_inner();
+        let address = host_port(&parse_address(&address).map_err(Status::invalid_argument)?);
+        let role = if is_super { TrustedRole::Super } else { TrustedRole::Validator };
+        let applicant = Applicant { node, role, name, address };
+        self.group.linearizable().await.map_err(|_| unavailable("the super has no leader, or no cluster yet"))?;
+        let own_cluster = self.group.read(|state| state.meta.cluster.id.clone());
+        if cluster != own_cluster {
+            return Err(Status::permission_denied(format!("the super belongs to `{own_cluster}`; correct cluster.id")));
+        }
+        if !self.has_joined(&applicant, replica, &secret)? {
+            let consent = self.find_consent(&applicant, &secret)?;
+            if !check_only {
+                self.add(&applicant, replica, consent).await?;
+            }
+        }
+        Ok(Response::new(pb::AdmitAnswer {}))
+    }
+
+    /// Whether an earlier call has succeeded. Its answer may have been lost, and its permit is spent.
+    fn has_joined(&self, applicant: &Applicant, replica: Option<u64>, secret: &[u8]) -> Result<bool, Status> {
+        Ok(match applicant.role {
+            TrustedRole::Super => {
+                let members = self.group.members().map_err(unavailable)?;
+                members
+                    .iter()
+                    .any(|member| member.key == applicant.node && member.voter && Some(member.replica) == replica)
+            }
+            // A validator that has moved is added again if it is listed or has a new token. That changes its address.
+            TrustedRole::Validator => self.group.read(|state| {
+                state.validators.get(&applicant.node).is_some_and(|row| match secret {
+                    [] => row.address == applicant.address,
+                    _ => state.check_permit(Digest::of(secret), applicant, state.meta.stamp_ms).is_err(),
+                })
+            }),
+        })
+    }
+
+    /// Checks that the operator wants this node. Returns the entry for the log, if one is needed.
+    fn find_consent(&self, applicant: &Applicant, secret: &[u8]) -> Result<Option<Operate>, Status> {
+        let now_ms = self.group.now_ms();
+        if !secret.is_empty() {
+            let digest = Digest::of(secret);
+            let permit = self.group.read(|state| state.check_permit(digest, applicant, now_ms)).map_err(refused)?;
+            let operation = Operation::UsePermit { digest, applicant: applicant.clone() };
+            return Ok(permit.used_by.is_none().then(|| Operate {
+                by: permit.by,
+                reason: "join token".into(),
+                now_ms,
+                operation,
+            }));
+        }
+        if !self.listed.contains(applicant).ok_or_else(|| unavailable("the super is starting"))? {
+            let (address, role) = (&applicant.address, applicant.role.name());
+            return Err(Status::permission_denied(format!(
+                "the super's config needs cluster.auto_join = true, and \"{address}\" in cluster.{role}s"
+            )));
+        }
+        self.group.read(|state| state.check_listed(applicant)).map_err(refused)?;
+        Ok((applicant.role == TrustedRole::Validator).then(|| Operate {
+            by: AuthMethod::File,
+            reason: "listed in cluster.validators".into(),
+            now_ms,
+            operation: Operation::AddValidator(applicant.to_validator()),
+        }))
+    }
+
+    async fn add(&self, applicant: &Applicant, replica: Option<u64>, consent: Option<Operate>) -> Result<(), Status> {
+        let Applicant { node, address, role, .. } = applicant;
+        // This proves that a listed address belongs to the caller. It also keeps a node that nobody can reach from
+        // raising the quorum.
+        if !self.answers_at(*node, address).await {
+            return Err(unavailable(format!(
+                "the super cannot reach this node at {address}; open that port in the firewall, or correct listen.advertise"
+            )));
+        }
+        if let Some(operate) = consent {
+            self.group.propose(Command::Operate(operate)).await.map_err(unavailable)?.map_err(refused)?;
+        }
+        if *role == TrustedRole::Super {
+            self.add_voter(applicant, replica).await?;
+        }
+        tracing::info!(%node, address, role = role.name(), "admitted a node");
+        Ok(())
+    }
+
+    /// Continues where an earlier call has stopped.
+    async fn add_voter(&self, applicant: &Applicant, replica: Option<u64>) -> Result<(), Status> {
+        let key = applicant.node;
+        let known = self.group.members().map_err(unavailable)?.into_iter().rfind(|member| member.key == key);
+        match (replica, known) {
+            (Some(own), Some(member)) if member.replica == own => {}
+            (Some(_), _) => {
+                return Err(Status::permission_denied("this super was removed; give it an empty data folder"));
+            }
+            (None, Some(member)) if member.reachable != Some(false) => {
+                return Err(unavailable("a super with this key is in the group, and has answered recently"));
+            }
+            (None, lost) => {
+                // The super has lost its disk, and with it its votes. It returns as a new replica.
+                if lost.is_some() {
+                    self.group.remove(key).await.map_err(unavailable)?;
+                }
+                self.group.add(key, applicant.address.clone()).await.map_err(unavailable)?;
+            }
+        }
+        self.group.promote(key).await.map(drop).map_err(unavailable)
+    }
+
+    async fn answers_at(&self, key: NodeId, address: &str) -> bool {
+        let to = Replica { key, address: address.into(), name: String::new() };
+        matches!(timeout(CONNECT_TIMEOUT, self.connector.connect(&to, Lane::Calls)).await, Ok(Ok(_)))
+    }
+}
+
+fn caller<T>(request: &Request<T>) -> Result<(NodeId, SocketAddr), Status> {
+    let peer = request.extensions().get::<Peer>().ok_or_else(|| Status::internal("the caller's key is unknown"))?;
+    Ok((peer.node(), SocketAddr::new(peer.address().ip().to_canonical(), peer.address().port())))
+}
+
+fn refused(rejection: Rejection) -> Status {
+    Status::permission_denied(Problem::from(rejection).detail)
+}
+
+#[allow(clippy::needless_pass_by_value, reason = "`map_err` passes the error by value")]
+fn unavailable(error: impl ToString) -> Status {
+    Status::unavailable(error.to_string())
+}

@@ -1,0 +1,48 @@
+//! The role of a super: it pings the followers, runs the policies, and replicates the cluster's state.
+//!
+//! [`start`] connects the parts:
+//!
+//! - The [`group`] is the replicated state, and the only way to change it.
+//! - [`grpc`] receives the followers' streams, and passes their messages through the [`mailbox`] to the [`rounds`].
+//! - The [`policy_manager`] compiles policies, and proposes new ones. A [`shadow`] tries one without effect.
+//! - [`records`] and [`statements`] are the super's side of the work of validators.
+//! - The [`routes`] of the REST API read all of these through [`SuperPart`]. [`explain`], [`early_warnings`] and
+//!   [`alerts`] turn the state into sentences for people.
+//!
+//! The kernel makes all decisions. This crate does the I/O around it.
+#![cfg_attr(
+    test,
+    allow(
+        clippy::unwrap_used,
+        clippy::expect_used,
+        clippy::panic,
+        clippy::indexing_slicing,
+        reason = "a test that fails may panic"
+    )
+)]
+#![forbid(unsafe_code)]
+
+pub mod alerts;
+pub mod connected_followers;
+pub mod early_warnings;
+pub mod explain;
+pub mod forecast_fit;
+pub mod group;
+pub mod grpc;
+pub mod joining;
+pub mod mailbox;
+pub mod metrics;
+pub mod notify;
+mod part;
+pub mod policy_manager;
+pub mod records;
+mod reload;
+pub mod restore;
+pub mod rounds;
+pub mod routes;
+pub mod shadow;
+mod start;
+pub mod statements;
+
+pub use part::SuperPart;
+pub use start::{SuperOptions, start};

@@ -1,0 +1,486 @@
+//! The super's side of the validators' streams. The leader sends the oldest unsealed batches, assigns a validator to
+//! gather the signatures of each (the collector), and announces sealed batches. See `protocol.md#records`.
+//!
+//! Batches are replicated, the state of the streams is not. A new leader sends everything again, and validators ignore
+//! batches that they have already evaluated. Certificates and evidence from validators are proposed to the group. If a
+//! proposal fails, they are lost here: the next collector gathers signatures again, and validators send their evidence
+//! to the next leader.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use api::directory::same_cluster;
+use api::events::Events;
+use kernel::base::id::{Digest, LogIndex, NodeId};
+use kernel::machine::command::Command;
+use kernel::machine::outcome::{ClusterEvent, Rejection};
+use kernel::machine::state::State;
+use kernel::policies::decide::Slot;
+use kernel::records::collector::{CollectorStep, Collectors};
+use kernel::records::order::Batch;
+use kernel::records::validators::{Evidence, PolicyReadiness, ValidatorConnected, Validators};
+use tokio::sync::broadcast::error::RecvError;
+use tokio::sync::{Notify, mpsc, watch};
+use tokio_util::sync::CancellationToken;
+use wire::records::{FromValidator, SigningSetup, ToValidator, UnsealedBatch, ValidatorHello};
+use wire::rejection::{RecordRejection, RejectionCode};
+
+use crate::group::Group;
+use crate::metrics::SuperMetrics;
+
+/// Maximum number of messages that wait for one validator. It is enough for all batches in progress, their collector
+/// assignments and some seals. A validator that exceeds it is disconnected, and receives everything again when it
+/// reconnects.
+const OUTBOUND_CAPACITY: usize = 1_024;
+/// Maximum number of seals sent to a validator that reconnects. It fetches older ones from other validators.
+const MAX_SENT_SEALS: usize = 512;
+/// Within `records.turn_ms`, the leader checks this many times whether a batch needs a new collector.
+const CHECKS_PER_TURN: u32 = 8;
+const MIN_CHECK_INTERVAL: Duration = Duration::from_millis(10);
+const MAX_CHECK_INTERVAL: Duration = Duration::from_millis(250);
+
+/// The validators' streams to this super. Clones share them.
+#[derive(Clone)]
+pub struct Hub {
+    inner: Arc<Inner>,
+}
+
+struct Inner {
+    group: Group,
+    node: NodeId,
+    attached: Mutex<BTreeMap<NodeId, ValidatorStream>>,
+    changed: Notify,
+    stuck: watch::Sender<Vec<u64>>,
+    /// Why the last collector of each unsealed batch failed. Only the leader knows this.
+    unsealed: Mutex<BTreeMap<u64, CollectorFailure>>,
+}
+
+/// Why the last collector of a batch got no quorum.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CollectorFailure {
+    /// The collector.
+    pub collector: NodeId,
+    /// Which signatures are missing, and why.
+    pub reason: String,
+}
+
+/// The stream of one validator.
+struct ValidatorStream {
+    /// Distinguishes this stream from an earlier one of the same validator.
+    number: u64,
+    out: mpsc::Sender<ToValidator>,
+    /// The log index up to which the validator has stored all sealed batches.
+    stored_to: LogIndex,
+    sent: SentState,
+}
+
+/// What this super has sent to a validator since this super became the leader.
+#[derive(Default)]
+struct SentState {
+    leading: bool,
+    /// Identifies the last signing setup by the tag of the validator set, the version of the settings, and the signing
+    /// policies.
+    setup: Option<(Digest, u64, BTreeSet<Digest>)>,
+    policies: BTreeSet<Digest>,
+    /// The unsealed batches that were sent, each with its attempt.
+    batches: BTreeSet<(u64, u32)>,
+    /// Seals up to this log index need not be sent.
+    sealed: LogIndex,
+}
+
+/// An accepted stream. Dropping it disconnects the validator from the hub.
+pub struct StreamHandle {
+    /// Messages to send to the validator.
+    pub out: mpsc::Receiver<ToValidator>,
+    number: u64,
+    node: NodeId,
+    hub: Hub,
+}
+
+impl Drop for StreamHandle {
+    fn drop(&mut self) {
+        let mut attached = self.hub.attached();
+        if attached.get(&self.node).is_some_and(|stream| stream.number == self.number) {
+            attached.remove(&self.node);
+        }
+        drop(attached);
+        self.hub.inner.changed.notify_one();
+    }
+}
+
+impl Hub {
+    /// Creates a hub without streams.
+    #[must_use]
+    pub fn new(group: Group, node: NodeId) -> Self {
+        let inner = Inner {
+            group,
+            node,
+            attached: Mutex::default(),
+            changed: Notify::new(),
+            stuck: watch::Sender::new(Vec::new()),
+            unsealed: Mutex::default(),
+        };
+        Self { inner: Arc::new(inner) }
+    }
+
+    fn attached(&self) -> std::sync::MutexGuard<'_, BTreeMap<NodeId, ValidatorStream>> {
+        self.inner.attached.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The batches without a quorum after `records.stuck_turns` failed turns of the whole validator set; always empty
+    /// on supers other than the leader.
+    #[must_use]
+    pub fn stuck(&self) -> Vec<u64> {
+        self.inner.stuck.borrow().clone()
+    }
+
+    /// Why batches are not sealed yet, by batch; always empty on supers other than the leader.
+    #[must_use]
+    pub fn unsealed(&self) -> BTreeMap<u64, CollectorFailure> {
+        self.inner.unsealed.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    fn store_collector_failure(&self, collector: NodeId, unsealed: UnsealedBatch) {
+        let UnsealedBatch { batch, attempt, reason } = unsealed;
+        let is_open = self.inner.group.read(|state| {
+            let open = state.batches.get(&batch).filter(|_| state.record_index.pending.contains(&batch));
+            open.is_some_and(|batch| batch.attempt == attempt)
+        });
+        if is_open {
+            tracing::debug!(batch, attempt, %collector, reason, "no quorum for a batch");
+            let mut all = self.inner.unsealed.lock().unwrap_or_else(PoisonError::into_inner);
+            all.insert(batch, CollectorFailure { collector, reason });
+        }
+    }
+
+    /// The validators with a stream to this super.
+    #[must_use]
+    pub fn streams(&self) -> BTreeSet<NodeId> {
+        self.attached().keys().copied().collect()
+    }
+
+    /// Accepts a validator's stream. Returns the welcome message, and the messages that follow it.
+    ///
+    /// # Errors
+    /// [`RecordRejection`] with the reason, if the validator is rejected.
+    pub async fn attach(
+        &self,
+        node: NodeId,
+        hello: &ValidatorHello,
+    ) -> Result<(ToValidator, StreamHandle), RecordRejection> {
+        let refused = |code, detail: String| Err(RecordRejection::new(code, detail));
+        let group = &self.inner.group;
+        let (cluster, validator, last_batch) = group.read(|state| {
+            let validator = state.validators.get(&node).cloned();
+            (state.meta.cluster.clone(), validator, state.meta.records.batch)
+        });
+        if cluster.id.is_empty() {
+            return refused(RejectionCode::NoLeader, "this super has not joined a group yet".into());
+        }
+        if !same_cluster(&hello.cluster, &cluster) {
+            return refused(RejectionCode::WrongCluster, format!("this super belongs to {cluster}"));
+        }
+        let Some(validator) = validator else {
+            let detail =
+                format!("{node} is not in the set; add it on a super: pingward validators add {node}@HOST:PORT");
+            return refused(RejectionCode::NotAValidator, detail);
+        };
+        if !validator.has_connected {
+            // Write this to the log before the validator signs anything. If the validator later loses its signature
+            // table, the cluster knows that it may have signed batches before.
+            let result = group.propose(Command::ValidatorConnected(ValidatorConnected { validator: node })).await;
+            if !matches!(result, Ok(Ok(_))) {
+                return refused(
+                    RejectionCode::NoLeader,
+                    "the group could not record the validator's first connection; connect again".into(),
+                );
+            }
+        }
+        let (out, receiver) = mpsc::channel(OUTBOUND_CAPACITY);
+        static NUMBERS: std::sync::atomic::AtomicU64 = std::sync::atomic::AtomicU64::new(1);
+        let number = NUMBERS.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
+        let stream = ValidatorStream { number, out, stored_to: hello.stored_up_to, sent: SentState::default() };
+        self.attached().insert(node, stream);
+        self.inner.changed.notify_one();
+        let welcome =
+            ToValidator::Welcome { cluster: cluster.to_string(), was_connected: validator.has_connected, last_batch };
+        Ok((welcome, StreamHandle { out: receiver, number, node, hub: self.clone() }))
+    }
+
+    /// Handles a message from a validator.
+    pub async fn handle_message(&self, node: NodeId, message: FromValidator) {
+        let group = &self.inner.group;
+        match message {
+            FromValidator::Hello(_) => {}
+            FromValidator::StoredUpTo(at) => {
+                if let Some(stream) = self.attached().get_mut(&node) {
+                    stream.stored_to = stream.stored_to.max(at);
+                }
+            }
+            FromValidator::Alive => {
+                let out = self.attached().get(&node).map(|stream| stream.out.clone());
+                if let Some(out) = out {
+                    // If the queue is full, other messages show that this super is alive.
+                    let _sent = out.try_send(ToValidator::Alive);
+                }
+            }
+            FromValidator::Unsealed(unsealed) => self.store_collector_failure(node, unsealed),
+            FromValidator::PolicyReadiness { policy, error } => {
+                let readiness = PolicyReadiness { validator: node, policy, error };
+                if let Ok(Err(reject)) = group.propose(Command::PolicyReadiness(readiness)).await {
+                    tracing::debug!(%node, ?reject, "policy readiness of a validator rejected");
+                }
+            }
+            FromValidator::Evidence(evidence) => self.report_equivocation(node, *evidence).await,
+            FromValidator::Seal(seal) => {
+                let batch = seal.batch;
+                let is_sealed =
+                    group.read(|state| state.batches.get(&batch).is_none_or(|batch| batch.sealed.is_some()));
+                if is_sealed {
+                    return;
+                }
+                match group.propose(Command::Seal(seal)).await {
+                    Ok(Ok(_)) => {}
+                    // Meanwhile the validator set or the attempt has changed, or the batch is gone. The next collector
+                    // gathers signatures again if the batch is still unsealed.
+                    Ok(Err(Rejection::StaleSet { .. } | Rejection::StaleAttempt { .. } | Rejection::UnknownBatch)) => {}
+                    Ok(Err(reject)) => tracing::warn!(%node, batch, ?reject, "certificate rejected"),
+                    Err(error) => tracing::debug!(%node, batch, %error, "cannot write a certificate to the log"),
+                }
+            }
+        }
+    }
+
+    /// Handles evidence of equivocation: removes a validator that signed two roots for one batch.
+    async fn report_equivocation(&self, by: NodeId, evidence: Evidence) {
+        let group = &self.inner.group;
+        if let Err(why) = evidence.check() {
+            tracing::warn!(%by, why, "ignoring invalid evidence");
+            return;
+        }
+        let validator = evidence.validator;
+        if group.read(|state| state.validators.get(&validator).is_none()) {
+            return;
+        }
+        let evidence = Evidence { now_ms: group.now_ms(), ..evidence };
+        match group.propose(Command::Evidence(Box::new(evidence))).await {
+            Ok(Ok(_)) => tracing::warn!(%validator, %by, "removed a validator for signing conflicting roots"),
+            Ok(Err(reject)) => tracing::debug!(%validator, %by, ?reject, "evidence rejected"),
+            // The node `by` sends its evidence again to the next leader.
+            Err(error) => tracing::debug!(%validator, %by, %error, "cannot write evidence to the log"),
+        }
+    }
+
+    /// Sends batches and assigns collectors until `stop`.
+    ///
+    /// # Errors
+    /// If the group has ended.
+    pub async fn run(self, events: Events, metrics: Arc<SuperMetrics>, stop: CancellationToken) -> anyhow::Result<()> {
+        let (group, node) = (self.inner.group.clone(), self.inner.node);
+        let (mut cluster_events, mut leadership) = (group.events(), group.leadership());
+        let (started, mut collectors) = (Instant::now(), Collectors::default());
+        loop {
+            let leads = {
+                let leadership = leadership.borrow_and_update();
+                leadership.leader == Some(node) && leadership.ready
+            };
+            if !leads {
+                collectors = Collectors::default();
+                self.inner.stuck.send_if_modified(|stuck| !std::mem::take(stuck).is_empty());
+                self.inner.unsealed.lock().unwrap_or_else(PoisonError::into_inner).clear();
+            }
+            let delay = self.update_streams(leads, &mut collectors, started, &events, &metrics);
+            tokio::select! {
+                () = stop.cancelled() => return Ok(()),
+                changed = leadership.changed() => changed?,
+                () = self.inner.changed.notified() => {}
+                result = wait_for_change(&mut cluster_events) => result?,
+                () = tokio::time::sleep(delay) => {}
+            }
+        }
+    }
+
+    /// Sends all pending updates, and returns the time until the next check.
+    fn update_streams(
+        &self,
+        leads: bool,
+        collectors: &mut Collectors,
+        started: Instant,
+        events: &Events,
+        metrics: &SuperMetrics,
+    ) -> Duration {
+        let now_us = u64::try_from(started.elapsed().as_micros()).unwrap_or(u64::MAX);
+        let mut attached = self.attached();
+        let keys: BTreeSet<NodeId> = attached.keys().copied().collect();
+        let (steps, turn_ms) = self.inner.group.read(|state| {
+            let mut dropped = Vec::new();
+            for (node, stream) in attached.iter_mut() {
+                if state.validators.get(node).is_none() || !stream.send_updates(state, leads) {
+                    dropped.push(*node);
+                }
+            }
+            for node in dropped {
+                attached.remove(&node);
+            }
+            let steps = if leads { collectors.tick(now_us, state, &keys) } else { Vec::new() };
+            let mut unsealed = self.inner.unsealed.lock().unwrap_or_else(PoisonError::into_inner);
+            unsealed.retain(|batch, _| state.record_index.pending.contains(batch));
+            metrics.records_pending.set(i64::try_from(state.record_index.pending.len()).unwrap_or(i64::MAX));
+            (steps, state.meta.settings.turn_ms)
+        });
+        for step in steps {
+            match step {
+                CollectorStep::Assign { batch, validator } => {
+                    let attempt = self.inner.group.read(|state| state.batches.get(&batch).map_or(0, |b| b.attempt));
+                    if let Some(stream) = attached.get(&validator) {
+                        // If the queue is full, the collector does not answer in time, and another one is assigned.
+                        let _sent = stream.out.try_send(ToValidator::BecomeCollector { batch, attempt });
+                    }
+                }
+                CollectorStep::Stuck { batch, turns } => {
+                    let reason = self.unsealed().remove(&batch).map(|failure| format!(" ({})", failure.reason));
+                    let reason = reason.unwrap_or_default();
+                    let detail = format!(
+                        "batch {batch} does not get enough signatures{reason}; gathering them has failed {turns} \
+                         times per validator. Check `pingward validators list`. If all validators run again and the \
+                         batch is still not sealed, run `pingward record retry {batch}`"
+                    );
+                    tracing::error!(batch, turns, "{detail}");
+                    events.publish_stuck_batch(self.inner.group.now_ms(), batch, &detail);
+                }
+            }
+        }
+        drop(attached);
+        let stuck: Vec<u64> = collectors.stuck().collect();
+        self.inner.stuck.send_if_modified(|known| {
+            let has_changed = *known != stuck;
+            *known = stuck;
+            has_changed
+        });
+        (Duration::from_millis(turn_ms) / CHECKS_PER_TURN).clamp(MIN_CHECK_INTERVAL, MAX_CHECK_INTERVAL)
+    }
+}
+
+impl ValidatorStream {
+    /// Sends everything that the validator lacks. Returns `false` if its queue is full.
+    fn send_updates(&mut self, state: &State, leads: bool) -> bool {
+        if self.sent.leading != leads {
+            // Another leader may have sent other updates meanwhile, so send everything again.
+            self.sent = SentState { leading: leads, sealed: self.stored_to, ..SentState::default() };
+            if !self.send(ToValidator::IsLeader(leads)) {
+                return false;
+            }
+        }
+        !leads
+            || self.send_setup(state) && self.send_policies(state) && self.send_batches(state) && self.send_seals(state)
+    }
+
+    fn send(&self, message: ToValidator) -> bool {
+        self.out.try_send(message).is_ok()
+    }
+
+    fn send_setup(&mut self, state: &State) -> bool {
+        let settings = &state.meta.settings;
+        let policies = signing_policies(state);
+        let setup = Some((state.validators_tag(), state.meta.settings_version, policies.clone()));
+        if self.sent.setup == setup {
+            return true;
+        }
+        self.sent.setup = setup;
+        self.send(ToValidator::SigningSetup(Box::new(SigningSetup {
+            validators: Validators { earlier: None, ..state.validators.clone() },
+            quorum: u32::try_from(state.quorum()).unwrap_or(u32::MAX),
+            collect_timeout_ms: settings.turn_ms,
+            limits: settings.policy_limits(),
+            policies,
+        })))
+    }
+
+    fn send_policies(&mut self, state: &State) -> bool {
+        let current = signing_policies(state);
+        self.sent.policies.retain(|digest| current.contains(digest));
+        for digest in current {
+            if self.sent.policies.contains(&digest) {
+                continue;
+            }
+            let Some(row) = state.policies.get(&digest) else { continue };
+            let Some(component) = state.components.get(&row.component) else { continue };
+            let policy = ToValidator::Policy { digest, component: component.to_vec(), config: row.config.clone() };
+            if !self.send(policy) {
+                return false;
+            }
+            self.sent.policies.insert(digest);
+        }
+        true
+    }
+
+    fn send_batches(&mut self, state: &State) -> bool {
+        let window = usize::try_from(state.meta.settings.handed_out).unwrap_or(1);
+        let open: Vec<u64> = state.record_index.pending.iter().copied().take(window).collect();
+        self.sent.batches.retain(|(batch, _)| state.record_index.pending.contains(batch));
+        for number in open {
+            let (Some(batch), Some(contents)) = (state.batches.get(&number), state.contents.get(&number)) else {
+                continue;
+            };
+            if self.sent.batches.contains(&(number, batch.attempt)) {
+                continue;
+            }
+            let message = ToValidator::Batch(Box::new(Batch::clone(batch)), Box::new((**contents).clone()));
+            if !self.send(message) {
+                return false;
+            }
+            self.sent.batches.insert((number, batch.attempt));
+        }
+        true
+    }
+
+    fn send_seals(&mut self, state: &State) -> bool {
+        let from = self.sent.sealed;
+        if state.meta.records.sealed_at <= from {
+            return true;
+        }
+        let new_seals: Vec<(LogIndex, u64)> =
+            state.record_index.seals.range(LogIndex(from.0 + 1)..).map(|(at, n)| (*at, *n)).collect();
+        // Send only the last `MAX_SENT_SEALS` batches, and only if the state still has their records. The validator
+        // fetches the others from other validators.
+        for (at, number) in new_seals.iter().skip(new_seals.len().saturating_sub(MAX_SENT_SEALS)) {
+            let Some(batch) = state.batches.get(number).filter(|batch| !batch.records.is_empty()) else { continue };
+            if !self.send(ToValidator::Sealed(Box::new(Batch::clone(batch)))) {
+                return false;
+            }
+            self.sent.sealed = *at;
+        }
+        self.sent.sealed = state.meta.records.sealed_at;
+        true
+    }
+}
+
+fn signing_policies(state: &State) -> BTreeSet<Digest> {
+    state.policies.iter().filter(|(_, row)| row.slot == Slot::Signing).map(|(digest, _)| *digest).collect()
+}
+
+/// Waits for an event about records, validators or signing policies.
+async fn wait_for_change(
+    cluster_events: &mut tokio::sync::broadcast::Receiver<Arc<ClusterEvent>>,
+) -> anyhow::Result<()> {
+    loop {
+        match cluster_events.recv().await {
+            Ok(event) => match *event {
+                ClusterEvent::Ordered(_) | ClusterEvent::Sealed(_) | ClusterEvent::Validators { .. } => return Ok(()),
+                ClusterEvent::Policy { slot: Slot::Signing, .. } => return Ok(()),
+                ClusterEvent::Policy { .. }
+                | ClusterEvent::Round(_)
+                | ClusterEvent::Moved(_)
+                | ClusterEvent::Claimed { .. }
+                | ClusterEvent::AskOperator { .. }
+                | ClusterEvent::Owner { .. }
+                | ClusterEvent::Leader { .. }
+                | ClusterEvent::Disconnect(_)
+                | ClusterEvent::Changed(_) => {}
+            },
+            Err(RecvError::Lagged(_)) => return Ok(()),
+            Err(RecvError::Closed) => anyhow::bail!("the group has ended"),
+        }
+    }
+}

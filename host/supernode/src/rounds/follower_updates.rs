@@ -1,0 +1,159 @@
+//! Updates the followers' streams after a settlement: closes some, and sends the others their standing.
+//!
+//! Each super derives this from its own applied state; no other node sends it. See `protocol.md#standing`.
+
+use kernel::base::id::{NodeId, RoundId};
+use kernel::base::standing::Standing;
+use kernel::machine::state::State;
+use kernel::members::{HelloRejection, Member, QueueState};
+use kernel::settlement::ban::Ban;
+use net::cluster_time::system_time_ms;
+use wire::message::{FollowerStatus, ToFollower, Welcome};
+
+use super::hello::welcome;
+use crate::early_warnings::EarlyWarnings;
+use crate::rounds::main_loop::Supernode;
+
+/// Maximum number of followers that are notified in one step. Between steps, the loop checks the mailbox and the
+/// deadlines.
+const MAX_UPDATES_PER_TICK: usize = 256;
+
+/// What to do with a follower's stream.
+enum StreamAction {
+    SendStatus(Box<FollowerStatus>),
+    /// The status lacks its early warning, which is still being computed.
+    AwaitWarning,
+    Close(Option<HelloRejection>),
+}
+
+impl Supernode {
+    /// Handles a settled round.
+    pub(super) fn handle_settlement(&mut self, round: RoundId) {
+        self.publish_order(round);
+        self.excluded_members = self.group.read(|state| {
+            let is_excluded =
+                |m: &&Member| m.hot.standing == Standing::Banned || m.hot.queue_state == QueueState::OutOutdated;
+            state.members.values().filter(is_excluded).count() as u64
+        });
+        let row = self.seat_row();
+        self.availability.note_settlement(round, row.as_ref());
+        self.pending_statuses = self.followers.nodes().into();
+        self.awaiting_warnings.clear();
+        // The notification about the settlement includes the policy change.
+        self.pending_policy_changes.clear();
+        self.leader_due_us = self.leader_rounds.as_ref().map(|_| self.now_us());
+    }
+
+    /// Notifies the next followers of the settlement.
+    pub(super) fn send_next_statuses(&mut self) {
+        let nodes: Vec<NodeId> =
+            self.pending_statuses.drain(..self.pending_statuses.len().min(MAX_UPDATES_PER_TICK)).collect();
+        let warnings = self.warnings.borrow().clone();
+        let actions: Vec<StreamAction> =
+            self.group.read(|state| nodes.iter().map(|node| stream_action(state, &warnings, node)).collect());
+        let (welcome, now_us) = (self.changed_welcome(&nodes), self.now_us());
+        for (node, action) in nodes.iter().zip(actions) {
+            match action {
+                StreamAction::SendStatus(mut status) => {
+                    self.send_changed_welcome(node, welcome.as_ref());
+                    if let Some(from) = self.followers.same_key(node, now_us) {
+                        status.warning = Some(format!(
+                            "another machine connects from {from} with the same key and is rejected: give it a key of \
+                             its own"
+                        ));
+                    }
+                    let _sent = self.followers.send(node, ToFollower::Status(*status));
+                }
+                StreamAction::AwaitWarning => self.awaiting_warnings.push(*node),
+                StreamAction::Close(refusal) => self.close(node, refusal),
+            }
+        }
+    }
+
+    /// Starts to notify attached followers of a policy change. This does not wait for the next settlement, because the
+    /// change may apply only two rounds after the last one.
+    pub(super) fn queue_policy_change(&mut self) {
+        self.pending_policy_changes = self.followers.nodes().into();
+    }
+
+    /// Notifies the next followers of a policy change.
+    pub(super) fn send_next_policy_changes(&mut self) {
+        let nodes: Vec<NodeId> =
+            self.pending_policy_changes.drain(..self.pending_policy_changes.len().min(MAX_UPDATES_PER_TICK)).collect();
+        let welcome = self.changed_welcome(&nodes);
+        for node in &nodes {
+            self.send_changed_welcome(node, welcome.as_ref());
+        }
+    }
+
+    /// The welcome for those nodes that do not have its current content; `None` when all have it.
+    fn changed_welcome(&self, nodes: &[NodeId]) -> Option<Welcome> {
+        let has_changed = nodes
+            .iter()
+            .any(|node| self.followers.welcome_version(node).is_some_and(|version| version != self.welcome_version));
+        has_changed.then(|| {
+            let (spread_ms, now_ms) = (self.spread_ms(), system_time_ms());
+            self.group.read(|state| welcome(state, spread_ms, now_ms))
+        })
+    }
+
+    fn send_changed_welcome(&mut self, node: &NodeId, welcome: Option<&Welcome>) {
+        if let Some(welcome) = welcome.filter(|_| self.followers.update_welcome_version(node, self.welcome_version)) {
+            let _sent = self.followers.send(node, ToFollower::Welcome(welcome.clone()));
+        }
+    }
+
+    /// Closes the streams of nodes that have left the queue.
+    pub(super) fn close_departed(&mut self, nodes: &[NodeId]) {
+        let warnings = self.warnings.borrow().clone();
+        let actions: Vec<(NodeId, StreamAction)> =
+            self.group.read(|state| nodes.iter().map(|node| (*node, stream_action(state, &warnings, node))).collect());
+        for (node, action) in actions {
+            match action {
+                StreamAction::Close(refusal) => self.close(&node, refusal),
+                // The member has joined again since the event.
+                StreamAction::SendStatus(_) | StreamAction::AwaitWarning => {}
+            }
+        }
+    }
+
+    /// Disconnects the followers whose version is no longer accepted.
+    pub(super) fn close_outdated(&mut self) {
+        let range = self.group.read(|state| state.meta.settings.accept_versions.clone());
+        let outdated = self.followers.iter().filter(|(_, link)| !range.accepts(link.version));
+        let outdated: Vec<_> = outdated.map(|(node, link)| (*node, link.version)).collect();
+        for (node, version) in outdated {
+            self.report_outdated(node, version);
+            self.close(&node, Some(HelloRejection::Outdated { accept: range.to_string() }));
+        }
+    }
+}
+
+fn stream_action(state: &State, warnings: &EarlyWarnings, node: &NodeId) -> StreamAction {
+    let Some(member) = state.members.get(node) else { return StreamAction::Close(None) };
+    if member.retirement().is_some() {
+        return StreamAction::Close(Some(HelloRejection::Retired));
+    }
+    if let Some(Ban { until, reason, .. }) = member.ban(state.meta.settled) {
+        let until_ms = state.round_end_ms(until);
+        return StreamAction::Close(Some(HelloRejection::Banned { until, until_ms, reason: reason.into() }));
+    }
+    match member.hot.queue_state {
+        QueueState::Out => return StreamAction::Close(None),
+        QueueState::OutOutdated => {
+            let accept = state.meta.settings.accept_versions.to_string();
+            return StreamAction::Close(Some(HelloRejection::Outdated { accept }));
+        }
+        QueueState::Entering | QueueState::Queued | QueueState::Leaving | QueueState::Outdated => {}
+    }
+    if state.is_missing(member) && warnings.round < state.meta.settled {
+        return StreamAction::AwaitWarning;
+    }
+    match state.member_status(node) {
+        Some(status) => {
+            let until_ms = status.until.map(|until| state.round_end_ms(until));
+            StreamAction::SendStatus(Box::new(FollowerStatus { status, until_ms, warning: warnings.text(state, node) }))
+        }
+        None => StreamAction::Close(None),
+    }
+}

@@ -1,0 +1,369 @@
+//! The leader's extra work: it opens rounds, merges the supers' reports, runs the policies, and proposes the
+//! settlement.
+//!
+//! [`kernel::round::leader`] decides when each step is due. Policies run on their own thread, because a call may take
+//! up to its time limit. Meanwhile, the loop continues with the next round.
+//!
+//! Invariant: no round is skipped. A settlement that was rejected, or could not be proposed, is retried with the
+//! reports of the same round.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Instant;
+
+use api::events::Events;
+use kernel::base::id::{Digest, RoundId};
+use kernel::machine::command::{Command, RaiseLevel, Settle};
+use kernel::machine::divergence::Divergence;
+use kernel::machine::outcome::{Rejection, Reply};
+use kernel::policies::columns::DecisionInputs;
+use kernel::policies::decide::{
+    Call, Description, Evaluation, Judgement, LimitSettings, LogLine, Policy, Reward, Slot,
+};
+use kernel::round::SignedPartialReport;
+use kernel::round::leader::{LeaderStep, MergeInput, Stamp};
+use kernel::round::merge::PartialError;
+use kernel::round::opening::needed_policies;
+use policy::PreparedPolicy;
+use tokio::sync::oneshot;
+
+use crate::group::{Group, GroupError};
+use crate::metrics::SuperMetrics;
+use crate::policy_manager::PolicyManager;
+use crate::rounds::main_loop::{PendingSettlement, Supernode, TaskResult};
+
+/// Stack size of the thread that runs policies: the guest's stack, the engine's frames, and a reserve.
+const STACK_BYTES: usize = 8 << 20;
+/// How long a leader that has not compiled the active policies waits for another super to take leadership, in rounds.
+const UNPREPARED_INTERVALS: u64 = 2;
+/// Wait before a rejected settlement is retried, µs.
+const RETRY_US: u64 = 50_000;
+
+impl Supernode {
+    /// Handles a partial report from a super.
+    pub(super) fn handle_partial(&mut self, signed: SignedPartialReport) {
+        let Some(leader_rounds) = &mut self.leader_rounds else { return };
+        if let Err(error) = self.group.read(|state| leader_rounds.add_partial(signed, state)) {
+            // Late reports, duplicates, and reports from a seat that is too new are expected.
+            if matches!(error, PartialError::NotOpen { .. } | PartialError::Duplicate | PartialError::TooNew { .. }) {
+                tracing::debug!(%error, "ignoring late or repeated partial report");
+            } else {
+                tracing::warn!(%error, "ignoring invalid partial report");
+            }
+        }
+        self.run_leader_steps();
+    }
+
+    /// Runs the steps that are due for the leader.
+    pub(super) fn run_leader_steps(&mut self) {
+        loop {
+            let now_us = self.now_us();
+            let prepare_to_open = self.prepare_to_open(now_us);
+            let Some(leader_rounds) = &mut self.leader_rounds else { return };
+            leader_rounds.set_prepared(prepare_to_open);
+            let step = self.group.read(|state| {
+                self.queues.store(state);
+                let step = leader_rounds.step(now_us, state);
+                self.leader_due_us = leader_rounds.next_due_us(state.meta.settled);
+                step
+            });
+            match step {
+                Some(LeaderStep::Open { open, queue, waited_us }) => {
+                    tracing::debug!(round = open.round.0, term = open.term.0, members = queue.len(), "round open");
+                    self.announce_round(open);
+                    self.handle_open(self.node, open, waited_us);
+                    self.open_pending();
+                }
+                Some(LeaderStep::Settle(gathered)) => self.settle(*gathered),
+                None => return,
+            }
+        }
+    }
+
+    /// Whether this leader may open a round. If a policy of the next round is not compiled here, it first tries to
+    /// transfer leadership. If it still leads after `UNPREPARED_INTERVALS`, rounds continue, and the policy's slot is
+    /// neutral. See `protocol.md#policy-changes`.
+    fn prepare_to_open(&mut self, now_us: u64) -> bool {
+        let needed = self.group.read(needed_policies);
+        let is_prepared = needed.iter().all(|policy| self.policies.prepared(policy).is_some());
+        if is_prepared || self.peers.others(self.node).is_empty() {
+            self.unprepared_us = None;
+            return true;
+        }
+        let first = self.unprepared_us.is_none();
+        let since_us = *self.unprepared_us.get_or_insert(now_us);
+        if first {
+            tracing::warn!("an active policy is not compiled here; transferring leadership to another super");
+            self.transfer_leadership();
+        }
+        now_us.saturating_sub(since_us) >= self.timing.interval_us.saturating_mul(UNPREPARED_INTERVALS)
+    }
+
+    /// Transfers leadership to another super, in a separate task.
+    fn transfer_leadership(&self) {
+        let group = self.group.clone();
+        self.tasks.spawn_connection("transferring leadership", async move {
+            match group.transfer_leadership(None).await {
+                Ok(leader) => tracing::info!(%leader, "leadership transferred"),
+                Err(error) => tracing::warn!(%error, "leadership transfer failed"),
+            }
+        });
+    }
+
+    /// Transfers leadership if a policy has repeatedly reached its wall-clock limit. Either the policy is slow, or this
+    /// machine is: another leader's measurements show which.
+    fn transfer_if_policy_is_slow(&self) {
+        let is_slow = |slot: &Slot| self.group.read(|state| state.slot(*slot).row.wants_other_leader(&self.node));
+        if let Some(slot) = Slot::OF_ROUNDS.iter().find(|slot| is_slow(slot))
+            && !self.peers.others(self.node).is_empty()
+        {
+            tracing::warn!(
+                slot = slot.name(),
+                "the policy reached its wall-clock limit several times in a row; transferring leadership to check \
+                 whether it is slow elsewhere"
+            );
+            self.transfer_leadership();
+        }
+    }
+
+    /// Whether this leader may settle a round, because its state does not differ from that of most supers. If it may
+    /// not, it retries after an interval. If most supers agree on another state, it also transfers leadership.
+    fn prepare_to_settle(&mut self, gathered: &MergeInput) -> bool {
+        let divergence = gathered.divergence();
+        let count = divergence.as_ref().map_or(0, |divergence| divergence.seats.len());
+        let before = self.metrics.diverged.set(i64::try_from(count).unwrap_or(i64::MAX));
+        let Some(Divergence { seats, majority }) = divergence else { return true };
+        let own_seat = self.seat_row().map(|row| row.seat);
+        let own_digest = gathered
+            .partials
+            .iter()
+            .find(|partial| Some(partial.seat) == own_seat)
+            .and_then(|partial| partial.holdings_digest);
+        let agrees = majority.is_some() && own_digest == majority;
+        if before == 0 {
+            let names = self.group.read(|state| {
+                let rows = state.meta.seats.iter().filter(|row| seats.contains(&row.seat));
+                rows.map(|row| row.holder.display_name()).collect::<Vec<_>>().join(", ")
+            });
+            if majority.is_some() {
+                tracing::error!(
+                    supers = names,
+                    "the state of a super differs from that of the others; remove it with `pingward cluster remove`, \
+                     empty its data folder and add it again"
+                );
+            } else {
+                tracing::error!(
+                    supers = names,
+                    "the supers have different states, and none has a majority: no round is settled; keep the super \
+                     whose points are right (`pingward rewards --read local` on each) and remove the others"
+                );
+            }
+        }
+        if !agrees {
+            let retry_us = self.now_us().saturating_add(self.timing.interval_us);
+            if let Some(leader_rounds) = &mut self.leader_rounds {
+                leader_rounds.retry_settlement(gathered.open.round, retry_us);
+                self.leader_due_us = Some(retry_us);
+            }
+            if majority.is_some() {
+                self.transfer_leadership();
+            }
+        }
+        agrees
+    }
+
+    /// Runs the policies and proposes the settlement, in a separate task.
+    fn settle(&mut self, gathered: MergeInput) {
+        let round = gathered.open.round;
+        if !self.prepare_to_settle(&gathered) {
+            return;
+        }
+        self.settling = Some(PendingSettlement { round, since: Instant::now() });
+        let (group, policies, metrics) = (self.group.clone(), self.policies.clone(), Arc::clone(&self.metrics));
+        let (results, clock_was_off, events) =
+            (self.results_tx.clone(), Arc::clone(&self.clock_was_off), self.events.clone());
+        let new_level = self.group.read(|state| gathered.supported_level(state));
+        let name = "settle";
+        self.tasks.spawn(name, async move {
+            let (settlement_tx, settlement_rx) = oneshot::channel();
+            let policy_group = group.clone();
+            let decide = move || {
+                // The receiver is gone when the node is killed.
+                let _gone = settlement_tx.send(build_settlement(
+                    &policy_group,
+                    &policies,
+                    &metrics,
+                    &clock_was_off,
+                    &events,
+                    &gathered,
+                ));
+            };
+            std::thread::Builder::new().name(name.into()).stack_size(STACK_BYTES).spawn(decide)?;
+            let Ok(settle) = settlement_rx.await else {
+                anyhow::bail!("the thread that decides round {round} panicked");
+            };
+            let reply = group.propose(Command::Settle(Box::new(settle))).await;
+            if reply.is_ok()
+                && let Some(level) = new_level
+            {
+                // If this command fails, the leader proposes it again in the next round.
+                let _reply = group.propose(Command::RaiseLevel(RaiseLevel { level, now_ms: group.now_ms() })).await;
+            }
+            let _gone = results.send(TaskResult::Settled { round, reply }).await;
+            anyhow::Ok(())
+        });
+    }
+
+    pub(super) fn handle_settle_reply(&mut self, round: RoundId, reply: Result<Result<Reply, Rejection>, GroupError>) {
+        let since = self.settling.take_if(|settling| settling.round == round).map(|settling| settling.since);
+        match reply {
+            Ok(Ok(_)) => {
+                if let Some(since) = since {
+                    self.metrics.settle_seconds.observe(since.elapsed().as_secs_f64());
+                }
+                self.transfer_if_policy_is_slow();
+            }
+            Ok(Err(reject)) => {
+                tracing::warn!(round = round.0, ?reject, "settlement rejected; retrying");
+                self.retry_settlement(round);
+            }
+            // If the first proposal is committed after all, the retry is rejected.
+            Err(GroupError::Unknown | GroupError::NoLeader) => {
+                let cause = self.group.problem().unwrap_or_else(|| "unknown".into());
+                tracing::warn!(round = round.0, cause, "settlement got no answer; retrying");
+                self.retry_settlement(round);
+            }
+            Err(error @ (GroupError::TooLong | GroupError::NotInGroup | GroupError::Excluded)) => {
+                tracing::error!(round = round.0, %error, "cannot propose the settlement; retrying");
+                self.retry_settlement(round);
+            }
+            Err(GroupError::Stopped) => {}
+        }
+    }
+
+    fn retry_settlement(&mut self, round: RoundId) {
+        let retry_us = self.now_us().saturating_add(RETRY_US);
+        if let Some(leader_rounds) = &mut self.leader_rounds {
+            leader_rounds.retry_settlement(round, retry_us);
+            let settled = self.group.read(|state| state.meta.settled);
+            self.leader_due_us = leader_rounds.next_due_us(settled);
+        }
+    }
+}
+
+/// Merges the reports, runs the policies, and builds the settlement.
+fn build_settlement(
+    group: &Group,
+    policies: &PolicyManager,
+    metrics: &SuperMetrics,
+    clock_was_off: &AtomicBool,
+    events: &Events,
+    gathered: &MergeInput,
+) -> Settle {
+    let stamp = group.stamp();
+    check_clock(stamp, clock_was_off, events);
+    let (inputs, limits) = group.read(|state| {
+        let report = gathered.merge(state);
+        let inputs =
+            DecisionInputs::gather(state, report, gathered.signed.clone(), stamp.now_ms).without_points_limit();
+        (inputs, policies.limits(state.meta.settings.policy_limits()))
+    });
+    let (ban, reward) = inputs.policies();
+    let ban = prepared(policies, Slot::Ban, ban, &limits);
+    let reward = prepared(policies, Slot::Reward, reward, &limits);
+    let (ban, reward) =
+        (ban.map(|policy| TimedPolicy { policy, metrics }), reward.map(|policy| TimedPolicy { policy, metrics }));
+    let ban = ban.as_ref().map(|policy| policy as &dyn Policy);
+    let reward = reward.as_ref().map(|policy| policy as &dyn Policy);
+    let (settle, logs) = inputs.run(ban, reward, policy::engine_name());
+    for (slot, line) in &logs {
+        log(*slot, line);
+    }
+    settle
+}
+
+/// Reports once, in the log and as an event, that this machine's clock is off. See `protocol.md#settlement`.
+fn check_clock(stamp: Stamp, was_off: &AtomicBool, events: &Events) {
+    let was = was_off.swap(stamp.off_ms.is_some(), Ordering::Relaxed);
+    let Some(off_ms) = stamp.off_ms.filter(|_| !was) else { return };
+    tracing::warn!(off_ms, "this machine's clock differs from the cluster's time; set the clock");
+    events.publish_clock_offset(stamp.now_ms, off_ms);
+}
+
+/// The policy of a slot, if it is compiled here. It may be missing although this super once reported it as ready.
+fn prepared(
+    policies: &PolicyManager,
+    slot: Slot,
+    policy: Option<Digest>,
+    limits: &LimitSettings,
+) -> Option<PreparedPolicy> {
+    let policy = policy?;
+    let prepared = policies.prepared(&policy);
+    if prepared.is_none() {
+        tracing::error!(
+            slot = slot.name(), policy = %policy,
+            "the active policy is not compiled here; the slot is neutral"
+        );
+    }
+    prepared.map(|prepared| prepared.with_limits(*limits))
+}
+
+/// Measures how long a policy's calls take.
+struct TimedPolicy<'a> {
+    policy: PreparedPolicy,
+    metrics: &'a SuperMetrics,
+}
+
+impl TimedPolicy<'_> {
+    fn measure<T>(&self, slot: Slot, call: impl FnOnce(&PreparedPolicy) -> T) -> T {
+        let began = Instant::now();
+        let run = call(&self.policy);
+        self.metrics.observe_policy_call(slot, began.elapsed().as_secs_f64());
+        run
+    }
+}
+
+impl Policy for TimedPolicy<'_> {
+    fn description(&self) -> &Description {
+        self.policy.description()
+    }
+
+    fn reward(&self, call: &Call<'_>) -> Evaluation<Reward> {
+        self.measure(Slot::Reward, |policy| policy.reward(call))
+    }
+
+    fn judge(&self, call: &Call<'_>) -> Evaluation<Judgement> {
+        self.measure(Slot::Ban, |policy| policy.judge(call))
+    }
+}
+
+/// Logs a line that a policy wrote.
+fn log(slot: Slot, line: &LogLine) {
+    let (slot, message) = (slot.name(), &line.message);
+    match line.level {
+        0 => tracing::trace!(target: "policy", slot, message),
+        1 => tracing::debug!(target: "policy", slot, message),
+        2 => tracing::info!(target: "policy", slot, message),
+        3 => tracing::warn!(target: "policy", slot, message),
+        _ => tracing::error!(target: "policy", slot, message),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_wrong_clock_is_reported_once_and_again_after_it_was_right() {
+        let (events, was_off) = (Events::new(1), AtomicBool::new(false));
+        for off_ms in [None, Some(-40_000), Some(-40_001), None, Some(31_000)] {
+            check_clock(Stamp { now_ms: 9, off_ms }, &was_off, &events);
+        }
+        let reported: Vec<_> = events.stored().iter().map(|e| (e.kind.name(), e.data.clone())).collect();
+        assert_eq!(reported.len(), 2, "{reported:?}");
+        for ((kind, data), off_ms) in reported.iter().zip([-40_000, 31_000]) {
+            let data: serde_json::Value = serde_json::from_str(data).unwrap();
+            assert_eq!((*kind, data["off_ms"].as_i64(), data["time_ms"].as_u64()), ("clock", Some(off_ms), Some(9)));
+        }
+    }
+}

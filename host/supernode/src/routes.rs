@@ -1,0 +1,235 @@
+//! A super's REST routes: reads, signed requests, and changes by operators.
+//!
+//! Each file has a family of routes; `bans.rs` is a short one to copy. Responses use the views of [`api::view`]. Reads
+//! run outside of the super's main loop.
+//!
+//! Invariant: each change of the cluster is an entry in the log, and the response is sent when the entry is durable.
+#![allow(unused_qualifications, reason = "the macros that describe routes generate full paths")]
+
+mod accounts;
+mod backup;
+mod bans;
+pub mod claims;
+mod cluster;
+mod conditions;
+mod entries;
+mod excerpt;
+mod explain;
+mod forecast;
+mod inputs;
+pub mod maintenance;
+pub mod node_list;
+mod node_order;
+mod node_removal;
+mod nodes;
+pub mod objections;
+pub mod observations;
+mod operate;
+pub mod owner;
+mod path;
+mod permits;
+mod policies;
+mod queue;
+pub mod queue_order;
+mod records;
+mod response;
+mod rewards;
+mod rounds;
+mod series;
+mod settings;
+mod shadow;
+mod shared;
+mod short_ids;
+mod stage;
+mod statements;
+mod status;
+mod summaries;
+pub mod transfers;
+mod validators;
+
+use std::ops::Deref;
+use std::sync::Arc;
+
+use api::problem::{Code, Problem};
+use kernel::machine::features::FeatureLevel;
+use kernel::machine::state::State;
+use rest::capacity::{ReadLimiter, blocking};
+use rest::input::ReadLevel;
+use rest::{Route, store_failed};
+use store::{Store, StoreError};
+use utoipa_axum::routes;
+
+use crate::SuperPart;
+use crate::group::GroupError;
+use response::{Freshness, ReadResponse};
+
+pub const ROUTES: &[Route<App>] = &[
+    || routes!(queue::queue),
+    || routes!(node_list::nodes),
+    || routes!(nodes::node, node_removal::remove),
+    || routes!(node_removal::remove_absent),
+    || routes!(nodes::moves),
+    || routes!(explain::explain),
+    || routes!(rewards::rewards),
+    || routes!(forecast::node_forecast),
+    || routes!(forecast::network_forecast),
+    || routes!(forecast::fit_forecast),
+    || routes!(claims::claim),
+    || routes!(transfers::transfer),
+    || routes!(maintenance::list, maintenance::declare),
+    || routes!(maintenance::end),
+    || routes!(maintenance::of_node),
+    || routes!(objections::list, objections::object),
+    || routes!(objections::answer),
+    || routes!(owner::retire),
+    || routes!(validators::retry),
+    || routes!(validators::validators, validators::add),
+    || routes!(validators::remove),
+    || routes!(validators::evidence),
+    || routes!(statements::statements),
+    || routes!(statements::node_statement),
+    || routes!(accounts::account),
+    || routes!(entries::entries),
+    || routes!(bans::bans, operate::ban),
+    || routes!(operate::lift),
+    || routes!(rounds::rounds),
+    || routes!(rounds::round),
+    || routes!(rounds::members),
+    || routes!(series::round_series),
+    || routes!(series::node_rounds),
+    || routes!(summaries::member_summary),
+    || routes!(summaries::record_summary),
+    || routes!(inputs::inputs),
+    || routes!(inputs::round_component),
+    || routes!(operate::accept_round),
+    || routes!(policies::policies),
+    || routes!(stage::stage),
+    || routes!(stage::activate),
+    || routes!(excerpt::history_start),
+    || routes!(excerpt::history_entries),
+    || routes!(excerpt::history_component),
+    || routes!(shadow::report, shadow::set_shadow),
+    || routes!(operate::accept_policy),
+    || routes!(operate::rollback),
+    || routes!(operate::compensate),
+    || routes!(operate::class),
+    || routes!(settings::settings, operate::set),
+    || routes!(operate::preview),
+    || routes!(settings::setting_keys),
+    || routes!(settings::changes),
+    || routes!(cluster::members, cluster::add),
+    || routes!(cluster::state),
+    || routes!(backup::backup),
+    || routes!(cluster::remove),
+    || routes!(cluster::promote),
+    || routes!(permits::list_permits, permits::issue_permit),
+    || routes!(permits::revoke_permit),
+];
+
+/// The state of a super's routes, for one listener.
+#[derive(Clone)]
+pub struct App {
+    shared: rest::App,
+    part: Arc<SuperPart>,
+}
+
+impl Deref for App {
+    type Target = rest::App;
+
+    fn deref(&self) -> &rest::App {
+        &self.shared
+    }
+}
+
+impl AsRef<rest::App> for App {
+    fn as_ref(&self) -> &rest::App {
+        &self.shared
+    }
+}
+
+impl App {
+    fn new(shared: &rest::App, part: Arc<SuperPart>) -> Self {
+        Self { shared: shared.clone(), part }
+    }
+
+    /// Waits until this super can answer a read with the requested freshness.
+    async fn await_freshness(&self, level: ReadLevel) -> Result<Freshness, Problem> {
+        match level {
+            ReadLevel::Local => Ok(Freshness::LOCAL),
+            ReadLevel::Linearizable => self.await_linearizable().await.map_err(|problem| {
+                if problem.code != Code::NoLeader {
+                    return problem;
+                }
+                problem.hint(
+                    "add ?read=local (on the command line: --read local) to read this super's state, which may be old",
+                )
+            }),
+        }
+    }
+
+    /// Waits until this super has applied every command that any super acknowledged before this call.
+    async fn await_linearizable(&self) -> Result<Freshness, Problem> {
+        let waiting = self.part.group.linearizable();
+        let waited = tokio::time::timeout(self.response_timeout / 6, waiting).await;
+        waited.unwrap_or(Err(GroupError::NoLeader))?;
+        Ok(Freshness::LINEARIZABLE)
+    }
+
+    /// Fails with `code` unless all supers support a feature level. An older one could not apply the log entry.
+    async fn require_level(&self, level: FeatureLevel, code: Code) -> Result<(), Problem> {
+        let has_level = move |state: &State| state.has_level(level);
+        // A feature level never falls, so an old state can confirm it.
+        let is_supported = self.read(Freshness::LOCAL, has_level).await?.body
+            || self.read(self.await_linearizable().await?, has_level).await?.body;
+        if is_supported { Ok(()) } else { Err(Problem::of(code)) }
+    }
+
+    /// Reads a few rows of the state. This runs on a blocking thread, because a commit locks the state until its data
+    /// is on disk.
+    async fn read<T: Send + 'static>(
+        &self,
+        freshness: Freshness,
+        read_state: impl FnOnce(&State) -> T + Send + 'static,
+    ) -> Result<ReadResponse<T>, Problem> {
+        let group = self.part.group.clone();
+        blocking(move || group.read(|state| freshness.read(state, read_state))).await
+    }
+
+    /// Reads many rows of the state, within the limit of `limiter`. Commands wait for `read_state`, so it must be
+    /// short.
+    async fn read_limited<T: Send + 'static>(
+        &self,
+        freshness: Freshness,
+        limiter: &ReadLimiter,
+        read_state: impl FnOnce(&State) -> T + Send + 'static,
+    ) -> Result<ReadResponse<T>, Problem> {
+        let group = self.part.group.clone();
+        let work = move || group.read(|state| freshness.read(state, read_state));
+        limiter.run(self.capacity_timeout(), work).await
+    }
+
+    /// Reads history, then the state, which has the names of the nodes that occur in the history.
+    async fn history<H, T>(
+        &self,
+        freshness: Freshness,
+        read_store: impl FnOnce(&Store) -> Result<H, StoreError> + Send + 'static,
+        read_state: impl FnOnce(H, &State) -> T + Send + 'static,
+    ) -> Result<ReadResponse<T>, Problem>
+    where
+        T: Send + 'static,
+    {
+        let part = &self.part;
+        let (group, store) = (part.group.clone(), Arc::clone(&part.store));
+        let response = self.capacity.history.run(self.capacity_timeout(), move || {
+            let history = read_store(&store)?;
+            Ok(group.read(|state| freshness.read(state, |state| read_state(history, state))))
+        });
+        response.await?.map_err(store_failed)
+    }
+}
+
+/// Logs a reply that has the wrong kind for its command, and returns an internal error.
+fn unexpected_reply(reply: &kernel::machine::outcome::Reply) -> Problem {
+    tracing::error!(?reply, "unexpected reply to a command");
+    Problem::of(Code::Internal)
+}

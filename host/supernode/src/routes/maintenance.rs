@@ -1,0 +1,160 @@
+//! Planned maintenance: owners declare and end it, and anybody can read it.
+
+use api::envelope::Envelope;
+use api::problem::{Code, Problem};
+use api::view::{MaintenanceView, MaintenanceWindow, non_empty};
+use axum::extract::{Request, State};
+use kernel::base::envelope::{MAINTENANCE_END_TYPE, MAINTENANCE_TYPE};
+use kernel::base::id::NodeId;
+use kernel::machine::state::State as Cluster;
+use kernel::members::owner::OwnerAction;
+use rest::input::{QueryParams, ReadQuery};
+use rest::paging::{HISTORY_PAGE, ListQuery, PageLinks, filtered_page_of_map};
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use super::App;
+use super::owner::{Content, OwnerPayload, no_member, require_support, respond, submit};
+use super::response::{ChangeResponse, ReadResponse};
+use crate::routes::path::PathParam;
+
+/// The payload that declares maintenance, type `application/vnd.pingward.maintenance+json`.
+#[derive(Clone, Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct MaintenancePayload {
+    /// The cluster, as `id#genesis` from `GET /v1/status`.
+    pub cluster: String,
+    /// Must be at least `next_owner_sequence` of `GET /v1/nodes/{node}`.
+    pub sequence: u64,
+    /// Time of expiry, ms since 1970; at most 24 hours ahead.
+    pub expires_ms: u64,
+    /// Start of the window, ms since 1970; from one round to 90 days ahead. The default is one round ahead.
+    pub start_ms: Option<u64>,
+    /// End of the window, ms since 1970; only with `start_ms`.
+    pub end_ms: Option<u64>,
+    /// Length of the window, ms; instead of `end_ms`.
+    pub duration_ms: Option<u64>,
+}
+
+impl OwnerPayload for MaintenancePayload {
+    const TYPE: &'static str = MAINTENANCE_TYPE;
+
+    fn into_content(self) -> Result<Content, Problem> {
+        let Self { cluster, sequence, expires_ms, start_ms, end_ms, duration_ms } = self;
+        let duration_ms = match (start_ms, end_ms, duration_ms) {
+            (_, None, Some(duration_ms)) => Ok(duration_ms),
+            (Some(start_ms), Some(end_ms), None) => end_ms.checked_sub(start_ms).ok_or("the end is before the start"),
+            _ => Err("expected either `duration_ms`, or `start_ms` and `end_ms`"),
+        };
+        let duration_ms = duration_ms.map_err(|detail| Problem::new(Code::BadWindow, detail))?;
+        Ok(Content { cluster, sequence, expires_ms, action: OwnerAction::DeclareMaintenance { start_ms, duration_ms } })
+    }
+}
+
+/// The payload that ends maintenance, type `application/vnd.pingward.maintenance-end+json`.
+#[derive(Clone, Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct MaintenanceEndPayload {
+    /// The cluster, as `id#genesis` from `GET /v1/status`.
+    pub cluster: String,
+    /// Must be at least `next_owner_sequence` of `GET /v1/nodes/{node}`.
+    pub sequence: u64,
+    /// Time of expiry, ms since 1970; at most 24 hours ahead.
+    pub expires_ms: u64,
+    /// Start of the window to end, ms since 1970. The default is the first window that is not over.
+    pub start_ms: Option<u64>,
+}
+
+impl OwnerPayload for MaintenanceEndPayload {
+    const TYPE: &'static str = MAINTENANCE_END_TYPE;
+
+    fn into_content(self) -> Result<Content, Problem> {
+        let Self { cluster, sequence, expires_ms, start_ms } = self;
+        Ok(Content { cluster, sequence, expires_ms, action: OwnerAction::EndMaintenance { start_ms } })
+    }
+}
+
+/// Declares a maintenance window for the signer's node.
+///
+/// Policies see the flag `maintenance` in each round that overlaps the window. The default ban policy gives no strikes
+/// in these rounds.
+#[utoipa::path(post, path = "/v1/maintenance", operation_id = "declare_maintenance", tag = "signed",
+    request_body(content = Envelope, description = "The payload is a MaintenancePayload, type application/vnd.pingward.maintenance+json"),
+    responses((status = 200, body = MaintenanceView), (status = 400, description = "bad_window"),
+        (status = 409, description = "maintenance_quota, retired, stale_sequence")))]
+pub async fn declare(State(app): State<App>, request: Request) -> Result<ChangeResponse<MaintenanceView>, Problem> {
+    change::<MaintenancePayload>(&app, request).await
+}
+
+/// Ends a maintenance window of the signer's node early, or cancels a planned one.
+///
+/// The unused time returns to the quota.
+#[utoipa::path(post, path = "/v1/maintenance/end", operation_id = "end_maintenance", tag = "signed",
+    request_body(content = Envelope, description = "The payload is a MaintenanceEndPayload, type application/vnd.pingward.maintenance-end+json"),
+    responses((status = 200, body = MaintenanceView), (status = 409, description = "no_window, retired, stale_sequence")))]
+pub async fn end(State(app): State<App>, request: Request) -> Result<ChangeResponse<MaintenanceView>, Problem> {
+    change::<MaintenanceEndPayload>(&app, request).await
+}
+
+async fn change<P: OwnerPayload>(app: &App, request: Request) -> Result<ChangeResponse<MaintenanceView>, Problem> {
+    let node = submit::<P>(app, request).await?;
+    respond(app, node, move |member, state| Some(MaintenanceView::of(&node, member, state.meta.stamp_ms, state))).await
+}
+
+/// Returns the maintenance windows of a member, and the rest of its quota.
+#[utoipa::path(get, path = "/v1/nodes/{node}/maintenance", operation_id = "node_maintenance", tag = "read",
+    params(("node" = String, Path, description = "Public key of the node, 64 hex digits"), ReadQuery),
+    responses((status = 200, body = MaintenanceView)))]
+pub async fn of_node(
+    State(app): State<App>,
+    PathParam(node): PathParam<NodeId>,
+    QueryParams(query): QueryParams<ReadQuery>,
+) -> Result<ReadResponse<MaintenanceView>, Problem> {
+    let now_ms = app.part.group.now_ms();
+    let read = move |state: &Cluster| {
+        let member = state.members.get(&node).ok_or_else(|| no_member(&node))?;
+        require_support(state).map(|()| MaintenanceView::of(&node, member, now_ms, state))
+    };
+    app.read(app.await_freshness(query.level()).await?, read).await?.transpose()
+}
+
+/// The active or next maintenance window of a member.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct NextMaintenance {
+    /// The member's public key.
+    pub node: String,
+    /// Display name; null if it has none.
+    pub name: Option<String>,
+    /// The window.
+    #[serde(flatten)]
+    pub window: MaintenanceWindow,
+}
+
+/// A page of members with active or planned maintenance.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct MaintenanceList {
+    /// One window for each member, in ascending order of key.
+    pub windows: Vec<NextMaintenance>,
+    /// The neighbouring pages.
+    #[serde(flatten)]
+    pub links: PageLinks,
+}
+
+/// Lists the active or next maintenance window of each member that has one.
+#[utoipa::path(get, path = "/v1/maintenance", operation_id = "maintenance", tag = "read", params(ListQuery),
+    responses((status = 200, body = MaintenanceList)))]
+pub async fn list(
+    State(app): State<App>,
+    QueryParams(query): QueryParams<ListQuery>,
+) -> Result<ReadResponse<MaintenanceList>, Problem> {
+    let (limit, seek) = (query.limit(HISTORY_PAGE)?, query.seek::<NodeId>()?);
+    let now_ms = app.part.group.now_ms();
+    let read = move |state: &Cluster| {
+        let (windows, links) = filtered_page_of_map(&state.members, seek, limit, |node, member| {
+            let window = MaintenanceWindow::next(member, now_ms)?;
+            Some(NextMaintenance { node: node.to_string(), name: non_empty(&member.profile.name), window })
+        });
+        MaintenanceList { windows, links }
+    };
+    app.read_limited(app.await_freshness(query.level()).await?, &app.capacity.lists, read).await
+}

@@ -1,0 +1,81 @@
+//! Removal of members that left. The cluster removes them itself after `guardrails.forget_days`.
+
+use api::problem::{Code, Problem};
+use axum::extract::State;
+use axum::http::StatusCode;
+use kernel::base::id::NodeId;
+use kernel::machine::command::Operation;
+use kernel::machine::features::FeatureLevel;
+use kernel::machine::state::State as Cluster;
+use rest::input::JsonBody;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use super::App;
+use super::operate::{Changed, Reason, apply_change};
+use super::response::ChangeResponse;
+use crate::routes::conditions::ChangeAuthor;
+use crate::routes::path::PathParam;
+
+/// Removes a member that is out of the queue, not suspended or banned, and has no unclaimed points.
+///
+/// Its wallet and its movements of points stay. If the node connects again, it joins as a new member.
+#[utoipa::path(delete, path = "/v1/nodes/{node}", operation_id = "remove_node", tag = "operator", request_body = Reason,
+    params(("node" = String, Path, description = "Public key of the node, 64 hex digits")),
+    responses((status = 200, body = Changed), (status = 409, description = "not_removable")), security(("token" = [])))]
+pub async fn remove(
+    by: ChangeAuthor,
+    State(app): State<App>,
+    PathParam(node): PathParam<NodeId>,
+    JsonBody(body): JsonBody<Reason>,
+) -> Result<ChangeResponse<Changed>, Problem> {
+    app.require_level(FeatureLevel::TWO, Code::Unsupported).await?;
+    apply_change(&app, by, body.reason, Operation::RemoveMember(node)).await
+}
+
+/// The members to remove.
+#[derive(Clone, Debug, Deserialize, ToSchema)]
+#[schema(as = RemoveAbsentBody)]
+#[serde(deny_unknown_fields)]
+pub struct RemoveBody {
+    /// Remove the members that could have joined again for this number of days, but did not. 0 removes all that left.
+    pub absent_days: u64,
+    /// Remove nothing: return how many members would be removed.
+    #[serde(default)]
+    pub dry_run: bool,
+    /// Reason for the change log, at most 200 bytes.
+    #[serde(default)]
+    pub reason: String,
+}
+
+/// The result of a removal.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct Removed {
+    /// Number of removed members; 0 with `dry_run`.
+    pub removed: u64,
+    /// Number of members that can still be removed. One request removes at most 10,000.
+    pub remaining: u64,
+}
+
+/// Removes all members that have been absent for some days.
+///
+/// Members that are suspended or banned, or have unclaimed points, stay.
+#[utoipa::path(post, path = "/v1/nodes/remove", tag = "operator", request_body = RemoveBody,
+    responses((status = 200, body = Removed)), security(("token" = [])))]
+pub async fn remove_absent(
+    by: ChangeAuthor,
+    State(app): State<App>,
+    JsonBody(body): JsonBody<RemoveBody>,
+) -> Result<ChangeResponse<Removed>, Problem> {
+    let days = body.absent_days;
+    let removed = if body.dry_run {
+        0
+    } else {
+        app.require_level(FeatureLevel::TWO, Code::Unsupported).await?;
+        let operation = Operation::RemoveAbsentMembers { days };
+        apply_change(&app, by, body.reason, operation).await?.1.changed
+    };
+    let count = move |state: &Cluster| state.absent_members(days).count() as u64;
+    let remaining = app.read_limited(app.await_linearizable().await?, &app.capacity.lists, count).await?.body;
+    Ok(ChangeResponse(StatusCode::OK, Removed { removed, remaining }))
+}

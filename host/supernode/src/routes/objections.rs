@@ -1,0 +1,136 @@
+//! Objections to bans and suspensions: owners make them, operators answer them, and anybody can read them.
+
+use api::envelope::Envelope;
+use api::problem::Problem;
+use api::view::ObjectionView;
+use axum::extract::{Request, State};
+use kernel::base::envelope::OBJECTION_TYPE;
+use kernel::base::id::NodeId;
+use kernel::machine::command::Operation;
+use kernel::machine::state::State as Cluster;
+use kernel::members::owner::OwnerAction;
+use rest::input::{JsonBody, QueryParams, ReadLevel};
+use rest::paging;
+use rest::paging::{HISTORY_PAGE, PageLinks, filtered_page_of_map};
+use serde::{Deserialize, Serialize};
+use utoipa::{IntoParams, ToSchema};
+
+use super::App;
+use super::operate::apply_change;
+use super::owner::{Content, OwnerPayload, require_support, respond, submit};
+use super::response::{ChangeResponse, ReadResponse};
+use crate::routes::conditions::ChangeAuthor;
+use crate::routes::path::PathParam;
+
+/// The payload of an objection, type `application/vnd.pingward.objection+json`.
+#[derive(Clone, Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ObjectionPayload {
+    /// The cluster, as `id#genesis` from `GET /v1/status`.
+    pub cluster: String,
+    /// Must be at least `next_owner_sequence` of `GET /v1/nodes/{node}`.
+    pub sequence: u64,
+    /// Time of expiry, ms since 1970; at most 24 hours ahead.
+    pub expires_ms: u64,
+    /// Why the decision is wrong: one public line of at most 1,000 bytes.
+    pub reason: String,
+}
+
+impl OwnerPayload for ObjectionPayload {
+    const TYPE: &'static str = OBJECTION_TYPE;
+
+    fn into_content(self) -> Result<Content, Problem> {
+        let Self { cluster, sequence, expires_ms, reason } = self;
+        Ok(Content { cluster, sequence, expires_ms, action: OwnerAction::Object { reason } })
+    }
+}
+
+/// Objects to the last ban or suspension of the signer's node.
+///
+/// The ban continues meanwhile. The operator's answer appears in `objection` of `GET /v1/nodes/{node}`.
+#[utoipa::path(post, path = "/v1/objections", operation_id = "submit_objection", tag = "signed",
+    request_body(content = Envelope, description = "The payload is an ObjectionPayload, type application/vnd.pingward.objection+json"),
+    responses((status = 200, body = ObjectionView), (status = 409, description = "cannot_object, retired, stale_sequence")))]
+pub async fn object(State(app): State<App>, request: Request) -> Result<ChangeResponse<ObjectionView>, Problem> {
+    let node = submit::<ObjectionPayload>(&app, request).await?;
+    respond_with_objection(&app, node).await
+}
+
+async fn respond_with_objection(app: &App, node: NodeId) -> Result<ChangeResponse<ObjectionView>, Problem> {
+    respond(app, node, move |member, state| Some(ObjectionView::of(&node, member.objection()?, state))).await
+}
+
+/// An operator's answer to an objection.
+#[derive(Clone, Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ObjectionAnswerBody {
+    /// `true` restores the member to good standing; `false` leaves its standing as it is.
+    pub accept: bool,
+    /// The text for the owner and the change log: one public line of at most 1,000 bytes.
+    pub reason: String,
+}
+
+/// Answers the open objection of a member.
+#[utoipa::path(post, path = "/v1/objections/{node}/answer", operation_id = "answer_objection", tag = "operator",
+    request_body = ObjectionAnswerBody,
+    params(("node" = String, Path, description = "Public key of the node, 64 hex digits")),
+    responses((status = 200, body = ObjectionView), (status = 409, description = "no_objection")), security(("token" = [])))]
+pub async fn answer(
+    by: ChangeAuthor,
+    State(app): State<App>,
+    PathParam(node): PathParam<NodeId>,
+    JsonBody(body): JsonBody<ObjectionAnswerBody>,
+) -> Result<ChangeResponse<ObjectionView>, Problem> {
+    app.read(app.await_linearizable().await?, require_support).await?.body?;
+    let operation = Operation::AnswerObjection { node, accepted: body.accept, reason: body.reason };
+    apply_change(&app, by, String::new(), operation).await?;
+    respond_with_objection(&app, node).await
+}
+
+/// Parameters of the list of objections.
+#[derive(Clone, Debug, Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub struct ObjectionsQuery {
+    /// `true` lists only objections without an answer, `false` only the others.
+    pub open: Option<bool>,
+    /// Maximum number of items per page, 1 to 1000.
+    #[param(minimum = 1, maximum = 1000)]
+    pub limit: Option<u16>,
+    /// Continue after this position, the `next` of the previous page.
+    pub after: Option<String>,
+    /// Return the items before this position, the `previous` of the page that follows.
+    pub before: Option<String>,
+    /// How fresh the data must be; the default is `linearizable`.
+    pub read: Option<ReadLevel>,
+}
+
+/// A page of objections.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct Objections {
+    /// The objections, in ascending order of the member's key.
+    pub objections: Vec<ObjectionView>,
+    /// The neighbouring pages.
+    #[serde(flatten)]
+    pub links: PageLinks,
+}
+
+/// Lists the latest objection of each member that has made one.
+#[utoipa::path(get, path = "/v1/objections", operation_id = "objections", tag = "read", params(ObjectionsQuery),
+    responses((status = 200, body = Objections)))]
+pub async fn list(
+    State(app): State<App>,
+    QueryParams(query): QueryParams<ObjectionsQuery>,
+) -> Result<ReadResponse<Objections>, Problem> {
+    let limit = paging::limit(query.limit, HISTORY_PAGE)?;
+    let seek = paging::seek::<NodeId>(query.after.as_deref(), query.before.as_deref())?;
+    let read = move |state: &Cluster| {
+        let (objections, links) = filtered_page_of_map(&state.members, seek, limit, |node, member| {
+            let objection = member.objection()?;
+            let is_wanted = query.open.is_none_or(|open| open == objection.answer.is_none());
+            is_wanted.then(|| ObjectionView::of(node, objection, state))
+        });
+        Objections { objections, links }
+    };
+    app.read_limited(app.await_freshness(query.read.unwrap_or_default()).await?, &app.capacity.lists, read).await
+}

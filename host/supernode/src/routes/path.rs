@@ -1,0 +1,91 @@
+//! Parameters in the path of a request.
+
+use std::str::FromStr;
+
+use api::problem::{Code, Problem};
+use axum::extract::{FromRequestParts, Path};
+use axum::http::request::Parts;
+use kernel::base::id::{IdPrefix, NodeId, RoundId};
+use kernel::policies::decide::Slot;
+use rest::idempotency;
+
+use super::App;
+use super::short_ids::find_node;
+
+/// A parameter in the path.
+#[derive(Clone, Debug)]
+pub struct PathParam<T>(pub T);
+
+impl<T: PathValue> FromRequestParts<App> for PathParam<T> {
+    type Rejection = Problem;
+    async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Problem> {
+        let text = Path::<String>::from_request_parts(parts, app).await;
+        let Path(text) = text.map_err(|error| Problem::new(Code::BadPath, error.body_text()))?;
+        // After a removal, the first digits would no longer be found, and its repetition would not get the first answer.
+        if !parts.method.is_safe() && parts.headers.contains_key(idempotency::HEADER) {
+            return T::read(&text).map(Self).map_err(|problem| match IdPrefix::parse(&text) {
+                Some(prefix) if prefix.digits().len() < 64 => {
+                    problem.hint("a request with an Idempotency-Key must name the complete key")
+                }
+                Some(_) | None => problem,
+            });
+        }
+        T::find(&text, app).await.map(Self)
+    }
+}
+
+/// A type that can be parsed from the path.
+pub trait PathValue: Sized + Send {
+    /// Parses the parameter.
+    ///
+    /// # Errors
+    /// A problem with the reason.
+    fn read(text: &str) -> Result<Self, Problem>;
+
+    /// Parses the parameter, or completes a shortened one from the data of this node.
+    ///
+    /// # Errors
+    /// A problem with the reason.
+    fn find(text: &str, _: &App) -> impl Future<Output = Result<Self, Problem>> + Send {
+        std::future::ready(Self::read(text))
+    }
+}
+
+impl PathValue for NodeId {
+    fn read(text: &str) -> Result<Self, Problem> {
+        Self::parse(text).map_err(|error| Problem::new(Code::BadPath, format!("the node: {error}")))
+    }
+
+    async fn find(text: &str, app: &App) -> Result<Self, Problem> {
+        find_node(app, ("the node", Code::BadPath), text).await
+    }
+}
+
+impl PathValue for RoundId {
+    fn read(text: &str) -> Result<Self, Problem> {
+        text.parse().map(Self).map_err(|_| Problem::new(Code::BadPath, "the round is not a whole number"))
+    }
+}
+
+impl PathValue for Slot {
+    fn read(text: &str) -> Result<Self, Problem> {
+        Self::from_str(text).map_err(|error| Problem::new(Code::UnknownSlot, error.to_string()))
+    }
+}
+
+/// Rejects the signing slot on routes about rounds, because its policy decides no rounds.
+///
+/// # Errors
+/// `not_of_rounds`.
+pub fn require_round_slot(slot: Slot) -> Result<(), Problem> {
+    if Slot::OF_ROUNDS.contains(&slot) {
+        return Ok(());
+    }
+    Err(Problem::new(Code::NotOfRounds, format!("the {slot} policy decides no rounds: it runs when records arrive")))
+}
+
+impl PathValue for String {
+    fn read(text: &str) -> Result<Self, Problem> {
+        Ok(text.to_string())
+    }
+}

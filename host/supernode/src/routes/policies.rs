@@ -1,0 +1,31 @@
+//! The policies of all slots.
+
+use api::problem::Problem;
+use api::view::PoliciesView;
+use axum::extract::State;
+use rest::input::{QueryParams, ReadQuery};
+use rest::tag::IfNoneMatch;
+
+use super::App;
+use crate::routes::conditions::Tagged;
+
+/// Returns the policies of each slot: active, previous, staged, shadowed and scheduled.
+#[utoipa::path(get, path = "/v1/policies", tag = "read",
+    params(ReadQuery, ("If-None-Match" = Option<String>, Header, description = "Tag of an earlier read; gives 304 if nothing changed since")),
+    responses((status = 200, body = PoliciesView), (status = 304, description = "nothing changed since the read with this tag")))]
+pub async fn policies(
+    State(app): State<App>,
+    known: IfNoneMatch,
+    QueryParams(query): QueryParams<ReadQuery>,
+) -> Result<Tagged<PoliciesView>, Problem> {
+    let freshness = app.await_freshness(query.level()).await?;
+    let rounds = app.read(freshness, PoliciesView::rounds).await?.body;
+    let read = app.history(
+        freshness,
+        move |store| {
+            rounds.into_iter().filter_map(|round| store.round(round).transpose()).collect::<Result<Vec<_>, _>>()
+        },
+        |rounds, state| (state.policies_tag(), PoliciesView::of(state, &rounds)),
+    );
+    Ok(Tagged::cacheable(read.await?, &known))
+}

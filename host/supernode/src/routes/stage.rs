@@ -1,0 +1,309 @@
+//! Staging, dry runs and activation of policies.
+//!
+//! This node checks each component before it sends it to the cluster. Only the compilation runs in a separate process.
+
+use std::sync::Arc;
+
+use api::problem::{Code, Problem};
+use api::view::{ReplicaView, ShadowView, non_empty, replicas};
+use axum::body::Body;
+use axum::extract::{FromRequest as _, Multipart, Request, State};
+use axum::http::StatusCode;
+use axum::response::{IntoResponse, Response};
+use config::json::canonical;
+use kernel::base::id::{Digest, RoundId};
+use kernel::base::limits::{COMPONENT_BYTES, CONFIG_BYTES};
+use kernel::base::text::decode;
+use kernel::machine::command::{AuthMethod, Operation};
+use kernel::policies::decide::Slot;
+use policy::{Admitted, Findings};
+use rest::access::OperatorAuth;
+use rest::input::{JsonBody, QueryParams, body};
+use rest::store_failed;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use utoipa::{IntoParams, ToSchema};
+
+use super::App;
+use super::operate::{EffectiveFrom, schedule_change};
+use super::response::ChangeResponse;
+use super::short_ids::find_policy;
+use crate::policy_manager::PolicyError;
+use crate::routes::conditions::ChangeAuthor;
+use crate::routes::path::{PathParam, require_round_slot};
+use crate::shadow;
+
+/// Maximum bytes of a body: the largest component, the largest config with spaces and escaped characters, and the form
+/// around them.
+const BODY_BYTES: usize = COMPONENT_BYTES + 4 * CONFIG_BYTES + (64 << 10);
+
+/// The form of the request, for the API's description.
+#[derive(Clone, Debug, ToSchema)]
+#[allow(dead_code, reason = "this type only describes the form, whose parts are read one by one")]
+pub struct StageBody {
+    /// The component, at most 4 MiB.
+    #[schema(value_type = String, format = Binary, content_media_type = "application/wasm")]
+    component: Vec<u8>,
+    /// The policy's config, a JSON object; the default is `{}`.
+    config: Option<String>,
+}
+
+/// Parameters of staging a policy.
+#[derive(Clone, Debug, Default, Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub struct StageQuery {
+    /// Do not stage the policy: simulate it on the last 100 rounds, and return how its decisions differ. Not available
+    /// in the signing slot, which decides no rounds.
+    #[serde(default)]
+    pub dry_run: bool,
+}
+
+/// A staged policy.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct StagedView {
+    /// Name of the slot.
+    pub slot: &'static str,
+    /// Identifies the policy in later requests, such as its activation.
+    pub digest: String,
+    /// SHA-256 of the component's bytes.
+    pub component: String,
+    /// SHA-256 of the config.
+    pub config_digest: String,
+    /// The policy's name, from its own description.
+    pub name: Option<String>,
+    /// The policy's version, from its own description.
+    pub version: Option<String>,
+    /// Bytes that the policy stores per member.
+    pub memory_bytes: u32,
+    /// Name of the memory's format. Memory survives a switch between policies with the same schema and size.
+    pub memory_schema: Option<String>,
+    /// Number of members whose policy memory would start empty if the policy were activated now; 0 if memory is kept.
+    pub memory_empty: u64,
+    /// Number of members whose strikes would be reset, because another policy counted them; 0 if strikes are kept.
+    pub strikes_reset: u64,
+    /// The slot's oldest candidate, if it was removed: a slot has at most four.
+    pub removed: Option<RemovedView>,
+    /// Whether each super has compiled and self-tested the policy.
+    pub replicas: Vec<ReplicaView>,
+}
+
+/// A candidate that was replaced by a newer one.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct RemovedView {
+    /// Digest that identifies the policy.
+    pub digest: String,
+    /// The policy's name, from its own description.
+    pub name: Option<String>,
+}
+
+/// The result of a dry run.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct DryRunView {
+    /// Digest that the policy gets if it is staged.
+    pub digest: String,
+    /// The policy's name, from its own description.
+    pub name: Option<String>,
+    /// The policy's version, from its own description.
+    pub version: Option<String>,
+    /// How its decisions differ from the real ones; null if there are no past rounds to simulate.
+    pub differences: Option<ShadowView>,
+}
+
+/// Stages a component with a config as a candidate for the slot.
+///
+/// Every super then compiles and tests it; `GET /v1/policies` shows the progress.
+#[utoipa::path(post, path = "/v1/policies/{slot}", tag = "operator",
+    params(("slot" = String, Path, description = "`reward`, `ban` or `signing`"), StageQuery),
+    request_body(content = StageBody, content_type = "multipart/form-data"),
+    responses((status = 201, body = StagedView), (status = 200, description = "`dry_run`: nothing was staged", body = DryRunView),
+        (status = 422, description = "not_admitted: `findings` lists the errors and their fixes")),
+    security(("token" = [])))]
+pub async fn stage(
+    by: OperatorAuth,
+    State(app): State<App>,
+    PathParam(slot): PathParam<Slot>,
+    QueryParams(query): QueryParams<StageQuery>,
+    request: Request,
+) -> Result<Response, Problem> {
+    let StageForm { component, config } = StageForm::read(request).await?;
+    if query.dry_run {
+        return Ok(ChangeResponse(StatusCode::OK, dry_run(&app, slot, component, config).await?).into_response());
+    }
+    Ok(ChangeResponse(StatusCode::CREATED, stage_policy(&app, slot, component, &config, by.0).await?).into_response())
+}
+
+async fn stage_policy(
+    app: &App,
+    slot: Slot,
+    component: Arc<[u8]>,
+    config: &str,
+    by: AuthMethod,
+) -> Result<StagedView, Problem> {
+    let staged = app.part.policies.stage_candidate(slot, component, config, by).await?;
+    let staged = staged.map_err(|findings| not_admitted(&findings))?;
+    let view = app.read(super::response::Freshness::LOCAL, move |state| {
+        let row = state.policies.get(&staged.policy)?;
+        Some(StagedView {
+            slot: slot.name(),
+            digest: staged.policy.to_string(),
+            component: row.component.to_string(),
+            config_digest: row.config_digest.to_string(),
+            name: non_empty(&row.description.name),
+            version: non_empty(&row.description.version),
+            memory_bytes: row.description.memory_bytes,
+            memory_schema: non_empty(&row.description.memory_schema),
+            memory_empty: staged.memory_empty,
+            strikes_reset: staged.strikes_reset,
+            removed: staged
+                .removed
+                .as_ref()
+                .map(|removed| RemovedView { digest: removed.policy.to_string(), name: non_empty(&removed.name) }),
+            replicas: replicas(row, state),
+        })
+    });
+    // The policy may be removed already: a slot has at most four candidates, and newer ones replace the oldest.
+    view.await?.body.ok_or_else(|| Problem::of(Code::UnknownPolicy))
+}
+
+async fn dry_run(app: &App, slot: Slot, component: Arc<[u8]>, config: String) -> Result<DryRunView, Problem> {
+    require_round_slot(slot)?;
+    let part = &app.part;
+    let (limits, at) =
+        part.group.read(|state| (state.meta.settings.policy_limits(), (state.meta.settled, state.meta.applied)));
+    let admitted = part.policies.admit(slot, component, config.clone(), limits).await?;
+    let admitted: Admitted = admitted.map_err(|findings| not_admitted(&findings))?;
+    let (digest, description) = (admitted.digest.to_string(), admitted.description.clone());
+    let (store, policies) = (Arc::clone(&part.store), part.policies.clone());
+    let run = move || {
+        let run = shadow::dry_run(&store, &policies, slot, &admitted, (&config, limits), at)?;
+        Ok(run.map(|run| ShadowView::from_dry_run(&run)))
+    };
+    let differences = app.capacity.dry_runs.run(app.capacity_timeout(), run).await?.map_err(store_failed)?;
+    Ok(DryRunView { digest, name: non_empty(&description.name), version: non_empty(&description.version), differences })
+}
+
+/// The parts of the form.
+struct StageForm {
+    component: Arc<[u8]>,
+    config: String,
+}
+
+impl StageForm {
+    async fn read(request: Request) -> Result<Self, Problem> {
+        let (parts, sent_body) = request.into_parts();
+        let request = Request::from_parts(parts.clone(), sent_body);
+        // Read the complete body first. Until then the request uses no capacity, so slow clients do not block others.
+        let bytes = body(request, BODY_BYTES).await?;
+        let bad = |detail: String| Problem::new(Code::BadForm, detail);
+        let form = Multipart::from_request(Request::from_parts(parts, Body::from(bytes)), &()).await;
+        let mut form = form.map_err(|error| bad(error.body_text()))?;
+        let (mut component, mut config) = (None, None);
+        while let Some(field) = form.next_field().await.map_err(|error| bad(error.body_text()))? {
+            let name = field.name().unwrap_or_default().to_string();
+            let bytes = field.bytes().await.map_err(|error| bad(error.body_text()))?;
+            match name.as_str() {
+                "component" if component.is_none() => component = Some(Arc::from(&bytes[..])),
+                "config" if config.is_none() => {
+                    let text = decode(&bytes).map_err(|error| bad(format!("config: {error}; {}", error.hint())))?;
+                    config = Some(canonical(&text).map_err(|error| bad(format!("config: {error}")))?);
+                }
+                "component" | "config" => return Err(bad(format!("{name}: this part occurs twice"))),
+                other => {
+                    return Err(bad(format!("unknown part `{other}`; the parts are `component` and `config`")));
+                }
+            }
+        }
+        let component = component.ok_or_else(|| bad("component: this part is missing".into()))?;
+        Ok(Self { component, config: config.unwrap_or_else(|| "{}".into()) })
+    }
+}
+
+/// The error for a component that failed an admission check.
+fn not_admitted(findings: &Findings) -> Problem {
+    let finding_rows =
+        findings.iter().map(|finding| json!({ "check": finding.check, "what": finding.message, "cure": finding.hint }));
+    let finding_rows: Vec<_> = finding_rows.collect();
+    let first = findings.iter().next();
+    let detail = first.map_or_else(String::new, |finding| format!("{}: {}", finding.check, finding.message));
+    let problem = Problem::new(Code::NotAdmitted, detail).with("findings", finding_rows);
+    match first {
+        Some(finding) => problem.hint(finding.hint.clone()),
+        None => problem,
+    }
+}
+
+impl core::convert::From<PolicyError> for Problem {
+    fn from(error: PolicyError) -> Self {
+        match error {
+            PolicyError::Group(error) => error.into(),
+            PolicyError::Rejected { reject, .. } => reject.into(),
+            PolicyError::Compiler => {
+                tracing::error!("the thread that checks a policy panicked");
+                Self::of(Code::Internal)
+            }
+        }
+    }
+}
+
+/// An activation of a staged policy.
+#[derive(Clone, Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ActivateBody {
+    /// Digest of the staged policy.
+    pub digest: String,
+    /// The first round that it decides; the default is the earliest possible one.
+    pub round: Option<u64>,
+    /// Skip the notice period of `guardrails.notice_rounds`. The change log records the emergency, and all nodes are
+    /// notified of it.
+    #[serde(default)]
+    pub emergency: bool,
+    /// Reason for the change log, at most 200 bytes.
+    #[serde(default)]
+    pub reason: String,
+}
+
+/// Activates a staged policy from a round on.
+///
+/// The earliest round is two after the last settled one, or later if `guardrails.notice_rounds` is higher. A majority
+/// of the supers must have acknowledged the policy.
+#[utoipa::path(post, path = "/v1/policies/{slot}/activate", tag = "operator", request_body = ActivateBody,
+    params(("slot" = String, Path, description = "`reward`, `ban` or `signing`"),
+        ("If-Match" = Option<String>, Header, description = "Tag of the read that the change is based on; an outdated tag gives 412 `changed`")),
+    responses((status = 202, body = EffectiveFrom), (status = 409, description = "`policy_not_ready`, `too_early`")),
+    security(("token" = [])))]
+pub async fn activate(
+    by: ChangeAuthor,
+    State(app): State<App>,
+    PathParam(slot): PathParam<Slot>,
+    JsonBody(body): JsonBody<ActivateBody>,
+) -> Result<ChangeResponse<EffectiveFrom>, Problem> {
+    let policy = find_policy(&app, ("digest", Code::BadJson), &body.digest).await?;
+    let round = body.round.map(RoundId);
+    let operation = match body.emergency {
+        true => Operation::EmergencyActivate { slot, policy, round },
+        false => Operation::Activate { slot, policy, round },
+    };
+    match schedule_change(&app, by, body.reason, operation).await {
+        Err(problem) if problem.code == Code::PolicyNotReady => Err(not_ready(&app, policy).await.unwrap_or(problem)),
+        done => done,
+    }
+}
+
+/// Creates an error with the names of the supers that are not ready; the kernel returns only their seats. `None` if a
+/// majority is ready, because something else prevents the activation then.
+async fn not_ready(app: &App, policy: Digest) -> Option<Problem> {
+    let replicas = app.read(super::response::Freshness::LOCAL, move |state| {
+        state.policies.get(&policy).map(|row| replicas(row, state)).unwrap_or_default()
+    });
+    let replicas = replicas.await.ok()?.body;
+    let count = replicas.len();
+    let missing: Vec<ReplicaView> = replicas.into_iter().filter(|replica| replica.state != "ready").collect();
+    if missing.len() * 2 < count {
+        return None;
+    }
+    let summaries: Vec<String> = missing.iter().map(ReplicaView::summary).collect();
+    let detail =
+        format!("a majority of the supers must acknowledge the policy first; missing: {}", summaries.join("; "));
+    Some(Problem::new(Code::PolicyNotReady, detail).with("missing", serde_json::to_value(missing).ok()?))
+}

@@ -1,0 +1,86 @@
+//! Transfers: the owner of a wallet signs a request to move points to another wallet.
+
+use api::envelope::Envelope;
+use api::problem::{Code, Problem};
+use axum::extract::{Request, State};
+use axum::http::StatusCode;
+use kernel::base::envelope::TRANSFER_TYPE;
+use kernel::base::id::NodeId;
+use kernel::machine::command::{Command, Transfer};
+use kernel::machine::outcome::Reply;
+use rest::input::{BODY_BYTES, body};
+use rest::signed::{VerifiedPayload, check_cluster, verify_envelope};
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use super::App;
+use super::response::ChangeResponse;
+
+/// The payload of a transfer, type `application/vnd.pingward.transfer+json`.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct TransferPayload {
+    /// The cluster, as `id#genesis` from `GET /v1/status`.
+    pub cluster: String,
+    /// Must be above the last sequence that this key used for transfers.
+    pub sequence: u64,
+    /// Time of expiry, ms since 1970; at most 24 hours ahead.
+    pub expires_ms: u64,
+    /// The wallet to credit, 64 hex digits.
+    pub to: String,
+    /// Points to debit from the signer's wallet, at least 1.
+    pub amount: u64,
+}
+
+/// A completed transfer.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct TransferDone {
+    /// SHA-256 of the payload. A repeated transfer gets the same response.
+    pub transfer: String,
+    /// Points debited from the signer's wallet.
+    pub amount: i64,
+    /// Points credited to the other wallet. The first credit to a new wallet is reduced by the fee for the wallet.
+    pub credited: i64,
+    /// Balance of the signer's wallet after the transfer.
+    pub wallet: i64,
+}
+
+/// Moves points between wallets.
+///
+/// Repeating a transfer is safe: the points move only once, and the response has the same amounts. This also applies if
+/// the transfer is signed again with another `expires_ms`, because its sequence identifies it.
+#[utoipa::path(post, path = "/v1/transfers", tag = "signed", request_body(content = Envelope,
+        description = "The payload is a TransferPayload, type application/vnd.pingward.transfer+json"),
+    responses((status = 200, body = TransferDone), (status = 409, description = "insufficient, stale_sequence")))]
+pub async fn transfer(State(app): State<App>, request: Request) -> Result<ChangeResponse<TransferDone>, Problem> {
+    let part = &app.part;
+    let body = body(request, BODY_BYTES).await?;
+    let VerifiedPayload { signer, payload, digest } = verify_envelope::<TransferPayload>(&body, TRANSFER_TYPE)?;
+    let to = NodeId::parse(&payload.to).map_err(|error| Problem::new(Code::BadPayload, format!("to: {error}")))?;
+    let transfer = Transfer {
+        from: signer,
+        sequence: payload.sequence,
+        expires_ms: payload.expires_ms,
+        to,
+        amount: payload.amount,
+        digest,
+        now_ms: part.group.now_ms(),
+    };
+    // A transfer that changes nothing is answered from the state, so that clients cannot fill the log.
+    let read = app
+        .read(app.await_linearizable().await?, move |state| {
+            (state.meta.cluster.clone(), state.answer_to_transfer(&transfer))
+        })
+        .await?
+        .body;
+    let (cluster, prior_reply) = read;
+    check_cluster(&payload.cluster, &cluster)?;
+    let reply = match prior_reply {
+        Some(answer) => answer,
+        None => part.group.propose(Command::Transfer(transfer)).await?,
+    };
+    let reply = reply.map_err(|reject| Problem::of_signed(reject, payload.expires_ms))?;
+    let Reply::Transferred(done) = reply else { return Err(super::unexpected_reply(&reply)) };
+    let (amount, credited, wallet) = (done.amount.0, done.credited.0, done.wallet.0);
+    Ok(ChangeResponse(StatusCode::OK, TransferDone { transfer: digest.to_string(), amount, credited, wallet }))
+}

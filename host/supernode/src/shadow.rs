@@ -1,0 +1,294 @@
+//! Shadow policies: they run beside the active ones, without effect. See `protocol.md#policy-changes`.
+//!
+//! The state names the shadow policy of each slot. Each super computes the shadow's decisions from the stored history:
+//! [`kernel::replay::shadow`] applies the commands since the shadow's start a second time. This happens after the settlement,
+//! so it does not delay the round and cannot influence its decisions.
+//!
+//! Every super computes the same results, so each one can serve them, and a change of leader loses nothing. If the
+//! history of a super does not reach back to the shadow's start, its shadow starts later, and the API shows that.
+//!
+//! A dry run is a shadow of past rounds, for a component that is not staged.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use api::events::Events;
+use api::view::ShadowStatus;
+use kernel::base::id::{Digest, LogIndex, RoundId};
+use kernel::machine::command::{Command, Settle};
+use kernel::machine::state::State;
+use kernel::policies::columns::DecisionInputs;
+use kernel::policies::decide::{LimitSettings, Policy, Slot};
+use kernel::policies::{PolicyRow, ShadowRun};
+use kernel::replay::shadow::{RoundDifference, Shadow};
+use policy::PreparedPolicy;
+use store::{Store, StoreError};
+use tokio_util::sync::CancellationToken;
+
+use crate::group::{Applied, Group, GroupError};
+use crate::metrics::SuperMetrics;
+use crate::policy_manager::PolicyManager;
+
+/// Number of rounds whose differences are stored individually.
+pub const RECENT: usize = 100;
+/// Number of rounds in a dry run on a super. The command line replays longer periods in its own process.
+pub const DRY_ROUNDS: u64 = 100;
+/// Time limit of a dry run, because a client waits for the result. In a large cluster, a dry run covers fewer rounds.
+const DRY_TIME: Duration = Duration::from_secs(15);
+/// Time limit of one step, so that a stopping node does not wait for a shadow that is far behind.
+const STEP_TIMEOUT: Duration = Duration::from_millis(200);
+/// A shadow publishes a round as an event only if the round is at most this many rounds old.
+const LIVE_ROUNDS: u64 = 2;
+
+/// The shadows of this super, as its API shows them. Clones share them.
+#[derive(Clone, Default)]
+pub struct Shadows {
+    statuses: Arc<Mutex<BTreeMap<Slot, ShadowStatus>>>,
+}
+
+impl Shadows {
+    /// The shadow of a slot; `None` if there is none here.
+    #[must_use]
+    pub fn status(&self, slot: Slot) -> Option<ShadowStatus> {
+        self.lock().get(&slot).cloned()
+    }
+
+    fn lock(&self) -> std::sync::MutexGuard<'_, BTreeMap<Slot, ShadowStatus>> {
+        self.statuses.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Runs the shadow policies of a super.
+#[derive(Clone)]
+pub struct ShadowRunner {
+    /// The cluster's replicated state.
+    pub group: Group,
+    /// The stored history.
+    pub store: Arc<Store>,
+    /// The compiled policies.
+    pub policies: PolicyManager,
+    /// Publishes the differences.
+    pub events: Events,
+    /// Counts the differences.
+    pub metrics: Arc<SuperMetrics>,
+    /// Receives the results for the API.
+    pub shadows: Shadows,
+}
+
+/// A running shadow.
+struct RunningShadow {
+    target: ShadowRun,
+    shadow: Box<Shadow>,
+    is_partial: bool,
+    is_waiting: bool,
+    recent: VecDeque<RoundDifference>,
+}
+
+/// Runs the shadow policies of all slots until the node drains.
+///
+/// # Errors
+/// [`GroupError`] when the group has ended.
+pub async fn run(runner: Box<ShadowRunner>, draining: CancellationToken) -> Result<(), GroupError> {
+    let mut applied = runner.group.applied();
+    let mut running: BTreeMap<Slot, RunningShadow> = BTreeMap::new();
+    let (mut last_checked, mut behind) = (None, false);
+    loop {
+        let Applied { index: now, settled } = *applied.borrow_and_update();
+        let targets = runner.group.read(|state| Slot::OF_ROUNDS.map(|slot| (slot, state.slot(slot).row.shadow)));
+        // Commands between two settlements are processed together with the second settlement.
+        let is_due = last_checked.replace((settled, targets)) != Some((settled, targets)) || behind;
+        behind = false;
+        for (slot, target) in targets.into_iter().filter(|_| is_due) {
+            if running.get(&slot).map(|shadow| shadow.target) != target && running.remove(&slot).is_some() {
+                runner.shadows.lock().remove(&slot);
+            }
+            let Some(target) = target else { continue };
+            let (shadow_runner, current) = (runner.clone(), running.remove(&slot));
+            let step = move || {
+                let shadow = match current {
+                    Some(shadow) => Some(shadow),
+                    None => shadow_runner.start(slot, target)?,
+                };
+                // The state no longer contains the policy. The next check finds that the slot has no shadow.
+                let Some(mut shadow) = shadow else { return Ok(None) };
+                let is_behind = shadow_runner.process_log(&mut shadow, now)?;
+                shadow_runner.update_status(slot, &shadow);
+                Ok::<_, StoreError>(Some((shadow, is_behind)))
+            };
+            match tokio::task::spawn_blocking(step).await {
+                Ok(Ok(Some((shadow, is_behind)))) => {
+                    running.insert(slot, shadow);
+                    behind |= is_behind;
+                }
+                Ok(Ok(None)) => {}
+                Ok(Err(error)) => {
+                    tracing::error!(
+                        slot = slot.name(), %error,
+                        "cannot read the history; restarting the shadow policy"
+                    );
+                }
+                Err(_) => tracing::error!(slot = slot.name(), "the shadow policy panicked; restarting it"),
+            }
+        }
+        if behind {
+            applied.mark_changed();
+        }
+        tokio::select! {
+            () = draining.cancelled() => return Ok(()),
+            changed = applied.changed() => changed.map_err(|_| GroupError::Stopped)?,
+        }
+    }
+}
+
+impl ShadowRunner {
+    /// Starts a shadow from the state at the requested time, or from the present state if the history does not reach
+    /// back that far. `None` if the state no longer contains the policy.
+    fn start(&self, slot: Slot, target: ShadowRun) -> Result<Option<RunningShadow>, StoreError> {
+        // If no round was settled since then, the present state is equivalent, and no history is needed.
+        let present = self.group.read(|state| (state.meta.settled == target.round).then(|| state.clone()));
+        let (state, is_partial) = match present {
+            Some(state) => (state, false),
+            None => match self.store.state_at(target.since)? {
+                Some(state) => (state, false),
+                None => (self.group.read(State::clone), true),
+            },
+        };
+        let Some(row) = state.policies.get(&target.policy).cloned() else { return Ok(None) };
+        let shadow = Box::new(Shadow::begin(state, slot, target.policy, &row));
+        let (policy, since) = (target.policy, shadow.settled());
+        if is_partial {
+            tracing::warn!(
+                slot = slot.name(), %policy, since = since.0,
+                "shadow policy started later than requested: the history does not reach back far enough"
+            );
+        } else {
+            tracing::info!(slot = slot.name(), %policy, since = since.0, "shadow policy started");
+        }
+        Ok(Some(RunningShadow { target, shadow, is_partial, is_waiting: false, recent: VecDeque::new() }))
+    }
+
+    /// Processes new log entries for a limited time. Returns whether some are left.
+    fn process_log(&self, running: &mut RunningShadow, last: LogIndex) -> Result<bool, StoreError> {
+        // After repeated faults the cluster would have replaced the policy, so the shadow has ended.
+        if running.shadow.tally().rollback_round.is_some() {
+            return Ok(false);
+        }
+        let limits = self.group.read(|state| state.meta.settings.policy_limits());
+        let (until, slot) = (Instant::now() + STEP_TIMEOUT, running.shadow.slot());
+        let find = |policy: Digest| self.policies.prepared(&policy).map(|prepared| prepared.with_limits(limits));
+        let RunningShadow { shadow, recent, is_waiting, .. } = running;
+        let mut is_out_of_time = false;
+        let is_complete = self.store.for_each_command(shadow.applied(), last, |index, command| {
+            *is_waiting =
+                matches!(command, Command::Settle(_)) && !shadow.policies().all(|policy| find(policy).is_some());
+            if *is_waiting {
+                return false;
+            }
+            if let Some(round) = shadow.apply_entry(index, &command, &mut |inputs| decide(inputs, &find)) {
+                self.publish_round(slot, shadow.policy(), &round);
+                recent.push_back(round);
+                recent.drain(..recent.len().saturating_sub(RECENT));
+            }
+            is_out_of_time = Instant::now() >= until;
+            !is_out_of_time
+        })?;
+        // The history no longer contains the last processed entry. Commands may be missing, so start the shadow again.
+        if !is_complete && let Some(restarted) = self.start(slot, running.target)? {
+            *running = RunningShadow { is_partial: true, ..restarted };
+        }
+        Ok(is_out_of_time)
+    }
+
+    fn publish_round(&self, slot: Slot, policy: Digest, round: &RoundDifference) {
+        self.metrics.count_shadow_round(slot, round.differing_points, round.differing_standings, round.fault.is_some());
+        // Do not publish old rounds that the shadow only processes to catch up.
+        if round.round.plus(LIVE_ROUNDS) >= self.group.read(|state| state.meta.settled) {
+            self.events.publish_shadow_round(slot, policy, round, self.group.now_ms());
+        }
+    }
+
+    fn update_status(&self, slot: Slot, running: &RunningShadow) {
+        let tally = running.shadow.tally();
+        let named = tally.members.keys().map(|node| (*node, running.shadow.name(node).to_string()));
+        let status = ShadowStatus {
+            policy: running.target.policy,
+            settled: running.shadow.settled(),
+            is_partial: running.is_partial,
+            is_waiting: running.is_waiting,
+            names: Arc::new(named.filter(|(_, name)| !name.is_empty()).collect()),
+            tally: Arc::new(tally.clone()),
+            recent: running.recent.clone(),
+        };
+        self.shadows.lock().insert(slot, status);
+    }
+}
+
+/// Runs the policies of a shadow round.
+fn decide(inputs: DecisionInputs, find: &dyn Fn(Digest) -> Option<PreparedPolicy>) -> Settle {
+    let (ban, reward) = inputs.policies();
+    let (ban, reward) = (ban.and_then(find), reward.and_then(find));
+    let ban = ban.as_ref().map(|policy| policy as &dyn Policy);
+    let reward = reward.as_ref().map(|policy| policy as &dyn Policy);
+    // Ignore the policies' log lines. Those of active policies were already logged in the real round.
+    inputs.run(ban, reward, policy::engine_name()).0
+}
+
+/// The row that the state would contain if the policy were staged after the round `settled`.
+#[must_use]
+pub fn unstaged_row(slot: Slot, admitted: &policy::Admitted, config: &str, settled: RoundId) -> PolicyRow {
+    PolicyRow {
+        slot,
+        component: admitted.component,
+        config: config.to_string(),
+        config_digest: admitted.config_digest,
+        description: admitted.description.clone(),
+        ready_seats: Vec::new(),
+        staged: settled,
+        unused_since: settled,
+        unready_seats: Vec::new(),
+        ready_validators: Vec::new(),
+        unready_validators: Vec::new(),
+    }
+}
+
+/// Repeats the last rounds with an admitted component. `settled` is the last settled round, and `last` the last log
+/// index to apply. `None` if the history contains no round that can be repeated.
+///
+/// # Errors
+/// [`StoreError`] when the history cannot be read.
+pub fn dry_run(
+    store: &Store,
+    policies: &PolicyManager,
+    slot: Slot,
+    admitted: &policy::Admitted,
+    (config, limits): (&str, LimitSettings),
+    (settled, last): (RoundId, LogIndex),
+) -> Result<Option<Shadow>, StoreError> {
+    let oldest = store.oldest_round()?.unwrap_or(settled);
+    let mut from = RoundId(settled.0.saturating_sub(DRY_ROUNDS)).max(oldest);
+    let state = loop {
+        if from >= settled {
+            return Ok(None);
+        }
+        let index = store.round(from)?.map(|record| record.index);
+        match index.map(|index| store.state_at(index)).transpose()?.flatten() {
+            Some(state) => break state,
+            // The history cannot restore the state of this round, so try a later one.
+            None => from = RoundId(from.0 + DRY_ROUNDS / 10),
+        }
+    };
+    let row = unstaged_row(slot, admitted, config, settled);
+    let mut shadow = Shadow::begin(state, slot, admitted.digest, &row);
+    let find = |policy: Digest| {
+        let prepared =
+            if policy == admitted.digest { Some(admitted.policy.clone()) } else { policies.prepared(&policy) };
+        prepared.map(|prepared| prepared.with_limits(limits))
+    };
+    let until = Instant::now() + DRY_TIME;
+    let _is_complete = store.for_each_command(shadow.applied(), last, |index, command| {
+        shadow.apply_entry(index, &command, &mut |inputs| decide(inputs, &find));
+        Instant::now() < until
+    })?;
+    Ok(Some(shadow))
+}

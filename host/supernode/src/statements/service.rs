@@ -1,0 +1,207 @@
+//! The gRPC service of a super for statements. History contains the addresses of members, so only validators of the set
+//! may read it, and only while the cluster makes statements.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use kernel::base::id::{LogIndex, NodeId, RoundId};
+use kernel::machine::command::Command;
+use kernel::machine::state::State;
+use net::grpc::Peer;
+use store::{Store, StoreError};
+use tokio::sync::{Mutex, Semaphore};
+use tokio_util::sync::CancellationToken;
+use tonic::{Request, Response, Status};
+use wire::pb;
+use wire::statements::{self, AuditStart, write_row};
+
+use super::AuditReports;
+use crate::group::Group;
+
+/// An answer ends after the round or command that reaches this size, in bytes.
+const PAGE_BYTES: usize = 1 << 20;
+
+/// Most rounds in an answer.
+const PAGE_ROUNDS: usize = 64;
+
+/// How long a request waits for the next settlement.
+const WAIT: Duration = Duration::from_secs(20);
+
+/// The gRPC service.
+pub type StatementsServer = pb::statements_server::StatementsServer<StatementsService>;
+
+/// The service for statements.
+pub struct StatementsService {
+    group: Group,
+    store: Arc<Store>,
+    reports: AuditReports,
+    stop: CancellationToken,
+    /// One read of history at a time, so that validators that catch up cannot occupy all cores of the leader.
+    reads: Arc<Semaphore>,
+    /// One proposal at a time, so that each statement is proposed once.
+    sealing: Mutex<()>,
+}
+
+/// Creates the service.
+#[must_use]
+pub fn server(group: Group, store: Arc<Store>, reports: AuditReports, stop: CancellationToken) -> StatementsServer {
+    let (reads, sealing) = (Arc::new(Semaphore::new(1)), Mutex::default());
+    StatementsServer::new(StatementsService { group, store, reports, stop, reads, sealing })
+        .max_decoding_message_size(statements::REQUEST_BYTES)
+        .max_encoding_message_size(statements::ANSWER_BYTES)
+}
+
+impl StatementsService {
+    async fn validator<T>(&self, request: &Request<T>) -> Result<NodeId, Status> {
+        let caller = request.extensions().get::<Peer>().map(Peer::node);
+        let validator = self.state(move |state| caller.filter(|node| state.validators.get(node).is_some())).await?;
+        validator.ok_or_else(|| Status::permission_denied("this key is not in the set of validators"))
+    }
+
+    /// Reads the state on a blocking thread, because a commit locks the state until its data is on disk.
+    async fn state<T: Send + 'static>(&self, read: impl FnOnce(&State) -> T + Send + 'static) -> Result<T, Status> {
+        let group = self.group.clone();
+        tokio::task::spawn_blocking(move || group.read(read)).await.map_err(stopping)
+    }
+
+    async fn history<T: Send + 'static>(
+        &self,
+        read: impl FnOnce(&Store) -> Result<T, StoreError> + Send + 'static,
+    ) -> Result<T, Status> {
+        let (store, permit) = (Arc::clone(&self.store), Arc::clone(&self.reads).acquire_owned().await);
+        let read = tokio::task::spawn_blocking(move || {
+            let _permit = permit;
+            read(&store)
+        });
+        read.await.map_err(stopping)?.map_err(|error| {
+            tracing::error!(%error, "cannot read history for a validator");
+            Status::internal("the super cannot read its history")
+        })
+    }
+
+    /// Waits for a settlement after this round. Returns whether there is one to send.
+    async fn wait_for_round_after(&self, settled: RoundId) -> Result<bool, Status> {
+        let mut applied = self.group.applied();
+        let waiting = async { applied.wait_for(|applied| applied.settled > settled).await.is_ok() };
+        match self.stop.run_until_cancelled(tokio::time::timeout(WAIT, waiting)).await {
+            Some(Ok(true)) => Ok(true),
+            Some(Err(_)) => Ok(false),
+            Some(Ok(false)) | None => Err(stopping(())),
+        }
+    }
+
+    /// Proposes all statements that have a quorum.
+    async fn seal(&self) -> Result<(), Status> {
+        let _sealing = self.sealing.lock().await;
+        loop {
+            let reports = self.reports.lock().clone();
+            let sealable = self.state(move |state| {
+                state.sealable_statement(reports.iter().flat_map(|(node, report)| {
+                    report.signatures.iter().map(|(statement, signature)| (*node, statement, *signature))
+                }))
+            });
+            let Some(seal) = sealable.await? else { return Ok(()) };
+            let (round, root) = (seal.signed.statement.round.0, seal.signed.statement.root);
+            // Validators repeat their signatures in each round, so a failed proposal is retried then.
+            let Ok(Ok(_)) = self.group.propose(Command::SealStatement(Box::new(seal))).await else { return Ok(()) };
+            tracing::info!(round, %root, "statement sealed");
+        }
+    }
+}
+
+fn stopping<E>(_: E) -> Status {
+    Status::unavailable("this super is stopping")
+}
+
+wire::service! {
+    impl pb::statements_server::Statements => StatementsService {
+        fn start(pb::AuditStartRequest) -> pb::AuditStart;
+        fn rounds(pb::AuditRoundsRequest) -> pb::AuditRounds;
+        fn component(pb::AuditComponentRequest) -> pb::AuditComponent;
+        fn report(pb::AuditReport) -> pb::AuditReportAnswer;
+    }
+}
+
+impl StatementsService {
+    async fn start(&self, request: Request<pb::AuditStartRequest>) -> Result<Response<pb::AuditStart>, Status> {
+        self.validator(&request).await?;
+        let (is_on, meta) =
+            self.state(|state| (state.statement_rounds().is_some(), Box::new(state.meta.clone()))).await?;
+        let (checkpoint, settled) = (request.get_ref().checkpoint, meta.settled);
+        let read = move |store: &Store| {
+            let sealed = meta.statement.map(|link| store.sealed_statement(link, link.round)).transpose()?.flatten();
+            let sealed = sealed.filter(|sealed| sealed.statement.cluster == meta.cluster);
+            // The validator can verify a state that is before its checkpoint, or before a sealed statement.
+            let anchors = [checkpoint, sealed.as_ref().map_or(0, |sealed| sealed.statement.index.0), u64::MAX];
+            let mut before = anchors.into_iter().filter_map(|index| index.checked_sub(1));
+            let state = before.find_map(|index| store.packed_state(LogIndex(index)).transpose()).transpose()?;
+            Ok(AuditStart { state, sealed })
+        };
+        let start = if is_on { self.history(read).await? } else { AuditStart::default() };
+        if start.state.is_none() {
+            self.wait_for_round_after(settled).await?;
+        }
+        Ok(Response::new(statements::write_start(start)))
+    }
+
+    async fn rounds(&self, request: Request<pb::AuditRoundsRequest>) -> Result<Response<pb::AuditRounds>, Status> {
+        self.validator(&request).await?;
+        let (applied, settled) = (LogIndex(request.get_ref().applied), RoundId(request.get_ref().settled));
+        if self.state(State::statement_rounds).await?.is_none() {
+            return Err(Status::out_of_range("the cluster makes no statements"));
+        }
+        if !self.wait_for_round_after(settled).await? {
+            return Ok(Response::new(pb::AuditRounds::default()));
+        }
+        let rounds = self.history(move |store| read_rounds(store, applied, settled)).await?;
+        if rounds.is_empty() {
+            return Err(Status::out_of_range(format!("history no longer has round {}", settled.next())));
+        }
+        Ok(Response::new(pb::AuditRounds { rounds }))
+    }
+
+    async fn component(
+        &self,
+        request: Request<pb::AuditComponentRequest>,
+    ) -> Result<Response<pb::AuditComponent>, Status> {
+        self.validator(&request).await?;
+        let digest = statements::read_component_request(request.get_ref());
+        let digest = digest.map_err(|error| Status::invalid_argument(error.to_string()))?;
+        let bytes = self.history(move |store| store.past_component(digest)).await?;
+        Ok(Response::new(pb::AuditComponent { component: bytes.map(|bytes| bytes.to_vec()).unwrap_or_default() }))
+    }
+
+    async fn report(&self, request: Request<pb::AuditReport>) -> Result<Response<pb::AuditReportAnswer>, Status> {
+        let node = self.validator(&request).await?;
+        let report = statements::read_report(request.get_ref());
+        let report = report.map_err(|error| Status::invalid_argument(error.to_string()))?;
+        if !report.signatures.iter().all(|(statement, signature)| statement.is_signed_by(&node, signature)) {
+            return Err(Status::invalid_argument("a signature does not verify"));
+        }
+        let has_signatures = !report.signatures.is_empty();
+        if self.reports.lock().insert(node, report).is_none() {
+            let set = self.state(|state| state.validators.keys()).await?;
+            self.reports.lock().retain(|node, _| set.contains(node));
+        }
+        if has_signatures {
+            self.seal().await?;
+        }
+        Ok(Response::new(pb::AuditReportAnswer {}))
+    }
+}
+
+fn read_rounds(store: &Store, mut applied: LogIndex, mut settled: RoundId) -> Result<Vec<pb::AuditRound>, StoreError> {
+    let (mut rounds, mut bytes) = (Vec::new(), 0);
+    // An incomplete round has reached the limit of bytes, so it is the last one.
+    while bytes < PAGE_BYTES
+        && rounds.len() < PAGE_ROUNDS
+        && let Some(round) = store.packed_round(applied, settled.next(), PAGE_BYTES)?
+        && let Some(settlement) = round.settlement
+    {
+        bytes += round.commands.iter().chain([&settlement]).map(|(_, row)| row.len()).sum::<usize>();
+        (applied, settled) = (settlement.0, settled.next());
+        let commands = round.commands.into_iter().map(write_row).collect();
+        rounds.push(pb::AuditRound { settlement: Some(write_row(settlement)), commands, complete: round.is_complete });
+    }
+    Ok(rounds)
+}

@@ -1,0 +1,30 @@
+//! The role of a validator: it signs users' records, and statements of all balances.
+//!
+//! The leading super sends each batch over one of the [`super_streams`]. The [`signer`] runs the signing policy, stores
+//! the batch and signs its root. One validator per batch collects the signatures of the others, from their
+//! [`record_server`], which also sends sealed records to followers. Apart from that, [`statements`] derives all
+//! balances from the leader's history, and signs their root.
+//!
+//! The crate `records` stores the sealed records, as it does on a follower.
+#![cfg_attr(
+    test,
+    allow(
+        clippy::unwrap_used,
+        clippy::expect_used,
+        clippy::panic,
+        clippy::indexing_slicing,
+        reason = "a test that fails may panic"
+    )
+)]
+#![forbid(unsafe_code)]
+
+pub mod metrics;
+mod part;
+pub mod record_server;
+pub mod signer;
+mod start;
+pub mod statements;
+pub mod super_streams;
+
+pub use part::ValidatorPart;
+pub use start::{ValidatorOptions, start};

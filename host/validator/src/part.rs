@@ -1,0 +1,68 @@
+//! What a validator's API shows.
+
+use std::sync::Arc;
+
+use api::directory::Directory;
+use api::problem::Problem;
+use api::view::ValidatorStatus;
+use api::view::{Check, Status};
+use axum::Json;
+use axum::response::{IntoResponse as _, Response};
+use records::RecordsPart;
+use rest::metrics::Series;
+use rest::records::RecordReader;
+use rest::{Answer, App, Part, Routes};
+use tokio::sync::watch;
+
+use crate::signer::Signer;
+use crate::super_streams::ValidatorView;
+
+/// The data of a running validator.
+pub struct ValidatorPart {
+    /// The validator's connections to supers.
+    pub view: watch::Receiver<ValidatorView>,
+    pub signer: Signer,
+    pub records: RecordsPart,
+}
+
+impl Part for ValidatorPart {
+    fn routes(self: Arc<Self>, app: &App) -> Routes {
+        self.records.routes(app)
+    }
+
+    fn links(&self) -> &'static [&'static str] {
+        RecordsPart::LINKS
+    }
+
+    fn directory(self: Arc<Self>, _: &App) -> Answer<'_, Option<Directory>> {
+        Box::pin(async move { Ok(self.records.directory.borrow().as_deref().cloned()) })
+    }
+
+    fn records(&self) -> Result<&dyn RecordReader, Problem> {
+        Ok(&self.records)
+    }
+
+    fn status(self: Arc<Self>, _: &App, common: Status) -> Answer<'_, Response> {
+        let view = self.view.borrow();
+        let status = Status {
+            cluster: self.records.cluster.borrow().as_ref().map(ToString::to_string),
+            leader: view.leader.map(|leader| leader.to_string()),
+            validator: Some(ValidatorStatus { connected_to: view.supers.clone(), refused: view.refused.clone() }),
+            ..self.records.complete_status(common)
+        };
+        Box::pin(async { Ok(Json(status).into_response()) })
+    }
+
+    fn checks(self: Arc<Self>, _: &App) -> Answer<'_, Vec<Check>> {
+        let view = self.view.borrow();
+        let reason = || view.refused.clone().unwrap_or_else(|| "not connected to a super yet".into());
+        let checks = vec![Check::required("attached", view.supers.is_empty().then(reason)), self.records.check()];
+        Box::pin(async { Ok(checks) })
+    }
+
+    fn add_series<'a>(self: Arc<Self>, _: &'a App, series: &'a mut Series) -> Answer<'a, ()> {
+        let supers = self.view.borrow().supers.len();
+        self.signer.metrics().add_to(series, self.signer.figures(), supers);
+        Box::pin(async move { self.records.add_series(series).await })
+    }
+}

@@ -1,0 +1,212 @@
+//! The record server of a validator. It serves signatures to other validators, streams of all sealed batches, and
+//! single records.
+//!
+//! The number of streams is limited, because each one carries all records. A node that is rejected at the limit fetches
+//! single records instead.
+
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use api::directory::same_cluster;
+use kernel::base::id::{ClusterId, LogIndex, NodeId};
+use kernel::records::sealed_batch::SealedBatch;
+use net::grpc::Peer;
+use store::Records;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
+use tokio_stream::Stream;
+use tokio_stream::wrappers::ReceiverStream;
+use tokio_util::sync::CancellationToken;
+use tonic::{Request, Response, Status};
+use wire::pb;
+use wire::pb::keeper_server::Keeper;
+use wire::records::{self, RecordWithProof, SealedPart, record_with_proof};
+
+use super::signer::Signer;
+
+/// Maximum size of a read from the store, bytes.
+const PAGE_BYTES: usize = 2 << 20;
+/// Maximum number of batches in one read.
+const PAGE_BATCHES: usize = 64;
+/// Maximum number of messages that wait for one client.
+const OUTBOUND_CAPACITY: usize = 2;
+/// If no new batch is sealed for this time, the server sends the log index of the last sent batch as a heartbeat.
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(10);
+/// Maximum time that a fetch waits for a record to be sealed.
+const MAX_FETCH_WAIT: Duration = Duration::from_secs(30);
+/// Maximum number of waiting fetches.
+const MAX_WAITING_FETCHES: usize = 4_096;
+
+/// The gRPC service.
+pub type KeeperServer = pb::keeper_server::KeeperServer<RecordServer>;
+
+/// The record server.
+#[derive(Clone)]
+pub struct RecordServer {
+    cluster: ClusterId,
+    signer: Signer,
+    store: Arc<Records>,
+    sealed: watch::Receiver<LogIndex>,
+    stream_permits: Arc<Semaphore>,
+    fetch_permits: Arc<Semaphore>,
+    stop: CancellationToken,
+}
+
+/// Creates the service, with a maximum number of `streams`.
+#[must_use]
+pub fn server(
+    cluster: ClusterId,
+    signer: Signer,
+    store: Arc<Records>,
+    streams: usize,
+    stop: CancellationToken,
+) -> KeeperServer {
+    let sealed = signer.sealed();
+    let stream_permits = Arc::new(Semaphore::new(streams));
+    let fetch_permits = Arc::new(Semaphore::new(MAX_WAITING_FETCHES));
+    KeeperServer::new(RecordServer { cluster, signer, store, sealed, stream_permits, fetch_permits, stop })
+        .max_decoding_message_size(records::MESSAGE_BYTES)
+        .max_encoding_message_size(records::MESSAGE_BYTES)
+}
+
+fn caller<T>(request: &Request<T>) -> Result<NodeId, Status> {
+    let peer = request.extensions().get::<Peer>();
+    peer.map(Peer::node).ok_or_else(|| Status::internal("the caller's key is unknown"))
+}
+
+impl RecordServer {
+    fn check_cluster(&self, named: &str) -> Result<(), Status> {
+        if same_cluster(named, &self.cluster) {
+            return Ok(());
+        }
+        Err(Status::failed_precondition(format!("this validator belongs to {}", self.cluster)))
+    }
+
+    async fn page(&self, after: LogIndex) -> Result<Vec<SealedBatch>, Status> {
+        let store = Arc::clone(&self.store);
+        let read = tokio::task::spawn_blocking(move || store.after(after, PAGE_BYTES, PAGE_BATCHES));
+        match read.await {
+            Ok(Ok(page)) => Ok(page),
+            Ok(Err(error)) => {
+                tracing::error!(%error, "cannot read sealed batches");
+                Err(Status::internal("sealed batches cannot be read here"))
+            }
+            Err(_) => Err(Status::internal("reading failed")),
+        }
+    }
+
+    /// Streams sealed batches to one client until it disconnects.
+    async fn stream_batches(
+        self,
+        after: LogIndex,
+        out: mpsc::Sender<Result<pb::SealedPart, Status>>,
+        _permit: OwnedSemaphorePermit,
+    ) {
+        let (mut at, mut sealed) = (after, self.sealed.clone());
+        loop {
+            sealed.mark_unchanged();
+            let page = match self.page(at).await {
+                Ok(page) => page,
+                Err(status) => {
+                    let _gone = out.send(Err(status)).await;
+                    return;
+                }
+            };
+            let sent = page.len();
+            for batch in page {
+                at = batch.log_index;
+                if out.send(Ok(records::write_sealed_part(&SealedPart::Batch(Box::new(batch))))).await.is_err() {
+                    return;
+                }
+            }
+            if sent > 0 {
+                continue;
+            }
+            let has_new_batch = tokio::select! {
+                () = self.stop.cancelled() => return,
+                () = out.closed() => return,
+                changed = sealed.changed() => changed.is_ok(),
+                () = tokio::time::sleep(HEARTBEAT_INTERVAL) => false,
+            };
+            if !has_new_batch && out.send(Ok(records::write_sealed_part(&SealedPart::SentUpTo(at)))).await.is_err() {
+                return;
+            }
+        }
+    }
+
+    async fn find(&self, digest: kernel::base::id::Digest) -> Result<Option<RecordWithProof>, Status> {
+        let store = Arc::clone(&self.store);
+        let found = tokio::task::spawn_blocking(move || store.by_digest(&digest)).await;
+        match found {
+            Ok(Ok(found)) => Ok(found.and_then(|(batch, at)| record_with_proof(&batch, at))),
+            Ok(Err(error)) => {
+                tracing::error!(%error, "cannot read a record");
+                Err(Status::internal("this record cannot be read here"))
+            }
+            Err(_) => Err(Status::internal("reading failed")),
+        }
+    }
+}
+
+type FollowStream = Pin<Box<dyn Stream<Item = Result<pb::SealedPart, Status>> + Send>>;
+
+wire::service! {
+    impl Keeper => RecordServer {
+        type FollowStream = FollowStream;
+        fn attest(pb::AttestRequest) -> pb::AttestAnswer;
+        fn follow(pb::FollowRequest) -> FollowStream;
+        fn fetch(pb::FetchRequest) -> pb::FetchAnswer;
+    }
+}
+
+impl RecordServer {
+    async fn attest(&self, request: Request<pb::AttestRequest>) -> Result<Response<pb::AttestAnswer>, Status> {
+        let from = caller(&request)?;
+        let attest_request = records::read_attest_request(request.get_ref())
+            .map_err(|error| Status::invalid_argument(error.to_string()))?;
+        let answer = self.signer.attest(from, &attest_request).await;
+        Ok(Response::new(records::write_attest_answer(answer)))
+    }
+
+    async fn follow(&self, request: Request<pb::FollowRequest>) -> Result<Response<FollowStream>, Status> {
+        caller(&request)?;
+        self.check_cluster(&request.get_ref().cluster)?;
+        let (out, parts) = mpsc::channel(OUTBOUND_CAPACITY);
+        match Arc::clone(&self.stream_permits).try_acquire_owned() {
+            Ok(permit) => {
+                let after = LogIndex(request.get_ref().after);
+                tokio::spawn(self.clone().stream_batches(after, out, permit));
+            }
+            Err(_) => {
+                let _sent = out.try_send(Ok(records::write_sealed_part(&SealedPart::TooManyStreams)));
+            }
+        }
+        Ok(Response::new(Box::pin(ReceiverStream::new(parts))))
+    }
+
+    async fn fetch(&self, request: Request<pb::FetchRequest>) -> Result<Response<pb::FetchAnswer>, Status> {
+        caller(&request)?;
+        self.check_cluster(&request.get_ref().cluster)?;
+        let digest = records::read_fetch_request(request.get_ref())
+            .map_err(|error| Status::invalid_argument(error.to_string()))?;
+        let wait = Duration::from_millis(request.get_ref().wait_ms).min(MAX_FETCH_WAIT);
+        let deadline = tokio::time::Instant::now() + wait;
+        let mut sealed = self.sealed.clone();
+        loop {
+            sealed.mark_unchanged();
+            if let Some(found) = self.find(digest).await? {
+                return Ok(Response::new(records::write_fetch_answer(Some(&found))));
+            }
+            // If too many fetches are waiting, answer at once. The client can retry.
+            let Ok(_permit) = self.fetch_permits.try_acquire() else { break };
+            tokio::select! {
+                () = self.stop.cancelled() => break,
+                changed = sealed.changed() => if changed.is_err() {
+                    break;
+                },
+                () = tokio::time::sleep_until(deadline) => break,
+            }
+        }
+        Ok(Response::new(records::write_fetch_answer(None)))
+    }
+}

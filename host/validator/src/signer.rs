@@ -1,0 +1,279 @@
+//! How a validator signs a batch: it checks the records' signatures, runs the signing policy, persists the records with
+//! the resulting root, and then signs. As the collector it gathers the other signatures. See `protocol.md#records`.
+//!
+//! Invariant: the validator persists the records and the root in its signature table before it signs. It never signs
+//! another root for the same batch and attempt.
+
+mod gather;
+mod judge;
+mod persist;
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use kernel::base::id::{ClusterId, Digest, LogIndex, NodeId, Signature};
+use kernel::policies::decide::{LimitSettings, Slot};
+use kernel::records::order::{Batch, BatchContents};
+use kernel::records::validators::{Evidence, Validators};
+use kernel::records::witness::Witness;
+use net::keys::NodeKey;
+use persist::{PendingWrite, write_all};
+use policy::{Engine, PreparedPolicy, prepare};
+use store::Records;
+use tokio::sync::{Semaphore, mpsc, watch};
+use tokio::task::AbortHandle;
+use wire::records::{AttestRequest, SigningSetup};
+
+use crate::metrics::{SignerFigures, SignerMetrics};
+
+/// Maximum number of batches that wait to be written.
+const WRITE_QUEUE_CAPACITY: usize = 64;
+/// Maximum number of batches in progress. A leader sends fewer at a time.
+const MAX_EVALUATIONS: usize = 256;
+
+/// Requests signatures from other validators.
+pub trait SignatureClient: Send + Sync + 'static {
+    /// Asks another validator to sign the attestation in the request. Returns its signature, or why it did not sign.
+    fn request_signature(
+        &self,
+        node: NodeId,
+        address: String,
+        request: AttestRequest,
+    ) -> std::pin::Pin<Box<dyn Future<Output = Result<Signature, String>> + Send>>;
+}
+
+/// Deliberate faults of a validator. All are off by default, and only builds for tests have them.
+#[derive(Debug, Default)]
+pub struct ValidatorFaults {
+    /// Gathers signatures but does not send the certificate.
+    #[cfg(feature = "testing")]
+    pub withholds_certificate: std::sync::atomic::AtomicBool,
+    /// Does not answer other validators.
+    #[cfg(feature = "testing")]
+    pub mute: std::sync::atomic::AtomicBool,
+    /// As the collector, sends a wrong root to the others.
+    #[cfg(feature = "testing")]
+    pub sends_wrong_root: std::sync::atomic::AtomicBool,
+}
+
+/// Evaluates and signs batches. Clones share their state.
+#[derive(Clone)]
+pub struct Signer {
+    inner: Arc<Inner>,
+}
+
+struct Inner {
+    key: NodeKey,
+    cluster: ClusterId,
+    store: Arc<Records>,
+    engine: Engine,
+    peers: Box<dyn SignatureClient>,
+    #[cfg_attr(not(feature = "testing"), expect(dead_code, reason = "it is empty outside of tests"))]
+    faults: Arc<ValidatorFaults>,
+    state: Mutex<SignerState>,
+    /// Changes whenever a batch is added or removed, and when a new signing setup arrives.
+    changed: watch::Sender<u64>,
+    policies: watch::Sender<BTreeMap<Digest, Preparation>>,
+    sealed: watch::Sender<LogIndex>,
+    evaluation_permits: Semaphore,
+    writes: mpsc::Sender<PendingWrite>,
+    metrics: SignerMetrics,
+}
+
+#[derive(Clone)]
+enum Preparation {
+    Ready(Box<Ready>),
+    /// The policy cannot run on this validator, with the reason.
+    Failed(String),
+    Compiling,
+}
+
+/// A compiled signing policy with its config.
+#[derive(Clone)]
+struct Ready {
+    policy: PreparedPolicy,
+    /// The canonical config.
+    config: Arc<str>,
+}
+
+#[derive(Default)]
+struct SignerState {
+    validators: Validators,
+    quorum: usize,
+    collector_timeout: Duration,
+    limits: LimitSettings,
+    evaluations: BTreeMap<u64, BatchEvaluation>,
+    /// The validator does not sign batches up to this one.
+    abstains_to: u64,
+    /// Log index of the newest seal that a leader has sent.
+    newest_seal: Option<LogIndex>,
+    /// The attestations that other validators signed, to detect equivocation.
+    witness: Witness,
+    /// Evidence of equivocation against members of the set, until they are removed.
+    equivocations: BTreeMap<NodeId, Evidence>,
+}
+
+/// A batch that was received, with its evaluation.
+struct BatchEvaluation {
+    batch: Arc<Batch>,
+    contents: Arc<BatchContents>,
+    result: watch::Receiver<JudgeResult>,
+    task: AbortHandle,
+}
+
+impl Drop for BatchEvaluation {
+    fn drop(&mut self) {
+        self.task.abort();
+    }
+}
+
+/// The result of evaluating a batch.
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum JudgeResult {
+    Pending,
+    /// The batch is persisted and may be signed.
+    Persisted {
+        codes: Arc<Vec<u16>>,
+        root: Digest,
+    },
+    /// The validator does not sign the batch, with the reason.
+    Abstains(String),
+}
+
+impl Signer {
+    /// Creates a signer, and a future that writes its batches. The caller must spawn the future.
+    pub fn new(
+        key: NodeKey,
+        cluster: ClusterId,
+        store: Arc<Records>,
+        engine: Engine,
+        peers: impl SignatureClient,
+        faults: Arc<ValidatorFaults>,
+        sealed: watch::Sender<LogIndex>,
+    ) -> (Self, impl Future<Output = ()> + Send + 'static) {
+        let (writes, pending_writes) = mpsc::channel(WRITE_QUEUE_CAPACITY);
+        let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
+        let inner = Inner {
+            key,
+            cluster,
+            store: Arc::clone(&store),
+            engine,
+            peers: Box::new(peers),
+            faults,
+            state: Mutex::default(),
+            changed: watch::Sender::new(0),
+            policies: watch::Sender::default(),
+            sealed,
+            evaluation_permits: Semaphore::new(cores),
+            writes,
+            metrics: SignerMetrics::default(),
+        };
+        (Self { inner: Arc::new(inner) }, write_all(store, pending_writes))
+    }
+
+    fn lock(&self) -> MutexGuard<'_, SignerState> {
+        self.inner.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn notify_changed(&self) {
+        self.inner.changed.send_modify(|number| *number += 1);
+    }
+
+    /// The log index up to which all sealed batches are stored.
+    #[must_use]
+    pub fn sealed(&self) -> watch::Receiver<LogIndex> {
+        self.inner.sealed.subscribe()
+    }
+
+    /// The validator set that a leader sent last.
+    #[must_use]
+    pub fn validators(&self) -> Validators {
+        self.lock().validators.clone()
+    }
+
+    /// Evidence that members of the set signed two roots for one batch.
+    #[must_use]
+    pub fn equivocations(&self) -> Vec<Evidence> {
+        self.lock().equivocations.values().cloned().collect()
+    }
+
+    /// The signatures that this validator has counted.
+    #[must_use]
+    pub fn metrics(&self) -> &SignerMetrics {
+        &self.inner.metrics
+    }
+
+    /// Figures about the work of this validator, for its metrics.
+    #[must_use]
+    pub fn figures(&self) -> SignerFigures {
+        let failed = |policies: &BTreeMap<Digest, Preparation>| {
+            policies.values().filter(|preparation| matches!(preparation, Preparation::Failed(_))).count()
+        };
+        let (failed_policies, stored_to) = (failed(&self.inner.policies.borrow()), *self.inner.sealed.borrow());
+        let state = self.lock();
+        SignerFigures {
+            is_in_set: (state.validators.version > 0).then(|| state.validators.get(&self.inner.key.id()).is_some()),
+            pending_batches: state.evaluations.len(),
+            failed_policies,
+            missing_entries: state.newest_seal.map(|newest| newest.0.saturating_sub(stored_to.0)),
+        }
+    }
+
+    /// Stops the validator from signing batches up to and including `batch`. It may have signed them before it lost its
+    /// signature table.
+    pub fn abstain_to(&self, batch: u64) {
+        self.lock().abstains_to = batch;
+    }
+
+    /// Applies the signing setup that a leader sent. Drops the compiled policies that are not part of it.
+    pub fn apply_setup(&self, setup: SigningSetup) {
+        let mut state = self.lock();
+        state.quorum = setup.quorum as usize;
+        state.collector_timeout = Duration::from_millis(setup.collect_timeout_ms);
+        state.limits = setup.limits;
+        state.validators = setup.validators;
+        let SignerState { equivocations, validators, .. } = &mut *state;
+        equivocations.retain(|node, _| validators.get(node).is_some());
+        drop(state);
+        self.inner.policies.send_if_modified(|all| {
+            let before = all.len();
+            all.retain(|digest, _| setup.policies.contains(digest));
+            all.len() < before
+        });
+        self.notify_changed();
+    }
+
+    /// Compiles a signing policy.
+    ///
+    /// # Errors
+    /// A message for users that says why the policy cannot run here.
+    pub async fn prepare(&self, digest: Digest, component: Vec<u8>, config: String) -> Result<(), String> {
+        if let Some(Preparation::Ready(_)) = self.inner.policies.borrow().get(&digest) {
+            return Ok(());
+        }
+        let actual = Digest::of_policy(Digest::of(&component), Digest::of(config.as_bytes()));
+        if actual != digest {
+            return Err(format!("digest mismatch: expected {digest}, got {actual}"));
+        }
+        self.inner.policies.send_modify(|all| _ = all.insert(digest, Preparation::Compiling));
+        let (engine, limits) = (self.inner.engine.clone(), self.lock().limits);
+        let compiled = tokio::task::spawn_blocking(move || {
+            let policy = prepare(&engine, Slot::Signing, &component, &config, &limits)?;
+            Ok(Ready { policy, config: config.into() })
+        });
+        let (preparation, result) = match compiled.await {
+            Ok(Ok(ready)) => (Preparation::Ready(Box::new(ready)), Ok(())),
+            Ok(Err::<_, policy::Findings>(findings)) => {
+                let why = findings.to_string();
+                (Preparation::Failed(why.clone()), Err(why))
+            }
+            Err(_) => {
+                let why = "compiling ended without a result";
+                (Preparation::Failed(why.into()), Err(why.into()))
+            }
+        };
+        self.inner.policies.send_modify(|all| _ = all.insert(digest, preparation));
+        result
+    }
+}

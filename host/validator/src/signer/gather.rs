@@ -1,0 +1,219 @@
+//! Signatures: a validator signs batches at the request of a collector, gathers signatures when it is the collector
+//! itself, and detects equivocation.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::stream::{FuturesUnordered, StreamExt as _};
+use kernel::base::envelope::ATTESTATION_TYPE;
+use kernel::base::id::{Digest, NodeId, Signature};
+use kernel::records::certificate::Attestation;
+use kernel::records::order::Batch;
+use kernel::records::seal::Seal;
+use kernel::records::validators::least_quorum;
+use tokio::time::timeout;
+use wire::records::AttestRequest;
+
+use super::{JudgeResult, Signer};
+
+/// Maximum time that a request for a signature waits for the evaluation of the batch.
+const MAX_ATTEST_WAIT: Duration = Duration::from_secs(10);
+
+impl Signer {
+    /// Waits for a batch and the result of its evaluation; `None` after the timeout.
+    async fn wait_for_result(&self, number: u64, within: Duration) -> Option<(Arc<Batch>, JudgeResult)> {
+        let waiting = async {
+            let mut changed = self.inner.changed.subscribe();
+            loop {
+                let evaluation = self
+                    .lock()
+                    .evaluations
+                    .get(&number)
+                    .map(|evaluation| (Arc::clone(&evaluation.batch), evaluation.result.clone()));
+                if let Some((batch, mut result)) = evaluation {
+                    let result =
+                        result.wait_for(|result| *result != JudgeResult::Pending).await.map(|result| result.clone());
+                    // An error means that the evaluation was dropped: a new attempt replaced it, or the batch was
+                    // sealed.
+                    if let Ok(result) = result {
+                        return (batch, result);
+                    }
+                }
+                if changed.changed().await.is_err() {
+                    std::future::pending::<()>().await;
+                }
+            }
+        };
+        timeout(within, waiting).await.ok()
+    }
+
+    fn attestation(&self, batch: &Batch, root: Digest) -> Attestation {
+        batch.attestation(&self.inner.cluster, self.lock().validators.version, root)
+    }
+
+    /// Records what another validator signed, to detect equivocation. The caller has checked the signature.
+    fn record_attestation(&self, node: NodeId, attestation: &Attestation, signature: Signature) {
+        let mut state = self.lock();
+        if let Some(evidence) = state.witness.record_attestation(node, attestation, signature) {
+            state.equivocations.entry(node).or_insert(evidence);
+        }
+    }
+
+    fn sign(&self, attestation: &Attestation) -> Signature {
+        self.inner.key.sign(ATTESTATION_TYPE, &attestation.payload())
+    }
+
+    /// Answers another validator's request for a signature. This validator signs only if its own signature table has
+    /// the same root for the batch.
+    ///
+    /// # Errors
+    /// A message for users that says why it does not sign.
+    pub async fn attest(&self, from: NodeId, request: &AttestRequest) -> Result<Signature, String> {
+        let answer = self.answer_request(from, request).await;
+        let metrics = &self.inner.metrics;
+        let counter = if answer.is_ok() { &metrics.signatures } else { &metrics.signatures_refused };
+        counter.inc();
+        answer
+    }
+
+    async fn answer_request(&self, from: NodeId, request: &AttestRequest) -> Result<Signature, String> {
+        #[cfg(feature = "testing")]
+        if self.inner.faults.mute.load(std::sync::atomic::Ordering::Relaxed) {
+            return std::future::pending().await;
+        }
+        if self.lock().validators.get(&from).is_none() {
+            return Err("the caller is not in the validator set".into());
+        }
+        if !request.attestation.is_signed_by(&from, &request.signature) {
+            return Err("the caller's signature does not verify".into());
+        }
+        let within = self.lock().collector_timeout.min(MAX_ATTEST_WAIT);
+        let result = self.wait_for_result(request.attestation.batch, within).await;
+        // Record only attestations for batches that this validator has received. The number of stored attestations is
+        // limited, and a validator that invents batches must not displace the others.
+        if let Some((batch, _)) = &result
+            && batch.attempt == request.attestation.attempt
+        {
+            self.record_attestation(from, &request.attestation, request.signature);
+        }
+        let (batch, root) = match result {
+            Some((batch, JudgeResult::Persisted { root, .. })) => (batch, root),
+            Some((_, JudgeResult::Abstains(why))) => return Err(why),
+            Some((_, JudgeResult::Pending)) | None => return Err(self.pending_reason(request.attestation.batch)),
+        };
+        let ours = self.attestation(&batch, root);
+        if ours == request.attestation {
+            return Ok(self.sign(&ours));
+        }
+        if (ours.attempt, &ours.cluster) == (request.attestation.attempt, &request.attestation.cluster)
+            && ours.root != request.attestation.root
+        {
+            tracing::error!(
+                batch = ours.batch, %from, ours = %ours.root, theirs = %request.attestation.root,
+                "another validator signed a different root for this batch"
+            );
+            return Err(format!("this validator computed the root {}", ours.root));
+        }
+        Err("the request is for another attempt or another validator set".into())
+    }
+
+    /// Gathers the signatures of a batch and returns its seal.
+    ///
+    /// # Errors
+    /// A message for users that says which signatures are missing, and why.
+    pub async fn gather(&self, number: u64, attempt: u32) -> Result<Seal, String> {
+        let (quorum, timeout_per_validator, set) = {
+            let state = self.lock();
+            (
+                state.quorum.max(least_quorum(state.validators.set.len())),
+                state.collector_timeout,
+                state.validators.set.clone(),
+            )
+        };
+        let not_signed = |why: String| format!("the collector itself does not sign: {why}");
+        let (batch, result) = self
+            .wait_for_result(number, timeout_per_validator)
+            .await
+            .ok_or_else(|| not_signed(self.pending_reason(number)))?;
+        let (codes, root) = match result {
+            JudgeResult::Persisted { codes, root } => (codes, root),
+            JudgeResult::Abstains(why) => return Err(not_signed(why)),
+            JudgeResult::Pending => return Err(not_signed(self.pending_reason(number))),
+        };
+        if batch.attempt != attempt {
+            return Err(format!("attempt {attempt} has ended; the batch is in attempt {}", batch.attempt));
+        }
+        let attestation = self.attestation(&batch, root);
+        let signature = self.sign(&attestation);
+        let mut signatures = vec![(self.inner.key.id(), signature)];
+        self.inner.metrics.signatures.inc();
+        let request = AttestRequest { signature, attestation: attestation.clone() };
+        #[cfg(feature = "testing")]
+        let request = if self.inner.faults.sends_wrong_root.load(std::sync::atomic::Ordering::Relaxed) {
+            let wrong = Attestation { root: Digest::of(b"wrong root"), ..attestation.clone() };
+            AttestRequest { signature: self.sign(&wrong), attestation: wrong }
+        } else {
+            request
+        };
+        let others = set.into_iter().filter(|other| other.node != self.inner.key.id());
+        let mut answers: FuturesUnordered<_> = others
+            .map(|other| {
+                let answer = self.inner.peers.request_signature(other.node, other.address, request.clone());
+                let name = if other.name.is_empty() { other.node.to_string() } else { other.name };
+                async move { (other.node, name, timeout(timeout_per_validator, answer).await) }
+            })
+            .collect();
+        let mut missing = Vec::new();
+        while signatures.len() < quorum {
+            let Some((node, name, answer)) = answers.next().await else {
+                return Err(format!("{} of {quorum} signatures; {}", signatures.len(), missing.join("; ")));
+            };
+            let why = match answer {
+                Ok(Ok(signature)) if attestation.is_signed_by(&node, &signature) => {
+                    self.record_attestation(node, &attestation, signature);
+                    signatures.push((node, signature));
+                    continue;
+                }
+                Ok(Ok(_)) => {
+                    tracing::warn!(batch = number, %node, "invalid signature");
+                    "its signature is invalid".to_owned()
+                }
+                Ok(Err(why)) => why,
+                Err(_) => "no answer in time".to_owned(),
+            };
+            tracing::debug!(batch = number, %node, why, "no signature");
+            missing.push(format!("{name}: {why}"));
+        }
+        if self.lock().witness.has_conflict(&attestation) {
+            // A validator has signed another root for this batch. If it also signs this root, that proves equivocation,
+            // so receive the remaining answers in the background.
+            let (signer, attestation) = (self.clone(), attestation.clone());
+            tokio::spawn(async move {
+                while let Some((node, _, answer)) = answers.next().await {
+                    if let Ok(Ok(signature)) = answer
+                        && attestation.is_signed_by(&node, &signature)
+                    {
+                        signer.record_attestation(node, &attestation, signature);
+                    }
+                }
+            });
+        }
+        #[cfg(feature = "testing")]
+        if self.inner.faults.withholds_certificate.load(std::sync::atomic::Ordering::Relaxed) {
+            return Err("the collector withholds the certificate".into());
+        }
+        signatures.sort_unstable_by_key(|(node, _)| *node);
+        let set_version = attestation.set_version;
+        Ok(Seal { batch: number, attempt, set_version, codes: (*codes).clone(), signatures })
+    }
+
+    /// Compares the certificate of a sealed batch with the attestations that this validator has received. A signer that
+    /// signed another root before has equivocated.
+    pub fn detect_equivocation(&self, batch: &Batch) {
+        let Some(certificate) = batch.certificate(&self.inner.cluster) else { return };
+        let mut state = self.lock();
+        for evidence in state.witness.detect_equivocation(&certificate) {
+            state.equivocations.entry(evidence.validator).or_insert(evidence);
+        }
+    }
+}

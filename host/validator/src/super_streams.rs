@@ -1,0 +1,396 @@
+//! A validator's streams to the supers. The leader sends batches to sign, and the validator returns the signatures that
+//! it has gathered as the collector. It has a stream to every super, so that a new leader can reach it at once.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use api::directory::Directory;
+use config::PeerAddress;
+use kernel::base::id::{ClusterId, NodeId, Signature};
+use net::dial::Dialer;
+use net::retry::RetryDelay;
+use store::Records;
+use tokio::sync::{Notify, mpsc, watch};
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+use tokio_stream::wrappers::ReceiverStream;
+use tokio_util::sync::CancellationToken;
+use tonic::transport::Channel;
+use wire::pb::intake_client::IntakeClient;
+use wire::pb::keeper_client::KeeperClient;
+use wire::records::{self, AttestRequest, FromValidator, ToValidator, UnsealedBatch, ValidatorHello};
+use wire::rejection::RejectionCode;
+
+use super::signer::{SignatureClient, Signer};
+
+/// The first wait between two attempts.
+const FIRST_RETRY_DELAY: Duration = Duration::from_millis(500);
+/// The longest wait between two attempts.
+const MAX_RETRY_DELAY: Duration = Duration::from_secs(10);
+/// Maximum number of messages that wait for one super.
+const OUTBOUND_CAPACITY: usize = 256;
+/// After this time without a message, the validator sends a heartbeat. If no answer arrives within the same time, it
+/// disconnects.
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(5);
+const LEADER_SEARCH_INTERVAL: Duration = Duration::from_secs(2);
+const NO_ANSWER: &str = "the super does not answer";
+
+/// Connections to the other validators, one for each.
+#[derive(Clone)]
+pub struct ValidatorConnections {
+    dialer: Dialer,
+    channels: Arc<Mutex<BTreeMap<NodeId, (String, Channel)>>>,
+}
+
+impl ValidatorConnections {
+    /// Creates the pool. Connections are opened at their first use.
+    #[must_use]
+    pub fn new(dialer: Dialer) -> Self {
+        Self { dialer, channels: Arc::default() }
+    }
+
+    async fn channel(&self, node: NodeId, address: &str) -> Result<Channel, String> {
+        let known = self.channels.lock().unwrap_or_else(PoisonError::into_inner).get(&node).cloned();
+        if let Some((_, channel)) = known.filter(|(known_address, _)| known_address == address) {
+            return Ok(channel);
+        }
+        let to = config::parse_address(address).map_err(|error| format!("{address}: {error}"))?;
+        let (channel, _) = self.dialer.connect(&PeerAddress { key: Some(node), ..to }).await?;
+        let mut channels = self.channels.lock().unwrap_or_else(PoisonError::into_inner);
+        channels.insert(node, (address.to_owned(), channel.clone()));
+        Ok(channel)
+    }
+
+    fn forget(&self, node: &NodeId) {
+        self.channels.lock().unwrap_or_else(PoisonError::into_inner).remove(node);
+    }
+
+    async fn attest(self, node: NodeId, address: String, request: AttestRequest) -> Result<Signature, String> {
+        // The connection may have broken since its last use. If so, reconnect and try again once.
+        for _ in 0..2 {
+            let mut client = KeeperClient::new(self.channel(node, &address).await?);
+            match client.attest(records::write_attest_request(&request)).await {
+                Ok(answer) => {
+                    return records::read_attest_answer(answer.into_inner()).map_err(|error| error.to_string())?;
+                }
+                Err(status) => {
+                    self.forget(&node);
+                    if status.code() != tonic::Code::Unavailable && status.code() != tonic::Code::Unknown {
+                        return Err(status.message().to_owned());
+                    }
+                }
+            }
+        }
+        Err("the validator is unreachable".into())
+    }
+}
+
+impl SignatureClient for ValidatorConnections {
+    fn request_signature(
+        &self,
+        node: NodeId,
+        address: String,
+        request: AttestRequest,
+    ) -> std::pin::Pin<Box<dyn Future<Output = Result<Signature, String>> + Send>> {
+        Box::pin(self.clone().attest(node, address, request))
+    }
+}
+
+/// The status of a validator, for the API and the demo.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ValidatorView {
+    /// The addresses of the supers to which the validator is connected.
+    pub supers: Vec<String>,
+    /// The current leader, if the validator is connected to it.
+    pub leader: Option<NodeId>,
+    /// The address of the super that led last.
+    pub leader_address: Option<String>,
+    /// Why a super refused the validator's last hello; `None` after a super has accepted one.
+    pub refused: Option<String>,
+}
+
+impl ValidatorView {
+    fn disconnect(&mut self, address: &str) {
+        self.supers.retain(|known| known != address);
+        self.leader.take_if(|_| self.leader_address.as_deref() == Some(address));
+    }
+}
+
+/// One lock for each super, held by the stream to it. A super can be known under two addresses, and two streams to it
+/// would replace each other for ever.
+#[derive(Clone, Default)]
+struct StreamLocks(Arc<Mutex<BTreeMap<NodeId, Arc<tokio::sync::Mutex<()>>>>>);
+
+impl StreamLocks {
+    fn of(&self, key: NodeId) -> Arc<tokio::sync::Mutex<()>> {
+        let mut locks = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        locks.retain(|_, lock| Arc::strong_count(lock) > 1);
+        Arc::clone(locks.entry(key).or_default())
+    }
+}
+
+/// Everything that a validator's streams need.
+#[derive(Clone)]
+pub struct SuperStreams {
+    /// Connects to supers.
+    pub dialer: Dialer,
+    /// The validator's display name.
+    pub name: String,
+    /// The validator's cluster.
+    pub cluster: ClusterId,
+    /// Evaluates and signs batches.
+    pub signer: Signer,
+    /// Stores sealed batches, and the signature table: the roots that this validator has signed.
+    pub store: Arc<Records>,
+    /// The directory with the addresses of the supers.
+    pub directory: watch::Receiver<Option<Arc<Directory>>>,
+    /// The supers in the config.
+    pub supers: Vec<PeerAddress>,
+    /// Notified if the directory may be outdated.
+    pub stale: Arc<Notify>,
+    /// Notified if records must be fetched from another validator.
+    pub missing_records: Arc<Notify>,
+    /// The validator's status.
+    pub view: watch::Sender<ValidatorView>,
+    /// Allows one handshake at a time, because the first welcome decides which batches a validator with a new signature
+    /// table must not sign.
+    pub handshake_lock: Arc<tokio::sync::Mutex<()>>,
+}
+
+impl SuperStreams {
+    /// Maintains a stream to every super until `stop`.
+    pub async fn run(self, stop: CancellationToken) {
+        let mut streams: BTreeMap<String, tokio::task::AbortHandle> = BTreeMap::new();
+        let (mut tasks, locks) = (JoinSet::new(), StreamLocks::default());
+        let mut directory = self.directory.clone();
+        loop {
+            let mut wanted: BTreeMap<String, PeerAddress> = BTreeMap::new();
+            for to in &self.supers {
+                wanted.insert(PeerAddress { key: None, ..to.clone() }.to_string(), to.clone());
+            }
+            let current = directory.borrow_and_update().clone();
+            if let Some(current) = current {
+                let listed = current.super_addresses();
+                // The supers of the config stay in the list too. One of them may have been removed from the cluster; it
+                // refuses the stream.
+                wanted.extend(listed.into_iter().map(|to| (PeerAddress { key: None, ..to.clone() }.to_string(), to)));
+            }
+            streams.retain(|address, task| {
+                let is_needed = wanted.contains_key(address) && !task.is_finished();
+                if !is_needed {
+                    task.abort();
+                    self.view.send_modify(|view| view.disconnect(address));
+                }
+                is_needed
+            });
+            for (address, to) in wanted {
+                streams.entry(address).or_insert_with_key(|address| {
+                    tasks.spawn(self.clone().maintain(address.clone(), to, locks.clone()))
+                });
+            }
+            tokio::select! {
+                () = stop.cancelled() => return,
+                // The leader may be a super that has joined since the directory was fetched.
+                () = sleep(LEADER_SEARCH_INTERVAL) => if self.view.borrow().leader.is_none() {
+                    self.stale.notify_one();
+                },
+                changed = directory.changed() => if changed.is_err() {
+                    stop.cancelled().await;
+                    return;
+                },
+            }
+        }
+    }
+
+    /// Maintains a stream to one super, and reconnects after errors.
+    async fn maintain(self, address: String, to: PeerAddress, locks: StreamLocks) {
+        let mut retry = RetryDelay::new(FIRST_RETRY_DELAY, MAX_RETRY_DELAY);
+        let mut last_error = None;
+        loop {
+            let result = match self.dialer.connect(&to).await {
+                Ok((channel, key)) => match locks.of(key).try_lock_owned() {
+                    Ok(_guard) => self.stream(&address, channel, key).await,
+                    Err(_) => {
+                        drop(channel);
+                        drop(locks.of(key).lock_owned().await);
+                        Ok(())
+                    }
+                },
+                Err(why) => Err(why),
+            };
+            self.view.send_modify(|view| view.disconnect(&address));
+            match result {
+                Ok(()) => retry.reset(),
+                Err(why) => {
+                    if last_error.as_ref() != Some(&why) {
+                        tracing::warn!(%address, why, "stream to a super failed; reconnecting");
+                        last_error = Some(why);
+                    }
+                }
+            }
+            sleep(retry.after_failure()).await;
+        }
+    }
+
+    /// Runs one stream from its hello to its end. Returns an error if the super refuses the stream, does not answer, or
+    /// sends an invalid message.
+    async fn stream(&self, address: &str, channel: Channel, key: NodeId) -> Result<(), String> {
+        let mut client = IntakeClient::new(channel)
+            .max_decoding_message_size(records::MESSAGE_BYTES)
+            .max_encoding_message_size(records::MESSAGE_BYTES);
+        let (out, outbound) = mpsc::channel(OUTBOUND_CAPACITY);
+        let send = |message: FromValidator| out.try_send(records::write_validator_message(&message)).is_ok();
+        let mut handshake = Some(self.handshake_lock.lock().await);
+        let lacks_signed_roots = self.store.is_fresh().map_err(|error| error.to_string())?;
+        let stored_up_to = self.store.complete_to().map_err(|error| error.to_string())?;
+        send(FromValidator::Hello(ValidatorHello {
+            cluster: self.cluster.to_string(),
+            lacks_signed_roots,
+            stored_up_to,
+            name: self.name.clone(),
+            software: env!("CARGO_PKG_VERSION").to_owned(),
+        }));
+        // The timeout matters, because the other streams wait for this handshake.
+        let answer =
+            timeout(HEARTBEAT_INTERVAL, client.sign(ReceiverStream::new(outbound))).await.map_err(|_| NO_ANSWER)?;
+        let answer = answer.map_err(|status| status.message().to_owned())?;
+        self.dialer.known.time().update_from(answer.metadata());
+        let mut inbound = answer.into_inner();
+        let (mut is_accepted, mut heartbeat_sent) = (false, false);
+        // Whether this super is the leader, and the validators whose equivocation was reported to it.
+        let (mut is_leader, mut reported) = (false, BTreeSet::new());
+        loop {
+            let next = match timeout(HEARTBEAT_INTERVAL, inbound.message()).await {
+                Ok(Ok(Some(next))) => {
+                    heartbeat_sent = false;
+                    next
+                }
+                Ok(Ok(None)) => break,
+                Ok(Err(status)) if !is_accepted => return Err(status.message().to_owned()),
+                Ok(Err(_)) => break,
+                Err(_) if !is_accepted || heartbeat_sent => return Err(NO_ANSWER.into()),
+                Err(_) => {
+                    heartbeat_sent = true;
+                    if !send(FromValidator::Alive) {
+                        break;
+                    }
+                    continue;
+                }
+            };
+            match records::read_super_message(next).map_err(|error| error.to_string())? {
+                ToValidator::Welcome { cluster, was_connected, last_batch } => {
+                    if cluster != self.cluster.to_string() {
+                        return Err(format!("this super belongs to {cluster}, this validator to {}", self.cluster));
+                    }
+                    self.handle_welcome(was_connected, last_batch).await?;
+                    is_accepted = true;
+                    drop(handshake.take());
+                    tracing::info!(%address, "connected to a super");
+                    self.view.send_modify(|view| {
+                        view.supers.push(address.to_owned());
+                        view.refused = None;
+                    });
+                }
+                ToValidator::Refused(rejection) => {
+                    if rejection.code == RejectionCode::WrongCluster {
+                        // The cluster may have been restored from a backup. If so, a new directory shows it.
+                        self.stale.notify_one();
+                    }
+                    let why = format!("refused ({}): {}", rejection.code.name(), rejection.detail);
+                    self.view.send_modify(|view| view.refused = Some(why.clone()));
+                    return Err(why);
+                }
+                ToValidator::IsLeader(leads) => {
+                    (is_leader, reported) = (leads, BTreeSet::new());
+                    self.view.send_modify(|view| {
+                        if leads {
+                            view.leader = Some(key);
+                            view.leader_address = Some(address.to_owned());
+                        } else if view.leader == Some(key) {
+                            view.leader = None;
+                        }
+                    });
+                }
+                ToValidator::SigningSetup(set) => {
+                    let known = self.directory.borrow().as_ref().map(|directory| directory.validators.version);
+                    if known != Some(set.validators.version) {
+                        self.stale.notify_one();
+                    }
+                    self.signer.apply_setup(*set);
+                }
+                ToValidator::Policy { digest, component, config } => {
+                    let (signer, out) = (self.signer.clone(), out.clone());
+                    tokio::spawn(async move {
+                        let error = signer.prepare(digest, component, config).await.err();
+                        if let Some(why) = &error {
+                            tracing::error!(policy = %digest, why, "signing policy cannot run on this validator");
+                        }
+                        let readiness = FromValidator::PolicyReadiness { policy: digest, error };
+                        let _gone = out.send(records::write_validator_message(&readiness)).await;
+                    });
+                }
+                ToValidator::Batch(batch, contents) => self.signer.judge(*batch, *contents),
+                ToValidator::BecomeCollector { batch, attempt } => {
+                    let (signer, out) = (self.signer.clone(), out.clone());
+                    tokio::spawn(async move {
+                        let result = match signer.gather(batch, attempt).await {
+                            Ok(seal) => FromValidator::Seal(Box::new(seal)),
+                            Err(reason) => FromValidator::Unsealed(UnsealedBatch::new(batch, attempt, reason)),
+                        };
+                        let _gone = out.send(records::write_validator_message(&result)).await;
+                    });
+                }
+                ToValidator::Sealed(batch) => {
+                    self.signer.detect_equivocation(&batch);
+                    // Store the batch in the background. Batches that arrive meanwhile can then share its transaction.
+                    let (signer, store, missing_records) =
+                        (self.signer.clone(), Arc::clone(&self.store), Arc::clone(&self.missing_records));
+                    let out = out.clone();
+                    tokio::spawn(async move {
+                        if !signer.store_sealed(*batch).await {
+                            missing_records.notify_one();
+                        }
+                        if let Ok(at) = store.complete_to() {
+                            let _gone =
+                                out.send(records::write_validator_message(&FromValidator::StoredUpTo(at))).await;
+                        }
+                    });
+                }
+                ToValidator::Alive => {}
+            }
+            for evidence in self.signer.equivocations().into_iter().filter(|_| is_leader) {
+                if reported.insert(evidence.validator) {
+                    send(FromValidator::Evidence(Box::new(evidence)));
+                }
+            }
+        }
+        if is_accepted { Ok(()) } else { Err("the super ended the stream before its welcome".into()) }
+    }
+
+    /// Handles a welcome. If the validator was connected before but its signature table is new, it has lost the old
+    /// one. It must then not sign the existing batches, because it may have signed another root for them.
+    async fn handle_welcome(&self, was_connected: bool, last_batch: u64) -> Result<(), String> {
+        let store = Arc::clone(&self.store);
+        let abstain_to = tokio::task::spawn_blocking(move || -> Result<u64, store::StoreError> {
+            if store.is_fresh()? {
+                store.set_abstain_to(if was_connected { last_batch } else { 0 })?;
+            }
+            store.abstain_to()
+        });
+        match abstain_to.await {
+            Ok(Ok(batch)) => {
+                if batch > 0 && was_connected {
+                    tracing::info!(
+                        batch,
+                        "this validator has lost its signature table; not signing batches up to this one"
+                    );
+                }
+                self.signer.abstain_to(batch);
+                Ok(())
+            }
+            Ok(Err(error)) => Err(error.to_string()),
+            Err(_) => Err("the store failed".into()),
+        }
+    }
+}
