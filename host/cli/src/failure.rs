@@ -154,6 +154,14 @@ impl From<anyhow::Error> for Failure {
     }
 }
 
+/// An error with all its causes.
+pub fn error_chain(error: &dyn std::error::Error) -> String {
+    match error.source() {
+        Some(source) => format!("{error}: {}", error_chain(source)),
+        None => error.to_string(),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

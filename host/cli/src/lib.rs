@@ -19,7 +19,7 @@ pub mod failure;
 mod files;
 mod hooks;
 mod progress_bar;
-mod table;
+mod spreadsheet;
 pub mod text;
 mod trace;
 

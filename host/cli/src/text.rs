@@ -1,5 +1,8 @@
 //! Formats and prints the output of commands. Results go to standard output, notes to standard error.
 
+#[cfg(test)]
+pub(crate) mod testing;
+
 use std::io::{ErrorKind, Write};
 
 use comfy_table::{ContentArrangement, Table, presets};
@@ -119,6 +122,12 @@ pub fn rtt(value: &Value, name: &str) -> String {
     us.map_or_else(|| NONE.into(), |us| format!("{}.{} ms", us / 1_000, us % 1_000 / 100))
 }
 
+/// Reads the answer to a question.
+pub fn is_yes(input: &mut impl std::io::BufRead) -> bool {
+    let mut line = String::new();
+    input.read_line(&mut line).is_ok() && matches!(line.trim().to_lowercase().as_str(), "y" | "yes")
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::json;
@@ -166,5 +175,14 @@ mod tests {
     #[test]
     fn times_are_utc() {
         assert_eq!(time(&json!({ "t": 1_764_064_502_123_u64 }), "t"), "2025-11-25 09:55:02Z");
+    }
+
+    #[test]
+    fn only_y_and_yes_confirm() {
+        for (typed, yes) in
+            [("y\n", true), ("Yes\n", true), ("\n", false), ("", false), ("n\n", false), ("yep\n", false)]
+        {
+            assert_eq!(is_yes(&mut typed.as_bytes()), yes, "{typed:?}");
+        }
     }
 }

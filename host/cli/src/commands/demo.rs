@@ -11,9 +11,10 @@ use kernel::policies::decide::Slot;
 use node::config::{Component, PolicySource, json};
 use node::{builtin, policy_compiler};
 
-use super::author::{check_configured_policy, read_config};
-use super::logs::Logs;
-use super::operate::slot;
+use crate::commands::author::check::check_configured_policy;
+use crate::commands::author::component::read_config;
+use crate::commands::options::logs::Logs;
+use crate::commands::options::values::slot;
 use crate::demo::{self, Options};
 use crate::failure::Failure;
 use crate::text::pluralize;

@@ -1,57 +1,18 @@
-//! The command line. Only this folder uses clap. Each file defines a group of related commands. Most commands send
+//! The command line. Only this folder uses clap. Each subfolder has the commands of one kind of user. Most commands send
 //! requests to a node; `run` and `demo` start nodes.
 //!
 //! Results go to standard output, progress and logs to standard error. Exit code 0 = done, 1 = rejected or failed, 2 =
 //! wrong command line. A failure shows what happened and, if known, where it happened and how to fix it. With `--output
 //! json`, it is one line of JSON.
 
-mod audit;
 mod author;
-mod backtest;
-mod backup;
-mod capture;
-mod cluster;
-mod compensate;
 mod demo;
-mod doctor;
-mod duration;
-mod events;
-mod explain;
-mod export;
-mod fault;
-mod forecast;
-mod health;
-mod init;
-mod join;
-mod log_writer;
-mod logs;
-mod machine;
-mod maintenance;
-mod manpages;
-mod nodes;
-mod notify;
-mod objections;
-mod operate;
-mod output;
+mod operator;
+mod options;
 mod owner;
-mod pay;
-mod policy;
-mod profile;
 mod read;
-mod record;
-mod reproduce;
-mod resolve;
-mod run;
-mod set;
+mod records;
 mod setup;
-mod sign;
-mod source;
-mod stage;
-mod statement;
-mod test_policy;
-mod token;
-mod validators;
-mod verify;
 mod version;
 
 use std::ffi::OsString;
@@ -64,7 +25,7 @@ use clap::{ArgMatches, CommandFactory as _, FromArgMatches as _, Parser, Subcomm
 
 use crate::failure::Failure;
 use node::policy_compiler;
-use output::Format;
+use options::output::Format;
 
 /// Ping the nodes of a network, pay those that answer, and warn, suspend and ban those that do not
 ///
@@ -93,51 +54,51 @@ struct Cli {
 #[derive(Debug, Subcommand)]
 enum Command {
     Demo(demo::Demo),
-    Run(run::Run),
-    Init(init::Init),
-    Join(join::Join),
+    Run(setup::run::Run),
+    Init(setup::init::Init),
+    Join(setup::join::Join),
     #[command(subcommand, visible_alias = "tokens")]
-    Token(token::Token),
-    Doctor(doctor::Doctor),
-    Health(health::Health),
+    Token(operator::token::Token),
+    Doctor(setup::doctor::Doctor),
+    Health(setup::health::Health),
     #[command(subcommand)]
-    Key(setup::Key),
+    Key(setup::key::Key),
     #[command(subcommand)]
-    Config(setup::ConfigCommand),
-    Completions(setup::Completions),
-    Manpages(manpages::Manpages),
-    Status(read::Status),
-    Queue(read::Queue),
-    Nodes(nodes::Nodes),
-    Explain(explain::Explain),
-    Rewards(read::Rewards),
-    Bans(read::Bans),
-    Rounds(read::Rounds),
-    Forecast(forecast::Forecast),
-    Events(events::Watch),
-    Accounts(read::Accounts),
-    Claim(sign::Claim),
-    Transfer(sign::Transfer),
-    Maintenance(maintenance::Maintenance),
-    Object(objections::Object),
-    Objections(objections::Objections),
-    Retire(owner::Retire),
+    Config(setup::config::ConfigCommand),
+    Completions(setup::completions::Completions),
+    Manpages(setup::manpages::Manpages),
+    Status(read::status::Status),
+    Queue(read::queue::Queue),
+    Nodes(read::nodes::Nodes),
+    Explain(read::explain::Explain),
+    Rewards(read::rewards::Rewards),
+    Bans(operator::bans::Bans),
+    Rounds(read::rounds::Rounds),
+    Forecast(read::forecast::Forecast),
+    Events(read::events::Watch),
+    Accounts(owner::accounts::Accounts),
+    Claim(owner::claim::Claim),
+    Transfer(owner::transfer::Transfer),
+    Maintenance(owner::maintenance::Maintenance),
+    Object(owner::object::Object),
+    Objections(owner::objections::Objections),
+    Retire(owner::retire::Retire),
     #[command(subcommand)]
-    Notify(notify::Notify),
+    Notify(owner::notify::Notify),
     #[command(subcommand, visible_alias = "records")]
-    Record(record::RecordCommand),
-    Verify(verify::Verify),
+    Record(records::record::RecordCommand),
+    Verify(records::verify::Verify),
     #[command(subcommand, visible_alias = "statements")]
-    Statement(statement::StatementCommand),
-    Audit(audit::Audit),
+    Statement(records::statement::StatementCommand),
+    Audit(operator::audit::Audit),
     #[command(subcommand)]
-    Validators(validators::Validators),
+    Validators(records::validators::Validators),
     #[command(subcommand)]
-    Policy(policy::Policy),
-    Compensate(pay::Compensate),
+    Policy(operator::policy::Policy),
+    Compensate(operator::compensate::Compensate),
     #[command(subcommand)]
-    Cluster(cluster::Cluster),
-    Profile(profile::Profile),
+    Cluster(operator::cluster::Cluster),
+    Profile(operator::profile::Profile),
     /// Internal: compile one component for the parent process, over pipes
     #[command(name = policy_compiler::COMMAND, hide = true)]
     CompileComponent,
@@ -283,6 +244,17 @@ mod tests {
     #[test]
     fn the_command_definitions_are_valid() {
         Cli::command().debug_assert();
+    }
+
+    #[test]
+    fn completions_include_every_command() {
+        let mut command = Cli::command();
+        let mut text = Vec::new();
+        clap_complete::generate(clap_complete::Shell::Bash, &mut command, "pingward", &mut text);
+        let text = String::from_utf8(text).unwrap();
+        for word in ["demo", "claim", "rounds", "compensate"] {
+            assert!(text.contains(word), "{word}");
+        }
     }
 
     #[test]

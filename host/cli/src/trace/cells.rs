@@ -9,7 +9,7 @@ use kernel::round::Presence;
 use super::header::{TimeColumn, Unit};
 use super::sheet::Row;
 use crate::failure::Failure;
-use crate::table::whole_number;
+use crate::spreadsheet::whole_number;
 
 pub const STATUS_HINT: &str = "write up or 1, down or 0, and unknown or nothing";
 const TIME_HINT: &str = "write times as 2026-01-31 12:00:00, in UTC or with an offset, or as Unix time; a column that \

@@ -6,7 +6,7 @@ use csv::{ReaderBuilder, StringRecord};
 
 use crate::failure::Failure;
 use crate::files::read_text;
-use crate::table::{SEPARATORS, split};
+use crate::spreadsheet::{SEPARATORS, split};
 
 /// Maximum size of a file: about 30 million checks.
 const FILE_BYTES: u64 = 1 << 30;

@@ -1,0 +1,233 @@
+//! `pingward policy backtest`: what policies would have done over a cluster's history or an uptime trace.
+//!
+//! The policies run in this process. [`kernel::replay::backtest`] simulates and counts; these modules read, schedule and print.
+
+mod candidates;
+mod document;
+mod dry_run;
+mod history;
+mod html;
+mod period;
+mod plot;
+mod report;
+mod runner;
+mod signing;
+
+use std::num::NonZeroUsize;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use candidates::{Candidate, Library};
+use clap::Args;
+use document::Document;
+pub use dry_run::{DryRun, dry_run};
+use history::History;
+use kernel::policies::decide::Slot;
+use kernel::replay::backtest::{Score, Step, Trial};
+use kernel::replay::simulation::Rules;
+use node::files;
+pub use period::PeriodOptions;
+use report::{Report, Source};
+use serde_json::Value;
+
+use crate::commands::author::overrides::apply_settings;
+use crate::commands::options::admin::AdminOptions;
+use crate::commands::options::duration::duration_ms;
+use crate::commands::options::values::assignment;
+use crate::failure::Failure;
+use crate::text::note;
+use crate::trace::{self, RowKind, TraceOptions};
+
+/// The name of the baseline that consists of the cluster's real decisions.
+const ACTIVE: &str = "active";
+/// A member is back soon within an hour, or within this many rounds if they take longer.
+const SOON_ROUNDS: u64 = 10;
+const HOUR_MS: u64 = 3_600_000;
+
+/// Show what policies would have done over a super's history or an uptime trace
+///
+/// Each policy decides in a simulated cluster of its own, with and without the guard. The result has points, warnings,
+/// suspensions and bans, the nodes that are treated differently, and whether the excluded nodes came back. Signing
+/// policies judge the stored records. The policies run on this machine, and the cluster does not change.
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  pingward policy backtest my-ban.wasm --config super-1/node.toml --since 7d
+  pingward policy backtest 'my-ban.wasm={\"limit\":2}' my-ban.wasm=mild.json --html report.html
+  pingward policy backtest my-ban.wasm --trace uptime.csv      # columns: node,time,status")]
+pub struct Backtest {
+    /// A component file or builtin:NAME; add =JSON or =FILE for its config
+    #[arg(required = true, value_name = "CANDIDATE")]
+    candidates: Vec<String>,
+    /// The policy to compare with, written like a candidate; `active` is what the cluster decided, or for a trace the
+    /// default policies
+    #[arg(long, value_name = "active|FILE", default_value = ACTIVE)]
+    baseline: String,
+    #[command(flatten)]
+    period: PeriodOptions,
+    /// An excluded node that is up within this time was back soon; the default is 1h, but at least 10 rounds
+    #[arg(long, value_name = "DURATION", value_parser = duration_ms)]
+    soon: Option<u64>,
+    /// Simulate an operator who accepts held moves at once, and in a trace also a lasting loss of many nodes
+    #[arg(long)]
+    accept: bool,
+    /// Also write a report with plots to this file
+    #[arg(long, value_name = "FILE")]
+    html: Option<PathBuf>,
+    /// Most nodes, authors or records to list for each policy; the default is 5, in HTML 100, and in JSON 1000
+    #[arg(long, value_name = "N")]
+    limit: Option<usize>,
+    /// Number of threads; the default is one for each core
+    #[arg(long, value_name = "N")]
+    threads: Option<NonZeroUsize>,
+    #[command(flatten)]
+    admin: AdminOptions,
+    /// Use an uptime trace instead of a super's history
+    #[arg(long, value_name = "CSV", help_heading = "Trace", conflicts_with_all = ["config", "api", "token_file"])]
+    trace: Option<PathBuf>,
+    /// The times at which the network was observed; other rounds are unknown. NAME.intervals.csv uses NAME.snapshots.csv
+    #[arg(long, value_name = "CSV", help_heading = "Trace")]
+    snapshots: Option<PathBuf>,
+    /// The length of a round, such as 5m; the default is the usual time between two checks
+    #[arg(long, value_name = "DURATION", help_heading = "Trace", value_parser = duration_ms)]
+    interval: Option<u64>,
+    /// What a row with a time and a status means
+    #[arg(long, value_enum, value_name = "KIND", help_heading = "Trace")]
+    rows: Option<RowKind>,
+    /// Change a cluster setting from its default, such as guardrails.moves_rounds=24; repeatable
+    #[arg(long, value_name = "KEY=VALUE", help_heading = "Trace", value_parser = assignment)]
+    set: Vec<(String, String)>,
+}
+
+/// The results of a backtest. Lists have at most `limit` entries for each policy.
+trait Results {
+    fn json(&self, limit: usize) -> Value;
+    fn document(&self, limit: usize) -> Document;
+}
+
+impl Backtest {
+    pub fn run(self) -> Result<(), Failure> {
+        if let Some(file) = &self.html {
+            check_report_file(file)?;
+        }
+        let results = match &self.trace {
+            Some(file) => self.on_trace(file)?,
+            None => self.on_history()?,
+        };
+        // The report comes first, because printing ends early if the reader closes the pipe.
+        let written = self.html.as_ref().map_or(Ok(()), |file| {
+            let page = html::page(&results.document(self.limit.unwrap_or(100)));
+            files::replace_file(file, page.as_bytes()).map_err(|error| cannot_write(file, &error))?;
+            note(&format!("wrote {}", file.display()));
+            Ok(())
+        });
+        let text = |_: &Value| results.document(self.limit.unwrap_or(5)).text();
+        written.and(self.admin.output.print(&results.json(self.limit.unwrap_or(1_000)), text))
+    }
+
+    fn on_history(&self) -> Result<Box<dyn Results>, Failure> {
+        if self.snapshots.is_some() || self.interval.is_some() || self.rows.is_some() || !self.set.is_empty() {
+            let hint = "add --trace CSV, or leave them out: history has its own rounds and settings";
+            return Err(Failure::usage("--snapshots, --interval, --rows and --set are for a trace", hint));
+        }
+        let api = self.admin.client().map_err(|failure| Failure {
+            hint: failure.hint.map(|hint| format!("{hint}; without a cluster, use --trace CSV")),
+            ..failure
+        })?;
+        let mut history = History::open(&api, &self.period.filter())?.ok_or_else(history::no_rounds)?;
+        let library = Library::new(history.settings(), Some(api))?;
+        let policies = self.load(&library)?;
+        let state = history.start_state()?;
+        if has_signing_policy(&policies) {
+            return Ok(Box::new(signing::run(history, state, policies, self.threads)?));
+        }
+        let score = self.empty_score(history.rounds(), history.settings().interval_ms);
+        let trial = |policy: &Option<Candidate>| match policy {
+            Some(policy) => Trial::on_history(state.clone(), policy.row(), self.rules(), score.clone()),
+            None => Trial::recorded(state.clone(), score.clone()),
+        };
+        let plan = runner::Plan { rounds: history.rounds(), threads: self.threads, compares_guard: true };
+        let trials = plan.run(policies.iter().map(trial).collect(), &mut history, &library)?;
+        let source = Source::History { cluster: state.meta.cluster.to_string(), first_round: history.first_round() };
+        Ok(Box::new(Report::new(source, policies, &trials, self.accept)))
+    }
+
+    fn on_trace(&self, path: &Path) -> Result<Box<dyn Results>, Failure> {
+        if self.set.iter().any(|(key, _)| key == "round.interval_ms") {
+            return Err(Failure::usage(
+                "--set cannot change the rounds of a trace",
+                "use --interval, such as --interval 5m",
+            ));
+        }
+        let (snapshots, filter) = (self.snapshots.clone(), self.period.filter());
+        let file = trace::read(path, &TraceOptions { snapshots, interval_ms: self.interval, rows: self.rows, filter })?;
+        let settings = apply_settings(file.trace.settings(), &self.set)?;
+        let library = Library::new(&settings, None)?;
+        let policies = self.load(&library)?;
+        if has_signing_policy(&policies) {
+            let hint = "use the history of a super instead: --config FILE";
+            return Err(Failure::usage("a signing policy judges records, and a trace has none", hint));
+        }
+        let defaults = [library.default_policy(Slot::Reward)?, library.default_policy(Slot::Ban)?];
+        let rounds = file.trace.rounds.len();
+        let score = self.empty_score(rounds as u64, settings.interval_ms);
+        let trial = |policy: &Option<Candidate>| {
+            let active = defaults.each_ref().map(|default| {
+                policy.as_ref().filter(|policy| policy.slot() == default.slot()).unwrap_or(default).row()
+            });
+            Trial::on_trace(Arc::clone(&file.trace), settings.clone(), &active, self.rules(), score.clone())
+        };
+        let plan = runner::Plan { rounds: rounds as u64, threads: self.threads, compares_guard: true };
+        let mut steps = (0..rounds).map(|_| Ok(Step::TraceRound));
+        let trials = plan.run(policies.iter().map(trial).collect(), &mut steps, &library)?;
+        Ok(Box::new(Report::new(Source::Trace { file, settings: self.set.clone() }, policies, &trials, self.accept)))
+    }
+
+    /// Loads the baseline, followed by the candidates. `None` stands for the active policies.
+    fn load(&self, library: &Library) -> Result<Vec<Option<Candidate>>, Failure> {
+        let baseline = (self.baseline != ACTIVE).then(|| library.load(&self.baseline)).transpose()?;
+        let has_baseline = baseline.is_some();
+        let mut policies = vec![baseline];
+        for text in &self.candidates {
+            policies.push(Some(library.load(text)?));
+        }
+        let mut slots = policies.iter().flatten().map(Candidate::slot);
+        if let Some(first) = slots.next()
+            && let Some(other) = slots.find(|slot| *slot != first)
+            && (has_baseline || has_signing_policy(&policies))
+        {
+            let message = format!("a {first} policy cannot be compared with a {other} policy");
+            return Err(Failure::usage(message, "run one backtest for each slot"));
+        }
+        candidates::number_equal_labels(&mut policies);
+        Ok(policies)
+    }
+
+    fn empty_score(&self, rounds: u64, interval_ms: u64) -> Score {
+        Score::new(rounds, self.soon.unwrap_or(HOUR_MS.max(SOON_ROUNDS * interval_ms)))
+    }
+
+    fn rules(&self) -> Rules {
+        Rules { accepts: self.accept, ..Rules::default() }
+    }
+}
+
+fn has_signing_policy(policies: &[Option<Candidate>]) -> bool {
+    policies.iter().flatten().any(|policy| policy.slot() == Slot::Signing)
+}
+
+/// Checks before the long work that the report can be written, and that it replaces only an earlier report.
+fn check_report_file(file: &Path) -> Result<(), Failure> {
+    if file.exists() && !html::is_report(file) {
+        let failure =
+            Failure::new("the file exists, and is not the report of a backtest", "name another file in --html");
+        return Err(failure.at(file.display().to_string()));
+    }
+    files::create_draft(file)
+        .and_then(|(draft, _)| std::fs::remove_file(draft))
+        .map_err(|error| cannot_write(file, &error))
+}
+
+fn cannot_write(file: &Path, error: &std::io::Error) -> Failure {
+    Failure::new(format!("the report cannot be written: {error}"), "check the folder and the free disk space")
+        .at(file.display().to_string())
+}

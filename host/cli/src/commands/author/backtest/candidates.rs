@@ -1,0 +1,160 @@
+//! Loads and compiles the policies of a backtest: those on the command line, and those that history names.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use kernel::base::id::{Digest, RoundId};
+use kernel::machine::settings::Settings;
+use kernel::machine::state::State;
+use kernel::policies::PolicyRow;
+use kernel::policies::decide::{LimitSettings, Slot};
+use node::builtin;
+use policy::{Engine, PreparedPolicy};
+use serde_json::{Value, json};
+
+use super::history::fetch;
+use crate::client::ApiClient;
+use crate::commands::author::component::{create_engine, read_component, read_config, rejected, slot_of};
+use crate::failure::Failure;
+
+/// The time limit of a call. It is long, so that the result does not depend on this machine. Fuel still limits a call.
+const DEADLINE_MS: u64 = 60_000;
+
+/// A policy that the user has named.
+pub struct Candidate {
+    /// Its name in the results.
+    pub label: String,
+    pub digest: Digest,
+    pub row: PolicyRow,
+    pub policy: PreparedPolicy,
+}
+
+impl Candidate {
+    pub const fn slot(&self) -> Slot {
+        self.row.slot
+    }
+
+    pub const fn row(&self) -> (Digest, &PolicyRow) {
+        (self.digest, &self.row)
+    }
+
+    pub fn json(&self) -> Value {
+        let PolicyRow { slot, description, config, .. } = &self.row;
+        json!({
+            "slot": slot.name(), "digest": self.digest.to_string(), "name": description.name,
+            "version": description.version, "config": serde_json::from_str::<Value>(config).unwrap_or_default(),
+        })
+    }
+
+    pub fn summary(&self) -> String {
+        let digest: String = self.digest.to_string().trim_start_matches("sha256:").chars().take(8).collect();
+        format!("{}: {} policy {digest} with the config {}", self.label, self.slot(), self.row.config)
+    }
+}
+
+/// Appends numbers to labels that occur more than once.
+pub fn number_equal_labels(policies: &mut [Option<Candidate>]) {
+    let labels: Vec<String> = policies.iter().flatten().map(|policy| policy.label.clone()).collect();
+    for (at, policy) in policies.iter_mut().flatten().enumerate() {
+        let count = |end: usize| labels.iter().take(end).filter(|label| **label == policy.label).count();
+        if count(labels.len()) > 1 {
+            policy.label = format!("{}#{}", policy.label, count(at + 1));
+        }
+    }
+}
+
+/// The compiled policies.
+pub struct Library {
+    engine: Engine,
+    limits: LimitSettings,
+    /// The super that has the components of past policies.
+    api: Option<ApiClient>,
+    prepared: Mutex<BTreeMap<Digest, PreparedPolicy>>,
+}
+
+impl Library {
+    pub fn new(settings: &Settings, api: Option<ApiClient>) -> Result<Self, Failure> {
+        let limits = LimitSettings { deadline_ms: DEADLINE_MS, ..settings.policy_limits() };
+        Ok(Self { engine: create_engine()?, limits, api, prepared: Mutex::default() })
+    }
+
+    /// Loads `COMPONENT` or `COMPONENT=CONFIG`.
+    pub fn load(&self, text: &str) -> Result<Candidate, Failure> {
+        let (name, config) = match text.split_once('=').filter(|_| !Path::new(text).exists()) {
+            Some((name, config)) => {
+                let hint =
+                    Some("after `=`, write JSON in single quotes or the path of a file: 'my.wasm={\"warn\":2}'".into());
+                (name, Some(read_config(config).map_err(|failure| Failure { hint, ..failure }.at(text))?))
+            }
+            None => (text, None),
+        };
+        let admitted = if let Some(name) = name.strip_prefix("builtin:") {
+            let builtin = builtin::find(name).ok_or_else(|| {
+                let names = builtin::ALL.map(|builtin| builtin.name).join(", ");
+                Failure::usage(format!("there is no builtin policy `{name}`"), format!("use one of {names}"))
+            })?;
+            self.admit(builtin.slot, builtin.component, config.as_deref().unwrap_or(builtin.config))
+        } else {
+            let bytes = read_component(Path::new(name))?;
+            self.admit(slot_of(&self.engine, &bytes, Path::new(name))?, &bytes, config.as_deref().unwrap_or("{}"))
+        };
+        admitted.map_err(|failure| failure.at(text))
+    }
+
+    pub fn default_policy(&self, slot: Slot) -> Result<Candidate, Failure> {
+        let builtin = builtin::for_slot(slot);
+        self.admit(slot, builtin.component, builtin.config)
+    }
+
+    /// Checks a component as a super does.
+    pub fn admit(&self, slot: Slot, bytes: &[u8], config: &str) -> Result<Candidate, Failure> {
+        let admitted = policy::admit(&self.engine, slot, bytes, config, &self.limits).map_err(|findings| {
+            let failure = rejected(&format!("nodes would reject this component for the {slot} slot"), &findings);
+            Failure { code: Some("not_admitted".into()), ..failure }
+        })?;
+        self.lock().insert(admitted.digest, admitted.policy.clone());
+        let row = node::shadow::unstaged_row(slot, &admitted, config, RoundId(0));
+        let label = if row.description.name.is_empty() { "unnamed".into() } else { row.description.name.clone() };
+        Ok(Candidate { label, digest: admitted.digest, row, policy: admitted.policy })
+    }
+
+    /// The active policy of a slot, which is fetched and compiled at its first use.
+    pub fn active(&self, state: &State, slot: Slot) -> Result<Option<PreparedPolicy>, Failure> {
+        let Some((digest, row)) = state.active(slot) else { return Ok(None) };
+        // The lock is held while compiling, because the other trials need the same policy.
+        let mut prepared = self.lock();
+        if let Some(policy) = prepared.get(&digest) {
+            return Ok(Some(policy.clone()));
+        }
+        let unavailable = |why: String| {
+            let round = state.meta.settled.next();
+            Failure::new(
+                format!("cannot run the {slot} policy of round {round}: {why}"),
+                "start after its last round with --since",
+            )
+        };
+        // A state from a keyframe has no bytes of components.
+        let bytes = match (state.components.get(&row.component).filter(|bytes| !bytes.is_empty()), &self.api) {
+            (Some(bytes), _) => bytes.to_vec(),
+            (None, Some(api)) => {
+                fetch(api, &format!("/v1/history/components/{}", row.component)).map_err(|failure| {
+                    if failure.code.as_deref() == Some("unknown_policy") {
+                        unavailable(failure.message)
+                    } else {
+                        failure
+                    }
+                })?
+            }
+            (None, None) => return Err(unavailable("its component is missing".into())),
+        };
+        let policy = policy::prepare(&self.engine, slot, &bytes, &row.config, &self.limits)
+            .map_err(|findings| unavailable(findings.to_string()))?;
+        prepared.insert(digest, policy.clone());
+        Ok(Some(policy))
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<Digest, PreparedPolicy>> {
+        self.prepared.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

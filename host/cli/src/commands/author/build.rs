@@ -1,0 +1,43 @@
+//! `policy build`: compiles a policy into a component.
+
+use std::path::PathBuf;
+
+use clap::Args;
+
+use crate::commands::options::output::OutputOptions;
+use crate::failure::Failure;
+use crate::text::{note, pairs};
+
+/// Compile a policy into a component
+///
+/// The folder must have the files that `policy new` creates. The language depends on the manifest: Cargo.toml for Rust,
+/// pingward.toml for C, package.json for JavaScript. The component is written into the folder as NAME.wasm. This
+/// command installs nothing; it reports missing tools.
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  pingward policy build my-ban-rule
+  pingward policy build my-ban-rule --out my-ban.wasm")]
+pub struct Build {
+    /// The policy's folder
+    dir: PathBuf,
+    /// The file to write the component to
+    #[arg(long, value_name = "FILE")]
+    out: Option<PathBuf>,
+    /// Fail if the build of a Rust policy would change its Cargo.lock; this keeps builds reproducible
+    #[arg(long)]
+    locked: bool,
+    #[command(flatten)]
+    output: OutputOptions,
+}
+
+impl Build {
+    pub fn run(self) -> Result<(), Failure> {
+        note(&format!("building {}", self.dir.display()));
+        let options = policy::BuildOptions { locked: self.locked, ..policy::BuildOptions::default() };
+        let built = policy::build(&self.dir, self.out.as_deref(), &options)
+            .map_err(|error| Failure::plain(error.to_string()))?;
+        let (file, digest) = (built.path.display().to_string(), built.digest.to_string());
+        let answer = serde_json::json!({ "file": file, "component": digest, "bytes": built.size });
+        self.output.print(&answer, |_| pairs(&[("wrote", file), ("digest", digest), ("bytes", built.size.to_string())]))
+    }
+}

@@ -1,0 +1,404 @@
+//! `pingward policy capture`: writes a recorded policy call as a test case, with its inputs and decisions.
+
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use kernel::base::id::Digest;
+use kernel::machine::settings::Settings;
+use kernel::policies::columns::Inputs;
+use kernel::policies::decide::{Column, Description, FaultKind, Judgement, Members, Reward, RoundInput, Slot, Tariff};
+use node::view::{InputsView, RowAnswer};
+use policy::{CaseWriter, Expected, FailedCall};
+use serde_json::json;
+
+use super::fault::{smallest_text, write_new_file};
+use crate::commands::author::component::{create_engine, read_component};
+use crate::commands::options::admin::AdminOptions;
+use crate::commands::options::resolve;
+use crate::commands::options::values::{require_round_slot, slot};
+use crate::failure::Failure;
+use crate::text::{note, pluralize, print};
+
+/// Maximum number of rounds in a file.
+const MAX_ROUNDS: u64 = 100;
+/// Largest file that `policy test` reads.
+pub const MAX_CASES_BYTES: usize = 64 << 20;
+
+/// Write a recorded round as a test case: the policy's inputs for each member, and its decisions
+///
+/// The super rebuilds the call from its history and checks it against the digest in the round's settlement. The case is
+/// TOML for `pingward policy test`: the same component gives the same decisions, and a changed policy or config shows
+/// the differences. You can also capture a call that failed; with --component, the case contains only the fewest
+/// members that cause the fault.
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  pingward policy capture --slot ban --round 812 --config super-1/node.toml
+  pingward policy capture --slot ban --round 812 --nodes follower-3,follower-7 --out two.toml
+  pingward policy capture --slot ban --round 812 --component my-ban.wasm
+  pingward policy test my-ban.wasm --cases ban-round-812.toml")]
+pub struct Capture {
+    /// The policy's slot
+    #[arg(long, value_parser = slot)]
+    slot: Slot,
+    /// The round; `pingward rounds` lists all rounds, `pingward policy list` those with a fault
+    #[arg(long, value_name = "N")]
+    round: u64,
+    /// Write N rounds, starting with --round, as one case each
+    #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..=MAX_ROUNDS))]
+    rounds: u64,
+    /// Write only these members: keys, at least 8 digits of them, or names, separated by commas
+    #[arg(long, value_name = "NODE,...", value_delimiter = ',')]
+    nodes: Vec<String>,
+    /// The file to write, or `-` for standard output; existing files are never overwritten. The default is
+    /// SLOT-round-N.toml
+    #[arg(long, value_name = "FILE")]
+    out: Option<PathBuf>,
+    /// Also run the case with this component, and reduce a fault to the fewest members that cause it
+    #[arg(long, value_name = "FILE")]
+    component: Option<PathBuf>,
+    #[command(flatten)]
+    admin: AdminOptions,
+}
+
+/// A recorded round and the case made from it.
+struct CapturedCase {
+    view: InputsView,
+    inputs: Inputs,
+    names: Vec<String>,
+    text: String,
+    /// Describes the members that cause the fault; empty if there was no search for them.
+    fault_text: String,
+}
+
+impl Capture {
+    pub async fn run(self) -> Result<(), Failure> {
+        require_round_slot(self.slot)?;
+        if let Some(out) = self.out.as_ref().filter(|out| out.exists()) {
+            return Err(already_exists(out));
+        }
+        let component = match self.component.as_deref() {
+            Some(file) => Some((file, read_component(file)?)),
+            None => None,
+        };
+        let api = self.admin.client()?;
+        let mut query = format!("slot={}", self.slot);
+        let mut nodes = Vec::new();
+        for node in &self.nodes {
+            nodes.push(resolve::node(&api, node).await?.to_string());
+        }
+        if !nodes.is_empty() {
+            query.push_str(&format!("&nodes={}", nodes.join(",")));
+        }
+        let mut cases = Vec::new();
+        for round in self.round..self.round.saturating_add(self.rounds) {
+            match api.get(&format!("/v1/rounds/{round}/inputs?{query}")).await {
+                Ok(answer) => cases.push(CapturedCase::of(read_view(round, answer)?)?),
+                Err(failure) if self.rounds > 1 && failure.code.as_deref() == Some("not_called") => {
+                    note(&format!("skipping round {round}: {}", failure.message));
+                }
+                Err(failure) => return Err(failure),
+            }
+        }
+        if cases.is_empty() {
+            return Err(Failure::new("the policy was not called in any of these rounds", "choose other rounds"));
+        }
+        let outcome = component.map(|(file, bytes)| run_cases(&mut cases, file, &bytes)).transpose()?;
+        let text = cases.iter().map(|case| case.text.as_str()).collect::<Vec<_>>().join("\n");
+        if text.len() > MAX_CASES_BYTES {
+            let message =
+                format!("the cases have {} bytes; the limit of `policy test` is {MAX_CASES_BYTES}", text.len());
+            return Err(Failure::new(message, "choose fewer rounds, or some members with --nodes"));
+        }
+        if self.out.as_deref() == Some(Path::new("-")) {
+            print(&text)?;
+            return outcome.unwrap_or(Ok(()));
+        }
+        let path = self.write(&text)?;
+        let answer = json!({ "file": path.display().to_string(), "cases": cases.len() });
+        self.admin.output.print(&answer, |_| summary(&path, &cases, self.component.as_deref()))?;
+        match outcome {
+            Some(Err(failure)) => Err(failure),
+            Some(Ok(())) | None => Ok(()),
+        }
+    }
+
+    fn write(&self, text: &str) -> Result<PathBuf, Failure> {
+        let failed = |path: &Path, error: std::io::Error| {
+            Failure::new(format!("the case cannot be written: {error}"), "name another file with --out FILE")
+                .at(path.display().to_string())
+        };
+        match &self.out {
+            None => {
+                let last = self.round.saturating_add(self.rounds - 1);
+                let stem = match self.rounds {
+                    1 => format!("{}-round-{}", self.slot, self.round),
+                    _ => format!("{}-rounds-{}-{last}", self.slot, self.round),
+                };
+                write_new_file(Path::new(""), &stem, text).map_err(|error| failed(Path::new(&stem), error))
+            }
+            Some(out) => {
+                let mut options = std::fs::OpenOptions::new();
+                let file = options.write(true).create_new(true).open(out);
+                let written = file.and_then(|mut file| std::io::Write::write_all(&mut file, text.as_bytes()));
+                match written {
+                    Ok(()) => Ok(out.clone()),
+                    Err(error) if error.kind() == std::io::ErrorKind::AlreadyExists => Err(already_exists(out)),
+                    Err(error) => Err(failed(out, error)),
+                }
+            }
+        }
+    }
+}
+
+fn already_exists(out: &Path) -> Failure {
+    Failure::new("the file exists already, and nothing is overwritten", "name another file with --out FILE")
+        .at(out.display().to_string())
+}
+
+fn summary(path: &Path, cases: &[CapturedCase], component: Option<&Path>) -> String {
+    let path = path.display();
+    let mut text = String::new();
+    for case in cases {
+        let view = &case.view;
+        let outcome = match &view.fault {
+            Some(fault) => format!("the policy failed: {}: {}", fault.kind, crate::client::printable(&fault.message)),
+            None => "with the policy's decisions".into(),
+        };
+        let all = pluralize(&view.population, "member", "members");
+        let count = case.inputs.members.len();
+        let members = if count == view.population { all } else { format!("{count} of {all}") };
+        let (slot, name, round) = (&view.slot, crate::client::printable(&view.name), view.round);
+        text.push_str(&format!("round {round}, {slot}, {name}: {members}, {outcome}\n{}", case.fault_text));
+    }
+    let component = component.map_or_else(|| "POLICY.wasm".to_string(), |file| file.display().to_string());
+    format!("{text}wrote {path}\nrun it: pingward policy test {component} --cases {path}\n")
+}
+
+/// Runs the cases. If one fails with the same fault as in its round, it is reduced to the fewest members that cause the
+/// fault. The inner result is an error if a decision differs from the recorded one.
+fn run_cases(cases: &mut [CapturedCase], file: &Path, bytes: &[u8]) -> Result<Result<(), Failure>, Failure> {
+    let (engine, location) = (create_engine()?, file.display().to_string());
+    let mut different = 0;
+    for case in cases {
+        let parsed_cases = policy::cases(&case.text).map_err(|error| Failure::plain(error.to_string()))?;
+        for parsed_case in &parsed_cases {
+            let result = parsed_case
+                .run(&engine, case.inputs.slot, bytes)
+                .map_err(|error| Failure::plain(error.to_string()).at(&location))?;
+            different += usize::from(!result.passed());
+            for line in &result.differences {
+                note(&format!("round {}: {}", case.view.round, crate::client::printable(line)));
+            }
+            if result.passed() && case.view.fault.is_some() {
+                case.minimize(&engine, bytes)?;
+            }
+        }
+    }
+    Ok(match different {
+        0 => Ok(()),
+        _ => Err(Failure::new(
+            "the component's decisions differ from those of the round",
+            "compare the digests in `pingward policy list` and `pingward policy inspect`: the component may differ",
+        )
+        .at(location)),
+    })
+}
+
+impl CapturedCase {
+    fn of(view: InputsView) -> Result<Self, Failure> {
+        let release_mismatch = |message: String| {
+            Failure::new(format!("round {}: {message}", view.round), "use the same release as the node that you ask")
+        };
+        let inputs = inputs(&view).map_err(release_mismatch)?;
+        let names: Vec<String> = view.members.iter().map(|row| row.name.clone()).collect();
+        let is_complete = inputs.members.len() == view.population;
+        if is_complete && inputs.digest().to_string() != view.input {
+            return Err(release_mismatch(format!("digest mismatch: expected {}, got {}", view.input, inputs.digest())));
+        }
+        let text = case_toml(&view, &inputs, &names).map_err(release_mismatch)?;
+        // Read the case back: it must reproduce the call exactly.
+        let description = Description {
+            memory_bytes: view.memory_bytes,
+            reasons: view.reasons.clone(),
+            extra: view.extra.clone(),
+            ..Description::default()
+        };
+        let reread = policy::cases(&text).and_then(|read| match read.as_slice() {
+            [case] => case.inputs(inputs.slot, &description),
+            _ => Ok(None),
+        });
+        match reread {
+            Ok(Some(reread)) if reread.digest() == inputs.digest() => {
+                Ok(Self { view, inputs, names, text, fault_text: String::new() })
+            }
+            Ok(_) => Err(release_mismatch(
+                "it cannot be written as a case: TOML cannot represent the policy's inputs".into(),
+            )),
+            Err(error) => Err(release_mismatch(format!("it cannot be written as a case: {error}"))),
+        }
+    }
+
+    /// Reduces the case to the fewest members that cause its fault.
+    fn minimize(&mut self, engine: &policy::Engine, bytes: &[u8]) -> Result<(), Failure> {
+        let Some(fault) = self.view.fault.as_ref().and_then(|fault| {
+            let kind = FaultKind::ALL.into_iter().find(|kind| kind.name() == fault.kind)?;
+            Some(kernel::policies::decide::Fault::new(kind, &fault.message))
+        }) else {
+            return Ok(());
+        };
+        let (inputs, names) = (self.inputs.clone(), self.names.clone());
+        let limits = inputs.settings.policy_limits();
+        let policy = policy::prepare(engine, inputs.slot, bytes, &inputs.config, &limits)
+            .map_err(|findings| Failure::plain(findings.to_string()))?;
+        let Some(smallest) = (FailedCall { inputs, names, fault }).minimize(&policy) else { return Ok(()) };
+        self.fault_text = smallest_text(&smallest);
+        self.inputs = smallest.call.inputs;
+        self.names = smallest.call.names;
+        self.text = case_toml(&self.view, &self.inputs, &self.names).map_err(Failure::plain)?;
+        Ok(())
+    }
+}
+
+fn case_toml(view: &InputsView, inputs: &Inputs, names: &[String]) -> Result<String, String> {
+    let mut remarks = vec![
+        format!(
+            "Captured from the cluster {}: the inputs of the {} policy in round {}.",
+            view.cluster, view.slot, view.round
+        ),
+        format!("Policy: {} {}, {}; engine {}.", view.name, view.version, view.policy, view.engine),
+        format!("Digest of the inputs in the settlement: {}.", view.input),
+    ];
+    let members = inputs.members.len();
+    if members != view.population {
+        remarks.push(format!(
+            "This case has {members} of {}. A policy that compares members may need all of them.",
+            pluralize(&view.population, "member", "members")
+        ));
+    }
+    if let Some(fault) = &view.fault {
+        remarks.push(format!("The policy failed: {}: {}", fault.kind, fault.message));
+        if fault.kind == FaultKind::Deadline.name() {
+            remarks.push(
+                "The policy reached the time limit. On another machine, the same call may finish in time.".into(),
+            );
+        }
+        remarks.push("After fixing the policy, write the expected decisions here, or: expect.fault = \"none\"".into());
+    }
+    let name = format!("{}, round {}", view.slot, view.round);
+    let mut written =
+        CaseWriter { remarks: &remarks, name: &name, inputs, names, expected: Expected::Fault(FaultKind::NotPrepared) };
+    if let Some(fault) = &view.fault {
+        let kind = FaultKind::ALL.into_iter().find(|kind| kind.name() == fault.kind);
+        written.expected = Expected::Fault(kind.ok_or_else(|| format!("there is no fault `{}`", fault.kind))?);
+        return Ok(written.text());
+    }
+    let missing = || "the answer of a member is missing".to_string();
+    let mut memory = Vec::new();
+    for row in &view.members {
+        memory.extend(row.memory_after.as_deref().and_then(unhex).ok_or_else(missing)?);
+    }
+    match inputs.slot {
+        Slot::Ban => {
+            let judged = view.members.iter().map(|row| match row.answer {
+                Some(RowAnswer::Judged(judged)) => Ok(judged),
+                Some(RowAnswer::Paid(_)) | None => Err(missing()),
+            });
+            let judged: Vec<_> = judged.collect::<Result<_, _>>()?;
+            let judgement = Judgement {
+                strikes: judged.iter().map(|row| row.strikes).collect(),
+                standing: judged.iter().map(|row| row.standing).collect(),
+                until: judged.iter().map(|row| row.until).collect(),
+                reasons: judged.iter().map(|row| row.reason).collect(),
+                memory,
+            };
+            written.expected = Expected::Judged(&judgement, &view.reasons);
+            Ok(written.text())
+        }
+        Slot::Reward => {
+            let paid = view.members.iter().map(|row| match row.answer {
+                Some(RowAnswer::Paid(paid)) => Ok(paid),
+                Some(RowAnswer::Judged(_)) | None => Err(missing()),
+            });
+            let paid: Vec<_> = paid.collect::<Result<_, _>>()?;
+            let tariff = view.tariff.ok_or_else(missing)?;
+            let reward = Reward {
+                points: paid.iter().map(|row| row.points).collect(),
+                reasons: paid.iter().map(|row| row.reason).collect(),
+                memory,
+                tariff: Tariff {
+                    overclaim_bp: tariff.overclaim_bp,
+                    overclaim_min: tariff.overclaim_min,
+                    record_fee: tariff.record_fee,
+                    record_fee_kib: tariff.record_fee_kib,
+                },
+            };
+            written.expected = Expected::Paid(&reward, &view.reasons);
+            Ok(written.text())
+        }
+        Slot::Signing => Err("a signing policy decides no rounds".into()),
+    }
+}
+
+/// Reads a super's answer with the call of a round.
+pub fn read_view(round: u64, answer: serde_json::Value) -> Result<InputsView, Failure> {
+    serde_json::from_value(answer).map_err(|error| {
+        let message = format!("round {round}: this release cannot read the answer: {error}");
+        Failure::new(message, "use the same release as the node that you ask")
+    })
+}
+
+/// The inputs of a recorded call, as the policy got them.
+pub fn inputs(view: &InputsView) -> Result<Inputs, String> {
+    let rows = &view.members;
+    let mut settings = Settings::default();
+    for (key, value) in &view.settings {
+        settings.set_unchecked(key, value).map_err(|error| format!("the setting {key}: {error}"))?;
+    }
+    let mut memory = Vec::new();
+    for row in rows {
+        let bytes = unhex(&row.memory).filter(|bytes| bytes.len() == view.memory_bytes as usize);
+        memory.extend(bytes.ok_or("a member's memory has the wrong length")?);
+    }
+    let extra = view.extra.iter().enumerate().map(|(at, name)| {
+        let values: Option<Vec<i64>> = rows.iter().map(|row| row.extra.get(at).copied()).collect();
+        Ok(Column { name: name.clone(), values: values.ok_or("an extra column is too short")? })
+    });
+    let seed = unhex(&view.seed).and_then(|bytes| bytes.try_into().ok()).ok_or("the seed is not a digest")?;
+    Ok(Inputs {
+        slot: view.slot.parse().map_err(|_| format!("there is no slot `{}`", view.slot))?,
+        config: node::config::json::canonical(&view.config.to_string()).map_err(|error| error.to_string())?,
+        round: RoundInput {
+            number: view.round,
+            now_ms: view.now_ms,
+            elapsed_ms: view.elapsed_ms,
+            interval_ms: view.interval_ms,
+            population: u32::try_from(rows.len()).map_err(|_| "too many members")?,
+            suspect: view.suspect,
+            seed: Digest(seed),
+        },
+        members: Members {
+            presence: rows.iter().map(|row| row.presence).collect(),
+            facts: rows.iter().map(|row| row.facts).collect(),
+            rtt_us: rows.iter().map(|row| row.rtt_us).collect(),
+            observers: rows.iter().map(|row| row.observers).collect(),
+            age: rows.iter().map(|row| row.age).collect(),
+            standing: rows.iter().map(|row| row.standing).collect(),
+            strikes: rows.iter().map(|row| row.strikes).collect(),
+            earned: rows.iter().map(|row| row.earned).collect(),
+            data: rows.iter().map(|row| row.data).collect(),
+            class: rows.iter().map(|row| row.class).collect(),
+            group: rows.iter().map(|row| row.group).collect(),
+            flags: rows.iter().map(|row| row.flags).collect(),
+            extra: extra.collect::<Result<_, String>>()?,
+        },
+        memory,
+        settings,
+    })
+}
+
+fn unhex(text: &str) -> Option<Vec<u8>> {
+    let digits: Option<Vec<u8>> =
+        text.chars().map(|c| c.to_digit(16).and_then(|digit| digit.try_into().ok())).collect();
+    let digits = digits.filter(|digits| digits.len() % 2 == 0)?;
+    Some(digits.chunks(2).map(|pair| pair.iter().fold(0, |byte, digit| byte << 4 | digit)).collect())
+}

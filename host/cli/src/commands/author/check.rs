@@ -1,0 +1,129 @@
+//! `policy check`: checks whether nodes would accept a component.
+
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use kernel::machine::settings::Settings;
+use kernel::policies::decide::Slot;
+use node::builtin;
+use node::config::{Component, PolicySource};
+use policy::FailedCall;
+
+use super::fault::explain_fault;
+use super::inspect::{description_json, join_or_none, memory_text};
+use super::overrides::SettingOverrides;
+use crate::commands::author::component::{create_engine, read_component, read_config, rejected, slot_of};
+use crate::commands::options::output::OutputOptions;
+use crate::commands::options::values::slot;
+use crate::failure::Failure;
+use crate::text::{NONE, pairs};
+
+/// Check whether nodes would accept a component: prints `ok` and the digests, or each problem with a fix
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  pingward policy check my-ban.wasm
+  pingward policy check my-ban.wasm --config '{\"ban\":5}'
+  pingward policy check my-ban.wasm --slot ban --config config.json")]
+pub struct Check {
+    /// The component file
+    file: PathBuf,
+    /// The policy's slot; the default is the slot that the component was built for
+    #[arg(long, value_parser = slot)]
+    slot: Option<Slot>,
+    /// The policy's config: JSON, or a file with JSON
+    #[arg(long, value_name = "JSON|FILE", default_value = "{}")]
+    config: String,
+    #[command(flatten)]
+    under: SettingOverrides,
+    #[command(flatten)]
+    output: OutputOptions,
+}
+
+impl Check {
+    pub fn run(self) -> Result<(), Failure> {
+        let bytes = read_component(&self.file)?;
+        let config = read_config(&self.config)?;
+        let location = self.file.display().to_string();
+        let settings = self.under.settings()?;
+        let limits = settings.policy_limits();
+        let engine = create_engine()?;
+        let slot = match self.slot {
+            Some(slot) => slot,
+            None => slot_of(&engine, &bytes, &self.file)?,
+        };
+        match policy::admit(&engine, slot, &bytes, &config, &limits) {
+            Ok(admitted) => {
+                let description = &admitted.description;
+                let mut answer = description_json(description);
+                if let Some(fields) = answer.as_object_mut() {
+                    fields.extend([
+                        ("slot".into(), slot.name().into()),
+                        ("digest".into(), admitted.digest.to_string().into()),
+                        ("component".into(), admitted.component.to_string().into()),
+                        ("config".into(), serde_json::from_str(&config).unwrap_or_default()),
+                        ("config_digest".into(), admitted.config_digest.to_string().into()),
+                    ]);
+                }
+                let mut rows = vec![
+                    ("slot", slot.to_string()),
+                    ("name", format!("{} {}", description.name, description.version)),
+                    ("digest", admitted.digest.to_string()),
+                    ("component", admitted.component.to_string()),
+                    ("config", config),
+                    ("config digest", admitted.config_digest.to_string()),
+                ];
+                if slot == Slot::Signing {
+                    // The reasons that authors of refused records see.
+                    let reasons = description.reasons.join("; ");
+                    rows.push(("reasons", if reasons.is_empty() { NONE.into() } else { reasons }));
+                } else {
+                    rows.extend([
+                        ("memory", memory_text(description)),
+                        ("extra columns", join_or_none(&description.extra)),
+                    ]);
+                }
+                self.output.print(&answer, |_| format!("ok\n{}", pairs(&rows)))
+            }
+            Err(findings) => {
+                let call = (slot, config.as_str(), &settings);
+                explain_self_test_fault(&engine, call, &bytes, &self.file, &findings, self.output)?;
+                Err(rejected(&format!("nodes would reject this component for the {slot} slot"), &findings).at(location))
+            }
+        }
+    }
+}
+
+/// If a component failed the self-test, shows which members cause the fault.
+pub fn explain_self_test_fault(
+    engine: &policy::Engine,
+    (slot, config, settings): (Slot, &str, &Settings),
+    bytes: &[u8],
+    file: &Path,
+    findings: &policy::Findings,
+    output: OutputOptions,
+) -> Result<(), Failure> {
+    if findings.iter().all(|finding| finding.check != "self-test") {
+        return Ok(());
+    }
+    let Ok(policy) = policy::prepare(engine, slot, bytes, config, &settings.policy_limits()) else { return Ok(()) };
+    match FailedCall::from_self_test(&policy, slot, config, settings) {
+        Some(failing) => {
+            output.explain("FAULT in the self-test\n")?;
+            explain_fault(engine, bytes, file, &failing, output)
+        }
+        None => Ok(()),
+    }
+}
+
+/// Checks whether nodes would accept the policy that a config names for a slot.
+pub fn check_configured_policy(slot: Slot, source: &PolicySource, settings: &Settings) -> Result<(), Failure> {
+    let bytes = match &source.component {
+        Component::File(file) => read_component(file)?,
+        // Loading the config has already checked that this name exists.
+        Component::Builtin(name) => builtin::find(name).map(|builtin| builtin.component.to_vec()).unwrap_or_default(),
+    };
+    let admitted = policy::admit(&create_engine()?, slot, &bytes, &source.config, &settings.policy_limits());
+    admitted
+        .map(|_| ())
+        .map_err(|findings| rejected(&format!("nodes would reject the {slot} policy {}", source.component), &findings))
+}

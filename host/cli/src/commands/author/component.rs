@@ -1,0 +1,88 @@
+//! Reads the component and the config that a command names, and starts the engine that runs them.
+
+use std::path::Path;
+
+use kernel::base::limits::COMPONENT_BYTES;
+use kernel::machine::settings::Settings;
+use kernel::policies::decide::Slot;
+use node::config::json;
+use node::policy_compiler;
+
+use crate::failure::Failure;
+use crate::files::read_text;
+
+pub fn create_engine() -> Result<policy::Engine, Failure> {
+    policy_compiler::engine(policy_compiler::author_compiler(), None)
+        .map_err(|error| Failure::plain(format!("cannot start the engine: {error}")))
+}
+
+/// A failure that lists the findings: as text, and for programs like the API's problem `not_admitted`.
+pub fn rejected(message: &str, findings: &policy::Findings) -> Failure {
+    let lines: String = findings.iter().map(|finding| format!("\n  {finding}")).collect();
+    let rows = findings
+        .iter()
+        .map(|finding| serde_json::json!({ "check": finding.check, "what": finding.message, "cure": finding.hint }));
+    Failure::plain(format!("{message}:{lines}")).with("findings", rows.collect::<Vec<_>>())
+}
+
+/// The slot that a component was built for, which its exported WIT world shows.
+pub fn slot_of(engine: &policy::Engine, bytes: &[u8], file: &Path) -> Result<Slot, Failure> {
+    let limits = Settings::default().policy_limits();
+    let location = file.display().to_string();
+    let inspected = policy::inspect(engine, bytes, "{}", &limits)
+        .map_err(|findings| rejected("nodes would reject this component", &findings).at(location.clone()))?;
+    inspected.slot.ok_or_else(|| {
+        let hint = "export the world `reward-policy`, `ban-policy` or `signing-policy` of wit/policy.wit; `pingward policy inspect` shows the exports";
+        Failure::new("nodes would reject this component: it exports no policy world", hint).at(location)
+    })
+}
+
+pub fn read_component(file: &Path) -> Result<Vec<u8>, Failure> {
+    let failed = |message: String, hint: &str| Failure::new(message, hint).at(file.display().to_string());
+    let size = std::fs::metadata(file)
+        .map_err(|error| {
+            failed(format!("the component cannot be read: {error}"), "`pingward policy build DIR` creates one")
+        })?
+        .len();
+    if size > COMPONENT_BYTES as u64 {
+        return Err(failed(
+            format!("the component has {size} bytes; the limit is {COMPONENT_BYTES}"),
+            "build it in release mode without debug information, as `pingward policy build` does; Python interpreters \
+             and SpiderMonkey are too large: for JavaScript, use `pingward policy new NAME --lang js`",
+        ));
+    }
+    std::fs::read(file)
+        .map_err(|error| failed(format!("the component cannot be read: {error}"), "check the path and its permissions"))
+}
+
+/// Maximum size of a file with a policy's config. Spaces and line ends do not count towards the config's own limit.
+const CONFIG_FILE_BYTES: u64 = 1 << 20;
+
+pub fn read_config(text: &str) -> Result<String, Failure> {
+    let (json, location) = if text.trim_start().starts_with('{') {
+        (text.to_string(), "--config".to_string())
+    } else {
+        let hint = "--config takes JSON that begins with { or the path of a file";
+        (read_text(Path::new(text), "the config", CONFIG_FILE_BYTES, hint)?, text.to_string())
+    };
+    json::canonical(&json)
+        .map_err(|error| Failure::new(error.to_string(), "write it as JSON, such as {\"warn\":2}").at(location))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_config_is_json_or_a_file_with_json() {
+        assert_eq!(read_config(" { \"b\": 1, \"a\": 2 }").unwrap(), r#"{"a":2,"b":1}"#);
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("c.json");
+        std::fs::write(&file, "{ \"a\": 2 }").unwrap();
+        assert_eq!(read_config(file.to_str().unwrap()).unwrap(), r#"{"a":2}"#);
+        std::fs::write(&file, "\u{feff}{ \"a\": 2 }\r\n").unwrap();
+        assert_eq!(read_config(file.to_str().unwrap()).unwrap(), r#"{"a":2}"#);
+        assert!(read_config("{\"a\":1.5}").unwrap_err().message.contains("a fraction"));
+        assert!(read_config("nowhere.json").unwrap_err().message.starts_with("the config cannot be read"));
+    }
+}

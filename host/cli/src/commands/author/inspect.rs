@@ -1,0 +1,111 @@
+//! `policy inspect`: shows what a component contains.
+
+use std::path::PathBuf;
+
+use clap::Args;
+use kernel::machine::settings::Settings;
+use kernel::policies::decide::Slot;
+use serde_json::Value;
+
+use crate::commands::author::component::{create_engine, read_component, read_config, rejected};
+use crate::commands::options::output::OutputOptions;
+use crate::failure::Failure;
+use crate::text::{NONE, pairs, pluralize};
+
+/// Show a component's digest, size, imports, exports and description
+#[derive(Debug, Args)]
+#[command(after_help = "Example:
+  pingward policy inspect my-ban.wasm")]
+pub struct Inspect {
+    /// The component file
+    file: PathBuf,
+    /// The policy's config, which its description may depend on: JSON, or a file with JSON
+    #[arg(long, value_name = "JSON|FILE", default_value = "{}")]
+    config: String,
+    #[command(flatten)]
+    output: OutputOptions,
+}
+
+impl Inspect {
+    pub fn run(self) -> Result<(), Failure> {
+        let bytes = read_component(&self.file)?;
+        let config = read_config(&self.config)?;
+        let location = self.file.display().to_string();
+        let limits = Settings::default().policy_limits();
+        match policy::inspect(&create_engine()?, &bytes, &config, &limits) {
+            Ok(inspection) => self.output.print(&inspection_json(&inspection), |_| inspection_text(&inspection)),
+            Err(findings) => Err(rejected("this is not a component", &findings).at(location)),
+        }
+    }
+}
+
+fn inspection_json(inspection: &policy::Inspection) -> Value {
+    let described = inspection.describe_result.as_ref();
+    serde_json::json!({
+        "component": inspection.digest.to_string(),
+        "bytes": inspection.size,
+        "slot": inspection.slot.map(Slot::name),
+        "wit_version": inspection.wit_version,
+        "wit_versions": inspection.wit_versions,
+        "imports": inspection.imports,
+        "exports": inspection.exports,
+        "name": inspection.name,
+        "version": inspection.version,
+        "description": inspection.description,
+        "authors": inspection.authors,
+        "revision": inspection.revision,
+        "describes": described.ok().map(description_json),
+        "describe_error": described.err(),
+    })
+}
+
+/// A policy's description of itself, with the names of the API's fields.
+pub fn description_json(description: &kernel::policies::decide::Description) -> Value {
+    serde_json::json!({
+        "name": description.name,
+        "version": description.version,
+        "memory_bytes": description.memory_bytes,
+        "memory_schema": description.memory_schema,
+        "reasons": description.reasons,
+        "extra": description.extra,
+    })
+}
+
+fn inspection_text(inspection: &policy::Inspection) -> String {
+    let known = |text: &Option<String>| text.clone().unwrap_or_else(|| NONE.into());
+    let mut rows = vec![
+        ("component", inspection.digest.to_string()),
+        ("bytes", inspection.size.to_string()),
+        ("world", inspection.world().unwrap_or_else(|| "none of pingward's".into())),
+        ("contract", format!("{} (this release runs {})", known(&inspection.wit_version), inspection.wit_versions)),
+        ("imports", join_or_none(&inspection.imports)),
+        ("exports", join_or_none(&inspection.exports)),
+        ("name", known(&inspection.name)),
+        ("version", known(&inspection.version)),
+        ("description", known(&inspection.description)),
+        ("authors", known(&inspection.authors)),
+        ("revision", known(&inspection.revision)),
+    ];
+    match &inspection.describe_result {
+        Ok(description) => rows.extend([
+            ("describes as", format!("{} {}", description.name, description.version)),
+            ("memory", memory_text(description)),
+            ("reasons", join_or_none(&description.reasons)),
+            ("extra columns", join_or_none(&description.extra)),
+        ]),
+        Err(why) => rows.push(("describes as", format!("no description: {why}"))),
+    }
+    pairs(&rows)
+}
+
+pub fn join_or_none(texts: &[String]) -> String {
+    if texts.is_empty() { NONE.into() } else { texts.join(", ") }
+}
+
+pub fn memory_text(description: &kernel::policies::decide::Description) -> String {
+    format!(
+        "{} per member, schema `{}`",
+        pluralize(&description.memory_bytes, "byte", "bytes"),
+        description.memory_schema
+    )
+}

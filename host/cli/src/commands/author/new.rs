@@ -1,0 +1,68 @@
+//! `policy new`: creates a policy project.
+
+use std::path::PathBuf;
+
+use clap::{Args, ValueEnum};
+use kernel::policies::decide::Slot;
+
+use crate::commands::options::output::OutputOptions;
+use crate::commands::options::values::slot;
+use crate::failure::Failure;
+use crate::text::{note, pairs};
+
+/// Create a policy project that builds and passes its own test cases
+///
+/// The folder NAME gets the source of a small policy, its cases and the SDK. Existing files are never overwritten. Edit
+/// the policy, then run `pingward policy build NAME`.
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  pingward policy new my-ban-rule --slot ban
+  pingward policy new rules/tempo --slot reward --lang c
+  pingward policy new rules/letters --slot signing")]
+pub struct New {
+    /// The project's folder; its last part is the policy's name
+    name: PathBuf,
+    /// The policy's slot
+    #[arg(long, value_parser = slot)]
+    slot: Slot,
+    /// The programming language
+    #[arg(long, value_enum, default_value_t, value_name = "LANGUAGE")]
+    lang: Language,
+    #[command(flatten)]
+    output: OutputOptions,
+}
+
+impl New {
+    pub fn run(self) -> Result<(), Failure> {
+        let dir = self.name.display();
+        let (language, source_file, first_step) = match self.lang {
+            Language::Rust => (
+                policy::Language::Rust,
+                "src/lib.rs",
+                format!("test it:  cargo test --manifest-path {dir}/Cargo.toml\n"),
+            ),
+            Language::C => (policy::Language::C, "rule.c", String::new()),
+            Language::Js => (policy::Language::JavaScript, "rule.js", format!("first:    npm ci --prefix {dir}\n")),
+        };
+        let name = self.name.file_name().and_then(|name| name.to_str()).unwrap_or_default();
+        policy::project(&self.name, name, self.slot, language).map_err(|error| Failure::plain(error.to_string()))?;
+        note(&format!(
+            "created {dir}; the policy is in {dir}/{source_file}\n{first_step}build it: pingward policy build {dir}\n\
+             try it:   pingward policy test {dir}/{name}.wasm"
+        ));
+        let answer = serde_json::json!({ "project": dir.to_string(), "slot": self.slot.name(), "source": source_file });
+        self.output.print(&answer, |_| pairs(&[("project", dir.to_string()), ("slot", self.slot.to_string())]))
+    }
+}
+
+/// Programming languages of projects.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
+pub enum Language {
+    /// Rust, with cargo.
+    #[default]
+    Rust,
+    /// C, with clang.
+    C,
+    /// JavaScript, with node and componentize-qjs.
+    Js,
+}

@@ -1,0 +1,142 @@
+//! Backup of a cluster to a file, and restore of a cluster from it.
+
+use std::io::Write as _;
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use node::cluster_time::system_time_ms;
+use node::restore::{self, open_backup};
+use node::{config, files};
+use serde_json::json;
+
+use crate::commands::options::admin::AdminOptions;
+use crate::commands::options::output::OutputOptions;
+use crate::commands::options::source::ReadLevel;
+use crate::failure::Failure;
+use crate::text::field;
+
+/// Write the cluster's state, settings and history to a file
+///
+/// The file appears only after it is complete, on disk and verified. It contains everything except private keys, so it
+/// reveals all that the cluster knows about its members. `pingward cluster restore` creates a cluster from it.
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  pingward cluster backup lab.backup
+  pingward cluster backup lab.backup --force --read local       works without a leader")]
+pub struct Backup {
+    /// The file to write
+    file: PathBuf,
+    /// Replace an existing file
+    #[arg(long)]
+    force: bool,
+    /// How fresh the answer must be; the default is `linearizable`
+    #[arg(long, value_enum, value_name = "LEVEL")]
+    read: Option<ReadLevel>,
+    #[command(flatten)]
+    admin: AdminOptions,
+}
+
+impl Backup {
+    pub async fn run(self) -> Result<(), Failure> {
+        let location = self.file.display().to_string();
+        if self.file.exists() && !self.force {
+            return Err(already_exists(&location));
+        }
+        let route = self
+            .read
+            .map_or_else(|| "/v1/cluster/backup".into(), |level| format!("/v1/cluster/backup?read={}", level.name()));
+        let api = self.admin.client()?;
+        let write_failed = |error: std::io::Error| {
+            Failure::new(format!("the backup cannot be written: {error}"), "check the folder and the free disk space")
+                .at(location.clone())
+        };
+        let (draft, mut file) = files::create_draft(&self.file).map_err(write_failed)?;
+        let done = async {
+            api.download(&route, &mut |piece| file.write_all(piece).map_err(write_failed)).await?;
+            file.sync_all().map_err(write_failed)?;
+            // Verify the written file: read all of it and compare its digest.
+            let backup = open_backup(&draft)?;
+            let renamed =
+                if self.force { files::move_over(&draft, &self.file) } else { files::move_new(&draft, &self.file) };
+            renamed.map_err(|error| {
+                if error.kind() == std::io::ErrorKind::AlreadyExists {
+                    already_exists(&location)
+                } else {
+                    write_failed(error)
+                }
+            })?;
+            Ok(backup)
+        };
+        let done: Result<store::Backup, Failure> = done.await;
+        if done.is_err() {
+            // The original error matters more than a draft that cannot be deleted.
+            let _ = std::fs::remove_file(&draft);
+        }
+        let backup = done?;
+        let applied = backup.applied().map(|applied| applied.index);
+        let summary = json!({
+            "file": location, "bytes": backup.len(), "cluster": backup.cluster().to_string(), "applied": applied,
+            "release": backup.release(),
+        });
+        self.admin.output.print(&summary, |summary| {
+            format!(
+                "wrote {}: {} bytes, cluster {}, up to log index {}\n",
+                field(summary, "file"),
+                field(summary, "bytes"),
+                field(summary, "cluster"),
+                field(summary, "applied")
+            )
+        })
+    }
+}
+
+fn already_exists(location: &str) -> Failure {
+    Failure::new("the file exists already", "name another file, or replace it with --force").at(location)
+}
+
+/// Create a new cluster from a backup, on a super with an empty data folder
+///
+/// Points, wallets, standings, settings, policies and history are restored. The cluster gets a new genesis: payloads
+/// that were signed for the old one are not valid in it. Followers and validators that know this super's key reconnect
+/// automatically, and no node is judged before it has reconnected. At first, the cluster has only this super. Start it
+/// with `pingward run`, then add the validators again with `pingward validators add`.
+#[derive(Debug, Args)]
+#[command(after_help = "Example:
+  pingward cluster restore lab.backup --config super-1/node.toml")]
+pub struct Restore {
+    /// The backup file
+    file: PathBuf,
+    /// The config of the super that will run the new cluster
+    #[arg(long, value_name = "FILE", default_value = "node.toml")]
+    config: PathBuf,
+    #[command(flatten)]
+    output: OutputOptions,
+}
+
+impl Restore {
+    pub fn run(self) -> Result<(), Failure> {
+        let config = config::load(&self.config, &config::environment())?;
+        let restored = restore::restore(&config, &self.file, system_time_ms())?;
+        let summary = json!({
+            "cluster": restored.cluster.to_string(), "from": restored.from.to_string(), "round": restored.round.0,
+            "node": restored.node.to_string(), "data_dir": config.data_dir.display().to_string(),
+        });
+        self.output.print(&summary, |summary| {
+            format!(
+                "restored {}, as it was after round {}, as the new cluster {}; start this super: pingward run --config \
+                 {}\n",
+                field(summary, "from"),
+                field(summary, "round"),
+                field(summary, "cluster"),
+                path_text(&self.config)
+            )
+        })
+    }
+}
+
+fn path_text(path: &Path) -> String {
+    path.display().to_string()
+}
+
+#[cfg(test)]
+mod tests;

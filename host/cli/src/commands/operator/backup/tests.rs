@@ -1,0 +1,33 @@
+use super::*;
+use crate::commands::options::output::Format;
+
+fn restore(file: &Path, config: &Path) -> Result<(), Failure> {
+    let output = OutputOptions { output: Format::Json };
+    Restore { file: file.into(), config: config.into(), output }.run()
+}
+
+#[test]
+fn a_failed_restore_gives_the_reason_and_creates_no_cluster() {
+    let dir = tempfile::tempdir().unwrap();
+    let write = |name: &str, text: &str| {
+        std::fs::write(dir.path().join(name), text).unwrap();
+        dir.path().join(name)
+    };
+    let backup = write("a.backup", "pingward snapshot\nand nothing of it");
+    let follower = write("f.toml", "[node]\nrole = \"follower\"\n[cluster]\nsupers = [\"127.0.0.1:1\"]\n");
+    let memory = write("m.toml", "[node]\nrole = \"super\"\nstorage = \"memory\"\n");
+    let config = write("s.toml", "[node]\nrole = \"super\"\ndata_dir = \"data\"\n");
+    for (file, config, message, usage) in [
+        (&backup, &follower, "the config is not for a super", true),
+        (&backup, &memory, "the config has node.storage = \"memory\"", true),
+        (&backup, &config, "this is not a complete backup", false),
+        (&dir.path().join("none"), &config, "the backup cannot be read", false),
+    ] {
+        let failure = restore(file, config).unwrap_err();
+        assert!(
+            failure.message.starts_with(message) && failure.is_usage_error == usage && failure.hint.is_some(),
+            "{failure}"
+        );
+    }
+    assert!(!dir.path().join("data").join("super.redb").exists());
+}

@@ -1,0 +1,203 @@
+//! `bans`: shows, adds and lifts bans.
+
+use std::collections::BTreeSet;
+
+use clap::{Args, Subcommand};
+use http::Method;
+use kernel::base::id::{Digest, IdPrefix};
+use serde_json::{Value, json};
+
+use super::stage::find_policy;
+use crate::client::ApiClient;
+use crate::commands::options::admin::AdminOptions;
+use crate::commands::options::resolve;
+use crate::commands::options::source::{PageOptions, ReadOptions};
+use crate::commands::options::values::reason;
+use crate::failure::Failure;
+use crate::text::{Columns, field, list, pluralize, short};
+
+/// Show bans; ban a node, or lift bans
+#[derive(Debug, Args)]
+#[command(
+    args_conflicts_with_subcommands = true,
+    after_help = "Examples:
+  pingward bans
+  pingward bans add follower-3 --rounds 60 --reason \"asked to leave\"
+  pingward bans lift follower-3 --reason \"back in order\"
+  pingward bans lift --policy sha256:... --since 120 --reason \"the policy was wrong\""
+)]
+pub struct Bans {
+    #[command(flatten)]
+    source: ReadOptions,
+    #[command(flatten)]
+    page: PageOptions,
+    #[command(subcommand)]
+    change: Option<BansChange>,
+}
+
+impl Bans {
+    pub async fn run(self) -> Result<(), Failure> {
+        match self.change {
+            Some(BansChange::Add(add)) => add.run().await,
+            Some(BansChange::Lift(lift)) => lift.run().await,
+            None => self.source.show(&self.page.route("/v1/bans")?, bans_text).await,
+        }
+    }
+}
+
+#[derive(Debug, Subcommand)]
+enum BansChange {
+    Add(BanAdd),
+    Lift(BanLift),
+}
+
+fn bans_text(answer: &Value) -> String {
+    let mut columns = Columns::new(&["round", "name", "key", "until round", "active", "by", "policy", "reason"]);
+    for ban in list(answer, "bans") {
+        columns.row([
+            field(ban, "round"),
+            field(ban, "name"),
+            short(ban, "node"),
+            field(ban, "until_round"),
+            field(ban, "active"),
+            field(ban, "by"),
+            short(ban, "policy"),
+            field(ban, "reason"),
+        ]);
+    }
+    columns.text("no node was banned")
+}
+
+/// Ban a node
+#[derive(Debug, Args)]
+#[command(after_help = "Example:
+  pingward bans add follower-3 --rounds 60 --reason \"asked to leave\"")]
+pub struct BanAdd {
+    /// The node's key, at least 8 digits of it, or its name
+    node: String,
+    /// Length of the ban in rounds
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    rounds: u64,
+    /// Reason, also shown to the node
+    #[arg(long, value_parser = reason)]
+    reason: String,
+    #[command(flatten)]
+    admin: AdminOptions,
+}
+
+impl BanAdd {
+    pub async fn run(self) -> Result<(), Failure> {
+        let api = self.admin.client()?;
+        let node = resolve::node(&api, &self.node).await?;
+        let body = json!({ "node": node.to_string(), "rounds": self.rounds, "reason": self.reason });
+        let message = |answer: &Value| format!("banned {node} through round {}", field(answer, "until_round"));
+        self.admin.send_change(&api, (Method::POST, "/v1/bans"), &body, message).await
+    }
+}
+
+/// Lift a node's ban, or all bans and suspensions of a policy since a round
+///
+/// The nodes return to good standing, and their strikes and ban policy memory are cleared. Banned nodes return when
+/// they next connect to a super.
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  pingward bans lift follower-3 --reason \"back in order\"
+  pingward bans lift --policy sha256:... --since 120 --reason \"the policy was wrong\"")]
+pub struct BanLift {
+    /// The node's key, at least 8 digits of it, or its name
+    #[arg(required_unless_present = "policy", conflicts_with = "policy")]
+    node: Option<String>,
+    /// Lift the decisions of this policy: its digest, at least 8 digits of it, or its name
+    #[arg(long, value_name = "DIGEST", requires = "since")]
+    policy: Option<String>,
+    /// Lift decisions from this round on
+    #[arg(long, value_name = "ROUND", requires = "policy")]
+    since: Option<u64>,
+    /// Reason, stored in the change log
+    #[arg(long, value_parser = reason)]
+    reason: String,
+    #[command(flatten)]
+    admin: AdminOptions,
+}
+
+impl BanLift {
+    pub async fn run(self) -> Result<(), Failure> {
+        let api = self.admin.client()?;
+        let body = match (&self.node, &self.policy) {
+            (Some(node), _) => {
+                let node = resolve::node(&api, node).await?;
+                json!({ "node": node.to_string(), "reason": self.reason })
+            }
+            (None, policy) => {
+                let policy = resolve_policy(&api, policy.as_deref().unwrap_or_default()).await?;
+                json!({ "policy": policy, "since": self.since, "reason": self.reason })
+            }
+        };
+        let message = |answer: &Value| {
+            let members = pluralize(&field(answer, "changed"), "member", "members");
+            // If a guardrail only held a policy's ban, lifting the ban does not change the member's standing.
+            match &self.policy {
+                Some(_) => format!("lifted this policy's suspensions and bans: {members}"),
+                None => format!("lifted: good standing for {members}"),
+            }
+        };
+        self.admin.send_change(&api, (Method::POST, "/v1/bans/lift"), &body, message).await
+    }
+}
+
+/// Finds a policy's digest by the digest, by at least 8 digits of it as tables show them, or by the policy's name. A
+/// policy that decided bans may no longer be in the cluster, so the bans are searched first.
+async fn resolve_policy(api: &ApiClient, text: &str) -> Result<String, Failure> {
+    if let Ok(digest) = text.parse::<Digest>() {
+        return Ok(digest.to_string());
+    }
+    let matches = match IdPrefix::parse(text) {
+        Some(prefix) => policies_of_bans(&api.get("/v1/bans?limit=1000").await?, &prefix),
+        None => BTreeSet::new(),
+    };
+    let all: Vec<String> = matches.into_iter().collect();
+    match all.as_slice() {
+        [digest] => Ok(digest.clone()),
+        [] => Ok(find_policy(api, text).await?.1),
+        several => {
+            let message = format!("`{text}` matches {} policies:\n  {}", several.len(), several.join("\n  "));
+            Err(Failure::new(message, "give more digits"))
+        }
+    }
+}
+
+fn policies_of_bans(bans: &Value, prefix: &IdPrefix) -> BTreeSet<String> {
+    let policies = list(bans, "bans").iter().map(|ban| field(ban, "policy"));
+    policies.filter(|digest| digest.starts_with(&format!("sha256:{}", prefix.digits()))).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::text::testing::{KEY, check};
+
+    #[test]
+    fn bans_show_their_end_and_reason() {
+        let answer = json!({ "bans": [{ "index": 4, "node": KEY, "name": "f", "round": 12, "time_ms": 1, "from": "suspended", "to": "banned",
+        "strikes": 4, "until_round": 17, "until_ms": 2, "reason": "4 misses", "by": "policy",
+        "policy": "sha256:ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad", "active": true, "over": false }] });
+        check(
+            &bans_text(&answer),
+            "
+round  name  key       until round  active  by      policy    reason
+12     f     8a88e3dd  17           yes     policy  ba7816bf  4 misses
+",
+        );
+    }
+
+    #[test]
+    fn a_policy_is_found_by_the_digits_in_the_table_of_bans() {
+        let digest = |digits: &str| format!("sha256:{digits:0<64}");
+        let policies = [Some(digest("4c297141")), Some(digest("4c297141")), Some(digest("4c2971415")), None];
+        let bans = json!({ "bans": policies.map(|policy| json!({ "policy": policy })) });
+        let find = |digits: &str| policies_of_bans(&bans, &IdPrefix::parse(digits).unwrap());
+        assert_eq!(find("4c2971410"), BTreeSet::from([digest("4c297141")]));
+        assert_eq!(find("SHA256:4C297141…").len(), 2);
+        assert!(find("4c297142").is_empty());
+    }
+}

@@ -1,0 +1,188 @@
+//! Commands for the group of supers and for the whole cluster.
+
+use clap::{Args, Subcommand};
+use http::Method;
+use serde_json::{Value, json};
+
+use super::backup::{Backup, Restore};
+use super::set::Set;
+use crate::commands::options::admin::AdminOptions;
+use crate::commands::options::resolve;
+use crate::commands::options::source::ReadLevel;
+use crate::commands::options::values::{KeyedAddress, parse_keyed_address, reason};
+use crate::failure::Failure;
+use crate::text::{Columns, field, list, short};
+
+const MEMBERS: &str = "/v1/cluster/members";
+
+/// Show and change the group of supers; change cluster settings; back up and restore
+#[derive(Debug, Subcommand)]
+pub enum Cluster {
+    Members(Members),
+    Add(Add),
+    Promote(Promote),
+    Remove(Remove),
+    Set(Set),
+    Backup(Backup),
+    Restore(Restore),
+}
+
+impl Cluster {
+    pub async fn run(self) -> Result<(), Failure> {
+        match self {
+            Self::Members(members) => members.run().await,
+            Self::Add(add) => add.run().await,
+            Self::Promote(promote) => promote.run().await,
+            Self::Remove(remove) => remove.run().await,
+            Self::Set(set) => set.run().await,
+            Self::Backup(backup) => backup.run().await,
+            Self::Restore(restore) => restore.run(),
+        }
+    }
+}
+
+/// Show the supers of the group: the voters, the leader, and each super's lag
+///
+/// The lag is the number of log entries that a super has not received yet. The leader measures the others' lag and
+/// whether they are reachable. Without a leader, the super that you ask shows what it knows; `-` is unknown.
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  pingward cluster members
+  pingward cluster members --read local       works without a leader")]
+pub struct Members {
+    /// How fresh the answer must be; the default is `linearizable`
+    #[arg(long, value_enum, value_name = "LEVEL")]
+    read: Option<ReadLevel>,
+    #[command(flatten)]
+    admin: AdminOptions,
+}
+
+impl Members {
+    async fn run(self) -> Result<(), Failure> {
+        let api = self.admin.client()?.with_read_level(self.read.map(ReadLevel::name));
+        let answer = api.get(MEMBERS).await?;
+        self.admin.output.print(&answer, members_text)
+    }
+}
+
+fn members_text(answer: &Value) -> String {
+    let mut columns =
+        Columns::new(&["name", "key", "seat", "state", "leader", "lag", "reachable", "replica", "address"]);
+    for member in list(answer, "members") {
+        columns.row([
+            field(member, "name"),
+            short(member, "node"),
+            field(member, "seat"),
+            field(member, "state"),
+            field(member, "leader"),
+            field(member, "lag"),
+            field(member, "reachable"),
+            field(member, "replica"),
+            field(member, "address"),
+        ]);
+    }
+    let mut text = columns.text("the group has no members");
+    for member in list(answer, "members") {
+        if let Some(problem) = member.get("problem").and_then(Value::as_str) {
+            text.push_str(&format!("\n{} cannot participate: {problem}\n", field(member, "name")));
+        }
+    }
+    text
+}
+
+/// Add a super to the group as a learner, which receives the log but does not vote
+///
+/// The super must be running with an empty data folder, and its config must name supers of this group. While it waits,
+/// it prints this command with its key and address. When it has caught up, run `pingward cluster promote`.
+#[derive(Debug, Args)]
+#[command(after_help = "Example:
+  pingward cluster add 8a88e3dd7409f195fd52db2d3cba5d72ca6709bf1d94121bf3748801b40f6f5c@10.0.0.2:7001")]
+pub struct Add {
+    /// The super's key and address, <64 hex>@host:port
+    #[arg(value_name = "KEY@HOST:PORT", value_parser = parse_keyed_address)]
+    node: KeyedAddress,
+    #[command(flatten)]
+    admin: AdminOptions,
+}
+
+impl Add {
+    async fn run(self) -> Result<(), Failure> {
+        let KeyedAddress { key, address } = &self.node;
+        let body = json!({ "node": key.to_string(), "address": address });
+        let message = |answer: &Value| {
+            let replica = field(answer, "replica");
+            format!(
+                "added {key} as replica {replica}, a learner; when it has caught up, run `pingward cluster promote \
+                 {key}`"
+            )
+        };
+        self.admin.send_change(&self.admin.client()?, (Method::POST, MEMBERS), &body, message).await
+    }
+}
+
+/// Make a learner a voter
+///
+/// The learner must have caught up with the log, and must not have fallen behind again. `pingward cluster members`
+/// shows its lag. The new voter gets the lowest free seat.
+#[derive(Debug, Args)]
+#[command(after_help = "Example:
+  pingward cluster promote 8a88e3dd")]
+pub struct Promote {
+    /// The super's key, at least 8 digits of it, or its name
+    node: String,
+    #[command(flatten)]
+    admin: AdminOptions,
+}
+
+impl Promote {
+    async fn run(self) -> Result<(), Failure> {
+        let api = self.admin.client()?;
+        let node = resolve::member(&api, &self.node).await?;
+        let message = |answer: &Value| {
+            format!("promoted {node}: replica {} votes{}", field(answer, "replica"), tolerance(answer))
+        };
+        let route = format!("{MEMBERS}/{node}/promote");
+        self.admin.send_change(&api, (Method::POST, &route), &json!({}), message).await
+    }
+}
+
+/// A sentence with the number of supers that may fail; empty if the answer does not contain the number.
+fn tolerance(answer: &Value) -> String {
+    match answer.get("failure_tolerance").and_then(Value::as_u64) {
+        Some(0) => "\nthe group does not survive the loss of any super: it needs three voters to survive one".into(),
+        Some(1) => "\nthe group survives the loss of one super".into(),
+        Some(count) => format!("\nthe group survives the loss of {count} supers"),
+        None => String::new(),
+    }
+}
+
+/// Remove a super from the group
+///
+/// The removal is rejected if the remaining supers would have no reachable majority. If a key has two replicas, the
+/// older one is removed: its disk was lost.
+#[derive(Debug, Args)]
+#[command(after_help = "Example:
+  pingward cluster remove super-3 --reason \"old hardware\"")]
+pub struct Remove {
+    /// The super's key, at least 8 digits of it, or its name
+    node: String,
+    /// Reason, for the change log and for the removed super
+    #[arg(long, value_parser = reason)]
+    reason: Option<String>,
+    #[command(flatten)]
+    admin: AdminOptions,
+}
+
+impl Remove {
+    async fn run(self) -> Result<(), Failure> {
+        let api = self.admin.client()?;
+        let node = resolve::member(&api, &self.node).await?;
+        let message =
+            |answer: &Value| format!("removed {node}, replica {}{}", field(answer, "replica"), tolerance(answer));
+        let body = json!({ "reason": self.reason.as_deref().unwrap_or_default() });
+        self.admin.send_change(&api, (Method::DELETE, &format!("{MEMBERS}/{node}")), &body, message).await
+    }
+}
+
+#[cfg(test)]
+mod tests;

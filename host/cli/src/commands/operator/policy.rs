@@ -1,0 +1,223 @@
+//! The `pingward policy` commands. Commands for authors are in `author`, commands for operators in `operate` and
+//! `stage`.
+
+use clap::{Args, Subcommand};
+use http::Method;
+use kernel::base::id::RoundId;
+use kernel::policies::decide::Slot;
+use serde_json::{Value, json};
+
+use super::stage::{Activate, ShadowPolicy, Stage, Status};
+use crate::commands::author::backtest::Backtest;
+use crate::commands::author::bench::Bench;
+use crate::commands::author::build::Build;
+use crate::commands::author::capture::Capture;
+use crate::commands::author::check::Check;
+use crate::commands::author::inspect::Inspect;
+use crate::commands::author::new::New;
+use crate::commands::author::test::Test;
+use crate::commands::block_on;
+use crate::commands::options::admin::AdminOptions;
+use crate::commands::options::source::ReadOptions;
+use crate::commands::options::values::{reason, slot};
+use crate::failure::Failure;
+use crate::text::{Columns, NONE, capture_hint, field, list, pluralize};
+
+/// Create, build and test policies; show and change the active policies
+#[derive(Debug, Subcommand)]
+pub enum Policy {
+    New(New),
+    Check(Check),
+    Inspect(Inspect),
+    Build(Build),
+    Test(Test),
+    Bench(Bench),
+    Capture(Capture),
+    Backtest(Box<Backtest>),
+    List(List),
+    Stage(Box<Stage>),
+    Status(Status),
+    Shadow(ShadowPolicy),
+    Activate(Activate),
+    Accept(AcceptPolicy),
+    Rollback(Rollback),
+}
+
+impl Policy {
+    pub fn run(self) -> Result<(), Failure> {
+        match self {
+            Self::New(new) => new.run(),
+            Self::Check(check) => check.run(),
+            Self::Inspect(inspect) => inspect.run(),
+            Self::Build(build) => build.run(),
+            Self::Test(test) => test.run(),
+            Self::Bench(bench) => bench.run(),
+            Self::Capture(capture) => block_on(capture.run()),
+            Self::Backtest(backtest) => backtest.run(),
+            Self::List(list) => block_on(list.run()),
+            Self::Stage(stage) => block_on(stage.run()),
+            Self::Status(status) => block_on(status.run()),
+            Self::Shadow(shadow) => block_on(shadow.run()),
+            Self::Activate(activate) => block_on(activate.run()),
+            Self::Accept(accept) => block_on(accept.run()),
+            Self::Rollback(rollback) => block_on(rollback.run()),
+        }
+    }
+}
+
+/// Show each slot's policies (active, previous, shadow, staged and scheduled) and their faults
+#[derive(Debug, Args)]
+#[command(after_help = "Example:
+  pingward policy list --output json")]
+pub struct List {
+    #[command(flatten)]
+    source: ReadOptions,
+}
+
+impl List {
+    async fn run(self) -> Result<(), Failure> {
+        let answer = self.source.api()?.get("/v1/policies").await?;
+        self.source.output().print(&answer, list_text)
+    }
+}
+
+fn list_text(answer: &Value) -> String {
+    let mut columns = Columns::new(&["slot", "place", "name", "version", "digest", "config"]);
+    let none = Value::Null;
+    let slots = answer.get("slots").unwrap_or(&none);
+    let mut remarks = String::new();
+    for slot in Slot::ALL {
+        let row = slots.get(slot.name()).unwrap_or(&none);
+        let mut add = |place: &str, policy: &Value| {
+            if policy.is_object() {
+                columns.row([
+                    slot.name().into(),
+                    place.into(),
+                    field(policy, "name"),
+                    field(policy, "version"),
+                    field(policy, "digest"),
+                    field(policy, "config"),
+                ]);
+            }
+        };
+        add("active", row.get("active").unwrap_or(&none));
+        add("previous", row.get("previous").unwrap_or(&none));
+        add("shadow", row.get("shadow").unwrap_or(&none));
+        for staged in list(row, "staged") {
+            add("staged", staged);
+        }
+        if let Some(scheduled) = row.get("scheduled").filter(|scheduled| scheduled.is_object()) {
+            let digest = scheduled.get("policy").map_or_else(|| NONE.into(), |policy| field(policy, "digest"));
+            let from = field(scheduled, "round");
+            let cause = match (field(scheduled, "returned").as_str(), field(scheduled, "emergency").as_str()) {
+                ("yes", _) => ": the active policy failed too often",
+                (_, "yes") => ": in an emergency, without notice",
+                _ => "",
+            };
+            remarks.push_str(&format!("{slot}: {digest} decides from round {from} on{cause}\n"));
+        }
+        if row.get("faults_total").and_then(Value::as_u64).is_some_and(|faults| faults > 0) {
+            let faults = pluralize(&field(row, "faults_total"), "fault", "faults");
+            remarks.push_str(&format!("{slot}: {faults} since the cluster was created\n"));
+        }
+        for fault in list(row, "faults") {
+            let (round, kind, message) = (field(fault, "round"), field(fault, "kind"), field(fault, "message"));
+            remarks.push_str(&format!("{slot}: fault in round {round}, {kind}: {message}\n"));
+            if let Some(round) = fault.get("round").and_then(Value::as_u64) {
+                remarks.push_str(&format!("  {}\n", capture_hint(slot, RoundId(round))));
+            }
+        }
+        if field(row, "held") == "yes" {
+            remarks.push_str(&format!(
+                "{slot}: decisions are paused; `pingward policy accept {slot}` applies them, `pingward policy rollback \
+                 {slot}` returns to the previous policy\n"
+            ));
+        }
+    }
+    format!("{}{remarks}", columns.text("no slot has a policy: nobody is paid or banned, and nothing is signed"))
+}
+
+/// Apply the suspensions and bans that are paused in a slot
+///
+/// When a policy suspends or bans more nodes than the guardrails allow over time, its further suspensions and bans are
+/// paused. This command confirms that the policy is right. To reject them, use `pingward policy rollback`.
+#[derive(Debug, Args)]
+#[command(after_help = "Example:
+  pingward policy accept ban --reason \"they are really gone\"")]
+pub struct AcceptPolicy {
+    /// The policy's slot
+    #[arg(value_parser = slot)]
+    slot: Slot,
+    /// Reason, stored in the change log
+    #[arg(long, value_parser = reason, default_value = "accepted by hand")]
+    reason: String,
+    #[command(flatten)]
+    admin: AdminOptions,
+}
+
+impl AcceptPolicy {
+    pub async fn run(self) -> Result<(), Failure> {
+        let body = json!({ "reason": self.reason });
+        let route = format!("/v1/policies/{}/accept", self.slot);
+        let message =
+            |_: &Value| format!("accepted: the {} policy's decisions apply from the next settlement", self.slot);
+        self.admin.send_change(&self.admin.client()?, (Method::POST, &route), &body, message).await
+    }
+}
+
+/// Return to the previous policy of a slot
+#[derive(Debug, Args)]
+#[command(after_help = "Example:
+  pingward policy rollback ban --reason \"it bans every node\"")]
+pub struct Rollback {
+    /// The policy's slot
+    #[arg(value_parser = slot)]
+    slot: Slot,
+    /// Reason, stored in the change log
+    #[arg(long, value_parser = reason, default_value = "rolled back by hand")]
+    reason: String,
+    #[command(flatten)]
+    admin: AdminOptions,
+}
+
+impl Rollback {
+    pub async fn run(self) -> Result<(), Failure> {
+        let body = json!({ "reason": self.reason });
+        let route = format!("/v1/policies/{}/rollback", self.slot);
+        let message = |answer: &Value| {
+            let empty = answer.get("memory_empty").and_then(Value::as_u64).unwrap_or_default();
+            let members = pluralize(&empty, "member", "members");
+            let memory = if empty == 0 { String::new() } else { format!("; its memory starts empty for {members}") };
+            format!("the previous {} policy decides from round {} on{memory}", self.slot, field(answer, "round"))
+        };
+        self.admin.send_change(&self.admin.client()?, (Method::POST, &route), &body, message).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn the_list_has_a_row_for_each_policy() {
+        let policy = json!({ "digest": "sha256:aa", "name": "ban-strikes", "version": "0.1.0", "config": {} });
+        let answer = json!({ "slots": {
+            "reward": { "active": null, "previous": null, "staged": [], "scheduled": null, "faults": [], "faults_total": 0 },
+            "ban": { "active": policy, "previous": null, "staged": [policy], "scheduled": { "policy": { "digest": "sha256:bb" }, "round": 9 }, "faults": [{ "round": 8, "kind": "trap", "message": "it fell" }], "faults_total": 2, "held": true },
+        } });
+        assert_eq!(
+            list_text(&answer),
+            "slot  place   name         version  digest     config\n\
+             ban   active  ban-strikes  0.1.0    sha256:aa  {}\n\
+             ban   staged  ban-strikes  0.1.0    sha256:aa  {}\n\
+             ban: sha256:bb decides from round 9 on\n\
+             ban: 2 faults since the cluster was created\n\
+             ban: fault in round 8, trap: it fell\n\
+             \x20 `pingward policy capture --slot ban --round 8` saves the call as a test case\n\
+             ban: decisions are paused; `pingward policy accept ban` applies them, `pingward policy rollback ban` \
+             returns to the previous policy\n"
+        );
+    }
+}

@@ -1,0 +1,133 @@
+//! `profile`: records where a running node uses processor time or memory.
+
+use std::path::{Path, PathBuf};
+
+use clap::{Args, ValueEnum};
+use node::files;
+use node::rest::MAX_PROFILE_SECONDS;
+use profile::{Measure, flame_graph, pprof};
+use serde_json::{Value, json};
+
+use crate::client::{ApiClient, printable};
+use crate::commands::options::admin::AdminOptions;
+use crate::failure::Failure;
+use crate::text::{field, note};
+
+/// Above the size of a profile that has reached all limits of the sampler.
+const MAX_PROFILE_BYTES: usize = 64 << 20;
+const SHOWN_FUNCTIONS: usize = 10;
+
+/// Record where a running node uses processor time or memory, and draw flame graphs
+///
+/// This works on nodes of every role, without a restart. It writes flame graphs for a browser, and a file for
+/// `go tool pprof`. The files contain names of functions, but no data of the node.
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  pingward profile cpu --config super-1/node.toml
+  pingward profile heap --seconds 300 --out leak")]
+pub struct Profile {
+    /// What to record
+    kind: Kind,
+    /// Record for N seconds
+    #[arg(long, value_name = "N", default_value_t = 30, value_parser = clap::value_parser!(u64).range(1..=MAX_PROFILE_SECONDS))]
+    seconds: u64,
+    /// Write NAME.svg and NAME.pprof; the default name has the kind and the time
+    #[arg(long, value_name = "NAME")]
+    out: Option<PathBuf>,
+    #[command(flatten)]
+    admin: AdminOptions,
+}
+
+#[derive(Clone, Copy, Debug, ValueEnum)]
+enum Kind {
+    /// Processor time of all threads
+    Cpu,
+    /// Memory that is allocated during the recording, and how much of it is not freed
+    Heap,
+}
+
+impl Profile {
+    pub async fn run(self) -> Result<(), Failure> {
+        let kind = match self.kind {
+            Kind::Cpu => "cpu",
+            Kind::Heap => "heap",
+        };
+        let name =
+            self.out.unwrap_or_else(|| format!("{kind}-{}", jiff::Zoned::now().strftime("%Y%m%d-%H%M%S")).into());
+        let pprof_file = with_ending(&name, ".pprof");
+        // A wrong folder must not cost a recording of several minutes.
+        let writable = files::create_draft(&pprof_file).and_then(|(draft, _)| std::fs::remove_file(draft));
+        writable.map_err(|error| not_writable(&pprof_file, &error))?;
+
+        let api = self.admin.client()?;
+        let node = field(&api.get("/v1/status").await?, "name");
+        note(&format!("recording {node} for {} s", self.seconds));
+        let profile = download(&api, &format!("/v1/profile?kind={kind}&seconds={}", self.seconds)).await?;
+        write(&pprof_file, &pprof::encode(&profile))?;
+
+        let (mut text, mut measures) = (String::new(), Vec::new());
+        for &measure in &profile.measures {
+            let (measure_text, facts) = report(&profile, measure, &node, &name)?;
+            text += &measure_text;
+            measures.push(facts);
+        }
+        let pprof_file = pprof_file.display().to_string();
+        let summary = json!({ "name": node, "seconds": self.seconds, "pprof": pprof_file, "measures": measures });
+        self.admin.output.print(&summary, |_| format!("{text}for `go tool pprof`: {pprof_file}\n"))
+    }
+}
+
+async fn download(api: &ApiClient, route: &str) -> Result<profile::Profile, Failure> {
+    let invalid = || Failure::new("the answer is not a profile", "check the address").at(api.address());
+    let mut bytes = Vec::new();
+    api.download(route, &mut |chunk| {
+        bytes.extend_from_slice(chunk);
+        if bytes.len() > MAX_PROFILE_BYTES { Err(invalid()) } else { Ok(()) }
+    })
+    .await?;
+    pprof::decode(&bytes).ok_or_else(invalid)
+}
+
+/// Writes the flame graph of a measure. Returns its most costly functions as text and as JSON.
+fn report(profile: &profile::Profile, measure: Measure, node: &str, name: &Path) -> Result<(String, Value), Failure> {
+    let (key, unit, ending) = match measure {
+        Measure::Cpu => ("cpu", "nanoseconds", ".svg"),
+        Measure::Allocated => ("allocated", "bytes", "-allocated.svg"),
+        Measure::Retained => ("retained", "bytes", ".svg"),
+    };
+    let mut costs = profile.own_costs(measure);
+    let total = costs.iter().fold(0_u64, |sum, (_, cost)| sum.saturating_add(*cost));
+    costs.truncate(SHOWN_FUNCTIONS);
+    let title = format!("{} in {} s: {}", measure.title(), profile.duration.as_secs(), measure.format(total));
+    let file = with_ending(name, ending);
+    write(&file, flame_graph(profile, measure, &format!("{node}, {title}")).as_bytes())?;
+
+    let mut text = format!("{title}\n");
+    for (function, cost) in &costs {
+        text += &format!("  {:5.1} %  {}\n", 100.0 * *cost as f64 / total as f64, printable(function));
+    }
+    if costs.is_empty() {
+        text += "  too little for a sample: record longer with --seconds N, or while the node is busy\n";
+    }
+    let file = file.display().to_string();
+    text += &format!("flame graph, for a browser: {file}\n\n");
+    let functions: Vec<_> = costs.iter().map(|(name, cost)| json!({ "name": name, "cost": cost })).collect();
+    Ok((text, json!({ "measure": key, "unit": unit, "total": total, "functions": functions, "flame_graph": file })))
+}
+
+/// People also write `--out cpu.svg`. Other dots belong to the name.
+fn with_ending(name: &Path, ending: &str) -> PathBuf {
+    let has_ending = name.extension().is_some_and(|old| old == "svg" || old == "pprof");
+    let mut path = if has_ending { name.with_extension("") } else { name.into() }.into_os_string();
+    path.push(ending);
+    path.into()
+}
+
+fn write(file: &Path, bytes: &[u8]) -> Result<(), Failure> {
+    std::fs::write(file, bytes).map_err(|error| not_writable(file, &error))
+}
+
+fn not_writable(file: &Path, error: &std::io::Error) -> Failure {
+    Failure::new(format!("the profile cannot be written: {error}"), "name a file in a writable folder with --out")
+        .at(file.display().to_string())
+}

@@ -1,0 +1,99 @@
+//! `pingward cluster set`: warns how a change affects members, and sends it.
+
+use std::io::IsTerminal as _;
+
+use clap::Args;
+use http::Method;
+use kernel::machine::settings::Settings;
+use serde_json::{Value, json};
+
+use crate::client::ApiClient;
+use crate::commands::options::admin::AdminOptions;
+use crate::commands::options::values::reason;
+use crate::failure::Failure;
+use crate::text::{field, format_duration, is_yes, list, note};
+
+/// Change a cluster setting
+///
+/// The change applies from the second round after the last settled one. A narrower range of `cluster.accept_versions`
+/// waits for `guardrails.notice_rounds`. If a change stops pay, excludes members or delays rounds, this command first
+/// shows the number of affected members, and asks for confirmation if it runs in a terminal.
+///
+/// `pingward config show` lists the keys. You can set `cluster.accept_versions` and the keys of the sections round,
+/// guard, guardrails, policy_limits, records and forecast. Keys for a single node, such as `records.keep`, are set in
+/// its config file.
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  pingward cluster set round.interval_ms 5000 --reason \"faster answers\"
+  pingward cluster set cluster.accept_versions \">=0.1, <0.3\"")]
+pub struct Set {
+    /// The key, as in the config file: section.name
+    key: String,
+    /// The new value
+    value: String,
+    /// Reason, stored in the change log
+    #[arg(long, value_parser = reason, default_value = "set by hand")]
+    reason: String,
+    /// Do not ask for confirmation
+    #[arg(long, short)]
+    yes: bool,
+    #[command(flatten)]
+    admin: AdminOptions,
+}
+
+impl Set {
+    pub async fn run(self) -> Result<(), Failure> {
+        // Reject unknown keys and malformed values before any request. Only the cluster can check the value against its
+        // other settings.
+        Settings::default().set_unchecked(&self.key, &self.value).map_err(|error| {
+            Failure::usage(format!("{}: {error}", self.key), "`pingward config show` lists keys and values")
+        })?;
+        let key = Settings::full_name(&self.key);
+        let api = self.admin.client()?;
+        let body = json!({ "settings": { key: self.value }, "reason": self.reason });
+        let warnings = warnings(&api, &body).await;
+        warnings.iter().for_each(|warning| note(warning));
+        let is_interactive = std::io::stdin().is_terminal() && std::io::stdout().is_terminal();
+        if !warnings.is_empty() && is_interactive && !self.yes {
+            note(&format!("Set {key} to {}? [y/N]", self.value));
+            if !is_yes(&mut std::io::stdin().lock()) {
+                return Err(Failure::new("nothing was changed", "answer `y`, or use --yes"));
+            }
+        }
+        let message = |answer: &Value| change_text(key, &self.value, answer);
+        self.admin.send_change(&api, (Method::PUT, "/v1/settings"), &body, message).await
+    }
+}
+
+/// Warnings about the change's effects on members, one line each. Empty if the request fails: an older super does not
+/// have this route, and any other problem will also fail the change itself.
+async fn warnings(api: &ApiClient, body: &Value) -> Vec<String> {
+    let Ok(answer) = api.send(Method::POST, "/v1/settings/preview", body).await else { return Vec::new() };
+    let warning = |warning: &Value| format!("warning: {}: {}", field(warning, "setting"), field(warning, "text"));
+    list(&answer, "warnings").iter().map(warning).collect()
+}
+
+fn change_text(key: &str, value: &str, answer: &Value) -> String {
+    let when = match answer.get("applies_in_ms").and_then(Value::as_u64) {
+        None => String::new(),
+        Some(0) => ", which is the next one".into(),
+        Some(ms) => format!(", in about {}", format_duration(ms)),
+    };
+    format!("{key} = {value} from round {} on{when}", field(answer, "round"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_change_is_shown_with_its_round_and_delay() {
+        for (answer, text) in [
+            (json!({ "round": 9, "applies_in_ms": 3_600_000 }), "a.b = 1 from round 9 on, in about 1 h 0 min"),
+            (json!({ "round": 9, "applies_in_ms": 0 }), "a.b = 1 from round 9 on, which is the next one"),
+            (json!({ "round": 9 }), "a.b = 1 from round 9 on"),
+        ] {
+            assert_eq!(change_text("a.b", "1", &answer), text);
+        }
+    }
+}

@@ -1,0 +1,482 @@
+//! Commands to change a policy on a live network: stage it, check the supers, run it as a shadow, activate it.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::Args;
+use http::Method;
+use kernel::base::id::IdPrefix;
+use kernel::base::limits::CANDIDATES;
+use kernel::base::text::trim_copied;
+use kernel::policies::decide::Slot;
+use node::policy_manager::describe_memory_reset;
+use serde_json::{Value, json};
+
+use crate::client::ApiClient;
+use crate::commands::author::backtest::{DryRun, PeriodOptions, dry_run};
+use crate::commands::author::component::{read_component, read_config};
+use crate::commands::options::admin::AdminOptions;
+use crate::commands::options::output::OutputOptions;
+use crate::commands::options::source::ReadOptions;
+use crate::commands::options::values::{reason, require_round_slot, slot};
+use crate::failure::Failure;
+use crate::text::{Columns, field, list, note, pairs, pluralize, short};
+
+/// Interval between two checks of the supers' progress.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Stage a policy, a component with its config: every super compiles and tests it
+///
+/// Nothing changes until the policy is activated. The component must pass the checks of `pingward policy check`;
+/// otherwise the answer lists the problems and how to fix them.
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  pingward policy stage ban my-ban.wasm --config '{\"ban\":5}' --wait
+  pingward policy stage ban my-ban.wasm --dry-run      # only compare decisions over the stored history")]
+pub struct Stage {
+    /// The policy's slot
+    #[arg(value_parser = slot)]
+    slot: Slot,
+    /// The component file
+    file: PathBuf,
+    /// The policy's config: JSON, or a file with JSON
+    #[arg(long, value_name = "JSON|FILE", default_value = "{}")]
+    config: String,
+    /// Stage nothing: run the policy on the stored history and show which decisions would differ
+    #[arg(long)]
+    dry_run: bool,
+    #[command(flatten)]
+    period: PeriodOptions,
+    /// Wait until every super has compiled the policy, or has failed to; for a signing policy, every validator too
+    #[arg(long, conflicts_with = "dry_run")]
+    wait: bool,
+    /// The super's config file, which locates its admin socket
+    #[arg(long, value_name = "FILE", default_value = "node.toml")]
+    node_config: PathBuf,
+    /// Connect to --api with the token in this file; PINGWARD_TOKEN can hold the token itself
+    #[arg(long, value_name = "FILE")]
+    token_file: Option<PathBuf>,
+    /// URL of the super's API, used with a token; the default is http://127.0.0.1:8080
+    #[arg(long, value_name = "URL")]
+    api: Option<String>,
+    #[command(flatten)]
+    output: OutputOptions,
+}
+
+impl Stage {
+    pub async fn run(self) -> Result<(), Failure> {
+        if self.period.is_given() && !self.dry_run {
+            return Err(Failure::usage("--since and --until are for a dry run", "add --dry-run, or leave them out"));
+        }
+        let config = read_config(&self.config)?;
+        let component = read_component(&self.file)?;
+        // Here `--config` is the policy's config, not the super's.
+        let api = AdminOptions::new(self.node_config, self.token_file, self.api, self.output).client()?;
+        if self.dry_run {
+            let (api, component, config) = (api.clone(), component.clone(), config.clone());
+            let run = tokio::task::spawn_blocking(move || dry_run(&api, self.slot, (&component, &config), self.period));
+            match run.await.map_err(|error| Failure::plain(format!("the dry run failed: {error}")))?? {
+                DryRun::Rounds(answer) => return self.output.print(&answer, |answer| dry_run_text(self.slot, answer)),
+                DryRun::Records(answer, text) => return self.output.print(&answer, |_| text + "nothing was staged\n"),
+                DryRun::AskSuper => {}
+            }
+        }
+        let route = format!("/v1/policies/{}{}", self.slot, if self.dry_run { "?dry_run=true" } else { "" });
+        note(&format!("sending {} KiB to {}", component.len().div_ceil(1_024), api.address()));
+        let answer = api.upload(&route, &[("component", &component), ("config", config.as_bytes())]).await?;
+        if self.dry_run {
+            return self.output.print(&answer, |answer| dry_run_text(self.slot, answer));
+        }
+        self.output.print(&answer, staged_text)?;
+        if self.wait { wait_until_ready(&api, self.slot, &field(&answer, "digest")).await } else { Ok(()) }
+    }
+}
+
+/// How an activation affects memory and strikes, from the counts in an answer.
+fn memory_text(answer: &Value) -> String {
+    let count = |name: &str| answer.get(name).and_then(Value::as_u64).unwrap_or_default();
+    describe_memory_reset(count("memory_empty"), count("strikes_reset"))
+}
+
+fn staged_text(answer: &Value) -> String {
+    let replicas = list(answer, "replicas");
+    let ready = replicas.iter().filter(|replica| field(replica, "state") == "ready").count();
+    let supers = pluralize(&replicas.len(), "super", "supers");
+    let digest = field(answer, "digest");
+    let rows = [
+        (
+            "staged",
+            format!("{} {} for the {} slot", field(answer, "name"), field(answer, "version"), field(answer, "slot")),
+        ),
+        ("digest", digest.clone()),
+        ("memory", format!("{} if it is activated now", memory_text(answer))),
+        ("ready", format!("{ready} of {supers}; see the others with `pingward policy status`")),
+    ];
+    let removed = answer.get("removed").filter(|removed| removed.is_object()).map(|removed| {
+        format!(
+            "removed: {} ({}), the oldest candidate; a slot has at most {CANDIDATES}\n",
+            field(removed, "name"),
+            field(removed, "digest")
+        )
+    });
+    let shadow = match field(answer, "slot").parse::<Slot>().map(require_round_slot) {
+        Ok(Ok(())) => format!("pingward policy shadow {digest}, or "),
+        Ok(Err(_)) | Err(_) => String::new(),
+    };
+    let removed = removed.unwrap_or_default();
+    format!("{}{removed}next: {shadow}pingward policy activate {digest}\n", pairs(&rows))
+}
+
+/// Every super and validator, with its state for a policy.
+fn nodes(policy: &Value) -> Vec<&Value> {
+    list(policy, "replicas").iter().chain(list(policy, "validators")).collect()
+}
+
+/// Waits until every super, and for a signing policy every validator, is ready or has failed.
+async fn wait_until_ready(api: &ApiClient, slot: Slot, digest: &str) -> Result<(), Failure> {
+    let mut last_note = String::new();
+    loop {
+        let answer = api.get("/v1/policies").await?;
+        let policy =
+            policies_of_slot(&answer, slot).into_iter().find(|policy| field(policy, "digest") == digest).cloned();
+        let policy = policy.ok_or_else(|| {
+            Failure::new("the policy is no longer staged", "newer policies replaced it; stage it again")
+        })?;
+        let nodes = nodes(&policy);
+        let count = |state: &str| nodes.iter().filter(|node| field(node, "state") == state).count();
+        let all = if list(&policy, "validators").is_empty() {
+            pluralize(&nodes.len(), "super", "supers")
+        } else {
+            format!("{} supers and validators", nodes.len())
+        };
+        let progress = format!("ready on {} of {all}", count("ready"));
+        if progress != last_note {
+            note(&progress);
+            last_note = progress;
+        }
+        if count("waiting") == 0 {
+            let failed: Vec<String> =
+                nodes.iter().filter(|node| field(node, "state") == "failed").map(|node| node_text(node)).collect();
+            return if failed.is_empty() {
+                Ok(())
+            } else {
+                let hint = "a majority is enough to activate the policy; see `pingward policy status`, and the logs of \
+                            these nodes";
+                Err(Failure::new(format!("the policy cannot run on: {}", failed.join("; ")), hint))
+            };
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+fn node_text(node: &Value) -> String {
+    let name = match node.get("name").and_then(Value::as_str) {
+        Some(name) => name.to_string(),
+        None => short(node, "node"),
+    };
+    match node.get("why").and_then(Value::as_str) {
+        Some(why) => format!("{name}: {why}"),
+        None => name,
+    }
+}
+
+/// All policies of a slot in an answer of `/v1/policies`. The same policy may occur twice, such as staged and shadow.
+fn policies_of_slot(answer: &Value, slot: Slot) -> Vec<&Value> {
+    let Some(row) = answer.get("slots").and_then(|slots| slots.get(slot.name())) else { return Vec::new() };
+    let scheduled = row.get("scheduled").and_then(|scheduled| scheduled.get("policy"));
+    let single = ["active", "previous", "shadow"].iter().filter_map(|state| row.get(*state)).chain(scheduled);
+    single.filter(|policy| policy.is_object()).chain(list(row, "staged")).collect()
+}
+
+/// Finds a policy's slot and complete digest by the digest, by at least 8 digits of it, or by its name.
+pub async fn find_policy(api: &ApiClient, text: &str) -> Result<(Slot, String), Failure> {
+    single_match(&api.get("/v1/policies").await?, text)
+}
+
+fn single_match(answer: &Value, text: &str) -> Result<(Slot, String), Failure> {
+    let prefix = IdPrefix::parse(text);
+    let by_digits = |policy: &Value| {
+        let digest = field(policy, "digest");
+        let digits = digest.strip_prefix("sha256:").unwrap_or(&digest);
+        prefix.as_ref().is_some_and(|prefix| digits.starts_with(prefix.digits()))
+    };
+    let name = trim_copied(text);
+    // Several policies may have the same name, with different configs. A name refers only to a staged or shadow policy.
+    let by_name = |policy: &Value| {
+        field(policy, "name") == name && ["staged", "shadow"].contains(&field(policy, "state").as_str())
+    };
+    let find_all = |fits: &dyn Fn(&Value) -> bool| {
+        let mut matches: Vec<(Slot, String)> = Vec::new();
+        for slot in Slot::ALL {
+            for policy in policies_of_slot(answer, slot).into_iter().filter(|policy| fits(policy)) {
+                let matching = (slot, field(policy, "digest"));
+                if !matches.contains(&matching) {
+                    matches.push(matching);
+                }
+            }
+        }
+        matches
+    };
+    let mut matches = find_all(&by_digits);
+    if matches.is_empty() {
+        matches = find_all(&by_name);
+    }
+    match matches.as_slice() {
+        [policy] => Ok(policy.clone()),
+        [] => Err(Failure::new(
+            format!("no policy has the digest `{text}`, and no staged policy has this name"),
+            format!(
+                "`pingward policy list` lists them; use the digest, or at least {} digits of it",
+                IdPrefix::MIN_DIGITS
+            ),
+        )),
+        several => {
+            let all: Vec<String> = several.iter().map(|(slot, digest)| format!("\n  {slot}  {digest}")).collect();
+            Err(Failure::new(
+                format!("`{text}` matches several policies:{}", all.concat()),
+                "use the digest, or more digits of it",
+            ))
+        }
+    }
+}
+
+/// Activate a staged policy from a given round
+///
+/// The earliest round is two after the last settled one, or later if guardrails.notice_rounds requires more notice. A
+/// majority of the supers must be ready. All nodes are notified in advance.
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  pingward policy activate 8a88e3dd --round 1200 --reason \"as announced\"
+  pingward policy activate 8a88e3dd --emergency --reason \"the active one bans every node\"")]
+pub struct Activate {
+    /// The policy's digest, at least 8 digits of it, or its name if only one staged policy has it
+    #[arg(value_name = "DIGEST")]
+    digest: String,
+    /// The first round that the policy decides; the default is the earliest possible round
+    #[arg(long, value_name = "N")]
+    round: Option<u64>,
+    /// Skip the notice period; all nodes are notified of the emergency
+    #[arg(long)]
+    emergency: bool,
+    /// Reason, stored in the change log
+    #[arg(long, value_parser = reason, default_value = "activated by hand")]
+    reason: String,
+    #[command(flatten)]
+    admin: AdminOptions,
+}
+
+impl Activate {
+    pub async fn run(self) -> Result<(), Failure> {
+        let api = self.admin.client()?;
+        let (slot, digest) = find_policy(&api, &self.digest).await?;
+        let mut body = json!({ "digest": digest, "emergency": self.emergency, "reason": self.reason });
+        if let (Some(round), Some(body)) = (self.round, body.as_object_mut()) {
+            body.insert("round".into(), round.into());
+        }
+        let message = |answer: &Value| {
+            let round = field(answer, "round");
+            format!("{digest} decides the {slot} slot from round {round} on; {}", memory_text(answer))
+        };
+        self.admin.send_change(&api, (Method::POST, &format!("/v1/policies/{slot}/activate")), &body, message).await
+    }
+}
+
+/// Run a staged policy beside the active one, without effect, and compare their decisions
+///
+/// With a digest, the shadow starts in the next round, with its own points and standings. With a slot, this command
+/// shows how the shadow's decisions have differed so far.
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  pingward policy shadow 8a88e3dd --reason \"before we activate it\"
+  pingward policy shadow ban
+  pingward policy shadow ban --end")]
+pub struct ShadowPolicy {
+    /// A staged policy's digest, at least 8 digits of it, or its name; or a slot
+    #[arg(value_name = "DIGEST|SLOT")]
+    what: String,
+    /// End the slot's shadow
+    #[arg(long)]
+    end: bool,
+    /// Reason, stored in the change log
+    #[arg(long, value_parser = reason, default_value = "by hand")]
+    reason: String,
+    #[command(flatten)]
+    admin: AdminOptions,
+}
+
+impl ShadowPolicy {
+    pub async fn run(self) -> Result<(), Failure> {
+        let named_slot = slot(&self.what);
+        if let Ok(slot) = named_slot {
+            require_round_slot(slot)?;
+        }
+        let api = self.admin.client()?;
+        match (named_slot, self.end) {
+            (Ok(slot), true) => {
+                let body = json!({ "digest": null, "reason": self.reason });
+                let message = |_: &Value| format!("the {slot} slot has no shadow policy any more");
+                self.admin
+                    .send_change(&api, (Method::POST, &format!("/v1/policies/{slot}/shadow")), &body, message)
+                    .await
+            }
+            (Ok(slot), false) => {
+                let answer = api.get(&format!("/v1/policies/{slot}/shadow")).await?;
+                self.admin.output.print(&answer, |answer| shadow_text(slot, answer.get("shadow")))
+            }
+            (Err(_), true) => Err(Failure::usage(
+                "--end takes a slot",
+                "`pingward policy shadow ban --end` ends the shadow of that slot",
+            )),
+            (Err(_), false) => {
+                let (slot, digest) = find_policy(&api, &self.what).await?;
+                require_round_slot(slot)?;
+                let body = json!({ "digest": digest, "reason": self.reason });
+                let message = |answer: &Value| {
+                    let from = field(answer, "round");
+                    format!(
+                        "{digest} runs beside the active {slot} policy from round {from} on, without effect; {}\n\
+                         `pingward policy shadow {slot}` shows where its decisions differ",
+                        memory_text(answer)
+                    )
+                };
+                self.admin
+                    .send_change(&api, (Method::POST, &format!("/v1/policies/{slot}/shadow")), &body, message)
+                    .await
+            }
+        }
+    }
+}
+
+fn dry_run_text(slot: Slot, answer: &Value) -> String {
+    let policy = format!("{} {} ({})\n", field(answer, "name"), field(answer, "version"), field(answer, "digest"));
+    let differences = answer.get("differences").filter(|differences| differences.is_object());
+    match differences {
+        Some(_) => format!("{policy}{}nothing was staged\n", shadow_text(slot, differences)),
+        None => {
+            format!("{policy}the component is valid; there are no past rounds to compare yet\nnothing was staged\n")
+        }
+    }
+}
+
+fn shadow_text(slot: Slot, shadow: Option<&Value>) -> String {
+    let Some(shadow) = shadow.filter(|shadow| shadow.is_object()) else {
+        return format!("the {slot} slot has no shadow policy; start one with `pingward policy shadow DIGEST`\n");
+    };
+    let none = Value::Null;
+    let sums = |policy: &str, name: &str| field(shadow.get(policy).unwrap_or(&none), name);
+    let mut columns = Columns::new(&["", "points", "warned", "suspended", "banned", "paused", "clamped", "faults"]);
+    for name in ["active", "shadow"] {
+        let fields = ["points", "warned", "suspended", "banned", "held", "clamped", "faults"];
+        columns.row([name.to_string()].into_iter().chain(fields.iter().map(|field| sums(name, field))));
+    }
+    let mut text = format!(
+        "{} ({} to {}): {} with different decisions, first in round {}\n{}",
+        pluralize(&field(shadow, "rounds"), "round", "rounds"),
+        shadow.get("since_round").and_then(Value::as_u64).map_or(0, |round| round + 1),
+        field(shadow, "round"),
+        field(shadow, "rounds_otherwise"),
+        field(shadow, "first_difference"),
+        columns.text("")
+    );
+    if let Some(fault) = shadow.get("fault").filter(|fault| fault.is_object()) {
+        let (round, kind, message) = (field(fault, "round"), field(fault, "kind"), field(fault, "message"));
+        text.push_str(&format!("last fault of the shadow, in round {round}: {kind}: {message}\n"));
+    }
+    if let Some(round) = shadow.get("returned").and_then(Value::as_u64) {
+        text.push_str(&format!(
+            "the shadow failed too often: the cluster would have returned to the previous policy in round {round}; \
+             the comparison ends there\n"
+        ));
+    }
+    if field(shadow, "late") == "yes" {
+        text.push_str("the first rounds of the shadow are missing: this super's history does not go back that far\n");
+    }
+    if field(shadow, "waits") == "yes" {
+        text.push_str("the shadow waits for a policy that is not compiled on this super; see its log\n");
+    }
+    let members = list(shadow, "members");
+    if members.is_empty() {
+        text.push_str("no node would get other points or another standing\n");
+        return text;
+    }
+    let mut columns = Columns::new(&[
+        "node",
+        "name",
+        "since round",
+        "standing",
+        "shadow standing",
+        "points",
+        "shadow points",
+        "reason",
+    ]);
+    for member in members {
+        columns.row([
+            short(member, "node"),
+            field(member, "name"),
+            field(member, "first_difference"),
+            field(member, "standing"),
+            field(member, "shadow_standing"),
+            field(member, "points"),
+            field(member, "shadow_points")
+                + if member.get("unseen_rounds").and_then(Value::as_u64) > Some(0) { " + unknown" } else { "" },
+            field(member, "shadow_reason"),
+        ]);
+    }
+    text.push_str(&columns.text(""));
+    for member in members {
+        let unseen = member.get("unseen_rounds").and_then(Value::as_u64).unwrap_or_default();
+        if unseen > 0 {
+            text.push_str(&format!(
+                "{} {} was banned and so not pinged in {unseen} of these rounds: its shadow points are unknown\n",
+                short(member, "node"),
+                field(member, "name"),
+            ));
+        }
+    }
+    let all = shadow.get("members_otherwise").and_then(Value::as_u64).unwrap_or_default();
+    if all > members.len() as u64 {
+        text.push_str(&format!("and {} more\n", all - members.len() as u64));
+    }
+    text
+}
+
+/// Show each policy's state on every super, and on every validator for signing policies
+#[derive(Debug, Args)]
+#[command(after_help = "Example:
+  pingward policy status")]
+pub struct Status {
+    #[command(flatten)]
+    source: ReadOptions,
+}
+
+impl Status {
+    pub async fn run(self) -> Result<(), Failure> {
+        let answer = self.source.api()?.get("/v1/policies").await?;
+        self.source.output().print(&answer, status_text)
+    }
+}
+
+fn status_text(answer: &Value) -> String {
+    let mut columns = Columns::new(&["slot", "place", "name", "version", "digest", "node", "state", "why"]);
+    for slot in Slot::ALL {
+        for policy in policies_of_slot(answer, slot) {
+            for node in nodes(policy) {
+                let name = node.get("name").and_then(Value::as_str);
+                columns.row([
+                    slot.name().into(),
+                    field(policy, "state"),
+                    field(policy, "name"),
+                    field(policy, "version"),
+                    short(policy, "digest"),
+                    name.map_or_else(|| short(node, "node"), Into::into),
+                    field(node, "state"),
+                    field(node, "why"),
+                ]);
+            }
+        }
+    }
+    columns.text("no slot has a policy: nobody is paid or banned, and nothing is signed")
+}
+
+#[cfg(test)]
+mod tests;

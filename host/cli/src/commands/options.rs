@@ -1,0 +1,11 @@
+//! Options that several commands share, and the parsers of their values.
+
+pub mod admin;
+pub mod duration;
+mod log_writer;
+pub mod logs;
+pub mod output;
+pub mod owner;
+pub mod resolve;
+pub mod source;
+pub mod values;

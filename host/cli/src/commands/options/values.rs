@@ -1,0 +1,73 @@
+//! Parsers for the values of options that several commands have.
+
+use kernel::base::id::NodeId;
+use kernel::base::limits::REASON_BYTES;
+use node::config;
+use node::config::{PeerAddress, Role};
+
+use crate::failure::Failure;
+
+pub fn reason(text: &str) -> Result<String, String> {
+    match text.trim() {
+        "" => Err("give a short reason: it is stored in the change log".into()),
+        text if text.len() > REASON_BYTES => Err(format!("use at most {REASON_BYTES} bytes")),
+        text if text.chars().any(char::is_control) => Err("use one line of plain text".into()),
+        text => Ok(text.into()),
+    }
+}
+
+/// Parses a slot's name on the command line.
+pub fn slot(text: &str) -> Result<kernel::policies::decide::Slot, String> {
+    text.parse().map_err(|error: kernel::policies::decide::UnknownSlot| error.to_string())
+}
+
+/// Rejects the signing slot for commands about rounds: its policy runs when records arrive.
+pub fn require_round_slot(slot: kernel::policies::decide::Slot) -> Result<(), Failure> {
+    if kernel::policies::decide::Slot::OF_ROUNDS.contains(&slot) {
+        return Ok(());
+    }
+    Err(Failure::usage(
+        format!(
+            "a {slot} policy decides no rounds: it runs on validators when records arrive, and has no rounds to replay"
+        ),
+        "try it on the stored records with `pingward policy backtest`, or on your own with `pingward policy test`",
+    ))
+}
+
+pub fn role(text: &str) -> Result<Role, String> {
+    let known = || format!("the roles are {}", Role::NAMES.join(", "));
+    Role::ALL.into_iter().find(|role| role.name() == text).ok_or_else(known)
+}
+
+/// Parses `KEY=VALUE` on the command line.
+pub fn assignment(text: &str) -> Result<(String, String), String> {
+    let (key, value) = text.split_once('=').ok_or("write SECTION.KEY=VALUE, such as round.interval_ms=1000")?;
+    Ok((key.trim().into(), value.trim().into()))
+}
+
+/// A node's key and address.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct KeyedAddress {
+    pub key: NodeId,
+    pub address: String,
+}
+
+pub fn parse_keyed_address(text: &str) -> Result<KeyedAddress, String> {
+    let hint = "write <64 hex>@host:port, as the waiting super prints it";
+    let address = config::parse_address(text).map_err(|why| format!("{why}; {hint}"))?;
+    let key = address.key.ok_or_else(|| format!("the key is missing: {hint}"))?;
+    Ok(KeyedAddress { key, address: PeerAddress { key: None, ..address }.to_string() })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_reason_is_one_short_line() {
+        assert_eq!(reason(" gone "), Ok("gone".into()));
+        for wrong in ["", "  ", "a\nb", &"x".repeat(REASON_BYTES + 1)] {
+            assert!(reason(wrong).is_err(), "{wrong:?}");
+        }
+    }
+}

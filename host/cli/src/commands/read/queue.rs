@@ -1,0 +1,79 @@
+//! `queue`: shows the order in which the last settled round pinged the followers.
+
+use clap::Args;
+use serde_json::Value;
+
+use crate::commands::options::source::{PageOptions, ReadOptions};
+use crate::failure::Failure;
+use crate::text::{Columns, field, list, pluralize, short};
+
+/// Show the queue of followers in the order in which the last settled round pinged them
+///
+/// The order of the current round is secret: a node that knew its turn could be up only at that moment.
+#[derive(Debug, Args)]
+#[command(after_help = "Example:
+  pingward queue --limit 1000")]
+pub struct Queue {
+    #[command(flatten)]
+    source: ReadOptions,
+    #[command(flatten)]
+    page: PageOptions,
+}
+
+impl Queue {
+    pub async fn run(self) -> Result<(), Failure> {
+        self.source.show(&self.page.route("/v1/followers/queue")?, queue_text).await
+    }
+}
+
+fn queue_text(answer: &Value) -> String {
+    let mut columns = Columns::new(&["turn", "name", "key", "standing", "address"]);
+    for entry in list(answer, "queue") {
+        columns.row([
+            field(entry, "position"),
+            field(entry, "name"),
+            short(entry, "node"),
+            field(entry, "standing"),
+            field(entry, "address"),
+        ]);
+    }
+    let empty = match answer.get("outdated").filter(|outdated| outdated.is_object()) {
+        Some(outdated) => {
+            let members = pluralize(&field(outdated, "members"), "member", "members");
+            let range = field(outdated, "accept_versions");
+            format!("the queue is empty: the cluster accepts only versions {range}, which excludes {members}")
+        }
+        None => "the queue is empty: no follower has joined yet".into(),
+    };
+    columns.text(&empty)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::text::testing::{KEY, check};
+
+    #[test]
+    fn the_queue_shows_each_turn() {
+        let answer = json!({ "round": 3, "queue": [
+        { "position": 1, "node": KEY, "name": "follower-2", "address": "127.0.0.1:8081", "standing": "good" },
+        { "position": 2, "node": KEY, "name": null, "address": null, "standing": "probation" },
+    ] });
+        check(
+            &queue_text(&answer),
+            "
+turn  name        key       standing   address
+1     follower-2  8a88e3dd  good       127.0.0.1:8081
+2     -           8a88e3dd  probation  -
+",
+        );
+        check(&queue_text(&json!({ "queue": [] })), "the queue is empty: no follower has joined yet\n");
+        let outdated = json!({ "queue": [], "outdated": { "members": 5, "accept_versions": ">=0.2, <0.3" } });
+        check(
+            &queue_text(&outdated),
+            "the queue is empty: the cluster accepts only versions >=0.2, <0.3, which excludes 5 members\n",
+        );
+    }
+}

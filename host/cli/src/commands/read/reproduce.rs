@@ -1,0 +1,225 @@
+//! The file of `pingward explain --reproduce`: the policies of a round, with their inputs and answers for all members.
+//! `--replay` needs nothing else to derive the answers again.
+
+use std::io::Write as _;
+use std::path::Path;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use kernel::base::id::Digest;
+use kernel::base::standing::Standing;
+use kernel::policies::columns::Inputs;
+use kernel::policies::decide::{Fault, FaultKind, LimitSettings, Policy, Slot};
+use node::files;
+use node::view::{InputsView, JudgedView, PaidView, RowAnswer, TariffView, hex};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::client::{ApiClient, printable};
+use crate::commands::author::capture;
+use crate::commands::author::component::create_engine;
+use crate::commands::options::output::OutputOptions;
+use crate::failure::Failure;
+use crate::files::read_text;
+use crate::text::{field, list, pluralize};
+
+/// Largest file: enough for a million members under the default policies.
+const MAX_BYTES: u64 = 1 << 30;
+/// Time limit of a call, ms. Fuel is the limit that counts; this machine may be slower than the super.
+const DEADLINE_MS: u64 = 60_000;
+const FILE_HINT: &str = "name a file that `pingward explain NODE --reproduce` wrote";
+
+#[derive(Serialize, Deserialize)]
+struct DecisionFile {
+    /// The key of the member whose decision is in question.
+    node: String,
+    calls: Vec<RecordedCall>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct RecordedCall {
+    inputs: InputsView,
+    /// The WebAssembly file in base64.
+    component: String,
+}
+
+/// Fetches the calls of an explained round, and writes them to a new file.
+pub async fn write(api: &ApiClient, explanation: &Value, file: &Path) -> Result<(), Failure> {
+    let round = explanation.get("round").and_then(Value::as_u64).unwrap_or_default();
+    let failed =
+        |message: String| Failure::new(message, "name another file after --reproduce").at(file.display().to_string());
+    if file.exists() {
+        return Err(failed("the file exists already, and nothing is overwritten".into()));
+    }
+    let mut calls = Vec::new();
+    for slot in [Slot::Ban, Slot::Reward] {
+        match fetch(api, round, slot).await {
+            Err(failure) if failure.code.as_deref() == Some("not_called") => {}
+            call => calls.push(call?),
+        }
+    }
+    let node = field(explanation, "node");
+    if !calls.iter().flat_map(|call| &call.inputs.members).any(|row| row.node == node) {
+        let message = format!("no policy decided about this node in round {round}");
+        return Err(Failure::new(message, "choose another round with --round"));
+    }
+    let store = || {
+        let bytes = serde_json::to_vec(&DecisionFile { node, calls })?;
+        let (draft, mut open) = files::create_draft(file)?;
+        // The original error matters more than a draft that cannot be deleted.
+        let clean_up = |_: &std::io::Error| drop(std::fs::remove_file(&draft));
+        open.write_all(&bytes).and_then(|()| files::move_new(&draft, file)).inspect_err(clean_up)
+    };
+    store().map_err(|error| failed(format!("the file cannot be written: {error}")))
+}
+
+async fn fetch(api: &ApiClient, round: u64, slot: Slot) -> Result<RecordedCall, Failure> {
+    let page = async |skip: usize| {
+        capture::read_view(round, api.get(&format!("/v1/rounds/{round}/inputs?slot={slot}&skip={skip}")).await?)
+    };
+    let mut inputs = page(0).await?;
+    while inputs.members.len() < inputs.population {
+        let members = page(inputs.members.len()).await?.members;
+        if members.is_empty() {
+            return Err(Failure::new("the super sent only some of the members", "ask another super"));
+        }
+        inputs.members.extend(members);
+    }
+    let mut component = Vec::new();
+    let mut append = |piece: &[u8]| {
+        component.extend_from_slice(piece);
+        Ok(())
+    };
+    api.download(&format!("/v1/rounds/{round}/component?slot={slot}"), &mut append).await?;
+    Ok(RecordedCall { inputs, component: STANDARD.encode(component) })
+}
+
+/// Runs the calls of a file. Fails at the first difference.
+pub fn replay(file: &Path, output: OutputOptions) -> Result<(), Failure> {
+    let location = file.display().to_string();
+    let text = read_text(file, "the decision", MAX_BYTES, FILE_HINT)?;
+    let invalid =
+        |why: String| Failure::new(format!("this is not a recorded decision: {why}"), FILE_HINT).at(&location);
+    let recorded: DecisionFile = serde_json::from_str(&text).map_err(|error| invalid(error.to_string()))?;
+    if recorded.calls.is_empty() {
+        return Err(invalid("it has no call of a policy".into()));
+    }
+    let (engine, mut results) = (create_engine()?, Vec::new());
+    for call in &recorded.calls {
+        results.push(call.replay(&engine, &recorded.node).map_err(|why| {
+            let message = format!("the {} policy in round {}: {why}", call.inputs.slot, call.inputs.round);
+            let hint = "fetch the file again; if it still differs, ask the operator to run `pingward audit`";
+            Failure::new(printable(&message), hint).at(&location)
+        })?);
+    }
+    output.print(&json!({ "node": recorded.node, "calls": results }), |answer| {
+        let call = |call: &Value| {
+            let [slot, name, round, members, decision, policy, input] =
+                ["slot", "name", "round", "members", "decision", "policy", "input"].map(|name| field(call, name));
+            let members = pluralize(&members, "member", "members");
+            let result = if call.get("repeated") == Some(&Value::Bool(true)) {
+                format!("the same answer for {members}, byte for byte")
+            } else {
+                "there is no answer to compare".into()
+            };
+            format!(
+                "round {round}, {slot} policy {name}: {result}\n  \
+                 decision  {decision}\n  policy    {policy}\n  input     {input}\n"
+            )
+        };
+        let calls: String = list(answer, "calls").iter().map(call).collect();
+        let round = recorded.calls.first().map_or(0, |call| call.inputs.round);
+        format!("node {}\n{calls}Any super shows these digests at /v1/rounds/{round}.\n", field(answer, "node"))
+    })
+}
+
+/// A policy's answer in the form of the file.
+struct DerivedAnswer {
+    rows: Vec<RowAnswer>,
+    memory: Vec<u8>,
+    tariff: Option<TariffView>,
+}
+
+impl RecordedCall {
+    /// Returns the result as JSON, or the first difference.
+    fn replay(&self, engine: &policy::Engine, node: &str) -> Result<Value, String> {
+        let view = &self.inputs;
+        let inputs = capture::inputs(view)?;
+        let component =
+            STANDARD.decode(&self.component).map_err(|error| format!("its component is not base64: {error}"))?;
+        let digest = Digest::of_policy(Digest::of(&component), Digest::of(inputs.config.as_bytes()));
+        for (what, expected, got) in [("policy", &view.policy, digest), ("input", &view.input, inputs.digest())] {
+            if *expected != got.to_string() {
+                return Err(format!("{what} digest mismatch: expected {expected}, got {got}"));
+            }
+        }
+        let limits = LimitSettings { deadline_ms: DEADLINE_MS, ..inputs.settings.policy_limits() };
+        let policy = policy::prepare(engine, inputs.slot, &component, &inputs.config, &limits)
+            .map_err(|findings| findings.to_string())?;
+        let own = view.members.iter().find(|row| row.node == node).ok_or("the node is not among its members")?;
+        // Whether a call ends in time depends on the machine.
+        let timed_out = view.fault.as_ref().is_some_and(|fault| fault.kind == FaultKind::Deadline.name());
+        let decision = match (derive(&inputs, &policy), &view.fault) {
+            _ if timed_out => "none: the policy ran out of time on the super".into(),
+            (Err(fault), Some(recorded)) if fault.kind.name() == recorded.kind => format!("none: it fails ({fault})"),
+            (Err(fault), _) => return Err(format!("it fails here, but not in this way in the round: {fault}")),
+            (Ok(_), Some(recorded)) => {
+                return Err(format!("it answers here, but failed in the round ({})", recorded.kind));
+            }
+            (Ok(answer), None) => {
+                compare(view, &answer, &policy)?;
+                describe(own.answer, &policy)
+            }
+        };
+        Ok(json!({
+            "slot": view.slot, "round": view.round, "name": policy.description().name, "members": view.members.len(),
+            "repeated": !timed_out,
+            "decision": decision, "answer": own.answer, "policy": view.policy, "input": view.input,
+        }))
+    }
+}
+
+fn derive(inputs: &Inputs, policy: &dyn Policy) -> Result<DerivedAnswer, Fault> {
+    if inputs.slot == Slot::Ban {
+        let judged = inputs.judge(policy).result?;
+        let rows = judged.standing.into_iter().zip(judged.strikes).zip(judged.until).zip(judged.reasons);
+        let row =
+            |(((standing, strikes), until), reason)| RowAnswer::Judged(JudgedView { standing, strikes, until, reason });
+        return Ok(DerivedAnswer { rows: rows.map(row).collect(), memory: judged.memory, tariff: None });
+    }
+    let paid = inputs.reward(policy).result?;
+    let rows =
+        paid.points.into_iter().zip(paid.reasons).map(|(points, reason)| RowAnswer::Paid(PaidView { points, reason }));
+    Ok(DerivedAnswer { rows: rows.collect(), memory: paid.memory, tariff: Some(paid.tariff.into()) })
+}
+
+fn compare(view: &InputsView, answer: &DerivedAnswer, policy: &dyn Policy) -> Result<(), String> {
+    let bytes = policy.description().memory_bytes as usize;
+    for (at, (row, derived)) in view.members.iter().zip(&answer.rows).enumerate() {
+        if row.answer != Some(*derived) {
+            let (recorded, derived) = (describe(row.answer, policy), describe(Some(*derived), policy));
+            return Err(format!("for {} the file has [{recorded}], but the policy decides [{derived}]", row.node));
+        }
+        if row.memory_after != answer.memory.get(at * bytes..(at + 1) * bytes).map(hex) {
+            return Err(format!("its memory of {} after the round differs", row.node));
+        }
+    }
+    if view.tariff == answer.tariff { Ok(()) } else { Err("its tariff differs".into()) }
+}
+
+fn describe(answer: Option<RowAnswer>, policy: &dyn Policy) -> String {
+    let (text, reason) = match answer {
+        None => ("no answer".into(), 0),
+        Some(RowAnswer::Paid(paid)) => (pluralize(&paid.points, "point", "points"), paid.reason),
+        Some(RowAnswer::Judged(JudgedView { standing, strikes, until, reason })) => {
+            let standing = Standing::from_policy(standing).map_or("unknown standing", Standing::name);
+            let length =
+                if until == 0 { String::new() } else { format!(" for {}", pluralize(&until, "round", "rounds")) };
+            (format!("{standing}{length}, {}", pluralize(&strikes, "strike", "strikes")), reason)
+        }
+    };
+    match policy.description().reason_text(reason) {
+        "" => text,
+        reason => format!("{text}: {reason}"),
+    }
+}

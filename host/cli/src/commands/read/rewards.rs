@@ -1,0 +1,61 @@
+//! `rewards`: shows the points of all nodes.
+
+use clap::Args;
+use serde_json::Value;
+
+use crate::commands::options::source::{PageOptions, ReadOptions};
+use crate::failure::Failure;
+use crate::text::{Columns, field, list, short};
+
+/// Show what each node has earned, claimed and lost to penalties
+#[derive(Debug, Args)]
+#[command(after_help = "Example:
+  pingward rewards --output json")]
+pub struct Rewards {
+    #[command(flatten)]
+    source: ReadOptions,
+    #[command(flatten)]
+    page: PageOptions,
+}
+
+impl Rewards {
+    pub async fn run(self) -> Result<(), Failure> {
+        self.source.show(&self.page.route("/v1/rewards")?, rewards_text).await
+    }
+}
+
+fn rewards_text(answer: &Value) -> String {
+    let mut columns = Columns::new(&["name", "key", "earned", "claimed", "penalties", "address"]);
+    for row in list(answer, "rewards") {
+        columns.row([
+            field(row, "name"),
+            short(row, "node"),
+            field(row, "earned"),
+            field(row, "claimed"),
+            field(row, "penalties"),
+            field(row, "address"),
+        ]);
+    }
+    format!("{}total issued: {}\n", columns.text("no node has earned points"), field(answer, "total_issued"))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::text::testing::{KEY, check};
+
+    #[test]
+    fn rewards_end_with_the_total() {
+        let answer = json!({ "rewards": [{ "node": KEY, "name": "a", "address": null, "earned": 30, "claimed": 5, "penalties": 1 }], "total_issued": 36 });
+        check(
+            &rewards_text(&answer),
+            "
+name  key       earned  claimed  penalties  address
+a     8a88e3dd  30      5        1          -
+total issued: 36
+",
+        );
+    }
+}

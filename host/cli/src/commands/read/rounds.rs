@@ -1,0 +1,174 @@
+//! `rounds`: shows settled rounds, and accepts the loss of nodes.
+
+use clap::{Args, Subcommand};
+use http::Method;
+use serde_json::{Value, json};
+
+use crate::commands::options::admin::AdminOptions;
+use crate::commands::options::source::{PageOptions, ReadOptions};
+use crate::commands::options::values::reason;
+use crate::failure::Failure;
+use crate::text::{Columns, NONE, field, list, pairs, pluralize, short, time};
+
+/// Show settled rounds, or one of them; accept the loss of nodes
+#[derive(Debug, Args)]
+#[command(
+    args_conflicts_with_subcommands = true,
+    after_help = "Examples:
+  pingward rounds
+  pingward rounds 42
+  pingward rounds accept --reason \"the rack is gone for good\""
+)]
+pub struct Rounds {
+    /// Show only this round, with the reasons why it is suspect, and each policy's fuel and faults
+    round: Option<u64>,
+    #[command(flatten)]
+    source: ReadOptions,
+    /// Show at most N rounds
+    #[arg(long, value_name = "N", default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..=1000))]
+    limit: u32,
+    /// Start after this round; the default is the newest rounds
+    #[arg(long, value_name = "ROUND")]
+    after: Option<u64>,
+    /// Show the rounds before this one
+    #[arg(long, value_name = "ROUND", conflicts_with = "after")]
+    before: Option<u64>,
+    #[command(subcommand)]
+    change: Option<RoundsChange>,
+}
+
+impl Rounds {
+    pub async fn run(self) -> Result<(), Failure> {
+        match (self.change, self.round) {
+            (Some(RoundsChange::Accept(accept)), _) => accept.run().await,
+            (None, Some(round)) => self.source.show(&format!("/v1/rounds/{round}"), round_text).await,
+            (None, None) => {
+                let position = |round: Option<u64>| round.map(|round| round.to_string());
+                let page =
+                    PageOptions { limit: self.limit, after: position(self.after), before: position(self.before) };
+                self.source.show(&page.route("/v1/rounds")?, rounds_text).await
+            }
+        }
+    }
+}
+
+#[derive(Debug, Subcommand)]
+enum RoundsChange {
+    Accept(AcceptRound),
+}
+
+fn rounds_text(answer: &Value) -> String {
+    let mut columns =
+        Columns::new(&["round", "time", "up", "down", "unknown", "issued", "moves", "suspect", "reward", "ban"]);
+    for round in list(answer, "rounds") {
+        let none = Value::Null;
+        let policies = round.get("policies").unwrap_or(&none);
+        columns.row([
+            field(round, "round"),
+            time(round, "time_ms"),
+            field(round, "up"),
+            field(round, "down"),
+            field(round, "unknown"),
+            field(round, "issued"),
+            field(round, "moves"),
+            if field(round, "suspect") == "yes" { field(round, "causes") } else { "no".into() },
+            short(policies, "reward"),
+            short(policies, "ban"),
+        ]);
+    }
+    let beyond = field(answer, "ends_at");
+    let none =
+        if beyond == NONE { "no round is settled yet".into() } else { format!("the last settled round is {beyond}") };
+    columns.text(&none)
+}
+
+fn round_text(round: &Value) -> String {
+    let mut text = pairs(&[
+        ("round", field(round, "round")),
+        ("term", field(round, "term")),
+        ("settled", time(round, "time_ms")),
+        ("suspect", field(round, "suspect")),
+        ("causes", field(round, "causes")),
+        (
+            "up / down / unknown",
+            format!("{} / {} / {}", field(round, "up"), field(round, "down"), field(round, "unknown")),
+        ),
+        ("points issued", field(round, "issued")),
+        ("changes of standing", field(round, "moves")),
+        (
+            "deferred / paused / clamped",
+            format!("{} / {} / {}", field(round, "deferred"), field(round, "held"), field(round, "clamped")),
+        ),
+        ("settings version", field(round, "settings_version")),
+        ("digest", field(round, "digest")),
+    ]);
+    let mut columns = Columns::new(&["slot", "policy", "called", "fuel", "fault"]);
+    for part in list(round, "slots") {
+        let fault = part.get("fault").filter(|fault| fault.is_object());
+        columns.row([
+            field(part, "slot"),
+            field(part, "policy"),
+            field(part, "called"),
+            field(part, "fuel"),
+            fault.map_or_else(|| NONE.into(), |fault| format!("{}: {}", field(fault, "kind"), field(fault, "message"))),
+        ]);
+    }
+    text.push('\n');
+    text.push_str(&columns.text("no policy was called"));
+    text
+}
+
+/// Accept that missing nodes are really gone
+///
+/// When many nodes stop answering at once, the round is suspect and no node gets a strike, because the supers or their
+/// network probably caused the problem. This command confirms the loss. The nodes that were up in the last round become
+/// the new baseline.
+#[derive(Debug, Args)]
+#[command(after_help = "Example:
+  pingward rounds accept --reason \"the rack is gone for good\"")]
+pub struct AcceptRound {
+    /// Reason, stored in the change log
+    #[arg(long, value_parser = reason, default_value = "accepted by hand")]
+    reason: String,
+    #[command(flatten)]
+    admin: AdminOptions,
+}
+
+impl AcceptRound {
+    pub async fn run(self) -> Result<(), Failure> {
+        let body = json!({ "reason": self.reason });
+        let message = |answer: &Value| {
+            let up = pluralize(&field(answer, "up"), "member", "members");
+            format!("accepted: the new baseline is the {up} that answered in round {}", field(answer, "round"))
+        };
+        self.admin.send_change(&self.admin.client()?, (Method::POST, "/v1/rounds/accept"), &body, message).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::text::testing::check;
+
+    #[test]
+    fn a_round_shows_its_policies_and_their_faults() {
+        let digest = "sha256:ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad";
+        let round = json!({
+            "round": 9, "term": 1, "time_ms": 1_764_064_502_123_u64, "suspect": true, "causes": ["lag"], "up": 3, "down": 1,
+            "unknown": 0, "issued": 30, "moves": 0, "deferred": 0, "held": 0, "clamped": 0,
+            "policies": { "reward": digest, "ban": null }, "settings_version": 1, "digest": digest,
+            "slots": [{ "slot": "reward", "policy": digest, "called": true, "input": digest, "fuel": 12_000,
+                        "fault": { "kind": "trap", "message": "my own words" } }],
+        });
+        check(
+            &rounds_text(&json!({ "rounds": [round] })),
+            "
+round  time                  up  down  unknown  issued  moves  suspect  reward    ban
+9      2025-11-25 09:55:02Z  3   1     0        30      0      lag      ba7816bf  -
+",
+        );
+        let text = round_text(&round);
+        assert!(text.contains("up / down / unknown          3 / 1 / 0\n"), "{text}");
+        assert!(text.contains(&format!("reward  {digest}  yes     12000  trap: my own words\n")), "{text}");
+    }
+}
