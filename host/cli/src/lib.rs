@@ -1,5 +1,8 @@
-//! The command line of pingward, with its client for the REST API and the demo. The binary, the end-to-end tests and
-//! the benchmarks start it with [`main`].
+//! The program `pingward`, which runs every role. The binary, the end-to-end tests and the benchmarks start it with
+//! [`main`].
+//!
+//! This crate has the demo, and the commands for operators and for authors of policies. The commands that the owner of
+//! a follower also needs, and the client for the REST API, are in the crate `pingward-commands`.
 #![cfg_attr(
     test,
     allow(
@@ -12,19 +15,18 @@
 )]
 #![forbid(unsafe_code)]
 
-pub mod client;
 mod commands;
 pub mod demo;
-pub mod failure;
-mod files;
-mod hooks;
 mod progress_bar;
 mod spreadsheet;
-pub mod text;
+#[cfg(test)]
+mod testing;
 mod trace;
 
-pub use commands::main;
+pub use ::commands::{client, failure, text};
 use mimalloc::MiMalloc;
+
+pub use crate::commands::main;
 
 /// Lets `pingward profile heap` sample allocations.
 #[global_allocator]

@@ -3,7 +3,7 @@
 use std::io::IsTerminal as _;
 use std::time::{Duration, Instant};
 
-use crate::text::{format_duration, write_note};
+use commands::text::{format_duration, write_note};
 
 const BAR_CHARS: u64 = 24;
 const REDRAW_INTERVAL: Duration = Duration::from_millis(100);

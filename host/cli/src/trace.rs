@@ -14,14 +14,13 @@ use std::sync::Arc;
 
 use cells::Clock;
 use clap::ValueEnum;
+use commands::failure::Failure;
 use header::{Layout, TimeColumn};
 use kernel::replay::backtest::Trace;
 use kernel::round::Presence;
 use sheet::{Row, Sheet};
 use store::RoundFilter;
 use timeline::{Mark, Meaning, Timeline};
-
-use crate::failure::Failure;
 
 /// Maximum number of nodes: the largest queue of a cluster.
 const MAX_NODES: usize = 1_000_000;

@@ -5,6 +5,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
+use commands::options::logs::Logs;
+use commands::options::values::slot;
 use kernel::base::limits::{SEATS, VALIDATORS};
 use kernel::machine::settings::Settings;
 use kernel::policies::decide::Slot;
@@ -13,8 +15,6 @@ use node::{builtin, policy_compiler};
 
 use crate::commands::author::check::check_configured_policy;
 use crate::commands::author::component::read_config;
-use crate::commands::options::logs::Logs;
-use crate::commands::options::values::slot;
 use crate::demo::{self, Options};
 use crate::failure::Failure;
 use crate::text::pluralize;

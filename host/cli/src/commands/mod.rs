@@ -1,31 +1,35 @@
-//! The command line. Only this folder uses clap. Each subfolder has the commands of one kind of user. Most commands send
-//! requests to a node; `run` and `demo` start nodes.
-//!
-//! Results go to standard output, progress and logs to standard error. Exit code 0 = done, 1 = rejected or failed, 2 =
-//! wrong command line. A failure shows what happened and, if known, where it happened and how to fix it. With `--output
-//! json`, it is one line of JSON.
+//! The list of `pingward`'s commands. The subfolders have those that only this program offers, by kind of user. Paths
+//! that start with `commands::` lead to the crate `pingward-commands`, which has the others.
 
 mod author;
 mod demo;
 mod operator;
-mod options;
-mod owner;
 mod read;
-mod records;
-mod setup;
-mod version;
 
-use std::ffi::OsString;
-use std::future::Future;
-use std::pin::Pin;
 use std::process::ExitCode;
 
-use clap::error::ErrorKind;
-use clap::{ArgMatches, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
-
-use crate::failure::Failure;
+use clap::{CommandFactory as _, Parser, Subcommand};
+use commands::failure::Failure;
+use commands::program::{Program, RunOptions};
+use commands::version::Build;
+use commands::{block_on, owner, records, setup};
+use futures_util::future::LocalBoxFuture;
+use node::config::{Config, Role};
 use node::policy_compiler;
-use options::output::Format;
+use node::server::{self, StartOptions};
+
+const PROGRAM: Program = Program {
+    name: "pingward",
+    build: Build {
+        commit: option_env!("PINGWARD_BUILD_COMMIT"),
+        target: env!("PINGWARD_BUILD_TARGET"),
+        has_profiler: profile::IS_SUPPORTED,
+        engine: Some(policy::engine_name()),
+    },
+    roles: &Role::ALL,
+    run_node,
+    check_policy: Some(author::check::check_configured_policy),
+};
 
 /// Ping the nodes of a network, pay those that answer, and warn, suspend and ban those that do not
 ///
@@ -34,7 +38,7 @@ use options::output::Format;
 #[command(
     name = "pingward",
     version,
-    long_version = version::text(),
+    long_version = PROGRAM.build.text(),
     max_term_width = 100,
     subcommand_required = true,
     arg_required_else_help = true,
@@ -67,15 +71,15 @@ enum Command {
     Config(setup::config::ConfigCommand),
     Completions(setup::completions::Completions),
     Manpages(setup::manpages::Manpages),
-    Status(read::status::Status),
+    Status(commands::read::status::Status),
     Queue(read::queue::Queue),
-    Nodes(read::nodes::Nodes),
+    Nodes(commands::read::nodes::Nodes),
     Explain(read::explain::Explain),
     Rewards(read::rewards::Rewards),
     Bans(operator::bans::Bans),
     Rounds(read::rounds::Rounds),
     Forecast(read::forecast::Forecast),
-    Events(read::events::Watch),
+    Events(commands::read::events::Watch),
     Accounts(owner::accounts::Accounts),
     Claim(owner::claim::Claim),
     Transfer(owner::transfer::Transfer),
@@ -107,66 +111,14 @@ enum Command {
 /// Runs the command line and returns the exit code.
 #[must_use]
 pub fn main() -> ExitCode {
-    if let Some(commit) = version::COMMIT {
-        node::metrics::COMMIT.get_or_init(|| commit);
-    }
-    let arguments: Vec<OsString> = std::env::args_os().collect();
-    let done = |()| ExitCode::SUCCESS;
-    let (outcome, format) = match parse(&arguments) {
-        Ok((cli, format)) => (cli.command.run(), format),
-        Err(error) if asks_for_json(&arguments) && error.kind() == ErrorKind::DisplayVersion => {
-            (crate::text::print(&format!("{:#}\n", version::facts())).map(done), Format::Json)
-        }
-        Err(error) if asks_for_json(&arguments) && error.use_stderr() => {
-            usage_failure(&error).print(true);
-            return ExitCode::from(2);
-        }
-        Err(error) if error.use_stderr() => {
-            // If standard error is closed, the error cannot be shown anywhere.
-            let _ = error.print();
-            return ExitCode::from(2);
-        }
-        // clap also returns the text of `--help` and `--version` as an error.
-        Err(text) => (crate::text::print(&text.render().ansi().to_string()).map(done), Format::Table),
-    };
-    match outcome {
-        Ok(code) => code,
-        Err(failure) if failure.output_closed => ExitCode::SUCCESS,
-        Err(failure) => {
-            failure.print(format == Format::Json);
-            ExitCode::from(if failure.is_usage_error { 2 } else { 1 })
-        }
-    }
+    commands::main(&PROGRAM, |cli: Cli| cli.command.run())
 }
 
-/// Parses the command line. Also returns the output format, in which a failure is printed.
-fn parse(arguments: &[OsString]) -> Result<(Cli, Format), clap::Error> {
-    let matches = Cli::command().try_get_matches_from(arguments)?;
-    let format = output_format(&matches);
-    let cli = Cli::from_arg_matches(&matches).map_err(|error| error.format(&mut Cli::command()))?;
-    Ok((cli, format))
-}
-
-/// The `--output` option of the command that runs, which is the innermost one.
-fn output_format(matches: &ArgMatches) -> Format {
-    match matches.subcommand() {
-        Some((_, inner)) => output_format(inner),
-        // A command without this option prints text.
-        None => matches.try_get_one("output").ok().flatten().copied().unwrap_or_default(),
-    }
-}
-
-/// Whether a command line that cannot be parsed has the option `--output json`.
-fn asks_for_json(arguments: &[OsString]) -> bool {
-    let arguments: Vec<_> = arguments.iter().map(|argument| argument.to_string_lossy()).collect();
-    arguments.iter().any(|argument| ["--output=json", "-o=json", "-ojson"].contains(&argument.as_ref()))
-        || arguments.windows(2).any(|pair| matches!(pair, [a, b] if (a == "--output" || a == "-o") && b == "json"))
-}
-
-fn usage_failure(error: &clap::Error) -> Failure {
-    let text = error.render().to_string();
-    let text = text.strip_prefix("error: ").unwrap_or(&text);
-    Failure::usage(text, "`pingward --help` lists the commands, and COMMAND --help the options of one")
+fn run_node(config: Config, options: RunOptions) -> LocalBoxFuture<'static, anyhow::Result<()>> {
+    let RunOptions { stop_at_first_failure, watches_config, notifications } = options;
+    let compiler = policy_compiler::node_compiler();
+    let options = StartOptions { stop_at_first_failure, watches_config, notifications, compiler, ..Default::default() };
+    Box::pin(server::run(config, options))
 }
 
 impl Command {
@@ -174,58 +126,45 @@ impl Command {
         let done = |()| ExitCode::SUCCESS;
         match self {
             Self::Demo(demo) => demo.run().map(done),
-            Self::Run(run) => run.run().map(done),
-            Self::Init(init) => init.run().map(done),
-            Self::Join(join) => join.run().map(done),
+            Self::Run(run) => run.run(&PROGRAM).map(done),
+            Self::Init(init) => init.run(&PROGRAM).map(done),
+            Self::Join(join) => join.run(&PROGRAM).map(done),
             Self::Token(token) => block_on(token.run()).map(done),
-            Self::Doctor(doctor) => block_on(doctor.run()),
-            Self::Health(health) => block_on(health.run()).map(done),
+            Self::Doctor(doctor) => doctor.run(),
+            Self::Health(health) => health.run().map(done),
             Self::Manpages(pages) => pages.run(Cli::command().long_version(None)).map(done),
             Self::Key(key) => key.run().map(done),
-            Self::Config(config) => config.run().map(done),
+            Self::Config(config) => config.run(&PROGRAM).map(done),
             Self::Completions(completions) => completions.run(&mut Cli::command()).map(done),
-            Self::Status(read) => block_on(read.run()).map(done),
+            Self::Status(read) => read.run().map(done),
             Self::Queue(read) => block_on(read.run()).map(done),
-            Self::Nodes(read) => block_on(read.run()).map(done),
+            Self::Nodes(read) => read.run().map(done),
             Self::Explain(explain) => block_on(explain.run()).map(done),
             Self::Rewards(read) => block_on(read.run()).map(done),
             Self::Bans(read) => block_on(read.run()).map(done),
             Self::Rounds(read) => block_on(read.run()).map(done),
             Self::Forecast(forecast) => block_on(forecast.run()).map(done),
-            Self::Events(watch) => block_on(watch.run()).map(done),
-            Self::Accounts(read) => block_on(read.run()).map(done),
-            Self::Claim(claim) => block_on(claim.run()).map(done),
-            Self::Transfer(transfer) => block_on(transfer.run()).map(done),
-            Self::Maintenance(maintenance) => block_on(maintenance.run()).map(done),
-            Self::Object(object) => block_on(object.run()).map(done),
-            Self::Objections(objections) => block_on(objections.run()).map(done),
-            Self::Retire(retire) => block_on(retire.run()).map(done),
-            Self::Notify(notify) => block_on(notify.run()).map(done),
-            Self::Record(record) => block_on(record.run()).map(done),
+            Self::Events(watch) => watch.run().map(done),
+            Self::Accounts(read) => read.run().map(done),
+            Self::Claim(claim) => claim.run().map(done),
+            Self::Transfer(transfer) => transfer.run().map(done),
+            Self::Maintenance(maintenance) => maintenance.run().map(done),
+            Self::Object(object) => object.run().map(done),
+            Self::Objections(objections) => objections.run().map(done),
+            Self::Retire(retire) => retire.run().map(done),
+            Self::Notify(notify) => notify.run().map(done),
+            Self::Record(record) => record.run().map(done),
             Self::Verify(verify) => verify.run().map(done),
-            Self::Statement(statement) => block_on(statement.run()).map(done),
+            Self::Statement(statement) => statement.run().map(done),
             Self::Audit(audit) => audit.run().map(done),
-            Self::Validators(validators) => block_on(validators.run()).map(done),
+            Self::Validators(validators) => validators.run().map(done),
             Self::Policy(policy) => policy.run().map(done),
             Self::Compensate(compensate) => block_on(compensate.run()).map(done),
             Self::Cluster(cluster) => block_on(cluster.run()).map(done),
             Self::Profile(profile) => block_on(profile.run()).map(done),
-            Self::CompileComponent => Ok(::policy::compile_for_parent()),
+            Self::CompileComponent => Ok(policy::compile_for_parent()),
         }
     }
-}
-
-/// Runs a short request on this thread.
-fn block_on<T>(work: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime = runtime
-        .map_err(|error| Failure::new(format!("cannot start the runtime: {error}"), "check this process's limits"))?;
-    // As a trait object, all commands share one copy of the runtime's code.
-    let work: Pin<Box<dyn Future<Output = _>>> = Box::pin(work);
-    let result = runtime.block_on(work);
-    // A pending DNS lookup must not delay the end of the process.
-    runtime.shutdown_background();
-    result
 }
 
 #[cfg(test)]
@@ -258,6 +197,11 @@ mod tests {
     }
 
     #[test]
+    fn the_version_is_that_of_this_package() {
+        assert_eq!(PROGRAM.build.facts()["version"], env!("CARGO_PKG_VERSION"));
+    }
+
+    #[test]
     fn every_command_and_option_has_help() {
         walk(&Cli::command(), "pingward", &mut |command, path| {
             assert!(command.get_about().is_some_and(|about| !about.to_string().is_empty()), "{path}");
@@ -287,30 +231,6 @@ mod tests {
             }
         });
         assert_eq!(without, exceptions);
-    }
-
-    #[test]
-    fn a_failure_is_printed_in_the_format_of_the_innermost_command() {
-        let format = |line: &str| {
-            let arguments: Vec<OsString> = line.split(' ').map(Into::into).collect();
-            parse(&arguments).map(|(_, format)| format).map_err(|error| (error.kind(), asks_for_json(&arguments)))
-        };
-        assert_eq!(format("pingward status --output json").unwrap(), Format::Json);
-        assert_eq!(format("pingward bans add a --rounds 5 --reason b -o json").unwrap(), Format::Json);
-        assert_eq!(format("pingward bans").unwrap(), Format::Table);
-        assert_eq!(format("pingward run").unwrap(), Format::Table);
-        assert_eq!(format("pingward --version --output json").unwrap_err(), (ErrorKind::DisplayVersion, true));
-        assert_eq!(format("pingward nodes -ojson --lmit 5").unwrap_err(), (ErrorKind::UnknownArgument, true));
-        assert_eq!(format("pingward nodes --lmit 5").unwrap_err(), (ErrorKind::UnknownArgument, false));
-    }
-
-    #[test]
-    fn a_wrong_command_line_is_explained_in_json() {
-        let error = Cli::try_parse_from(["pingward", "status", "--ouput"]).unwrap_err();
-        let json = usage_failure(&error).to_json();
-        let detail = json["detail"].as_str().unwrap();
-        assert!(detail.starts_with("unexpected argument") && detail.contains("--output"), "{json}");
-        assert_eq!(version::facts()["version"], env!("CARGO_PKG_VERSION"));
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! Reads the times and statuses in the cells of a trace.
 
+use commands::failure::Failure;
 use jiff::Timestamp;
 use jiff::civil::{Date, DateTime, Time};
 use jiff::tz::Offset;
@@ -8,7 +9,6 @@ use kernel::round::Presence;
 
 use super::header::{TimeColumn, Unit};
 use super::sheet::Row;
-use crate::failure::Failure;
 use crate::spreadsheet::whole_number;
 
 pub const STATUS_HINT: &str = "write up or 1, down or 0, and unknown or nothing";

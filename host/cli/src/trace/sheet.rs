@@ -2,10 +2,10 @@
 
 use std::path::Path;
 
+use commands::failure::Failure;
+use commands::files::read_text;
 use csv::{ReaderBuilder, StringRecord};
 
-use crate::failure::Failure;
-use crate::files::read_text;
 use crate::spreadsheet::{SEPARATORS, split};
 
 /// Maximum size of a file: about 30 million checks.

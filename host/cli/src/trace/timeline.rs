@@ -4,12 +4,11 @@
 
 use std::collections::BTreeMap;
 
+use commands::failure::Failure;
+use commands::text::format_duration;
 use kernel::replay::backtest::{Trace, TraceRound};
 use kernel::round::Presence;
 use store::RoundFilter;
-
-use crate::failure::Failure;
-use crate::text::format_duration;
 
 /// Maximum number of rounds: more than a year of 10 s each.
 const MAX_ROUNDS: u64 = 5_000_000;

@@ -19,6 +19,11 @@ use std::sync::Arc;
 
 use candidates::{Candidate, Library};
 use clap::Args;
+use commands::failure::Failure;
+use commands::options::admin::AdminOptions;
+use commands::options::duration::duration_ms;
+use commands::options::values::assignment;
+use commands::text::note;
 use document::Document;
 pub use dry_run::{DryRun, dry_run};
 use history::History;
@@ -31,11 +36,6 @@ use report::{Report, Source};
 use serde_json::Value;
 
 use crate::commands::author::overrides::apply_settings;
-use crate::commands::options::admin::AdminOptions;
-use crate::commands::options::duration::duration_ms;
-use crate::commands::options::values::assignment;
-use crate::failure::Failure;
-use crate::text::note;
 use crate::trace::{self, RowKind, TraceOptions};
 
 /// The name of the baseline that consists of the cluster's real decisions.

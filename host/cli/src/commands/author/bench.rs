@@ -4,6 +4,10 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
+use commands::failure::Failure;
+use commands::options::output::OutputOptions;
+use commands::options::values::slot;
+use commands::text::{Columns, pluralize};
 use kernel::machine::settings::Settings;
 use kernel::policies::decide::Slot;
 use node::builtin;
@@ -11,10 +15,6 @@ use node::builtin;
 use super::fault::explain_fault;
 use super::overrides::SettingOverrides;
 use crate::commands::author::component::{create_engine, read_component, read_config, rejected, slot_of};
-use crate::commands::options::output::OutputOptions;
-use crate::commands::options::values::slot;
-use crate::failure::Failure;
-use crate::text::{Columns, pluralize};
 
 /// Measure the cost of a policy, and compare it with the default policy of its slot
 ///

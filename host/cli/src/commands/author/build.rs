@@ -3,10 +3,9 @@
 use std::path::PathBuf;
 
 use clap::Args;
-
-use crate::commands::options::output::OutputOptions;
-use crate::failure::Failure;
-use crate::text::{note, pairs};
+use commands::failure::Failure;
+use commands::options::output::OutputOptions;
+use commands::text::{note, pairs};
 
 /// Compile a policy into a component
 ///

@@ -3,6 +3,11 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use commands::failure::Failure;
+use commands::options::admin::AdminOptions;
+use commands::options::resolve;
+use commands::options::values::{require_round_slot, slot};
+use commands::text::{note, pluralize, print};
 use kernel::base::id::Digest;
 use kernel::machine::settings::Settings;
 use kernel::policies::columns::Inputs;
@@ -13,11 +18,6 @@ use serde_json::json;
 
 use super::fault::{smallest_text, write_new_file};
 use crate::commands::author::component::{create_engine, read_component};
-use crate::commands::options::admin::AdminOptions;
-use crate::commands::options::resolve;
-use crate::commands::options::values::{require_round_slot, slot};
-use crate::failure::Failure;
-use crate::text::{note, pluralize, print};
 
 /// Maximum number of rounds in a file.
 const MAX_ROUNDS: u64 = 100;
@@ -161,13 +161,15 @@ fn summary(path: &Path, cases: &[CapturedCase], component: Option<&Path>) -> Str
     for case in cases {
         let view = &case.view;
         let outcome = match &view.fault {
-            Some(fault) => format!("the policy failed: {}: {}", fault.kind, crate::client::printable(&fault.message)),
+            Some(fault) => {
+                format!("the policy failed: {}: {}", fault.kind, commands::client::printable(&fault.message))
+            }
             None => "with the policy's decisions".into(),
         };
         let all = pluralize(&view.population, "member", "members");
         let count = case.inputs.members.len();
         let members = if count == view.population { all } else { format!("{count} of {all}") };
-        let (slot, name, round) = (&view.slot, crate::client::printable(&view.name), view.round);
+        let (slot, name, round) = (&view.slot, commands::client::printable(&view.name), view.round);
         text.push_str(&format!("round {round}, {slot}, {name}: {members}, {outcome}\n{}", case.fault_text));
     }
     let component = component.map_or_else(|| "POLICY.wasm".to_string(), |file| file.display().to_string());
@@ -187,7 +189,7 @@ fn run_cases(cases: &mut [CapturedCase], file: &Path, bytes: &[u8]) -> Result<Re
                 .map_err(|error| Failure::plain(error.to_string()).at(&location))?;
             different += usize::from(!result.passed());
             for line in &result.differences {
-                note(&format!("round {}: {}", case.view.round, crate::client::printable(line)));
+                note(&format!("round {}: {}", case.view.round, commands::client::printable(line)));
             }
             if result.passed() && case.view.fault.is_some() {
                 case.minimize(&engine, bytes)?;

@@ -3,6 +3,10 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use commands::failure::Failure;
+use commands::options::output::OutputOptions;
+use commands::options::values::slot;
+use commands::text::{NONE, pairs};
 use kernel::machine::settings::Settings;
 use kernel::policies::decide::Slot;
 use node::builtin;
@@ -13,10 +17,6 @@ use super::fault::explain_fault;
 use super::inspect::{description_json, join_or_none, memory_text};
 use super::overrides::SettingOverrides;
 use crate::commands::author::component::{create_engine, read_component, read_config, rejected, slot_of};
-use crate::commands::options::output::OutputOptions;
-use crate::commands::options::values::slot;
-use crate::failure::Failure;
-use crate::text::{NONE, pairs};
 
 /// Check whether nodes would accept a component: prints `ok` and the digests, or each problem with a fix
 #[derive(Debug, Args)]

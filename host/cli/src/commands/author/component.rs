@@ -2,14 +2,13 @@
 
 use std::path::Path;
 
+use commands::failure::Failure;
+use commands::files::read_text;
 use kernel::base::limits::COMPONENT_BYTES;
 use kernel::machine::settings::Settings;
 use kernel::policies::decide::Slot;
 use node::config::json;
 use node::policy_compiler;
-
-use crate::failure::Failure;
-use crate::files::read_text;
 
 pub fn create_engine() -> Result<policy::Engine, Failure> {
     policy_compiler::engine(policy_compiler::author_compiler(), None)

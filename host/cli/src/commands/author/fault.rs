@@ -4,12 +4,11 @@ use std::fs::OpenOptions;
 use std::io::{ErrorKind, Write as _};
 use std::path::{Path, PathBuf};
 
+use commands::client::printable;
+use commands::failure::Failure;
+use commands::options::output::OutputOptions;
+use commands::text::{Columns, NONE};
 use policy::{Engine, FailedCall, MinimalFailure};
-
-use crate::client::printable;
-use crate::commands::options::output::OutputOptions;
-use crate::failure::Failure;
-use crate::text::{Columns, NONE};
 
 /// Maximum number of members that are shown.
 const MAX_SHOWN: usize = 8;

@@ -3,14 +3,14 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use commands::failure::Failure;
+use commands::options::output::OutputOptions;
+use commands::text::{NONE, pairs, pluralize};
 use kernel::machine::settings::Settings;
 use kernel::policies::decide::Slot;
 use serde_json::Value;
 
 use crate::commands::author::component::{create_engine, read_component, read_config, rejected};
-use crate::commands::options::output::OutputOptions;
-use crate::failure::Failure;
-use crate::text::{NONE, pairs, pluralize};
 
 /// Show a component's digest, size, imports, exports and description
 #[derive(Debug, Args)]

@@ -3,12 +3,11 @@
 use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
+use commands::failure::Failure;
+use commands::options::output::OutputOptions;
+use commands::options::values::slot;
+use commands::text::{note, pairs};
 use kernel::policies::decide::Slot;
-
-use crate::commands::options::output::OutputOptions;
-use crate::commands::options::values::slot;
-use crate::failure::Failure;
-use crate::text::{note, pairs};
 
 /// Create a policy project that builds and passes its own test cases
 ///

@@ -1,10 +1,9 @@
 //! The option `--set`, which changes cluster settings while a policy is checked or measured.
 
 use clap::Args;
+use commands::failure::Failure;
+use commands::options::values::assignment;
 use kernel::machine::settings::Settings;
-
-use crate::commands::options::values::assignment;
-use crate::failure::Failure;
 
 /// The cluster settings that apply while a policy is checked or measured.
 #[derive(Clone, Debug, Args)]

@@ -3,6 +3,12 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use commands::client::printable;
+use commands::failure::Failure;
+use commands::files::read_text;
+use commands::options::output::{Format, OutputOptions};
+use commands::options::values::slot;
+use commands::text::{pluralize, print};
 use kernel::machine::settings::Settings;
 use kernel::policies::decide::Slot;
 use policy::CaseError;
@@ -10,14 +16,8 @@ use serde_json::json;
 
 use super::capture::MAX_CASES_BYTES;
 use super::fault::explain_fault;
-use crate::client::printable;
 use crate::commands::author::check::explain_self_test_fault;
 use crate::commands::author::component::{create_engine, read_component, read_config, slot_of};
-use crate::commands::options::output::{Format, OutputOptions};
-use crate::commands::options::values::slot;
-use crate::failure::Failure;
-use crate::files::read_text;
-use crate::text::{pluralize, print};
 
 /// Run a policy's test cases, and show where its decisions differ from the expected ones
 ///

@@ -4,18 +4,19 @@ use std::io::{IsTerminal as _, Write as _};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use commands::block_on;
+use commands::client::printable;
+use commands::failure::Failure;
+use commands::options::admin::AdminOptions;
+use commands::options::source::ReadLevel;
+use commands::text::{pairs, pluralize, write_note};
 use node::audit::{AuditError, AuditResult, audit};
 use node::restore::open_backup;
 use node::{files, policy_compiler};
 use serde_json::{Value, json};
 use store::{Backup, Disk, Store, StoreError};
 
-use crate::client::printable;
-use crate::commands::block_on;
-use crate::commands::options::admin::AdminOptions;
-use crate::commands::options::source::ReadLevel;
-use crate::failure::Failure;
-use crate::text::{pairs, pluralize, write_note};
+use super::backup::restore_failure;
 
 /// Derive every balance and standing again from the stored history, and name the first difference
 ///
@@ -40,7 +41,7 @@ pub struct Audit {
 impl Audit {
     pub fn run(self) -> Result<(), Failure> {
         let backup = match &self.file {
-            Some(file) => open_backup(file)?,
+            Some(file) => open_backup(file).map_err(restore_failure)?,
             None => block_on(self.download())?,
         };
         let store = temporary(|path| Store::open(&Disk::file(path), u64::MAX))?.1.map_err(store_failed)?;

@@ -4,16 +4,15 @@ use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use commands::failure::Failure;
+use commands::options::admin::AdminOptions;
+use commands::options::output::OutputOptions;
+use commands::options::source::ReadLevel;
+use commands::text::field;
 use node::cluster_time::system_time_ms;
-use node::restore::{self, open_backup};
+use node::restore::{self, RestoreError, open_backup};
 use node::{config, files};
 use serde_json::json;
-
-use crate::commands::options::admin::AdminOptions;
-use crate::commands::options::output::OutputOptions;
-use crate::commands::options::source::ReadLevel;
-use crate::failure::Failure;
-use crate::text::field;
 
 /// Write the cluster's state, settings and history to a file
 ///
@@ -55,7 +54,7 @@ impl Backup {
             api.download(&route, &mut |piece| file.write_all(piece).map_err(write_failed)).await?;
             file.sync_all().map_err(write_failed)?;
             // Verify the written file: read all of it and compare its digest.
-            let backup = open_backup(&draft)?;
+            let backup = open_backup(&draft).map_err(restore_failure)?;
             let renamed =
                 if self.force { files::move_over(&draft, &self.file) } else { files::move_new(&draft, &self.file) };
             renamed.map_err(|error| {
@@ -116,7 +115,7 @@ pub struct Restore {
 impl Restore {
     pub fn run(self) -> Result<(), Failure> {
         let config = config::load(&self.config, &config::environment())?;
-        let restored = restore::restore(&config, &self.file, system_time_ms())?;
+        let restored = restore::restore(&config, &self.file, system_time_ms()).map_err(restore_failure)?;
         let summary = json!({
             "cluster": restored.cluster.to_string(), "from": restored.from.to_string(), "round": restored.round.0,
             "node": restored.node.to_string(), "data_dir": config.data_dir.display().to_string(),
@@ -136,6 +135,12 @@ impl Restore {
 
 fn path_text(path: &Path) -> String {
     path.display().to_string()
+}
+
+pub fn restore_failure(error: RestoreError) -> Failure {
+    let location = error.file().map(|file| file.display().to_string());
+    let is_usage_error = matches!(error, RestoreError::Role { .. } | RestoreError::Memory { .. });
+    Failure { location, hint: error.hint(), is_usage_error, ..Failure::plain(error.to_string()) }
 }
 
 #[cfg(test)]

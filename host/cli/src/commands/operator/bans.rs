@@ -3,18 +3,18 @@
 use std::collections::BTreeSet;
 
 use clap::{Args, Subcommand};
+use commands::client::ApiClient;
+use commands::failure::Failure;
+use commands::options::admin::AdminOptions;
+use commands::options::resolve;
+use commands::options::source::{PageOptions, ReadOptions};
+use commands::options::values::reason;
+use commands::text::{Columns, field, list, pluralize, short};
 use http::Method;
 use kernel::base::id::{Digest, IdPrefix};
 use serde_json::{Value, json};
 
 use super::stage::find_policy;
-use crate::client::ApiClient;
-use crate::commands::options::admin::AdminOptions;
-use crate::commands::options::resolve;
-use crate::commands::options::source::{PageOptions, ReadOptions};
-use crate::commands::options::values::reason;
-use crate::failure::Failure;
-use crate::text::{Columns, field, list, pluralize, short};
 
 /// Show bans; ban a node, or lift bans
 #[derive(Debug, Args)]
@@ -173,8 +173,9 @@ fn policies_of_bans(bans: &Value, prefix: &IdPrefix) -> BTreeSet<String> {
 
 #[cfg(test)]
 mod tests {
+    use crate::testing::{KEY, check};
+
     use super::*;
-    use crate::text::testing::{KEY, check};
 
     #[test]
     fn bans_show_their_end_and_reason() {

@@ -1,17 +1,17 @@
 //! Commands for the group of supers and for the whole cluster.
 
 use clap::{Args, Subcommand};
+use commands::failure::Failure;
+use commands::options::admin::AdminOptions;
+use commands::options::resolve;
+use commands::options::source::ReadLevel;
+use commands::options::values::{KeyedAddress, parse_keyed_address, reason};
+use commands::text::{Columns, field, list, short};
 use http::Method;
 use serde_json::{Value, json};
 
 use super::backup::{Backup, Restore};
 use super::set::Set;
-use crate::commands::options::admin::AdminOptions;
-use crate::commands::options::resolve;
-use crate::commands::options::source::ReadLevel;
-use crate::commands::options::values::{KeyedAddress, parse_keyed_address, reason};
-use crate::failure::Failure;
-use crate::text::{Columns, field, list, short};
 
 const MEMBERS: &str = "/v1/cluster/members";
 

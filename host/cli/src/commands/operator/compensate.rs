@@ -5,17 +5,16 @@ mod file;
 use std::path::PathBuf;
 
 use clap::Args;
+use commands::client::ApiClient;
+use commands::failure::Failure;
+use commands::options::admin::AdminOptions;
+use commands::options::resolve;
+use commands::options::values::reason;
+use commands::text::{Columns, field, list, pluralize};
 use file::Line;
 use http::Method;
 use kernel::base::id::Digest;
 use serde_json::{Value, json};
-
-use crate::client::ApiClient;
-use crate::commands::options::admin::AdminOptions;
-use crate::commands::options::resolve;
-use crate::commands::options::values::reason;
-use crate::failure::Failure;
-use crate::text::{Columns, field, list, pluralize};
 
 const ROUTE: &str = "/v1/compensations";
 

@@ -2,6 +2,12 @@
 //! `stage`.
 
 use clap::{Args, Subcommand};
+use commands::block_on;
+use commands::failure::Failure;
+use commands::options::admin::AdminOptions;
+use commands::options::source::ReadOptions;
+use commands::options::values::{reason, slot};
+use commands::text::{Columns, NONE, capture_hint, field, list, pluralize};
 use http::Method;
 use kernel::base::id::RoundId;
 use kernel::policies::decide::Slot;
@@ -16,12 +22,6 @@ use crate::commands::author::check::Check;
 use crate::commands::author::inspect::Inspect;
 use crate::commands::author::new::New;
 use crate::commands::author::test::Test;
-use crate::commands::block_on;
-use crate::commands::options::admin::AdminOptions;
-use crate::commands::options::source::ReadOptions;
-use crate::commands::options::values::{reason, slot};
-use crate::failure::Failure;
-use crate::text::{Columns, NONE, capture_hint, field, list, pluralize};
 
 /// Create, build and test policies; show and change the active policies
 #[derive(Debug, Subcommand)]

@@ -3,15 +3,14 @@
 use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueEnum};
+use commands::client::{ApiClient, printable};
+use commands::failure::Failure;
+use commands::options::admin::AdminOptions;
+use commands::text::{field, note};
 use node::files;
 use node::rest::MAX_PROFILE_SECONDS;
 use profile::{Measure, flame_graph, pprof};
 use serde_json::{Value, json};
-
-use crate::client::{ApiClient, printable};
-use crate::commands::options::admin::AdminOptions;
-use crate::failure::Failure;
-use crate::text::{field, note};
 
 /// Above the size of a profile that has reached all limits of the sampler.
 const MAX_PROFILE_BYTES: usize = 64 << 20;

@@ -3,15 +3,14 @@
 use std::io::IsTerminal as _;
 
 use clap::Args;
+use commands::client::ApiClient;
+use commands::failure::Failure;
+use commands::options::admin::AdminOptions;
+use commands::options::values::reason;
+use commands::text::{field, format_duration, is_yes, list, note};
 use http::Method;
 use kernel::machine::settings::Settings;
 use serde_json::{Value, json};
-
-use crate::client::ApiClient;
-use crate::commands::options::admin::AdminOptions;
-use crate::commands::options::values::reason;
-use crate::failure::Failure;
-use crate::text::{field, format_duration, is_yes, list, note};
 
 /// Change a cluster setting
 ///

@@ -4,6 +4,13 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
+use commands::client::ApiClient;
+use commands::failure::Failure;
+use commands::options::admin::AdminOptions;
+use commands::options::output::OutputOptions;
+use commands::options::source::ReadOptions;
+use commands::options::values::{reason, require_round_slot, slot};
+use commands::text::{Columns, field, list, note, pairs, pluralize, short};
 use http::Method;
 use kernel::base::id::IdPrefix;
 use kernel::base::limits::CANDIDATES;
@@ -12,15 +19,8 @@ use kernel::policies::decide::Slot;
 use node::policy_manager::describe_memory_reset;
 use serde_json::{Value, json};
 
-use crate::client::ApiClient;
 use crate::commands::author::backtest::{DryRun, PeriodOptions, dry_run};
 use crate::commands::author::component::{read_component, read_config};
-use crate::commands::options::admin::AdminOptions;
-use crate::commands::options::output::OutputOptions;
-use crate::commands::options::source::ReadOptions;
-use crate::commands::options::values::{reason, require_round_slot, slot};
-use crate::failure::Failure;
-use crate::text::{Columns, field, list, note, pairs, pluralize, short};
 
 /// Interval between two checks of the supers' progress.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);

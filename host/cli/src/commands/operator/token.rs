@@ -5,6 +5,12 @@ use std::sync::Once;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
+use commands::client::ApiClient;
+use commands::failure::Failure;
+use commands::options::admin::AdminOptions;
+use commands::options::duration::duration_ms;
+use commands::options::values::role;
+use commands::text::{Columns, field, list, note, short, time};
 use http::Method;
 use kernel::base::id::Digest;
 use kernel::base::text::trim_copied;
@@ -13,13 +19,6 @@ use node::joining::token::{JoinToken, new_secret};
 use node::records::directory::Directory;
 use node::text::format_utc;
 use serde_json::{Value, json};
-
-use crate::client::ApiClient;
-use crate::commands::options::admin::AdminOptions;
-use crate::commands::options::duration::duration_ms;
-use crate::commands::options::values::role;
-use crate::failure::Failure;
-use crate::text::{Columns, field, list, note, short, time};
 
 const DEFAULT_VALID_MS: u64 = 24 * 3_600_000;
 const ID_DIGITS: usize = 12;

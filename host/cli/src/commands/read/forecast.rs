@@ -1,14 +1,13 @@
 //! `pingward forecast`: shows which nodes are likely to go down, and learns the constants of the forecast.
 
 use clap::{Args, Subcommand};
+use commands::failure::Failure;
+use commands::options::admin::AdminOptions;
+use commands::options::resolve;
+use commands::options::source::ReadOptions;
+use commands::read::figures::{figure_text, known_figures, number};
+use commands::text::{Columns, NONE, field, list, pluralize, short};
 use serde_json::Value;
-
-use super::figures::{figure_text, known_figures, number};
-use crate::commands::options::admin::AdminOptions;
-use crate::commands::options::resolve;
-use crate::commands::options::source::ReadOptions;
-use crate::failure::Failure;
-use crate::text::{Columns, NONE, field, list, pluralize, short};
 
 /// Rank the nodes by their chance of going down, or show one node's uptime and forecast
 ///

@@ -1,11 +1,10 @@
 //! `queue`: shows the order in which the last settled round pinged the followers.
 
 use clap::Args;
+use commands::failure::Failure;
+use commands::options::source::{PageOptions, ReadOptions};
+use commands::text::{Columns, field, list, pluralize, short};
 use serde_json::Value;
-
-use crate::commands::options::source::{PageOptions, ReadOptions};
-use crate::failure::Failure;
-use crate::text::{Columns, field, list, pluralize, short};
 
 /// Show the queue of followers in the order in which the last settled round pinged them
 ///
@@ -50,10 +49,10 @@ fn queue_text(answer: &Value) -> String {
 
 #[cfg(test)]
 mod tests {
+    use crate::testing::{KEY, check};
     use serde_json::json;
 
     use super::*;
-    use crate::text::testing::{KEY, check};
 
     #[test]
     fn the_queue_shows_each_turn() {

@@ -6,6 +6,11 @@ use std::path::Path;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use commands::client::{ApiClient, printable};
+use commands::failure::Failure;
+use commands::files::read_text;
+use commands::options::output::OutputOptions;
+use commands::text::{field, list, pluralize};
 use kernel::base::id::Digest;
 use kernel::base::standing::Standing;
 use kernel::policies::columns::Inputs;
@@ -15,13 +20,8 @@ use node::view::{InputsView, JudgedView, PaidView, RowAnswer, TariffView, hex};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::client::{ApiClient, printable};
 use crate::commands::author::capture;
 use crate::commands::author::component::create_engine;
-use crate::commands::options::output::OutputOptions;
-use crate::failure::Failure;
-use crate::files::read_text;
-use crate::text::{field, list, pluralize};
 
 /// Largest file: enough for a million members under the default policies.
 const MAX_BYTES: u64 = 1 << 30;

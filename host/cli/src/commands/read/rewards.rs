@@ -1,11 +1,10 @@
 //! `rewards`: shows the points of all nodes.
 
 use clap::Args;
+use commands::failure::Failure;
+use commands::options::source::{PageOptions, ReadOptions};
+use commands::text::{Columns, field, list, short};
 use serde_json::Value;
-
-use crate::commands::options::source::{PageOptions, ReadOptions};
-use crate::failure::Failure;
-use crate::text::{Columns, field, list, short};
 
 /// Show what each node has earned, claimed and lost to penalties
 #[derive(Debug, Args)]
@@ -41,10 +40,10 @@ fn rewards_text(answer: &Value) -> String {
 
 #[cfg(test)]
 mod tests {
+    use crate::testing::{KEY, check};
     use serde_json::json;
 
     use super::*;
-    use crate::text::testing::{KEY, check};
 
     #[test]
     fn rewards_end_with_the_total() {

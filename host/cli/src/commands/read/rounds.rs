@@ -1,14 +1,13 @@
 //! `rounds`: shows settled rounds, and accepts the loss of nodes.
 
 use clap::{Args, Subcommand};
+use commands::failure::Failure;
+use commands::options::admin::AdminOptions;
+use commands::options::source::{PageOptions, ReadOptions};
+use commands::options::values::reason;
+use commands::text::{Columns, NONE, field, list, pairs, pluralize, short, time};
 use http::Method;
 use serde_json::{Value, json};
-
-use crate::commands::options::admin::AdminOptions;
-use crate::commands::options::source::{PageOptions, ReadOptions};
-use crate::commands::options::values::reason;
-use crate::failure::Failure;
-use crate::text::{Columns, NONE, field, list, pairs, pluralize, short, time};
 
 /// Show settled rounds, or one of them; accept the loss of nodes
 #[derive(Debug, Args)]
@@ -147,8 +146,9 @@ impl AcceptRound {
 
 #[cfg(test)]
 mod tests {
+    use crate::testing::check;
+
     use super::*;
-    use crate::text::testing::check;
 
     #[test]
     fn a_round_shows_its_policies_and_their_faults() {

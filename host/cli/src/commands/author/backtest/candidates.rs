@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use commands::client::ApiClient;
+use commands::failure::Failure;
 use kernel::base::id::{Digest, RoundId};
 use kernel::machine::settings::Settings;
 use kernel::machine::state::State;
@@ -14,9 +16,7 @@ use policy::{Engine, PreparedPolicy};
 use serde_json::{Value, json};
 
 use super::history::fetch;
-use crate::client::ApiClient;
 use crate::commands::author::component::{create_engine, read_component, read_config, rejected, slot_of};
-use crate::failure::Failure;
 
 /// The time limit of a call. It is long, so that the result does not depend on this machine. Fuel still limits a call.
 const DEADLINE_MS: u64 = 60_000;

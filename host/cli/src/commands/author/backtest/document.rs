@@ -1,7 +1,8 @@
 //! The results of a backtest for people. The terminal and the HTML report show the same document.
 
+use commands::text::{Columns, pairs};
+
 use super::plot::Plot;
-use crate::text::{Columns, pairs};
 
 #[derive(Default)]
 pub struct Document {

@@ -1,5 +1,7 @@
 //! `pingward policy stage --dry-run`: a backtest of one policy, with the answer of a shadow.
 
+use commands::client::ApiClient;
+use commands::failure::Failure;
 use kernel::policies::decide::Slot;
 use kernel::replay::backtest::{Score, Trial};
 use kernel::replay::simulation::Rules;
@@ -10,8 +12,6 @@ use super::candidates::Library;
 use super::history::{History, no_rounds};
 use super::runner::Plan;
 use super::{HOUR_MS, PeriodOptions, Results as _, signing};
-use crate::client::ApiClient;
-use crate::failure::Failure;
 
 /// The result of a dry run.
 pub enum DryRun {

@@ -1,15 +1,14 @@
 //! Reads the history of a running super, one page at a time.
 
+use commands::block_on;
+use commands::client::ApiClient;
+use commands::failure::Failure;
 use kernel::base::id::LogIndex;
 use kernel::machine::command::Command;
 use kernel::machine::settings::Settings;
 use kernel::machine::state::State;
 use kernel::replay::backtest::Step;
 use store::{Excerpt, ExcerptPage, RoundFilter, StoreError};
-
-use crate::client::ApiClient;
-use crate::commands::block_on;
-use crate::failure::Failure;
 
 /// Maximum size of an answer: more than the largest keyframe.
 const ANSWER_BYTES: usize = 256 << 20;

@@ -1,10 +1,9 @@
 //! The options `--since` and `--until`.
 
 use clap::Args;
+use commands::options::duration::duration_ms;
 use node::rest::Period;
 use store::RoundFilter;
-
-use crate::commands::options::duration::duration_ms;
 
 /// The rounds to simulate.
 #[derive(Clone, Copy, Debug, Args)]

@@ -8,11 +8,11 @@ use std::sync::{Mutex, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use commands::failure::Failure;
 use kernel::policies::decide::{Fault, Policy, Slot};
 use kernel::replay::backtest::{Step, Trial};
 
 use super::candidates::Library;
-use crate::failure::Failure;
 use crate::progress_bar::ProgressBar;
 
 /// Most rounds in a batch: enough to keep a trial's state in the processor's cache, and few enough for a steady bar.

@@ -3,6 +3,8 @@
 use std::cmp::Reverse;
 use std::num::NonZeroUsize;
 
+use commands::failure::Failure;
+use commands::text::NONE;
 use kernel::base::id::NodeId;
 use kernel::machine::state::State;
 use kernel::records::certificate::Verdict;
@@ -15,9 +17,7 @@ use super::history::History;
 use super::plot::Plot;
 use super::runner::{in_parallel, machine_fault};
 use super::{ACTIVE, Results};
-use crate::failure::Failure;
 use crate::progress_bar::ProgressBar;
-use crate::text::NONE;
 
 /// Batches that are in memory at a time.
 const BATCHES: usize = 32;

@@ -1,5 +1,6 @@
+use commands::options::output::Format;
+
 use super::*;
-use crate::commands::options::output::Format;
 
 fn restore(file: &Path, config: &Path) -> Result<(), Failure> {
     let output = OutputOptions { output: Format::Json };

@@ -3,12 +3,12 @@
 
 use std::path::Path;
 
+use commands::failure::Failure;
+use commands::files::read_text;
 use kernel::base::limits::{COMPENSATION_POINTS, COMPENSATIONS, REASON_BYTES};
 use kernel::base::text::lookalike_in_line;
 use toml::de::DeTable;
 
-use crate::failure::Failure;
-use crate::files::read_text;
 use crate::spreadsheet::{Table, whole_number};
 
 /// Maximum size of a file; enough for the maximum number of lines.

@@ -1,11 +1,11 @@
 //! The tables, plots and notes about ban and reward policies.
 
+use commands::text::{NONE, format_duration, format_utc, rounds};
 use kernel::replay::backtest::{ChangedMember, Exclusions, MemberScore, Sample, Score};
 
 use super::super::document::Section;
 use super::super::plot::{Line, LinePlot, Plot};
 use super::{Entry, Report, Source, unknown_rounds};
-use crate::text::{NONE, format_duration, format_utc, rounds};
 
 const RETURNS: [&str; 4] = ["back soon", "back later", "never back", "unknown"];
 /// After this many suspect rounds in a row, a cluster with default settings asks its operator.

@@ -1,0 +1,135 @@
+//! The part of `main` that all programs share: parsing, failures and exit codes.
+//!
+//! Exit code 0 = done, 1 = rejected or failed, 2 = wrong command line. A failure shows what happened and, if known,
+//! where it happened and how to fix it. With `--output json`, it is one line of JSON.
+
+use std::ffi::OsString;
+use std::pin::Pin;
+use std::process::ExitCode;
+
+use clap::error::ErrorKind;
+use clap::{ArgMatches, Command, Parser};
+
+use crate::failure::Failure;
+use crate::options::output::Format;
+use crate::program::Program;
+use crate::text::print;
+
+/// Parses the command line as `C`, passes it to `run`, prints a failure, and returns the exit code.
+#[must_use]
+pub fn main<C: Parser>(program: &Program, run: fn(C) -> Result<ExitCode, Failure>) -> ExitCode {
+    if let Some(commit) = program.build.commit {
+        node::metrics::COMMIT.get_or_init(|| commit);
+    }
+    let arguments: Vec<OsString> = std::env::args_os().collect();
+    let done = |()| ExitCode::SUCCESS;
+    let (outcome, format) = match parse(C::command(), &arguments) {
+        Ok((cli, format)) => (run(cli), format),
+        Err(error) if asks_for_json(&arguments) && error.kind() == ErrorKind::DisplayVersion => {
+            (print(&format!("{:#}\n", program.build.facts())).map(done), Format::Json)
+        }
+        Err(error) if asks_for_json(&arguments) && error.use_stderr() => {
+            usage_failure(&error).print(true);
+            return ExitCode::from(2);
+        }
+        Err(error) if error.use_stderr() => {
+            // If standard error is closed, the error cannot be shown anywhere.
+            let _ = error.print();
+            return ExitCode::from(2);
+        }
+        // clap also returns the text of `--help` and `--version` as an error.
+        Err(text) => (print(&text.render().ansi().to_string()).map(done), Format::Table),
+    };
+    match outcome {
+        Ok(code) => code,
+        Err(failure) if failure.output_closed => ExitCode::SUCCESS,
+        Err(failure) => {
+            failure.print(format == Format::Json);
+            ExitCode::from(if failure.is_usage_error { 2 } else { 1 })
+        }
+    }
+}
+
+/// Parses the command line. Also returns the output format, in which a failure is printed.
+fn parse<C: Parser>(mut command: Command, arguments: &[OsString]) -> Result<(C, Format), clap::Error> {
+    let matches = command.try_get_matches_from_mut(arguments)?;
+    let format = output_format(&matches);
+    let cli = C::from_arg_matches(&matches).map_err(|error| error.format(&mut command))?;
+    Ok((cli, format))
+}
+
+/// The `--output` option of the command that runs, which is the innermost one.
+fn output_format(matches: &ArgMatches) -> Format {
+    match matches.subcommand() {
+        Some((_, inner)) => output_format(inner),
+        // A command without this option prints text.
+        None => matches.try_get_one("output").ok().flatten().copied().unwrap_or_default(),
+    }
+}
+
+/// Whether a command line that cannot be parsed has the option `--output json`.
+fn asks_for_json(arguments: &[OsString]) -> bool {
+    let arguments: Vec<_> = arguments.iter().map(|argument| argument.to_string_lossy()).collect();
+    arguments.iter().any(|argument| ["--output=json", "-o=json", "-ojson"].contains(&argument.as_ref()))
+        || arguments.windows(2).any(|pair| matches!(pair, [a, b] if (a == "--output" || a == "-o") && b == "json"))
+}
+
+fn usage_failure(error: &clap::Error) -> Failure {
+    let text = error.render().to_string();
+    let text = text.strip_prefix("error: ").unwrap_or(&text);
+    Failure::usage(text, "`pingward --help` lists the commands, and COMMAND --help the options of one")
+}
+
+/// Runs a short request on this thread.
+pub fn block_on<T>(work: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let runtime = runtime
+        .map_err(|error| Failure::new(format!("cannot start the runtime: {error}"), "check this process's limits"))?;
+    // As a trait object, all commands share one copy of the runtime's code.
+    let work: Pin<Box<dyn Future<Output = _>>> = Box::pin(work);
+    let result = runtime.block_on(work);
+    // A pending DNS lookup must not delay the end of the process.
+    runtime.shutdown_background();
+    result
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::CommandFactory as _;
+
+    use super::*;
+    use crate::read::{nodes, status};
+    use crate::setup::run;
+
+    #[derive(Debug, Parser)]
+    #[command(version)]
+    enum Cli {
+        Run(run::Run),
+        Status(status::Status),
+        Nodes(Box<nodes::Nodes>),
+    }
+
+    #[test]
+    fn a_failure_is_printed_in_the_format_of_the_innermost_command() {
+        let format = |line: &str| {
+            let arguments: Vec<OsString> = line.split(' ').map(Into::into).collect();
+            let parsed = parse::<Cli>(Cli::command(), &arguments);
+            parsed.map(|(_, format)| format).map_err(|error| (error.kind(), asks_for_json(&arguments)))
+        };
+        assert_eq!(format("pingward status --output json").unwrap(), Format::Json);
+        assert_eq!(format("pingward nodes set a --class 5 -o json").unwrap(), Format::Json);
+        assert_eq!(format("pingward nodes").unwrap(), Format::Table);
+        assert_eq!(format("pingward run").unwrap(), Format::Table);
+        assert_eq!(format("pingward --version --output json").unwrap_err(), (ErrorKind::DisplayVersion, true));
+        assert_eq!(format("pingward nodes -ojson --lmit 5").unwrap_err(), (ErrorKind::UnknownArgument, true));
+        assert_eq!(format("pingward nodes --lmit 5").unwrap_err(), (ErrorKind::UnknownArgument, false));
+    }
+
+    #[test]
+    fn a_wrong_command_line_is_explained_in_json() {
+        let error = Cli::try_parse_from(["pingward", "status", "--ouput"]).unwrap_err();
+        let json = usage_failure(&error).to_json();
+        let detail = json["detail"].as_str().unwrap();
+        assert!(detail.starts_with("unexpected argument") && detail.contains("--output"), "{json}");
+    }
+}

@@ -1,0 +1,50 @@
+//! The commands that the programs `pingward` and `pingward-follower` share, and the parts that all commands use.
+//!
+//! A command is a struct that clap fills from the command line, with a method `run`. Its doc comments are its help.
+//! Most commands send a request with the [`client`], and print the answer as text or JSON. Results go to standard
+//! output, notes and logs to standard error. To add a command, copy `owner/retire.rs`, and list it in the programs.
+//!
+//! | module | contains |
+//! |---|---|
+//! | [`setup`] | `init`, `join`, `run`, `doctor` and other commands for a node on this machine |
+//! | [`owner`] | `claim`, `maintenance`, `object` and other commands for the owner of a follower |
+//! | [`read`] | `status`, `nodes`, `explain` and `events` |
+//! | [`records`] | `record`, `statement`, `verify` and `validators` |
+//! | [`options`] | options that several commands have, such as `--api` and `--output` |
+//! | [`client`], [`failure`], [`text`] | the client for the REST API, errors with hints, and output |
+//!
+//! A program lists its commands in an enum, describes itself in a [`program::Program`], and calls [`main`].
+//!
+//! Two rules keep the small program small and the builds short:
+//!
+//! - This crate needs neither wasmtime nor openraft, so it starts no node. The program passes in the function that does.
+//! - Commands are blocking functions, and other public functions return boxed futures. The body of a public `async fn`
+//!   would be compiled again in each crate that polls it. Only thin generic wrappers are exempt.
+#![cfg_attr(
+    test,
+    allow(
+        clippy::unwrap_used,
+        clippy::expect_used,
+        clippy::panic,
+        clippy::indexing_slicing,
+        reason = "a test that fails may panic"
+    )
+)]
+#![forbid(unsafe_code)]
+#![allow(missing_docs, reason = "clap would show the doc comments of some items as help")]
+
+pub mod client;
+mod entry;
+pub mod failure;
+pub mod files;
+mod hooks;
+pub mod options;
+pub mod owner;
+pub mod program;
+pub mod read;
+pub mod records;
+pub mod setup;
+pub mod text;
+pub mod version;
+
+pub use entry::{block_on, main};

@@ -1,0 +1,192 @@
+//! Finds a node or record by its key or digest, by the first digits, or by its name. Each is understood as people copy
+//! it, for example with `0x` before it or dots after the digits.
+
+use futures_util::future::BoxFuture;
+use kernel::base::id::{Digest, IdPrefix, NodeId, ParseIdError};
+use kernel::base::text::trim_copied;
+use serde_json::Value;
+
+use crate::client::ApiClient;
+use crate::failure::Failure;
+use crate::text::{field, list};
+
+/// Maximum number of pages of the node list to read: a million nodes.
+const MAX_PAGES: usize = 1_000;
+/// Maximum number of matches that are listed when a name is ambiguous.
+const MAX_LISTED: usize = 20;
+
+/// What a user wrote to name a node.
+struct NodeName<'a> {
+    name: &'a str,
+    prefix: Option<IdPrefix>,
+}
+
+impl<'a> NodeName<'a> {
+    fn new(text: &'a str) -> Self {
+        Self { name: trim_copied(text), prefix: IdPrefix::parse(text) }
+    }
+
+    fn is_name_of(&self, node: &Value) -> bool {
+        let has_prefix = self.prefix.as_ref().is_some_and(|prefix| field(node, "node").starts_with(prefix.digits()));
+        // Names are in lower case, but spreadsheet programs capitalise words. A node may have no name.
+        let name = node.get("name").and_then(Value::as_str).filter(|name| !name.is_empty());
+        has_prefix || name.is_some_and(|name| name.eq_ignore_ascii_case(self.name))
+    }
+}
+
+/// A complete key, which needs no request. `None` if the text is something else.
+fn complete_key(text: &str, list: &str) -> Result<Option<NodeId>, Failure> {
+    match NodeId::parse(text) {
+        Ok(key) => Ok(Some(key)),
+        Err(error @ ParseIdError::WeakKey) => {
+            Err(Failure::usage(format!("the node `{text}`: {error}"), format!("`pingward {list}` lists the keys")))
+        }
+        Err(_) => Ok(None),
+    }
+}
+
+/// Finds a node by its key, by at least 8 hex digits of it, or by its name. Digits and names are looked up in the API's
+/// list, and must match exactly one node.
+pub fn node<'a>(api: &'a ApiClient, text: &'a str) -> BoxFuture<'a, Result<NodeId, Failure>> {
+    Box::pin(async move {
+        if let Some(key) = complete_key(text, "nodes")? {
+            return Ok(key);
+        }
+        let wanted = NodeName::new(text);
+        let mut matches = Vec::new();
+        let mut after = None;
+        for _ in 0..MAX_PAGES {
+            let page = api.get(&route(after.as_deref())).await?;
+            matches.extend(list(&page, "nodes").iter().filter(|node| wanted.is_name_of(node)).cloned());
+            match page.get("next").and_then(Value::as_str) {
+                Some(next) => after = Some(next.to_string()),
+                None => break,
+            }
+        }
+        // Commands concern followers and supers. A validator or bootstrap node on the same machine may have the same name.
+        let has_standard_role = |node: &Value| ["follower", "super"].contains(&field(node, "role").as_str());
+        if matches.iter().any(has_standard_role) {
+            matches.retain(has_standard_role);
+        }
+        single_match(text, &matches, "nodes")
+    })
+}
+
+/// Finds a super of the group in the same way, but in the list of cluster members: only that list contains learners.
+pub fn member<'a>(api: &'a ApiClient, text: &'a str) -> BoxFuture<'a, Result<NodeId, Failure>> {
+    Box::pin(async move {
+        if let Some(key) = complete_key(text, "cluster members")? {
+            return Ok(key);
+        }
+        let wanted = NodeName::new(text);
+        // A local read is enough to find a name, and works without a leader.
+        let answer = api.get("/v1/cluster/members?read=local").await?;
+        let mut matches: Vec<Value> =
+            list(&answer, "members").iter().filter(|member| wanted.is_name_of(member)).cloned().collect();
+        // Two replicas with the same key are one super.
+        matches.dedup_by_key(|member| field(member, "node"));
+        single_match(text, &matches, "cluster members")
+    })
+}
+
+/// Finds a validator of the set in the same way.
+pub fn validator<'a>(api: &'a ApiClient, text: &'a str) -> BoxFuture<'a, Result<NodeId, Failure>> {
+    Box::pin(async move {
+        let wanted = NodeName::new(text);
+        let answer = api.get("/v1/validators").await?;
+        let matches: Vec<Value> =
+            list(&answer, "validators").iter().filter(|validator| wanted.is_name_of(validator)).cloned().collect();
+        single_match(text, &matches, "validators list")
+    })
+}
+
+/// A record's digest for a route: complete, or at least 8 digits of it, which the node completes.
+pub fn record(text: &str) -> Result<String, Failure> {
+    let digest = text.parse::<Digest>().map(|digest| digest.to_string()).ok();
+    digest.or_else(|| IdPrefix::parse(text).map(|prefix| prefix.digits().into())).ok_or_else(|| {
+        let hint = "use `sha256:` and 64 hex digits, or at least 8 of the digits; `pingward record list` shows them";
+        Failure::usage(format!("`{text}` is not the digest of a record"), hint)
+    })
+}
+
+fn route(after: Option<&str>) -> String {
+    after.map_or_else(|| "/v1/nodes?limit=1000".into(), |after| format!("/v1/nodes?limit=1000&after={after}"))
+}
+
+fn single_match(text: &str, matches: &[Value], list: &str) -> Result<NodeId, Failure> {
+    match matches {
+        [node] => NodeId::parse(&field(node, "node"))
+            .map_err(|error| Failure::plain(format!("the node's answer has an invalid key: {error}"))),
+        [] => {
+            let digits = trim_copied(text).trim_end_matches(['.', '…']);
+            let is_short = digits.len() < IdPrefix::MIN_DIGITS && digits.bytes().all(|b| b.is_ascii_hexdigit());
+            let hint = if is_short {
+                format!("give at least {} digits of the key; `pingward {list}` lists all", IdPrefix::MIN_DIGITS)
+            } else {
+                format!("`pingward {list}` lists names and keys")
+            };
+            Err(Failure::new(format!("no node has the name or the key `{text}`"), hint))
+        }
+        several => {
+            let mut message = format!("`{text}` matches {} nodes:", several.len());
+            for node in several.iter().take(MAX_LISTED) {
+                message.push_str(&format!("\n  {}  {}", field(node, "node"), field(node, "name")));
+            }
+            if several.len() > MAX_LISTED {
+                message.push_str("\n  ...");
+            }
+            Err(Failure::new(message, "use the key, or more digits of it"))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    const A: &str = "8a88e3dd7409f195fd52db2d3cba5d72ca6709bf1d94121bf3748801b40f6f5c";
+    const B: &str = "8a88e3dd00000000000000000000000000000000000000000000000000000000";
+
+    fn find(text: &str) -> Result<NodeId, Failure> {
+        let nodes = [
+            json!({"node": A, "name": "follower-1"}),
+            json!({"node": B, "name": "twin"}),
+            json!({"node": B, "name": "twin"}),
+        ];
+        let wanted = NodeName::new(text);
+        let matches: Vec<Value> = nodes.into_iter().filter(|node| wanted.is_name_of(node)).collect();
+        single_match(text, &matches, "nodes")
+    }
+
+    #[test]
+    fn a_name_or_eight_digits_of_a_key_must_match_one_node() {
+        assert_eq!(find("follower-1").unwrap().to_string(), A);
+        assert_eq!(find("8A88E3DD7").unwrap().to_string(), A);
+        for copied in ["Follower-1 ", "\"follower-1\",", "8a88e3dd7…", "0x8a88e3dd7...", &format!("sha256:{A}")] {
+            assert_eq!(find(copied).unwrap().to_string(), A, "{copied}");
+        }
+        let two = find("8a88e3dd").unwrap_err();
+        assert!(two.message.contains(A) && two.message.contains(B) && two.message.contains("follower-1"), "{two}");
+        assert!(find("twin").unwrap_err().message.starts_with("`twin` matches 2 nodes:"));
+        assert!(find("8a88").unwrap_err().hint.unwrap().contains("at least 8 digits"));
+        assert_eq!(find("nobody").unwrap_err().message, "no node has the name or the key `nobody`");
+    }
+
+    #[test]
+    fn a_records_digest_is_complete_or_shortened() {
+        assert_eq!(record(&format!(" SHA256:{}", A.to_uppercase())).unwrap(), format!("sha256:{A}"));
+        assert_eq!(record("8a88e3dd…").unwrap(), "8a88e3dd");
+        assert!(record("8a88…").unwrap_err().is_usage_error);
+    }
+
+    #[tokio::test]
+    async fn a_complete_key_needs_no_request() {
+        let nowhere = ApiClient::url("127.0.0.1:1").unwrap();
+        for copied in [A.to_string(), format!("0x{A}"), format!(" {}\n", A.to_uppercase())] {
+            assert_eq!(node(&nowhere, &copied).await.unwrap().to_string(), A);
+        }
+        assert!(node(&nowhere, &"0".repeat(64)).await.unwrap_err().is_usage_error);
+    }
+}

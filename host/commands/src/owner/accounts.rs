@@ -1,0 +1,167 @@
+//! `accounts`: shows a key's points and its ledger entries.
+
+use std::path::PathBuf;
+
+use clap::Args;
+use serde_json::Value;
+
+use super::export;
+use crate::block_on;
+use crate::failure::Failure;
+use crate::options::output::{Format, print_list_notes};
+use crate::options::resolve;
+use crate::options::source::{PageOptions, ReadOptions};
+use crate::text::{Columns, NONE, field, list, pairs, print, time};
+
+/// Show a key's points and its ledger entries
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  pingward accounts follower-1
+  pingward accounts treasury --output json
+  pingward accounts follower-1 --csv 2026.csv --from 2026-01-01 --to 2026-12-31")]
+pub struct Accounts {
+    /// A key of 64 hex digits, at least 8 digits of a node's key, a node's name, or `treasury`
+    key: String,
+    /// Write all entries to this file, for a spreadsheet program; `-` = standard output
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["after", "before", "limit"])]
+    csv: Option<PathBuf>,
+    /// Replace an existing file
+    #[arg(long, requires = "csv")]
+    force: bool,
+    /// Show only entries since this time: a date in UTC, or a time such as 2026-01-31T12:00:00Z
+    #[arg(long, value_name = "TIME", value_parser = time_text)]
+    from: Option<String>,
+    /// Show only entries before this time; a date includes the whole day
+    #[arg(long, value_name = "TIME", value_parser = time_text)]
+    to: Option<String>,
+    #[command(flatten)]
+    source: ReadOptions,
+    #[command(flatten)]
+    page: PageOptions,
+}
+
+impl Accounts {
+    /// The period as parameters of a query.
+    fn period(&self) -> String {
+        let parameter = |name, value: &Option<String>| value.as_ref().map(|value| format!("&{name}={value}"));
+        [parameter("from", &self.from), parameter("to", &self.to)].into_iter().flatten().collect()
+    }
+
+    pub fn run(self) -> Result<(), Failure> {
+        block_on(self.execute())
+    }
+
+    async fn execute(self) -> Result<(), Failure> {
+        let (api, period) = (self.source.api()?, self.period());
+        let key = if self.key == "treasury" { self.key } else { resolve::node(&api, &self.key).await?.to_string() };
+        let entries = format!("/v1/accounts/{key}/entries");
+        if let Some(file) = &self.csv {
+            let route = format!("{entries}?format=csv{period}{}", self.source.parameter());
+            return export::download(&api, &route, file, self.force, self.source.output()).await;
+        }
+        let account = match api.get(&format!("/v1/accounts/{key}")).await {
+            // A removed member has no balances, but it may still have entries.
+            Err(failure) if failure.code.as_deref() == Some("unknown_account") => serde_json::json!({ "key": key }),
+            account => account?,
+        };
+        let entries = api.get(&format!("{}{period}", self.page.route(&entries)?)).await?;
+        match self.source.output().output {
+            Format::Json => {
+                let of = |name: &str| entries.get(name).cloned().unwrap_or_default();
+                let both = serde_json::json!({
+                    "account": account, "entries": list(&entries, "entries"),
+                    "next": of("next"), "previous": of("previous"), "since": of("since"),
+                });
+                print(&format!("{both:#}\n"))
+            }
+            Format::Table => {
+                print(&account_text(&account, &entries))?;
+                print_list_notes(&entries);
+                Ok(())
+            }
+        }
+    }
+}
+
+/// Checks the characters of a time, and escapes it for a URL. The node checks the rest.
+fn time_text(text: &str) -> Result<String, String> {
+    let is_time = !text.is_empty() && text.bytes().all(|b| b.is_ascii_alphanumeric() || b"-:.+ ".contains(&b));
+    if !is_time {
+        return Err("use a date such as 2026-01-31, or a time such as 2026-01-31T12:00:00Z".into());
+    }
+    Ok(text.trim().replace('+', "%2B").replace(' ', "T"))
+}
+
+fn account_text(account: &Value, entries: &Value) -> String {
+    let mut rows = vec![("key", field(account, "key")), ("name", field(account, "name"))];
+    if field(account, "balance") == NONE {
+        rows.extend([
+            ("earned", field(account, "earned")),
+            ("wallet", field(account, "wallet")),
+            ("claimed", field(account, "claimed")),
+            ("penalties", field(account, "penalties")),
+            ("next sequence", field(account, "next_sequence")),
+        ]);
+    } else {
+        rows.push(("balance", field(account, "balance")));
+    }
+    let mut columns = Columns::new(&["round", "time", "kind", "points", "from", "to", "reason"]);
+    for entry in list(entries, "entries") {
+        columns.row([
+            field(entry, "round"),
+            time(entry, "time_ms"),
+            field(entry, "kind"),
+            field(entry, "points"),
+            short_account(&field(entry, "from")),
+            short_account(&field(entry, "to")),
+            field(entry, "reason"),
+        ]);
+    }
+    format!("{}\n{}", pairs(&rows), columns.text("no ledger entries"))
+}
+
+/// Shortens the key in `earned:<64 hex>` to 8 digits.
+fn short_account(account: &str) -> String {
+    account
+        .split_once(':')
+        .map_or_else(|| account.into(), |(kind, key)| format!("{kind}:{}", key.chars().take(8).collect::<String>()))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::text::testing::{KEY, check};
+
+    #[test]
+    fn an_account_shows_its_ledger_entries() {
+        let account = json!({ "key": KEY, "name": "f", "earned": 9, "wallet": 1, "balance": null, "claimed": 1, "penalties": 0, "next_sequence": 5 });
+        let entries = json!({ "entries": [{ "index": 1, "part": 0, "round": 2, "time_ms": 1_764_064_502_123_u64, "kind": "reward",
+        "from": "treasury", "to": format!("earned:{KEY}"), "points": 10, "policy": null, "reason": null }] });
+        check(
+            &account_text(&account, &entries),
+            "
+key            8a88e3dd7409f195fd52db2d3cba5d72ca6709bf1d94121bf3748801b40f6f5c
+name           f
+earned         9
+wallet         1
+claimed        1
+penalties      0
+next sequence  5
+
+round  time                  kind    points  from      to               reason
+2      2025-11-25 09:55:02Z  reward  10      treasury  earned:8a88e3dd  -
+",
+        );
+    }
+
+    #[test]
+    fn a_time_is_escaped_for_a_url() {
+        assert_eq!(time_text("2026-01-31").unwrap(), "2026-01-31");
+        assert_eq!(time_text("2026-01-31 12:00:00+01:00").unwrap(), "2026-01-31T12:00:00%2B01:00");
+        for text in ["", "2026&read=local", "a/b", "ü"] {
+            assert!(time_text(text).is_err(), "{text}");
+        }
+    }
+}

@@ -1,0 +1,132 @@
+//! `pingward maintenance`: declares, ends and shows planned maintenance.
+
+use clap::{Args, Subcommand};
+use jiff::Timestamp;
+use kernel::base::envelope::{MAINTENANCE_END_TYPE, MAINTENANCE_TYPE};
+use kernel::base::text::trim_copied;
+use serde_json::{Value, json};
+
+use crate::block_on;
+use crate::failure::Failure;
+use crate::options::duration::duration_ms;
+use crate::options::owner::OwnerOptions;
+use crate::options::resolve;
+use crate::options::source::{PageOptions, ReadOptions};
+use crate::text::{Columns, duration_text, field, list, short, time};
+
+/// Show planned maintenance; declare or end it for your node
+#[derive(Debug, Args)]
+#[command(
+    args_conflicts_with_subcommands = true,
+    after_help = "Examples:
+  pingward maintenance declare --key node.key --for 30m
+  pingward maintenance declare --key node.key --start 2027-01-31T22:00+01:00 --for 2h
+  pingward maintenance end --key node.key
+  pingward maintenance follower-1"
+)]
+pub struct Maintenance {
+    /// Show all windows and the quota of this node: its key, at least 8 digits of it, or its name
+    node: Option<String>,
+    #[command(flatten)]
+    source: ReadOptions,
+    #[command(flatten)]
+    page: PageOptions,
+    #[command(subcommand)]
+    change: Option<Change>,
+}
+
+#[derive(Debug, Subcommand)]
+enum Change {
+    /// Declare a window in which your node may be down
+    ///
+    /// The default policies give a node that is down in the window no strikes, and no points. By default, a node may
+    /// have 8 hours of maintenance in any 30 days.
+    Declare {
+        /// Length of the window, such as 30m or 1h30m
+        #[arg(long = "for", value_name = "DURATION", value_parser = duration_ms, required_unless_present = "end")]
+        duration: Option<u64>,
+        /// Start of the window, such as 2027-01-31T22:00Z; the default is the earliest, one round from now
+        #[arg(long, value_name = "TIME", value_parser = time_ms)]
+        start: Option<u64>,
+        /// End of the window, instead of --for
+        #[arg(long, value_name = "TIME", value_parser = time_ms, requires = "start", conflicts_with = "duration")]
+        end: Option<u64>,
+        #[command(flatten)]
+        owner: OwnerOptions,
+    },
+    /// End a window early, or cancel a planned one; the unused time returns to the quota
+    #[command(visible_alias = "cancel")]
+    End {
+        /// Start of the window; the default is the active window, or else the next one
+        #[arg(long, value_name = "TIME", value_parser = time_ms)]
+        start: Option<u64>,
+        #[command(flatten)]
+        owner: OwnerOptions,
+    },
+}
+
+impl Maintenance {
+    pub fn run(self) -> Result<(), Failure> {
+        block_on(self.execute())
+    }
+
+    async fn execute(self) -> Result<(), Failure> {
+        let (owner, route, payload_type, payload) = match (self.change, self.node) {
+            (Some(Change::Declare { duration, start, end, owner }), _) => {
+                let payload = json!({ "start_ms": start, "end_ms": end, "duration_ms": duration });
+                (owner, "/v1/maintenance", MAINTENANCE_TYPE, payload)
+            }
+            (Some(Change::End { start, owner }), _) => {
+                (owner, "/v1/maintenance/end", MAINTENANCE_END_TYPE, json!({ "start_ms": start }))
+            }
+            (None, Some(node)) => {
+                let node = resolve::node(&self.source.api()?, &node).await?;
+                return self.source.show(&format!("/v1/nodes/{node}/maintenance"), node_text).await;
+            }
+            (None, None) => {
+                return self.source.show(&self.page.route("/v1/maintenance")?, |page| windows_text(page, None)).await;
+            }
+        };
+        let answer = owner.connect().await?.send(route, payload_type, payload).await?;
+        owner.source.output.print(&answer, node_text)
+    }
+}
+
+/// Parses a time. It must have an offset: a guessed time zone would leave the node unprotected.
+fn time_ms(text: &str) -> Result<u64, &'static str> {
+    let ms = trim_copied(text).parse::<Timestamp>().ok().and_then(|time| u64::try_from(time.as_millisecond()).ok());
+    ms.ok_or("write date, time and offset, such as 2027-01-31T22:00Z for UTC, or 2027-01-31T23:00+01:00")
+}
+
+/// A table of windows. Without `node`, each window names its own node.
+fn windows_text(answer: &Value, node: Option<&Value>) -> String {
+    let mut columns = Columns::new(&["name", "key", "start", "end", "status"]);
+    for window in list(answer, "windows") {
+        let node = node.unwrap_or(window);
+        let (start, end) = (time(window, "start_ms"), time(window, "end_ms"));
+        columns.row([field(node, "name"), short(node, "node"), start, end, field(window, "status")]);
+    }
+    columns.text("no maintenance is planned")
+}
+
+fn node_text(answer: &Value) -> String {
+    let (available, quota) = (duration_text(answer, "available_ms"), duration_text(answer, "quota_ms"));
+    format!("{}quota: {available} left of {quota} in 30 days\n", windows_text(answer, Some(answer)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn durations_need_a_unit_and_times_an_offset_and_both_are_read_as_they_are_shown() {
+        for text in ["1h30m", "90min", "1.5h", "1 h 30 min"] {
+            assert_eq!(duration_ms(text), Ok(5_400_000), "{text}");
+        }
+        assert!(["30", "-5m", "0s"].iter().all(|text| duration_ms(text).is_err()));
+        for text in ["1970-01-01 01:00:00Z", "1970-01-01T02:00+01:00"] {
+            assert_eq!(time_ms(text), Ok(3_600_000), "{text}");
+        }
+        assert!(time_ms("2027-01-31T22:00").is_err());
+    }
+}

@@ -1,0 +1,207 @@
+//! `pingward notify watch`: sends notifications about some nodes, from the public API of a super.
+//!
+//! An event only says which node to read again. The notifications follow from the node's condition, so it does not
+//! matter which super answers, or whether events were missed.
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::time::Duration;
+
+use clap::Args;
+use clap::builder::PossibleValuesParser;
+use kernel::base::id::NodeId;
+use node::cluster_time::system_time_ms;
+use node::config::NotifyConfig;
+use node::notify::condition::Condition;
+use node::notify::{Kind, Notification, Sink, Subject};
+use node::retry::RetryDelay;
+use serde_json::{Value, json};
+use tokio::signal::unix::{SignalKind, signal};
+use tokio::time::{Instant, sleep, timeout_at};
+
+use super::HookOptions;
+use crate::client::{ApiClient, DEFAULT_URL};
+use crate::failure::Failure;
+use crate::hooks::Notifier;
+use crate::options::duration::duration_ms;
+use crate::options::logs::Logs;
+use crate::options::output::{Format, OutputOptions};
+use crate::options::resolve;
+use crate::read::events::EventReader;
+use crate::text::{field, format_utc, print};
+
+const EVENTS: &str = "/v1/events?kinds=standing,warning,owner";
+/// Shortest and longest time between two readings of all nodes, and between two attempts to connect.
+const MIN_PAUSE: Duration = Duration::from_secs(1);
+const MAX_PAUSE: Duration = Duration::from_secs(30);
+
+/// Watch nodes, and send notifications about them until Ctrl-C
+///
+/// A dead node cannot report its own failure, so run this on another machine. It needs no key and no token. It prints
+/// each notification, and sends it to the hooks. At its start it reports the problems that exist already.
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  PINGWARD_NOTIFY__WEBHOOK=https://chat.example.org/hooks/TOKEN pingward notify watch follower-1 8a88e3dd
+  pingward notify watch follower-1 --api http://10.0.0.1:8080 --api http://10.0.0.2:8080 -- ./page.sh")]
+pub struct Watch {
+    /// Each node's key, at least 8 digits of it, or its name
+    #[arg(required = true, value_name = "NODE")]
+    nodes: Vec<String>,
+    /// URL of a super's REST API; with several, the next one is used when one fails
+    #[arg(long, value_name = "URL", default_value = DEFAULT_URL, env = "PINGWARD_API")]
+    api: Vec<String>,
+    /// Report a node, or the supers, after this time without an answer
+    #[arg(long, value_name = "DURATION", default_value = "1m", value_parser = duration_ms)]
+    offline_after: u64,
+    /// Report only these kinds of notifications, separated by commas
+    #[arg(long, value_name = "KIND,...", value_delimiter = ',', value_parser = PossibleValuesParser::new(Kind::NAMES))]
+    kinds: Vec<String>,
+    #[command(flatten)]
+    hooks: HookOptions,
+    #[command(flatten)]
+    output: OutputOptions,
+    #[command(flatten)]
+    logs: Logs,
+}
+
+impl Watch {
+    pub async fn run(self) -> Result<(), Failure> {
+        let mut config = self.hooks.load()?;
+        if !self.kinds.is_empty() {
+            config.kinds = self.kinds;
+        }
+        let apis = self.api.iter().map(|url| ApiClient::url(url)).collect::<Result<Vec<_>, _>>()?;
+        let _flush_guard = self.logs.start("info")?;
+        let offline_after = Duration::from_millis(self.offline_after);
+        let mut nodes = Ok(BTreeMap::new());
+        for api in &apis {
+            nodes = find_nodes(api, &self.nodes, offline_after).await;
+            if nodes.is_ok() {
+                break;
+            }
+        }
+        let nodes = nodes?;
+        let listen = |kind| signal(kind).map_err(|error| Failure::plain(format!("cannot handle signals: {error}")));
+        let (mut terminate, mut interrupt) = (listen(SignalKind::terminate())?, listen(SignalKind::interrupt())?);
+        let notifier = Notifier::start(&config);
+        let (sink, format) = (notifier.sink(), self.output.output);
+        let mut watcher = Watcher { nodes, offline_after, config, sink, format, outage: None };
+        tokio::select! {
+            () = Box::pin(watcher.run(&apis)) => {}
+            _ = terminate.recv() => {}
+            _ = interrupt.recv() => {}
+        }
+        notifier.finish().await;
+        Ok(())
+    }
+}
+
+/// The named followers, each with the condition that its first reading is compared with.
+async fn find_nodes(
+    api: &ApiClient,
+    names: &[String],
+    offline_after: Duration,
+) -> Result<BTreeMap<NodeId, Option<Condition>>, Failure> {
+    let mut nodes = BTreeMap::new();
+    for name in names {
+        let node = resolve::node(api, name).await?;
+        let condition = Condition::default().updated(&api.get(&format!("/v1/nodes/{node}")).await?, offline_after);
+        let hint = "`pingward nodes --role follower` lists the followers";
+        let condition = condition.ok_or_else(|| Failure::new(format!("`{name}` is not a follower"), hint))?;
+        nodes.insert(node, Some(condition.without_problems()));
+    }
+    Ok(nodes)
+}
+
+struct Watcher {
+    /// The last condition of each node; `None` while the cluster does not know the node.
+    nodes: BTreeMap<NodeId, Option<Condition>>,
+    offline_after: Duration,
+    config: NotifyConfig,
+    sink: Option<Sink>,
+    format: Format,
+    outage: Option<Outage>,
+}
+
+/// A period in which no super answers.
+struct Outage {
+    since: Instant,
+    delay: RetryDelay,
+    is_reported: bool,
+}
+
+impl Watcher {
+    async fn run(&mut self, apis: &[ApiClient]) {
+        for api in apis.iter().cycle() {
+            let Err(failure) = Box::pin(self.follow(api)).await;
+            let delay = RetryDelay::new(MIN_PAUSE, MAX_PAUSE);
+            let outage = self.outage.get_or_insert(Outage { since: Instant::now(), delay, is_reported: false });
+            let wait = outage.delay.after_failure();
+            tracing::warn!(api = api.address(), error = failure.message, retry_in_s = wait.as_secs(), "cannot watch");
+            if outage.since.elapsed() >= self.offline_after && !std::mem::replace(&mut outage.is_reported, true) {
+                let text = format!("cannot watch your nodes: {}", failure.message);
+                self.report(Notification::new(Kind::Alert, system_time_ms(), &text));
+            }
+            sleep(wait).await;
+        }
+    }
+
+    /// Follows one super until it fails.
+    async fn follow(&mut self, api: &ApiClient) -> Result<Infallible, Failure> {
+        let mut events = EventReader::new(api.stream(EVENTS).await?);
+        tracing::info!(api = api.address(), nodes = self.nodes.len(), "watching");
+        loop {
+            // A node that was shut down, or is missing in suspect rounds, causes no event.
+            for node in self.nodes.keys().copied().collect::<Vec<_>>() {
+                self.read_node(api, node).await?;
+            }
+            if self.outage.take().is_some_and(|outage| outage.is_reported) {
+                self.report(Notification::new(Kind::Resolved, system_time_ms(), "your nodes are watched again"));
+            }
+            let next_reading = Instant::now() + (self.offline_after / 2).clamp(MIN_PAUSE, MAX_PAUSE);
+            while let Ok(event) = timeout_at(next_reading, events.next()).await {
+                let event = event?.ok_or_else(|| Failure::plain("the super closed the stream"))?;
+                let node = NodeId::parse(&field(&event.data, "node")).ok();
+                if let Some(node) = node.filter(|node| self.nodes.contains_key(node)) {
+                    self.read_node(api, node).await?;
+                }
+            }
+        }
+    }
+
+    async fn read_node(&mut self, api: &ApiClient, node: NodeId) -> Result<(), Failure> {
+        let detail = match api.get(&format!("/v1/nodes/{node}")).await {
+            Err(failure) if failure.code.as_deref() == Some("unknown_node") => Value::Null,
+            answer => answer?,
+        };
+        let before = self.nodes.remove(&node).flatten();
+        let (was_known, before) = (before.is_some(), before.unwrap_or_default());
+        let condition = before.updated(&detail, self.offline_after);
+        let subject = Subject { node, name: detail.get("name").and_then(Value::as_str), time_ms: system_time_ms() };
+        if let Some(condition) = &condition {
+            condition.changes_since(&before, subject).into_iter().for_each(|notification| self.report(notification));
+        } else if was_known && !before.is_retired {
+            self.report(Notification::new(Kind::Alert, subject.time_ms, &format!("{node} is no longer a member")));
+        }
+        self.nodes.insert(node, condition);
+        Ok(())
+    }
+
+    fn report(&self, notification: Notification) {
+        let Notification { kind, time_ms, text, .. } = &notification;
+        if !self.config.wants(*kind) {
+            return;
+        }
+        let line = match self.format {
+            Format::Json => format!("{}\n", json!(notification)),
+            Format::Table => format!("{}  {:9}  {text}\n", format_utc(*time_ms), kind.name()),
+        };
+        if let Some(sink) = &self.sink {
+            sink(notification);
+        }
+        // The hooks must go on even if the output is closed or its disk is full.
+        if let Err(failure) = print(&line) {
+            tracing::warn!(error = failure.message, "cannot print a notification");
+        }
+    }
+}

@@ -1,0 +1,7 @@
+//! Commands that read a node's API, and print columns or its JSON.
+
+pub mod events;
+pub mod explain;
+pub mod figures;
+pub mod nodes;
+pub mod status;

@@ -1,0 +1,249 @@
+//! `pingward events`: shows a node's events, and reads streams of server-sent events.
+
+use std::time::Duration;
+
+use clap::Args;
+use clap::builder::PossibleValuesParser;
+use http_body_util::BodyExt as _;
+use hyper::body::Incoming;
+use node::events::EventKind;
+use serde_json::{Value, json};
+
+use crate::block_on;
+use crate::client::printable;
+use crate::failure::Failure;
+use crate::options::output::Format;
+use crate::options::source::ApiOptions;
+use crate::text::{field, print, short, time};
+
+/// Largest event. A node's events are short lines.
+const EVENT_BYTES: usize = 1 << 20;
+/// Longest time without data on a stream. The node sends keep-alives more often.
+const STREAM_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Show recent events, and with --follow also new ones
+///
+/// Events report rounds, changes of standing, bans, claims, records, policies, leaders and operators' changes. A
+/// follower's events show only its own results. With --output json, each event is one line of JSON.
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  pingward events
+  pingward events --kinds ban,change --last 5
+  pingward events --follow --output json | jq .")]
+pub struct Watch {
+    /// Continue with new events until Ctrl-C
+    #[arg(long, short)]
+    follow: bool,
+    /// Start with the last N events; with --kinds, of these kinds
+    #[arg(long, value_name = "N", default_value_t = 20)]
+    last: u16,
+    /// Show only these kinds of events, separated by commas
+    #[arg(long, value_name = "KIND,...", value_delimiter = ',', value_parser = kind_names())]
+    kinds: Vec<String>,
+    #[command(flatten)]
+    source: ApiOptions,
+}
+
+impl Watch {
+    pub fn run(self) -> Result<(), Failure> {
+        block_on(self.execute())
+    }
+
+    async fn execute(self) -> Result<(), Failure> {
+        let api = self.source.api()?;
+        let mut route = format!("/v1/events?recent={}&follow={}", self.last, self.follow);
+        if !self.kinds.is_empty() {
+            route.push_str("&kinds=");
+            route.push_str(&self.kinds.join(","));
+        }
+        let mut reader = EventReader::new(api.stream(&route).await?);
+        while let Some(event) = reader.next().await? {
+            let text = match self.source.output.output {
+                Format::Json => format!("{}\n", json!({ "id": event.id, "event": event.kind, "data": event.data })),
+                Format::Table => line(&event.kind, &event.data),
+            };
+            print(&text)?;
+        }
+        if self.follow {
+            return Err(Failure::new(
+                "the node closed the stream",
+                "the node is stopping: restart it, then run this command again",
+            )
+            .at(api.address()));
+        }
+        Ok(())
+    }
+}
+
+fn kind_names() -> PossibleValuesParser {
+    PossibleValuesParser::new(EventKind::ALL.map(EventKind::name))
+}
+
+/// One event as a line of text.
+fn line(kind: &str, data: &Value) -> String {
+    let description = match kind {
+        "round" if data.get("up").is_some() => format!(
+            "round {}: up {}, down {}, unknown {}, issued {}{}",
+            field(data, "round"),
+            field(data, "up"),
+            field(data, "down"),
+            field(data, "unknown"),
+            field(data, "issued"),
+            if field(data, "suspect") == "yes" {
+                format!(", suspect: {}", field(data, "causes"))
+            } else {
+                String::new()
+            }
+        ),
+        "warning" => format!("{} {}: {}", field(data, "name"), short(data, "node"), field(data, "warning")),
+        "standing" | "ban" => format!(
+            "{} {}: {} -> {}, {}",
+            field(data, "name"),
+            short(data, "node"),
+            field(data, "from"),
+            field(data, "to"),
+            field(data, "reason")
+        ),
+        _ => fields(data),
+    };
+    format!("{}  {kind:8}  {description}\n", time(data, "time_ms"))
+}
+
+/// The fields of an event that has no format of its own.
+fn fields(data: &Value) -> String {
+    let Some(object) = data.as_object() else { return printable(&data.to_string()) };
+    let known = object.iter().filter(|(name, value)| *name != "time_ms" && !value.is_null());
+    known.map(|(name, _)| format!("{name}={}", field(data, name))).collect::<Vec<_>>().join(" ")
+}
+
+/// A server-sent event.
+#[derive(Debug, PartialEq)]
+pub struct Event {
+    pub id: String,
+    pub kind: String,
+    pub data: Value,
+}
+
+/// Reads events from a stream.
+pub struct EventReader {
+    body: Incoming,
+    parser: Parser,
+}
+
+impl EventReader {
+    pub fn new(body: Incoming) -> Self {
+        Self { body, parser: Parser::default() }
+    }
+
+    pub(crate) async fn next(&mut self) -> Result<Option<Event>, Failure> {
+        loop {
+            if let Some(event) = self.parser.event()? {
+                return Ok(Some(event));
+            }
+            let frame = tokio::time::timeout(STREAM_TIMEOUT, self.body.frame()).await.map_err(|_| {
+                Failure::new(
+                    format!("no data for {} s", STREAM_TIMEOUT.as_secs()),
+                    "the node or the network may be down; retry",
+                )
+            })?;
+            match frame {
+                None => return Ok(None),
+                Some(Ok(frame)) => {
+                    if let Ok(bytes) = frame.into_data() {
+                        self.parser.push(&bytes);
+                    }
+                }
+                Some(Err(error)) => {
+                    return Err(Failure::new(
+                        format!("the stream was interrupted: {error}"),
+                        "the node may have stopped; retry",
+                    ));
+                }
+            }
+        }
+    }
+}
+
+/// Parses server-sent events from chunks of any size.
+#[derive(Default)]
+struct Parser {
+    bytes: Vec<u8>,
+}
+
+impl Parser {
+    fn push(&mut self, bytes: &[u8]) {
+        self.bytes.extend_from_slice(bytes);
+    }
+
+    /// The next complete event, if there is one. Comments (keep-alives) are skipped.
+    fn event(&mut self) -> Result<Option<Event>, Failure> {
+        while let Some(end) = self.bytes.windows(2).position(|pair| pair == b"\n\n") {
+            let block: Vec<u8> = self.bytes.drain(..end + 2).collect();
+            let mut event = Event { id: String::new(), kind: String::new(), data: Value::Null };
+            for line in String::from_utf8_lossy(&block).lines() {
+                let (name, value) = line.split_once(':').unwrap_or((line, ""));
+                let value = value.strip_prefix(' ').unwrap_or(value);
+                match name {
+                    "id" => event.id = printable(value),
+                    "event" => event.kind = printable(value),
+                    "data" => event.data = serde_json::from_str(value).unwrap_or_else(|_| printable(value).into()),
+                    _ => {}
+                }
+            }
+            if !event.kind.is_empty() {
+                return Ok(Some(event));
+            }
+        }
+        if self.bytes.len() > EVENT_BYTES {
+            return Err(Failure::new("an event is too long", "check the address: the API is the node's `listen.rest`"));
+        }
+        Ok(None)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn events_are_parsed_from_chunks_of_any_size() {
+        let text = ": alive\n\nid: 7-1\nevent: round\ndata: {\"round\":1}\n\nevent: x\ndata: no json\n\n";
+        for size in [1, 3, 7, text.len()] {
+            let mut parser = Parser::default();
+            let mut events = Vec::new();
+            for piece in text.as_bytes().chunks(size) {
+                parser.push(piece);
+                while let Some(event) = parser.event().unwrap() {
+                    events.push(event);
+                }
+            }
+            assert_eq!(events.len(), 2);
+            assert_eq!(events[0], Event { id: "7-1".into(), kind: "round".into(), data: json!({ "round": 1 }) });
+            assert_eq!(events[1].data, json!("no json"));
+        }
+    }
+
+    #[test]
+    fn an_event_that_is_too_long_is_an_error() {
+        let mut parser = Parser::default();
+        parser.push(&vec![b'x'; EVENT_BYTES + 1]);
+        assert!(parser.event().is_err());
+    }
+
+    #[test]
+    fn an_event_is_one_line() {
+        let at = 1_764_064_502_123_u64;
+        let round =
+            json!({ "round": 3, "up": 2, "down": 1, "unknown": 0, "issued": 20, "suspect": false, "time_ms": at });
+        assert_eq!(
+            line("round", &round),
+            "2025-11-25 09:55:02Z  round     round 3: up 2, down 1, unknown 0, issued 20\n"
+        );
+        let moved = json!({ "name": "f", "node": "8a88e3dd74", "from": "good", "to": "warned", "reason": "1 miss", "time_ms": at });
+        assert_eq!(line("standing", &moved), "2025-11-25 09:55:02Z  standing  f 8a88e3dd: good -> warned, 1 miss\n");
+        assert_eq!(
+            line("leader", &json!({ "term": 2, "leader": null, "time_ms": at })),
+            "2025-11-25 09:55:02Z  leader    term=2\n"
+        );
+    }
+}

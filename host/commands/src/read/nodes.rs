@@ -1,0 +1,378 @@
+//! `pingward nodes`: shows the nodes of the network and their standing.
+
+use clap::{Args, Subcommand};
+use http::Method;
+use serde_json::{Value, json};
+
+use crate::block_on;
+use crate::client::ApiClient;
+use crate::failure::Failure;
+use crate::options::admin::AdminOptions;
+use crate::options::output::Format;
+use crate::options::resolve;
+use crate::options::source::{PageOptions, ReadOptions};
+use crate::options::values::reason;
+use crate::read::figures::{figure_text, known_figures};
+use crate::text::{Columns, NONE, duration_text, field, list, note, pairs, pluralize, print, rtt, short, time};
+
+/// Show the nodes, or one of them with its strikes, ban and warning; set a node's class, or remove nodes
+#[derive(Debug, Args)]
+#[command(
+    args_conflicts_with_subcommands = true,
+    after_help = "Examples:
+  pingward nodes
+  pingward nodes follower-1
+  pingward nodes --open --standing warned
+  pingward nodes --role validator
+  pingward nodes --sort=-joined_round
+  pingward nodes --sort=-failures_7d
+  pingward nodes set follower-1 --class 2
+  pingward nodes remove --absent-days 7 --dry-run"
+)]
+pub struct Nodes {
+    /// The node's key, at least 8 digits of it, or its name
+    node: Option<String>,
+    #[command(flatten)]
+    source: ReadOptions,
+    #[command(flatten)]
+    page: PageOptions,
+    /// Show only connected nodes, or with --open=false only the others. The default lists connected nodes first
+    #[arg(
+        long,
+        visible_alias = "connected",
+        value_name = "BOOL",
+        num_args = 0..=1,
+        require_equals = true,
+        default_missing_value = "true"
+    )]
+    open: Option<bool>,
+    /// Show only nodes with this standing
+    #[arg(long, value_name = "STANDING", value_parser = ["good", "warned", "suspended", "banned", "probation"])]
+    standing: Option<String>,
+    /// Show only nodes with this role
+    #[arg(long, value_name = "ROLE", value_parser = node::config::Role::NAMES)]
+    role: Option<String>,
+    /// Show only nodes with this display name; several nodes can have the same
+    #[arg(long, value_name = "NAME", value_parser = display_name)]
+    name: Option<String>,
+    /// Sort by a field such as name, uptime_day_percent or down_6h_percent; with a `-` before it, in reverse
+    #[arg(long, value_name = "FIELD", allow_hyphen_values = true, value_parser = sort_field)]
+    sort: Option<String>,
+    #[command(subcommand)]
+    change: Option<NodesChange>,
+}
+
+#[derive(Debug, Subcommand)]
+enum NodesChange {
+    Set(SetClass),
+    Remove(RemoveNodes),
+}
+
+/// Remove a node that left, or all nodes that have been absent for some days
+///
+/// The cluster removes such nodes itself after `guardrails.forget_days`. Nodes that are in the queue, suspended or
+/// banned, or have unclaimed points cannot be removed. A removed node that connects again joins as a new one.
+///
+/// Its wallet and its movements of points stay.
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  pingward nodes remove follower-3 --reason \"switched off\"
+  pingward nodes remove --absent-days 7 --dry-run      count them first
+  pingward nodes remove --absent-days 7")]
+pub struct RemoveNodes {
+    /// The node's key, at least 8 digits of it, or its name
+    #[arg(required_unless_present = "absent_days", conflicts_with = "absent_days")]
+    node: Option<String>,
+    /// Remove all nodes that could have connected for N days, but did not
+    #[arg(long, value_name = "N")]
+    absent_days: Option<u64>,
+    /// Show how many nodes would be removed, and remove none
+    #[arg(long, requires = "absent_days")]
+    dry_run: bool,
+    /// Reason, stored in the change log
+    #[arg(long, value_parser = reason, default_value = "removed by hand")]
+    reason: String,
+    #[command(flatten)]
+    admin: AdminOptions,
+}
+
+impl RemoveNodes {
+    async fn run(self) -> Result<(), Failure> {
+        let api = self.admin.client()?;
+        if let Some(node) = &self.node {
+            let node = resolve::node(&api, node).await?;
+            let (route, body) = (format!("/v1/nodes/{node}"), json!({ "reason": self.reason }));
+            return self.admin.send_change(&api, (Method::DELETE, &route), &body, |_| format!("removed {node}")).await;
+        }
+        let body = json!({ "absent_days": self.absent_days, "dry_run": self.dry_run, "reason": self.reason });
+        self.admin
+            .send_change(&api, (Method::POST, "/v1/nodes/remove"), &body, |answer| removal_text(answer, self.dry_run))
+            .await
+    }
+}
+
+pub fn removal_text(answer: &Value, is_dry_run: bool) -> String {
+    let nodes = |name| pluralize(&field(answer, name), "node", "nodes");
+    if is_dry_run {
+        return format!("this would remove {}", nodes("remaining"));
+    }
+    match field(answer, "remaining").as_str() {
+        "0" => format!("removed {}", nodes("removed")),
+        _ => format!("removed {}; run the command again to remove {}", nodes("removed"), nodes("remaining")),
+    }
+}
+
+impl Nodes {
+    pub fn run(self) -> Result<(), Failure> {
+        block_on(self.execute())
+    }
+
+    async fn execute(self) -> Result<(), Failure> {
+        match (self.change, self.node) {
+            (Some(NodesChange::Set(set)), _) => set.run().await,
+            (Some(NodesChange::Remove(remove)), _) => remove.run().await,
+            (None, Some(node)) => {
+                let node = resolve::node(&self.source.api()?, &node).await?;
+                self.source.show(&format!("/v1/nodes/{node}"), node_text).await
+            }
+            (None, None) => {
+                let filters = [("standing", &self.standing), ("role", &self.role), ("name", &self.name)];
+                let filters =
+                    filters.into_iter().filter_map(|(name, value)| Some(format!("&{name}={}", value.as_ref()?)));
+                let filters: String = filters.collect();
+                let has_position = self.page.after.is_some() || self.page.before.is_some();
+                let is_plain = self.open.is_none() && self.sort.is_none() && !has_position;
+                if is_plain && self.source.output().output == Format::Table {
+                    let api = self.source.api()?;
+                    let limit = usize::try_from(self.page.limit).unwrap_or(usize::MAX);
+                    let (nodes, more) = connected_first(&api, &filters, limit).await?;
+                    print(&nodes_text(&nodes))?;
+                    if let Some(options) = more {
+                        note(&format!("there are more: add {options}"));
+                    }
+                    return Ok(());
+                }
+                let open = self.open.map(|open| format!("&open={open}")).unwrap_or_default();
+                let sort = self.sort.as_ref().map(|sort| format!("&sort={sort}")).unwrap_or_default();
+                let route = format!("{}{open}{filters}{sort}", self.page.route("/v1/nodes")?);
+                self.source.show(&route, |answer| sorted_nodes_text(answer, self.sort.as_deref())).await
+            }
+        }
+    }
+}
+
+/// Parses a display name, which goes into the request as it is.
+fn display_name(text: &str) -> Result<String, String> {
+    if kernel::base::id::is_name(text) {
+        Ok(text.into())
+    } else {
+        Err("a name has at most 32 of a-z, 0-9 and -".into())
+    }
+}
+
+/// Parses a field to sort by. The node knows which ones are possible.
+fn sort_field(text: &str) -> Result<String, String> {
+    let is_field =
+        !text.is_empty() && text.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b"-_".contains(&b));
+    if is_field { Ok(text.into()) } else { Err("use a field such as `name` or `joined_round`".into()) }
+}
+
+/// Lists connected nodes first, because nodes that left long ago must not hide them. Returns at most `limit` nodes. If
+/// there are more, also returns the command-line options that continue the list.
+pub(crate) async fn connected_first(
+    api: &ApiClient,
+    filter: &str,
+    limit: usize,
+) -> Result<(Value, Option<String>), Failure> {
+    let mut nodes: Vec<Value> = Vec::new();
+    let mut more = None;
+    for (open, option) in [(true, "--open"), (false, "--open=false")] {
+        let mut after = None;
+        while more.is_none() {
+            let remaining = limit.saturating_sub(nodes.len());
+            let from = after.as_ref().map(|after| format!("&after={after}")).unwrap_or_default();
+            // At the limit, request one more node to see whether there are more.
+            let page = api.get(&format!("/v1/nodes?limit={}&open={open}{from}{filter}", remaining.max(1))).await?;
+            let (rows, next) = (list(&page, "nodes"), page.get("next").and_then(Value::as_str));
+            if remaining == 0 && !rows.is_empty() {
+                let from = after.as_ref().map(|after| format!(" --after {after}")).unwrap_or_default();
+                more = Some(format!("{option}{from}"));
+                break;
+            }
+            nodes.extend_from_slice(rows);
+            match next {
+                Some(next) => after = Some(next.to_owned()),
+                None => break,
+            }
+        }
+    }
+    Ok((json!({ "nodes": nodes }), more))
+}
+
+pub fn nodes_text(answer: &Value) -> String {
+    sorted_nodes_text(answer, None)
+}
+
+/// The table of nodes. It has the most useful figures about uptime and forecast, and the one that it is sorted by.
+fn sorted_nodes_text(answer: &Value, sort: Option<&str>) -> String {
+    let shown =
+        ["uptime_day_percent", "failures_7d", "down_6h_percent", sort.unwrap_or_default().trim_start_matches('-')];
+    let figures = known_figures(list(answer, "nodes"), |name| shown.contains(&name));
+    let mut headings = vec!["name", "key", "role", "standing", "stream", "last pong", "rtt"];
+    headings.extend(figures.iter().map(|(_, heading)| *heading));
+    let mut columns = Columns::new(&headings);
+    for node in list(answer, "nodes") {
+        let cells = [
+            field(node, "name"),
+            short(node, "node"),
+            field(node, "role"),
+            if field(node, "retired") == "yes" {
+                "retired".into()
+            } else if is_outdated(node) {
+                "outdated".into()
+            } else {
+                field(node, "standing")
+            },
+            if field(node, "connected") == "yes" { "open".into() } else { NONE.into() },
+            duration_text(node, "last_answer_ago_ms"),
+            rtt(node, "rtt_us"),
+        ];
+        columns.row(cells.into_iter().chain(figures.iter().map(|(name, _)| figure_text(node, name))));
+    }
+    columns.text("no nodes")
+}
+
+/// Whether a node is excluded because of its version.
+fn is_outdated(node: &Value) -> bool {
+    node.get("outdated").is_some_and(Value::is_string)
+}
+
+pub fn node_text(node: &Value) -> String {
+    let mut rows = vec![
+        ("node", field(node, "node")),
+        ("name", field(node, "name")),
+        ("role", field(node, "role")),
+        ("ip", field(node, "ip")),
+        ("port", field(node, "port")),
+        ("address", field(node, "address")),
+        ("rest", field(node, "rest")),
+        ("version", field(node, "version")),
+        ("stream open", field(node, "connected")),
+        ("in the queue", field(node, "queued")),
+        ("presence", field(node, "presence")),
+        ("joined in round", field(node, "joined_round")),
+        ("last answer", duration_text(node, "last_answer_ago_ms")),
+        ("rtt", rtt(node, "rtt_us")),
+        ("standing", field(node, "standing")),
+        ("reason", field(node, "reason")),
+        ("strikes", field(node, "strikes")),
+        ("earned", field(node, "earned")),
+        ("warning", field(node, "warning")),
+    ];
+    let figures = known_figures(std::slice::from_ref(node), |_| true);
+    rows.extend(figures.into_iter().map(|(name, heading)| (heading, figure_text(node, name))));
+    if is_outdated(node) {
+        let (version, accepted) = (field(node, "version"), field(node, "outdated"));
+        rows.push((
+            "outdated",
+            format!("the node has version {version}, the cluster accepts {accepted}: update the node"),
+        ));
+    }
+    let part = |name| node.get(name).filter(|part| part.is_object());
+    if let Some(window) = part("maintenance") {
+        rows.push(("maintenance", format!("{} to {}", time(window, "start_ms"), time(window, "end_ms"))));
+    }
+    if let Some(objection) = part("objection") {
+        let (status, key) = (field(objection, "status"), short(node, "node"));
+        rows.push(("objection", format!("{status}; see `pingward objections {key}`")));
+    }
+    if let Some(retirement) = part("retirement") {
+        rows.extend([("retired", time(retirement, "time_ms")), ("retired because", field(retirement, "reason"))]);
+    }
+    if field(node, "same_key") != NONE {
+        rows.push(("same key", format!("another machine connects with this key, from {}", field(node, "same_key"))));
+    }
+    if let Some(ban) = node.get("ban").filter(|ban| ban.is_object()) {
+        rows.push(("banned until round", field(ban, "until_round")));
+        let is_over = ban.get("over").and_then(Value::as_bool) == Some(true);
+        let until = if is_over {
+            "over: the node may return, on probation".into()
+        } else {
+            format!("about {}", time(ban, "until_ms"))
+        };
+        rows.push(("banned until", until));
+        rows.push(("ban reason", field(ban, "reason")));
+    }
+    pairs(&rows)
+}
+
+/// Set a node's class, a number that policies can use
+#[derive(Debug, Args)]
+#[command(after_help = "Example:
+  pingward nodes set follower-1 --class 2 --reason \"new hardware\"")]
+pub struct SetClass {
+    /// The node's key, at least 8 digits of it, or its name
+    node: String,
+    /// The new class
+    #[arg(long, value_name = "N")]
+    class: u32,
+    /// Reason, stored in the change log
+    #[arg(long, value_parser = reason, default_value = "set by hand")]
+    reason: String,
+    #[command(flatten)]
+    admin: AdminOptions,
+}
+
+impl SetClass {
+    pub(crate) async fn run(self) -> Result<(), Failure> {
+        let api = self.admin.client()?;
+        let node = resolve::node(&api, &self.node).await?;
+        let body = json!({ "class": self.class, "reason": self.reason });
+        let message = |_: &Value| format!("{node} has class {}", self.class);
+        self.admin.send_change(&api, (Method::PUT, &format!("/v1/nodes/{node}/class")), &body, message).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::text::testing::{KEY, check};
+
+    #[test]
+    fn nodes_fit_eighty_columns() {
+        let answer = json!({ "nodes": [
+        { "node": KEY, "name": "super-1", "role": "super", "standing": null, "connected": false, "last_answer_ago_ms": null, "rtt_us": null },
+        { "node": KEY, "name": "follower-1", "role": "follower", "standing": "good", "connected": true, "last_answer_ago_ms": 400, "rtt_us": 1_250 },
+    ], "next": null });
+        let text = nodes_text(&answer);
+        check(
+            &text,
+            "
+name        key       role      standing  stream  last pong  rtt
+super-1     8a88e3dd  super     -         -       -          -
+follower-1  8a88e3dd  follower  good      open    400 ms     1.2 ms
+",
+        );
+        assert!(text.lines().all(|line| line.len() <= 80));
+    }
+
+    #[test]
+    fn a_node_that_is_excluded_for_its_version_is_outdated_and_not_good() {
+        let mut node = json!({ "node": KEY, "name": "f", "role": "follower", "standing": "good", "version": "0.1" });
+        node["outdated"] = json!(">=0.2, <0.3");
+        let table = nodes_text(&json!({ "nodes": [node] }));
+        assert!(table.contains("outdated") && !table.contains("good"), "{table}");
+        let text = node_text(&node);
+        assert!(text.contains("the node has version 0.1, the cluster accepts >=0.2, <0.3: update the node"), "{text}");
+    }
+
+    #[test]
+    fn a_removal_names_the_nodes_that_are_left() {
+        let text = |removed, remaining, is_dry_run| {
+            removal_text(&json!({ "removed": removed, "remaining": remaining }), is_dry_run)
+        };
+        assert_eq!(text(0, 3, true), "this would remove 3 nodes");
+        assert_eq!(text(1, 0, false), "removed 1 node");
+        assert_eq!(text(10_000, 20, false), "removed 10000 nodes; run the command again to remove 20 nodes");
+    }
+}

@@ -1,0 +1,380 @@
+//! Commands for users' records: submit, get, list and watch them, and retry a batch.
+
+use std::io::Read as _;
+use std::path::PathBuf;
+
+use clap::{Args, Subcommand, ValueEnum};
+use http::Method;
+use kernel::base::envelope::RECORD_TYPE;
+use kernel::base::id::IdPrefix;
+use kernel::base::limits::RECORD_BODY;
+use node::envelope::{Envelope, from_base64 as decode};
+use node::keys::NodeKey;
+use node::records::header::{Header, random_nonce};
+use serde_json::Value;
+
+use crate::block_on;
+use crate::client::SigningContext;
+use crate::failure::Failure;
+use crate::options::admin::AdminOptions;
+use crate::options::output::Format;
+use crate::options::resolve;
+use crate::options::source::{ApiOptions, PageOptions, ReadOptions};
+use crate::read::events::{Event, EventReader};
+use crate::text::{Columns, field, list, note, pairs, pluralize, print_bytes, time};
+
+/// How long a submitted record may wait until it is ordered.
+const EXPIRES_MS: u64 = 10 * 60 * 1_000;
+
+/// Submit, get and list users' records, which a quorum of validators signs
+#[derive(Debug, Subcommand)]
+pub enum RecordCommand {
+    Submit(Submit),
+    Get(Get),
+    List(List),
+    Watch(Watch),
+    Retry(Retry),
+}
+
+impl RecordCommand {
+    pub fn run(self) -> Result<(), Failure> {
+        block_on(self.execute())
+    }
+
+    async fn execute(self) -> Result<(), Failure> {
+        match self {
+            Self::Submit(submit) => submit.run().await,
+            Self::Get(get) => get.run().await,
+            Self::List(list) => list.run().await,
+            Self::Watch(watch) => watch.run().await,
+            Self::Retry(retry) => retry.run().await,
+        }
+    }
+}
+
+/// The state of a record to wait for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum WaitFor {
+    /// The record has a sequence number, stored by a majority of the supers
+    Ordered,
+    /// A quorum of validators has signed or refused it
+    Sealed,
+}
+
+/// Submit a record to a follower or validator
+///
+/// --config and --api select that follower or validator, not a super. With --key, that key signs the record, and its
+/// wallet pays the fee, if there is one; no token is needed. Without --key, the node itself is the author. Only the
+/// node's operator may do that, through the admin socket (--config) or with the admin token. `[records] raw = "open"`
+/// in the node's config allows it for everybody.
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  pingward record submit reading.json --key author.key --api http://127.0.0.1:8081
+  echo hello | pingward record submit - --api http://127.0.0.1:8081 --wait sealed --output json > receipt.json")]
+pub struct Submit {
+    /// The body: a file of at most 64 KiB, or `-` for standard input
+    #[arg(value_name = "FILE|-")]
+    file: PathBuf,
+    /// Sign the record with the key in this file
+    #[arg(long, value_name = "FILE")]
+    key: Option<PathBuf>,
+    /// The state to wait for
+    #[arg(long, value_enum, value_name = "FOR", default_value = "sealed")]
+    wait: WaitFor,
+    #[command(flatten)]
+    admin: AdminOptions,
+}
+
+impl Submit {
+    async fn run(self) -> Result<(), Failure> {
+        let body = read_body(&self.file)?;
+        let wait = if self.wait == WaitFor::Sealed { "?wait=sealed" } else { "" };
+        let route = format!("/v1/records{wait}");
+        let answer = match &self.key {
+            Some(file) => {
+                let key = NodeKey::load(file)
+                    .map_err(|error| Failure::new(error.to_string(), "create a key with `pingward key new FILE`"))?;
+                let api = self.admin.anonymous_client()?;
+                let envelope = sign_record(&key, &SigningContext::fetch(&api).await?, &body)?;
+                let envelope = serde_json::to_value(envelope)
+                    .map_err(|error| Failure::new(error.to_string(), "please report this"))?;
+                api.send(Method::POST, &route, &envelope).await?
+            }
+            None => self.admin.client_or_anonymous()?.send_bytes(&route, body).await?,
+        };
+        self.admin.output.print(&answer, receipt_text)
+    }
+}
+
+fn read_body(file: &std::path::Path) -> Result<Vec<u8>, Failure> {
+    let read_failed = |error: std::io::Error| {
+        Failure::new(format!("{} cannot be read: {error}", file.display()), "name a file, or `-` for standard input")
+    };
+    let mut body = Vec::new();
+    let max_bytes = RECORD_BODY as u64 + 1;
+    if file.as_os_str() == "-" {
+        std::io::stdin().take(max_bytes).read_to_end(&mut body).map_err(read_failed)?;
+    } else {
+        std::fs::File::open(file).map_err(read_failed)?.take(max_bytes).read_to_end(&mut body).map_err(read_failed)?;
+    }
+    if body.len() > RECORD_BODY {
+        return Err(Failure::new(
+            format!("the body has more than {RECORD_BODY} bytes"),
+            "split it into several records, or record its digest and store the data elsewhere",
+        ));
+    }
+    Ok(body)
+}
+
+/// A record in an envelope that the key has signed.
+fn sign_record(key: &NodeKey, signing: &SigningContext, body: &[u8]) -> Result<Envelope, Failure> {
+    let nonce = random_nonce()
+        .map_err(|error| Failure::new(format!("cannot get random bytes: {error}"), "check this machine"))?;
+    let expires_ms = signing.now_ms.saturating_add(EXPIRES_MS);
+    let header = Header { cluster: signing.cluster.to_string(), nonce, expires_ms };
+    Ok(key.envelope(RECORD_TYPE, &header.payload(body)))
+}
+
+/// The decoded body of a record; `None` if the answer has none.
+fn body_of(record: &Value) -> Option<Vec<u8>> {
+    record.get("body").and_then(Value::as_str).and_then(decode)
+}
+
+/// Why a record was refused; empty if it was signed.
+fn reason_of(certificate: Option<&Value>) -> &str {
+    certificate.and_then(|certificate| certificate.get("reason")).and_then(Value::as_str).unwrap_or_default()
+}
+
+fn signers(certificate: &Value) -> String {
+    pluralize(&list(certificate, "signatures").len(), "validator", "validators")
+}
+
+fn receipt_text(answer: &Value) -> String {
+    let mut rows = vec![
+        ("digest", field(answer, "digest")),
+        ("sequence", field(answer, "sequence")),
+        ("batch", field(answer, "batch")),
+        ("state", field(answer, "state")),
+    ];
+    if let Some(certificate) = answer.get("certificate").filter(|certificate| certificate.is_object()) {
+        let reason = reason_of(Some(certificate));
+        if !reason.is_empty() {
+            rows.push(("reason", reason.to_owned()));
+        }
+        rows.push(("signed by", signers(certificate)));
+    }
+    pairs(&rows)
+}
+
+/// Get a record and its certificate from any node
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  pingward record get sha256:8a88e3dd…
+  pingward record get 8a88e3dd… --output json > record.json     for `pingward verify`
+  pingward record get 8a88e3dd… --body > data                   only the body")]
+pub struct Get {
+    /// `sha256:` and 64 hex digits, or at least 8 of the digits
+    #[arg(value_name = "DIGEST")]
+    digest: String,
+    /// Write only the body to standard output
+    #[arg(long)]
+    body: bool,
+    #[command(flatten)]
+    source: ApiOptions,
+}
+
+impl Get {
+    async fn run(self) -> Result<(), Failure> {
+        let answer = self.source.api()?.get(&format!("/v1/records/{}", resolve::record(&self.digest)?)).await?;
+        if !self.body {
+            return self.source.output.print(&answer, record_text);
+        }
+        let body = body_of(&answer)
+            .ok_or_else(|| Failure::new("this node does not have the body", "ask a follower or a validator"))?;
+        print_bytes(&body)
+    }
+}
+
+fn record_text(record: &Value) -> String {
+    let mut rows = vec![
+        ("digest", field(record, "digest")),
+        ("author", field(record, "author")),
+        ("sequence", field(record, "sequence")),
+        ("state", field(record, "state")),
+        ("ordered", time(record, "ordered_ms")),
+    ];
+    for (name, key) in [("batch", "batch"), ("not sealed", "unsealed_reason")] {
+        if record.get(key).is_some_and(|value| !value.is_null()) {
+            rows.push((name, field(record, key)));
+        }
+    }
+    if let Some(certificate) = record.get("certificate").filter(|certificate| certificate.is_object()) {
+        let reason = reason_of(Some(certificate));
+        if !reason.is_empty() {
+            rows.push(("reason", reason.to_owned()));
+        }
+        rows.push(("batch", field(certificate, "batch")));
+        rows.push(("signed by", signers(certificate)));
+        rows.push(("policy", field(certificate, "policy")));
+    }
+    match body_of(record) {
+        Some(body) => match std::str::from_utf8(&body) {
+            Ok(text) if text.len() <= 200 => rows.push(("body", crate::client::printable(text))),
+            Ok(_) | Err(_) => {
+                rows.push(("body", format!("{}; show them with --body", pluralize(&body.len(), "byte", "bytes"))))
+            }
+        },
+        None => rows.push(("body", "not stored by this node".into())),
+    }
+    pairs(&rows)
+}
+
+/// List sealed records: the newest ones, or those after a sequence number
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  pingward record list --api http://127.0.0.1:8081
+  pingward record list --after 0 --limit 1000 --output json
+  pingward record list --cluster 3e18a8e9…      sealed before the cluster was restored from a backup")]
+pub struct List {
+    /// Show records from before a restore of the cluster; name the old cluster as `id#genesis`, or the genesis alone
+    #[arg(long, value_name = "GENESIS")]
+    cluster: Option<String>,
+    #[command(flatten)]
+    source: ReadOptions,
+    #[command(flatten)]
+    page: PageOptions,
+}
+
+impl List {
+    async fn run(self) -> Result<(), Failure> {
+        let mut route = self.page.route("/v1/records")?;
+        if let Some(cluster) = &self.cluster {
+            let and = if route.contains('?') { '&' } else { '?' };
+            route = format!("{route}{and}cluster={}", cluster.replace('#', "%23"));
+        }
+        self.source
+            .show(&route, |answer| {
+                let mut columns = Columns::new(&["sequence", "digest", "author", "state", "bytes", "reason"]);
+                for record in list(answer, "records") {
+                    let digest = field(record, "digest");
+                    let bytes = body_of(record).map(|body| body.len().to_string());
+                    columns.row([
+                        field(record, "sequence"),
+                        digest,
+                        crate::text::short(record, "author"),
+                        field(record, "state"),
+                        bytes.unwrap_or_else(|| crate::text::NONE.into()),
+                        reason_of(record.get("certificate")).to_owned(),
+                    ]);
+                }
+                columns.text("no sealed records")
+            })
+            .await
+    }
+}
+
+/// Show records as they are sealed, until Ctrl-C
+///
+/// With --output json, each line has a record with its certificate, which `pingward verify` can check, and its `place`
+/// in the order in which records were sealed. To continue later, pass the last `place` to --after.
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  pingward record watch --api http://127.0.0.1:8081
+  pingward record watch --after 0 --no-follow --output json > all.jsonl     all records that this node stores
+  pingward record watch --author 8a88e3dd…")]
+pub struct Watch {
+    /// Start after the record with this `place` in --output json; 0 starts with the oldest record that the node stores
+    #[arg(long, value_name = "PLACE")]
+    after: Option<String>,
+    /// Show only records of this author: its key, or at least 8 digits of it
+    #[arg(long, value_name = "KEY", value_parser = author)]
+    author: Option<IdPrefix>,
+    /// Exit after the existing records
+    #[arg(long)]
+    no_follow: bool,
+    #[command(flatten)]
+    source: ApiOptions,
+}
+
+impl Watch {
+    async fn run(self) -> Result<(), Failure> {
+        let api = self.source.api()?;
+        let mut query = vec![format!("follow={}", !self.no_follow)];
+        query.extend(self.after.as_ref().map(|after| format!("after={after}")));
+        // The node selects by complete keys only.
+        let complete_author = self.author.as_ref().filter(|author| author.digits().len() == 64);
+        query.extend(complete_author.map(|author| format!("author={}", author.digits())));
+        let mut events = EventReader::new(api.stream(&format!("/v1/records/watch?{}", query.join("&"))).await?);
+        while let Some(Event { id, kind, data }) = events.next().await? {
+            if kind == "lagged" {
+                note(&match data.get("ends_at") {
+                    Some(_) => format!(
+                        "--after is beyond the last record, at {}: the cluster was restored, or this node is behind",
+                        field(&data, "ends_at")
+                    ),
+                    None => format!("records are missing here: {}", field(&data, "hint")),
+                });
+                continue;
+            }
+            if self.author.as_ref().is_some_and(|author| !field(&data, "author").starts_with(author.digits())) {
+                continue;
+            }
+            crate::text::print(&match self.source.output.output {
+                Format::Json => format!("{}\n", serde_json::json!({ "place": id, "record": data })),
+                Format::Table => record_line(&data),
+            })?;
+        }
+        if self.no_follow {
+            return Ok(());
+        }
+        Err(Failure::new("the node closed the stream", "the node is stopping: restart it, then continue with --after")
+            .at(api.address()))
+    }
+}
+
+fn author(text: &str) -> Result<IdPrefix, String> {
+    IdPrefix::parse(text).ok_or_else(|| format!("use the key, or at least {} digits of it", IdPrefix::MIN_DIGITS))
+}
+
+/// A sealed record as a line of text.
+fn record_line(record: &Value) -> String {
+    let reason = reason_of(record.get("certificate"));
+    let description = match body_of(record) {
+        _ if !reason.is_empty() => crate::client::printable(reason),
+        Some(body) => match std::str::from_utf8(&body) {
+            Ok(text) if text.len() <= 80 => crate::client::printable(text),
+            Ok(_) | Err(_) => pluralize(&body.len(), "byte", "bytes"),
+        },
+        None => "not stored by this node".into(),
+    };
+    let (digest, author) = (field(record, "digest"), crate::text::short(record, "author"));
+    let state = field(record, "state");
+    format!(
+        "{}  {:>8}  {digest}  {author}  {state:7}  {description}\n",
+        time(record, "ordered_ms"),
+        field(record, "sequence")
+    )
+}
+
+/// Retry a batch that no quorum has signed, under the active signing policy
+#[derive(Debug, Args)]
+#[command(after_help = "Example:
+  pingward records retry 17 --reason 'the policy trapped on two validators'")]
+pub struct Retry {
+    /// The batch's number, which `pingward validators list` shows
+    #[arg(value_name = "BATCH")]
+    batch: u64,
+    /// Reason for the change log
+    #[arg(long, value_name = "TEXT", default_value = "")]
+    reason: String,
+    #[command(flatten)]
+    admin: AdminOptions,
+}
+
+impl Retry {
+    async fn run(self) -> Result<(), Failure> {
+        let body = serde_json::json!({ "batch": self.batch, "reason": self.reason });
+        let answer = self.admin.client()?.send(Method::POST, "/v1/records/retry", &body).await?;
+        self.admin.output.print(&answer, |_| format!("retrying batch {}\n", self.batch))
+    }
+}

@@ -1,0 +1,113 @@
+//! Reads statements from a super.
+
+use clap::{Args, Subcommand};
+use serde_json::Value;
+
+use super::verify::Verify;
+use crate::block_on;
+use crate::client::printable;
+use crate::failure::Failure;
+use crate::options::resolve;
+use crate::options::source::ReadOptions;
+use crate::text::{Columns, field, list, pairs, pluralize, short, time};
+
+/// Get balances and standings that the validators have derived and signed
+#[derive(Debug, Subcommand)]
+pub enum StatementCommand {
+    Get(GetStatement),
+    Status(StatementStatus),
+    Verify(Verify),
+}
+
+impl StatementCommand {
+    pub fn run(self) -> Result<(), Failure> {
+        block_on(self.execute())
+    }
+
+    async fn execute(self) -> Result<(), Failure> {
+        match self {
+            Self::Get(get) => get.run().await,
+            Self::Status(status) => status.reading.show("/v1/statements", status_text).await,
+            Self::Verify(verify) => verify.run(),
+        }
+    }
+}
+
+/// Show a node's balances and standing in a signed statement
+///
+/// With --output json, the output contains the proof. Save it: `pingward verify` checks it offline, also after the
+/// cluster has deleted that part of its history.
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  pingward statement get follower-1
+  pingward statement get follower-1 --round 720 --output json > statement.json")]
+pub struct GetStatement {
+    /// The node's key, at least 8 digits of it, or its name; or the key of a wallet
+    node: String,
+    /// Show the newest statement of this round or an earlier one; the default is the latest statement
+    #[arg(long, value_name = "N")]
+    round: Option<u64>,
+    #[command(flatten)]
+    reading: ReadOptions,
+}
+
+impl GetStatement {
+    async fn run(self) -> Result<(), Failure> {
+        let node = resolve::node(&self.reading.api()?, &self.node).await?;
+        let query = self.round.map(|round| format!("?round={round}")).unwrap_or_default();
+        self.reading.show(&format!("/v1/statements/{node}{query}"), holding_text).await
+    }
+}
+
+/// Show the latest statement, and how far each validator has checked the rounds
+#[derive(Debug, Args)]
+#[command(after_help = "Example:
+  pingward statement status")]
+pub struct StatementStatus {
+    #[command(flatten)]
+    reading: ReadOptions,
+}
+
+/// A field, unless it is null or missing.
+fn known<'a>(value: &'a Value, name: &str) -> Option<&'a Value> {
+    value.get(name).filter(|value| !value.is_null())
+}
+
+fn statement_text(statement: &Value) -> String {
+    let signers = pluralize(&list(statement, "signatures").len(), "validator", "validators");
+    format!("after round {}, {}, signed by {signers}", field(statement, "round"), time(statement, "time_ms"))
+}
+
+/// The values of one key in a statement.
+pub fn holding_text(holding: &Value) -> String {
+    let statement = holding.get("statement").unwrap_or(&Value::Null);
+    let until = known(holding, "until_round").map(|round| format!(" through round {round}")).unwrap_or_default();
+    let mut rows = vec![
+        ("node", field(holding, "node")),
+        ("cluster", field(statement, "cluster")),
+        ("statement", statement_text(statement)),
+        ("root", field(statement, "root")),
+        ("standing", field(holding, "standing") + &until),
+    ];
+    rows.extend(["strikes", "earned", "claimed", "penalties", "wallet"].map(|name| (name, field(holding, name))));
+    pairs(&rows)
+}
+
+fn status_text(status: &Value) -> String {
+    let mut rows = vec![("latest", known(status, "latest").map_or_else(|| "none".into(), statement_text))];
+    let Some(next) = known(status, "next_round") else {
+        rows.push(("next", format!("this cluster makes no statements: {}", field(status, "off_reason"))));
+        return pairs(&rows);
+    };
+    rows.push(("next", format!("after round {next}; round {} is settled", field(status, "round"))));
+    rows.push(("quorum", field(status, "quorum")));
+    let mut columns = Columns::new(&["name", "key", "checked round", "problem"]);
+    for validator in list(status, "validators") {
+        let problem = match known(validator, "problem").or(known(validator, "checked_round")) {
+            Some(_) => printable(&field(validator, "problem")),
+            None => "no result yet: it is starting, offline, or older than release 0.4.0".into(),
+        };
+        columns.row([field(validator, "name"), short(validator, "node"), field(validator, "checked_round"), problem]);
+    }
+    format!("{}\n{}", pairs(&rows), columns.text("only the leader knows the progress of the validators"))
+}

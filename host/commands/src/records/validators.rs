@@ -1,0 +1,167 @@
+//! Commands for the set of validators.
+
+use clap::{Args, Subcommand};
+use http::Method;
+use serde_json::{Value, json};
+
+use crate::block_on;
+use crate::failure::Failure;
+use crate::options::admin::AdminOptions;
+use crate::options::resolve;
+use crate::options::source::ReadOptions;
+use crate::options::values::{KeyedAddress, parse_keyed_address};
+use crate::text::{Columns, field, list, pairs, pluralize, short};
+
+const ROUTE: &str = "/v1/validators";
+
+/// Show and change the set of validators, a quorum of which signs users' records
+#[derive(Debug, Subcommand)]
+pub enum Validators {
+    List(ListValidators),
+    Add(AddValidator),
+    Remove(RemoveValidator),
+    Keys(Keys),
+}
+
+impl Validators {
+    pub fn run(self) -> Result<(), Failure> {
+        block_on(self.execute())
+    }
+
+    async fn execute(self) -> Result<(), Failure> {
+        match self {
+            Self::List(list) => list.run().await,
+            Self::Add(add) => add.run().await,
+            Self::Remove(remove) => remove.run().await,
+            Self::Keys(keys) => keys.run().await,
+        }
+    }
+}
+
+/// Show the set of validators, its quorum, and the state of records
+#[derive(Debug, Args)]
+#[command(after_help = "Example:
+  pingward validators list")]
+pub struct ListValidators {
+    #[command(flatten)]
+    reading: ReadOptions,
+}
+
+impl ListValidators {
+    async fn run(self) -> Result<(), Failure> {
+        let answer = self.reading.api()?.get(ROUTE).await?;
+        self.reading.output().print(&answer, validators_text)
+    }
+}
+
+fn validators_text(answer: &Value) -> String {
+    let mut columns = Columns::new(&["name", "key", "address", "connected"]);
+    for validator in list(answer, "validators") {
+        columns.row([
+            field(validator, "name"),
+            short(validator, "node"),
+            field(validator, "address"),
+            field(validator, "connected"),
+        ]);
+    }
+    let mut rows = vec![
+        ("set version", field(answer, "version")),
+        ("quorum", field(answer, "quorum")),
+        (
+            "tolerates",
+            match answer.get("tolerates").and_then(Value::as_u64) {
+                Some(0) => "no failures: with 4 validators, one may fail".into(),
+                _ => pluralize(&field(answer, "tolerates"), "failure", "failures"),
+            },
+        ),
+        ("records ordered", field(answer, "last_sequence")),
+        ("records signed", field(answer, "signed")),
+        ("records refused", field(answer, "refused")),
+        ("batches waiting", field(answer, "pending_batches")),
+    ];
+    let stuck = list(answer, "stuck").iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
+    if !stuck.is_empty() {
+        rows.push(("batches stuck", stuck));
+    }
+    for unsealed in list(answer, "unsealed") {
+        rows.push(("not sealed", format!("batch {}: {}", field(unsealed, "batch"), field(unsealed, "reason"))));
+    }
+    format!("{}\n{}", pairs(&rows), columns.text("there are no validators: pingward validators add KEY@HOST:PORT"))
+}
+
+/// Print the keys of current and earlier validators, as JSON that the super has signed
+///
+/// Save the output to a file for `pingward verify --keys`. A wrong file can make a forged record look valid, so get it
+/// from a super that you trust.
+#[derive(Debug, Args)]
+#[command(after_help = "Example:
+  pingward validators keys > keys.json")]
+pub struct Keys {
+    /// URL of the super's REST API
+    #[arg(long, value_name = "URL", default_value = crate::client::DEFAULT_URL, env = "PINGWARD_API")]
+    api: String,
+}
+
+impl Keys {
+    async fn run(self) -> Result<(), Failure> {
+        let directory = crate::client::ApiClient::url(&self.api)?.get("/v1/directory").await?;
+        crate::text::print(&format!("{directory}\n"))
+    }
+}
+
+/// Add a validator to the set
+///
+/// The validator must be running, or start soon, because it counts for the quorum at once. The new set signs all
+/// unsealed batches again.
+#[derive(Debug, Args)]
+#[command(after_help = "Example:
+  pingward validators add 8a88e3dd7409f195fd52db2d3cba5d72ca6709bf1d94121bf3748801b40f6f5c@10.0.0.9:7201 --name validator-1")]
+pub struct AddValidator {
+    /// The validator's key and gRPC address, <64 hex>@host:port
+    #[arg(value_name = "KEY@HOST:PORT", value_parser = parse_keyed_address)]
+    node: KeyedAddress,
+    /// The validator's display name
+    #[arg(long, value_name = "NAME", default_value = "")]
+    name: String,
+    /// Reason for the change log
+    #[arg(long, value_name = "TEXT", default_value = "")]
+    reason: String,
+    #[command(flatten)]
+    admin: AdminOptions,
+}
+
+impl AddValidator {
+    async fn run(self) -> Result<(), Failure> {
+        let KeyedAddress { key, address } = &self.node;
+        let body = json!({ "node": key.to_string(), "address": address, "name": self.name, "reason": self.reason });
+        let answer = self.admin.client()?.send(Method::POST, ROUTE, &body).await?;
+        self.admin.output.print(&answer, |answer| match answer.get("changed").and_then(Value::as_u64) {
+            Some(0) => format!("{key} is in the set of validators already\n"),
+            _ => format!("added {key} to the set of validators\n"),
+        })
+    }
+}
+
+/// Remove a validator from the set
+#[derive(Debug, Args)]
+#[command(after_help = "Example:
+  pingward validators remove validator-1 --reason 'the machine is sold'")]
+pub struct RemoveValidator {
+    /// The validator's key, at least 8 digits of it, or its name
+    node: String,
+    /// Reason for the change log
+    #[arg(long, value_name = "TEXT", default_value = "")]
+    reason: String,
+    #[command(flatten)]
+    admin: AdminOptions,
+}
+
+impl RemoveValidator {
+    async fn run(self) -> Result<(), Failure> {
+        let api = self.admin.client()?;
+        let key = resolve::validator(&api, &self.node).await?;
+        let body = json!({ "reason": self.reason });
+        let answer = api.send(Method::DELETE, &format!("{ROUTE}/{key}"), &body).await?;
+        self.admin.output.print(&answer, |_| format!("removed {key} from the set of validators\n"))
+    }
+}

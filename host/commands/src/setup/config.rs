@@ -1,0 +1,118 @@
+//! `config`: checks a config file, or shows its effective values.
+
+use std::path::PathBuf;
+
+use clap::{Args, Subcommand};
+use node::config;
+use node::config::Role;
+use serde_json::{Map, Value, json};
+
+use crate::failure::Failure;
+use crate::options::output::OutputOptions;
+use crate::program::Program;
+use crate::text::{Columns, note};
+
+/// Check a config file, or show its effective values
+#[derive(Debug, Subcommand)]
+pub enum ConfigCommand {
+    Check(CheckConfig),
+    Show(ShowConfig),
+}
+
+/// Check a config without starting a node: prints `ok`, or every problem with its line and a fix
+#[derive(Debug, Args)]
+#[command(after_help = "Example:
+  pingward config check node.toml")]
+pub struct CheckConfig {
+    /// The config file
+    #[arg(default_value = "node.toml")]
+    file: PathBuf,
+    #[command(flatten)]
+    output: OutputOptions,
+}
+
+/// Show every config key with its value and origin: the file, the environment or the default
+#[derive(Debug, Args)]
+#[command(after_help = "Example:
+  pingward config show --config super-1/node.toml --output json")]
+pub struct ShowConfig {
+    /// The config file
+    #[arg(long, value_name = "FILE", default_value = "node.toml")]
+    config: PathBuf,
+    #[command(flatten)]
+    output: OutputOptions,
+}
+
+impl ConfigCommand {
+    pub fn run(self, program: &Program) -> Result<(), Failure> {
+        match self {
+            Self::Check(CheckConfig { file, output }) => {
+                let config = config::load_complete(&file, &config::environment())?;
+                for remark in &config.warnings {
+                    note(&format!("note: {remark}"));
+                }
+                if config.role == Role::Super {
+                    let check_policy = program.check_policy.ok_or_else(|| program.unsupported_role(config.role))?;
+                    for (slot, source) in &config.policies {
+                        check_policy(*slot, source, &config.settings)
+                            .map_err(|failure| failure.at(format!("{}, [policy.{slot}]", file.display())))?;
+                    }
+                }
+                let answer = json!({
+                    "file": file.display().to_string(), "role": config.role.name(), "name": config.name,
+                    "warnings": config.warnings,
+                });
+                output.print(&answer, |_| "ok\n".into())
+            }
+            Self::Show(ShowConfig { config, output }) => {
+                let values = config::explain(&config, &config::environment())?;
+                let answer: Map<String, Value> = values
+                    .iter()
+                    .map(|value| {
+                        let json = config_value(&value.text);
+                        (value.key.into(), json!({ "value": value.text, "json": json, "from": value.source }))
+                    })
+                    .collect();
+                output.print(&answer.into(), |_| {
+                    let mut columns = Columns::new(&["key", "value", "from"]);
+                    for value in values {
+                        columns.row([value.key.into(), value.text, value.source]);
+                    }
+                    columns.text("no keys")
+                })
+            }
+        }
+    }
+}
+
+/// A config value as JSON; null if it is empty, as for a key without a default. Policies' configs are JSON already, and
+/// their defaults are TOML.
+fn config_value(text: &str) -> Value {
+    serde_json::from_str(text)
+        .ok()
+        .or_else(|| {
+            let mut document: Value = toml::from_str(&format!("value = {text}")).ok()?;
+            document.get_mut("value").map(Value::take)
+        })
+        .unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn config_values_are_real_json() {
+        for (text, value) in [
+            ("\"lab\"", json!("lab")),
+            ("1_000", json!(1_000)),
+            ("true", json!(true)),
+            ("[\"10.0.0.1:7001\"]", json!(["10.0.0.1:7001"])),
+            ("{ warn = 1 }", json!({ "warn": 1 })),
+            ("{\"warn\":1}", json!({ "warn": 1 })),
+            ("", Value::Null),
+        ] {
+            assert_eq!(config_value(text), value, "{text}");
+        }
+    }
+}

@@ -1,0 +1,124 @@
+//! Checks the disk and the limits of the system.
+
+use std::io::{self, Write as _};
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use node::config::{Config, Role, Storage};
+use node::disk_space::{self, Space};
+use rustix::process::{Resource, getrlimit};
+
+use super::Finding;
+use super::files::existing_folder;
+use crate::setup::health::local_api;
+
+/// Below this, the next growth of a file can fail.
+const MIN_FREE_BYTES: u64 = 64 << 20;
+/// The log, the state and compiled policies, beside history and records.
+const BASE_BYTES: u64 = 512 << 20;
+/// Open files for the API, other nodes and the node's own files, beside one for each follower.
+const BASE_FILES: u64 = 1_024;
+const FLUSHES: usize = 9;
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
+
+pub(super) async fn check(config: &Config) -> Vec<Finding> {
+    let folder = existing_folder(&config.data_dir);
+    let mut findings = Vec::new();
+    if config.storage == Storage::Disk {
+        let stored = match config.role {
+            Role::Super => config.history_max_bytes,
+            Role::Follower | Role::Validator if config.records.keep => config.records.keep_bytes,
+            Role::Follower | Role::Validator | Role::Bootstrap => 0,
+        };
+        let growth = (stored + BASE_BYTES).saturating_sub(disk_space::used_by(&config.data_dir).unwrap_or(0));
+        findings.extend(Space::of(folder).ok().map(|space| judge_space(space.free_bytes, growth)));
+        let flush = (config.role == Role::Super).then(|| time_flush(folder).ok()).flatten();
+        findings.extend(flush.map(|flush| judge_flush(flush, config.heartbeat_ms)));
+    }
+    let followers = if config.role == Role::Super { config.settings.members } else { 0 };
+    let (subject, limit) = match file_limit_of_running_node(config).await {
+        Some(limit) => ("the running node", limit),
+        // A node raises its limit to the maximum when it starts.
+        None => ("programs of this shell", getrlimit(Resource::Nofile).maximum.unwrap_or(u64::MAX)),
+    };
+    findings.push(judge_open_files(subject, limit, BASE_FILES + followers));
+    findings
+}
+
+/// A service has another limit than the operator's shell.
+async fn file_limit_of_running_node(config: &Config) -> Option<u64> {
+    let (api, mut metrics) = (local_api(config).ok()?, Vec::new());
+    let mut collect = |chunk: &[u8]| {
+        metrics.extend_from_slice(chunk);
+        Ok(())
+    };
+    tokio::time::timeout(ANSWER_TIMEOUT, api.download("/metrics", &mut collect)).await.ok()?.ok()?;
+    String::from_utf8_lossy(&metrics).lines().find_map(|line| line.strip_prefix("process_max_fds ")?.parse().ok())
+}
+
+fn judge_space(free: u64, growth: u64) -> Finding {
+    let detail = format!("{} MiB free; the node's data can grow by about {} MiB", free >> 20, growth >> 20);
+    let hint = "free disk space, or lower history.max_bytes on a super and records.keep_bytes on other nodes";
+    match free {
+        ..MIN_FREE_BYTES => Finding::problem("disk", detail, hint),
+        _ if free < growth => Finding::warning("disk", detail, hint),
+        _ => Finding::ok("disk", detail),
+    }
+}
+
+fn judge_flush(flush: Duration, heartbeat_ms: u64) -> Finding {
+    let detail = format!("a flush takes {:.1} ms", flush.as_secs_f64() * 1_000.0);
+    if flush < Duration::from_millis(heartbeat_ms) {
+        return Finding::ok("disk", detail);
+    }
+    Finding::warning(
+        "disk",
+        detail,
+        "elections can fail; use a faster disk, or raise cluster.heartbeat_ms on all supers",
+    )
+}
+
+fn judge_open_files(subject: &str, limit: u64, needed: u64) -> Finding {
+    let detail = format!("{subject} can open {limit} files; the node needs up to {needed}");
+    if limit >= needed {
+        return Finding::ok("limits", detail);
+    }
+    Finding::warning(
+        "limits",
+        detail,
+        "raise it: LimitNOFILE= in a systemd unit, or nofile in /etc/security/limits.conf",
+    )
+}
+
+/// The median time to make a small write durable.
+fn time_flush(folder: &Path) -> io::Result<Duration> {
+    let (path, mut file) = node::files::create_draft(&folder.join("doctor"))?;
+    std::fs::remove_file(path)?;
+    let mut times = [Duration::ZERO; FLUSHES];
+    for time in &mut times {
+        let start = Instant::now();
+        file.write_all(&[1; 4_096]).and_then(|()| file.sync_data())?;
+        *time = start.elapsed();
+    }
+    Ok(*times.select_nth_unstable(FLUSHES / 2).1)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::Verdict;
+    use super::*;
+
+    #[test]
+    fn scarce_resources_are_reported() {
+        let verdicts = [1 << 20, 1 << 29, 1 << 31].map(|free| judge_space(free, 1 << 30).verdict);
+        assert_eq!(verdicts, [Verdict::Problem, Verdict::Warning, Verdict::Ok]);
+        assert_eq!(
+            [3, 80].map(|ms| judge_flush(Duration::from_millis(ms), 50).verdict),
+            [Verdict::Ok, Verdict::Warning]
+        );
+        assert_eq!(
+            [65_536, 4_096].map(|limit| judge_open_files("the running node", limit, 21_024).verdict),
+            [Verdict::Ok, Verdict::Warning]
+        );
+    }
+}

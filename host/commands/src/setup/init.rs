@@ -1,0 +1,387 @@
+//! `init`: writes the config and the key of a new node.
+
+use std::collections::BTreeMap;
+use std::net::{IpAddr, SocketAddr};
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use futures_util::future::join_all;
+use kernel::base::id::is_name;
+use node::config;
+use node::config::{Config, PeerAddress, Role, parse_address, template};
+use node::files::write_new;
+use node::keys::NodeKey;
+use serde_json::{Value, json};
+
+use super::machine;
+use crate::block_on;
+use crate::client::printable;
+use crate::failure::Failure;
+use crate::options::output::OutputOptions;
+use crate::options::values::{assignment, role};
+use crate::program::Program;
+use crate::text::{note, pairs};
+
+const DEFAULT_CLUSTER: &str = "lab";
+
+/// Write a commented config and a key for a new node
+///
+/// Writes DIR/node.key, and DIR/node.toml with every setting of the role, its meaning, bounds and default. Existing
+/// files are never overwritten.
+///
+/// A number at the end of the name (follower-2) sets the ports, so that nodes on one machine do not collide. A follower
+/// uses connect_port 7100 + number and REST port 8080 + number, or any free ports if its name has no number. A
+/// validator uses gRPC port 7200 + number and REST port 8200 + number, a bootstrap node 7300 + number and 8300 +
+/// number. A super uses gRPC port 7001 and REST port 8080.
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  pingward init --role super --dir super-1
+  pingward init --dir follower-1
+  pingward init --role follower --dir f --rest 127.0.0.1:8090 --connect-port 7190 --super 10.0.0.1:7001
+  pingward init --role super --dir lab --set round.interval_ms=1000")]
+pub struct Init {
+    /// The node's role; the default is the role in the name of its folder
+    #[arg(long, value_parser = role)]
+    role: Option<Role>,
+    /// The cluster's id; the default is the one that a super of --super reports, or else `lab`
+    #[arg(long, value_name = "ID", value_parser = name)]
+    cluster: Option<String>,
+    /// A super to connect to; repeat for each one
+    #[arg(long = "super", value_name = "[KEY@]HOST:PORT")]
+    supers: Vec<String>,
+    #[command(flatten)]
+    node: NodeOptions,
+    #[command(flatten)]
+    output: OutputOptions,
+}
+
+// The options that `init` and `join` share.
+#[derive(Clone, Debug, Default, Args)]
+pub struct NodeOptions {
+    /// The node's folder; created if it is missing
+    #[arg(long, default_value = ".")]
+    pub dir: PathBuf,
+    /// The node's display name; the default is the folder's name
+    #[arg(long, value_parser = name)]
+    pub name: Option<String>,
+    /// Address on which the node listens for other nodes; followers have none
+    #[arg(long, value_name = "IP:PORT")]
+    pub grpc: Option<String>,
+    /// Address at which other nodes reach a super or validator, if it differs from --grpc
+    #[arg(long, value_name = "HOST:PORT", value_parser = parse_address)]
+    pub advertise: Option<PeerAddress>,
+    /// Address of the node's REST API
+    #[arg(long, value_name = "IP:PORT")]
+    pub rest: Option<String>,
+    /// Source port of a follower; 0 = any free port
+    #[arg(long, value_name = "PORT")]
+    pub connect_port: Option<u16>,
+    /// Set any other config key, with its value as in the file; repeatable
+    #[arg(long = "set", value_name = "SECTION.KEY=VALUE", value_parser = assignment)]
+    set: Vec<(String, String)>,
+}
+
+/// Everything that the files of a new node depend on.
+pub struct NewNode {
+    pub role: Role,
+    pub cluster: String,
+    pub supers: Vec<String>,
+    /// The address by which others know this machine.
+    pub own_ip: Option<IpAddr>,
+    pub options: NodeOptions,
+}
+
+fn name(text: &str) -> Result<String, String> {
+    if is_name(text) { Ok(text.into()) } else { Err("use 1 to 32 characters of a-z, 0-9 and -".into()) }
+}
+
+fn quoted(text: &str) -> String {
+    // A JSON string is also a valid TOML string.
+    Value::from(text).to_string()
+}
+
+impl Init {
+    pub fn run(self, program: &Program) -> Result<(), Failure> {
+        let file = self.node.dir.join("node.toml");
+        if file.exists() {
+            let message = format!("{} exists, and nothing is overwritten", file.display());
+            return Err(Failure::new(message, "edit it, or name another folder with --dir DIR"));
+        }
+        let mut new = self.plan(program)?;
+        // Options that do not make a valid config are rejected before anything is asked or written.
+        let config = new.config()?;
+        program.require_role(config.role)?;
+        let lacks_address = config.grpc.ip().is_unspecified() && self.node.advertise.is_none();
+        if !self.supers.is_empty() && (self.cluster.is_none() || lacks_address) {
+            block_on(self.ask_supers(&config, &mut new))?;
+        }
+        let key = if new.write_key()? { "the key" } else { "kept the existing key" };
+        new.write_config()?;
+        let (start, file, key_file) = (start_command(&file), file.display(), config.key_file.display());
+        note(&format!("wrote {file} and {key} {key_file}\nstart it: {start}"));
+        print_files(&config, self.output)
+    }
+
+    fn plan(&self, program: &Program) -> Result<NewNode, Failure> {
+        let in_name = || folder_name(&self.node.dir)?.split('-').find_map(|word| role(word).ok());
+        let only_role = if let [role] = program.roles { Some(*role) } else { None };
+        let role = self.role.or_else(in_name).or(only_role).ok_or_else(|| {
+            Failure::usage("the node's role is missing", format!("add --role with one of {}", Role::NAMES.join(", ")))
+        })?;
+        let cluster = self.cluster.clone().unwrap_or_else(|| DEFAULT_CLUSTER.into());
+        // A super whose entry is in cluster.supers has its address from there.
+        let names_supers = !self.supers.is_empty() || self.node.set.iter().any(|(key, _)| key == "cluster.supers");
+        let own_ip = node::server::only_ip().filter(|_| !names_supers);
+        Ok(NewNode { role, cluster, supers: self.supers.clone(), own_ip, options: self.node.clone() })
+    }
+
+    /// Learns the cluster's id and this machine's address. People also prepare nodes before any super runs.
+    async fn ask_supers(&self, config: &Config, new: &mut NewNode) -> Result<(), Failure> {
+        let key = NodeKey::generate().map_err(anyhow::Error::new)?;
+        match machine::first_answer(&key, &config.supers).await {
+            Ok((_, description)) => {
+                let entries = config.supers.iter().map(|to| node::server::is_own_address(to, key.id(), config.grpc));
+                let names_itself = join_all(entries).await.contains(&true);
+                new.own_ip = (!names_itself).then_some(description.seen_as.ip());
+                if let Some(cluster) = description.cluster.filter(|_| self.cluster.is_none()) {
+                    note(&format!("the super belongs to the cluster `{}`", cluster.id));
+                    new.cluster = cluster.id;
+                }
+            }
+            Err(error) => {
+                note(&format!("note: {}\nnote: using cluster.id = \"{}\"", printable(&error.to_string()), new.cluster))
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Prints the files and the public key of a node.
+pub fn print_files(config: &Config, output: OutputOptions) -> Result<(), Failure> {
+    let node = NodeKey::load(&config.key_file).map_err(anyhow::Error::new)?.id().to_string();
+    let (file, key_file) = (config.file.display().to_string(), config.key_file.display().to_string());
+    let answer = json!({ "config": file, "key": key_file, "node": node });
+    output.print(&answer, |_| pairs(&[("config", file), ("key", key_file), ("node", node)]))
+}
+
+impl NewNode {
+    /// The config that the node will have in this environment.
+    pub fn config(&self) -> Result<Config, Failure> {
+        Ok(config::parse(&self.options.dir.join("node.toml"), &self.text()?, &config::environment())?)
+    }
+
+    /// Creates the key unless it exists. Returns whether it is new.
+    pub fn write_key(&self) -> Result<bool, Failure> {
+        let config = self.config()?;
+        Ok(NodeKey::load_or_create_for(&config.key_file, &config.data_dir).map_err(anyhow::Error::new)?.1)
+    }
+
+    pub fn write_config(&self) -> Result<(), Failure> {
+        let file = self.options.dir.join("node.toml");
+        write_new(&file, self.text()?.as_bytes()).map_err(|error| {
+            Failure::new(format!("cannot be written: {error}"), "check the folder and its permissions")
+                .at(file.display().to_string())
+        })
+    }
+
+    /// The address for other nodes, if they cannot use the one on which the node listens.
+    fn advertise(&self) -> Result<Option<String>, Failure> {
+        let grpc = self.options.grpc.as_ref().and_then(|grpc| grpc.parse::<SocketAddr>().ok());
+        let found = grpc.filter(|grpc| grpc.ip().is_unspecified() && grpc.port() != 0).zip(self.own_ip);
+        match (&self.options.advertise, self.role.trusted()) {
+            (Some(_), None) => Err(Failure::usage("only a super or a validator takes --advertise", "leave it out")),
+            (Some(address), Some(_)) => Ok(Some(address.to_string())),
+            (None, role) => Ok(role.and(found).map(|(grpc, ip)| SocketAddr::new(ip, grpc.port()).to_string())),
+        }
+    }
+
+    fn text(&self) -> Result<String, Failure> {
+        let name = self
+            .options
+            .name
+            .clone()
+            .or_else(|| folder_name(&self.options.dir))
+            .unwrap_or_else(|| self.role.name().into());
+        let number = name
+            .rsplit_once('-')
+            .and_then(|(_, number)| number.parse::<u16>().ok())
+            .filter(|number| (1..100).contains(number));
+        let mut values = BTreeMap::from([
+            ("node.role", quoted(self.role.name())),
+            ("node.name", quoted(&name)),
+            ("cluster.id", quoted(&self.cluster)),
+        ]);
+        let rest = match (&self.options.rest, self.role, number) {
+            (Some(rest), _, _) => rest.clone(),
+            (None, Role::Super, _) => "127.0.0.1:8080".into(),
+            (None, Role::Follower, number) => format!("127.0.0.1:{}", number.map_or(0, |number| 8_080 + number)),
+            (None, Role::Validator, number) => format!("127.0.0.1:{}", number.map_or(0, |number| 8_200 + number)),
+            (None, Role::Bootstrap, number) => format!("127.0.0.1:{}", number.map_or(0, |number| 8_300 + number)),
+        };
+        values.insert("listen.rest", quoted(&rest));
+        values.extend(self.advertise()?.map(|address| ("listen.advertise", quoted(&address))));
+        if self.role != Role::Follower && self.options.connect_port.is_some() {
+            return Err(Failure::usage("only a follower takes --connect-port", "leave it out"));
+        }
+        match self.role {
+            Role::Super => {
+                values.insert("listen.grpc", quoted(self.options.grpc.as_deref().unwrap_or("127.0.0.1:7001")));
+                if !self.supers.is_empty() {
+                    values.insert("cluster.supers", self.named_supers());
+                }
+            }
+            Role::Follower => {
+                if self.options.grpc.is_some() {
+                    return Err(Failure::usage(
+                        "a follower takes no --grpc: other nodes do not connect to it",
+                        "leave it out",
+                    ));
+                }
+                values.insert("cluster.supers", self.named_supers());
+                let port = self.options.connect_port.unwrap_or_else(|| number.map_or(0, |number| 7_100 + number));
+                values.insert("follower.connect_port", port.to_string());
+            }
+            Role::Validator | Role::Bootstrap => {
+                let base_port = if self.role == Role::Validator { 7_200 } else { 7_300 };
+                let grpc = format!("127.0.0.1:{}", base_port + number.unwrap_or(1));
+                values.insert("listen.grpc", quoted(self.options.grpc.as_deref().unwrap_or(&grpc)));
+                values.insert("cluster.supers", self.named_supers());
+            }
+        }
+        for (key, value) in &self.options.set {
+            let known =
+                config::schema::schema().iter().find(|entry| entry.name == *key && entry.roles.contains(&self.role));
+            let entry = known.ok_or_else(|| {
+                Failure::usage(
+                    format!("--set {key}: a {} has no such key", self.role),
+                    "`pingward config show` lists the keys",
+                )
+            })?;
+            let value = if entry.kind.is_bare(value) { value.clone() } else { quoted(value) };
+            values.insert(&entry.name, value);
+        }
+        Ok(template::render(self.role, &values))
+    }
+
+    /// The supers as a TOML array.
+    fn named_supers(&self) -> String {
+        let supers: Vec<String> = self.supers.iter().map(|address| quoted(address)).collect();
+        let supers = if supers.is_empty() { vec![quoted("127.0.0.1:7001")] } else { supers };
+        format!("[{}]", supers.join(", "))
+    }
+}
+
+pub fn folder_name(dir: &Path) -> Option<String> {
+    let name = dir.file_name()?.to_str()?;
+    is_name(name).then(|| name.to_string())
+}
+
+/// The command that starts the node of a config file. The Debian package has a service for each folder of its own.
+pub fn start_command(file: &Path) -> String {
+    let is_packaged = |folder: &&Path| {
+        folder.parent() == Some(Path::new("/var/lib/pingward"))
+            && ["/lib", "/usr/lib"].iter().any(|root| Path::new(root).join("systemd/system/pingward@.service").exists())
+    };
+    match file.parent().filter(is_packaged).and_then(Path::file_name) {
+        Some(name) => format!("sudo systemctl enable --now pingward@{}", name.display()),
+        None => format!("pingward run --config {}", file.display()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::version::Build;
+
+    const PROGRAM: Program = Program {
+        name: "pingward",
+        build: Build { commit: None, target: "", has_profiler: false, engine: None },
+        roles: &Role::ALL,
+        run_node: |_, _| panic!("`init` runs no node"),
+        check_policy: None,
+    };
+
+    fn init(role: Role, dir: &Path) -> Init {
+        Init {
+            role: Some(role),
+            cluster: None,
+            supers: Vec::new(),
+            node: NodeOptions { dir: dir.into(), ..NodeOptions::default() },
+            output: OutputOptions { output: crate::options::output::Format::Table },
+        }
+    }
+
+    #[test]
+    fn init_writes_a_config_that_starts_and_a_private_key() {
+        let dir = tempfile::tempdir().unwrap();
+        for (role, folder) in [(Role::Super, "super-1"), (Role::Follower, "follower-2"), (Role::Follower, "any")] {
+            let at = dir.path().join(folder);
+            init(role, &at).run(&PROGRAM).unwrap();
+            let config = config::load(&at.join("node.toml"), &[]).unwrap_or_else(|error| panic!("{error}"));
+            assert_eq!((config.role, config.name.as_str(), config.warnings.len()), (role, folder, 0));
+            assert!(NodeKey::load(&config.key_file).is_ok());
+            let ports = (config.rest.port(), config.connect_port);
+            let expected = match folder {
+                "super-1" => (8_080, 7_101),
+                "follower-2" => (8_082, 7_102),
+                _ => (0, 0),
+            };
+            assert_eq!(ports, expected, "{folder}");
+        }
+    }
+
+    #[test]
+    fn init_overwrites_nothing() {
+        let dir = tempfile::tempdir().unwrap();
+        init(Role::Super, dir.path()).run(&PROGRAM).unwrap();
+        let before =
+            (std::fs::read(dir.path().join("node.toml")).unwrap(), std::fs::read(dir.path().join("node.key")).unwrap());
+        let failure = init(Role::Follower, dir.path()).run(&PROGRAM).unwrap_err();
+        assert!(failure.message.ends_with("exists, and nothing is overwritten"), "{failure}");
+        let after =
+            (std::fs::read(dir.path().join("node.toml")).unwrap(), std::fs::read(dir.path().join("node.key")).unwrap());
+        assert_eq!(before, after);
+        std::fs::remove_file(dir.path().join("node.toml")).unwrap();
+        init(Role::Follower, dir.path()).run(&PROGRAM).unwrap();
+        assert_eq!(std::fs::read(dir.path().join("node.key")).unwrap(), before.1, "an existing key is kept");
+    }
+
+    #[test]
+    fn options_set_the_keys_of_the_file() {
+        let dir = tempfile::tempdir().unwrap();
+        let set = |key: &str, value: &str| (key.to_string(), value.to_string());
+        let mut options = init(Role::Super, &dir.path().join("a"));
+        options.node = NodeOptions {
+            grpc: Some("0.0.0.0:7009".into()),
+            set: vec![
+                set("round.interval_ms", "1000"),
+                set("node.storage", "memory"),
+                set("policy.ban.config", "{ warn = 1 }"),
+            ],
+            ..options.node
+        };
+        let text = options.plan(&PROGRAM).unwrap().text().unwrap();
+        let config = config::parse(Path::new("a/node.toml"), &text, &[]).unwrap();
+        assert_eq!(
+            (config.grpc.port(), config.settings.interval_ms, config.storage),
+            (7_009, 1_000, config::Storage::Memory)
+        );
+        options.node.set = vec![set("round.interval", "1")];
+        assert!(options.plan(&PROGRAM).unwrap().text().unwrap_err().is_usage_error);
+        options.node.set = vec![set("round.interval_ms", "1")];
+        assert!(options.run(&PROGRAM).unwrap_err().message.contains("out of bounds"));
+        assert!(!dir.path().join("a").exists(), "a rejected init writes no files");
+        let mut wrong = init(Role::Super, dir.path());
+        wrong.node.connect_port = Some(1);
+        assert!(wrong.plan(&PROGRAM).unwrap().text().unwrap_err().is_usage_error);
+    }
+
+    #[test]
+    fn the_folder_names_the_role() {
+        let role = |dir: &str| {
+            Init { role: None, ..init(Role::Super, Path::new(dir)) }.plan(&PROGRAM).map(|new| new.role).ok()
+        };
+        let expected = [Some(Role::Validator), Some(Role::Follower), None];
+        assert_eq!(["nodes/validator-2", "my-follower", "superb"].map(role), expected);
+    }
+}

@@ -1,0 +1,200 @@
+//! `join`: sets up a node from a token, and runs it.
+
+use std::net::Ipv4Addr;
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use kernel::base::id::ProtocolVersion;
+use kernel::supers::permits::Applicant;
+use node::config::{self, Config, Role};
+use node::files;
+use node::joining::applicant::token_file;
+use node::joining::client::{Description, SetupClient, SetupError};
+use node::joining::token::JoinToken;
+use node::keys::{self, NodeKey};
+use node::known_peers::KnownPeers;
+use node::text::format_utc;
+
+use super::init::{NewNode, NodeOptions, folder_name, print_files};
+use super::{machine, run};
+use crate::block_on;
+use crate::client::printable;
+use crate::failure::Failure;
+use crate::files::read_text;
+use crate::options::logs::Logs;
+use crate::options::output::OutputOptions;
+use crate::program::{Program, RunOptions};
+use crate::text::note;
+
+const TOKEN_BYTES: u64 = 16 << 10;
+const TOKEN_HINT: &str = "ask the cluster's operator for a token from `pingward token create`";
+
+/// Join a cluster with a token from its operator, and run the node
+///
+/// The token names the role, the cluster and its supers. The command checks it with a super, chooses free ports, writes
+/// DIR/node.toml and DIR/node.key, and runs the node. A super or a validator is added to the cluster as soon as the
+/// supers can reach it.
+///
+/// If the folder has a config already, that node runs with its config. So a container can use this command at each start.
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  pingward join TOKEN --dir my-node
+  pingward join --from-file token.txt --advertise ward.example.org:7201 --no-run")]
+pub struct Join {
+    /// The token; other users of this machine can see it in the list of processes
+    #[arg(env = "PINGWARD_JOIN_TOKEN", hide_env_values = true, required_unless_present = "from_file")]
+    token: Option<String>,
+    /// Read the token from a file
+    #[arg(long, value_name = "FILE")]
+    from_file: Option<PathBuf>,
+    /// Only write the files; the node joins when `pingward run` or a service starts it
+    #[arg(long)]
+    no_run: bool,
+    #[command(flatten)]
+    node: NodeOptions,
+    #[command(flatten)]
+    logs: Logs,
+    #[command(flatten)]
+    output: OutputOptions,
+}
+
+impl Join {
+    pub fn run(self, program: &Program) -> Result<(), Failure> {
+        let text = match &self.from_file {
+            Some(file) => read_text(file, "the token", TOKEN_BYTES, TOKEN_HINT)?,
+            None => self.token.clone().unwrap_or_default(),
+        };
+        let token: JoinToken = text.parse().map_err(|error| {
+            Failure::usage(format!("{error}"), "copy the whole line that `pingward token create` has printed")
+        })?;
+        program.require_role(token.role)?;
+        let file = self.node.dir.join("node.toml");
+        let config =
+            if file.exists() { continue_node(&file, &token)? } else { block_on(create_node(self.node, &token))? };
+        if !self.no_run {
+            return run::run_node(program, config, &self.logs, RunOptions::default());
+        }
+        note(&format!("start it: {}", super::init::start_command(&file)));
+        print_files(&config, self.output)
+    }
+}
+
+/// Writes the files of a new node. A token that does not work leaves no files.
+async fn create_node(mut options: NodeOptions, token: &JoinToken) -> Result<Config, Failure> {
+    let existing = NodeKey::load(&options.dir.join("node.key"));
+    let key = existing.or_else(|_| NodeKey::generate()).map_err(anyhow::Error::new)?;
+    let (mut client, description) = machine::first_answer(&key, &token.supers).await.map_err(|error| {
+        let message = format!("no super of `{}` answers: {}", token.cluster.id, printable(&error.to_string()));
+        Failure::new(message, "check this machine's network; if the supers have moved, ask for a new token")
+    })?;
+    check_cluster(token, &description)?;
+
+    let seen = description.seen_as.ip();
+    let (port, rest_port) = match token.role {
+        Role::Super => (7_001, 8_080),
+        Role::Follower => (0, 8_081),
+        Role::Validator => (7_201, 8_201),
+        Role::Bootstrap => (7_301, 8_301),
+    };
+    let own_name = folder_name(&options.dir).filter(|name| name != token.role.name());
+    options.name = options.name.or(own_name).or_else(machine::host_name);
+    options.rest.get_or_insert_with(|| machine::free_address(Ipv4Addr::LOCALHOST.into(), rest_port).to_string());
+    if token.role == Role::Follower {
+        options.connect_port.get_or_insert(port);
+    } else {
+        let (ip, advertised) = (machine::listen_ip(seen), options.advertise.as_ref().map(|address| address.port));
+        let grpc = advertised.map_or_else(|| machine::free_address(ip, port), |port| (ip, port).into());
+        options.grpc.get_or_insert(grpc.to_string());
+    }
+    let supers = description.supers.iter().map(ToString::to_string).collect();
+    let new = NewNode { role: token.role, cluster: token.cluster.id.clone(), supers, own_ip: Some(seen), options };
+    let config = new.config()?;
+    check_permit(&mut client, &config, &key, token).await?;
+    // The config comes last: after an interruption, the command then starts from the beginning.
+    new.write_key()?;
+    store_token(&config, token)?;
+    new.write_config()?;
+    note(&format!(
+        "joining `{}` as the {} {}; its console is at http://{}",
+        token.cluster.id, token.role, config.name, config.rest
+    ));
+    Ok(config)
+}
+
+fn check_cluster(token: &JoinToken, description: &Description) -> Result<(), Failure> {
+    if description.cluster.as_ref() != Some(&token.cluster) || description.supers.is_empty() {
+        return Err(Failure::new("the cluster was restored or created again after this token was made", TOKEN_HINT));
+    }
+    if let Some(expires_ms) = token.expires_ms.filter(|expires_ms| *expires_ms <= description.time_ms) {
+        return Err(Failure::new(format!("the token expired at {}", format_utc(expires_ms)), TOKEN_HINT));
+    }
+    match description.accept_versions.as_ref().filter(|range| !range.accepts(ProtocolVersion::OURS)) {
+        None => Ok(()),
+        Some(range) => Err(Failure::new(
+            format!("this program speaks protocol {}, but the cluster accepts {range}", ProtocolVersion::OURS),
+            format!("install the release of the supers, {}", printable(&description.release)),
+        )),
+    }
+}
+
+async fn check_permit(
+    client: &mut SetupClient,
+    config: &Config,
+    key: &NodeKey,
+    token: &JoinToken,
+) -> Result<(), Failure> {
+    let Some(role) = token.role.trusted() else { return Ok(()) };
+    let address = config.advertise.as_ref().map_or_else(|| config.grpc.to_string(), ToString::to_string);
+    let applicant = Applicant { node: key.id(), role, name: config.name.clone(), address };
+    client.check(&config.cluster_id, &applicant, &token.secret).await.map_err(|error| {
+        let hint = if matches!(error, SetupError::Refused(_)) { TOKEN_HINT } else { "retry; the token is not used up" };
+        Failure::new(printable(&error.to_string()), hint)
+    })
+}
+
+/// Gives the token to a node that exists. This needs no super, so that the node also starts while they are down.
+fn continue_node(file: &Path, token: &JoinToken) -> Result<Config, Failure> {
+    let config = config::load(file, &config::environment())?;
+    let mismatch = |message: String| {
+        Err(Failure::new(message, "name another folder with --dir DIR").at(file.display().to_string()))
+    };
+    if (config.role, &config.cluster_id) != (token.role, &token.cluster.id) {
+        let (role, cluster) = (config.role, &config.cluster_id);
+        return mismatch(format!(
+            "this is a {role} of `{cluster}`, but the token is for a {} of `{}`",
+            token.role, token.cluster.id
+        ));
+    }
+    // Without a pinned key, the secret could reach a stranger, or an empty super could create a cluster of its own.
+    let keys: Vec<_> = config.supers.iter().map(|address| address.key).collect();
+    if keys.contains(&None) || !token.supers.iter().any(|address| keys.contains(&address.key)) {
+        if keys::has_node_data(&config.data_dir) && token_file(&config.data_dir).try_exists().is_ok_and(|waits| !waits)
+        {
+            note(
+                "note: ignoring the token: this node has run before, and its config names other supers or lacks their keys",
+            );
+            return Ok(config);
+        }
+        let supers: Vec<_> = token.supers.iter().map(ToString::to_string).collect();
+        let hint = format!("name another folder with --dir DIR, or write in [cluster]: supers = {supers:?}");
+        return Err(Failure::new("this config does not name the token's supers with their keys", hint)
+            .at(file.display().to_string()));
+    }
+    NodeKey::load_or_create_for(&config.key_file, &config.data_dir).map_err(anyhow::Error::new)?;
+    store_token(&config, token)?;
+    note(&format!("using the existing {}; to change the node, edit that file", file.display()));
+    Ok(config)
+}
+
+fn store_token(config: &Config, token: &JoinToken) -> anyhow::Result<()> {
+    keys::create_data_dir(&config.data_dir)?;
+    let known = KnownPeers::open(&config.data_dir)?;
+    // A node that knows its cluster may have followed it through a restore. A super has the cluster in its state.
+    if known.cluster().is_none() && config.role != Role::Super {
+        known.pin_cluster(&token.cluster)?;
+    }
+    if !token.secret.is_empty() {
+        files::replace_file(&token_file(&config.data_dir), format!("{token}\n").as_bytes())?;
+    }
+    Ok(())
+}

@@ -1,0 +1,71 @@
+//! `run`: runs one node until it is stopped.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::Args;
+use node::config;
+use node::config::Config;
+
+use crate::failure::Failure;
+use crate::hooks::Notifier;
+use crate::options::logs::Logs;
+use crate::program::{Program, RunOptions};
+
+/// How long to wait for background work, mostly DNS lookups, after the node has stopped.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Run one node
+///
+/// SIGTERM and Ctrl-C drain and stop the node: a follower says goodbye, a super finishes its current work. A second
+/// signal stops it at once.
+///
+/// SIGHUP reloads the config file. If a super is the only one of its cluster, it applies changed policies and cluster
+/// settings at a round boundary. Otherwise it only logs how the file differs from the cluster. The log also names
+/// changes that need a restart. If the file has a problem, nothing changes and the log shows the problem.
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  pingward run --config super-1/node.toml
+  pingward run --config follower-1/node.toml --once
+  PINGWARD_ROUND__INTERVAL_MS=1000 pingward run --config node.toml")]
+pub struct Run {
+    /// The node's config file
+    #[arg(long, value_name = "FILE", default_value = "node.toml")]
+    config: PathBuf,
+    /// Exit with code 1 when a follower is rejected or cannot connect, instead of retrying
+    #[arg(long)]
+    once: bool,
+    /// Reload when the config file or its components change; edits of cluster settings and policies then apply in a
+    /// group of supers too
+    #[arg(long)]
+    watch_config: bool,
+    #[command(flatten)]
+    logs: Logs,
+}
+
+impl Run {
+    pub fn run(self, program: &Program) -> Result<(), Failure> {
+        let config = config::load(&self.config, &config::environment())?;
+        program.require_role(config.role).map_err(|failure| failure.at(self.config.display().to_string()))?;
+        let options =
+            RunOptions { stop_at_first_failure: self.once, watches_config: self.watch_config, notifications: None };
+        run_node(program, config, &self.logs, options)
+    }
+}
+
+/// Runs a node until it is stopped.
+pub(super) fn run_node(program: &Program, config: Config, logs: &Logs, options: RunOptions) -> Result<(), Failure> {
+    let file = config.file.display().to_string();
+    let _flush_guard = logs.start("info")?;
+    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
+    let runtime = runtime
+        .map_err(|error| Failure::new(format!("cannot start the runtime: {error}"), "check this process's limits"))?;
+    let ended = runtime.block_on(async {
+        let notifier = Notifier::start(&config.notify);
+        let ended = (program.run_node)(config, RunOptions { notifications: notifier.sink(), ..options }).await;
+        notifier.finish().await;
+        ended
+    });
+    runtime.shutdown_timeout(SHUTDOWN_TIMEOUT);
+    ended.map_err(|error| Failure::plain(format!("{error:#}")).at(file))
+}
