@@ -1,4 +1,4 @@
-//! Finds the commit and the target of this build, for `pingward --version`.
+//! Finds the commit and the target of this build, for `--version`. `host/follower-cli` links to this file.
 
 use std::path::Path;
 use std::process::Command;

@@ -13,6 +13,7 @@ use clap::{ArgMatches, Command, Parser};
 use crate::failure::Failure;
 use crate::options::output::Format;
 use crate::program::Program;
+use crate::renaming;
 use crate::text::print;
 
 /// Parses the command line as `C`, passes it to `run`, prints a failure, and returns the exit code.
@@ -23,7 +24,7 @@ pub fn main<C: Parser>(program: &Program, run: fn(C) -> Result<ExitCode, Failure
     }
     let arguments: Vec<OsString> = std::env::args_os().collect();
     let done = |()| ExitCode::SUCCESS;
-    let (outcome, format) = match parse(C::command(), &arguments) {
+    let (outcome, format) = match parse(renaming::adapt(program, C::command()), &arguments) {
         Ok((cli, format)) => (run(cli), format),
         Err(error) if asks_for_json(&arguments) && error.kind() == ErrorKind::DisplayVersion => {
             (print(&format!("{:#}\n", program.build.facts())).map(done), Format::Json)

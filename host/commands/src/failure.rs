@@ -6,6 +6,8 @@ use std::time::Duration;
 
 use serde_json::{Map, Value, json};
 
+use crate::renaming;
+
 /// How long to wait until a blocked terminal accepts the output.
 const PRINT_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -97,7 +99,7 @@ impl Failure {
         let text = if as_json { format!("{}\n", self.to_json()) } else { self.to_string() };
         std::thread::spawn(move || {
             // If standard error is closed, the error cannot be shown anywhere.
-            let _ = write!(anstream::stderr().lock(), "{text}");
+            let _ = write!(anstream::stderr().lock(), "{}", renaming::hint(&text));
             let _ = done_tx.send(());
         });
         let _in_time = done_rx.recv_timeout(PRINT_TIMEOUT);

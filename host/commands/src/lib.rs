@@ -13,7 +13,8 @@
 //! | [`options`] | options that several commands have, such as `--api` and `--output` |
 //! | [`client`], [`failure`], [`text`] | the client for the REST API, errors with hints, and output |
 //!
-//! A program lists its commands in an enum, describes itself in a [`program::Program`], and calls [`main`].
+//! A program lists its commands in an enum, describes itself in a [`program::Program`], and calls [`main`]. Texts
+//! always say `pingward COMMAND`; [`renaming`] adapts them to a program with another name.
 //!
 //! Two rules keep the small program small and the builds short:
 //!
@@ -43,6 +44,7 @@ pub mod owner;
 pub mod program;
 pub mod read;
 pub mod records;
+pub mod renaming;
 pub mod setup;
 pub mod text;
 pub mod version;

@@ -10,6 +10,7 @@ pub use node::text::{capture_hint, format_duration, format_utc, pluralize, round
 use serde_json::Value;
 
 use crate::failure::Failure;
+use crate::renaming;
 
 /// Writes results to standard output. If the reader has closed the pipe, as `head` does, the command succeeds.
 pub fn print(text: &str) -> Result<(), Failure> {
@@ -35,7 +36,7 @@ fn write(out: &mut dyn Write, bytes: &[u8]) -> Result<(), Failure> {
 
 /// Writes a note and a newline to standard error.
 pub fn note(text: &str) {
-    write_note(&format!("{text}\n"));
+    write_note(&format!("{}\n", renaming::hint(text)));
 }
 
 /// Writes complete lines to standard error.

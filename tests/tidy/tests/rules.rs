@@ -80,6 +80,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("host/raft", &["kernel", "wire", "store"]),
     ("host/node", &["kernel", "wire", "store", "policy", "profile", "raft"]),
     ("host/commands", &["kernel", "node"]),
+    ("host/follower-cli", &["node", "commands"]),
     ("host/cli", &["kernel", "store", "policy", "profile", "raft", "node", "commands"]),
     ("plugins/sdk", &[]),
     ("plugins/reward-flat", &["pingward-sdk"]),

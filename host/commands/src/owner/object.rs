@@ -5,10 +5,10 @@ use kernel::base::envelope::OBJECTION_TYPE;
 use serde_json::json;
 
 use super::objections::one_line;
-use crate::block_on;
 use crate::failure::Failure;
 use crate::options::owner::OwnerOptions;
 use crate::text::short;
+use crate::{block_on, renaming};
 
 /// Object to the last ban or suspension of your node
 ///
@@ -33,7 +33,10 @@ impl Object {
         let payload = json!({ "reason": one_line(&self.reason) });
         let answer = self.owner.connect().await?.send("/v1/objections", OBJECTION_TYPE, payload).await?;
         self.owner.source.output.print(&answer, |answer| {
-            format!("the objection is open; `pingward objections {}` will show the answer\n", short(answer, "node"))
+            renaming::hint(&format!(
+                "the objection is open; `pingward objections {}` will show the answer\n",
+                short(answer, "node")
+            ))
         })
     }
 }

@@ -4,11 +4,11 @@ use clap::Args;
 use kernel::base::envelope::RETIREMENT_TYPE;
 use serde_json::json;
 
-use crate::block_on;
 use crate::failure::Failure;
 use crate::options::owner::OwnerOptions;
 use crate::options::values::reason;
 use crate::text::{field, pluralize, short};
+use crate::{block_on, renaming};
 
 /// Take your node out of the network for good
 ///
@@ -44,7 +44,9 @@ impl Retire {
         let answer = owner.send("/v1/retirements", RETIREMENT_TYPE, payload).await?;
         self.owner.source.output.print(&answer, |answer| {
             let points = pluralize(&field(answer, "paid"), "point", "points");
-            format!("retired {name}; {points} went to its wallet\nkeep the key file: `pingward transfer` needs it\n")
+            renaming::hint(&format!(
+                "retired {name}; {points} went to its wallet\nkeep the key file: `pingward transfer` needs it\n"
+            ))
         })
     }
 }

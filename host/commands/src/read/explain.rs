@@ -6,7 +6,6 @@ use clap::Args;
 use futures_util::future::BoxFuture;
 use serde_json::Value;
 
-use crate::block_on;
 use crate::client::{ApiClient, printable};
 use crate::failure::Failure;
 use crate::options::admin::AdminOptions;
@@ -14,6 +13,7 @@ use crate::options::output::OutputOptions;
 use crate::options::resolve;
 use crate::options::source::ReadLevel;
 use crate::text::{field, list};
+use crate::{block_on, renaming};
 
 /// The first line of the help. `pingward` has the same help, and more options.
 pub const ABOUT: &str = "Explain why a node was banned, suspended, warned or paid, and what comes next";
@@ -100,7 +100,8 @@ impl Question {
 fn text(explanation: &Value) -> String {
     let paragraph = |paragraph: &Value| {
         let sentences = list(paragraph, "sentences").iter().filter_map(Value::as_str);
-        let sentences: String = sentences.map(|sentence| format!("  {}\n", printable(sentence))).collect();
+        let sentences: String =
+            sentences.map(|sentence| format!("  {}\n", renaming::hint(&printable(sentence)))).collect();
         format!("{}\n{sentences}", field(paragraph, "title"))
     };
     list(explanation, "text").iter().map(paragraph).collect::<Vec<_>>().join("\n")

@@ -4,11 +4,11 @@ use clap::Args;
 use serde_json::Value;
 
 use super::nodes::{connected_first, nodes_text};
-use crate::block_on;
 use crate::failure::Failure;
 use crate::options::output::Format;
 use crate::options::source::ApiOptions;
 use crate::text::{NONE, duration_text, field, format_duration, list, note, pairs, pluralize, print, rounds, time};
+use crate::{block_on, renaming};
 
 /// Maximum number of nodes that `status` lists for a super.
 const STATUS_NODES: usize = 20;
@@ -71,7 +71,7 @@ fn status_text(status: &Value) -> String {
         rows.push(("attached to", field(status, "connected_to")));
         if let Some(refused) = status.get("refused").filter(|refused| refused.is_object()) {
             rows.push(("refused", format!("{} [{}]", field(refused, "detail"), field(refused, "code"))));
-            rows.push(("hint", field(refused, "hint")));
+            rows.push(("hint", renaming::hint(&field(refused, "hint"))));
             rows.push(("next retry", time(status, "retry_ms")));
         }
         if field(status, "failed") != NONE {

@@ -15,11 +15,11 @@ use node::config::{self, Config};
 use serde::Serialize;
 use serde_json::json;
 
-use crate::block_on;
 use crate::client::printable;
 use crate::failure::Failure;
 use crate::options::output::{Format, OutputOptions};
 use crate::text::{is_yes, note, pluralize, write_note};
+use crate::{block_on, renaming};
 
 /// Check a node and its machine: file modes, disk, limits, ports, clock and versions
 ///
@@ -68,7 +68,7 @@ impl Finding {
     }
 
     fn warning(check: &'static str, detail: impl Into<String>, hint: impl Into<String>) -> Self {
-        Self { verdict: Verdict::Warning, hint: Some(hint.into()), ..Self::ok(check, detail) }
+        Self { verdict: Verdict::Warning, hint: Some(renaming::hint(&hint.into())), ..Self::ok(check, detail) }
     }
 
     fn problem(check: &'static str, detail: impl Into<String>, hint: impl Into<String>) -> Self {

@@ -1,0 +1,155 @@
+//! The program `pingward-follower`, for owners of followers. It runs only that role, so it needs neither the engine for
+//! policies nor Raft. Its commands come from the crate `pingward-commands`, and use the same files as `pingward`.
+#![forbid(unsafe_code)]
+
+use std::process::ExitCode;
+
+use clap::{CommandFactory as _, Parser, Subcommand};
+use commands::failure::Failure;
+use commands::program::{Program, RunOptions};
+use commands::version::Build;
+use commands::{owner, read, records, renaming, setup};
+use futures_util::future::LocalBoxFuture;
+use node::config::{Config, Role};
+use node::server::{self, StartOptions};
+
+const PROGRAM: Program = Program {
+    name: "pingward-follower",
+    build: Build {
+        commit: option_env!("PINGWARD_BUILD_COMMIT"),
+        target: env!("PINGWARD_BUILD_TARGET"),
+        has_profiler: false,
+        engine: None,
+    },
+    roles: &[Role::Follower],
+    run_node,
+    check_policy: None,
+};
+
+/// Run a follower in a pingward cluster, and claim its points
+///
+/// A follower answers the pings of the cluster's supers, and earns points for that. The program `pingward` runs the
+/// other roles, and can use the same files.
+#[derive(Debug, Parser)]
+#[command(
+    name = PROGRAM.name,
+    version,
+    long_version = PROGRAM.build.text(),
+    max_term_width = 100,
+    subcommand_required = true,
+    arg_required_else_help = true,
+    after_help = "Start here:
+  pingward-follower join TOKEN                      join a cluster with a token from its operator
+  pingward-follower run                             start the node of this folder again
+  pingward-follower doctor                          check the node and its machine
+  pingward-follower status --api 127.0.0.1:8081     show its standing and points
+
+Commands read from http://127.0.0.1:8080 unless you set --api. Exit codes: 0 done, 1 rejected or failed, 2 wrong usage."
+)]
+struct Cli {
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(Debug, Subcommand)]
+enum Command {
+    Join(setup::join::Join),
+    Run(setup::run::Run),
+    Init(setup::init::Init),
+    Doctor(setup::doctor::Doctor),
+    Health(setup::health::Health),
+    #[command(subcommand)]
+    Key(setup::key::Key),
+    #[command(subcommand)]
+    Config(setup::config::ConfigCommand),
+    Status(read::status::Status),
+    Explain(read::explain::Explain),
+    Nodes(read::nodes::Nodes),
+    Events(read::events::Watch),
+    Accounts(owner::accounts::Accounts),
+    Claim(owner::claim::Claim),
+    Transfer(owner::transfer::Transfer),
+    Maintenance(owner::maintenance::Maintenance),
+    Object(owner::object::Object),
+    Objections(owner::objections::Objections),
+    Retire(owner::retire::Retire),
+    #[command(subcommand)]
+    Notify(owner::notify::Notify),
+    #[command(subcommand, visible_alias = "records")]
+    Record(records::record::RecordCommand),
+    #[command(subcommand, visible_alias = "statements")]
+    Statement(records::statement::StatementCommand),
+    Verify(records::verify::Verify),
+    #[command(subcommand)]
+    Validators(records::validators::Validators),
+    Completions(setup::completions::Completions),
+    Manpages(setup::manpages::Manpages),
+}
+
+fn main() -> ExitCode {
+    commands::main(&PROGRAM, |cli: Cli| cli.command.run())
+}
+
+fn run_node(config: Config, options: RunOptions) -> LocalBoxFuture<'static, anyhow::Result<()>> {
+    let RunOptions { stop_at_first_failure, watches_config, notifications } = options;
+    let options = StartOptions { stop_at_first_failure, watches_config, notifications, ..Default::default() };
+    Box::pin(server::run(config, options))
+}
+
+/// All commands with their help, as this program shows it.
+fn definition() -> clap::Command {
+    renaming::adapt(&PROGRAM, Cli::command())
+}
+
+impl Command {
+    fn run(self) -> Result<ExitCode, Failure> {
+        let done = |()| ExitCode::SUCCESS;
+        match self {
+            Self::Join(command) => command.run(&PROGRAM).map(done),
+            Self::Run(command) => command.run(&PROGRAM).map(done),
+            Self::Init(command) => command.run(&PROGRAM).map(done),
+            Self::Doctor(command) => command.run(),
+            Self::Health(command) => command.run().map(done),
+            Self::Key(command) => command.run().map(done),
+            Self::Config(command) => command.run(&PROGRAM).map(done),
+            Self::Status(command) => command.run().map(done),
+            Self::Explain(command) => command.run().map(done),
+            Self::Nodes(command) => command.run().map(done),
+            Self::Events(command) => command.run().map(done),
+            Self::Accounts(command) => command.run().map(done),
+            Self::Claim(command) => command.run().map(done),
+            Self::Transfer(command) => command.run().map(done),
+            Self::Maintenance(command) => command.run().map(done),
+            Self::Object(command) => command.run().map(done),
+            Self::Objections(command) => command.run().map(done),
+            Self::Retire(command) => command.run().map(done),
+            Self::Notify(command) => command.run().map(done),
+            Self::Record(command) => command.run().map(done),
+            Self::Statement(command) => command.run().map(done),
+            Self::Verify(command) => command.run().map(done),
+            Self::Validators(command) => command.run().map(done),
+            Self::Completions(command) => command.run(&mut definition()).map(done),
+            Self::Manpages(command) => command.run(definition().long_version(None)).map(done),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_command_definitions_are_valid() {
+        definition().debug_assert();
+    }
+
+    #[test]
+    fn no_help_suggests_a_command_of_the_full_program() {
+        let mut commands = vec![definition()];
+        while let Some(mut command) = commands.pop() {
+            commands.extend(command.get_subcommands().cloned());
+            let help = command.render_long_help().to_string().replace("a pingward cluster", "");
+            assert!(!help.contains("pingward "), "{help}");
+        }
+    }
+}
