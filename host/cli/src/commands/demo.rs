@@ -5,14 +5,15 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
+use commands::options::logs::Logs;
+use commands::options::values::slot;
 use config::{Component, PolicySource, builtin, json};
 use kernel::base::limits::{SEATS, VALIDATORS};
 use kernel::machine::settings::Settings;
 use kernel::policies::decide::Slot;
 
-use super::author::{check_configured_policy, read_config};
-use super::logs::Logs;
-use super::operate::slot;
+use crate::commands::author::check::check_configured_policy;
+use crate::commands::author::component::read_config;
 use crate::demo::{self, Options};
 use crate::failure::Failure;
 use crate::text::pluralize;

@@ -22,7 +22,6 @@ use net::network_faults::NetworkFaults;
 use node::StartOptions;
 use raft::ChangeError;
 use records::RecordsPart;
-use server::Node;
 use supernode::SuperPart;
 use supernode::group::Group;
 use supernode::policy_manager::{ProposalResult, describe_memory_reset};

@@ -2,11 +2,11 @@
 
 use std::path::Path;
 
+use commands::failure::Failure;
+use commands::files::read_text;
 use csv::{ReaderBuilder, StringRecord};
 
-use crate::failure::Failure;
-use crate::files::read_text;
-use crate::table::{SEPARATORS, split};
+use crate::spreadsheet::{SEPARATORS, split};
 
 /// Maximum size of a file: about 30 million checks.
 const FILE_BYTES: u64 = 1 << 30;

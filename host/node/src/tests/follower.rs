@@ -1,7 +1,6 @@
 //! Tests a real follower against a stub super, which passes the follower's messages to the test.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use api::events::Events;
 use config::PeerAddress;
@@ -17,7 +16,7 @@ use kernel::round::Presence;
 use net::cluster_time::system_time_ms;
 use net::dial;
 use net::keys::NodeKey;
-use net::known_peers::{KnownPeers, KnownPeersError};
+use net::known_peers::KnownPeers;
 use net::listen::Limits;
 use net::network_faults::NetworkFaults;
 use supernode::mailbox::FollowerEvent;

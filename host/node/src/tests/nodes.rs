@@ -2,12 +2,11 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use api::events::{EventKind, Start, Update};
-use config::{Component, Config, ConfigProblem, PeerAddress, PolicySource, Role, SourceLocation, Storage};
+use config::{Component, Config, ConfigProblem, PeerAddress, PolicySource, Role, SourceLocation};
 use follower::FollowerPart;
-use follower::role::FollowerFaults;
 use kernel::base::id::{Digest, NodeId, RoundId};
 use kernel::base::standing::Standing;
 use kernel::machine::command::{Amount, AuthMethod, Claim, Command};
@@ -19,18 +18,13 @@ use net::addresses::is_own_address;
 use net::keys::NodeKey;
 use net::network_faults::NetworkFaults;
 use net::tasks::infallible;
-use rest::Context;
 use server::Node;
-use server::node::*;
-use store::Disk;
 use supernode::SuperPart;
 use supernode::group::{Disks, Group};
 use supernode::policy_manager::{PolicyError, ProposalResult, ReloadResult, Scheduled};
 use tempfile::TempDir;
-use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
-use tokio_util::sync::CancellationToken;
 
 use crate::StartOptions;
 

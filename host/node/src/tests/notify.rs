@@ -8,7 +8,6 @@ use api::view::Alert;
 use follower::role::messages::explain_rejection;
 use follower::role::{FollowerView, RejectionInfo};
 use kernel::base::id::NodeId;
-use kernel::base::standing::Standing;
 use kernel::members::HelloRejection;
 use net::keys::NodeKey;
 use serde_json::{Value, json};

@@ -5,7 +5,6 @@ use kernel::machine::command::Operation;
 use kernel::records::validators::Validator;
 use net::announce;
 use serde_json::{Value, json};
-use supernode::SuperPart;
 
 use super::rig::{Rig, key};
 

@@ -26,7 +26,6 @@ use net::known_peers::KnownPeers;
 use net::network_faults::NetworkFaults;
 use records::RecordsPart;
 use records::sync::RecordSync;
-use rest::Part;
 use rest::metrics::Metrics;
 use store::{Disk, Records};
 use supernode::metrics::PingOutcome;

@@ -1,0 +1,53 @@
+//! `explain` with `--reproduce` and `--replay`, which need the engine for policies.
+
+use std::path::PathBuf;
+
+use clap::Args;
+use commands::failure::Failure;
+use commands::read::explain::{ABOUT, Question, Source, long_about};
+use serde_json::Value;
+
+use super::reproduce;
+
+#[derive(Debug, Args)]
+#[command(
+    about = ABOUT,
+    long_about = long_about(),
+    mut_arg("node", |node| node.required(false).required_unless_present("replay")),
+    after_help = "Examples:
+  pingward explain follower-3
+  pingward explain 8a88e3dd --round 812 --api https://ward.example.org
+  pingward explain follower-3 --reproduce decision.json --config super-1/node.toml
+  pingward explain --replay decision.json"
+)]
+pub struct Explain {
+    #[command(flatten)]
+    question: Question,
+    /// Also write a file with the policies and their inputs, for --replay; the default is decision-round-N.json
+    #[arg(long, value_name = "FILE")]
+    reproduce: Option<Option<PathBuf>>,
+    /// Run the policies of such a file offline, and compare their decisions with the recorded ones
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["node", "round", "reproduce"])]
+    replay: Option<PathBuf>,
+    #[command(flatten)]
+    source: Source,
+}
+
+impl Explain {
+    pub async fn run(self) -> Result<(), Failure> {
+        let output = self.source.output;
+        if let Some(file) = &self.replay {
+            return reproduce::replay(file, output);
+        }
+        let api = self.source.client()?;
+        let explanation = self.question.answer(&api, output).await?;
+        let Some(file) = self.reproduce else { return Ok(()) };
+        let file = file.unwrap_or_else(|| {
+            let round = explanation.get("round").and_then(Value::as_u64).unwrap_or_default();
+            format!("decision-round-{round}.json").into()
+        });
+        reproduce::write(&api, &explanation, &file).await?;
+        let file = file.display();
+        output.explain(&format!("\nwrote {file}\nanyone can check it offline: pingward explain --replay {file}\n"))
+    }
+}

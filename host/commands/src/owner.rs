@@ -1,0 +1,11 @@
+//! Commands for the owner of a follower. Those that change something sign their request with the node's key.
+
+pub mod accounts;
+pub mod claim;
+mod export;
+pub mod maintenance;
+pub mod notify;
+pub mod object;
+pub mod objections;
+pub mod retire;
+pub mod transfer;

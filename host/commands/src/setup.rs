@@ -1,0 +1,12 @@
+//! Commands that create, start and check a node on this machine.
+
+pub mod completions;
+pub mod config;
+pub mod doctor;
+pub mod health;
+pub mod init;
+pub mod join;
+pub mod key;
+mod machine;
+pub mod manpages;
+pub mod run;

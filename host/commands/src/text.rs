@@ -1,0 +1,189 @@
+//! Formats and prints the output of commands. Results go to standard output, notes to standard error.
+
+#[cfg(test)]
+pub(crate) mod testing;
+
+use std::io::{ErrorKind, Write};
+
+use comfy_table::{ContentArrangement, Table, presets};
+pub use config::text::{capture_hint, format_duration, format_utc, pluralize, rounds};
+use serde_json::Value;
+
+use crate::failure::Failure;
+use crate::renaming;
+
+/// Writes results to standard output. If the reader has closed the pipe, as `head` does, the command succeeds.
+pub fn print(text: &str) -> Result<(), Failure> {
+    write(&mut anstream::stdout().lock(), text.as_bytes())
+}
+
+/// Writes bytes to standard output, unchanged.
+pub fn print_bytes(bytes: &[u8]) -> Result<(), Failure> {
+    write(&mut std::io::stdout().lock(), bytes)
+}
+
+fn write(out: &mut dyn Write, bytes: &[u8]) -> Result<(), Failure> {
+    // Standard output has a buffer. Without a flush, an error such as a full disk would be lost when the process ends.
+    match out.write_all(bytes).and_then(|()| out.flush()) {
+        Ok(()) => Ok(()),
+        Err(error) if error.kind() == ErrorKind::BrokenPipe => Err(Failure::output_closed()),
+        Err(error) => Err(Failure::new(
+            format!("cannot write to standard output: {error}"),
+            "free some space, or redirect the output",
+        )),
+    }
+}
+
+/// Writes a note and a newline to standard error.
+pub fn note(text: &str) {
+    write_note(&format!("{}\n", renaming::hint(text)));
+}
+
+/// Writes complete lines to standard error.
+pub fn write_note(text: &str) {
+    // If standard error is closed, the error cannot be shown anywhere.
+    let _ = anstream::stderr().lock().write_all(text.as_bytes());
+}
+
+/// A table without borders, so that `grep` and `awk` can process it.
+pub struct Columns(Table);
+
+impl Columns {
+    /// Creates an empty table with these headings.
+    pub fn new(headings: &[&str]) -> Self {
+        let mut table = Table::new();
+        table.load_style(presets::NOTHING).set_content_arrangement(ContentArrangement::Disabled);
+        table.set_header(headings.iter().map(|heading| (*heading).to_string()));
+        Self(table)
+    }
+
+    /// Adds a row.
+    pub fn row(&mut self, cells: impl IntoIterator<Item = String>) {
+        self.0.add_row(cells);
+    }
+
+    /// The table as text, or `none` if it has no rows.
+    pub fn text(&self, none: &str) -> String {
+        if self.0.row_count() == 0 {
+            return format!("{none}\n");
+        }
+        self.0.lines().map(|line| format!("{}\n", line.strip_prefix(' ').unwrap_or(&line).trim_end())).collect()
+    }
+}
+
+/// Names and their values, one pair per line.
+pub fn pairs(rows: &[(&str, String)]) -> String {
+    let width = rows.iter().map(|(name, _)| name.len()).max().unwrap_or_default();
+    rows.iter().map(|(name, value)| format!("{name:width$}  {value}\n")).collect()
+}
+
+/// The text for an unknown value.
+pub const NONE: &str = "-";
+
+/// A field as text; `-` if it is null, missing or an empty list.
+pub fn field(value: &Value, name: &str) -> String {
+    match value.get(name) {
+        None | Some(Value::Null) => NONE.into(),
+        Some(Value::String(text)) => text.clone(),
+        Some(Value::Bool(true)) => "yes".into(),
+        Some(Value::Bool(false)) => "no".into(),
+        Some(Value::Array(items)) => {
+            let items: Vec<String> =
+                items.iter().map(|item| item.as_str().map_or_else(|| item.to_string(), Into::into)).collect();
+            if items.is_empty() { NONE.into() } else { items.join(", ") }
+        }
+        Some(other @ (Value::Number(_) | Value::Object(_))) => other.to_string(),
+    }
+}
+
+/// The first eight characters of a key, or of a digest after its prefix.
+pub fn short(value: &Value, name: &str) -> String {
+    let text = field(value, name);
+    text.strip_prefix("sha256:").unwrap_or(&text).chars().take(8).collect()
+}
+
+/// The items of a field that is a list; empty if the field is missing.
+pub fn list<'a>(value: &'a Value, name: &str) -> &'a [Value] {
+    value.get(name).and_then(Value::as_array).map_or(&[], Vec::as_slice)
+}
+
+/// A time of the API (ms since 1970), shown in UTC.
+pub fn time(value: &Value, name: &str) -> String {
+    value.get(name).and_then(Value::as_u64).map_or_else(|| NONE.into(), format_utc)
+}
+
+/// A duration of the API (ms), shown with its units.
+pub fn duration_text(value: &Value, name: &str) -> String {
+    value.get(name).and_then(Value::as_u64).map_or_else(|| NONE.into(), format_duration)
+}
+
+/// A round-trip time of the API (µs), shown in ms.
+pub fn rtt(value: &Value, name: &str) -> String {
+    let us = value.get(name).and_then(Value::as_u64);
+    us.map_or_else(|| NONE.into(), |us| format!("{}.{} ms", us / 1_000, us % 1_000 / 100))
+}
+
+/// Reads the answer to a question.
+pub fn is_yes(input: &mut impl std::io::BufRead) -> bool {
+    let mut line = String::new();
+    input.read_line(&mut line).is_ok() && matches!(line.trim().to_lowercase().as_str(), "y" | "yes")
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn an_error_of_the_last_bytes_is_reported() {
+        /// Accepts bytes into its buffer, and fails to write them.
+        struct Full(ErrorKind);
+        impl Write for Full {
+            fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
+                Ok(bytes.len())
+            }
+            fn flush(&mut self) -> std::io::Result<()> {
+                Err(self.0.into())
+            }
+        }
+        let failure = write(&mut Full(ErrorKind::StorageFull), b"end").unwrap_err();
+        assert!(!failure.output_closed && failure.message.starts_with("cannot write to standard output"), "{failure}");
+        assert!(write(&mut Full(ErrorKind::BrokenPipe), b"end").unwrap_err().output_closed);
+    }
+
+    #[test]
+    fn unknown_is_a_dash_and_never_zero() {
+        let value = json!({ "a": null, "b": 0, "list": [], "on": true });
+        for (name, text) in [("a", "-"), ("b", "0"), ("c", "-"), ("list", "-"), ("on", "yes")] {
+            assert_eq!(field(&value, name), text, "{name}");
+        }
+        assert_eq!(
+            (time(&value, "a"), duration_text(&value, "a"), rtt(&value, "a")),
+            ("-".into(), "-".into(), "-".into())
+        );
+    }
+
+    #[test]
+    fn a_table_has_no_borders() {
+        let mut columns = Columns::new(&["name", "points"]);
+        assert_eq!(columns.text("nobody"), "nobody\n");
+        columns.row(["a".into(), "10".into()]);
+        columns.row(["follower-2".into(), "5".into()]);
+        assert_eq!(columns.text("nobody"), "name        points\na           10\nfollower-2  5\n");
+    }
+
+    #[test]
+    fn times_are_utc() {
+        assert_eq!(time(&json!({ "t": 1_764_064_502_123_u64 }), "t"), "2025-11-25 09:55:02Z");
+    }
+
+    #[test]
+    fn only_y_and_yes_confirm() {
+        for (typed, yes) in
+            [("y\n", true), ("Yes\n", true), ("\n", false), ("", false), ("n\n", false), ("yep\n", false)]
+        {
+            assert_eq!(is_yes(&mut typed.as_bytes()), yes, "{typed:?}");
+        }
+    }
+}
