@@ -2,6 +2,7 @@
 
 pub mod admin;
 pub mod duration;
+mod log_aliases;
 mod log_writer;
 pub mod logs;
 pub mod output;

@@ -5,13 +5,14 @@ use std::io::{self, IsTerminal as _};
 use clap::{Args, ValueEnum};
 use tracing_subscriber::EnvFilter;
 
+use super::log_aliases;
 use super::log_writer::LogWriter;
 use crate::failure::Failure;
 
 /// The log options of a node.
 #[derive(Clone, Debug, Args)]
 pub struct Logs {
-    /// What to log, for example `debug` or `node=debug,warn`
+    /// What to log, for example `debug` or `follower=debug,warn`
     #[arg(long, value_name = "FILTER", env = "RUST_LOG")]
     pub log: Option<String>,
     /// How to write log lines
@@ -36,7 +37,7 @@ impl Logs {
         // openraft warns about problems that it solves itself, and users cannot act on these warnings.
         let default_filter = format!("{default},openraft=error");
         let text = self.log.as_deref().filter(|text| !text.is_empty()).unwrap_or(&default_filter);
-        let filter = EnvFilter::try_new(text).map_err(|error| {
+        let filter = EnvFilter::try_new(log_aliases::expand(text)).map_err(|error| {
             Failure::usage(
                 format!("--log {text}: {error}"),
                 "write a level (error, warn, info, debug, trace) or `module=level`",
