@@ -1,21 +1,17 @@
 //! Profiles of this process, for operators.
 
-use std::io;
-use std::time::Duration;
+#[cfg(feature = "profiler")]
+mod recording;
 
 use api::problem::{Code, Problem};
-use axum::body::Body;
-use axum::http::header;
-use axum::response::{IntoResponse as _, Response};
-use futures_util::{StreamExt as _, stream};
-use profile::{Kind, Recording, StartError, pprof};
+use axum::response::Response;
 use serde::Deserialize;
-use tokio::sync::oneshot;
 use utoipa::{IntoParams, ToSchema};
 
 use super::access::OperatorAuth;
-use super::capacity::blocking;
 use super::input::QueryParams;
+#[cfg(feature = "profiler")]
+use recording::record;
 
 /// The longest recording.
 pub const MAX_PROFILE_SECONDS: u64 = 600;
@@ -59,29 +55,11 @@ pub async fn record_profile(
     if !(1..=MAX_PROFILE_SECONDS).contains(&seconds) {
         return Err(Problem::new(Code::BadQuery, format!("seconds must be from 1 to {MAX_PROFILE_SECONDS}")));
     }
-    let kind = match query.kind.unwrap_or_default() {
-        ProfileKind::Cpu => Kind::Cpu,
-        ProfileKind::Heap => Kind::Heap,
-    };
-    let recording = blocking(move || Recording::start(kind)).await?.map_err(|error| {
-        Problem::new(Code::CannotProfile, error.to_string()).hint(match error {
-            StartError::Busy => "retry when it is complete",
-            StartError::System(_) => "let the node read /proc/self, or use `perf`",
-        })
-    })?;
-    tracing::info!(?kind, seconds, "recording a profile");
-    // The recording has a task of its own, so that it also ends if the client stops reading.
-    let (mut sender, result) = oneshot::channel();
-    tokio::spawn(async move {
-        if tokio::time::timeout(Duration::from_secs(seconds), sender.closed()).await.is_err() {
-            tokio::task::spawn_blocking(move || sender.send(pprof::encode(&recording.finish())));
-        }
-    });
-    // Proxies and clients close a connection that is silent for long.
-    let progress = stream::iter(1..seconds).then(|second| async move {
-        tokio::time::sleep(Duration::from_secs(1)).await;
-        Ok(pprof::encode_progress(Duration::from_secs(second)))
-    });
-    let body = progress.chain(stream::once(async { result.await.map_err(io::Error::other) }));
-    Ok(([(header::CONTENT_TYPE, "application/octet-stream")], Body::from_stream(body)).into_response())
+    record(query.kind.unwrap_or_default(), seconds).await
+}
+
+#[cfg(not(feature = "profiler"))]
+async fn record(_: ProfileKind, _: u64) -> Result<Response, Problem> {
+    Err(Problem::new(Code::CannotProfile, "this program has no profiler")
+        .hint("run the node with the program `pingward`, or use `perf`"))
 }
