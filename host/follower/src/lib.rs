@@ -4,6 +4,8 @@
 //! the supers report as a [`role::FollowerView`]. The API ([`FollowerPart`]), the [`metrics`] and the notifications
 //! ([`notify`]) only read that view.
 //!
+//! A Rust service can run a follower in its own process with [`start_node`]; `examples/embed.rs` shows how.
+//!
 //! Invariant: this crate needs neither WebAssembly nor Raft, so that the owners' program stays small.
 #![cfg_attr(
     test,

@@ -1,0 +1,127 @@
+//! A follower joins a real super and earns points: as this program, and inside another service.
+#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test that fails may panic")]
+
+#[path = "../../follower/examples/embed.rs"]
+#[expect(dead_code, reason = "the test takes the place of the example's `main`")]
+mod embed;
+
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+use std::time::Duration;
+
+use config::{Config, PeerAddress, Role};
+use follower::Node;
+use kernel::base::id::NodeId;
+use kernel::machine::settings::Settings;
+use kernel::machine::state::State;
+use net::joining::token::JoinToken;
+use net::keys::NodeKey;
+use node::StartOptions;
+use supernode::SuperPart;
+use supernode::group::Group;
+
+/// Only detects hangs.
+const HANG: Duration = Duration::from_secs(180);
+
+/// The program with these arguments. `PINGWARD_FOLLOWER` names another build, or an emulator and its program.
+fn program(dir: &Path, line: &str) -> Command {
+    let given = std::env::var("PINGWARD_FOLLOWER");
+    let words = given.as_ref().map_or(vec![env!("CARGO_BIN_EXE_pingward-follower")], |line| line.split(' ').collect());
+    let mut command = Command::new(words[0]);
+    command.args(&words[1..]).args(line.split(' ')).current_dir(dir);
+    command
+}
+
+fn run(dir: &Path, line: &str) {
+    let output = program(dir, line).output().unwrap();
+    assert!(output.status.success(), "{line}: {}", String::from_utf8_lossy(&output.stderr));
+}
+
+/// Ends with the test, also if that fails.
+struct Process(Child);
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        let _ended = self.0.kill().and_then(|()| self.0.wait());
+    }
+}
+
+struct Cluster {
+    super_1: Node,
+    group: Group,
+}
+
+impl Cluster {
+    async fn start(dir: &Path) -> Self {
+        let settings = Settings { interval_ms: 1_000, ping_timeout_ms: 500, ..Settings::default() };
+        let config = Config { settings, ..Config::in_memory(Role::Super, "super-1", &dir.join("super-1")) };
+        let super_1 = node::start(config, StartOptions::default()).await.unwrap();
+        let group = super_1.context().part::<SuperPart>().unwrap().group.clone();
+        Self { super_1, group }
+    }
+
+    fn token(&self, role: Role, secret: Vec<u8>) -> JoinToken {
+        let grpc = self.super_1.grpc_address().unwrap();
+        let address =
+            PeerAddress { key: Some(self.super_1.context().node), host: grpc.ip().to_string(), port: grpc.port() };
+        let cluster = self.group.read(|state| state.meta.cluster.clone());
+        JoinToken { role, cluster, supers: vec![address], secret, expires_ms: None }
+    }
+
+    /// Writes the files of a follower into the folder `mine`, and returns its key.
+    fn join(&self, dir: &Path) -> NodeId {
+        let token = self.token(Role::Follower, Vec::new());
+        run(dir, &format!("join {token} --dir mine --rest 127.0.0.1:0 --no-run"));
+        NodeKey::load(&dir.join("mine/node.key")).unwrap().id()
+    }
+
+    async fn wait_until(&self, condition: impl Fn(&State) -> bool) {
+        let mut applied = self.group.applied();
+        let waiting = async {
+            while !self.group.read(&condition) {
+                applied.changed().await.unwrap();
+            }
+        };
+        tokio::time::timeout(HANG, waiting).await.unwrap();
+    }
+}
+
+fn has_earned(state: &State, node: &NodeId) -> bool {
+    state.members.get(node).is_some_and(|member| member.earned.0 > 0)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_program_joins_earns_and_claims() {
+    let dir = tempfile::tempdir().unwrap();
+    let cluster = Cluster::start(dir.path()).await;
+    let key = cluster.join(dir.path());
+    let _follower = Process(program(dir.path(), "run --config mine/node.toml").stderr(Stdio::null()).spawn().unwrap());
+    cluster.wait_until(|state| has_earned(state, &key)).await;
+    run(dir.path(), &format!("claim --key mine/node.key --amount 1 --api {}", cluster.super_1.rest_address()));
+    assert_eq!(cluster.group.read(|state| state.wallets.get(&key).unwrap().balance.0), 1);
+    cluster.super_1.kill().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_embedded_follower_earns_and_says_goodbye() {
+    let dir = tempfile::tempdir().unwrap();
+    let cluster = Cluster::start(dir.path()).await;
+    let key = cluster.join(dir.path());
+    let service = cluster.wait_until(|state| has_earned(state, &key));
+    embed::with_follower(&dir.path().join("mine/node.toml"), service).await.unwrap();
+    cluster.wait_until(|state| !state.queue.contains(&key)).await;
+    assert_eq!(cluster.group.read(|state| state.members.get(&key).unwrap().strikes), 0);
+    cluster.super_1.kill().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_token_of_another_role_is_rejected_and_leaves_no_files() {
+    let dir = tempfile::tempdir().unwrap();
+    let cluster = Cluster::start(dir.path()).await;
+    let token = cluster.token(Role::Validator, vec![7; 24]);
+    let output = program(dir.path(), &format!("join {token} --dir mine")).output().unwrap();
+    let error = String::from_utf8_lossy(&output.stderr);
+    assert!(!output.status.success() && error.contains("cannot run a validator"), "{error}");
+    assert!(!dir.path().join("mine").exists());
+    cluster.super_1.kill().await;
+}
