@@ -49,6 +49,8 @@ fn members() -> Vec<(String, Table)> {
         .collect()
 }
 
+const ANY_HOST_CRATE: &str = "host/*";
+
 /// The crates of this workspace that each crate may import, as folder and names. Each of the groups `host`, `plugins`
 /// and `tests` starts with its lowest layer.
 const MAY_IMPORT: &[(&str, &[&str])] = &[
@@ -78,10 +80,68 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     ),
     ("host/profile", &[]),
     ("host/raft", &["kernel", "wire", "store"]),
-    ("host/node", &["kernel", "wire", "store", "policy", "profile", "raft"]),
-    ("host/commands", &["kernel", "node"]),
-    ("host/follower-cli", &["node", "commands"]),
-    ("host/cli", &["kernel", "store", "policy", "profile", "raft", "node", "commands"]),
+    ("host/config", &["kernel", "store"]),
+    ("host/api", &["kernel", "wire", "store", "config"]),
+    ("host/net", &["kernel", "wire", "store", "config", "api"]),
+    ("host/rest", &["kernel", "wire", "store", "profile", "config", "api", "net"]),
+    ("host/server", &["kernel", "config", "api", "net", "rest"]),
+    ("host/records", &["kernel", "wire", "store", "config", "api", "net", "rest"]),
+    ("host/follower", &["kernel", "wire", "store", "config", "api", "net", "rest", "server", "records"]),
+    ("host/bootstrap", &["wire", "config", "api", "net", "rest", "server"]),
+    ("host/compiler", &["kernel", "policy", "config", "net"]),
+    (
+        "host/validator",
+        &["kernel", "wire", "store", "policy", "config", "api", "net", "rest", "server", "records", "compiler"],
+    ),
+    (
+        "host/supernode",
+        &["kernel", "wire", "store", "policy", "raft", "config", "api", "net", "rest", "server", "compiler"],
+    ),
+    (
+        "host/node",
+        &[
+            "kernel",
+            "wire",
+            "store",
+            "policy",
+            "raft",
+            "config",
+            "api",
+            "net",
+            "rest",
+            "server",
+            "records",
+            "follower",
+            "bootstrap",
+            "compiler",
+            "validator",
+            "supernode",
+        ],
+    ),
+    ("host/commands", &["kernel", "wire", "config", "api", "net", "rest", "server"]),
+    ("host/follower-cli", &["kernel", "config", "net", "follower", "supernode", "node", "commands"]),
+    (
+        "host/cli",
+        &[
+            "kernel",
+            "store",
+            "policy",
+            "profile",
+            "raft",
+            "config",
+            "api",
+            "net",
+            "rest",
+            "server",
+            "records",
+            "follower",
+            "compiler",
+            "validator",
+            "supernode",
+            "node",
+            "commands",
+        ],
+    ),
     ("plugins/sdk", &[]),
     ("plugins/reward-flat", &["pingward-sdk"]),
     ("plugins/ban-strikes", &["pingward-sdk"]),
@@ -101,23 +161,8 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("tests/tidy", &[]),
     ("tests/misbehave", &["pingward-sdk"]),
     ("tests/sim", &["kernel", "store", "raft"]),
-    ("tests/cluster", &["kernel", "wire", "store", "policy", "raft", "node", "pingward"]),
-    (
-        "tests/bench",
-        &[
-            "kernel",
-            "wire",
-            "store",
-            "policy",
-            "raft",
-            "node",
-            "pingward",
-            "pingward-sdk",
-            "reward-flat",
-            "ban-strikes",
-            "ripe-atlas",
-        ],
-    ),
+    ("tests/cluster", &[ANY_HOST_CRATE]),
+    ("tests/bench", &[ANY_HOST_CRATE, "pingward-sdk", "reward-flat", "ban-strikes", "ripe-atlas"]),
 ];
 
 #[test]
@@ -135,7 +180,11 @@ fn crates_import_only_lower_layers() {
             .find(|(crate_folder, _)| crate_folder == folder)
             .unwrap_or_else(|| panic!("{folder} is missing in MAY_IMPORT of tests/tidy"));
         for used in dependencies(manifest).intersection(&workspace_crates) {
-            let is_allowed = allowed.contains(&used.as_str()) || used == "test-support";
+            let is_of_host =
+                workspace["workspace"]["dependencies"][used]["path"].as_str().unwrap().starts_with("host/");
+            let is_allowed = allowed.contains(&used.as_str())
+                || is_of_host && allowed.contains(&ANY_HOST_CRATE)
+                || used == "test-support";
             assert!(is_allowed, "{folder} may not import {used}: see MAY_IMPORT in tests/tidy");
         }
     }
@@ -154,6 +203,40 @@ fn cargo_run_starts_pingward() {
     let members = members();
     let defaults = members.iter().filter_map(|(_, manifest)| table(manifest, "package")?.get("default-run")?.as_str());
     assert_eq!(defaults.collect::<Vec<_>>(), ["pingward"], "the README needs exactly one `default-run`");
+}
+
+#[test]
+fn the_owners_program_needs_neither_webassembly_nor_raft() {
+    let members: BTreeMap<String, Table> = members().into_iter().collect();
+    let workspace = manifest(&root().join("Cargo.toml"));
+    let (mut pending, mut needed) = (vec!["host/follower-cli"], BTreeSet::new());
+    while let Some(folder) = pending.pop() {
+        for name in table(&members[folder], "dependencies").unwrap().keys().filter(|name| needed.insert(*name)) {
+            pending.extend(workspace["workspace"]["dependencies"][name].get("path").and_then(Value::as_str));
+        }
+    }
+    let needs = |name: &str| needed.contains(&name.to_owned());
+    assert!(needs("redb") && !needs("wasmtime") && !needs("openraft"), "{needed:?}");
+}
+
+/// The other folders of the kernel add rows and methods to `State`, so they import each other.
+#[test]
+fn the_kernels_base_imports_no_other_folder_and_none_imports_replay() {
+    let kernel = root().join("host/kernel/src");
+    for path in files(&kernel, ".rs") {
+        let folder =
+            path.strip_prefix(&kernel).unwrap().iter().next().unwrap().to_str().unwrap().trim_end_matches(".rs");
+        let text = std::fs::read_to_string(&path).unwrap();
+        let code = text.lines().filter(|line| !line.trim_start().starts_with("//"));
+        for used in code.flat_map(|line| line.split("crate::").skip(1)) {
+            let is_allowed = if folder == "base" {
+                used.starts_with("base")
+            } else {
+                folder == "replay" || !used.starts_with("replay")
+            };
+            assert!(is_allowed, "{} may not use crate::{used}", path.display());
+        }
+    }
 }
 
 #[test]
@@ -273,10 +356,9 @@ fn there_are_no_unfinished_parts_or_skipped_tests() {
 
 #[test]
 fn every_metric_is_updated() {
-    let node = root().join("host/node/src");
-    let (metrics, sources): (Vec<PathBuf>, Vec<PathBuf>) = files(&node, ".rs")
-        .into_iter()
-        .partition(|path| path.ends_with("src/metrics.rs") || path.starts_with(node.join("metrics")));
+    let crates = ["rest", "server", "follower", "validator", "supernode"].map(|name| root().join("host").join(name));
+    let (metrics, sources): (Vec<PathBuf>, Vec<PathBuf>) =
+        crates.iter().flat_map(|folder| files(folder, ".rs")).partition(|path| path.ends_with("src/metrics.rs"));
     let read = |paths: Vec<PathBuf>| paths.into_iter().map(|path| std::fs::read_to_string(path).unwrap());
     let mut fields = Vec::new();
     for text in read(metrics) {

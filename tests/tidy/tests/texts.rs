@@ -108,6 +108,16 @@ fn links_in_markdown_files_have_a_target() {
 }
 
 #[test]
+fn the_architecture_names_existing_files() {
+    let page = read(&root().join("host/docs/architecture.md"));
+    let paths: Vec<&str> = page.split('`').filter(|text| text.contains('/') && !text.contains([' ', '\n'])).collect();
+    assert!(paths.len() > 100, "only {} paths were found", paths.len());
+    for path in paths {
+        assert!(root().join("host").join(path).exists() || root().join(path).exists(), "{path} does not exist");
+    }
+}
+
+#[test]
 fn commit_subjects_have_at_most_72_characters() {
     /// All commits after the first release. Earlier ones are not checked.
     const SINCE: &str = "8519df2..HEAD";
