@@ -22,6 +22,7 @@ mod capture;
 mod cli;
 mod console;
 mod demo;
+mod demo_screen;
 mod event_streams;
 mod explain;
 mod faults_command;

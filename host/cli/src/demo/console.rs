@@ -12,7 +12,7 @@ use super::cluster::MAX_LAG;
 /// Longest line.
 const LINE_BYTES: u64 = 64 << 10;
 /// Maximum number of commands that wait while another one runs.
-const MAX_QUEUED_COMMANDS: usize = 16;
+pub const MAX_QUEUED_COMMANDS: usize = 16;
 
 /// The text of `help`.
 pub const HELP: &str =
@@ -85,9 +85,12 @@ pub enum ConsoleCommand {
     Quit,
 }
 
+/// The typed commands. An error is the message to show for an invalid line.
+pub type Commands = mpsc::Receiver<Result<ConsoleCommand, String>>;
+
 /// Reads standard input in a separate thread. Nothing waits for that thread, because a read from a terminal cannot be
 /// cancelled. If standard input is closed, the demo continues without the console.
-pub fn read_commands() -> Option<mpsc::Receiver<Result<ConsoleCommand, String>>> {
+pub fn read_commands() -> Option<Commands> {
     let (commands, receiver) = mpsc::channel(MAX_QUEUED_COMMANDS);
     let thread = std::thread::Builder::new().name("console".into()).spawn(move || {
         let mut input = std::io::stdin().lock();
@@ -109,7 +112,7 @@ pub fn read_commands() -> Option<mpsc::Receiver<Result<ConsoleCommand, String>>>
 }
 
 /// Parses a line; `None` if it is empty. The error is the message to show.
-fn parse(line: &str) -> Option<Result<ConsoleCommand, String>> {
+pub fn parse(line: &str) -> Option<Result<ConsoleCommand, String>> {
     let mut words = line.split_whitespace();
     let word = words.next()?;
     let rest: Vec<&str> = words.collect();

@@ -13,7 +13,7 @@ mod script;
 mod tally;
 mod user;
 
-use std::io::{self, IsTerminal as _};
+use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ use std::time::Duration;
 
 use cluster::Cluster;
 pub use cluster::source;
-use console::ConsoleCommand;
+use console::{Commands, ConsoleCommand};
 use kernel::base::id::NodeId;
 use kernel::machine::command::Operation;
 use kernel::machine::outcome::ClusterEvent;
@@ -33,12 +33,12 @@ use script::{FlakyFollower, FollowerState, ScriptStep};
 use tally::Tally;
 use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::RecvError;
-use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use user::User;
 
 use crate::client::printable;
 use crate::failure::Failure;
+use crate::text::print;
 
 /// Options of the demo.
 #[derive(Clone, Debug)]
@@ -76,8 +76,7 @@ pub async fn run(options: Options) -> Result<(), Failure> {
     let mut signals = Signals::new()?;
     let end = options.duration.map(|duration| tokio::time::Instant::now() + duration);
     let mut cluster = Box::pin(Cluster::start_super(&options)).await?;
-    let screen = Screen::new(io::stdout().is_terminal());
-    screen.print_url(&cluster.rest_url(), options.data_dir.as_deref())?;
+    screen::print_url(&cluster.rest_url(), options.data_dir.as_deref())?;
     let starting = async {
         Box::pin(cluster.start_supers(&options)).await?;
         Box::pin(cluster.start_validators(&options)).await?;
@@ -95,16 +94,29 @@ pub async fn run(options: Options) -> Result<(), Failure> {
     let mut demo = Demo {
         flaky: cluster.flaky().into_iter().enumerate().map(|(at, name)| FlakyFollower::new(name, at)).collect(),
         cluster,
-        screen,
+        screen: Screen::default(),
         tally: Tally::default(),
         swaps: JoinSet::new(),
         user: User::new()?,
     };
-    let outcome = Box::pin(demo.run_events(end, &mut signals)).await;
-    let Demo { cluster, mut screen, tally, .. } = demo;
-    screen.stop_drawing();
+    let end_timer = async {
+        match end {
+            Some(end) => tokio::time::sleep_until(end).await,
+            None => std::future::pending().await,
+        }
+    };
+    // The end also interrupts a command, which can wait for a long time in a slow or partitioned network.
+    // The events come first, so that the first status is printed even if the start took the whole duration.
+    let outcome = tokio::select! {
+        biased;
+        outcome = Box::pin(demo.run_events()) => outcome,
+        () = end_timer => Ok(()),
+        () = signals.received() => Ok(()),
+    };
+    let Demo { cluster, screen, tally, .. } = demo;
+    drop(screen);
     let stopped = cluster.stop().await;
-    screen.print_summary(&tally.summary())?;
+    print(&format!("{}\n", tally.summary()))?;
     outcome.and(stopped)
 }
 
@@ -120,26 +132,16 @@ struct Demo {
 }
 
 impl Demo {
-    async fn run_events(&mut self, end: Option<tokio::time::Instant>, signals: &mut Signals) -> Result<(), Failure> {
-        self.screen.print_event(&self.cluster.greeting())?;
-        self.draw(true)?;
-        let mut commands = console::read_commands();
+    async fn run_events(&mut self) -> Result<(), Failure> {
+        let mut commands = self.screen.open(&self.cluster.greeting(), self.cluster.status())?;
         let mut events = self.cluster.events();
         let mut redraw = tokio::time::interval(REDRAW);
         loop {
-            let end_timer = async {
-                match end {
-                    Some(end) => tokio::time::sleep_until(end).await,
-                    None => std::future::pending().await,
-                }
-            };
             // Switch to the events of another super when the leader changes or when this super is killed.
             if events.as_ref().map(|(source, _)| *source) != self.cluster.event_source() {
                 events = self.cluster.events();
             }
             tokio::select! {
-                () = end_timer => return Ok(()),
-                () = signals.received() => return Ok(()),
                 event = next_event(&mut events) => match event {
                     Ok(event) => self.handle_event(&event).await?,
                     // The table still shows the result of missed events.
@@ -149,25 +151,25 @@ impl Demo {
                 command = next_command(&mut commands) => match command {
                     Some(Ok(ConsoleCommand::Quit)) => return Ok(()),
                     Some(Ok(command)) => {
-                        self.screen.note_typed_line();
                         let result = Box::pin(self.run_command(command)).await;
-                        self.screen.print_event(&result)?;
+                        self.screen.print_answer(&result)?;
+                        self.draw()?;
                     }
                     Some(Err(wrong)) => {
-                        self.screen.note_typed_line();
-                        self.screen.print_event(&wrong)?;
+                        self.screen.print_answer(&wrong)?;
+                        self.draw()?;
                     }
                     // Standard input was closed. The demo continues without the console.
                     None => commands = None,
                 },
-                Some(Ok(done)) = self.swaps.join_next() => self.screen.print_event(&result_text(done))?,
+                Some(Ok(done)) = self.swaps.join_next() => self.screen.print_answer(&result_text(done))?,
                 why = self.cluster.wait_for_failure() => {
                     return Err(Failure::new(
                         format!("a super failed: {why}"),
                         "see the log above, then start the demo again",
                     ));
                 }
-                _ = redraw.tick() => self.draw(false)?,
+                _ = redraw.tick() => self.draw()?,
             }
         }
     }
@@ -179,7 +181,7 @@ impl Demo {
             self.screen.print_event(&line)?;
         }
         if let ClusterEvent::Round(_) = **event {
-            self.draw(false)?;
+            self.draw()?;
             self.user.submit_record(&self.cluster);
             self.run_script().await?;
         }
@@ -270,15 +272,15 @@ impl Demo {
             ConsoleCommand::Accept(None) => self.cluster.operate(Operation::AcceptRound).await,
             ConsoleCommand::Accept(Some(slot)) => self.cluster.operate(Operation::AcceptMoves(slot)).await,
             ConsoleCommand::Rollback(slot) => self.cluster.operate(Operation::Rollback(slot)).await,
-            ConsoleCommand::Status => Ok(screen::table(&self.cluster.rows(), self.cluster.headline()).join("\n")),
+            ConsoleCommand::Status => Ok(self.screen.status_text(&self.cluster.status())),
             ConsoleCommand::Help => Ok(console::HELP.to_string()),
             ConsoleCommand::Quit => Ok(String::new()),
         };
         result_text(outcome)
     }
 
-    fn draw(&mut self, first: bool) -> Result<(), Failure> {
-        self.screen.draw(first, || screen::table(&self.cluster.rows(), self.cluster.headline()))
+    fn draw(&self) -> Result<(), Failure> {
+        self.screen.draw(|| self.cluster.status())
     }
 }
 
@@ -292,9 +294,7 @@ fn result_text(done: Result<String, Failure>) -> String {
     }
 }
 
-async fn next_command(
-    commands: &mut Option<mpsc::Receiver<Result<ConsoleCommand, String>>>,
-) -> Option<Result<ConsoleCommand, String>> {
+async fn next_command(commands: &mut Option<Commands>) -> Option<Result<ConsoleCommand, String>> {
     match commands {
         Some(commands) => commands.recv().await,
         None => std::future::pending().await,

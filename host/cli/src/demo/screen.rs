@@ -1,209 +1,209 @@
-//! The demo's output. On a terminal, a table is redrawn in place, with the last events below it. Otherwise, each round
-//! and each event is printed as a plain line.
+//! The demo's output and input: a full screen with a prompt on a terminal, and plain lines otherwise.
+//!
+//! Events and keys change a [`View`], [`layout`] turns the view into lines for the window's size, and [`terminal`]
+//! writes the lines that changed. Keys have their own thread, so the prompt works while a command runs.
 
-use std::collections::VecDeque;
-use std::path::Path;
+mod layout;
+mod log;
+mod prompt;
+mod table;
+mod terminal;
+mod view;
+mod wrap;
 
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use crossterm::event::{self, Event};
 use node::rest::access::TOKEN_FILE;
+use rustix::process::{Signal, getpid, kill_process};
+pub use table::Row;
+use terminal::Terminal;
+use tokio::sync::mpsc;
+use view::{Request, View};
 
 use super::cluster::{ADMIN_TOKEN, FOUNDER};
-use crate::client::printable;
+use super::console::{self, Commands, ConsoleCommand};
 use crate::failure::Failure;
-use crate::text::{Columns, print};
+use crate::text::print;
 
-/// Number of events shown below the table on a terminal.
-const MAX_EVENT_LINES: usize = 10;
-/// Maximum number of followers in the table, so that it fits on the screen.
-const MAX_ROWS: usize = 16;
-/// Longest line on a terminal. Longer lines could wrap, which breaks the drawing in place.
-const WIDTH: usize = 110;
-
-/// A follower's row in the table.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Row {
-    /// Display name.
-    pub name: String,
-    /// First digits of the key.
-    pub key: String,
-    /// `up`, `down`, or `-` if unknown.
-    pub presence: &'static str,
-    /// Standing; empty = not a member yet.
-    pub standing: &'static str,
-    pub strikes: u16,
-    /// Earned points.
-    pub earned: i64,
-    /// Points in its wallet.
-    pub wallet: i64,
-    /// Total of all penalties, points.
-    pub penalties: i64,
-    /// Round-trip time, µs; 0 = unknown.
-    pub rtt_us: u32,
-    /// Other facts: `killed`, `silent`, the end of a ban.
-    pub note: String,
+/// The state of the cluster at one moment.
+#[derive(Clone, Debug, Default)]
+pub struct Status {
+    /// Address of the console and the REST API.
+    pub url: String,
+    /// The operator's token, or where to find it.
+    pub token: String,
+    /// Name of the super that reports this state; `None` while no super runs.
+    pub source: Option<String>,
+    /// The round, the followers and the points in one line.
+    pub overview: String,
+    /// Further lines above the table.
+    pub details: Vec<String>,
+    pub rows: Vec<Row>,
 }
 
-/// The table of followers below the headline, as lines.
-pub fn table(rows: &[Row], headline: Vec<String>) -> Vec<String> {
-    let mut columns =
-        Columns::new(&["name", "key", "seen", "standing", "strikes", "earned", "wallet", "penalties", "rtt", ""]);
-    let mut shown: Vec<&Row> = rows.iter().collect();
-    if rows.len() > MAX_ROWS {
-        // Followers with problems come first.
-        shown.sort_by_key(|row| row.standing == "good" && row.note.is_empty());
-        shown.truncate(MAX_ROWS);
+impl Status {
+    fn plain_text(&self) -> String {
+        let source = self.source.as_ref().map(|source| format!("{source} {}   ", self.url)).unwrap_or_default();
+        let mut lines = vec![format!("{source}{}", self.overview)];
+        lines.extend(self.details.iter().cloned());
+        lines.extend(table::plain(&self.rows));
+        lines.join("\n")
     }
-    for row in shown {
-        let rtt = if row.rtt_us == 0 {
-            "-".into()
-        } else {
-            format!("{}.{} ms", row.rtt_us / 1_000, row.rtt_us % 1_000 / 100)
-        };
-        let standing = if row.standing.is_empty() { "-" } else { row.standing };
-        columns.row([
-            row.name.clone(),
-            row.key.clone(),
-            row.presence.into(),
-            standing.into(),
-            row.strikes.to_string(),
-            row.earned.to_string(),
-            row.wallet.to_string(),
-            row.penalties.to_string(),
-            rtt,
-            row.note.clone(),
-        ]);
-    }
-    let mut lines = headline;
-    lines.extend(columns.text("no followers").lines().map(Into::into));
-    if rows.len() > MAX_ROWS {
-        lines.push(format!("and {} more: pingward nodes", rows.len() - MAX_ROWS));
-    }
-    lines
 }
 
-/// Standard output, as a terminal or as plain lines.
+/// The file with the operator's token in a super's data folder.
+pub fn token_file(data_dir: &Path) -> PathBuf {
+    data_dir.join(TOKEN_FILE)
+}
+
+/// Prints the first lines: the URL of the REST API, and the token.
+pub fn print_url(url: &str, data_dir: Option<&Path>) -> Result<(), Failure> {
+    let token = match data_dir {
+        Some(folder) => format!("the operator's token is in {}", token_file(&folder.join(FOUNDER)).display()),
+        None => format!("the operator's token is {}", ADMIN_TOKEN.as_deref().unwrap_or("missing")),
+    };
+    print(&format!("{url}\nopen it in a browser for the console; {token}\n"))
+}
+
+/// Standard output and input. Dropping this value restores the terminal.
+#[derive(Default)]
 pub struct Screen {
-    is_live: bool,
-    lines: VecDeque<String>,
-    /// Number of lines from the top of the last drawing to the cursor.
-    drawn_lines: usize,
-    is_stopped: bool,
+    full_screen: Option<FullScreen>,
+}
+
+#[derive(Clone)]
+struct FullScreen {
+    view: Arc<Mutex<View>>,
+    terminal: Terminal,
 }
 
 impl Screen {
-    /// `is_live`: standard output is a terminal, and the table is drawn in place.
-    pub fn new(is_live: bool) -> Self {
-        Self { is_live, lines: VecDeque::new(), drawn_lines: 0, is_stopped: false }
-    }
-
-    /// Prints the first line: the URL of the REST API.
-    pub fn print_url(&self, url: &str, data_dir: Option<&Path>) -> Result<(), Failure> {
-        let token = match data_dir {
-            Some(folder) => format!("the operator's token is in {}", folder.join(FOUNDER).join(TOKEN_FILE).display()),
-            None => format!("the operator's token is {}", ADMIN_TOKEN.as_deref().unwrap_or("missing")),
+    /// Shows the first status, and starts to read commands. `None` if commands cannot be read.
+    pub fn open(&mut self, greeting: &str, status: Status) -> Result<Option<Commands>, Failure> {
+        if !terminal::is_interactive() {
+            print(&format!("{greeting}\n{}\n", status.plain_text()))?;
+            return Ok(console::read_commands());
+        }
+        let failed = |error: io::Error| {
+            Failure::new(format!("cannot set up the terminal: {error}"), "set TERM=dumb to get plain lines")
         };
-        print(&format!("{url}\nopen it in a browser for the console; {token}\n"))
+        let view = Arc::new(Mutex::new(View::new(status)));
+        lock(&view).add_event(greeting);
+        let log_view = Arc::clone(&view);
+        let terminal = Terminal::open(move |line| lock(&log_view).add_event(line)).map_err(failed)?;
+        let full_screen = self.full_screen.insert(FullScreen { view, terminal }).clone();
+        let (sender, commands) = mpsc::channel(console::MAX_QUEUED_COMMANDS);
+        // Nothing waits for this thread, because a read from a terminal cannot be cancelled.
+        let thread = std::thread::Builder::new().name("console".into()).spawn(move || {
+            full_screen.read_keys(&sender);
+            // In raw mode, the terminal does not turn Ctrl-C into a signal.
+            let _ = kill_process(getpid(), Signal::INT);
+        });
+        thread.map_err(failed)?;
+        Ok(Some(commands))
     }
 
-    /// Shows an event.
-    pub fn print_event(&mut self, text: &str) -> Result<(), Failure> {
-        if !self.is_live || self.is_stopped {
-            return print(&format!("{text}\n"));
-        }
-        for line in text.lines() {
-            self.lines.push_back(truncate_line(line));
-        }
-        while self.lines.len() > MAX_EVENT_LINES {
-            self.lines.pop_front();
-        }
+    /// A panic restores the terminal. If the demo survives it, plain lines follow.
+    fn active_full_screen(&self) -> Option<&FullScreen> {
+        self.full_screen.as_ref().filter(|full_screen| full_screen.terminal.is_open())
+    }
+
+    /// Shows one line about the cluster. A full screen shows it from the next `draw` on.
+    pub fn print_event(&self, line: &str) -> Result<(), Failure> {
+        self.print_with(View::add_event, line)
+    }
+
+    /// Shows the answer to a command. A full screen shows it from the next `draw` until the next command.
+    pub fn print_answer(&self, text: &str) -> Result<(), Failure> {
+        self.print_with(View::add_answer, text)
+    }
+
+    fn print_with(&self, add: fn(&mut View, &str), text: &str) -> Result<(), Failure> {
+        let Some(full_screen) = self.active_full_screen() else { return print(&format!("{text}\n")) };
+        add(&mut lock(&full_screen.view), text);
         Ok(())
     }
 
-    /// Notes that the user typed a line, which moved the cursor down by one.
-    pub fn note_typed_line(&mut self) {
-        if self.is_live {
-            self.drawn_lines += 1;
+    /// The answer to the command `status`.
+    pub fn status_text(&self, status: &Status) -> String {
+        if self.active_full_screen().is_none() {
+            return status.plain_text();
         }
+        let mut lines = layout::headline(status);
+        lines.extend(table::complete(&status.rows, terminal::size().width));
+        lines.join("\n")
     }
 
-    /// Draws the table. Without a terminal, only the first time: plain lines show all later events.
-    pub fn draw(&mut self, first: bool, table: impl FnOnce() -> Vec<String>) -> Result<(), Failure> {
-        if !self.is_live {
-            return if first { print(&format!("{}\n", table().join("\n"))) } else { Ok(()) };
-        }
-        let mut lines: Vec<String> = table().iter().map(|line| truncate_line(line)).collect();
-        lines.push(String::new());
-        lines.extend(self.lines.iter().cloned());
-        lines.push("type `help` for the fault console, Ctrl-C to end".into());
-        let mut text = String::new();
-        if self.drawn_lines > 0 {
-            text.push_str(&format!("\u{1b}[{}A\r", self.drawn_lines));
-        }
-        // Clear the old drawing, from here to the end of the screen.
-        text.push_str("\u{1b}[J");
-        for line in &lines {
-            text.push_str(line);
-            text.push('\n');
-        }
-        self.drawn_lines = lines.len();
-        print(&text)
-    }
-
-    /// Stops drawing: the table stays as it is, and plain lines follow.
-    pub fn stop_drawing(&mut self) {
-        self.is_stopped = true;
-    }
-
-    /// Prints the summary at the end.
-    pub fn print_summary(&mut self, summary: &str) -> Result<(), Failure> {
-        self.print_event(summary)
+    /// Updates a full screen. Plain output needs no update, because its lines show all events.
+    pub fn draw(&self, status: impl FnOnce() -> Status) -> Result<(), Failure> {
+        let Some(full_screen) = self.active_full_screen() else { return Ok(()) };
+        let status = status();
+        lock(&full_screen.view).status = status;
+        full_screen.draw()
     }
 }
 
-fn truncate_line(line: &str) -> String {
-    printable(line).chars().take(WIDTH).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn row(at: usize, standing: &'static str) -> Row {
-        Row {
-            name: format!("follower-{at}"),
-            key: "8a88e3dd".into(),
-            presence: "up",
-            standing,
-            strikes: 0,
-            earned: 10,
-            wallet: 0,
-            penalties: 0,
-            rtt_us: 350,
-            note: String::new(),
+impl Drop for Screen {
+    fn drop(&mut self) {
+        if let Some(full_screen) = &self.full_screen {
+            full_screen.terminal.restore();
         }
     }
+}
 
-    #[test]
-    fn the_table_has_a_row_for_each_follower() {
-        let rows = [
-            row(1, "good"),
-            Row { note: "until round 11".into(), standing: "banned", presence: "-", rtt_us: 0, ..row(2, "banned") },
-        ];
-        assert_eq!(
-            table(&rows, vec!["round 6".into()]).join("\n"),
-            "round 6\n\
-             name        key       seen  standing  strikes  earned  wallet  penalties  rtt\n\
-             follower-1  8a88e3dd  up    good      0        10      0       0          0.3 ms\n\
-             follower-2  8a88e3dd  -     banned    0        10      0       0          -       until round 11"
-        );
+impl FullScreen {
+    fn draw(&self) -> Result<(), Failure> {
+        // The view stays locked, so that an older frame cannot overwrite a newer one.
+        let view = lock(&self.view);
+        self.terminal.draw(layout::frame(&view, terminal::size()))
     }
 
-    #[test]
-    fn a_long_table_shows_followers_with_problems_first() {
-        let mut rows: Vec<Row> = (0..40).map(|at| row(at, "good")).collect();
-        rows[39].standing = "banned";
-        let lines = table(&rows, vec!["x".into()]);
-        assert_eq!(lines.len(), 1 + 1 + MAX_ROWS + 1);
-        assert!(lines[2].starts_with("follower-39"), "{}", lines[2]);
-        assert_eq!(lines.last().unwrap(), "and 24 more: pingward nodes");
+    /// Returns when the user presses Ctrl-C or Ctrl-D, or when the terminal fails.
+    fn read_keys(&self, commands: &mpsc::Sender<Result<ConsoleCommand, String>>) {
+        while let Ok(events) = read_available_events() {
+            let mut lines = Vec::new();
+            for event in events {
+                let request = match event {
+                    Event::Key(key) => lock(&self.view).press(key, terminal::size()),
+                    Event::Resize(..) => Some(Request::Repaint),
+                    Event::FocusGained | Event::FocusLost | Event::Mouse(_) => None,
+                };
+                match request {
+                    Some(Request::Run(line)) => lines.push(line),
+                    Some(Request::Repaint) => self.terminal.forget_frame(),
+                    Some(Request::Quit) => return,
+                    None => {}
+                }
+            }
+            // Pasted commands share one answer area, so that no answer replaces an earlier error.
+            if !lines.is_empty() {
+                lock(&self.view).start_answer(&lines.join("; "));
+            }
+            if self.draw().is_err() {
+                return;
+            }
+            for command in lines.iter().filter_map(|line| console::parse(line)) {
+                // The channel closes only when the demo ends.
+                let _ = commands.blocking_send(command);
+            }
+        }
     }
+}
+
+/// Waits for an event of the terminal, and returns it with all others that have arrived.
+fn read_available_events() -> io::Result<Vec<Event>> {
+    let mut events = vec![event::read()?];
+    while event::poll(Duration::ZERO)? {
+        events.push(event::read()?);
+    }
+    Ok(events)
+}
+
+/// Ignores poisoning, because the terminal must be restored after a panic too.
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

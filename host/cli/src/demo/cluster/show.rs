@@ -6,8 +6,8 @@ use kernel::machine::state::State;
 use kernel::policies::decide::Slot;
 use node::context::SuperPart;
 
-use super::{Cluster, DemoNode, FOUNDER};
-use crate::demo::screen::Row;
+use super::{ADMIN_TOKEN, Cluster, DemoNode, FOUNDER};
+use crate::demo::screen::{Row, Status, token_file};
 use crate::text::pluralize;
 
 impl Cluster {
@@ -28,24 +28,43 @@ impl Cluster {
         )
     }
 
-    /// The lines above the table: the cluster, each super if there are several, the records, and scheduled and shadow
-    /// policies.
-    pub fn headline(&self) -> Vec<String> {
-        let url = self.rest_url();
+    /// The current state of the cluster, for the screen.
+    pub fn status(&self) -> Status {
+        // This is the super of `rest_url`. In a data folder, each super has its own token.
+        let rest_super = self.supers.iter().find(|member| member.node.is_some()).or(self.supers.first());
+        let token = match rest_super.filter(|member| member.disk.is_none()) {
+            Some(member) => format!("in {}", token_file(&member.config.data_dir).display()),
+            None => ADMIN_TOKEN.as_deref().unwrap_or("missing").into(),
+        };
+        Status {
+            url: self.rest_url(),
+            token,
+            source: self.preferred_super().map(|source| source.name().into()),
+            overview: self.overview(),
+            details: self.details(),
+            rows: self.rows(),
+        }
+    }
+
+    fn overview(&self) -> String {
         let state = self.read(|state| {
             let suspect = if state.meta.suspect_rounds > 0 { ", suspect: no strikes" } else { "" };
             (state.meta.settled, state.meta.treasury.0, suspect)
         });
         let up = self.followers.iter().filter(|member| member.node.is_some()).count();
         let followers = pluralize(&self.followers.len(), "follower", "followers");
-        let source_name = self.preferred_super().map_or(FOUNDER, DemoNode::name);
-        let mut lines = vec![match state {
+        match state {
             Some((settled, treasury, suspect)) => format!(
-                "{source_name} {url}   round {settled} settled{suspect}   {up} of {followers} running   {} issued",
+                "round {settled} settled{suspect}   {up} of {followers} running   {} issued",
                 pluralize(&0_i64.saturating_sub(treasury), "point", "points")
             ),
             None => format!("no super runs: `restart {FOUNDER}`   {up} of {followers} running"),
-        }];
+        }
+    }
+
+    /// A line for each super if there are several, for the records, and for each scheduled or shadow policy.
+    fn details(&self) -> Vec<String> {
+        let mut lines = Vec::new();
         if self.supers.len() > 1 {
             let members = self.group().and_then(|group| group.members().ok()).unwrap_or_default();
             let leader = self.preferred_super().map(|leader| leader.key.id());
@@ -79,7 +98,7 @@ impl Cluster {
     }
 
     /// The table's rows, one for each follower.
-    pub fn rows(&self) -> Vec<Row> {
+    fn rows(&self) -> Vec<Row> {
         let all = self.read(|state| self.followers.iter().map(|member| row(member, Some(state))).collect());
         all.unwrap_or_else(|| self.followers.iter().map(|member| row(member, None)).collect())
     }
