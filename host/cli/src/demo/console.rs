@@ -14,20 +14,20 @@ const LINE_BYTES: u64 = 64 << 10;
 /// Maximum number of commands that wait while another one runs.
 pub const MAX_QUEUED_COMMANDS: usize = 16;
 
-/// The text of `help`.
+/// The text of `help`. With one more line for an error, it just fits on a screen of 80 × 24.
 pub const HELP: &str =
-    "  kill NAME                            kills the node as with kill -9; a follower is warned, suspended, then banned
-  restart NAME                         starts the node again with its key and disk
-  lag NAME 300ms                       delays all messages from and to the node; 0ms ends the delay
-  partition A,B|C                      cuts the network between A,B and C; a single side is cut off from all others
-  heal                                 ends all partitions and delays
-  overclaim NAME                       makes the node claim too much: it gets nothing, and pays a penalty
-  swap SLOT FILE|builtin:NAME [JSON]   replaces the `reward`, `ban` or `signing` policy; JSON is the new config
-  accept rounds|SLOT                   accepts the loss of missing nodes, or the paused decisions of a slot
-  rollback SLOT                        returns to the previous policy
-  status                               shows the table of all nodes
-  help                                 shows this list
-  quit                                 ends the demo";
+    "  kill NAME                           kills the node as with kill -9; a follower is warned, suspended, then banned
+  restart NAME                        starts the node again with its key and disk
+  lag NAME 300ms                      delays all messages from and to the node; 0ms ends the delay
+  partition A,B|C                     cuts the network between A,B and C; a single side is cut off from all others
+  heal                                ends all partitions and delays
+  overclaim NAME                      makes the node claim too much: it gets nothing, and pays a penalty
+  swap SLOT FILE|builtin:NAME [JSON]  replaces the `reward`, `ban` or `signing` policy; JSON is the new config
+  accept rounds|SLOT                  accepts the loss of missing nodes, or the paused decisions of a slot
+  rollback SLOT                       returns to the previous policy
+  status                              shows the table of all nodes
+  help                                shows this list
+  quit                                ends the demo";
 
 const COMMANDS: [&str; 12] = [
     "kill",

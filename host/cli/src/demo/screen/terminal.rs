@@ -90,7 +90,9 @@ impl Terminal {
         // The lock is held to the end, so that other threads print their plain lines to a restored terminal.
         let mut session = lock(&self.0);
         let Some(Session { log, .. }) = session.take() else { return };
-        // These calls fail only if the terminal is gone.
+        // These calls fail only if the terminal is gone. After a resize, tmux would move parts of an uncleared screen
+        // into the scrollback.
+        let _ = execute!(io::stdout(), Clear(ClearType::All));
         let _ = execute!(io::stdout(), terminal::EnableLineWrap, terminal::LeaveAlternateScreen, cursor::Show);
         let _ = terminal::disable_raw_mode();
         if let Some(log) = log {
