@@ -1,6 +1,6 @@
 //! The table of followers, with as many rows and columns as fit.
 
-use super::wrap::text_width;
+use super::wrap::{sanitize, text_width};
 use crate::text::{Columns, NONE};
 
 const HEADINGS: [&str; 10] = ["name", "key", "seen", "standing", "strikes", "earned", "wallet", "penalties", "rtt", ""];
@@ -96,7 +96,8 @@ fn select_rows(rows: &[Row], count: usize) -> Vec<&Row> {
 
 /// Leaves out optional columns until the columns before the notes fit into `width`.
 fn format_rows(rows: &[&Row], width: usize) -> Vec<String> {
-    let cells: Vec<_> = rows.iter().map(|row| row.cells()).collect();
+    // A line break in a cell would add a line to the table.
+    let cells: Vec<_> = rows.iter().map(|row| row.cells().map(|cell| sanitize(&cell))).collect();
     let column_width = |at: usize, heading: &str| {
         cells.iter().filter_map(|row| row.get(at)).map(|cell| text_width(cell)).fold(heading.len(), usize::max)
     };

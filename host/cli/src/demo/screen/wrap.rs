@@ -12,6 +12,10 @@ fn visible(c: char) -> char {
     if c.is_control() || is_layout_mark { char::REPLACEMENT_CHARACTER } else { c }
 }
 
+pub fn sanitize(text: &str) -> String {
+    text.chars().map(visible).collect()
+}
+
 /// Number of terminal cells.
 pub fn char_width(c: char) -> usize {
     visible(c).width().unwrap_or(1)
@@ -34,7 +38,7 @@ fn split_at_width(text: &str, width: usize) -> (&str, &str) {
 
 /// Cuts a line that is too long, and marks the cut.
 pub fn truncate(line: &str, width: usize) -> String {
-    let line: String = line.chars().map(visible).collect();
+    let line = sanitize(line);
     if text_width(&line) <= width {
         return line;
     }
@@ -44,7 +48,7 @@ pub fn truncate(line: &str, width: usize) -> String {
 /// Breaks a line at spaces, and inside words that are too long. If the line has two columns, such as a command and its
 /// description, the text continues in the second column.
 pub fn wrap(line: &str, width: usize) -> Vec<String> {
-    let line: String = line.chars().map(visible).collect();
+    let line = sanitize(line);
     let indent = [second_column(&line), Some(DEFAULT_INDENT)].into_iter().flatten().find(|at| *at <= width / 2);
     let mut lines = Vec::new();
     let mut rest = line.trim_end();
