@@ -58,7 +58,7 @@
         reason = "a test that fails may panic"
     )
 )]
-
+#![warn(missing_docs)]
 pub mod config;
 mod decision;
 #[doc(hidden)]

@@ -12,22 +12,22 @@ use super::cluster::MAX_LAG;
 /// Longest line.
 const LINE_BYTES: u64 = 64 << 10;
 /// Maximum number of commands that wait while another one runs.
-const MAX_QUEUED_COMMANDS: usize = 16;
+pub const MAX_QUEUED_COMMANDS: usize = 16;
 
-/// The text of `help`.
+/// The text of `help`. With one more line for an error, it just fits on a screen of 80 × 24.
 pub const HELP: &str =
-    "  kill NAME                            kills the node as with kill -9; a follower is warned, suspended, then banned
-  restart NAME                         starts the node again with its key and disk
-  lag NAME 300ms                       delays all messages from and to the node; 0ms ends the delay
-  partition A,B|C                      cuts the network between A,B and C; a single side is cut off from all others
-  heal                                 ends all partitions and delays
-  overclaim NAME                       makes the node claim too much: it gets nothing, and pays a penalty
-  swap SLOT FILE|builtin:NAME [JSON]   replaces the `reward`, `ban` or `signing` policy; JSON is the new config
-  accept rounds|SLOT                   accepts the loss of missing nodes, or the paused decisions of a slot
-  rollback SLOT                        returns to the previous policy
-  status                               shows the table of all nodes
-  help                                 shows this list
-  quit                                 ends the demo";
+    "  kill NAME                           kills the node as with kill -9; a follower is warned, suspended, then banned
+  restart NAME                        starts the node again with its key and disk
+  lag NAME 300ms                      delays all messages from and to the node; 0ms ends the delay
+  partition A,B|C                     cuts the network between A,B and C; a single side is cut off from all others
+  heal                                ends all partitions and delays
+  overclaim NAME                      makes the node claim too much: it gets nothing, and pays a penalty
+  swap SLOT FILE|builtin:NAME [JSON]  replaces the `reward`, `ban` or `signing` policy; JSON is the new config
+  accept rounds|SLOT                  accepts the loss of missing nodes, or the paused decisions of a slot
+  rollback SLOT                       returns to the previous policy
+  status                              shows the table of all nodes
+  help                                shows this list
+  quit                                ends the demo";
 
 const COMMANDS: [&str; 12] = [
     "kill",
@@ -85,9 +85,12 @@ pub enum ConsoleCommand {
     Quit,
 }
 
+/// The typed commands. An error is the message to show for an invalid line.
+pub type Commands = mpsc::Receiver<Result<ConsoleCommand, String>>;
+
 /// Reads standard input in a separate thread. Nothing waits for that thread, because a read from a terminal cannot be
 /// cancelled. If standard input is closed, the demo continues without the console.
-pub fn read_commands() -> Option<mpsc::Receiver<Result<ConsoleCommand, String>>> {
+pub fn read_commands() -> Option<Commands> {
     let (commands, receiver) = mpsc::channel(MAX_QUEUED_COMMANDS);
     let thread = std::thread::Builder::new().name("console".into()).spawn(move || {
         let mut input = std::io::stdin().lock();
@@ -109,7 +112,7 @@ pub fn read_commands() -> Option<mpsc::Receiver<Result<ConsoleCommand, String>>>
 }
 
 /// Parses a line; `None` if it is empty. The error is the message to show.
-fn parse(line: &str) -> Option<Result<ConsoleCommand, String>> {
+pub fn parse(line: &str) -> Option<Result<ConsoleCommand, String>> {
     let mut words = line.split_whitespace();
     let word = words.next()?;
     let rest: Vec<&str> = words.collect();

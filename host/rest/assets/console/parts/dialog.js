@@ -59,14 +59,14 @@ function SignIn() {
   async function submit(values) {
     const bearer = values.token.trim();
     if (!/^[0-9a-f]{64}$/i.test(bearer)) {
-      throw new Problem({ detail: "A token has 64 hex digits", hint: "Paste the whole content of `admin.token`." });
+      throw new Problem({ detail: "A token has 64 hex digits", hint: "Paste the whole token." });
     }
     await get("v1/cluster/members", { bearer });
     if (opened.get() === SIGN_IN) close();
     token.set(bearer);
   }
   return html`<${Form} submit=${submit} label="Sign in">
-    <p>${withCode("The token is in the file `admin.token` in this super's data folder. Only this tab stores it.")}</p>
+    <p>${withCode("The token is in the file `admin.token` in this super's data folder; `pingward demo` shows it in its terminal. Only this tab stores it.")}</p>
     ${
       !isSecureContext &&
       html`<${Notice} tone="warn" title="This connection is not encrypted"
