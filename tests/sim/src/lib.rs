@@ -19,10 +19,6 @@
     clippy::indexing_slicing,
     reason = "the simulation must stop at a bug of its own"
 )]
-#![cfg_attr(
-    not(feature = "real"),
-    allow(dead_code, unreachable_code, unused_variables, reason = "some code is only for the real Raft")
-)]
 
 pub mod oracle;
 pub mod policies;
@@ -33,10 +29,6 @@ mod faults;
 mod follower;
 mod net;
 mod operator;
-#[cfg(feature = "real")]
-mod real;
-#[cfg(not(feature = "real"))]
-#[path = "real_absent.rs"]
 mod real;
 mod supers;
 mod world;

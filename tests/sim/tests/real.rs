@@ -1,5 +1,4 @@
 //! The tests of `it.rs` with the program's real Raft: up to twenty seeds, determinism, and deliberate bugs.
-#![cfg(feature = "real")]
 
 mod seeds;
 
