@@ -1,8 +1,6 @@
 //! Runs up to two hundred seeds, and checks that runs are deterministic and that the oracle detects deliberate bugs.
 
-mod seeds;
-
-use seeds::{assert_counts, assert_detected, assert_no_violation, run_seeds, scaled};
+use crate::seeds::{assert_counts, assert_detected, assert_no_violation, run_seeds, scaled};
 use sim::{Options, PlantedBug, S, Scenario, run_seed};
 
 /// Seeds that found bugs in the past.

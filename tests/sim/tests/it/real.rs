@@ -1,8 +1,6 @@
-//! The tests of `it.rs` with the program's real Raft: up to twenty seeds, determinism, and deliberate bugs.
+//! The tests of `model.rs` with the program's real Raft: up to twenty seeds, determinism, and deliberate bugs.
 
-mod seeds;
-
-use seeds::{assert_counts, assert_detected, assert_no_violation, run_seeds, scaled};
+use crate::seeds::{assert_counts, assert_detected, assert_no_violation, run_seeds, scaled};
 use sim::{Options, PlantedBug, S, Scenario, run_seed};
 
 /// Number of seeds, and the shortest simulated time of each.
