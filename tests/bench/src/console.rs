@@ -47,7 +47,7 @@ pub(crate) struct Options {
 /// Runs the benchmark. Returns whether all targets were met.
 pub(crate) fn run(options: &Options) -> Result<bool> {
     let Some(chromium) = find_chromium() else {
-        eprintln!("!!! SKIPPED: the console was NOT measured: run apt-get install chromium");
+        test_support::skip("the console was not measured: run apt-get install chromium");
         return Ok(true);
     };
     let dir = tempfile::tempdir()?;

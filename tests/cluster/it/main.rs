@@ -1,4 +1,6 @@
 //! End-to-end tests: run commands as a user does, with real processes, sockets and components.
+//!
+//! They run side by side (`build.rs`). Tests that take minutes, or need a browser or a compiler, are in `slow`.
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,
@@ -8,11 +10,11 @@
     reason = "a test that fails may panic and print what it saw"
 )]
 
+mod ban_policy;
 #[path = "../../../host/policy/tests/compile/bombs.rs"]
 #[allow(dead_code, reason = "these tests do not use all of its functions")]
 mod bombs;
-#[path = "../../../host/node/src/tests/rest/event_source.rs"]
-mod event_source;
+mod strikes;
 mod support;
 
 mod backtest;
@@ -20,11 +22,9 @@ mod backup;
 mod bans_and_claims;
 mod capture;
 mod cli;
-mod console;
 mod demo;
-mod event_streams;
+mod events;
 mod explain;
-mod faults_command;
 mod followers;
 mod formats;
 mod joining;
@@ -34,8 +34,6 @@ mod orchestration;
 mod owners;
 mod policies;
 mod profile;
-mod readme;
 mod rejections;
 mod settings;
 mod super_faults;
-mod upgrades;

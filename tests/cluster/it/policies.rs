@@ -5,28 +5,15 @@ use std::path::Path;
 use rustix::process::Signal;
 use serde_json::Value;
 
-use crate::bans_and_claims::assert_accounts_balance;
-use crate::bombs;
-use crate::support::{Process, Site, find_member, get, get_round, last_round, run_ok, until, wait_for_round};
+use crate::ban_policy::{active_digest, policy_config, policy_of_round, set_policy};
+use crate::support::{
+    Process, Site, assert_accounts_balance, find_member, get, get_round, last_round, run_ok, start_followers, until,
+    wait_for_round,
+};
 
 /// Path of the component of `tests/misbehave`.
 fn misbehave() -> String {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../misbehave/misbehave.wasm").to_string_lossy().to_string()
-}
-
-fn policy_config(component: &str, config: &str) -> String {
-    format!("[policy.ban]\ncomponent = \"{component}\"\nconfig = {config}\n")
-}
-
-fn set_policy(site: &Site, policy: &str) {
-    let path = site.folder.join("node.toml");
-    let text = std::fs::read_to_string(&path).unwrap();
-    let head = text.split("[policy.ban]").next().unwrap();
-    std::fs::write(&path, format!("{head}{policy}")).unwrap();
-}
-
-fn active_digest(api: &str) -> Value {
-    get(api, "/v1/policies")["slots"]["ban"]["active"]["digest"].clone()
 }
 
 /// Changes the config file, reloads it, and waits until the new policy is active.
@@ -36,24 +23,6 @@ fn swap_policy(site: &Site, process: &Process, policy: &str) -> Value {
     process.signal(Signal::HUP);
     until("the new policy to be active", || Some(active_digest(&site.api)).filter(|digest| *digest != before));
     active_digest(&site.api)
-}
-
-/// The digest of the ban policy in a round.
-fn policy_of_round(api: &str, number: u64) -> Value {
-    let round = get_round(api, number);
-    let slots = round["slots"].as_array().cloned().unwrap_or_default();
-    slots.iter().find(|slot| slot["slot"] == "ban").map(|slot| slot["policy"].clone()).unwrap_or_default()
-}
-
-fn start_followers(site: &Site, parent: &Path, count: usize) -> Vec<Process> {
-    let running: Vec<Process> =
-        (1..=count).map(|i| Site::of_follower(parent, &format!("f-{i}"), site).start()).collect();
-    until("all followers to be paid", || {
-        let paid =
-            |i: &usize| find_member(&site.api, &format!("f-{i}")).is_some_and(|m| m["earned"].as_i64() > Some(0));
-        ((1..=count).filter(paid).count() == count).then_some(())
-    });
-    running
 }
 
 #[test]
@@ -226,60 +195,6 @@ fn policy_that_bans_all_members_is_limited_and_can_be_undone() {
 }
 
 #[test]
-fn policy_change_with_two_hundred_followers_loses_no_ping_and_no_stream() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut demo = Process::start(
-        "demo",
-        folder.path(),
-        &[
-            "demo",
-            "--rest",
-            "127.0.0.1:0",
-            "--followers",
-            "200",
-            "--flaky",
-            "0",
-            "--validators",
-            "0",
-            "--round-ms",
-            "2000",
-        ],
-    );
-    let first = demo.wait_for_line("its address", |line| line.contains("http://"));
-    let api =
-        first.split_whitespace().find(|word| word.starts_with("http://")).unwrap().trim_end_matches('/').to_string();
-    let all_up = |number: u64| {
-        let round = get_round(&api, number);
-        (round["up"].as_u64(), round["down"].as_u64(), round["unknown"].as_u64())
-    };
-    // On a busy machine the super is late at times, and some members are unknown then. So the change is repeated until
-    // all its rounds are complete. No member may be down in any of them.
-    let mut ban_rounds = 3;
-    until("a change of the policy without unknown members", || {
-        let start = until("all 200 followers to be up", || {
-            Some(last_round(&api)).filter(|last| *last > 0 && all_up(*last).0 == Some(200))
-        });
-        let before = active_digest(&api);
-        ban_rounds += 1;
-        let config = format!(r#"{{"warn":5,"suspend":6,"ban":7,"ban_rounds":{ban_rounds}}}"#);
-        demo.type_line(&format!("swap ban builtin:ban-strikes {config}"));
-        until("the new policy", || (active_digest(&api) != before).then_some(()));
-        let end = last_round(&api) + 3;
-        wait_for_round(&api, end);
-        let digests: Vec<Value> = (start..=end).map(|number| policy_of_round(&api, number)).collect();
-        let changes = digests.windows(2).filter(|pair| pair[0] != pair[1]).count();
-        assert_eq!(changes, 1, "the policy must change once: {digests:?}");
-        let rounds: Vec<_> = (start..=end).map(all_up).collect();
-        assert!(rounds.iter().all(|(_, down, _)| *down == Some(0)), "{rounds:?}");
-        rounds.iter().all(|round| *round == (Some(200), Some(0), Some(0))).then_some(())
-    });
-    let nodes = get(&api, "/v1/nodes?limit=1000");
-    assert!(nodes["nodes"].as_array().unwrap().iter().all(|node| node["connected"] == true));
-    demo.type_line("quit");
-    assert!(demo.wait_for_exit().success());
-}
-
-#[test]
 fn policy_memory_is_kept_only_with_the_same_schema() {
     let folder = tempfile::tempdir().unwrap();
     let config = |schema: &str, act: &str| {
@@ -300,39 +215,6 @@ fn policy_memory_is_kept_only_with_the_same_schema() {
         "preserved",
     );
     expect_message(&config("b", "nothing"), "empty");
-}
-
-#[test]
-fn expensive_component_is_rejected_while_rounds_continue() {
-    let folder = tempfile::tempdir().unwrap();
-    let good = policy_config("builtin:ban-strikes", "{ warn = 1, suspend = 2, ban = 3, ban_rounds = 6 }");
-    let site = Site::of_super(folder.path(), "super-1", 1_000, &good);
-    let process = site.start();
-    let _followers = start_followers(&site, folder.path(), 2);
-    let running = active_digest(&site.api);
-    // One component needs much time to compile, the other one much memory.
-    std::fs::write(site.folder.join("slow.wasm"), bombs::many_functions(600_000)).unwrap();
-    std::fs::write(site.folder.join("large.wasm"), bombs::loops_of_variables(1_000, 40_000)).unwrap();
-    let (first, from) = (last_round(&site.api), process.printed().len());
-    set_policy(&site, &policy_config("slow.wasm", "{}"));
-    process.signal(Signal::HUP);
-    // The compiler has low priority, so on a busy machine it may hit the timeout first.
-    process.wait_for_line_after(from, "why the component is rejected", |line| {
-        let ended = line.contains("compiling it needs more than ") || line.contains("compiling it timed out after ");
-        ended && line.contains("fewer and smaller functions")
-    });
-    let last = last_round(&site.api) + 1;
-    wait_for_round(&site.api, last);
-    assert!(last > first + 1, "the component did not take long enough to compile");
-    assert_eq!(active_digest(&site.api), running);
-    // The compilation caused no strikes.
-    for name in ["f-1", "f-2"] {
-        let member = find_member(&site.api, name).unwrap();
-        assert_eq!((&member["standing"], &member["strikes"]), (&"good".into(), &0.into()), "{member}");
-    }
-    // The commands for authors have the same limits.
-    let (code, text) = crate::support::run_err(&site.folder, &["policy", "check", "large.wasm"]);
-    assert!(code == 1 && text.contains("compile: compiling it needs more than 1024 MiB of memory"), "{text}");
 }
 
 #[test]

@@ -1,12 +1,13 @@
 //! Helpers for processes, files and requests. The tests only use interfaces that are available to users.
 
 use std::collections::VecDeque;
-use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+use std::io::{BufRead as _, BufReader, ErrorKind, Read as _, Write as _};
 use std::net::{Ipv4Addr, TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, Command, ExitStatus, Output, Stdio};
 use std::sync::atomic::{AtomicU16, Ordering};
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
+use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
@@ -14,6 +15,11 @@ use serde_json::Value;
 
 /// Timeout for all conditions. It only prevents endless waiting, so it is far above what a busy machine needs.
 pub const TIMEOUT: Duration = Duration::from_secs(180);
+/// Range of the pauses between two attempts of [`until`].
+const SHORTEST_PAUSE: Duration = Duration::from_millis(10);
+const LONGEST_PAUSE: Duration = Duration::from_millis(150);
+/// Time after which [`until_event`] asks again without an event. Reads may show a change later than its event.
+const EVENT_PAUSE: Duration = Duration::from_millis(500);
 
 /// The program under test.
 pub fn program() -> PathBuf {
@@ -33,14 +39,46 @@ pub fn free_port() -> u16 {
 }
 
 /// Repeats `ask` until it returns a value.
-pub fn until<T>(what: &str, mut ask: impl FnMut() -> Option<T>) -> T {
+pub fn until<T>(what: &str, ask: impl FnMut() -> Option<T>) -> T {
+    // Requests take processor time from the nodes of all tests, so a long wait asks less often.
+    let mut pause = SHORTEST_PAUSE;
+    repeat(what, ask, || {
+        std::thread::sleep(pause);
+        pause = LONGEST_PAUSE.min(pause * 2);
+    })
+}
+
+/// Repeats `ask` after each event of a node until it returns a value. The node may start or restart meanwhile.
+pub fn until_event<T>(api: &str, what: &str, ask: impl FnMut() -> Option<T>) -> T {
+    let subscribe = || {
+        let mut stream = TcpStream::connect(api.trim_start_matches("http://")).ok()?;
+        stream.set_read_timeout(Some(EVENT_PAUSE)).ok()?;
+        write!(stream, "GET /v1/events HTTP/1.0\r\nhost: {api}\r\n\r\n").ok()?;
+        Some(stream)
+    };
+    let mut events: Option<TcpStream> = None;
+    repeat(what, ask, || {
+        // The head of a new stream counts as an event, so nothing that happened before the subscription is missed.
+        events = events.take().or_else(subscribe);
+        match events.as_mut().map(|stream| stream.read(&mut [0; 16_384])) {
+            Some(Ok(1..)) => {}
+            Some(Err(error)) if error.kind() == ErrorKind::WouldBlock => {}
+            _ => {
+                events = None;
+                std::thread::sleep(LONGEST_PAUSE);
+            }
+        }
+    })
+}
+
+fn repeat<T>(what: &str, mut ask: impl FnMut() -> Option<T>, mut wait: impl FnMut()) -> T {
     let start = Instant::now();
     loop {
         if let Some(answer) = ask() {
             return answer;
         }
         assert!(start.elapsed() < TIMEOUT, "timeout after {TIMEOUT:?}: waiting for {what}");
-        std::thread::sleep(Duration::from_millis(25));
+        wait();
     }
 }
 
@@ -56,6 +94,8 @@ pub struct Process {
     child: Child,
     stdin: Option<ChildStdin>,
     lines: Arc<Lines>,
+    /// The threads that read the output.
+    readers: Vec<JoinHandle<()>>,
 }
 
 impl Process {
@@ -82,17 +122,18 @@ impl Process {
             .unwrap();
         let lines = Arc::new(Lines::default());
         let log = child.stderr.take().map(|log| Box::new(log) as Box<dyn std::io::Read + Send>);
+        let mut readers = Vec::new();
         for stream in [Some(Box::new(child.stdout.take().unwrap()) as Box<_>), log].into_iter().flatten() {
             let lines = lines.clone();
-            std::thread::spawn(move || {
+            readers.push(std::thread::spawn(move || {
                 for line in BufReader::new(stream).split(b'\n').map_while(Result::ok) {
                     lines.lines.lock().unwrap().push(String::from_utf8_lossy(&line).trim_end().to_string());
                     lines.more.notify_all();
                 }
-            });
+            }));
         }
         let stdin = child.stdin.take();
-        Self { name: name.to_string(), child, stdin, lines }
+        Self { name: name.to_string(), child, stdin, lines, readers }
     }
 
     /// Sends a signal.
@@ -128,7 +169,7 @@ impl Process {
             }
             let left = TIMEOUT.saturating_sub(start.elapsed());
             assert!(!left.is_zero(), "{} never printed {what}; it printed:\n{}", self.name, lines.join("\n"));
-            lines = self.lines.more.wait_timeout(lines, left.min(Duration::from_millis(200))).unwrap().0;
+            lines = self.lines.more.wait_timeout(lines, left).unwrap().0;
         }
     }
 
@@ -145,7 +186,7 @@ impl Process {
         loop {
             if let Some(status) = child.try_wait().unwrap() {
                 // The last lines may still be in the pipe.
-                std::thread::sleep(Duration::from_millis(50));
+                until("the end of the output", || self.readers.iter().all(JoinHandle::is_finished).then_some(()));
                 return status;
             }
             assert!(
@@ -247,7 +288,7 @@ pub fn request(api: &str, method: &str, path: &str, headers: &[(&str, &str)], bo
     let (head, body) = all.split_once("\r\n\r\n").unwrap_or((&all, ""));
     let status = head.split(' ').nth(1).and_then(|code| code.parse().ok()).unwrap_or(0);
     if status == 0 {
-        return Err(std::io::ErrorKind::UnexpectedEof.into());
+        return Err(ErrorKind::UnexpectedEof.into());
     }
     let text =
         if head.to_ascii_lowercase().contains("transfer-encoding: chunked") { unchunk(body) } else { body.to_string() };
@@ -286,7 +327,7 @@ pub fn last_round(api: &str) -> u64 {
 
 /// Waits until round `wanted` is settled.
 pub fn wait_for_round(api: &str, wanted: u64) {
-    until(&format!("round {wanted}"), || (last_round(api) >= wanted).then_some(()));
+    until_event(api, &format!("round {wanted}"), || (last_round(api) >= wanted).then_some(()));
 }
 
 /// The member with this name, from `/v1/nodes/{node}`.
@@ -298,12 +339,47 @@ pub fn find_member(api: &str, name: &str) -> Option<Value> {
 
 /// Waits until a member has a standing. Returns the member.
 pub fn wait_for_standing(api: &str, name: &str, wanted: &str) -> Value {
-    until(&format!("{name} to be {wanted}"), || find_member(api, name).filter(|member| member["standing"] == wanted))
+    until_event(api, &format!("{name} to be {wanted}"), || {
+        find_member(api, name).filter(|member| member["standing"] == wanted)
+    })
 }
 
 /// A round from `/v1/rounds/{n}`.
 pub fn get_round(api: &str, number: u64) -> Value {
     get(api, &format!("/v1/rounds/{number}"))
+}
+
+/// Starts the followers `f-1`, `f-2` and so on, and waits until the super has paid each.
+pub fn start_followers(site: &Site, parent: &Path, count: usize) -> Vec<(Site, Process)> {
+    let followers: Vec<Site> = (1..=count).map(|i| Site::of_follower(parent, &format!("f-{i}"), site)).collect();
+    let running: Vec<(Site, Process)> = followers
+        .into_iter()
+        .map(|follower| {
+            let process = follower.start();
+            (follower, process)
+        })
+        .collect();
+    until("all followers to be paid", || {
+        let paid = running
+            .iter()
+            .filter(|(f, _)| find_member(&site.api, &f.name).is_some_and(|m| m["earned"].as_i64() > Some(0)));
+        (paid.count() == count).then_some(())
+    });
+    running
+}
+
+/// Asserts that treasury, earned points and wallets sum to zero.
+pub fn assert_accounts_balance(api: &str) {
+    let status = get(api, "/v1/accounts/treasury");
+    let treasury = status["balance"].as_i64().unwrap();
+    let rewards = get(api, "/v1/rewards?limit=1000");
+    let mut sum = treasury;
+    for line in rewards["rewards"].as_array().unwrap() {
+        sum += line["earned"].as_i64().unwrap();
+        let key = line["node"].as_str().unwrap();
+        sum += get(api, &format!("/v1/accounts/{key}"))["wallet"].as_i64().unwrap_or(0);
+    }
+    assert_eq!(sum, 0, "the sum of all accounts is not zero");
 }
 
 /// A node in its own folder, with `node.toml`, key and data.

@@ -10,7 +10,7 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use serde_json::Value;
 
 use crate::event_source::{Connection, EventSource};
-use crate::support::{Process, Site, TIMEOUT, free_port, last_round, run_ok, try_get, until, wait_for_round};
+use crate::support::{Process, Site, TIMEOUT, free_port, try_get, until, wait_for_round};
 
 const STREAM: &str = "/v1/events?kinds=settings";
 
@@ -105,7 +105,7 @@ fn write_nginx_config(folder: &Path, address: &str, api: &str) -> PathBuf {
 #[test]
 fn events_pass_nginx_at_once_and_survive_its_restart() {
     let Some(nginx) = find_program(&["nginx"]) else {
-        eprintln!("!!! SKIPPED: event streams were NOT read through nginx: run apt-get install nginx");
+        test_support::skip("event streams were not read through nginx: run apt-get install nginx");
         return;
     };
     let folder = tempfile::tempdir().unwrap();
@@ -196,7 +196,7 @@ fn serve_page() -> (String, Receiver<BrowserRequest>) {
 #[test]
 fn page_receives_events_that_happen_while_its_browser_reconnects() {
     let Some(chromium) = find_program(&["chromium", "chromium-browser", "google-chrome"]) else {
-        eprintln!("!!! SKIPPED: event streams were NOT read in a browser: run apt-get install chromium");
+        test_support::skip("event streams were not read in a browser: run apt-get install chromium");
         return;
     };
     let folder = tempfile::tempdir().unwrap();
@@ -242,15 +242,4 @@ fn page_receives_events_that_happen_while_its_browser_reconnects() {
         let BrowserRequest::Report(report) = next() else { panic!("the browser reconnected") };
         assert_eq!(report, format!("settings/{value}"));
     }
-}
-
-#[test]
-fn last_events_of_some_kinds_are_shown() {
-    let folder = tempfile::tempdir().unwrap();
-    let (site, _node) = start_super(folder.path());
-    change_setting(&site, "900");
-    // Rounds are events too, and must not hide the change.
-    wait_for_round(&site.api, last_round(&site.api) + 3);
-    let shown = run_ok(folder.path(), &["events", "--api", &site.api, "--kinds", "settings", "--last", "1"]);
-    assert!(shown.lines().count() == 1 && shown.contains("to=900"), "{shown}");
 }

@@ -4,6 +4,8 @@ use std::process::{Command, Stdio};
 
 /// Exit code if all invariants hold, but writes resumed too late, for example on a busy machine.
 const SLOW: i32 = 3;
+/// The name of the network without namespaces, in the output.
+const PROXIES: &str = "user-space proxies";
 
 /// Runs the command and returns its output. All invariants must hold, but writes may resume late. Without
 /// `own_network`, the command uses proxies instead of network namespaces.
@@ -18,6 +20,12 @@ fn run_faults(arguments: &[&str], own_network: bool) -> String {
     let code = output.status.code();
     assert!(code == Some(0) || code == Some(SLOW), "{arguments:?} ended with {code:?}\n{out}\n{err}");
     assert!(out.contains("all histories are linearizable"), "{out}");
+    if own_network && out.contains(PROXIES) {
+        test_support::skip("the network was cut in proxies, because this machine allows no network namespaces");
+    }
+    for line in out.lines().filter(|line| line.contains("skipping ")) {
+        test_support::skip(line);
+    }
     out.to_string()
 }
 
@@ -70,5 +78,5 @@ fn operational_faults_keep_all_invariants() {
 fn invariants_hold_with_proxies_as_the_network() {
     let stdout =
         run_faults(&["--kills", "0", "--pauses", "0", "--partitions", "1", "--followers", "10", "--most", "3"], false);
-    assert!(stdout.contains("user-space proxies"), "{stdout}");
+    assert!(stdout.contains(PROXIES), "{stdout}");
 }

@@ -101,7 +101,7 @@ impl Shell {
             command.args(["-rn", "sh", "-c", "ip link set lo up && exec bash --norc"]);
             command
         } else {
-            eprintln!("!!! cannot create a network namespace: pingward's default ports must be free on this machine");
+            eprintln!("cannot create a network namespace: pingward's default ports must be free on this machine");
             let mut command = Command::new("bash");
             command.arg("--norc");
             command
@@ -391,6 +391,6 @@ fn all_commands_in_the_docs_work() {
     }
     assert!(line_count > 20, "found only {line_count} commands in the pages");
     if !skipped.is_empty() {
-        eprintln!("!!! SKIPPED, because this machine lacks a required program or package:\n{skipped:#?}");
+        test_support::skip(&format!("these commands need a program or package; run .ci/install: {skipped:?}"));
     }
 }

@@ -1,7 +1,18 @@
 //! A rolling upgrade from the release whose program `PINGWARD_OLD` names. `.ci/upgrade` builds the first release and
-//! runs this test. Without the variable, only `formats.rs` tests upgrades, with the data that earlier releases stored.
+//! runs this test. `it/formats.rs` tests upgrades without an old program, with the data that earlier releases stored.
+#![allow(
+    clippy::unwrap_used,
+    clippy::expect_used,
+    clippy::panic,
+    clippy::indexing_slicing,
+    clippy::print_stderr,
+    reason = "a test that fails may panic and print what it saw"
+)]
 
-use std::io::Write as _;
+#[path = "../it/support.rs"]
+#[allow(dead_code, reason = "this test does not use all of its functions")]
+mod support;
+
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
@@ -36,11 +47,7 @@ fn start_group(old: &Path, sites: &[Site; 3]) -> Vec<Process> {
 
 #[test]
 fn a_group_works_with_mixed_releases_and_changes_its_format_after_the_last_upgrade() {
-    let Some(old) = std::env::var_os("PINGWARD_OLD").map(PathBuf::from) else {
-        // The test harness would hide the output of `eprintln!`.
-        return writeln!(std::io::stderr(), "SKIPPED: the rolling upgrade needs an old program; run .ci/upgrade")
-            .unwrap();
-    };
+    let old = PathBuf::from(std::env::var_os("PINGWARD_OLD").expect("PINGWARD_OLD is not set; run .ci/upgrade"));
     let (folder, new) = (tempfile::tempdir().unwrap(), program());
     let sites = ["super-0", "super-1", "super-2"].map(|name| Site::of_super(folder.path(), name, 1_000, ""));
     let mut running = start_group(&old, &sites);

@@ -5,11 +5,11 @@
     clippy::expect_used,
     clippy::panic,
     clippy::indexing_slicing,
-    clippy::print_stderr,
-    reason = "a test that fails may panic, and a skipped one prints why"
+    reason = "a test that fails may panic"
 )]
 
 mod guests;
+mod random_rounds;
 
 mod admission;
 mod cache;
@@ -19,7 +19,6 @@ mod cookbook_a;
 mod cookbook_b;
 mod default_policies;
 mod hostile;
-mod languages;
 mod limits;
 mod misbehave;
 mod native;

@@ -7,9 +7,11 @@ use kernel::records::review::{Review, ReviewedRecord};
 use policy::{Admitted, BuildError, BuildOptions, Language, build, project};
 use proptest::prelude::*;
 
-use crate::cookbook_a::{COSMOS_WINDOW, RIPE_ATLAS, admitted, check_ban_policy, check_reward_policy, rounds};
 use crate::native;
+use crate::random_rounds::{admitted, check_ban_policy, check_reward_policy, rounds};
 
+const COSMOS_WINDOW: &[u8] = include_bytes!("../../../../plugins/prebuilt/cookbook/cosmos-window.wasm");
+const RIPE_ATLAS: &[u8] = include_bytes!("../../../../plugins/prebuilt/cookbook/ripe-atlas.wasm");
 const COSMOS_WINDOW_C: &[u8] = include_bytes!("../../../../plugins/prebuilt/cookbook/cosmos-window-c.wasm");
 const RIPE_ATLAS_JS: &[u8] = include_bytes!("../../../../plugins/prebuilt/cookbook/ripe-atlas-js.wasm");
 
@@ -97,7 +99,7 @@ fn template_in_c(slot: Slot) -> Option<Admitted> {
     match build(&dir, None, &BuildOptions::default()) {
         Ok(built) => Some(admitted(slot, &std::fs::read(built.path).unwrap(), "{}")),
         Err(error @ BuildError::NoTool { .. }) => {
-            eprintln!("!!! SKIPPED: the template in C was NOT compared with the one in Rust: {error}");
+            test_support::skip(&format!("the template in C was not compared with the one in Rust: {error}"));
             None
         }
         Err(error) => panic!("{error}"),

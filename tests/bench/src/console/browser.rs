@@ -1,1 +1,1 @@
-../../../cluster/it/console/browser.rs
+../../../cluster/slow/console/browser.rs

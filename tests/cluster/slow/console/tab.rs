@@ -12,7 +12,7 @@ impl Tab {
     /// Starts a browser, or reports that the test is skipped.
     pub fn start() -> Option<Self> {
         let Some(chromium) = find_chromium() else {
-            eprintln!("!!! SKIPPED: the console was NOT tested in a browser: run apt-get install chromium");
+            test_support::skip("the console was not tested in a browser: run apt-get install chromium");
             return None;
         };
         let mut tab = Self(Browser::start(&chromium).unwrap());

@@ -1,0 +1,19 @@
+//! Tests that need clang, or compile the interpreter of JavaScript. `cargo test` does not run them; `.ci/run slow` does.
+#![allow(
+    missing_docs,
+    clippy::unwrap_used,
+    clippy::expect_used,
+    clippy::panic,
+    clippy::indexing_slicing,
+    reason = "a test that fails may panic"
+)]
+
+#[path = "../it/guests.rs"]
+#[allow(dead_code, reason = "only the other tests use all of it")]
+mod guests;
+#[path = "../it/native.rs"]
+mod native;
+#[path = "../it/random_rounds.rs"]
+mod random_rounds;
+
+mod languages;

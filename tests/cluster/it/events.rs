@@ -1,0 +1,16 @@
+//! The command `events`.
+
+use crate::support::{Site, last_round, run_ok, wait_for_round};
+
+#[test]
+fn last_events_of_some_kinds_are_shown() {
+    let folder = tempfile::tempdir().unwrap();
+    let site = Site::of_super(folder.path(), "super-1", 500, "");
+    let _node = site.start();
+    wait_for_round(&site.api, 1);
+    site.run_ok(&["cluster", "set", "guardrails.points_member", "900"]);
+    // Rounds are events too, and must not hide the change.
+    wait_for_round(&site.api, last_round(&site.api) + 3);
+    let shown = run_ok(folder.path(), &["events", "--api", &site.api, "--kinds", "settings", "--last", "1"]);
+    assert!(shown.lines().count() == 1 && shown.contains("to=900"), "{shown}");
+}

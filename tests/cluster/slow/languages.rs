@@ -1,0 +1,91 @@
+//! Builds new projects in C and JavaScript with the real tools: their test cases, reproducible builds, and compiler
+//! errors.
+
+use std::fs;
+use std::os::unix::fs::symlink;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use crate::support::{run, run_err, run_ok};
+
+const PROJECTS: [(&str, &str); 3] =
+    [("ban", "my-ban-rule"), ("reward", "my-reward-rule"), ("signing", "my-signing-rule")];
+
+/// The tools of the cookbook's policy in JavaScript, if `.ci/install` has installed them.
+fn javascript_tools() -> Option<PathBuf> {
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../plugins/cookbook/ripe-atlas-js/node_modules");
+    folder.canonicalize().ok()
+}
+
+fn is_installed(program: &str) -> bool {
+    Command::new(program).arg("--version").output().is_ok_and(|done| done.status.success())
+}
+
+/// Creates and builds a project for each slot, and runs its cases. Returns the components.
+fn project_passes_its_cases(folder: &Path, language: &str, prepare: &dyn Fn(&Path)) -> Vec<Vec<u8>> {
+    let built = PROJECTS.map(|(slot, name)| {
+        run_ok(folder, &["policy", "new", name, "--slot", slot, "--lang", language]);
+        prepare(&folder.join(name));
+        run_ok(folder, &["policy", "build", name]);
+        let component = format!("{name}/{name}.wasm");
+        let output = run_ok(folder, &["policy", "test", &component]);
+        assert!(output.contains("all as expected"), "{output}");
+        if language == "js" {
+            // Skip the remaining commands, because each one would compile the interpreter again.
+            return fs::read(folder.join(component)).unwrap();
+        }
+        let checked = run_ok(folder, &["policy", "check", &component, "--config", "{}"]);
+        assert!(checked.contains(&format!("{name} 0.1.0")), "{checked}");
+        let inspected = run_ok(folder, &["policy", "inspect", &component]);
+        assert!(!inspected.contains("wasi:"), "{inspected}");
+        let (code, text) = run_err(folder, &["policy", "check", &component, "--config", r#"{"limt":1}"#]);
+        assert!(code == 1 && text.contains("unknown key `limt`; it knows `"), "{text}");
+        fs::read(folder.join(component)).unwrap()
+    });
+    built.to_vec()
+}
+
+#[test]
+fn project_in_c_passes_its_cases_and_builds_reproducibly() {
+    if !is_installed("clang") || !is_installed("wasm-ld") {
+        test_support::skip("policies in C were not built: run apt-get install clang lld");
+        return;
+    }
+    let (folder, other_folder) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let deeper = other_folder.path().join("a folder/deeper");
+    fs::create_dir_all(&deeper).unwrap();
+    let first = project_passes_its_cases(folder.path(), "c", &|_| {});
+    assert_eq!(first, project_passes_its_cases(&deeper, "c", &|_| {}));
+
+    let rule = folder.path().join("my-ban-rule/rule.c");
+    let text = fs::read_to_string(&rule).unwrap();
+    fs::write(&rule, text.replace("row->presence", "row->presense")).unwrap();
+    let done = run(folder.path(), &["policy", "build", "my-ban-rule"]);
+    let stderr = String::from_utf8_lossy(&done.stderr);
+    let line = 1 + text.lines().position(|line| line.contains("row->presence")).unwrap();
+    assert_eq!(done.status.code(), Some(1));
+    assert!(stderr.contains(&format!("rule.c:{line}:")) && stderr.contains("presense"), "{stderr}");
+    assert!(stderr.contains("clang failed, see its messages above"), "{stderr}");
+}
+
+#[test]
+fn project_in_javascript_passes_its_cases_and_errors_have_a_position() {
+    let Some(tools) = javascript_tools().filter(|_| is_installed("node")) else {
+        test_support::skip("policies in JavaScript were not built: run npm ci --prefix plugins/cookbook/ripe-atlas-js");
+        return;
+    };
+    let folder = tempfile::tempdir().unwrap();
+    let prepare = |project: &Path| symlink(&tools, project.join("node_modules")).unwrap();
+    let built = project_passes_its_cases(folder.path(), "js", &prepare);
+    assert!(built.iter().all(|component| component.len() < 2 << 20));
+
+    let rule = folder.path().join("my-ban-rule/rule.js");
+    let text = fs::read_to_string(&rule).unwrap();
+    for (wrong, place) in
+        [("\nexport const x = {{;\n", "rule.js:"), ("\nnoSuchName.call();\n", "noSuchName is not defined")]
+    {
+        fs::write(&rule, format!("{text}{wrong}")).unwrap();
+        let (code, stderr) = run_err(folder.path(), &["policy", "build", "my-ban-rule"]);
+        assert!(code == 1 && stderr.contains("componentize-qjs failed: ") && stderr.contains(place), "{stderr}");
+    }
+}

@@ -1,0 +1,32 @@
+//! End-to-end tests that take minutes, or need a browser, a proxy or a compiler. `cargo test` does not run them;
+//! `.ci/run slow` does.
+#![allow(
+    clippy::unwrap_used,
+    clippy::expect_used,
+    clippy::panic,
+    clippy::indexing_slicing,
+    clippy::print_stderr,
+    reason = "a test that fails may panic and print what it saw"
+)]
+
+#[path = "../it/ban_policy.rs"]
+mod ban_policy;
+#[path = "../../../host/policy/tests/compile/bombs.rs"]
+#[allow(dead_code, reason = "these tests do not use all of its functions")]
+mod bombs;
+#[path = "../../../host/node/src/tests/rest/event_source.rs"]
+mod event_source;
+#[path = "../it/strikes.rs"]
+mod strikes;
+#[path = "../it/support.rs"]
+#[allow(dead_code, reason = "these tests do not use all of its functions")]
+mod support;
+
+mod claims;
+mod console;
+mod event_streams;
+mod faults_command;
+mod languages;
+mod policies;
+mod readme;
+mod super_faults;
