@@ -512,8 +512,13 @@ impl Sim {
 mod cuts;
 use cuts::Cut;
 
+/// Number of random clusters for each test. `.ci/run simulations` sets the variable.
+fn seeds() -> u32 {
+    if std::env::var_os("ALL_SEEDS").is_some() { 40 } else { 4 }
+}
+
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(40))]
+    #![proptest_config(ProptestConfig::with_cases(seeds()))]
 
     #[test]
     fn dead_members_are_suspended_in_the_third_round_and_others_never_struck(

@@ -1,6 +1,6 @@
-//! Runs up to two hundred seeds, and checks that runs are deterministic and that the oracle detects deliberate bugs.
+//! Runs two hundred seeds, and checks that runs are deterministic and that the oracle detects deliberate bugs.
 
-use crate::seeds::{assert_counts, assert_detected, assert_no_violation, run_seeds, scaled};
+use crate::seeds::{assert_counts, assert_detected, assert_no_violation, run_seeds};
 use sim::{Options, PlantedBug, S, Scenario, run_seed};
 
 /// Seeds that found bugs in the past.
@@ -11,10 +11,10 @@ const LEAST_US: u64 = 600 * S;
 
 #[test]
 fn random_clusters_keep_all_invariants() {
-    let mut all = run_seeds(0..scaled(SEEDS), Options::default(), |_| false);
+    let mut all = run_seeds(0..SEEDS, Options::default(), |_| false);
     all.extend(REGRESSION_SEEDS.map(|seed| run_seed(seed, Options::default())));
     assert_no_violation(&all, "");
-    assert_eq!(all.len() as u64, scaled(SEEDS) + REGRESSION_SEEDS.len() as u64);
+    assert_eq!(all.len() as u64, SEEDS + REGRESSION_SEEDS.len() as u64);
     assert!(all.iter().all(|run| run.simulated_us >= LEAST_US));
     // The result is only meaningful if all of these events happened.
     assert_counts(

@@ -1,6 +1,6 @@
-//! The tests of `model.rs` with the program's real Raft: up to twenty seeds, determinism, and deliberate bugs.
+//! The tests of `model.rs` with the program's real Raft: twenty seeds, determinism, and deliberate bugs.
 
-use crate::seeds::{assert_counts, assert_detected, assert_no_violation, run_seeds, scaled};
+use crate::seeds::{assert_counts, assert_detected, assert_no_violation, run_seeds};
 use sim::{Options, PlantedBug, S, Scenario, run_seed};
 
 /// Number of seeds, and the shortest simulated time of each.
@@ -11,9 +11,9 @@ const REAL: Options = Options { bug: PlantedBug::Nothing, logs_events: false, sc
 
 #[test]
 fn random_clusters_with_the_real_raft_keep_all_invariants() {
-    let all = run_seeds(0..scaled(SEEDS), REAL, |_| false);
+    let all = run_seeds(0..SEEDS, REAL, |_| false);
     assert_no_violation(&all, "--real ");
-    assert_eq!(all.len() as u64, scaled(SEEDS));
+    assert_eq!(all.len() as u64, SEEDS);
     assert!(all.iter().all(|run| run.simulated_us >= LEAST_US));
     // The result is only meaningful if all of these events happened.
     assert_counts(

@@ -8,11 +8,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use sim::{Options, RunResult, run_seed};
 
-/// The tests run one tenth of their seeds, unless the variable `ALL_SEEDS` is set.
-pub fn scaled(seeds: u64) -> u64 {
-    if std::env::var_os("ALL_SEEDS").is_some() { seeds } else { seeds / 10 }
-}
-
 /// Runs seeds on all cores, and stops early once `enough` is true for a run.
 pub fn run_seeds(seeds: Range<u64>, options: Options, enough: impl Fn(&RunResult) -> bool + Sync) -> Vec<RunResult> {
     let (next, all) = (AtomicU64::new(seeds.start), Mutex::new(Vec::new()));
@@ -57,9 +52,7 @@ pub fn assert_counts(all: &[RunResult], minimums: &[(&str, u64)]) {
     }
     for (name, minimum) in minimums {
         let sum = counts.get(name).copied().unwrap_or_default();
-        // A few seeds vary much, so they only have to reach a hundredth of the minimum.
-        let minimum = scaled(scaled(*minimum));
-        assert!(sum >= minimum, "{name}: {sum} instead of at least {minimum}; all: {counts:#?}");
+        assert!(sum >= *minimum, "{name}: {sum} instead of at least {minimum}; all: {counts:#?}");
     }
 }
 

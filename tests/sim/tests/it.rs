@@ -1,0 +1,29 @@
+//! Short simulations. `long` has the runs with many seeds, and the other deliberate bugs.
+
+use sim::{Options, PlantedBug, RunResult, S, Scenario, run_seed};
+
+/// Runs a seed, which must keep all invariants.
+fn check(options: Options) -> RunResult {
+    let result = run_seed(0, options);
+    assert_eq!(result.violation, None);
+    assert!(result.counts.get("rounds settled") > Some(&10), "{:#?}", result.counts);
+    result
+}
+
+#[test]
+fn a_run_with_the_model_of_raft_repeats_and_keeps_all_invariants() {
+    let options = Options { length_us: 200 * S, ..Options::default() };
+    assert_eq!(check(options).digest, check(options).digest);
+}
+
+#[test]
+fn a_run_with_the_real_raft_keeps_all_invariants() {
+    check(Options { scenario: Scenario::Real, length_us: 160 * S, ..Options::default() });
+}
+
+#[test]
+fn the_oracle_detects_a_deliberate_bug() {
+    let options = Options { bug: PlantedBug::SettledTwice, ..Options::default() };
+    let mut violations = (0..10).filter_map(|seed| run_seed(seed, options).violation);
+    assert!(violations.any(|violation| violation.contains("has a wrong state at entry")));
+}
