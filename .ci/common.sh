@@ -1,0 +1,25 @@
+# Functions for the scripts of this folder, which source this file in the root of the repository.
+# shellcheck shell=bash
+
+build_folder=$(realpath -m "${CARGO_TARGET_DIR:-target}")
+unpacked=$build_folder/debian
+export PATH=$PATH:$unpacked/usr/bin:$unpacked/usr/sbin
+
+# Reports that a check cannot run on this machine. The argument says what was not checked, and what to install. If the
+# variable CI is set, the script fails: a hosted build must run every check.
+skip() {
+    if [ -n "${CI:-}" ]; then
+        echo "error: $1 (CI is set, so no check may be skipped)" >&2
+        exit 1
+    fi
+    echo "SKIPPED: $1" >&2
+}
+
+# Makes a server's program available. Installing Debian's package of that name would start the server, so this function
+# only unpacks the package into the build folder.
+unpack() (
+    command -v "$1" >/dev/null && return
+    mkdir -p "$unpacked" && cd "$unpacked" &&
+        { apt-get download "$1" || { apt-get update && apt-get download "$1"; }; } &&
+        dpkg -x "$1"_*.deb . && rm "$1"_*.deb
+)
