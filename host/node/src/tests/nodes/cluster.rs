@@ -85,6 +85,10 @@ impl TestCluster {
         let promoted = timeout(HANG, async {
             // The super has to catch up first.
             while let Err(error) = leader.promote(key).await {
+                // An attempt that got no answer may have succeeded.
+                if error.to_string().contains("a voter already") {
+                    break;
+                }
                 // On a busy machine, a super that has just answered may seem unreachable.
                 let temporary = ["later", "answer", "bring one back first"];
                 assert!(temporary.iter().any(|words| error.to_string().contains(words)), "{error}");

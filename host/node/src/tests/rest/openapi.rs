@@ -363,7 +363,7 @@ fn the_checked_in_description_is_up_to_date() {
     let checked_in = std::fs::read_to_string(&path).unwrap_or_default();
     assert!(
         checked_in == text,
-        "run `PINGWARD_WRITE_OPENAPI=1 cargo test -p pingward-node --lib openapi` and commit {}",
+        "run `PINGWARD_WRITE_OPENAPI=1 cargo unit pingward-node up_to_date` and commit {}",
         path.display()
     );
 }
