@@ -87,7 +87,7 @@ impl Cluster {
 }
 
 fn has_earned(state: &State, node: &NodeId) -> bool {
-    state.members.get(node).is_some_and(|member| member.earned.0 > 0)
+    state.members.get(node).is_some_and(|member| member.hot.earned.0 > 0)
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -110,7 +110,7 @@ async fn an_embedded_follower_earns_and_says_goodbye() {
     let service = cluster.wait_until(|state| has_earned(state, &key));
     embed::with_follower(&dir.path().join("mine/node.toml"), service).await.unwrap();
     cluster.wait_until(|state| !state.queue.contains(&key)).await;
-    assert_eq!(cluster.group.read(|state| state.members.get(&key).unwrap().strikes), 0);
+    assert_eq!(cluster.group.read(|state| state.members.get(&key).unwrap().hot.strikes), 0);
     cluster.super_1.kill().await;
 }
 
