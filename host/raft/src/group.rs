@@ -11,6 +11,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use kernel::base::id::{LogIndex, NodeId, RoundId, Term};
 use kernel::machine::command::{Command, CreateCluster};
 use kernel::machine::outcome::{ClusterEvent, Rejection, Reply};
@@ -165,14 +166,17 @@ impl Group {
     ///
     /// # Errors
     /// [`GroupError`]: no answer came.
-    pub async fn propose(&self, command: Command) -> Result<Result<Reply, Rejection>, GroupError> {
-        Inner::propose(&self.inner, Arc::new(command)).await
+    pub fn propose(&self, command: Command) -> BoxFuture<'_, Result<Result<Reply, Rejection>, GroupError>> {
+        Box::pin(Inner::propose(&self.inner, Arc::new(command)))
     }
 
     /// Proposes several commands, in this order as long as the leader stays the same, and waits for all. Answers are in
     /// the order of the commands.
-    pub async fn propose_many(&self, commands: Vec<Command>) -> Vec<Result<Result<Reply, Rejection>, GroupError>> {
-        Inner::propose_many(&self.inner, commands).await
+    pub fn propose_many(
+        &self,
+        commands: Vec<Command>,
+    ) -> BoxFuture<'_, Vec<Result<Result<Reply, Rejection>, GroupError>>> {
+        Box::pin(Inner::propose_many(&self.inner, commands))
     }
 
     /// Reads the state after the last command applied here. Keep `f` short: no command is applied while it runs.
@@ -185,8 +189,8 @@ impl Group {
     ///
     /// # Errors
     /// [`GroupError::NoLeader`], [`GroupError::Stopped`], [`GroupError::NotInGroup`] or [`GroupError::Excluded`].
-    pub async fn linearizable(&self) -> Result<LogIndex, GroupError> {
-        self.inner.linearizable().await
+    pub fn linearizable(&self) -> BoxFuture<'_, Result<LogIndex, GroupError>> {
+        Box::pin(self.inner.linearizable())
     }
 
     /// The current leadership, and its changes.
@@ -244,18 +248,20 @@ impl Group {
     ///
     /// # Errors
     /// [`GroupError::Stopped`].
-    pub async fn wait_until_joined(&self) -> Result<(), GroupError> {
-        let mut applied = self.applied();
-        loop {
-            if self.read(State::is_created) {
-                return Ok(());
+    pub fn wait_until_joined(&self) -> BoxFuture<'_, Result<(), GroupError>> {
+        Box::pin(async move {
+            let mut applied = self.applied();
+            loop {
+                if self.read(State::is_created) {
+                    return Ok(());
+                }
+                tokio::select! {
+                    biased;
+                    () = self.inner.stopping.cancelled() => return Err(GroupError::Stopped),
+                    changed = applied.changed() => changed.map_err(|_| GroupError::Stopped)?,
+                }
             }
-            tokio::select! {
-                biased;
-                () = self.inner.stopping.cancelled() => return Err(GroupError::Stopped),
-                changed = applied.changed() => changed.map_err(|_| GroupError::Stopped)?,
-            }
-        }
+        })
     }
 
     /// Whether this replica votes, by the last membership entry in its own log.

@@ -3,6 +3,9 @@
 //! Invariant: an acknowledged command is on the disks of a majority. No type of openraft is stored or sent: [`types`]
 //! converts between openraft's types and those of pingward.
 //!
+//! The methods of [`Group`] return boxed futures. The body of an `async fn` is compiled in the crate that polls it, so
+//! each caller would otherwise compile openraft again.
+//!
 //! Other crates do the rest: `kernel` makes the decisions, `store` reads and writes the files, and `node` runs the
 //! rounds.
 #![forbid(unsafe_code)]

@@ -11,6 +11,7 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use kernel::base::id::NodeId;
 use kernel::base::limits::SEATS;
 use openraft::async_runtime::WatchReceiver as _;
@@ -70,8 +71,8 @@ impl Group {
     ///
     /// # Errors
     /// [`ChangeError`].
-    pub async fn add(&self, key: NodeId, address: String) -> Result<u64, ChangeError> {
-        self.change(MembershipChange::Add { key, address }.into()).await
+    pub fn add(&self, key: NodeId, address: String) -> BoxFuture<'_, Result<u64, ChangeError>> {
+        self.change(MembershipChange::Add { key, address }.into())
     }
 
     /// Makes a learner a voter, after it has kept up with the log for an election timeout. The kernel assigns it the
@@ -79,8 +80,8 @@ impl Group {
     ///
     /// # Errors
     /// [`ChangeError`].
-    pub async fn promote(&self, key: NodeId) -> Result<u64, ChangeError> {
-        self.change(MembershipChange::Promote(key).into()).await
+    pub fn promote(&self, key: NodeId) -> BoxFuture<'_, Result<u64, ChangeError>> {
+        self.change(MembershipChange::Promote(key).into())
     }
 
     /// Removes a super. If two replicas have its key, removes the older one. A leader that removes itself transfers
@@ -88,8 +89,8 @@ impl Group {
     ///
     /// # Errors
     /// [`ChangeError`].
-    pub async fn remove(&self, key: NodeId) -> Result<u64, ChangeError> {
-        self.change(MembershipChange::Remove(key).into()).await
+    pub fn remove(&self, key: NodeId) -> BoxFuture<'_, Result<u64, ChangeError>> {
+        self.change(MembershipChange::Remove(key).into())
     }
 
     /// Changes the group. If the request contains a log index, the change is made only while the last membership change
@@ -97,8 +98,8 @@ impl Group {
     ///
     /// # Errors
     /// [`ChangeError`].
-    pub async fn change(&self, change: ChangeRequest) -> Result<u64, ChangeError> {
-        Inner::change(&self.inner, change).await
+    pub fn change(&self, change: ChangeRequest) -> BoxFuture<'_, Result<u64, ChangeError>> {
+        Box::pin(Inner::change(&self.inner, change))
     }
 }
 

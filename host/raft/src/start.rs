@@ -7,6 +7,7 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use kernel::base::id::NodeId;
 use kernel::machine::command::CreateCluster;
 use kernel::machine::state::State;
@@ -172,15 +173,22 @@ impl Group {
     ///
     /// # Errors
     /// [`StartError`].
-    pub async fn open(options: GroupOptions) -> Result<Self, StartError> {
-        Self::open_with_clock(options, Arc::new(SystemClock)).await
+    pub fn open(options: GroupOptions) -> BoxFuture<'static, Result<Self, StartError>> {
+        Self::open_with_clock(options, Arc::new(SystemClock))
     }
 
     /// The same as [`Group::open`], with another wall clock than the machine's.
     ///
     /// # Errors
     /// [`StartError`].
-    pub async fn open_with_clock(options: GroupOptions, wall: Arc<dyn WallClock>) -> Result<Self, StartError> {
+    pub fn open_with_clock(
+        options: GroupOptions,
+        wall: Arc<dyn WallClock>,
+    ) -> BoxFuture<'static, Result<Self, StartError>> {
+        Box::pin(Self::open_replica(options, wall))
+    }
+
+    async fn open_replica(options: GroupOptions, wall: Arc<dyn WallClock>) -> Result<Self, StartError> {
         let files = ReplicaFiles::open(&options.log, Arc::clone(&options.store))?;
         let (dialer, log_disk) = (Dialer::new(Arc::clone(&options.connector)), options.log.to_string());
         let state = files.state();

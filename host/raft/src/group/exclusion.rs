@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use futures_util::future::BoxFuture;
 use store::Exclusion;
 
 use super::{Group, Inner};
@@ -15,16 +16,18 @@ impl Group {
     }
 
     /// Waits until this super is excluded from its group.
-    pub async fn wait_until_excluded(&self) -> Exclusion {
-        if let Some(core) = self.inner.running().await {
-            let mut excluded = core.introducer.progress.subscribe_exclusion();
-            if let Ok(why) = excluded.wait_for(Option::is_some).await
-                && let Some(why) = why.clone()
-            {
-                return why;
+    pub fn wait_until_excluded(&self) -> BoxFuture<'_, Exclusion> {
+        Box::pin(async move {
+            if let Some(core) = self.inner.running().await {
+                let mut excluded = core.introducer.progress.subscribe_exclusion();
+                if let Ok(why) = excluded.wait_for(Option::is_some).await
+                    && let Some(why) = why.clone()
+                {
+                    return why;
+                }
             }
-        }
-        std::future::pending().await
+            std::future::pending().await
+        })
     }
 }
 

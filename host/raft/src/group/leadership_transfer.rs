@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use kernel::base::id::NodeId;
 use openraft::RaftMetrics;
 use openraft::async_runtime::WatchReceiver as _;
@@ -26,12 +27,14 @@ impl Group {
     /// # Errors
     /// [`ChangeError::Refused`] with the code `not_leader`, `unknown_member`, `alone`, `unreachable` or `busy`;
     /// [`ChangeError::Group`]: no leader is known here.
-    pub async fn transfer_leadership(&self, to: Option<NodeId>) -> Result<NodeId, ChangeError> {
-        let core = self.inner.core()?;
-        let Ok(_guard) = self.inner.change_lock.try_lock() else {
-            return refuse("busy", "a change of the group is under way; retry when it is done".into());
-        };
-        self.inner.transfer_leadership(core, to, Instant::now() + TRANSFER_TIMEOUT).await
+    pub fn transfer_leadership(&self, to: Option<NodeId>) -> BoxFuture<'_, Result<NodeId, ChangeError>> {
+        Box::pin(async move {
+            let core = self.inner.core()?;
+            let Ok(_guard) = self.inner.change_lock.try_lock() else {
+                return refuse("busy", "a change of the group is under way; retry when it is done".into());
+            };
+            self.inner.transfer_leadership(core, to, Instant::now() + TRANSFER_TIMEOUT).await
+        })
     }
 }
 

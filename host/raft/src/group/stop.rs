@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use openraft::async_runtime::WatchReceiver as _;
 use tokio::time::Instant;
 
@@ -12,57 +13,61 @@ use crate::members::ChangeError;
 impl Group {
     /// Transfers leadership, if this replica has it and another voter can take over within `within`, then stops.
     /// Pending commands get [`GroupError::Stopped`](super::GroupError::Stopped).
-    pub async fn stop(&self, within: Duration) {
-        let inner = &self.inner;
-        if let Some(core) = inner.core.get()
-            && !inner.stopping.is_cancelled()
-        {
-            match inner.transfer_leadership(core, None, Instant::now() + within).await {
-                Ok(leader) => tracing::info!(%leader, "leadership transferred"),
-                // This replica does not lead, or is the only voter.
-                Err(ChangeError::Refused { code, .. }) if code == "not_leader" || code == "alone" => {}
-                Err(error) => tracing::warn!(
-                    %error,
-                    "leadership transfer failed; a new leader will be elected after the timeout"
-                ),
+    pub fn stop(&self, within: Duration) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            let inner = &self.inner;
+            if let Some(core) = inner.core.get()
+                && !inner.stopping.is_cancelled()
+            {
+                match inner.transfer_leadership(core, None, Instant::now() + within).await {
+                    Ok(leader) => tracing::info!(%leader, "leadership transferred"),
+                    // This replica does not lead, or is the only voter.
+                    Err(ChangeError::Refused { code, .. }) if code == "not_leader" || code == "alone" => {}
+                    Err(error) => tracing::warn!(
+                        %error,
+                        "leadership transfer failed; a new leader will be elected after the timeout"
+                    ),
+                }
             }
-        }
-        Inner::shut_down(inner, true).await;
+            Inner::shut_down(inner, true).await;
+        })
     }
 
     /// Stops at once, as if the machine had failed: the others elect a leader after the election timeout.
-    pub async fn kill(&self) {
-        Inner::shut_down(&self.inner, false).await;
+    pub fn kill(&self) -> BoxFuture<'_, ()> {
+        Box::pin(Inner::shut_down(&self.inner, false))
     }
 }
 
 impl Group {
     /// Waits until the group fails, and returns the reason. Never returns if the group was stopped on purpose.
-    pub async fn wait_until_failed(&self) -> String {
-        let inner = &self.inner;
-        if let Some(core) = inner.running().await {
-            let mut metrics = core.raft.metrics();
-            loop {
-                let state = metrics.borrow_and_update().running_state.clone();
-                if inner.stopping.is_cancelled() {
-                    break;
-                }
-                // An excluded replica stops on purpose, and its node keeps running to report the reason.
-                if core.introducer.progress.exclusion().is_some() {
-                    break;
-                }
-                if let Err(error) = state {
-                    return error_chain(&error);
-                }
-                if metrics.changed().await.is_err()
-                    && !inner.stopping.is_cancelled()
-                    && core.introducer.progress.exclusion().is_none()
-                {
-                    return "the Raft core has stopped".into();
+    pub fn wait_until_failed(&self) -> BoxFuture<'_, String> {
+        Box::pin(async move {
+            let inner = &self.inner;
+            if let Some(core) = inner.running().await {
+                let mut metrics = core.raft.metrics();
+                loop {
+                    let state = metrics.borrow_and_update().running_state.clone();
+                    if inner.stopping.is_cancelled() {
+                        break;
+                    }
+                    // An excluded replica stops on purpose, and its node keeps running to report the reason.
+                    if core.introducer.progress.exclusion().is_some() {
+                        break;
+                    }
+                    if let Err(error) = state {
+                        return error_chain(&error);
+                    }
+                    if metrics.changed().await.is_err()
+                        && !inner.stopping.is_cancelled()
+                        && core.introducer.progress.exclusion().is_none()
+                    {
+                        return "the Raft core has stopped".into();
+                    }
                 }
             }
-        }
-        std::future::pending().await
+            std::future::pending().await
+        })
     }
 }
 
