@@ -48,7 +48,7 @@ async fn start_bootstrap(base: Base) -> anyhow::Result<Node> {
     let announcing = announce::run(
         announcing_dialer,
         config.cluster_id.clone(),
-        move || announced_to.borrow().clone(),
+        Box::new(move || announced_to.borrow().clone()),
         info,
         draining.clone(),
     );

@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use config::{PeerAddress, Role};
+use futures_util::future::BoxFuture;
 use kernel::base::id::{NodeId, ProtocolVersion};
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
@@ -81,34 +82,36 @@ pub fn own_info(role: Role, name: &str, rest: std::net::SocketAddr) -> NodeInfo 
 }
 
 /// Announces this node to the supers that `supers` returns, until `stop` is cancelled.
-pub async fn run(
+pub fn run(
     dialer: Dialer,
     cluster_id: String,
-    supers: impl Fn() -> Vec<PeerAddress> + Send + Sync,
+    supers: Box<dyn Fn() -> Vec<PeerAddress> + Send + Sync>,
     info: NodeInfo,
     stop: CancellationToken,
-) {
-    let announcing = async {
-        loop {
-            let (targets, mut all_answered) = (supers(), true);
-            for to in &targets {
-                if let Err(why) = announce(&dialer, &cluster_id, to, &info).await {
-                    tracing::debug!(%to, why, "cannot announce this node");
-                    all_answered = false;
+) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        let announcing = async {
+            loop {
+                let (targets, mut all_answered) = (supers(), true);
+                for to in &targets {
+                    if let Err(why) = announce(&dialer, &cluster_id, to, &info).await {
+                        tracing::debug!(%to, why, "cannot announce this node");
+                        all_answered = false;
+                    }
                 }
+                let supers_changed = async {
+                    while supers() == targets {
+                        sleep(RETRY_INTERVAL).await;
+                    }
+                };
+                let _is_early = timeout(if all_answered { INTERVAL } else { RETRY_INTERVAL }, supers_changed).await;
             }
-            let supers_changed = async {
-                while supers() == targets {
-                    sleep(RETRY_INTERVAL).await;
-                }
-            };
-            let _is_early = timeout(if all_answered { INTERVAL } else { RETRY_INTERVAL }, supers_changed).await;
+        };
+        tokio::select! {
+            () = stop.cancelled() => {}
+            () = announcing => {}
         }
-    };
-    tokio::select! {
-        () = stop.cancelled() => {}
-        () = announcing => {}
-    }
+    })
 }
 
 async fn announce(dialer: &Dialer, cluster_id: &str, to: &PeerAddress, info: &NodeInfo) -> Result<(), String> {

@@ -6,6 +6,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
 use config::PeerAddress;
+use futures_util::future::BoxFuture;
 use http::Uri;
 use hyper_util::rt::TokioIo;
 use kernel::base::id::NodeId;
@@ -119,16 +120,18 @@ impl LocalEndpoint {
 ///
 /// # Errors
 /// [`DialError`] with the step that failed.
-pub async fn dial(
-    key: &NodeKey,
-    known: &KnownPeers,
-    network_faults: &NetworkFaults,
-    to: &PeerAddress,
+pub fn dial<'a>(
+    key: &'a NodeKey,
+    known: &'a KnownPeers,
+    network_faults: &'a NetworkFaults,
+    to: &'a PeerAddress,
     from: LocalEndpoint,
     within: Duration,
-) -> Result<(Channel, NodeId), DialError> {
-    let (stream, presented) = open_tls(key, known, network_faults, to, from, within, |_| ()).await?;
-    Ok((open_channel(stream, to).await?, presented))
+) -> BoxFuture<'a, Result<(Channel, NodeId), DialError>> {
+    Box::pin(async move {
+        let (stream, presented) = open_tls(key, known, network_faults, to, from, within, |_| ()).await?;
+        Ok((open_channel(stream, to).await?, presented))
+    })
 }
 
 /// A TLS connection to another node.

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use api::directory::{Directory, DirectoryError, parse_genesis, same_cluster_id};
 use config::PeerAddress;
+use futures_util::future::BoxFuture;
 use kernel::base::id::{ClusterId, Genesis, NodeId};
 use tokio::sync::{Notify, watch};
 use tokio::time::{sleep, timeout};
@@ -107,18 +108,20 @@ impl DirectoryCache {
     ///
     /// # Errors
     /// A message for users that says why the directory was rejected.
-    pub async fn fetch_from(&self, to: &PeerAddress) -> Result<Arc<Directory>, String> {
-        // Read the known keys before the connection adds one: a key that is new in this call must not be trusted to
-        // announce a restored cluster.
-        let known_keys: BTreeSet<NodeId> = self.inner.dialer.known.keys().into_iter().chain(to.key).collect();
-        let (channel, key) = self.inner.dialer.connect(to).await?;
-        let known = self.inner.dialer.known.cluster().map(|cluster| cluster.to_string());
-        let cluster = known.unwrap_or_else(|| self.inner.cluster_id.clone());
-        let mut client = IntakeClient::new(channel).max_decoding_message_size(records::MESSAGE_BYTES);
-        let call = client.directory(pb::DirectoryRequest { cluster: cluster.clone(), about: None });
-        let answer = timeout(ANSWER_TIMEOUT, call).await.map_err(|_| "no answer in time".to_owned())?;
-        let envelope = answer.map_err(|status| status.message().to_owned())?.into_inner().envelope;
-        self.accept(envelope, key, &cluster, &known_keys).map_err(|error| error.to_string())
+    pub fn fetch_from<'a>(&'a self, to: &'a PeerAddress) -> BoxFuture<'a, Result<Arc<Directory>, String>> {
+        Box::pin(async move {
+            // Read the known keys before the connection adds one: a key that is new in this call must not be trusted to
+            // announce a restored cluster.
+            let known_keys: BTreeSet<NodeId> = self.inner.dialer.known.keys().into_iter().chain(to.key).collect();
+            let (channel, key) = self.inner.dialer.connect(to).await?;
+            let known = self.inner.dialer.known.cluster().map(|cluster| cluster.to_string());
+            let cluster = known.unwrap_or_else(|| self.inner.cluster_id.clone());
+            let mut client = IntakeClient::new(channel).max_decoding_message_size(records::MESSAGE_BYTES);
+            let call = client.directory(pb::DirectoryRequest { cluster: cluster.clone(), about: None });
+            let answer = timeout(ANSWER_TIMEOUT, call).await.map_err(|_| "no answer in time".to_owned())?;
+            let envelope = answer.map_err(|status| status.message().to_owned())?.into_inner().envelope;
+            self.accept(envelope, key, &cluster, &known_keys).map_err(|error| error.to_string())
+        })
     }
 
     /// Checks and stores a directory that the node `sender` sent. The signer must be that node or a super in the
@@ -174,66 +177,70 @@ impl DirectoryCache {
     }
 
     /// Asks the bootstrap nodes in turn until one sends a valid directory.
-    pub async fn fetch_first(&self, bootstrap: &[PeerAddress]) -> Arc<Directory> {
-        let (mut retry, mut logged) = (RetryDelay::new(FIRST_RETRY_DELAY, MAX_RETRY_DELAY), BTreeSet::new());
-        loop {
-            for to in bootstrap {
-                match self.fetch_from(to).await {
-                    Ok(directory) => return directory,
-                    Err(why) => {
-                        if logged.insert((to.to_string(), why.clone())) {
-                            tracing::warn!(bootstrap = %to, why, "no directory from this bootstrap node; retrying");
+    pub fn fetch_first<'a>(&'a self, bootstrap: &'a [PeerAddress]) -> BoxFuture<'a, Arc<Directory>> {
+        Box::pin(async move {
+            let (mut retry, mut logged) = (RetryDelay::new(FIRST_RETRY_DELAY, MAX_RETRY_DELAY), BTreeSet::new());
+            loop {
+                for to in bootstrap {
+                    match self.fetch_from(to).await {
+                        Ok(directory) => return directory,
+                        Err(why) => {
+                            if logged.insert((to.to_string(), why.clone())) {
+                                tracing::warn!(bootstrap = %to, why, "no directory from this bootstrap node; retrying");
+                            }
                         }
                     }
                 }
+                sleep(retry.after_failure()).await;
             }
-            sleep(retry.after_failure()).await;
-        }
+        })
     }
 
     /// Refreshes the directory from the supers, or from the bootstrap nodes if no super answers. Starts when
     /// `is_needed` becomes true. Repeats at the interval `refresh`, and whenever [`Self::stale`] is notified.
-    pub async fn run(
+    pub fn run(
         self,
         supers: Supers,
         bootstrap: Vec<PeerAddress>,
         refresh: Duration,
         mut is_needed: watch::Receiver<bool>,
         stop: CancellationToken,
-    ) {
-        let refreshing = async {
-            if is_needed.wait_for(|is_needed| *is_needed).await.is_err() {
-                std::future::pending::<()>().await;
-            }
-            let (mut retry, mut attempt) = (RetryDelay::new(FIRST_RETRY_DELAY, MAX_RETRY_DELAY), 0_usize);
-            loop {
-                let all: Vec<PeerAddress> = supers.borrow().iter().chain(&bootstrap).cloned().collect();
-                let result = match all.get(attempt.checked_rem(all.len()).unwrap_or(0)) {
-                    Some(to) => self.fetch_from(to).await,
-                    None => Err("this node knows no super yet".into()),
-                };
-                match result {
-                    Ok(_) => {
-                        retry.reset();
-                        // This wait limits the rate of fetches. A notification that arrives meanwhile triggers the next
-                        // fetch after it.
-                        sleep(FIRST_RETRY_DELAY).await;
-                        let _in_time = timeout(refresh, self.inner.stale.notified()).await;
-                    }
-                    Err(why) => {
-                        tracing::debug!(why, "no directory from a super");
-                        attempt = attempt.wrapping_add(1);
-                        if attempt.is_multiple_of(all.len().max(1)) {
-                            sleep(retry.after_failure()).await;
+    ) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            let refreshing = async {
+                if is_needed.wait_for(|is_needed| *is_needed).await.is_err() {
+                    std::future::pending::<()>().await;
+                }
+                let (mut retry, mut attempt) = (RetryDelay::new(FIRST_RETRY_DELAY, MAX_RETRY_DELAY), 0_usize);
+                loop {
+                    let all: Vec<PeerAddress> = supers.borrow().iter().chain(&bootstrap).cloned().collect();
+                    let result = match all.get(attempt.checked_rem(all.len()).unwrap_or(0)) {
+                        Some(to) => self.fetch_from(to).await,
+                        None => Err("this node knows no super yet".into()),
+                    };
+                    match result {
+                        Ok(_) => {
+                            retry.reset();
+                            // This wait limits the rate of fetches. A notification that arrives meanwhile triggers the next
+                            // fetch after it.
+                            sleep(FIRST_RETRY_DELAY).await;
+                            let _in_time = timeout(refresh, self.inner.stale.notified()).await;
+                        }
+                        Err(why) => {
+                            tracing::debug!(why, "no directory from a super");
+                            attempt = attempt.wrapping_add(1);
+                            if attempt.is_multiple_of(all.len().max(1)) {
+                                sleep(retry.after_failure()).await;
+                            }
                         }
                     }
                 }
+            };
+            tokio::select! {
+                () = stop.cancelled() => {}
+                () = refreshing => {}
             }
-        };
-        tokio::select! {
-            () = stop.cancelled() => {}
-            () = refreshing => {}
-        }
+        })
     }
 }
 

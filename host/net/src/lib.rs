@@ -7,6 +7,8 @@
 //! cluster through [`joining`].
 //!
 //! All background work of a node runs in [`tasks`], so that a node can drain or stop as a whole.
+//!
+//! Large futures are returned boxed, because the body of an `async fn` is compiled in each crate that polls it.
 #![cfg_attr(
     test,
     allow(

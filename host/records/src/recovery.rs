@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use kernel::base::id::Genesis;
 use net::disk_space;
 use net::retry::RetryDelay;
@@ -20,40 +21,48 @@ const MAX_RETRY_DELAY: Duration = Duration::from_secs(15);
 
 /// Reopens the store of records after a failed write, and logs the start and the end of the failure. `folder` is `None`
 /// for a store in memory.
-pub async fn keep_open(store: Arc<Records>, folder: Option<PathBuf>, stop: CancellationToken) {
-    let watching = async {
-        loop {
-            sleep(CHECK_INTERVAL).await;
-            let Some(why) = store.failure() else { continue };
-            let disk = folder.as_deref().map(disk_space::describe);
-            tracing::error!(why, disk, "cannot store records: a write to disk failed; free some disk space");
-            reopen(&store).await;
-            tracing::info!("storing records again");
-        }
-    };
-    stop.run_until_cancelled(watching).await;
+pub fn keep_open(store: Arc<Records>, folder: Option<PathBuf>, stop: CancellationToken) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        let watching = async {
+            loop {
+                sleep(CHECK_INTERVAL).await;
+                let Some(why) = store.failure() else { continue };
+                let disk = folder.as_deref().map(disk_space::describe);
+                tracing::error!(why, disk, "cannot store records: a write to disk failed; free some disk space");
+                reopen(&store).await;
+                tracing::info!("storing records again");
+            }
+        };
+        stop.run_until_cancelled(watching).await;
+    })
 }
 
 /// Opens the store of records. Retries after a disk error, such as a full disk.
 ///
 /// # Errors
 /// [`StoreError`], for every problem that a retry cannot solve.
-pub async fn open(disk: &Disk, genesis: Genesis, folder: Option<&Path>) -> Result<Records, StoreError> {
-    let mut is_logged = false;
-    loop {
-        let disk_clone = disk.clone();
-        match tokio::task::spawn_blocking(move || Records::open(&disk_clone, genesis)).await {
-            Ok(Err(StoreError::MustReopen { source })) => {
-                if !std::mem::replace(&mut is_logged, true) {
-                    let disk = folder.map(disk_space::describe);
-                    tracing::error!(why = %source, disk, "cannot store records: opening their file failed; retrying");
+pub fn open<'a>(
+    disk: &'a Disk,
+    genesis: Genesis,
+    folder: Option<&'a Path>,
+) -> BoxFuture<'a, Result<Records, StoreError>> {
+    Box::pin(async move {
+        let mut is_logged = false;
+        loop {
+            let disk_clone = disk.clone();
+            match tokio::task::spawn_blocking(move || Records::open(&disk_clone, genesis)).await {
+                Ok(Err(StoreError::MustReopen { source })) => {
+                    if !std::mem::replace(&mut is_logged, true) {
+                        let disk = folder.map(disk_space::describe);
+                        tracing::error!(why = %source, disk, "cannot store records: opening their file failed; retrying");
+                    }
                 }
+                Ok(opened) => return opened,
+                Err(error) => tracing::error!(%error, "opening the records file panicked"),
             }
-            Ok(opened) => return opened,
-            Err(error) => tracing::error!(%error, "opening the records file panicked"),
+            sleep(MAX_RETRY_DELAY).await;
         }
-        sleep(MAX_RETRY_DELAY).await;
-    }
+    })
 }
 
 async fn reopen(store: &Arc<Records>) {

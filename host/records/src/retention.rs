@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use config::RecordsConfig;
+use futures_util::future::BoxFuture;
 use kernel::base::id::LogIndex;
 use net::cluster_time::system_time_ms;
 use store::{Records, StoreError};
@@ -45,26 +46,33 @@ impl RetentionLimits {
     }
 
     /// Prunes after new batches and at least every hour, until `stop`.
-    pub async fn run(self, store: Arc<Records>, mut sealed: watch::Receiver<LogIndex>, stop: CancellationToken) {
-        if self == (Self { bytes: None, days: None }) {
-            return stop.cancelled().await;
-        }
-        let pruning = async {
-            loop {
-                let store = Arc::clone(&store);
-                let pruned = tokio::task::spawn_blocking(move || self.prune(&store, system_time_ms())).await;
-                if let Ok(Err(error)) = pruned {
-                    tracing::error!(%error, "cannot delete sealed records beyond the limits");
-                }
-                sleep(MIN_INTERVAL).await;
-                if let Ok(Err(_)) = timeout(HOUR, sealed.changed()).await {
-                    return;
-                }
+    pub fn run(
+        self,
+        store: Arc<Records>,
+        mut sealed: watch::Receiver<LogIndex>,
+        stop: CancellationToken,
+    ) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            if self == (Self { bytes: None, days: None }) {
+                return stop.cancelled().await;
             }
-        };
-        stop.run_until_cancelled(pruning).await;
-        // If all senders of `sealed` are gone, pruning ends before `stop`. Wait for `stop` in that case too.
-        stop.cancelled().await;
+            let pruning = async {
+                loop {
+                    let store = Arc::clone(&store);
+                    let pruned = tokio::task::spawn_blocking(move || self.prune(&store, system_time_ms())).await;
+                    if let Ok(Err(error)) = pruned {
+                        tracing::error!(%error, "cannot delete sealed records beyond the limits");
+                    }
+                    sleep(MIN_INTERVAL).await;
+                    if let Ok(Err(_)) = timeout(HOUR, sealed.changed()).await {
+                        return;
+                    }
+                }
+            };
+            stop.run_until_cancelled(pruning).await;
+            // If all senders of `sealed` are gone, pruning ends before `stop`. Wait for `stop` in that case too.
+            stop.cancelled().await;
+        })
     }
 }
 

@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use config::PeerAddress;
+use futures_util::future::BoxFuture;
 use kernel::base::envelope::FORWARD_TYPE;
 use kernel::base::id::ClusterId;
 use kernel::base::limits::FORWARD_RECORDS;
@@ -59,16 +60,12 @@ struct PendingRecord {
 
 impl Ingress {
     /// Creates the ingress, and a future that forwards its records until `stop`. The caller must spawn the future.
-    pub fn new(
-        dialer: Dialer,
-        supers: Supers,
-        stop: CancellationToken,
-    ) -> (Self, impl Future<Output = ()> + Send + 'static) {
+    pub fn new(dialer: Dialer, supers: Supers, stop: CancellationToken) -> (Self, BoxFuture<'static, ()>) {
         let (queue, pending) = mpsc::channel(QUEUE_CAPACITY);
         let time = dialer.known.time().clone();
         let link =
             Arc::new(SuperLink { dialer, supers, current: tokio::sync::Mutex::new(None), next_super: Mutex::new(0) });
-        (Self { queue, time }, forward_all(link, pending, stop))
+        (Self { queue, time }, Box::pin(forward_all(link, pending, stop)))
     }
 
     /// This node's estimate of the cluster's time, ms since 1970.

@@ -12,6 +12,7 @@ use std::time::Duration;
 use api::directory::Directory;
 use config::PeerAddress;
 use futures_util::FutureExt as _;
+use futures_util::future::BoxFuture;
 use kernel::base::id::{Digest, LogIndex};
 use kernel::records::sealed_batch::SealedBatch;
 use net::dial::Dialer;
@@ -84,11 +85,13 @@ impl RecordSync {
 
     /// Streams until `stop`. With a `trigger`, streaming starts at each notification and pauses once the store is
     /// complete.
-    pub async fn run(self, trigger: Option<Arc<Notify>>, stop: CancellationToken) {
-        tokio::select! {
-            () = stop.cancelled() => {}
-            () = self.follow(trigger) => {}
-        }
+    pub fn run(self, trigger: Option<Arc<Notify>>, stop: CancellationToken) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            tokio::select! {
+                () = stop.cancelled() => {}
+                () = self.follow(trigger) => {}
+            }
+        })
     }
 
     async fn follow(self, trigger: Option<Arc<Notify>>) {
@@ -276,40 +279,43 @@ impl RecordSync {
     ///
     /// # Errors
     /// A message for users that says why it cannot be fetched.
-    pub async fn fetch(&self, digest: Digest, wait: Duration) -> Result<Option<RecordWithProof>, String> {
-        let validators = timeout(FETCH_TIMEOUT, self.validators()).await.map_err(|_| "this node knows no validator")?;
-        let mut last = String::new();
-        let mut was_answered = false;
-        let start = random_start();
-        for offset in 0..validators.len() {
-            let Some(to) = validators.get((start + offset) % validators.len()) else { continue };
-            let answer = async {
-                let (channel, _) = self.dialer.connect(to).await?;
-                let mut client = KeeperClient::new(channel).max_decoding_message_size(records::MESSAGE_BYTES);
-                let wait_ms = u64::try_from(wait.as_millis()).unwrap_or(u64::MAX);
-                // One validator has already waited for the seal, so the others need not wait again.
-                let request =
-                    records::write_fetch_request(&self.cluster, digest, if was_answered { 0 } else { wait_ms });
-                let response = client.fetch(request).await.map_err(|status| status.message().to_owned())?;
-                records::read_fetch_answer(response.into_inner()).map_err(|error| error.to_string())
-            };
-            match timeout(wait + FETCH_TIMEOUT, answer).await {
-                Ok(Ok(Some(fetched))) => match self.check(&fetched, digest).await {
-                    Ok(()) => return Ok(Some(fetched)),
-                    Err(why) => {
-                        tracing::warn!(validator = %to, %digest, why, "fetched record does not verify");
-                        last = why;
+    pub fn fetch(&self, digest: Digest, wait: Duration) -> BoxFuture<'_, Result<Option<RecordWithProof>, String>> {
+        Box::pin(async move {
+            let validators =
+                timeout(FETCH_TIMEOUT, self.validators()).await.map_err(|_| "this node knows no validator")?;
+            let mut last = String::new();
+            let mut was_answered = false;
+            let start = random_start();
+            for offset in 0..validators.len() {
+                let Some(to) = validators.get((start + offset) % validators.len()) else { continue };
+                let answer = async {
+                    let (channel, _) = self.dialer.connect(to).await?;
+                    let mut client = KeeperClient::new(channel).max_decoding_message_size(records::MESSAGE_BYTES);
+                    let wait_ms = u64::try_from(wait.as_millis()).unwrap_or(u64::MAX);
+                    // One validator has already waited for the seal, so the others need not wait again.
+                    let request =
+                        records::write_fetch_request(&self.cluster, digest, if was_answered { 0 } else { wait_ms });
+                    let response = client.fetch(request).await.map_err(|status| status.message().to_owned())?;
+                    records::read_fetch_answer(response.into_inner()).map_err(|error| error.to_string())
+                };
+                match timeout(wait + FETCH_TIMEOUT, answer).await {
+                    Ok(Ok(Some(fetched))) => match self.check(&fetched, digest).await {
+                        Ok(()) => return Ok(Some(fetched)),
+                        Err(why) => {
+                            tracing::warn!(validator = %to, %digest, why, "fetched record does not verify");
+                            last = why;
+                        }
+                    },
+                    Ok(Ok(None)) => {
+                        was_answered = true;
+                        last = String::new();
                     }
-                },
-                Ok(Ok(None)) => {
-                    was_answered = true;
-                    last = String::new();
+                    Ok(Err(why)) => last = why,
+                    Err(_) => last = "no answer in time".into(),
                 }
-                Ok(Err(why)) => last = why,
-                Err(_) => last = "no answer in time".into(),
             }
-        }
-        if was_answered { Ok(None) } else { Err(last) }
+            if was_answered { Ok(None) } else { Err(last) }
+        })
     }
 
     async fn check(&self, fetched: &RecordWithProof, digest: Digest) -> Result<(), String> {

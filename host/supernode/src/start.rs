@@ -227,7 +227,7 @@ async fn start_super(base: Base, options: SuperOptions) -> anyhow::Result<Node> 
         network_faults: base.options.network_faults.clone(),
     };
     let announcing_group = group.clone();
-    let announced_to = move || announcing_group.read(|state| other_supers(state, node));
+    let announced_to = Box::new(move || announcing_group.read(|state| other_supers(state, node)));
     let announcing = announce::run(dialer, config.cluster_id.clone(), announced_to, info, draining.clone());
     base.tasks.spawn("announcing this node", infallible(announcing));
 

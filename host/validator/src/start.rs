@@ -142,7 +142,7 @@ async fn start_validator(base: Base, options: ValidatorOptions) -> anyhow::Resul
     let announcing = announce::run(
         dialer.clone(),
         config.cluster_id.clone(),
-        move || announced_to.borrow().clone(),
+        Box::new(move || announced_to.borrow().clone()),
         info,
         draining.clone(),
     );

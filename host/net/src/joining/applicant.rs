@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use config::{Config, PeerAddress};
-use futures_util::future::join_all;
+use futures_util::future::{BoxFuture, join_all};
 use kernel::base::id::NodeId;
 use kernel::supers::permits::{Applicant, TrustedRole};
 use tokio::time::sleep;
@@ -57,62 +57,72 @@ impl Application {
     }
 
     /// Asks the supers in turn until the node has joined, or its token is refused. A validator has no `candidacy`.
-    pub async fn run(self, known: KnownPeers, supers: Vec<PeerAddress>, candidacy: Option<Box<dyn Candidacy>>) {
-        let candidacy = candidacy.as_deref();
-        let (mut delay, mut log) = (RetryDelay::new(FIRST_DELAY, MAX_DELAY), ErrorLog::default());
-        for to in supers.iter().cycle() {
-            if candidacy.is_some_and(Candidacy::is_decided) {
-                break;
-            }
-            let request = pb::AdmitRequest { replica: candidacy.and_then(Candidacy::replica), ..self.request.clone() };
-            let ask = async {
-                let mut client = SetupClient::connect(&self.key, &known, to, 0).await?;
-                // The invitation comes from the leader, which may have joined after this node's config was written.
-                if let Some(candidacy) = candidacy.filter(|_| to.key.is_some()) {
-                    for address in client.describe(None).await?.supers {
-                        address.key.inspect(|key| candidacy.expect_super(*key, &address));
-                    }
-                }
-                client.admit(request).await
-            };
-            match ask.await {
-                Ok(()) => {
-                    tracing::info!(address = self.request.address, "this node has joined the cluster");
+    pub fn run(
+        self,
+        known: KnownPeers,
+        supers: Vec<PeerAddress>,
+        candidacy: Option<Box<dyn Candidacy>>,
+    ) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            let candidacy = candidacy.as_deref();
+            let (mut delay, mut log) = (RetryDelay::new(FIRST_DELAY, MAX_DELAY), ErrorLog::default());
+            for to in supers.iter().cycle() {
+                if candidacy.is_some_and(Candidacy::is_decided) {
                     break;
                 }
-                Err(SetupError::Refused(why)) if !self.request.secret.is_empty() => {
-                    tracing::error!(why, "cannot join; stop this node, and run `pingward join` with a new token");
-                    return;
+                let request =
+                    pb::AdmitRequest { replica: candidacy.and_then(Candidacy::replica), ..self.request.clone() };
+                let ask = async {
+                    let mut client = SetupClient::connect(&self.key, &known, to, 0).await?;
+                    // The invitation comes from the leader, which may have joined after this node's config was written.
+                    if let Some(candidacy) = candidacy.filter(|_| to.key.is_some()) {
+                        for address in client.describe(None).await?.supers {
+                            address.key.inspect(|key| candidacy.expect_super(*key, &address));
+                        }
+                    }
+                    client.admit(request).await
+                };
+                match ask.await {
+                    Ok(()) => {
+                        tracing::info!(address = self.request.address, "this node has joined the cluster");
+                        break;
+                    }
+                    Err(SetupError::Refused(why)) if !self.request.secret.is_empty() => {
+                        tracing::error!(why, "cannot join; stop this node, and run `pingward join` with a new token");
+                        return;
+                    }
+                    // Without a token, the config of a super may still change.
+                    Err(error) => log.report(to, &error, "not admitted yet; retrying"),
                 }
-                // Without a token, the config of a super may still change.
-                Err(error) => log.report(to, &error, "not admitted yet; retrying"),
+                sleep(delay.after_failure()).await;
             }
-            sleep(delay.after_failure()).await;
-        }
-        let _missing = std::fs::remove_file(&self.token_file);
+            let _missing = std::fs::remove_file(&self.token_file);
+        })
     }
 }
 
 /// Waits until it is certain whether the other supers have a cluster. A super that does not answer may have one, and a
 /// second cluster would split the network.
-pub async fn others_are_empty(key: &NodeKey, others: &[PeerAddress]) -> bool {
-    let (mut delay, mut log) = (RetryDelay::new(FIRST_DELAY, MAX_DELAY), ErrorLog::default());
-    let known = KnownPeers::in_memory();
-    loop {
-        let asked =
-            others.iter().map(|to| async { SetupClient::connect(key, &known, to, 0).await?.describe(None).await });
-        let answers = join_all(asked).await;
-        if answers.iter().flatten().any(|answer| answer.cluster.is_some()) {
-            return false;
+pub fn others_are_empty<'a>(key: &'a NodeKey, others: &'a [PeerAddress]) -> BoxFuture<'a, bool> {
+    Box::pin(async move {
+        let (mut delay, mut log) = (RetryDelay::new(FIRST_DELAY, MAX_DELAY), ErrorLog::default());
+        let known = KnownPeers::in_memory();
+        loop {
+            let asked =
+                others.iter().map(|to| async { SetupClient::connect(key, &known, to, 0).await?.describe(None).await });
+            let answers = join_all(asked).await;
+            if answers.iter().flatten().any(|answer| answer.cluster.is_some()) {
+                return false;
+            }
+            if answers.iter().all(Result::is_ok) {
+                return true;
+            }
+            for (to, error) in others.iter().zip(answers).filter_map(|(to, answer)| Some((to, answer.err()?))) {
+                log.report(to, &error, "waiting for all supers before creating a cluster");
+            }
+            sleep(delay.after_failure()).await;
         }
-        if answers.iter().all(Result::is_ok) {
-            return true;
-        }
-        for (to, error) in others.iter().zip(answers).filter_map(|(to, answer)| Some((to, answer.err()?))) {
-            log.report(to, &error, "waiting for all supers before creating a cluster");
-        }
-        sleep(delay.after_failure()).await;
-    }
+    })
 }
 
 /// Logs the error of a super only when it differs from the last one.

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use config::{PeerAddress, parse_address};
+use futures_util::future::BoxFuture;
 use kernel::base::id::{ClusterId, NodeId, VersionRange};
 use kernel::supers::permits::{Applicant, TrustedRole};
 use tokio::net::TcpListener;
@@ -91,21 +92,23 @@ impl SetupClient {
     ///
     /// # Errors
     /// [`SetupError`].
-    pub async fn describe(&mut self, call_back_port: Option<u16>) -> Result<Description, SetupError> {
-        let request = pb::DescribeRequest { call_back_port: call_back_port.map_or(0, u32::from) };
-        let answer = await_answer(DESCRIBE_TIMEOUT, self.client.describe(request)).await?;
-        let invalid = || SetupError::Failed("the super's answer is invalid".into());
-        let cluster = Some(answer.cluster).filter(|cluster| !cluster.is_empty());
-        Ok(Description {
-            cluster: cluster.map(|cluster| cluster.parse().map_err(|_| invalid())).transpose()?,
-            time_ms: answer.time_ms,
-            clock_ahead_ms: system_time_ms().wrapping_sub(answer.time_ms).cast_signed(),
-            release: answer.release,
-            accept_versions: answer.accept_versions.parse().ok(),
-            requires_declared_port: answer.requires_declared_port,
-            seen_as: answer.caller.parse().map_err(|_| invalid())?,
-            supers: answer.supers.iter().filter_map(|address| parse_address(address).ok()).collect(),
-            call_back: Some((answer.called_back, answer.has_answered)).filter(|(address, _)| !address.is_empty()),
+    pub fn describe(&mut self, call_back_port: Option<u16>) -> BoxFuture<'_, Result<Description, SetupError>> {
+        Box::pin(async move {
+            let request = pb::DescribeRequest { call_back_port: call_back_port.map_or(0, u32::from) };
+            let answer = await_answer(DESCRIBE_TIMEOUT, self.client.describe(request)).await?;
+            let invalid = || SetupError::Failed("the super's answer is invalid".into());
+            let cluster = Some(answer.cluster).filter(|cluster| !cluster.is_empty());
+            Ok(Description {
+                cluster: cluster.map(|cluster| cluster.parse().map_err(|_| invalid())).transpose()?,
+                time_ms: answer.time_ms,
+                clock_ahead_ms: system_time_ms().wrapping_sub(answer.time_ms).cast_signed(),
+                release: answer.release,
+                accept_versions: answer.accept_versions.parse().ok(),
+                requires_declared_port: answer.requires_declared_port,
+                seen_as: answer.caller.parse().map_err(|_| invalid())?,
+                supers: answer.supers.iter().filter_map(|address| parse_address(address).ok()).collect(),
+                call_back: Some((answer.called_back, answer.has_answered)).filter(|(address, _)| !address.is_empty()),
+            })
         })
     }
 
@@ -113,8 +116,13 @@ impl SetupClient {
     ///
     /// # Errors
     /// [`SetupError`].
-    pub async fn check(&mut self, cluster: &str, applicant: &Applicant, secret: &[u8]) -> Result<(), SetupError> {
-        self.admit(pb::AdmitRequest { check_only: true, ..admit_request(cluster, applicant, secret) }).await
+    pub fn check(
+        &mut self,
+        cluster: &str,
+        applicant: &Applicant,
+        secret: &[u8],
+    ) -> BoxFuture<'_, Result<(), SetupError>> {
+        Box::pin(self.admit(pb::AdmitRequest { check_only: true, ..admit_request(cluster, applicant, secret) }))
     }
 
     pub(super) async fn admit(&mut self, request: pb::AdmitRequest) -> Result<(), SetupError> {
@@ -147,10 +155,12 @@ async fn await_answer<T>(
 }
 
 /// Answers the calls back of supers in place of a node that does not run. It proves the key and serves nothing.
-pub async fn answer_calls_back(listener: TcpListener, key: NodeKey) {
-    tls::install_provider();
-    let Ok(acceptor) = tls::server_config(&key).map(TlsAcceptor::from) else { return };
-    while let Ok((socket, _)) = listener.accept().await {
-        tokio::spawn(timeout(CONNECT_TIMEOUT, acceptor.accept(socket)));
-    }
+pub fn answer_calls_back(listener: TcpListener, key: NodeKey) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        tls::install_provider();
+        let Ok(acceptor) = tls::server_config(&key).map(TlsAcceptor::from) else { return };
+        while let Ok((socket, _)) = listener.accept().await {
+            tokio::spawn(timeout(CONNECT_TIMEOUT, acceptor.accept(socket)));
+        }
+    })
 }

@@ -19,6 +19,7 @@ use axum::Router;
 use axum::body::{Body, Bytes};
 use axum::extract::ConnectInfo;
 use axum::response::{IntoResponse as _, Response};
+use futures_util::future::BoxFuture;
 use http::header::{CONTENT_TYPE, HOST};
 use http::{HeaderName, HeaderValue, Request, Version};
 use http_body_util::BodyExt as _;
@@ -159,28 +160,37 @@ async fn respond(peer: Option<&Peer>, router: Router, mut request: Request<Body>
 
 /// Serves HTTP on a listener until `stop`: `router` to all clients, and `grpc` to gRPC clients. Handlers get the
 /// client's address as [`ConnectInfo`].
-pub async fn serve_http(listener: TcpListener, gate: Arc<Gate>, router: Router, grpc: Router, stop: CancellationToken) {
-    let (shared_gate, stopping) = (Arc::clone(&gate), stop.clone());
-    accept(listener, gate, stop, move |mut socket, from| {
-        let (gate, router, grpc, stop) = (Arc::clone(&shared_gate), router.clone(), grpc.clone(), stopping.clone());
-        async move {
-            let limits = gate.limits_for(from.ip());
-            let mut first_bytes = [0; HTTP2_PREFACE.len()];
-            if !matches!(timeout(limits.first_bytes_timeout, socket.read_exact(&mut first_bytes)).await, Ok(Ok(_))) {
-                gate.count_rejected();
-                return;
+pub fn serve_http(
+    listener: TcpListener,
+    gate: Arc<Gate>,
+    router: Router,
+    grpc: Router,
+    stop: CancellationToken,
+) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        let (shared_gate, stopping) = (Arc::clone(&gate), stop.clone());
+        accept(listener, gate, stop, move |mut socket, from| {
+            let (gate, router, grpc, stop) = (Arc::clone(&shared_gate), router.clone(), grpc.clone(), stopping.clone());
+            async move {
+                let limits = gate.limits_for(from.ip());
+                let mut first_bytes = [0; HTTP2_PREFACE.len()];
+                if !matches!(timeout(limits.first_bytes_timeout, socket.read_exact(&mut first_bytes)).await, Ok(Ok(_)))
+                {
+                    gate.count_rejected();
+                    return;
+                }
+                let (reads, writes) = socket.into_split();
+                let io = tokio::io::join(Cursor::new(first_bytes).chain(reads), writes);
+                let peer = Peer { address: from, gate };
+                if first_bytes == *HTTP2_PREFACE {
+                    serve_http2_connection(io, peer, router, grpc, stop).await;
+                } else {
+                    serve_http_connection(io, Some(peer), router, &limits, stop).await;
+                }
             }
-            let (reads, writes) = socket.into_split();
-            let io = tokio::io::join(Cursor::new(first_bytes).chain(reads), writes);
-            let peer = Peer { address: from, gate };
-            if first_bytes == *HTTP2_PREFACE {
-                serve_http2_connection(io, peer, router, grpc, stop).await;
-            } else {
-                serve_http_connection(io, Some(peer), router, &limits, stop).await;
-            }
-        }
+        })
+        .await;
     })
-    .await;
 }
 
 /// Whether this is a gRPC call. All other requests are for the REST routes.

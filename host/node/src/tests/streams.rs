@@ -122,7 +122,7 @@ impl Client {
         match transport {
             Transport::Grpc => {
                 let dialled = dial::dial(&key, &known, &network_faults, &peer, local, within);
-                let (channel, _) = in_time(Box::pin(dialled)).await.unwrap();
+                let (channel, _) = in_time(dialled).await.unwrap();
                 let (to, from) = open_stream(&channel).await.unwrap();
                 Self { key, to, from: from.err_into().boxed(), channel: Some(channel) }
             }
