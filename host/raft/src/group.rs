@@ -28,6 +28,7 @@ use wire::raft::{AcceptedInvitation, Invitation, Route};
 
 use crate::blocking::BlockingMode;
 use crate::introduce::Introducer;
+use crate::invitation::InvitationError;
 use crate::log::LogEnd;
 use crate::machine::Machine;
 use crate::network::{Calls, Network};
@@ -376,17 +377,14 @@ impl Inner {
         &self,
         caller: Caller,
         invite: &Invitation,
-    ) -> Result<AcceptedInvitation, String> {
+    ) -> Result<AcceptedInvitation, InvitationError> {
         let accepted = AcceptedInvitation { name: self.name.clone(), run: self.run };
         if let Some(core) = self.core.get() {
             let cluster = &core.machine.identity().cluster;
             if core.id == invite.replica && *cluster == invite.cluster {
                 return Ok(accepted);
             }
-            return Err(format!(
-                "this super is replica {} of {cluster}; to add it elsewhere, stop it and give it an empty data_dir",
-                core.id
-            ));
+            return Err(InvitationError::AlreadyReplica { replica: core.id, cluster: cluster.clone() });
         }
         if invite.check_only {
             let ours = self
@@ -397,12 +395,12 @@ impl Inner {
                 .and_then(UnstartedReplica::invitation);
             return match ours {
                 Some(ours) if ours.replica == invite.replica && ours.cluster == invite.cluster => Ok(accepted),
-                Some(ours) => Err(format!("this super was invited as replica {} of {}", ours.replica, ours.cluster)),
-                None => Err("this super belongs to no group yet".into()),
+                Some(ours) => Err(InvitationError::OtherInvitation { replica: ours.replica, cluster: ours.cluster }),
+                None => Err(InvitationError::NotInvited),
             };
         }
         let mut unstarted = self.unstarted.lock().unwrap_or_else(PoisonError::into_inner);
-        let unstarted = unstarted.as_mut().ok_or("this replica is starting; retry")?;
+        let unstarted = unstarted.as_mut().ok_or(InvitationError::Starting)?;
         unstarted.accept_invitation(invite)?;
         tracing::info!(by = %caller.0, cluster = %invite.cluster, replica = invite.replica, "invited into a group");
         Ok(accepted)

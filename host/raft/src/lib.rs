@@ -25,6 +25,7 @@ mod convert;
 mod dial;
 mod group;
 mod introduce;
+mod invitation;
 mod keyframes;
 mod log;
 mod machine;

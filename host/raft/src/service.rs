@@ -21,6 +21,7 @@ use crate::blocking::BlockingMode;
 use crate::convert::{self as conversion, InvalidEntry};
 use crate::group::{Core, Inner};
 use crate::introduce::ExchangeError;
+use crate::invitation::InvitationError;
 use crate::types::{self, Snapshot, Types};
 
 /// The gRPC service.
@@ -332,9 +333,9 @@ impl RaftService {
         let answer = if member || self.inner.roster.admits(&caller.0) {
             self.inner.handle_invitation(caller, &invite).await
         } else {
-            Err(format!("{} is not among the supers that its config names", caller.0))
+            Err(InvitationError::UnknownCaller(caller.0))
         };
-        Ok(Response::new(convert::write_invitation_answer(answer)))
+        Ok(Response::new(convert::write_invitation_answer(answer.map_err(|why| why.to_string()))))
     }
 }
 

@@ -23,6 +23,7 @@ use crate::blocking::BlockingMode;
 use crate::dial::Dialer;
 use crate::group::{Core, Group, Inner, Leadership, Timing};
 use crate::introduce::Introducer;
+use crate::invitation::InvitationError;
 use crate::log::LogEnd;
 use crate::machine::Watcher;
 use crate::network::{Calls, Connector, Network};
@@ -335,12 +336,15 @@ impl UnstartedReplica {
     }
 
     /// Accepts an invitation. A later invitation replaces it, as long as the log and the state are empty.
-    pub(crate) fn accept_invitation(&mut self, invite: &Invitation) -> Result<(), String> {
+    pub(crate) fn accept_invitation(&mut self, invite: &Invitation) -> Result<(), InvitationError> {
         if invite.cluster.id != self.cluster {
-            return Err(format!("its config says cluster.id = \"{}\", the group is {}", self.cluster, invite.cluster));
+            return Err(InvitationError::OtherCluster {
+                configured: self.cluster.clone(),
+                group: invite.cluster.clone(),
+            });
         }
         let identity = Identity { cluster: invite.cluster.clone(), replica: invite.replica, key: self.key };
-        self.files.accept_invitation(identity).map_err(|error| error.to_string())
+        Ok(self.files.accept_invitation(identity)?)
     }
 
     /// Starts this replica.

@@ -10,24 +10,41 @@ use store::Replica;
 use wire::raft::{AcceptedInvitation, Invitation};
 
 use super::{ChangeError, Editor, check_majority, refuse};
+use crate::network::CallError;
 use crate::status::Member;
 
+/// Why a replica did not confirm that it runs at an address.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum ConfirmError {
+    #[error("its own config says that it is reached at {0}; change it first")]
+    OtherAddress(String),
+    #[error(transparent)]
+    Call(#[from] CallError),
+    /// The message of the super at that address.
+    #[error("{0}")]
+    Declined(String),
+}
+
 impl Editor<'_> {
-    /// Asks a replica whether it runs at an address; if not, returns the reason.
-    pub(super) async fn confirm_address(&self, member: &Member, address: &str) -> Result<AcceptedInvitation, String> {
+    /// Asks a replica whether it runs at an address.
+    pub(super) async fn confirm_address(
+        &self,
+        member: &Member,
+        address: &str,
+    ) -> Result<AcceptedInvitation, ConfirmError> {
         let (inner, core) = (self.inner, self.core);
         if member.replica == core.id {
             // A replica does not connect to itself.
             return if address == inner.address {
                 Ok(AcceptedInvitation { name: inner.name.clone(), run: inner.run })
             } else {
-                Err(format!("its own config says that it is reached at {}; change it first", inner.address))
+                Err(ConfirmError::OtherAddress(inner.address.clone()))
             };
         }
         let replica = Replica { key: member.key, address: address.to_owned(), name: String::new() };
         let invitation =
             Invitation { cluster: core.machine.identity().cluster.clone(), replica: member.replica, check_only: true };
-        inner.calls.invite(&replica, &invitation).await.map_err(|error| error.to_string())?
+        inner.calls.invite(&replica, &invitation).await?.map_err(ConfirmError::Declined)
     }
 
     /// Changes the address of a replica that has confirmed it.
