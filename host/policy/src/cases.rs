@@ -22,12 +22,14 @@ use crate::sandbox::Engine;
 
 mod call;
 mod file;
+mod invalid;
 mod records;
 mod simulated_cluster;
 mod write;
 
 use file::{CaseKeys, Expect, PerMember, RecordRow, Row, Source};
-use simulated_cluster::{SimulatedCluster, node};
+use invalid::InvalidValue;
+use simulated_cluster::{RejectedCommand, SimulatedCluster, node};
 pub(crate) use write::fields;
 pub use write::{CaseWriter, Expected};
 
@@ -366,20 +368,21 @@ impl Case {
         let admitted = admit(engine, slot, component, &config, &limits).map_err(refused)?;
         let members = self.member_count();
         let mut cluster = SimulatedCluster::new();
+        let rejected = |rejected: RejectedCommand| self.error(rejected.to_string());
         cluster
             .create_cluster(settings)
             .and_then(|()| cluster.install(slot, component, &config, &admitted))
-            .map_err(|message| self.error(message))?;
+            .map_err(rejected)?;
         for at in 0..members {
-            cluster.join(at).map_err(|message| self.error(message))?;
+            cluster.join(at).map_err(rejected)?;
         }
         // Members enter the queue at the end of a settlement, so settle one round without members first.
         let start = &self.keys.start;
-        cluster.round(false, "", start, &admitted.policy, slot).map_err(|message| self.error(message))?;
+        cluster.round(false, "", start, &admitted.policy, slot).map_err(rejected)?;
         self.set_start(&mut cluster.state);
         let before: Vec<Points> = (0..members).map(|at| cluster.earned(at)).collect();
         for (suspect, presence) in self.sequence() {
-            cluster.round(suspect, presence, start, &admitted.policy, slot).map_err(|message| self.error(message))?;
+            cluster.round(suspect, presence, start, &admitted.policy, slot).map_err(rejected)?;
         }
         Ok(CaseResult {
             name: self.name().into(),
@@ -418,23 +421,21 @@ impl Case {
     }
 
     fn config_json(&self) -> Result<serde_json::Map<String, Json>, CaseError> {
-        fn to_json(value: &toml::Value) -> Result<Json, String> {
+        fn to_json(value: &toml::Value) -> Result<Json, InvalidValue> {
             Ok(match value {
                 toml::Value::String(text) => Json::from(text.as_str()),
                 toml::Value::Integer(number) => Json::from(*number),
                 toml::Value::Boolean(value) => Json::from(*value),
                 toml::Value::Array(all) => Json::Array(all.iter().map(to_json).collect::<Result<_, _>>()?),
                 toml::Value::Table(table) => Json::Object(
-                    table.iter().map(|(k, v)| Ok((k.clone(), to_json(v)?))).collect::<Result<_, String>>()?,
+                    table.iter().map(|(k, v)| Ok((k.clone(), to_json(v)?))).collect::<Result<_, InvalidValue>>()?,
                 ),
-                toml::Value::Float(number) => {
-                    return Err(format!("`config` has the fraction {number}: use integers only"));
-                }
-                toml::Value::Datetime(_) => return Err("`config` has a date: use a number or a string".into()),
+                toml::Value::Float(number) => return Err(InvalidValue::FractionInConfig(*number)),
+                toml::Value::Datetime(_) => return Err(InvalidValue::DateInConfig),
             })
         }
         let all = self.keys.config.iter().map(|(key, value)| Ok((key.clone(), to_json(value)?)));
-        all.collect::<Result<_, String>>().map_err(|message| self.error(message))
+        all.collect::<Result<_, InvalidValue>>().map_err(|invalid| self.error(invalid.to_string()))
     }
 
     fn set_start(&self, state: &mut State) {

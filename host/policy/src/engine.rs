@@ -140,8 +140,8 @@ impl Engine {
         let code = cache.get(digest, &self.inner.fingerprint)?;
         match self.load_machine_code(&code) {
             Ok(component) => Some(component),
-            Err(why) => {
-                cache.discard(digest, &self.inner.fingerprint, &why);
+            Err(error) => {
+                cache.discard(digest, &self.inner.fingerprint, &format!("{error:#}"));
                 None
             }
         }
@@ -154,7 +154,7 @@ impl Engine {
             Compiler::Child(child) => child.compile(bytes)?,
             Compiler::InProcess => self.compile_in_process(bytes)?,
         };
-        let component = self.load_machine_code(&code).map_err(CompileError::Refused)?;
+        let component = self.load_machine_code(&code).map_err(|error| CompileError::Refused(format!("{error:#}")))?;
         if let Some(cache) = &options.cache {
             cache.put(digest, &self.inner.fingerprint, &code);
         }
@@ -186,11 +186,11 @@ impl Engine {
 
     /// Loads code that [`machine_code`] compiled. The engine rejects code of another version or with other settings.
     #[allow(unsafe_code, reason = "loading native code cannot be checked by a type")]
-    fn load_machine_code(&self, code: &[u8]) -> Result<Component, String> {
+    fn load_machine_code(&self, code: &[u8]) -> wasmtime::Result<Component> {
         // SAFETY: the bytes are complete and come from this program's own compiler: from this process, from a child
         // process that runs this program, through a private pipe, or from a cached file whose tag this node has
         // verified.
-        unsafe { Component::deserialize(self.wasmtime(), code) }.map_err(|error| format!("{error:#}"))
+        unsafe { Component::deserialize(self.wasmtime(), code) }
     }
 }
 
@@ -208,9 +208,8 @@ impl Drop for Inner {
 
 /// Compiles for another process of this program. The engine has no memory pool: no guest code runs in this process, and
 /// its address space is limited.
-pub(crate) fn machine_code(bytes: &[u8], parallel: bool) -> Result<Vec<u8>, String> {
-    let engine = wasmtime::Engine::new(&config(None, parallel)).map_err(|error| format!("{error:#}"))?;
-    engine.precompile_component(bytes).map_err(|error| format!("{error:#}"))
+pub(crate) fn machine_code(bytes: &[u8], parallel: bool) -> wasmtime::Result<Vec<u8>> {
+    wasmtime::Engine::new(&config(None, parallel))?.precompile_component(bytes)
 }
 
 fn fingerprint(engine: &wasmtime::Engine) -> Fingerprint {

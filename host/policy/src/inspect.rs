@@ -1,7 +1,7 @@
 //! Shows the properties of a component without admitting it.
 
 use kernel::base::id::Digest;
-use kernel::policies::decide::{Description, LimitSettings, Slot};
+use kernel::policies::decide::{Description, Fault, LimitSettings, Slot};
 
 use crate::admit::{check_is_component, check_size, decode, empty_call_limits, imports, slots};
 use crate::annotations;
@@ -43,7 +43,19 @@ pub struct Inspection {
     /// Identifies the component's sources. Its build tool wrote this text into the file.
     pub revision: Option<String>,
     /// The result of `describe` with the given config, or the reason why the call failed.
-    pub describe_result: Result<Description, String>,
+    pub describe_result: Result<Description, DescribeError>,
+}
+
+/// Why a component has no description.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum DescribeError {
+    #[error("it exports no world of the contract")]
+    NoWorld,
+    /// The engine's message, escaped and truncated, because it quotes names from the component.
+    #[error("{0}")]
+    Link(String),
+    #[error("{0}")]
+    Fault(Fault),
 }
 
 impl Inspection {
@@ -65,14 +77,14 @@ pub fn inspect(engine: &Engine, bytes: &[u8], config: &str, limits: &LimitSettin
     let export = slots(engine, &component).into_iter().next();
     let slot = export.as_ref().map(|(slot, _)| *slot);
     let describe_result = match slot {
-        None => Err("it exports no world of the contract".into()),
+        None => Err(DescribeError::NoWorld),
         Some(slot) => match Program::link(engine, slot, &component) {
             Ok(program) => program
                 .describe(config, &empty_call_limits(limits))
                 .result
                 .map(truncate_texts)
-                .map_err(|fault| fault.to_string()),
-            Err(error) => Err(escape(&format!("{error:#}"), SHOWN_BYTES)),
+                .map_err(DescribeError::Fault),
+            Err(error) => Err(DescribeError::Link(escape(&format!("{error:#}"), SHOWN_BYTES))),
         },
     };
     let text = |text: &str| escape(text, SHOWN_BYTES);

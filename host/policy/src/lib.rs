@@ -49,7 +49,7 @@ pub use compile::child::compile_for_parent;
 pub use compile::{ARTEFACT_BYTES, Child, CompileLimits, Compiler};
 pub use engine::{Engine, EngineError, EngineOptions, engine_name};
 pub use finding::{Finding, Findings};
-pub use inspect::{Inspection, inspect};
+pub use inspect::{DescribeError, Inspection, inspect};
 pub use measure::{Measurement, measure, measure_review};
 pub use minimize::{FailedCall, MinimalFailure};
 pub use pack::{Label, PackError, pack};

@@ -11,6 +11,7 @@ use kernel::policies::decide::{
 use kernel::round::fact;
 
 use super::file::{self, RoundKeys, Row, RowPresence, TariffKeys, Wide, hex, unhex};
+use super::invalid::InvalidValue;
 use super::simulated_cluster::{LOG_LINES, START_MS};
 use super::{Case, CaseError, CaseResult, INTERVAL_MS, MAX_CALL_MEMBERS};
 use crate::minimize::FailedCall;
@@ -42,7 +43,8 @@ impl Case {
             return Err(self.error(message));
         }
         for spanned in self.rows() {
-            Self::check_row(spanned.get_ref()).map_err(|message| self.error_at(spanned.span().start, message))?;
+            Self::check_row(spanned.get_ref())
+                .map_err(|invalid| self.error_at(spanned.span().start, invalid.to_string()))?;
         }
         let seed = keys.round.as_ref().map_or("", |round| &round.seed);
         if !seed.is_empty() && unhex(seed).is_none_or(|bytes| bytes.len() != 32) {
@@ -51,20 +53,25 @@ impl Case {
         Ok(())
     }
 
-    fn check_row(row: &Row) -> Result<(), String> {
+    fn check_row(row: &Row) -> Result<(), InvalidValue> {
+        let unknown = |word: &str, what, known: &[&'static str]| InvalidValue::UnknownWord {
+            word: word.into(),
+            what,
+            known: known.to_vec(),
+        };
         if let Some(other) = row.facts.iter().find(|name| bit(name, &fact::NAMES, 16).is_none()) {
-            return Err(file::unknown_word_text(other, "fact", &fact::NAMES));
+            return Err(unknown(other, "fact", &fact::NAMES));
         }
         if let Some(other) = row.flags.iter().find(|name| bit(name, &flag::NAMES, 32).is_none()) {
-            return Err(file::unknown_word_text(other, "flag", &flag::NAMES));
+            return Err(unknown(other, "flag", &flag::NAMES));
         }
         let names = Standing::ALL.map(Standing::name);
         if let Some(other) = row.standing.as_ref().filter(|name| !names.contains(&name.as_str())) {
-            return Err(file::unknown_word_text(other, "standing", &names));
+            return Err(unknown(other, "standing", &names));
         }
         match unhex(&row.memory) {
             Some(_) => Ok(()),
-            None => Err(format!("`memory` must be hex with two digits per byte, not `{}`", row.memory)),
+            None => Err(InvalidValue::MemoryNotHex(row.memory.clone())),
         }
     }
 
@@ -91,7 +98,7 @@ impl Case {
         let mut memory = Vec::with_capacity(rows.len() * description.memory_bytes as usize);
         for spanned in self.rows() {
             let row = row_memory(spanned.get_ref(), description.memory_bytes as usize);
-            memory.extend(row.map_err(|message| self.error_at(spanned.span().start, message))?);
+            memory.extend(row.map_err(|invalid| self.error_at(spanned.span().start, invalid.to_string()))?);
         }
         let extra = self.extra(description)?;
         Ok(Inputs {
@@ -265,16 +272,12 @@ pub(super) fn bit(name: &str, names: &[&str], bits: u32) -> Option<u32> {
     at.or_else(|| name.strip_prefix("bit")?.parse().ok()).filter(|at| *at < bits)
 }
 
-fn row_memory(row: &Row, bytes: usize) -> Result<Vec<u8>, String> {
+fn row_memory(row: &Row, bytes: usize) -> Result<Vec<u8>, InvalidValue> {
     let memory = unhex(&row.memory).unwrap_or_default();
     match memory.len() {
         0 => Ok(vec![0; bytes]),
         length if length == bytes => Ok(memory),
-        length => Err(format!(
-            "`memory` has {length} bytes, but with this config the policy stores {bytes} for each member: remove it, or write \
-             {} hex digits",
-            2 * bytes
-        )),
+        found => Err(InvalidValue::MemoryLength { found, expected: bytes }),
     }
 }
 

@@ -8,6 +8,7 @@ use kernel::records::certificate::Verdict;
 use kernel::records::review::{BatchContext, Review, ReviewedRecord, check_verdicts, judge, verdicts};
 
 use super::file::{self, BatchKeys, Expect, RecordRow, unhex};
+use super::invalid::InvalidValue;
 use super::simulated_cluster::{LOG_LINES, START_MS};
 use super::{Case, CaseError, CaseResult};
 
@@ -37,7 +38,7 @@ impl Case {
             return Err(self.error(message));
         }
         for spanned in self.records() {
-            let wrong = |message| self.error_at(spanned.span().start, message);
+            let wrong = |invalid: InvalidValue| self.error_at(spanned.span().start, invalid.to_string());
             body(spanned.get_ref()).map_err(wrong)?;
             key_or_name("digest", &spanned.get_ref().digest).map_err(wrong)?;
         }
@@ -178,27 +179,25 @@ fn record_input<'a>(at: usize, row: &RecordRow, body: &'a [u8], context: &BatchC
 }
 
 /// The record's body in bytes.
-fn body(row: &RecordRow) -> Result<Vec<u8>, String> {
+fn body(row: &RecordRow) -> Result<Vec<u8>, InvalidValue> {
     let body = match (&row.body, &row.hex) {
-        (Some(_), Some(_)) => return Err("a record has either a `body` of text or bytes as `hex`, and not both".into()),
+        (Some(_), Some(_)) => return Err(InvalidValue::TwoBodies),
         (Some(text), None) => text.clone().into_bytes(),
-        (None, Some(digits)) => {
-            unhex(digits).ok_or_else(|| format!("`hex` must have two digits per byte, not `{digits}`"))?
-        }
-        (None, None) => return Err("a record needs a `body`, or bytes as `hex`; either may be empty".into()),
+        (None, Some(digits)) => unhex(digits).ok_or_else(|| InvalidValue::BodyNotHex(digits.clone()))?,
+        (None, None) => return Err(InvalidValue::NoBody),
     };
     let times = row.times.unwrap_or(1);
     match body.len().saturating_mul(times as usize) {
         bytes if bytes <= RECORD_BODY => Ok(body.repeat(times as usize)),
-        bytes => Err(format!("the body has {bytes} bytes; the limit is {RECORD_BODY}")),
+        bytes => Err(InvalidValue::BodyTooLarge(bytes)),
     }
 }
 
 /// 32 bytes: decoded from 64 hex digits, or derived from a name. Only `author` can be a name.
-fn key_or_name(key: &str, text: &str) -> Result<[u8; 32], String> {
+fn key_or_name(key: &'static str, text: &str) -> Result<[u8; 32], InvalidValue> {
     match unhex(text).filter(|bytes| bytes.len() == 32).and_then(|bytes| bytes.try_into().ok()) {
         Some(bytes) => Ok(bytes),
         None if key == "author" || text.is_empty() => Ok(Digest::of(text.as_bytes()).0),
-        None => Err(format!("`{key}` must have 64 hex digits, not `{text}`")),
+        None => Err(InvalidValue::NotDigest { key, text: text.into() }),
     }
 }

@@ -38,6 +38,10 @@ pub(super) fn node(at: usize) -> NodeId {
     NodeId(key)
 }
 
+#[derive(Debug, thiserror::Error)]
+#[error("the simulated cluster rejected a command: {0:?}")]
+pub(super) struct RejectedCommand(Rejection);
+
 /// A cluster with one super that settles each round at once.
 pub(super) struct SimulatedCluster {
     pub(super) state: State,
@@ -63,7 +67,7 @@ impl SimulatedCluster {
         }
     }
 
-    fn apply(&mut self, command: &Command) -> Result<(), String> {
+    fn apply(&mut self, command: &Command) -> Result<(), RejectedCommand> {
         let outcome = self.state.apply(LogIndex(self.state.meta.applied.0 + 1), command);
         for event in outcome.events {
             if let ClusterEvent::Round(record) = event {
@@ -75,11 +79,11 @@ impl SimulatedCluster {
         }
         match outcome.reply {
             Ok(_) | Err(Rejection::Banned { .. }) => Ok(()),
-            Err(reject) => Err(format!("the simulated cluster rejected a command: {reject:?}")),
+            Err(rejection) => Err(RejectedCommand(rejection)),
         }
     }
 
-    pub(super) fn create_cluster(&mut self, settings: Settings) -> Result<(), String> {
+    pub(super) fn create_cluster(&mut self, settings: Settings) -> Result<(), RejectedCommand> {
         let founder = Super { node: FOUNDER, name: "super-1".into(), address: "127.0.0.1:1".into() };
         let cluster = ClusterId { id: "case".into(), genesis: Genesis([1; 16]) };
         self.apply(&Command::CreateCluster(Box::new(CreateCluster {
@@ -99,7 +103,7 @@ impl SimulatedCluster {
         bytes: &[u8],
         config: &str,
         admitted: &Admitted,
-    ) -> Result<(), String> {
+    ) -> Result<(), RejectedCommand> {
         let component = Digest::of(bytes);
         let (size, now_ms, by) = (bytes.len() as u32, self.now_ms, AuthMethod::File);
         for (at, piece) in bytes.chunks(CHUNK_BYTES).enumerate() {
@@ -113,7 +117,7 @@ impl SimulatedCluster {
         self.apply(&Command::Operate(Operate { by, reason: String::new(), now_ms, operation }))
     }
 
-    pub(super) fn join(&mut self, at: usize) -> Result<(), String> {
+    pub(super) fn join(&mut self, at: usize) -> Result<(), RejectedCommand> {
         self.apply(&Command::Join(Join {
             node: node(at),
             name: String::new(),
@@ -147,7 +151,7 @@ impl SimulatedCluster {
         start: &Start,
         policy: &dyn Policy,
         slot: Slot,
-    ) -> Result<(), String> {
+    ) -> Result<(), RejectedCommand> {
         let presence: Vec<char> = presence.chars().collect();
         for (at, _) in presence.iter().enumerate().filter(|(_, letter)| **letter == '+') {
             // A member that is up but not in the queue joins again. While it is banned, the kernel rejects that.

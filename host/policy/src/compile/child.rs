@@ -120,7 +120,7 @@ fn compile(bytes: Vec<u8>) -> (AnswerKind, Vec<u8>) {
     };
     match compiler.join() {
         Ok(Ok(artefact)) => (AnswerKind::Artefact, artefact),
-        Ok(Err(why)) => (AnswerKind::Refused, why.into_bytes()),
+        Ok(Err(error)) => (AnswerKind::Refused, format!("{error:#}").into_bytes()),
         Err(panic) => (AnswerKind::Panicked, panic_message(&*panic).into_bytes()),
     }
 }

@@ -230,13 +230,13 @@ fn inspect_shows_components_that_admission_would_reject() {
     assert_eq!(inspection.describe_result.unwrap().reasons.len(), 7);
 
     let inspection = inspect(engine(), BAN_STRIKES, "[]", &limits).unwrap();
-    assert!(inspection.describe_result.unwrap_err().contains("no JSON object"));
+    assert!(inspection.describe_result.unwrap_err().to_string().contains("no JSON object"));
 
     let mut guest = valid_guest();
     guest.imports = "import wasi:clocks/wall-clock@0.2.6;";
     guest.head = r#"(import "wasi:clocks/wall-clock@0.2.6" "now" (func $now (result i64)))"#.into();
     let inspection = inspect(engine(), &guest.build(), "{}", &limits).unwrap();
     assert_eq!(inspection.imports, ["wasi:clocks/wall-clock@0.2.6#now"]);
-    assert!(inspection.describe_result.unwrap_err().contains("wasi:clocks"));
+    assert!(inspection.describe_result.unwrap_err().to_string().contains("wasi:clocks"));
     assert!(inspect(engine(), b"", "{}", &limits).is_err());
 }

@@ -55,7 +55,7 @@ fn inspection_json(inspection: &policy::Inspection) -> Value {
         "authors": inspection.authors,
         "revision": inspection.revision,
         "describes": described.ok().map(description_json),
-        "describe_error": described.err(),
+        "describe_error": described.err().map(ToString::to_string),
     })
 }
 

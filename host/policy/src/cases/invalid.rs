@@ -1,0 +1,33 @@
+//! Values that a case must not have. The case adds its name and the position in the file.
+
+use kernel::base::limits::RECORD_BODY;
+
+use super::file::unknown_word_text;
+
+#[derive(Debug, thiserror::Error)]
+pub(super) enum InvalidValue {
+    #[error("`config` has the fraction {0}: use integers only")]
+    FractionInConfig(f64),
+    #[error("`config` has a date: use a number or a string")]
+    DateInConfig,
+    #[error("{}", unknown_word_text(.word, .what, .known))]
+    UnknownWord { word: String, what: &'static str, known: Vec<&'static str> },
+    #[error("`memory` must be hex with two digits per byte, not `{0}`")]
+    MemoryNotHex(String),
+    #[error(
+        "`memory` has {found} bytes, but with this config the policy stores {expected} for each member: remove it, or \
+         write {} hex digits",
+        .expected * 2
+    )]
+    MemoryLength { found: usize, expected: usize },
+    #[error("a record has either a `body` of text or bytes as `hex`, and not both")]
+    TwoBodies,
+    #[error("a record needs a `body`, or bytes as `hex`; either may be empty")]
+    NoBody,
+    #[error("`hex` must have two digits per byte, not `{0}`")]
+    BodyNotHex(String),
+    #[error("the body has {0} bytes; the limit is {RECORD_BODY}")]
+    BodyTooLarge(usize),
+    #[error("`{key}` must have 64 hex digits, not `{text}`")]
+    NotDigest { key: &'static str, text: String },
+}
