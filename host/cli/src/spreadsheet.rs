@@ -11,12 +11,60 @@ use csv::{ReaderBuilder, StringRecord};
 /// Separators of columns; if several are equally likely, the last one.
 pub const SEPARATORS: [char; 3] = ['\t', ';', ','];
 
+/// Why a line of a table cannot be read. `columns` lists the requested columns.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum LineError {
+    #[error("`{0}` cannot separate columns")]
+    InvalidSeparator(char),
+    /// The message of the CSV reader, whose error can be neither cloned nor compared.
+    #[error("{0}")]
+    Csv(String),
+    #[error("a quote is not closed on this line")]
+    UnclosedQuote,
+    #[error("the header has no column `{name}`; the columns are {columns}")]
+    MissingColumn { name: String, columns: String },
+    #[error("unknown column `{name}`: delete it; the columns are {columns}")]
+    UnknownColumn { name: String, columns: String },
+    #[error("the header has a column twice; the columns are {columns}")]
+    RepeatedColumn { columns: String },
+    #[error("this line is above the header: delete it if it is a title, otherwise move it")]
+    AboveHeader,
+    #[error(
+        "this line begins with `#` like a comment, but has the columns of a row: delete the line, or correct its first \
+         cell"
+    )]
+    CommentOrRow,
+    #[error("expected {expected} columns ({columns}), found {found}; {}", separator_hint(*.found, *.separator))]
+    CellCount { expected: usize, found: usize, columns: String, separator: char },
+}
+
+fn separator_hint(cells: usize, separator: char) -> String {
+    match (cells, separator) {
+        (1, _) => "separate them with commas, semicolons or tabs".into(),
+        (_, '\t') => "put text with tabs in quotes".into(),
+        (_, separator) => format!("put text with `{separator}` in quotes"),
+    }
+}
+
+/// Why a text is not read as a whole number. The message begins with the text.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum NumberError {
+    #[error("`{0}` is not a whole number")]
+    Malformed(String),
+    #[error("`{0}` is not a whole number: it has a fraction")]
+    Fraction(String),
+    #[error("`{0}` was shortened by a spreadsheet program: format the column as a whole number")]
+    Exponent(String),
+    #[error("`{text}` can be {digits} or a fraction: write it without `{mark}`")]
+    Ambiguous { text: String, digits: String, mark: char },
+}
+
 /// A table with `N` columns.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Table<const N: usize> {
     /// The number of each line, from 1, with its cells in the order of the requested columns, or its problem. Lines
     /// without content, comments and the header are left out.
-    pub rows: Vec<(usize, Result<[String; N], String>)>,
+    pub rows: Vec<(usize, Result<[String; N], LineError>)>,
 }
 
 impl<const N: usize> Table<N> {
@@ -51,14 +99,14 @@ impl<const N: usize> Table<N> {
     }
 }
 
-type Cells = Result<Vec<String>, String>;
+type Cells = Result<Vec<String>, LineError>;
 
 /// The lines of a table, split at one of the possible separators.
 struct SplitLines<const N: usize> {
     separator: char,
     rows: Vec<(usize, Cells)>,
     /// The index of the header in `rows`, and the position of each column or the header's problem.
-    header: Option<(usize, Result<[usize; N], String>)>,
+    header: Option<(usize, Result<[usize; N], LineError>)>,
     /// Number of rows that have exactly `N` columns.
     complete_rows: usize,
 }
@@ -101,8 +149,7 @@ impl<const N: usize> SplitLines<N> {
             }
             if header_at.is_some_and(|header| at < header) {
                 if !is_title(&cells) {
-                    let problem = "this line is above the header: delete it if it is a title, otherwise move it";
-                    arranged.push((line, Err(problem.into())));
+                    arranged.push((line, Err(LineError::AboveHeader)));
                 }
                 continue;
             }
@@ -113,7 +160,7 @@ impl<const N: usize> SplitLines<N> {
 }
 
 /// The position of each column if the cells are a header. An incomplete header is a problem: its table could be misread.
-fn header_order<const N: usize>(cells: &[String], columns: &[&str; N]) -> Option<Result<[usize; N], String>> {
+fn header_order<const N: usize>(cells: &[String], columns: &[&str; N]) -> Option<Result<[usize; N], LineError>> {
     let names: Vec<String> = cells.iter().map(|cell| cell.to_lowercase()).collect();
     let positions = columns.map(|column| names.iter().position(|name| name == column));
     let known = positions.iter().flatten().count();
@@ -122,13 +169,13 @@ fn header_order<const N: usize>(cells: &[String], columns: &[&str; N]) -> Option
     }
     let expected = columns.join(", ");
     if let Some((column, _)) = columns.iter().zip(&positions).find(|(_, position)| position.is_none()) {
-        return Some(Err(format!("the header has no column `{column}`; the columns are {expected}")));
+        return Some(Err(LineError::MissingColumn { name: (*column).into(), columns: expected }));
     }
     if let Some(unknown) = names.iter().find(|name| !name.is_empty() && !columns.contains(&name.as_str())) {
-        return Some(Err(format!("unknown column `{unknown}`: delete it; the columns are {expected}")));
+        return Some(Err(LineError::UnknownColumn { name: unknown.clone(), columns: expected }));
     }
     if names.iter().filter(|name| !name.is_empty()).count() > N {
-        return Some(Err(format!("the header has a column twice; the columns are {expected}")));
+        return Some(Err(LineError::RepeatedColumn { columns: expected }));
     }
     Some(Ok(positions.map(Option::unwrap_or_default)))
 }
@@ -161,33 +208,27 @@ fn pick<const N: usize>(
     order: [usize; N],
     columns: &[&str; N],
     separator: char,
-) -> Result<[String; N], String> {
+) -> Result<[String; N], LineError> {
     if begins_with_hash(&cells) {
-        let problem = "this line begins with `#` like a comment, but has the columns of a row: delete the line, or correct its first cell";
-        return Err(problem.into());
+        return Err(LineError::CommentOrRow);
     }
     let is_complete = order.iter().all(|at| *at < cells.len());
     let has_others = cells.iter().enumerate().any(|(at, cell)| !cell.is_empty() && !order.contains(&at));
     if is_complete && !has_others {
         return Ok(order.map(|at| cells.get_mut(at).map(std::mem::take).unwrap_or_default()));
     }
-    let hint: String = match (cells.len(), separator) {
-        (1, _) => "separate them with commas, semicolons or tabs".into(),
-        (_, '\t') => "put text with tabs in quotes".into(),
-        (_, separator) => format!("put text with `{separator}` in quotes"),
-    };
-    Err(format!("expected {N} columns ({}), found {}; {hint}", columns.join(", "), cells.len()))
+    Err(LineError::CellCount { expected: N, found: cells.len(), columns: columns.join(", "), separator })
 }
 
 /// Splits a line into its cells.
 pub fn split(line: &str, separator: char) -> Cells {
-    let delimiter = u8::try_from(separator).map_err(|_| format!("`{separator}` cannot separate columns"))?;
+    let delimiter = u8::try_from(separator).map_err(|_| LineError::InvalidSeparator(separator))?;
     let line = format!("{}\n", trim_before_quotes(line, separator));
     let mut cells = StringRecord::new();
     let mut reader = ReaderBuilder::new().has_headers(false).delimiter(delimiter).from_reader(line.as_bytes());
-    reader.read_record(&mut cells).map_err(|error| error.to_string())?;
+    reader.read_record(&mut cells).map_err(|error| LineError::Csv(error.to_string()))?;
     if cells.iter().any(|cell| cell.contains('\n')) {
-        return Err("a quote is not closed on this line".into());
+        return Err(LineError::UnclosedQuote);
     }
     Ok(cells.iter().map(|cell| cell.trim().into()).collect())
 }
@@ -209,23 +250,22 @@ fn trim_before_quotes(line: &str, separator: char) -> String {
 /// the columns does not tell: some programs write decimal commas in quotes between commas.
 ///
 /// # Errors
-/// The problem, which begins with the text.
-pub fn whole_number(text: &str) -> Result<i128, String> {
-    let wrong = |why: &str| Err(format!("`{text}` {why}"));
+/// [`NumberError`].
+pub fn whole_number(text: &str) -> Result<i128, NumberError> {
     let compact = text.trim().replace('_', "");
     let (is_negative, digits) = match compact.strip_prefix(['-', '\u{2212}']) {
         Some(digits) => (true, digits),
         None => (false, compact.strip_prefix('+').unwrap_or(&compact)),
     };
     if digits.is_empty() {
-        return wrong("is not a whole number");
+        return Err(NumberError::Malformed(text.into()));
     }
     let is_exponent = |c: char| c.eq_ignore_ascii_case(&'e');
     if begins_with_digit(digits)
         && digits.contains(is_exponent)
         && !digits.contains(|c: char| !is_exponent(c) && c.is_alphabetic())
     {
-        return wrong("was shortened by a spreadsheet program: format the column as a whole number");
+        return Err(NumberError::Exponent(text.into()));
     }
     // The last point or comma begins a fraction, unless it groups digits.
     let (whole, fraction) = match digits.rsplit_once(['.', ',']) {
@@ -235,7 +275,7 @@ pub fn whole_number(text: &str) -> Result<i128, String> {
             if whole.contains(mark) {
                 (digits, "")
             } else if is_only_mark && fraction.len() == 3 && (1..=3).contains(&whole.len()) && whole != "0" {
-                return wrong(&format!("can be {whole}{fraction} or a fraction: write it without `{mark}`"));
+                return Err(NumberError::Ambiguous { text: text.into(), digits: format!("{whole}{fraction}"), mark });
             } else {
                 (whole, fraction)
             }
@@ -243,13 +283,13 @@ pub fn whole_number(text: &str) -> Result<i128, String> {
         None => (digits, ""),
     };
     if !fraction.chars().all(|c| c.is_ascii_digit()) {
-        return wrong("is not a whole number");
+        return Err(NumberError::Malformed(text.into()));
     }
     if fraction.contains(|c: char| c != '0') {
-        return wrong("is not a whole number: it has a fraction");
+        return Err(NumberError::Fraction(text.into()));
     }
     let Some(number) = ungroup(whole).and_then(|digits| digits.parse::<i128>().ok()) else {
-        return wrong("is not a whole number");
+        return Err(NumberError::Malformed(text.into()));
     };
     Ok(if is_negative { -number } else { number })
 }
@@ -394,7 +434,7 @@ mod tests {
             ("1..0", "`1..0` is not a whole number"),
             ("--1", "`--1` is not a whole number"),
         ] {
-            assert_eq!(whole_number(text), Err(problem.into()), "{text}");
+            assert_eq!(whole_number(text).unwrap_err().to_string(), problem, "{text}");
         }
     }
 }

@@ -107,7 +107,7 @@ impl Clock {
                     .and_then(|_| whole_number(text).err())
                     .filter(|_| text.len() <= 60 && !text.contains(char::is_control))
                 {
-                    return Failure::new(problem, "write a whole number, such as 1200");
+                    return Failure::new(problem.to_string(), "write a whole number, such as 1200");
                 }
                 let is_ambiguous = text.find('/').is_some_and(|at| at <= 2);
                 wrong(if is_ambiguous {

@@ -75,7 +75,7 @@ fn collect(results: impl Iterator<Item = Result<Line, (usize, String)>>) -> Resu
 
 fn from_csv(text: &str) -> Result<Vec<Line>, Problems> {
     collect(Table::read(text, COLUMNS).rows.into_iter().map(|(number, cells)| {
-        let [node, points, round, reason] = cells.map_err(|problem| (number, problem))?;
+        let [node, points, round, reason] = cells.map_err(|problem| (number, problem.to_string()))?;
         let integer =
             |name: &str, text: &str| whole_number(text).map_err(|problem| (number, format!("{name} {problem}")));
         validate_line(number, node, integer("points", &points)?, integer("round", &round)?, reason)
