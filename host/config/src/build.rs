@@ -172,7 +172,7 @@ impl ConfigBuilder<'_> {
                 "write the name or the IP address that other machines use for this one".into()
             }
             Ok(address) => return Some(PeerAddress { key: None, ..address }),
-            Err(hint) => hint,
+            Err(hint) => hint.to_string(),
         };
         self.problem(
             &self.location("listen.advertise"),

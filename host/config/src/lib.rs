@@ -47,10 +47,10 @@ use kernel::base::text::decode;
 use kernel::machine::settings::Settings;
 use kernel::policies::decide::Slot;
 use kernel::supers::permits::TrustedRole;
-pub use notify::{Kind, NotifyConfig, WebhookUrl};
+pub use notify::{Kind, NotifyConfig, WebhookUrl, WebhookUrlError};
 pub use problem::{ConfigError, ConfigProblem, SourceLocation};
 pub use read::nearest;
-pub use value::parse_address;
+pub use value::{AddressError, parse_address};
 
 /// What a node does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

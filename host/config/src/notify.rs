@@ -32,23 +32,34 @@ impl NotifyConfig {
 #[derive(Clone, PartialEq, Eq)]
 pub struct WebhookUrl(Uri);
 
+/// Why a text is not the URL of a webhook. The message says how to fix the text, and never contains it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum WebhookUrlError {
+    #[error("write a URL that begins with https:// or http://, without spaces")]
+    NotHttp,
+    #[error("a URL with user and password is not supported: put a token in its path or query, or use a command")]
+    HasCredentials,
+    #[error("the port is a number, 1 to 65535")]
+    InvalidPort,
+}
+
 impl WebhookUrl {
     /// Reads a URL.
     ///
     /// # Errors
-    /// How to fix the text. The error does not contain the text.
-    pub fn parse(text: &str) -> Result<Self, &'static str> {
-        const EXPECTED: &str = "write a URL that begins with https:// or http://, without spaces";
-        let uri: Uri = trim_copied(text).parse().map_err(|_| EXPECTED)?;
+    /// [`WebhookUrlError`].
+    pub fn parse(text: &str) -> Result<Self, WebhookUrlError> {
+        let uri: Uri = trim_copied(text).parse().map_err(|_| WebhookUrlError::NotHttp)?;
         let is_http = matches!(uri.scheme_str(), Some("http" | "https"));
-        let authority = uri.authority().filter(|authority| is_http && !authority.host().is_empty()).ok_or(EXPECTED)?;
+        let authority = uri
+            .authority()
+            .filter(|authority| is_http && !authority.host().is_empty())
+            .ok_or(WebhookUrlError::NotHttp)?;
         if authority.as_str().contains('@') {
-            return Err(
-                "a URL with user and password is not supported: put a token in its path or query, or use a command",
-            );
+            return Err(WebhookUrlError::HasCredentials);
         }
         if authority.as_str() != authority.host() && authority.port_u16().is_none_or(|port| port == 0) {
-            return Err("the port is a number, 1 to 65535");
+            return Err(WebhookUrlError::InvalidPort);
         }
         Ok(Self(uri))
     }
@@ -73,9 +84,13 @@ impl fmt::Debug for WebhookUrl {
     }
 }
 
-/// Checks the name of a kind of notification. The error says how to fix the text.
-pub(super) fn parse_kind(text: &str) -> Result<String, String> {
-    if Kind::NAMES.contains(&text) { Ok(text.into()) } else { Err(format!("the kinds are {}", Kind::NAMES.join(", "))) }
+#[derive(Debug, thiserror::Error)]
+#[error("the kinds are {}", Kind::NAMES.join(", "))]
+pub(super) struct UnknownKind;
+
+/// Checks the name of a kind of notification.
+pub(super) fn parse_kind(text: &str) -> Result<String, UnknownKind> {
+    if Kind::NAMES.contains(&text) { Ok(text.into()) } else { Err(UnknownKind) }
 }
 
 /// A line of the config file for an error message, which may be logged. If the line can contain a hook's secret,

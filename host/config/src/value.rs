@@ -1,10 +1,11 @@
 //! Converts one value from TOML or text to the type of its key, or reports why it is invalid.
 
+use std::convert::Infallible;
 use std::fmt;
 use std::net::SocketAddr;
 use std::ops::Range;
 
-use kernel::base::id::{NodeId, is_name};
+use kernel::base::id::{NodeId, ParseIdError, is_name};
 use kernel::base::text::trim_copied;
 use kernel::machine::settings::Settings;
 use toml::Spanned;
@@ -13,7 +14,7 @@ use toml::de::DeValue;
 use super::notify::{WebhookUrl, parse_kind};
 use super::read::{is_text, nearest, type_name};
 use super::schema::Kind;
-use super::web::{parse_network, parse_origin};
+use super::web::{NetworkError, parse_network, parse_origin};
 use super::{PeerAddress, json};
 
 /// A value that is valid for its key's [`Kind`].
@@ -94,7 +95,7 @@ pub fn from_toml(kind: Kind, value: &Spanned<DeValue<'_>>) -> Result<Value, Vec<
             read_entries(kind, list, "an IP address or a network", network_text).map(Value::Texts)
         }
         (Kind::Command, DeValue::Array(list)) => {
-            read_entries(kind, list, "text", |word| Ok(word.to_owned())).map(Value::Texts)
+            read_entries(kind, list, "text", |word| Ok::<_, Infallible>(word.to_owned())).map(Value::Texts)
         }
         (Kind::Notifications, DeValue::Array(list)) => read_entries(kind, list, "a kind", parse_kind).map(Value::Texts),
         (Kind::Json, DeValue::Table(_)) => {
@@ -127,16 +128,18 @@ pub fn from_toml(kind: Kind, value: &Spanned<DeValue<'_>>) -> Result<Value, Vec<
 }
 
 /// Reads the entries of a list, or reports all that are invalid. `expected` is an entry in words.
-fn read_entries<T>(
+fn read_entries<T, E: fmt::Display>(
     kind: Kind,
     list: &[Spanned<DeValue<'_>>],
     expected: &str,
-    parse: fn(&str) -> Result<T, String>,
+    parse: fn(&str) -> Result<T, E>,
 ) -> Result<Vec<T>, Vec<ValueProblem>> {
     let (mut entries, mut problems) = (Vec::new(), Vec::new());
     for item in list {
         let parsed = match item.get_ref().as_str() {
-            Some(text) => parse(text).map_err(|hint| (format!("has an entry that is not {expected}: `{text}`"), hint)),
+            Some(text) => {
+                parse(text).map_err(|hint| (format!("has an entry that is not {expected}: `{text}`"), hint.to_string()))
+            }
             None => Err((
                 format!("has an entry that is {}", type_name(item.get_ref())),
                 format!("expected {}", kind.expected()),
@@ -151,7 +154,7 @@ fn read_entries<T>(
 }
 
 /// Checks an IP address or a network, and returns it as it is written.
-fn network_text(text: &str) -> Result<String, String> {
+fn network_text(text: &str) -> Result<String, NetworkError> {
     parse_network(text).map(|_| text.trim().into())
 }
 
@@ -198,13 +201,15 @@ pub fn from_text(kind: Kind, text: &str) -> Result<Value, (String, String)> {
 }
 
 /// Reads entries that are separated by commas. `expected` is an entry in words.
-fn split_entries<T>(
+fn split_entries<T, E: fmt::Display>(
     text: &str,
     expected: &str,
-    parse: fn(&str) -> Result<T, String>,
+    parse: fn(&str) -> Result<T, E>,
 ) -> Result<Vec<T>, (String, String)> {
     let entries = text.split(',').map(str::trim).filter(|entry| !entry.is_empty());
-    entries.map(|entry| parse(entry).map_err(|hint| (format!("`{entry}` is not {expected}"), hint))).collect()
+    entries
+        .map(|entry| parse(entry).map_err(|hint| (format!("`{entry}` is not {expected}"), hint.to_string())))
+        .collect()
 }
 
 /// Parses text as a TOML value. The error is `None` if the text is not TOML.
@@ -281,7 +286,7 @@ fn text_value(kind: Kind, text: &str) -> Result<Value, (String, String)> {
             Ok(Value::Text(text.into()))
         }
         Kind::Webhook => match WebhookUrl::parse(text) {
-            Err(hint) if !text.is_empty() => Err(("is not the URL of a webhook".into(), hint.into())),
+            Err(hint) if !text.is_empty() => Err(("is not the URL of a webhook".into(), hint.to_string())),
             Ok(_) | Err(_) => Ok(Value::Text(text.into())),
         },
         Kind::Listen => match trim_copied(text).parse() {
@@ -314,31 +319,48 @@ fn text_value(kind: Kind, text: &str) -> Result<Value, (String, String)> {
     }
 }
 
-/// Reads `host:port` or `<64 hex>@host:port`, also with spaces or quotes around it. The error says how to fix the text.
-pub fn parse_address(text: &str) -> Result<PeerAddress, String> {
+/// Why a text is not the address of a node. The message says how to fix the text.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum AddressError {
+    #[error("remove {0}://")]
+    HasScheme(String),
+    #[error("the key before @: {0}")]
+    InvalidKey(#[source] ParseIdError),
+    #[error("write host:port, such as 10.0.0.1:7001")]
+    MissingPort,
+    #[error("the port is a number, 1 to 65535")]
+    InvalidPort,
+    #[error("put an IPv6 address in brackets: [{host}]:{port}")]
+    MissingBrackets { host: String, port: u16 },
+    #[error("the host is a name or an IP address")]
+    InvalidHost,
+}
+
+/// Reads `host:port` or `<64 hex>@host:port`, also with spaces or quotes around it.
+pub fn parse_address(text: &str) -> Result<PeerAddress, AddressError> {
     let text = trim_copied(text);
     if let Some((before, _)) = text.split_once("://") {
         // A pinned key can precede the scheme.
         let scheme = before.rsplit_once('@').map_or(before, |(_, scheme)| scheme);
-        return Err(format!("remove {scheme}://"));
+        return Err(AddressError::HasScheme(scheme.into()));
     }
     let (key, rest) = match text.split_once('@') {
         Some((key, rest)) => {
-            let key = NodeId::parse(key).map_err(|error| format!("the key before @: {error}"))?;
+            let key = NodeId::parse(key).map_err(AddressError::InvalidKey)?;
             (Some(key), rest.trim_start())
         }
         None => (None, text),
     };
-    let (host, port) = rest.rsplit_once(':').ok_or("write host:port, such as 10.0.0.1:7001")?;
-    let port = port.parse().ok().filter(|port| *port != 0).ok_or("the port is a number, 1 to 65535")?;
+    let (host, port) = rest.rsplit_once(':').ok_or(AddressError::MissingPort)?;
+    let port = port.parse().ok().filter(|port| *port != 0).ok_or(AddressError::InvalidPort)?;
     let without_brackets = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
     if without_brackets.is_none() && host.contains(':') {
-        return Err(format!("put an IPv6 address in brackets: [{host}]:{port}"));
+        return Err(AddressError::MissingBrackets { host: host.into(), port });
     }
     let host = without_brackets.unwrap_or(host);
     let is_valid = |c: char| c.is_ascii_alphanumeric() || ".-_:%".contains(c);
     if host.is_empty() || host.len() > 253 || !host.chars().all(is_valid) {
-        return Err("the host is a name or an IP address".into());
+        return Err(AddressError::InvalidHost);
     }
     Ok(PeerAddress { key, host: host.into(), port })
 }

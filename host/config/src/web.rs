@@ -3,28 +3,44 @@
 use std::net::IpAddr;
 
 use http::Uri;
+use http::uri::Authority;
 use ipnet::IpNet;
 
-/// Reads the origin of web pages in the form in which browsers send it, or `*` for all pages. The error says how to fix
-/// the text.
-pub fn parse_origin(text: &str) -> Result<String, String> {
+/// Why a text is not an origin. The message says how to fix the text.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum OriginError {
+    #[error("pages that are opened from a file have no origin; \"*\" allows them, and all others")]
+    Null,
+    #[error("write scheme, host and port of the page, such as https://dash.example.org")]
+    Malformed,
+    #[error("write the scheme too: https://{0} or http://{0}")]
+    MissingScheme(Authority),
+    #[error("an origin has no path: write {scheme}://{authority}")]
+    HasPath { scheme: String, authority: Authority },
+}
+
+#[derive(Debug, thiserror::Error)]
+#[error("write an IP address or a network, such as 10.0.0.5 or 10.0.0.0/8")]
+pub struct NetworkError;
+
+/// Reads the origin of web pages in the form in which browsers send it, or `*` for all pages.
+pub fn parse_origin(text: &str) -> Result<String, OriginError> {
     let text = text.trim();
     if text == "*" {
         return Ok(text.into());
     }
     if text == "null" {
-        return Err("pages that are opened from a file have no origin; \"*\" allows them, and all others".into());
+        return Err(OriginError::Null);
     }
-    let expected = || "write scheme, host and port of the page, such as https://dash.example.org".to_string();
-    let uri: Uri = text.parse().map_err(|_| expected())?;
+    let uri: Uri = text.parse().map_err(|_| OriginError::Malformed)?;
     let authority =
         uri.authority().filter(|authority| !authority.host().is_empty() && !authority.as_str().contains('@'));
-    let authority = authority.ok_or_else(expected)?;
+    let authority = authority.ok_or(OriginError::Malformed)?;
     let Some(scheme) = uri.scheme_str() else {
-        return Err(format!("write the scheme too: https://{authority} or http://{authority}"));
+        return Err(OriginError::MissingScheme(authority.clone()));
     };
     if uri.path() != "/" || uri.query().is_some() {
-        return Err(format!("an origin has no path: write {scheme}://{authority}"));
+        return Err(OriginError::HasPath { scheme: scheme.into(), authority: authority.clone() });
     }
     let (scheme, host) = (scheme.to_ascii_lowercase(), authority.host().to_ascii_lowercase());
     let default_port = match scheme.as_str() {
@@ -38,11 +54,11 @@ pub fn parse_origin(text: &str) -> Result<String, String> {
     })
 }
 
-/// Reads an IP address or a network. The error says how to fix the text.
-pub fn parse_network(text: &str) -> Result<IpNet, String> {
+/// Reads an IP address or a network.
+pub fn parse_network(text: &str) -> Result<IpNet, NetworkError> {
     let text = text.trim();
     let network = text.parse().ok().or_else(|| text.parse::<IpAddr>().ok().map(IpNet::from));
-    network.ok_or_else(|| "write an IP address or a network, such as 10.0.0.5 or 10.0.0.0/8".into())
+    network.ok_or(NetworkError)
 }
 
 #[cfg(test)]
@@ -70,7 +86,7 @@ mod tests {
             ("null", "\"*\""),
             ("", "such as https://dash.example.org"),
         ] {
-            let error = parse_origin(text).unwrap_err();
+            let error = parse_origin(text).unwrap_err().to_string();
             assert!(error.contains(hint), "{text}: {error}");
         }
     }
@@ -82,7 +98,7 @@ mod tests {
         assert!(is_in("10.0.0.0/8", "10.9.9.9") && !is_in("10.0.0.0/8", "11.0.0.1"));
         assert!(is_in("2001:db8::/32", "2001:db8::1") && !is_in("2001:db8::/32", "10.0.0.1"));
         for text in ["", "proxy.example.org", "10.0.0.0/33", "10.0.0.5:80"] {
-            assert!(parse_network(text).unwrap_err().contains("10.0.0.0/8"), "{text}");
+            assert!(parse_network(text).unwrap_err().to_string().contains("10.0.0.0/8"), "{text}");
         }
     }
 }

@@ -104,7 +104,7 @@ impl SetupService {
     async fn admit(&self, request: Request<pb::AdmitRequest>) -> Result<Response<pb::AdmitAnswer>, Status> {
         let (node, _) = caller(&request)?;
         let pb::AdmitRequest { cluster, is_super, name, address, secret, check_only, replica } = request.into_inner();
-        let address = host_port(&parse_address(&address).map_err(Status::invalid_argument)?);
+        let address = host_port(&parse_address(&address).map_err(|why| Status::invalid_argument(why.to_string()))?);
         let role = if is_super { TrustedRole::Super } else { TrustedRole::Validator };
         let applicant = Applicant { node, role, name, address };
         self.group.linearizable().await.map_err(|_| unavailable("the super has no leader, or no cluster yet"))?;

@@ -58,8 +58,10 @@ impl HookOptions {
         };
         // clap does not parse the URL, because its error would repeat the secret.
         if let Some(url) = self.webhook.as_ref().filter(|url| !url.is_empty()) {
-            hooks.webhook =
-                Some(WebhookUrl::parse(url).map_err(|hint| Failure::usage("invalid URL of the webhook", hint))?);
+            hooks.webhook = Some(
+                WebhookUrl::parse(url)
+                    .map_err(|hint| Failure::usage("invalid URL of the webhook", hint.to_string()))?,
+            );
         }
         if !self.command.is_empty() {
             (hooks.command, hooks.folder) = (self.command.clone(), PathBuf::new());

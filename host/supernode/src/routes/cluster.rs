@@ -86,7 +86,7 @@ pub async fn add(
 ) -> Result<ChangeResponse<MemberChanged>, Problem> {
     let node: NodeId = parse_id("node", &body.node)?;
     let wrong = |why: &str| Problem::new(Code::BadJson, format!("address: {why}"));
-    let address = config::parse_address(&body.address).map_err(|why| wrong(&why))?;
+    let address = config::parse_address(&body.address).map_err(|why| wrong(&why.to_string()))?;
     if address.key.is_some_and(|key| key != node) {
         return Err(wrong("its key differs from `node`"));
     }

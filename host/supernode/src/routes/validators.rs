@@ -144,7 +144,7 @@ pub async fn add(
 ) -> Result<ChangeResponse<Changed>, Problem> {
     let node: NodeId = parse_id("node", &body.node)?;
     let wrong = |why: &str| Problem::new(Code::BadJson, format!("address: {why}"));
-    let address = config::parse_address(&body.address).map_err(|why| wrong(&why))?;
+    let address = config::parse_address(&body.address).map_err(|why| wrong(&why.to_string()))?;
     if address.key.is_some_and(|key| key != node) {
         return Err(wrong("its key differs from `node`"));
     }
@@ -239,7 +239,7 @@ pub async fn evidence(
         now_ms: group.now_ms(),
     };
     // Invalid evidence is rejected before it reaches the log.
-    evidence.check().map_err(|why| Problem::new(Code::Unsigned, why))?;
+    evidence.check().map_err(|why| Problem::new(Code::Unsigned, why.to_string()))?;
     let reply = group.propose(Command::Evidence(Box::new(evidence))).await??;
     let Reply::Changed { count } = reply else { return Err(unexpected_reply(&reply)) };
     Ok(ChangeResponse(StatusCode::OK, Changed { changed: count }))
