@@ -1,13 +1,14 @@
 //! Compiles the policies that re-execution needs.
 
 use std::collections::BTreeMap;
+use std::error::Error;
 use std::sync::Arc;
 
 use kernel::base::id::Digest;
 use kernel::machine::state::State;
 use kernel::policies::decide::{LimitSettings, Policy};
 use kernel::replay::audit::Policies;
-use policy::{Engine, PreparedPolicy};
+use policy::{Engine, Findings, PreparedPolicy};
 
 /// Time limit of a call, ms. The cluster's limit does not apply, because this machine may be slower than the leader.
 const DEADLINE_MS: u64 = 60_000;
@@ -15,12 +16,23 @@ const DEADLINE_MS: u64 = 60_000;
 /// A call gets this multiple of the cluster's fuel, because another version of the engine may count differently.
 const FUEL_FACTOR: u64 = 4;
 
+/// Why a policy of the history cannot run on this machine.
+#[derive(Clone, Debug, thiserror::Error)]
+pub enum ReplayError {
+    #[error("its component and config do not have the digest {0}")]
+    DigestMismatch(Digest),
+    #[error("history does not contain its component {0}")]
+    MissingComponent(Digest),
+    #[error(transparent)]
+    Rejected(#[from] Findings),
+}
+
 /// Compiles each policy at its first call.
 pub struct ReplayPolicies {
     engine: Engine,
     /// Components whose bytes the state lacks, because it came from a keyframe.
     components: BTreeMap<Digest, Arc<[u8]>>,
-    compiled: BTreeMap<Digest, Result<PreparedPolicy, String>>,
+    compiled: BTreeMap<Digest, Result<PreparedPolicy, ReplayError>>,
     missing: Option<Digest>,
 }
 
@@ -41,17 +53,17 @@ impl ReplayPolicies {
         self.missing.take()
     }
 
-    fn compile(&mut self, state: &State, digest: Digest) -> Result<PreparedPolicy, String> {
+    fn compile(&mut self, state: &State, digest: Digest) -> Result<PreparedPolicy, ReplayError> {
         let row = state.policies.get(&digest);
         let row = row.filter(|row| Digest::of_policy(row.component, Digest::of(row.config.as_bytes())) == digest);
-        let row = row.ok_or_else(|| format!("its component and config do not have the digest {digest}"))?;
+        let row = row.ok_or(ReplayError::DigestMismatch(digest))?;
         let uploaded = state.components.get(&row.component).filter(|bytes| !bytes.is_empty());
         let Some(bytes) = uploaded.or_else(|| self.components.get(&row.component)) else {
             self.missing = Some(row.component);
-            return Err(format!("history does not contain its component {}", row.component));
+            return Err(ReplayError::MissingComponent(row.component));
         };
         let prepared = policy::prepare(&self.engine, row.slot, bytes, &row.config, &LimitSettings::default());
-        let prepared = prepared.map_err(|findings| findings.to_string());
+        let prepared = prepared.map_err(ReplayError::Rejected);
         self.compiled.retain(|known, _| state.policies.contains_key(known));
         self.compiled.insert(digest, prepared.clone());
         prepared
@@ -59,7 +71,7 @@ impl ReplayPolicies {
 }
 
 impl Policies for ReplayPolicies {
-    fn get(&mut self, state: &State, policy: Digest) -> Result<Box<dyn Policy>, String> {
+    fn get(&mut self, state: &State, policy: Digest) -> Result<Box<dyn Policy>, Box<dyn Error>> {
         let prepared = self.compiled.get(&policy).cloned().unwrap_or_else(|| self.compile(state, policy))?;
         let limits = state.meta.settings.policy_limits();
         Ok(Box::new(prepared.with_limits(LimitSettings {

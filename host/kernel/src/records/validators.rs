@@ -5,6 +5,7 @@ use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
+use core::fmt;
 
 use minicbor::{Decode, Encode};
 
@@ -170,27 +171,50 @@ pub struct Evidence {
     pub now_ms: u64,
 }
 
+/// Why [`Evidence`] proves nothing. The texts are part of a [`Rejection`], so all releases must agree on them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum EvidenceError {
+    Undecodable,
+    /// The attestations differ in cluster, batch or attempt.
+    Unrelated,
+    SameRoot,
+    Signature,
+}
+
+impl fmt::Display for EvidenceError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Undecodable => "an attestation cannot be decoded",
+            Self::Unrelated => "the attestations are for different clusters, batches or attempts",
+            Self::SameRoot => "both attestations have the same root, so they do not conflict",
+            Self::Signature => "a signature does not verify",
+        })
+    }
+}
+
+impl core::error::Error for EvidenceError {}
+
 impl Evidence {
     /// Returns both attestations if they prove equivocation: two roots for the same cluster, batch and attempt.
     ///
     /// # Errors
-    /// Why it proves nothing, as text for people.
-    pub fn check(&self) -> Result<(Attestation, Attestation), &'static str> {
+    /// [`EvidenceError`].
+    pub fn check(&self) -> Result<(Attestation, Attestation), EvidenceError> {
         let read = |attested: &SignedAttestation| minicbor::decode::<Attestation>(&attested.payload);
         let (Ok(first), Ok(second)) = (read(&self.first), read(&self.second)) else {
-            return Err("an attestation cannot be decoded");
+            return Err(EvidenceError::Undecodable);
         };
         if (&first.cluster, first.batch, first.attempt) != (&second.cluster, second.batch, second.attempt) {
-            return Err("the attestations are for different clusters, batches or attempts");
+            return Err(EvidenceError::Unrelated);
         }
         if first.root == second.root {
-            return Err("both attestations have the same root, so they do not conflict");
+            return Err(EvidenceError::SameRoot);
         }
         let signed = |attested: &SignedAttestation| {
             verify(&self.validator, ATTESTATION_TYPE, &attested.payload, &attested.signature)
         };
         if !signed(&self.first) || !signed(&self.second) {
-            return Err("a signature does not verify");
+            return Err(EvidenceError::Signature);
         }
         Ok((first, second))
     }

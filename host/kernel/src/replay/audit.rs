@@ -42,7 +42,7 @@ pub trait Policies {
     ///
     /// # Errors
     /// Why the policy cannot run on this machine.
-    fn get(&mut self, state: &State, policy: Digest) -> Result<Box<dyn Policy>, String>;
+    fn get(&mut self, state: &State, policy: Digest) -> Result<Box<dyn Policy>, Box<dyn core::error::Error>>;
 }
 
 /// A value that the cluster recorded, and that re-execution does not confirm.

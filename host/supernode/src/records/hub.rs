@@ -256,7 +256,7 @@ impl Hub {
     async fn report_equivocation(&self, by: NodeId, evidence: Evidence) {
         let group = &self.inner.group;
         if let Err(why) = evidence.check() {
-            tracing::warn!(%by, why, "ignoring invalid evidence");
+            tracing::warn!(%by, why = why.to_string(), "ignoring invalid evidence");
             return;
         }
         let validator = evidence.validator;

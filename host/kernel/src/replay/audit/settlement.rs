@@ -192,7 +192,7 @@ impl Calls<'_> {
         if matches!(recorded.answer, Answer::Columns(_)) {
             match policies.get(self.state, policy) {
                 Ok(prepared) => return Ok(Some(prepared)),
-                Err(why) => self.note_unavailable(slot, &why),
+                Err(why) => self.note_unavailable(slot, &why.to_string()),
             }
         }
         // A leader that has not compiled the policy records no input.

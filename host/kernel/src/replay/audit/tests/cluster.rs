@@ -39,7 +39,7 @@ impl Policy for Counting {
 pub(super) struct Available(pub bool);
 
 impl Policies for Available {
-    fn get(&mut self, _: &State, _: Digest) -> Result<Box<dyn Policy>, String> {
+    fn get(&mut self, _: &State, _: Digest) -> Result<Box<dyn Policy>, Box<dyn core::error::Error>> {
         if self.0 { Ok(Box::new(Counting::new())) } else { Err("no component".into()) }
     }
 }
