@@ -30,6 +30,20 @@ const MAX_MEMBERS: usize = 20_000;
 /// The share by which learned constants must lower the log loss to be recommended.
 const MIN_GAIN: f64 = 0.01;
 
+/// The data that is missing to learn the constants.
+#[derive(Debug, thiserror::Error)]
+pub enum FitError {
+    #[error("learning needs 12 days of observed nodes; try again in {}", pluralize(.missing_hours, "hour", "hours"))]
+    TooFewHours { missing_hours: usize },
+    #[error(
+        "the {fitted_hours} hours to learn from have {}; learning needs {MIN_FAILURES}",
+        pluralize(.failures, "failure", "failures")
+    )]
+    TooFewFailures { fitted_hours: usize, failures: u64 },
+    #[error("no node was observed in the {scored_hours} hours on which the constants are scored")]
+    NothingToScore { scored_hours: usize },
+}
+
 /// The learned constants beside the current ones.
 #[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
 pub struct ForecastFit {
@@ -90,12 +104,11 @@ impl StoredHours {
     /// Fits and scores the constants. Takes seconds for a large cluster.
     ///
     /// # Errors
-    /// A message for users that says which data is missing.
-    pub fn fit(&self) -> Result<ForecastFit, String> {
+    /// [`FitError`].
+    pub fn fit(&self) -> Result<ForecastFit, FitError> {
         if self.forecast_hours < MIN_HOURS {
-            let missing = MIN_HOURS - self.forecast_hours + self.hours_until_forecasts;
-            let missing = pluralize(&missing, "hour", "hours");
-            return Err(format!("learning needs 12 days of observed nodes; try again in {missing}"));
+            let missing_hours = MIN_HOURS - self.forecast_hours + self.hours_until_forecasts;
+            return Err(FitError::TooFewHours { missing_hours });
         }
         let members: usize = self.blocks.iter().map(|block| block.len()).sum();
         let sample = self.blocks.iter().flat_map(|block| block.iter()).step_by(members.div_ceil(MAX_MEMBERS).max(1));
@@ -135,7 +148,7 @@ fn replay(timelines: &mut [Timeline], ages: Range<usize>, cases_below: usize, mu
     }
 }
 
-fn fit(mut timelines: Vec<Timeline>, forecast_hours: usize, current: Prior) -> Result<ForecastFit, String> {
+fn fit(mut timelines: Vec<Timeline>, forecast_hours: usize, current: Prior) -> Result<ForecastFit, FitError> {
     let scored_hours = (forecast_hours - 2 * OUTCOME_HOURS) / 3;
     let scored_below = OUTCOME_HOURS + scored_hours;
     // The outcomes of the fitted hours must not reach into the scored ones.
@@ -145,8 +158,7 @@ fn fit(mut timelines: Vec<Timeline>, forecast_hours: usize, current: Prior) -> R
     let mut histogram = Histogram::default();
     replay(&mut timelines, fitted_from..KEPT_HOURS as usize, forecast_hours, |cases| histogram.add(cases));
     if histogram.failures() < MIN_FAILURES {
-        let failures = pluralize(&histogram.failures(), "failure", "failures");
-        return Err(format!("the {fitted_hours} hours to learn from have {failures}; learning needs {MIN_FAILURES}"));
+        return Err(FitError::TooFewFailures { fitted_hours, failures: histogram.failures() });
     }
 
     let mut scorers = [current, histogram.best_prior()].map(Scorer::new);
@@ -154,7 +166,7 @@ fn fit(mut timelines: Vec<Timeline>, forecast_hours: usize, current: Prior) -> R
         scorers.iter_mut().for_each(|scorer| scorer.add_hour(cases));
     });
     let [Some(current), Some(learned)] = scorers.map(Scorer::finish) else {
-        return Err(format!("no node was observed in the {scored_hours} hours on which the constants are scored"));
+        return Err(FitError::NothingToScore { scored_hours });
     };
     let recommended = learned.log_loss < current.log_loss * (1.0 - MIN_GAIN);
     Ok(ForecastFit { members: timelines.len(), fitted_hours, scored_hours, current, learned, recommended })

@@ -4,7 +4,7 @@ use kernel::machine::settings::Settings;
 use super::*;
 
 /// Fits a month of 100 members. `is_down` gets the member and the age of the hour.
-fn fit_month(mut is_down: impl FnMut(u64, u64) -> bool) -> Result<ForecastFit, String> {
+fn fit_month(mut is_down: impl FnMut(u64, u64) -> bool) -> Result<ForecastFit, FitError> {
     let timelines = (0..100).map(|member| Timeline {
         rate: FailureRate::default(),
         hours: (0..KEPT_HOURS).map(|age| if is_down(member, age) { Presence::Down } else { Presence::Up }).collect(),
@@ -34,7 +34,7 @@ fn a_member_that_fails_every_other_hour_has_all_failures() {
 #[test]
 fn failures_in_the_scored_hours_are_not_learned_from() {
     let error = fit_month(|_, age| age < 200 && age % 2 == 1).unwrap_err();
-    assert_eq!(error, "the 352 hours to learn from have 0 failures; learning needs 20");
+    assert_eq!(error.to_string(), "the 352 hours to learn from have 0 failures; learning needs 20");
 }
 
 #[test]

@@ -21,7 +21,7 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};
 use wire::codec::MESSAGE_BYTES;
-use wire::message::{FromFollower, Hello, ToFollower};
+use wire::message::{FromFollower, Hello, Malformed, ToFollower};
 use wire::pb::node_server::{Node, NodeServer};
 use wire::{convert, pb};
 
@@ -131,7 +131,7 @@ impl Session {
             }
             Some(Err(reason)) => {
                 let _gone =
-                    answer_tx.send(ToFollower::Refused(HelloRejection::Malformed { what: reason.to_owned() }.into()));
+                    answer_tx.send(ToFollower::Refused(HelloRejection::Malformed { what: reason.to_string() }.into()));
             }
             None => drop(answer_tx),
         }
@@ -142,19 +142,19 @@ impl Session {
         self.peer.end_stream();
     }
 
-    async fn hello(&mut self, inbound: &mut impl Inbound) -> Option<Result<Hello, &'static str>> {
+    async fn hello(&mut self, inbound: &mut impl Inbound) -> Option<Result<Hello, Malformed>> {
         let first = tokio::select! {
             () = self.outbound.closed() => return None,
             first = timeout(HELLO_WITHIN, inbound.receive()) => first,
         };
         match convert::read_follower_message(first.ok()??) {
             FromFollower::Hello(hello) => Some(Ok(hello)),
-            FromFollower::Malformed(reason) => Some(Err(reason.0)),
+            FromFollower::Malformed(reason) => Some(Err(reason)),
             FromFollower::Pong(_)
             | FromFollower::Ping(_)
             | FromFollower::Goodbye
             | FromFollower::Return
-            | FromFollower::Alive => Some(Err("the first message of a stream must be a hello")),
+            | FromFollower::Alive => Some(Err(Malformed("the first message of a stream must be a hello"))),
         }
     }
 

@@ -13,7 +13,7 @@ use kernel::machine::command::{Command, Unready};
 use kernel::machine::outcome::ClusterEvent;
 use kernel::policies::decide::{LimitSettings, Slot};
 use net::retry::doubled;
-use policy::{PreparedPolicy, admit, prepare};
+use policy::{Findings, PreparedPolicy, admit, prepare};
 use tokio::sync::broadcast::error::RecvError;
 use tokio_util::sync::CancellationToken;
 
@@ -23,6 +23,15 @@ use super::{PolicyError, PolicyManager, Preparation, ignore_retryable, lines};
 const FIRST_WAIT: Duration = Duration::from_secs(1);
 /// Longest wait between two retries.
 const LONGEST_WAIT: Duration = Duration::from_secs(300);
+
+/// Why a policy of the state cannot run on this super. The message is reported to the group.
+#[derive(Debug, thiserror::Error)]
+enum CompileError {
+    #[error("{}", lines(.0).join("; "))]
+    Rejected(#[source] Findings),
+    #[error("{}", PolicyError::Compiler)]
+    Panicked,
+}
 
 impl PolicyManager {
     /// Compiles the policies of the state that are not compiled on this super. Removes compiled policies that the state
@@ -76,7 +85,8 @@ impl PolicyManager {
                     tracing::debug!(slot = slot.name(), policy = %digest, "policy compiled");
                     ignore_retryable(self.acknowledge(digest).await)?;
                 }
-                Err(why) => {
+                Err(error) => {
+                    let why = error.to_string();
                     let wait = self.update_prepared(|all| record_failure(all, digest));
                     tracing::error!(
                         slot = slot.name(), policy = %digest, why, again_ms = wait.as_millis() as u64,
@@ -115,7 +125,7 @@ impl PolicyManager {
     }
 
     /// Compiles a policy. If this super admitted it before, admission is skipped: a limit that was lowered since then
-    /// must not stop an active policy. The error is a message for users.
+    /// must not stop an active policy.
     async fn compile(
         &self,
         slot: Slot,
@@ -123,15 +133,15 @@ impl PolicyManager {
         config: String,
         limits: LimitSettings,
         was_admitted: bool,
-    ) -> Result<PreparedPolicy, String> {
+    ) -> Result<PreparedPolicy, CompileError> {
         let engine = self.inner.engine.clone();
         let run = move || match was_admitted {
             true => prepare(&engine, slot, &bytes, &config, &limits),
             false => admit(&engine, slot, &bytes, &config, &limits).map(|admitted| admitted.policy),
         };
         match tokio::task::spawn_blocking(run).await {
-            Ok(prepared) => prepared.map_err(|findings| lines(&findings).join("; ")),
-            Err(_) => Err(PolicyError::Compiler.to_string()),
+            Ok(prepared) => prepared.map_err(CompileError::Rejected),
+            Err(_) => Err(CompileError::Panicked),
         }
     }
 
