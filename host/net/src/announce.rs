@@ -17,6 +17,7 @@ use wire::pb::intake_client::IntakeClient;
 use wire::records::{self, NodeInfo};
 use wire::{pb, version};
 
+use crate::call::{CallError, answer_within};
 use crate::dial::Dialer;
 
 /// Interval between the announcements of a node.
@@ -95,7 +96,7 @@ pub fn run(
                 let (targets, mut all_answered) = (supers(), true);
                 for to in &targets {
                     if let Err(why) = announce(&dialer, &cluster_id, to, &info).await {
-                        tracing::debug!(%to, why, "cannot announce this node");
+                        tracing::debug!(%to, why = why.to_string(), "cannot announce this node");
                         all_answered = false;
                     }
                 }
@@ -114,13 +115,11 @@ pub fn run(
     })
 }
 
-async fn announce(dialer: &Dialer, cluster_id: &str, to: &PeerAddress, info: &NodeInfo) -> Result<(), String> {
+async fn announce(dialer: &Dialer, cluster_id: &str, to: &PeerAddress, info: &NodeInfo) -> Result<(), CallError> {
     let (channel, _) = dialer.connect(to).await?;
     let mut client = IntakeClient::new(channel).max_decoding_message_size(records::MESSAGE_BYTES);
     let request = pb::DirectoryRequest { cluster: cluster_id.into(), about: Some(records::write_node_info(info)) };
-    let answer =
-        timeout(ANSWER_TIMEOUT, client.directory(request)).await.map_err(|_| "no answer in time".to_owned())?;
-    answer.map(drop).map_err(|status| status.message().to_owned())
+    answer_within(ANSWER_TIMEOUT, client.directory(request)).await.map(drop)
 }
 
 #[cfg(test)]

@@ -18,6 +18,7 @@ use tonic::transport::{Channel, Endpoint};
 use tower::service_fn;
 use wire::Io;
 
+use crate::call::CallError;
 use crate::keys::NodeKey;
 use crate::known_peers::{KnownPeers, KnownPeersError};
 use crate::network_faults::NetworkFaults;
@@ -297,13 +298,8 @@ impl Dialer {
     /// Connects to a node.
     ///
     /// # Errors
-    /// A message for users that says why the connection failed.
-    pub async fn connect(&self, to: &PeerAddress) -> Result<(Channel, NodeId), String> {
-        dial(&self.key, &self.known, &self.network_faults, to, LocalEndpoint::ANY, DIAL_TIMEOUT).await.map_err(
-            |error| {
-                let source = std::error::Error::source(&error).map(|source| format!(": {source}")).unwrap_or_default();
-                format!("{error}{source}")
-            },
-        )
+    /// [`CallError::Dial`].
+    pub async fn connect(&self, to: &PeerAddress) -> Result<(Channel, NodeId), CallError> {
+        Ok(dial(&self.key, &self.known, &self.network_faults, to, LocalEndpoint::ANY, DIAL_TIMEOUT).await?)
     }
 }

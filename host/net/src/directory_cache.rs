@@ -16,6 +16,7 @@ use tokio_util::sync::CancellationToken;
 use wire::pb::intake_client::IntakeClient;
 use wire::{pb, records};
 
+use crate::call::{CallError, answer_within};
 use crate::cluster_time::system_time_ms;
 use crate::dial::Dialer;
 use crate::retry::RetryDelay;
@@ -32,6 +33,17 @@ pub const REFRESH_INTERVAL: Duration = Duration::from_secs(600);
 /// The first wait between two attempts; it doubles up to `MAX_RETRY_DELAY`.
 const FIRST_RETRY_DELAY: Duration = Duration::from_millis(250);
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(15);
+
+/// Why a node got no new directory.
+#[derive(Debug, thiserror::Error)]
+pub enum FetchError {
+    #[error("this node knows no super yet")]
+    NoSuper,
+    #[error(transparent)]
+    Call(#[from] CallError),
+    #[error(transparent)]
+    Rejected(#[from] DirectoryError),
+}
 
 /// The cached directory of a node. Clones share it.
 #[derive(Clone)]
@@ -107,8 +119,8 @@ impl DirectoryCache {
     /// Fetches the directory from one node, checks it and stores it.
     ///
     /// # Errors
-    /// A message for users that says why the directory was rejected.
-    pub fn fetch_from<'a>(&'a self, to: &'a PeerAddress) -> BoxFuture<'a, Result<Arc<Directory>, String>> {
+    /// [`FetchError`].
+    pub fn fetch_from<'a>(&'a self, to: &'a PeerAddress) -> BoxFuture<'a, Result<Arc<Directory>, FetchError>> {
         Box::pin(async move {
             // Read the known keys before the connection adds one: a key that is new in this call must not be trusted to
             // announce a restored cluster.
@@ -118,9 +130,8 @@ impl DirectoryCache {
             let cluster = known.unwrap_or_else(|| self.inner.cluster_id.clone());
             let mut client = IntakeClient::new(channel).max_decoding_message_size(records::MESSAGE_BYTES);
             let call = client.directory(pb::DirectoryRequest { cluster: cluster.clone(), about: None });
-            let answer = timeout(ANSWER_TIMEOUT, call).await.map_err(|_| "no answer in time".to_owned())?;
-            let envelope = answer.map_err(|status| status.message().to_owned())?.into_inner().envelope;
-            self.accept(envelope, key, &cluster, &known_keys).map_err(|error| error.to_string())
+            let envelope = answer_within(ANSWER_TIMEOUT, call).await?.into_inner().envelope;
+            Ok(self.accept(envelope, key, &cluster, &known_keys)?)
         })
     }
 
@@ -184,7 +195,8 @@ impl DirectoryCache {
                 for to in bootstrap {
                     match self.fetch_from(to).await {
                         Ok(directory) => return directory,
-                        Err(why) => {
+                        Err(error) => {
+                            let why = error.to_string();
                             if logged.insert((to.to_string(), why.clone())) {
                                 tracing::warn!(bootstrap = %to, why, "no directory from this bootstrap node; retrying");
                             }
@@ -216,7 +228,7 @@ impl DirectoryCache {
                     let all: Vec<PeerAddress> = supers.borrow().iter().chain(&bootstrap).cloned().collect();
                     let result = match all.get(attempt.checked_rem(all.len()).unwrap_or(0)) {
                         Some(to) => self.fetch_from(to).await,
-                        None => Err("this node knows no super yet".into()),
+                        None => Err(FetchError::NoSuper),
                     };
                     match result {
                         Ok(_) => {
@@ -227,7 +239,7 @@ impl DirectoryCache {
                             let _in_time = timeout(refresh, self.inner.stale.notified()).await;
                         }
                         Err(why) => {
-                            tracing::debug!(why, "no directory from a super");
+                            tracing::debug!(why = why.to_string(), "no directory from a super");
                             attempt = attempt.wrapping_add(1);
                             if attempt.is_multiple_of(all.len().max(1)) {
                                 sleep(retry.after_failure()).await;

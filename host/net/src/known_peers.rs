@@ -10,7 +10,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use kernel::base::id::{ClusterId, Genesis, NodeId};
+use kernel::base::id::{ClusterId, Genesis, NodeId, ParseIdError};
 use serde::{Deserialize, Serialize};
 use tokio_util::sync::CancellationToken;
 
@@ -43,14 +43,25 @@ struct KnownData {
     keys: BTreeMap<String, String>,
 }
 
+/// Why the content of the file is invalid.
+#[derive(Debug, thiserror::Error)]
+enum InvalidFile {
+    #[error(transparent)]
+    Json(#[from] serde_json::Error),
+    #[error("the key of {address}: {source}")]
+    Key { address: String, source: ParseIdError },
+    #[error("cluster: {0}")]
+    Cluster(#[source] ParseIdError),
+}
+
 impl KnownData {
-    fn parse(bytes: &[u8]) -> Result<Self, String> {
-        let data: Self = serde_json::from_slice(bytes).map_err(|error| error.to_string())?;
+    fn parse(bytes: &[u8]) -> Result<Self, InvalidFile> {
+        let data: Self = serde_json::from_slice(bytes)?;
         for (address, key) in &data.keys {
-            NodeId::parse(key).map_err(|error| format!("the key of {address}: {error}"))?;
+            NodeId::parse(key).map_err(|source| InvalidFile::Key { address: address.clone(), source })?;
         }
         if let Some(cluster) = &data.cluster {
-            cluster.parse::<ClusterId>().map_err(|error| format!("cluster: {error}"))?;
+            cluster.parse::<ClusterId>().map_err(InvalidFile::Cluster)?;
         }
         Ok(data)
     }
@@ -119,7 +130,7 @@ impl KnownPeers {
                 tracing::warn!(
                     file = %path.display(),
                     moved_to = %renamed.display(),
-                    why,
+                    why = why.to_string(),
                     "invalid file renamed; trusting the next key that each super presents"
                 );
                 KnownData::default()

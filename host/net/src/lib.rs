@@ -24,6 +24,7 @@
 pub mod addresses;
 pub mod announce;
 pub mod batching;
+pub mod call;
 pub mod cluster_time;
 pub mod dial;
 pub mod directory_cache;

@@ -16,6 +16,7 @@ use kernel::base::limits::FORWARD_RECORDS;
 use kernel::records::order::OrderResult;
 use kernel::records::record::{Forward, ForwardPayload, Record};
 use net::batching::{BatchLimits, Batcher};
+use net::call::{CallError, answer_within};
 use net::cluster_time::ClusterTime;
 use net::dial::Dialer;
 use net::directory_cache::Supers;
@@ -118,6 +119,17 @@ struct SuperLink {
     next_super: Mutex<usize>,
 }
 
+/// Why no stream to a super could be opened.
+#[derive(Debug, thiserror::Error)]
+enum OpenError {
+    #[error("this node knows no super yet")]
+    NoSuper,
+    #[error("no super has accepted this node yet")]
+    NotAccepted,
+    #[error(transparent)]
+    Call(#[from] CallError),
+}
+
 /// An open stream to a super.
 struct SubmitStream {
     cluster: ClusterId,
@@ -167,7 +179,7 @@ impl SuperLink {
     }
 
     async fn attempt(&self, records: &[Record]) -> Result<Vec<OrderResult>, RecordRejection> {
-        let stream = self.open().await.map_err(|why| RecordRejection::new(RejectionCode::NoSuper, why))?;
+        let stream = self.open().await.map_err(|why| RecordRejection::new(RejectionCode::NoSuper, why.to_string()))?;
         let forward = self.sign_forward(&stream.cluster, records)?;
         let (answer, answered) = oneshot::channel();
         let call = {
@@ -217,7 +229,7 @@ impl SuperLink {
     }
 
     /// Returns the open stream, or opens one to the next super.
-    async fn open(&self) -> Result<Arc<SubmitStream>, String> {
+    async fn open(&self) -> Result<Arc<SubmitStream>, OpenError> {
         let mut current = self.current.lock().await;
         if let Some(open) = current.as_ref().filter(|open| !open.broken.is_cancelled()) {
             return Ok(Arc::clone(open));
@@ -230,22 +242,20 @@ impl SuperLink {
             *next_super = next_super.wrapping_add(1);
             next
         };
-        let to = supers.get(next.checked_rem(supers.len()).unwrap_or(0)).ok_or("this node knows no super yet")?;
+        let to = supers.get(next.checked_rem(supers.len()).unwrap_or(0)).ok_or(OpenError::NoSuper)?;
         let open = Arc::new(self.connect(to).await?);
         *current = Some(Arc::clone(&open));
         Ok(open)
     }
 
-    async fn connect(&self, to: &PeerAddress) -> Result<SubmitStream, String> {
-        let cluster = self.dialer.known.cluster().ok_or("no super has accepted this node yet")?;
+    async fn connect(&self, to: &PeerAddress) -> Result<SubmitStream, OpenError> {
+        let cluster = self.dialer.known.cluster().ok_or(OpenError::NotAccepted)?;
         let (channel, _) = self.dialer.connect(to).await?;
         let mut client = IntakeClient::new(channel)
             .max_decoding_message_size(records::MESSAGE_BYTES)
             .max_encoding_message_size(records::MESSAGE_BYTES);
         let (out, outbound) = mpsc::channel(IN_FLIGHT);
-        let answer = timeout(ANSWER_TIMEOUT, client.forward(ReceiverStream::new(outbound))).await;
-        let answer = answer.map_err(|_| "no answer in time".to_owned())?;
-        let answer = answer.map_err(|status| status.message().to_owned())?;
+        let answer = answer_within(ANSWER_TIMEOUT, client.forward(ReceiverStream::new(outbound))).await?;
         self.dialer.known.time().update_from(answer.metadata());
         let mut inbound = answer.into_inner();
         let open = SubmitStream { cluster, out, waiting: Arc::default(), broken: CancellationToken::new() };

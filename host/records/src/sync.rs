@@ -3,8 +3,8 @@
 //!
 //! After a broken stream, a failed validator or a restart, the node resumes after the last stored batch.
 
-use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -13,11 +13,13 @@ use api::directory::Directory;
 use config::PeerAddress;
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
-use kernel::base::id::{Digest, LogIndex};
+use kernel::base::id::{ClusterId, Digest, LogIndex, NodeId};
+use kernel::records::certificate::ProofError;
 use kernel::records::sealed_batch::SealedBatch;
+use net::call::CallError;
 use net::dial::Dialer;
 use net::retry::RetryDelay;
-use store::{KEEP_SIGNED_ROOTS, Records, SealResult};
+use store::{KEEP_SIGNED_ROOTS, Records, SealResult, StoreError};
 use tokio::sync::{Notify, watch};
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
@@ -58,12 +60,59 @@ pub struct RecordSync {
     pub complete_until_ms: Arc<AtomicU64>,
 }
 
+/// Why a single record could not be fetched.
+#[derive(Debug, thiserror::Error)]
+pub enum FetchError {
+    #[error("this node knows no validator")]
+    NoValidator,
+    #[error(transparent)]
+    Call(#[from] CallError),
+    #[error("the validator sent another record")]
+    OtherRecord,
+    #[error("the record belongs to {0}")]
+    OtherCluster(ClusterId),
+    #[error(transparent)]
+    UnknownSet(#[from] UnknownSet),
+    #[error(transparent)]
+    Proof(#[from] ProofError),
+}
+
+/// The directory lacks a version of the validator set, even after a refresh.
+#[derive(Debug, thiserror::Error)]
+#[error("this node does not know version {version} of the validator set")]
+pub struct UnknownSet {
+    pub version: u64,
+}
+
+/// Why a stream of sealed batches failed.
+#[derive(Debug, thiserror::Error)]
+enum StreamError {
+    #[error(transparent)]
+    Call(#[from] CallError),
+    #[error("the stream ended")]
+    Ended,
+    #[error("no message for too long")]
+    Idle,
+    #[error("the batch belongs to {0}")]
+    OtherCluster(ClusterId),
+    #[error(transparent)]
+    UnknownSet(#[from] UnknownSet),
+    #[error("batch {batch}: {source}")]
+    Proof { batch: u64, source: ProofError },
+    #[error("batch {batch}: it contradicts itself or the batches stored here")]
+    Conflict { batch: u64 },
+    #[error("checking the batches failed")]
+    Panicked,
+    #[error(transparent)]
+    Store(#[from] StoreError),
+}
+
 /// How a stream ended.
 enum StreamEnd {
     /// The node received new batches, or already has all of them.
     NewBatches,
     /// The stream failed or had no new batch, with the reason.
-    NoBatches(String),
+    NoBatches(StreamError),
     /// The validator is at its stream limit.
     AtLimit,
 }
@@ -118,7 +167,7 @@ impl RecordSync {
                     continue;
                 }
                 StreamEnd::NoBatches(why) => {
-                    tracing::debug!(validator = %to, why, "stream of sealed records ended");
+                    tracing::debug!(validator = %to, why = why.to_string(), "stream of sealed records ended");
                     failures += 1;
                 }
                 StreamEnd::AtLimit => (failures, at_limit) = (failures + 1, at_limit + 1),
@@ -155,26 +204,26 @@ impl RecordSync {
     async fn stream(&self, to: &PeerAddress, until_complete: bool) -> StreamEnd {
         let channel = match self.dialer.connect(to).await {
             Ok((channel, _)) => channel,
-            Err(why) => return StreamEnd::NoBatches(why),
+            Err(error) => return StreamEnd::NoBatches(error.into()),
         };
         let after = match self.store.complete_to() {
             Ok(at) => at,
-            Err(error) => return StreamEnd::NoBatches(error.to_string()),
+            Err(error) => return StreamEnd::NoBatches(error.into()),
         };
         let mut client = KeeperClient::new(channel).max_decoding_message_size(records::MESSAGE_BYTES);
         let request = pb::FollowRequest { cluster: self.cluster.clone(), after: after.0 };
         let mut parts = match client.follow(request).await {
             Ok(answer) => answer.into_inner(),
-            Err(status) => return StreamEnd::NoBatches(status.message().to_owned()),
+            Err(status) => return StreamEnd::NoBatches(CallError::Status(status).into()),
         };
         let (mut has_new, mut is_first_write) = (false, true);
         loop {
             let part = match timeout(STREAM_TIMEOUT, parts.message()).await {
                 Ok(Ok(Some(part))) => records::read_sealed_part(part),
                 Ok(Ok(None) | Err(_)) | Err(_) if has_new => return StreamEnd::NewBatches,
-                Ok(Ok(None)) => return StreamEnd::NoBatches("the stream ended".into()),
-                Ok(Err(status)) => return StreamEnd::NoBatches(status.message().to_owned()),
-                Err(_) => return StreamEnd::NoBatches("no message for too long".into()),
+                Ok(Ok(None)) => return StreamEnd::NoBatches(StreamError::Ended),
+                Ok(Err(status)) => return StreamEnd::NoBatches(CallError::Status(status).into()),
+                Err(_) => return StreamEnd::NoBatches(StreamError::Idle),
             };
             let mut batches = match part {
                 Ok(SealedPart::Batch(batch)) => vec![*batch],
@@ -184,7 +233,7 @@ impl RecordSync {
                     self.complete_until_ms.fetch_max(self.dialer.known.time().now_ms(), Ordering::Relaxed);
                     continue;
                 }
-                Err(error) => return StreamEnd::NoBatches(error.to_string()),
+                Err(error) => return StreamEnd::NoBatches(CallError::Malformed(error).into()),
             };
             // Batches that arrived during the last write go into one transaction.
             let mut is_complete = false;
@@ -196,7 +245,7 @@ impl RecordSync {
                         is_complete = true;
                         break;
                     }
-                    Err(error) => return StreamEnd::NoBatches(error.to_string()),
+                    Err(error) => return StreamEnd::NoBatches(CallError::Malformed(error).into()),
                 }
             }
             let ordered_ms = batches.last().map_or(0, |batch| batch.ordered_ms);
@@ -207,7 +256,7 @@ impl RecordSync {
                     has_new = true;
                 }
                 Err(why) => {
-                    tracing::warn!(validator = %to, why, "sealed batch rejected");
+                    tracing::warn!(validator = %to, why = why.to_string(), "sealed batch rejected");
                     return StreamEnd::NoBatches(why);
                 }
             }
@@ -215,13 +264,12 @@ impl RecordSync {
     }
 
     /// Checks sealed batches and stores them in one durable transaction.
-    async fn store_batches(&self, batches: Vec<SealedBatch>, is_first_write: bool) -> Result<(), String> {
+    async fn store_batches(&self, batches: Vec<SealedBatch>, is_first_write: bool) -> Result<(), StreamError> {
         let mut sets = BTreeMap::new();
         for batch in &batches {
             let signed = &batch.certificate.attestation;
-            let cluster = signed.cluster.to_string();
-            if cluster != self.cluster {
-                return Err(format!("the batch belongs to {cluster}"));
+            if signed.cluster.to_string() != self.cluster {
+                return Err(StreamError::OtherCluster(signed.cluster.clone()));
             }
             if let Entry::Vacant(set) = sets.entry(signed.set_version) {
                 set.insert(self.set_of(signed.set_version).await?);
@@ -230,33 +278,30 @@ impl RecordSync {
         let store = Arc::clone(&self.store);
         let stored = tokio::task::spawn_blocking(move || {
             for batch in &batches {
-                let set = sets.get(&batch.certificate.attestation.set_version);
-                let (keys, quorum) = set.ok_or("this node does not know the validator set of the batch")?;
-                batch.check(keys, *quorum).map_err(|why| format!("batch {}: {why}", batch.number()))?;
+                let version = batch.certificate.attestation.set_version;
+                let (keys, quorum) = sets.get(&version).ok_or(UnknownSet { version })?;
+                batch.check(keys, *quorum).map_err(|source| StreamError::Proof { batch: batch.number(), source })?;
             }
             // The validator no longer has the batches between our last one and the first one on the stream, so don't
             // wait for them.
             if let Some(oldest) = batches.first().filter(|_| is_first_write) {
-                store.skip_to(oldest.previous).map_err(|error| error.to_string())?;
+                store.skip_to(oldest.previous)?;
             }
-            let results = store.seal(&batches, KEEP_SIGNED_ROOTS).map_err(|error| error.to_string())?;
+            let results = store.seal(&batches, KEEP_SIGNED_ROOTS)?;
             if let Some((batch, _)) = batches.iter().zip(&results).find(|(_, result)| **result == SealResult::Conflict)
             {
-                return Err(format!("batch {}: it contradicts itself or the batches stored here", batch.number()));
+                return Err(StreamError::Conflict { batch: batch.number() });
             }
-            store.complete_to().map_err(|error| error.to_string())
+            Ok(store.complete_to()?)
         });
-        let at = stored.await.unwrap_or_else(|_| Err("checking the batches failed".into()))?;
+        let at = stored.await.map_err(|_| StreamError::Panicked)??;
         self.sealed.send_replace(at);
         Ok(())
     }
 
     /// The keys of a validator set, and its smallest possible quorum. If the directory lacks this version of the set, a
     /// newer directory is fetched.
-    async fn set_of(
-        &self,
-        version: u64,
-    ) -> Result<(std::collections::BTreeSet<kernel::base::id::NodeId>, usize), String> {
+    async fn set_of(&self, version: u64) -> Result<(BTreeSet<NodeId>, usize), UnknownSet> {
         let mut directory = self.directory.clone();
         let known = async {
             loop {
@@ -270,20 +315,17 @@ impl RecordSync {
                 }
             }
         };
-        timeout(FETCH_TIMEOUT, known)
-            .await
-            .map_err(|_| format!("this node does not know version {version} of the validator set"))
+        timeout(FETCH_TIMEOUT, known).await.map_err(|_| UnknownSet { version })
     }
 
     /// Fetches one record from a validator and checks it. If the record is not sealed yet, waits up to `wait`.
     ///
     /// # Errors
-    /// A message for users that says why it cannot be fetched.
-    pub fn fetch(&self, digest: Digest, wait: Duration) -> BoxFuture<'_, Result<Option<RecordWithProof>, String>> {
+    /// The [`FetchError`] of the last validator, if none has answered.
+    pub fn fetch(&self, digest: Digest, wait: Duration) -> BoxFuture<'_, Result<Option<RecordWithProof>, FetchError>> {
         Box::pin(async move {
-            let validators =
-                timeout(FETCH_TIMEOUT, self.validators()).await.map_err(|_| "this node knows no validator")?;
-            let mut last = String::new();
+            let validators = timeout(FETCH_TIMEOUT, self.validators()).await.map_err(|_| FetchError::NoValidator)?;
+            let mut last = FetchError::NoValidator;
             let mut was_answered = false;
             let start = random_start();
             for offset in 0..validators.len() {
@@ -295,40 +337,37 @@ impl RecordSync {
                     // One validator has already waited for the seal, so the others need not wait again.
                     let request =
                         records::write_fetch_request(&self.cluster, digest, if was_answered { 0 } else { wait_ms });
-                    let response = client.fetch(request).await.map_err(|status| status.message().to_owned())?;
-                    records::read_fetch_answer(response.into_inner()).map_err(|error| error.to_string())
+                    let response = client.fetch(request).await?;
+                    records::read_fetch_answer(response.into_inner()).map_err(CallError::Malformed)
                 };
                 match timeout(wait + FETCH_TIMEOUT, answer).await {
                     Ok(Ok(Some(fetched))) => match self.check(&fetched, digest).await {
                         Ok(()) => return Ok(Some(fetched)),
                         Err(why) => {
-                            tracing::warn!(validator = %to, %digest, why, "fetched record does not verify");
+                            tracing::warn!(validator = %to, %digest, why = why.to_string(), "fetched record does not verify");
                             last = why;
                         }
                     },
-                    Ok(Ok(None)) => {
-                        was_answered = true;
-                        last = String::new();
-                    }
-                    Ok(Err(why)) => last = why,
-                    Err(_) => last = "no answer in time".into(),
+                    Ok(Ok(None)) => was_answered = true,
+                    Ok(Err(error)) => last = error.into(),
+                    Err(_) => last = CallError::Timeout.into(),
                 }
             }
             if was_answered { Ok(None) } else { Err(last) }
         })
     }
 
-    async fn check(&self, fetched: &RecordWithProof, digest: Digest) -> Result<(), String> {
+    async fn check(&self, fetched: &RecordWithProof, digest: Digest) -> Result<(), FetchError> {
         if fetched.record.digest() != digest {
-            return Err("the validator sent another record".into());
+            return Err(FetchError::OtherRecord);
         }
         let signed = &fetched.proof.certificate.attestation;
         if signed.cluster.to_string() != self.cluster {
-            return Err(format!("the record belongs to {}", signed.cluster));
+            return Err(FetchError::OtherCluster(signed.cluster.clone()));
         }
         let (keys, quorum) = self.set_of(signed.set_version).await?;
-        fetched.proof.check(digest).map_err(|why| why.to_string())?;
-        fetched.proof.certificate.check(&keys, quorum).map_err(|why| why.to_string())
+        fetched.proof.check(digest)?;
+        Ok(fetched.proof.certificate.check(&keys, quorum)?)
     }
 }
 

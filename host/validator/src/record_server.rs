@@ -164,7 +164,7 @@ impl RecordServer {
         let from = caller(&request)?;
         let attest_request = records::read_attest_request(request.get_ref())
             .map_err(|error| Status::invalid_argument(error.to_string()))?;
-        let answer = self.signer.attest(from, &attest_request).await;
+        let answer = self.signer.attest(from, &attest_request).await.map_err(|why| why.to_string());
         Ok(Response::new(records::write_attest_answer(answer)))
     }
 

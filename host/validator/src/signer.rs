@@ -4,6 +4,7 @@
 //! Invariant: the validator persists the records and the root in its signature table before it signs. It never signs
 //! another root for the same batch and attempt.
 
+mod error;
 mod gather;
 mod judge;
 mod persist;
@@ -12,6 +13,8 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+pub use error::{Abstention, AttestError, GatherError, PendingReason, PrepareError, SignatureError};
+use futures_util::future::BoxFuture;
 use kernel::base::id::{ClusterId, Digest, LogIndex, NodeId, Signature};
 use kernel::policies::decide::{LimitSettings, Slot};
 use kernel::records::order::{Batch, BatchContents};
@@ -40,7 +43,7 @@ pub trait SignatureClient: Send + Sync + 'static {
         node: NodeId,
         address: String,
         request: AttestRequest,
-    ) -> std::pin::Pin<Box<dyn Future<Output = Result<Signature, String>> + Send>>;
+    ) -> BoxFuture<'static, Result<Signature, SignatureError>>;
 }
 
 /// Deliberate faults of a validator. All are off by default, and only builds for tests have them.
@@ -85,7 +88,7 @@ struct Inner {
 enum Preparation {
     Ready(Box<Ready>),
     /// The policy cannot run on this validator, with the reason.
-    Failed(String),
+    Failed(PrepareError),
     Compiling,
 }
 
@@ -129,7 +132,7 @@ impl Drop for BatchEvaluation {
 }
 
 /// The result of evaluating a batch.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 enum JudgeResult {
     Pending,
     /// The batch is persisted and may be signed.
@@ -138,7 +141,7 @@ enum JudgeResult {
         root: Digest,
     },
     /// The validator does not sign the batch, with the reason.
-    Abstains(String),
+    Abstains(Abstention),
 }
 
 impl Signer {
@@ -247,14 +250,14 @@ impl Signer {
     /// Compiles a signing policy.
     ///
     /// # Errors
-    /// A message for users that says why the policy cannot run here.
-    pub async fn prepare(&self, digest: Digest, component: Vec<u8>, config: String) -> Result<(), String> {
+    /// [`PrepareError`].
+    pub async fn prepare(&self, digest: Digest, component: Vec<u8>, config: String) -> Result<(), PrepareError> {
         if let Some(Preparation::Ready(_)) = self.inner.policies.borrow().get(&digest) {
             return Ok(());
         }
         let actual = Digest::of_policy(Digest::of(&component), Digest::of(config.as_bytes()));
         if actual != digest {
-            return Err(format!("digest mismatch: expected {digest}, got {actual}"));
+            return Err(PrepareError::DigestMismatch { expected: digest, actual });
         }
         self.inner.policies.send_modify(|all| _ = all.insert(digest, Preparation::Compiling));
         let (engine, limits) = (self.inner.engine.clone(), self.lock().limits);
@@ -262,16 +265,9 @@ impl Signer {
             let policy = prepare(&engine, Slot::Signing, &component, &config, &limits)?;
             Ok(Ready { policy, config: config.into() })
         });
-        let (preparation, result) = match compiled.await {
-            Ok(Ok(ready)) => (Preparation::Ready(Box::new(ready)), Ok(())),
-            Ok(Err::<_, policy::Findings>(findings)) => {
-                let why = findings.to_string();
-                (Preparation::Failed(why.clone()), Err(why))
-            }
-            Err(_) => {
-                let why = "compiling ended without a result";
-                (Preparation::Failed(why.into()), Err(why.into()))
-            }
+        let (preparation, result) = match compiled.await.unwrap_or(Err(PrepareError::Panicked)) {
+            Ok(ready) => (Preparation::Ready(Box::new(ready)), Ok(())),
+            Err(error) => (Preparation::Failed(error.clone()), Err(error)),
         };
         self.inner.policies.send_modify(|all| _ = all.insert(digest, preparation));
         result

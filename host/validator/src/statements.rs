@@ -120,7 +120,7 @@ impl Session {
         let Some((key, address)) = leader else { return std::future::pending().await };
         let (mut call_retry, mut problem_retry) = (CALL_RETRY, PROBLEM_RETRY);
         loop {
-            let Ok(mut client) = self.connect(*key, address).await else {
+            let Some(mut client) = self.connect(*key, address).await else {
                 sleep(call_retry.after_failure()).await;
                 continue;
             };
@@ -139,10 +139,11 @@ impl Session {
         }
     }
 
-    async fn connect(&self, key: NodeId, address: &str) -> Result<Client, String> {
-        let to = config::parse_address(address).map_err(|error| error.to_string())?;
-        let (channel, _) = self.dialer.connect(&PeerAddress { key: Some(key), ..to }).await?;
-        Ok(Client::new(channel).max_decoding_message_size(statements::ANSWER_BYTES))
+    /// Drops the error, because the streams to the supers report failed connections.
+    async fn connect(&self, key: NodeId, address: &str) -> Option<Client> {
+        let to = config::parse_address(address).ok()?;
+        let (channel, _) = self.dialer.connect(&PeerAddress { key: Some(key), ..to }).await.ok()?;
+        Some(Client::new(channel).max_decoding_message_size(statements::ANSWER_BYTES))
     }
 
     async fn exchange(&self, client: &mut Client, retry: &mut RetryDelay) -> Result<Infallible, Interruption> {

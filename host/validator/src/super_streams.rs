@@ -7,10 +7,12 @@ use std::time::Duration;
 
 use api::directory::Directory;
 use config::PeerAddress;
+use futures_util::future::BoxFuture;
 use kernel::base::id::{ClusterId, NodeId, Signature};
+use net::call::CallError;
 use net::dial::Dialer;
 use net::retry::RetryDelay;
-use store::Records;
+use store::{Records, StoreError};
 use tokio::sync::{Notify, mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
@@ -20,9 +22,9 @@ use tonic::transport::Channel;
 use wire::pb::intake_client::IntakeClient;
 use wire::pb::keeper_client::KeeperClient;
 use wire::records::{self, AttestRequest, FromValidator, ToValidator, UnsealedBatch, ValidatorHello};
-use wire::rejection::RejectionCode;
+use wire::rejection::{RecordRejection, RejectionCode};
 
-use super::signer::{SignatureClient, Signer};
+use super::signer::{SignatureClient, SignatureError, Signer};
 
 /// The first wait between two attempts.
 const FIRST_RETRY_DELAY: Duration = Duration::from_millis(500);
@@ -34,7 +36,25 @@ const OUTBOUND_CAPACITY: usize = 256;
 /// disconnects.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(5);
 const LEADER_SEARCH_INTERVAL: Duration = Duration::from_secs(2);
-const NO_ANSWER: &str = "the super does not answer";
+
+/// Why a stream to a super failed.
+#[derive(Debug, thiserror::Error)]
+enum StreamError {
+    #[error(transparent)]
+    Call(#[from] CallError),
+    #[error("the super does not answer")]
+    NoAnswer,
+    #[error("this super belongs to {theirs}, this validator to {ours}")]
+    OtherCluster { theirs: String, ours: ClusterId },
+    #[error("refused ({}): {}", .0.code.name(), .0.detail)]
+    Refused(RecordRejection),
+    #[error("the super ended the stream before its welcome")]
+    NoWelcome,
+    #[error(transparent)]
+    Store(#[from] StoreError),
+    #[error("the store failed")]
+    StorePanicked,
+}
 
 /// Connections to the other validators, one for each.
 #[derive(Clone)]
@@ -50,12 +70,13 @@ impl ValidatorConnections {
         Self { dialer, channels: Arc::default() }
     }
 
-    async fn channel(&self, node: NodeId, address: &str) -> Result<Channel, String> {
+    async fn channel(&self, node: NodeId, address: &str) -> Result<Channel, SignatureError> {
         let known = self.channels.lock().unwrap_or_else(PoisonError::into_inner).get(&node).cloned();
         if let Some((_, channel)) = known.filter(|(known_address, _)| known_address == address) {
             return Ok(channel);
         }
-        let to = config::parse_address(address).map_err(|error| format!("{address}: {error}"))?;
+        let to = config::parse_address(address)
+            .map_err(|source| SignatureError::Address { address: address.to_owned(), source })?;
         let (channel, _) = self.dialer.connect(&PeerAddress { key: Some(node), ..to }).await?;
         let mut channels = self.channels.lock().unwrap_or_else(PoisonError::into_inner);
         channels.insert(node, (address.to_owned(), channel.clone()));
@@ -66,23 +87,24 @@ impl ValidatorConnections {
         self.channels.lock().unwrap_or_else(PoisonError::into_inner).remove(node);
     }
 
-    async fn attest(self, node: NodeId, address: String, request: AttestRequest) -> Result<Signature, String> {
+    async fn attest(self, node: NodeId, address: String, request: AttestRequest) -> Result<Signature, SignatureError> {
         // The connection may have broken since its last use. If so, reconnect and try again once.
         for _ in 0..2 {
             let mut client = KeeperClient::new(self.channel(node, &address).await?);
             match client.attest(records::write_attest_request(&request)).await {
                 Ok(answer) => {
-                    return records::read_attest_answer(answer.into_inner()).map_err(|error| error.to_string())?;
+                    let answer = records::read_attest_answer(answer.into_inner()).map_err(CallError::Malformed)?;
+                    return answer.map_err(SignatureError::Refused);
                 }
                 Err(status) => {
                     self.forget(&node);
                     if status.code() != tonic::Code::Unavailable && status.code() != tonic::Code::Unknown {
-                        return Err(status.message().to_owned());
+                        return Err(CallError::Status(status).into());
                     }
                 }
             }
         }
-        Err("the validator is unreachable".into())
+        Err(SignatureError::Unreachable)
     }
 }
 
@@ -92,7 +114,7 @@ impl SignatureClient for ValidatorConnections {
         node: NodeId,
         address: String,
         request: AttestRequest,
-    ) -> std::pin::Pin<Box<dyn Future<Output = Result<Signature, String>> + Send>> {
+    ) -> BoxFuture<'static, Result<Signature, SignatureError>> {
         Box::pin(self.clone().attest(node, address, request))
     }
 }
@@ -217,12 +239,13 @@ impl SuperStreams {
                         Ok(())
                     }
                 },
-                Err(why) => Err(why),
+                Err(error) => Err(error.into()),
             };
             self.view.send_modify(|view| view.disconnect(&address));
             match result {
                 Ok(()) => retry.reset(),
-                Err(why) => {
+                Err(error) => {
+                    let why = error.to_string();
                     if last_error.as_ref() != Some(&why) {
                         tracing::warn!(%address, why, "stream to a super failed; reconnecting");
                         last_error = Some(why);
@@ -235,15 +258,15 @@ impl SuperStreams {
 
     /// Runs one stream from its hello to its end. Returns an error if the super refuses the stream, does not answer, or
     /// sends an invalid message.
-    async fn stream(&self, address: &str, channel: Channel, key: NodeId) -> Result<(), String> {
+    async fn stream(&self, address: &str, channel: Channel, key: NodeId) -> Result<(), StreamError> {
         let mut client = IntakeClient::new(channel)
             .max_decoding_message_size(records::MESSAGE_BYTES)
             .max_encoding_message_size(records::MESSAGE_BYTES);
         let (out, outbound) = mpsc::channel(OUTBOUND_CAPACITY);
         let send = |message: FromValidator| out.try_send(records::write_validator_message(&message)).is_ok();
         let mut handshake = Some(self.handshake_lock.lock().await);
-        let lacks_signed_roots = self.store.is_fresh().map_err(|error| error.to_string())?;
-        let stored_up_to = self.store.complete_to().map_err(|error| error.to_string())?;
+        let lacks_signed_roots = self.store.is_fresh()?;
+        let stored_up_to = self.store.complete_to()?;
         send(FromValidator::Hello(ValidatorHello {
             cluster: self.cluster.to_string(),
             lacks_signed_roots,
@@ -252,9 +275,10 @@ impl SuperStreams {
             software: env!("CARGO_PKG_VERSION").to_owned(),
         }));
         // The timeout matters, because the other streams wait for this handshake.
-        let answer =
-            timeout(HEARTBEAT_INTERVAL, client.sign(ReceiverStream::new(outbound))).await.map_err(|_| NO_ANSWER)?;
-        let answer = answer.map_err(|status| status.message().to_owned())?;
+        let answer = timeout(HEARTBEAT_INTERVAL, client.sign(ReceiverStream::new(outbound)))
+            .await
+            .map_err(|_| StreamError::NoAnswer)?;
+        let answer = answer.map_err(CallError::Status)?;
         self.dialer.known.time().update_from(answer.metadata());
         let mut inbound = answer.into_inner();
         let (mut is_accepted, mut heartbeat_sent) = (false, false);
@@ -267,9 +291,9 @@ impl SuperStreams {
                     next
                 }
                 Ok(Ok(None)) => break,
-                Ok(Err(status)) if !is_accepted => return Err(status.message().to_owned()),
+                Ok(Err(status)) if !is_accepted => return Err(CallError::Status(status).into()),
                 Ok(Err(_)) => break,
-                Err(_) if !is_accepted || heartbeat_sent => return Err(NO_ANSWER.into()),
+                Err(_) if !is_accepted || heartbeat_sent => return Err(StreamError::NoAnswer),
                 Err(_) => {
                     heartbeat_sent = true;
                     if !send(FromValidator::Alive) {
@@ -278,10 +302,10 @@ impl SuperStreams {
                     continue;
                 }
             };
-            match records::read_super_message(next).map_err(|error| error.to_string())? {
+            match records::read_super_message(next).map_err(CallError::Malformed)? {
                 ToValidator::Welcome { cluster, was_connected, last_batch } => {
                     if cluster != self.cluster.to_string() {
-                        return Err(format!("this super belongs to {cluster}, this validator to {}", self.cluster));
+                        return Err(StreamError::OtherCluster { theirs: cluster, ours: self.cluster.clone() });
                     }
                     self.handle_welcome(was_connected, last_batch).await?;
                     is_accepted = true;
@@ -297,9 +321,9 @@ impl SuperStreams {
                         // The cluster may have been restored from a backup. If so, a new directory shows it.
                         self.stale.notify_one();
                     }
-                    let why = format!("refused ({}): {}", rejection.code.name(), rejection.detail);
-                    self.view.send_modify(|view| view.refused = Some(why.clone()));
-                    return Err(why);
+                    let error = StreamError::Refused(rejection);
+                    self.view.send_modify(|view| view.refused = Some(error.to_string()));
+                    return Err(error);
                 }
                 ToValidator::IsLeader(leads) => {
                     (is_leader, reported) = (leads, BTreeSet::new());
@@ -322,7 +346,7 @@ impl SuperStreams {
                 ToValidator::Policy { digest, component, config } => {
                     let (signer, out) = (self.signer.clone(), out.clone());
                     tokio::spawn(async move {
-                        let error = signer.prepare(digest, component, config).await.err();
+                        let error = signer.prepare(digest, component, config).await.err().map(|why| why.to_string());
                         if let Some(why) = &error {
                             tracing::error!(policy = %digest, why, "signing policy cannot run on this validator");
                         }
@@ -336,7 +360,9 @@ impl SuperStreams {
                     tokio::spawn(async move {
                         let result = match signer.gather(batch, attempt).await {
                             Ok(seal) => FromValidator::Seal(Box::new(seal)),
-                            Err(reason) => FromValidator::Unsealed(UnsealedBatch::new(batch, attempt, reason)),
+                            Err(reason) => {
+                                FromValidator::Unsealed(UnsealedBatch::new(batch, attempt, reason.to_string()))
+                            }
                         };
                         let _gone = out.send(records::write_validator_message(&result)).await;
                     });
@@ -365,14 +391,14 @@ impl SuperStreams {
                 }
             }
         }
-        if is_accepted { Ok(()) } else { Err("the super ended the stream before its welcome".into()) }
+        if is_accepted { Ok(()) } else { Err(StreamError::NoWelcome) }
     }
 
     /// Handles a welcome. If the validator was connected before but its signature table is new, it has lost the old
     /// one. It must then not sign the existing batches, because it may have signed another root for them.
-    async fn handle_welcome(&self, was_connected: bool, last_batch: u64) -> Result<(), String> {
+    async fn handle_welcome(&self, was_connected: bool, last_batch: u64) -> Result<(), StreamError> {
         let store = Arc::clone(&self.store);
-        let abstain_to = tokio::task::spawn_blocking(move || -> Result<u64, store::StoreError> {
+        let abstain_to = tokio::task::spawn_blocking(move || -> Result<u64, StoreError> {
             if store.is_fresh()? {
                 store.set_abstain_to(if was_connected { last_batch } else { 0 })?;
             }
@@ -389,8 +415,8 @@ impl SuperStreams {
                 self.signer.abstain_to(batch);
                 Ok(())
             }
-            Ok(Err(error)) => Err(error.to_string()),
-            Err(_) => Err("the store failed".into()),
+            Ok(Err(error)) => Err(error.into()),
+            Err(_) => Err(StreamError::StorePanicked),
         }
     }
 }

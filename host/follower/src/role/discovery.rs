@@ -65,12 +65,12 @@ async fn fetch_directory(directory_cache: &DirectoryCache, attached: Vec<PeerAdd
     for to in &attached {
         match directory_cache.fetch_from(to).await {
             Ok(_) => return,
-            Err(why) => tracing::debug!(%to, why, "cannot fetch the directory"),
+            Err(why) => tracing::debug!(%to, why = why.to_string(), "cannot fetch the directory"),
         }
     }
     for to in sources {
         if let Err(why) = directory_cache.fetch_from(to).await {
-            tracing::debug!(%to, why, "cannot fetch the directory");
+            tracing::debug!(%to, why = why.to_string(), "cannot fetch the directory");
         }
     }
 }

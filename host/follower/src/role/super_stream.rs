@@ -17,7 +17,7 @@ use wire::{convert, pb, version};
 
 use super::absence::PauseDetector;
 use super::link::SharedState;
-use super::transport::Transport;
+use super::transport::{Transport, TransportError};
 use super::{messages, system_time_ms};
 
 /// Capacity of the channel for messages to the super.
@@ -82,7 +82,7 @@ pub async fn run(
     let opening = async {
         let mut inbound = Transport::open(connection, outbound, shared.settings.known.time()).await?;
         let first = inbound.message().await?;
-        Ok((inbound, first))
+        Ok::<_, TransportError>((inbound, first))
     };
     let has_others = shared.update_selector(|selector| selector.has_others());
     let within = if has_others { shared.dial_timeout().max(MIN_WELCOME_TIMEOUT) } else { WELCOME_TIMEOUT };
@@ -93,7 +93,7 @@ pub async fn run(
     let (mut inbound, first) = match opened {
         Ok(Ok((inbound, Some(first)))) => (inbound, first),
         Ok(Ok((_, None))) => return lost("the super closed the stream without an answer".into()),
-        Ok(Err(why)) => return lost(why),
+        Ok(Err(why)) => return lost(why.to_string()),
         Err(_) => return lost(format!("no answer to the hello within {} ms", within.as_millis())),
     };
     match convert::read_super_message(first, shared.settings.key.id()) {
@@ -228,7 +228,7 @@ impl SuperStream<'_> {
             let message = match next {
                 Ok(Some(message)) => message,
                 Ok(None) => return lost("the super closed it".into()),
-                Err(why) => return lost(why),
+                Err(why) => return lost(why.to_string()),
             };
             match convert::read_super_message(message, self.shared.settings.key.id()) {
                 Ok(ToFollower::Ping(ping)) => {

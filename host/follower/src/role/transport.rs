@@ -1,5 +1,7 @@
 //! Carries a follower's stream: on a direct connection, or as a gRPC call if the super offers only that.
 
+use std::error::Error;
+
 use futures_util::StreamExt as _;
 use futures_util::future::{BoxFuture, Fuse, FutureExt as _};
 use net::cluster_time::ClusterTime;
@@ -9,12 +11,35 @@ use net::frames::FrameReader;
 use tokio::io::ReadHalf;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::Streaming;
+use tonic::{Status, Streaming};
 use wire::codec::MESSAGE_BYTES;
 use wire::pb;
 use wire::pb::node_client::NodeClient;
 
-/// An open stream. Its errors are messages for users.
+/// Why a stream failed. The causes are boxed, so that they do not enlarge the futures of the stream.
+#[derive(Debug, thiserror::Error)]
+pub enum TransportError {
+    #[error("the connection broke: the super or the network failed")]
+    Broken(#[source] Box<dyn Error + Send + Sync>),
+    /// The super ended the gRPC call with its own message.
+    #[error("{}", status_text(.0))]
+    Ended(Box<Status>),
+}
+
+impl TransportError {
+    fn broken(cause: std::io::Error) -> Self {
+        tracing::debug!(cause = &cause as &dyn Error, "the connection broke");
+        Self::Broken(cause.into())
+    }
+
+    fn of_status(status: Status) -> Self {
+        let Some(cause) = status.source() else { return Self::Ended(Box::new(status)) };
+        tracing::debug!(cause, "the connection broke");
+        Self::Broken(status.into())
+    }
+}
+
+/// An open stream.
 pub enum Transport {
     Direct {
         reader: FrameReader<ReadHalf<Box<TlsConnection>>, pb::SuperFrame>,
@@ -31,7 +56,7 @@ impl Transport {
         connection: SuperConnection,
         outbound: mpsc::Receiver<pb::FromFollower>,
         time: &ClusterTime,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, TransportError> {
         let outbound = ReceiverStream::new(outbound);
         match connection {
             SuperConnection::Direct(tls) => {
@@ -44,7 +69,7 @@ impl Transport {
                 let mut client = NodeClient::new(channel)
                     .max_decoding_message_size(MESSAGE_BYTES)
                     .max_encoding_message_size(MESSAGE_BYTES);
-                let answer = client.attach(outbound).await.map_err(|status| status_text(&status))?;
+                let answer = client.attach(outbound).await.map_err(TransportError::of_status)?;
                 time.update_from(answer.metadata());
                 Ok(Self::Grpc(Box::new(answer.into_inner())))
             }
@@ -52,15 +77,15 @@ impl Transport {
     }
 
     /// The next message; `None` if the super has ended the stream. Cancelling the call loses nothing.
-    pub async fn message(&mut self) -> Result<Option<pb::ToFollower>, String> {
+    pub async fn message(&mut self) -> Result<Option<pb::ToFollower>, TransportError> {
         match self {
-            Self::Grpc(inbound) => inbound.message().await.map_err(|status| status_text(&status)),
+            Self::Grpc(inbound) => inbound.message().await.map_err(TransportError::of_status),
             Self::Direct { reader, writing, time } => loop {
                 let frame = tokio::select! {
                     biased;
                     // After a failed write, a refusal may still wait to be read. The reader reports the failure too.
                     _ = &mut *writing => continue,
-                    frame = reader.next() => frame.map_err(|error| broken(&error))?,
+                    frame = reader.next() => frame.map_err(TransportError::broken)?,
                 };
                 let Some(frame) = frame else { return Ok(None) };
                 time.update(frame.time_ms);
@@ -72,15 +97,6 @@ impl Transport {
     }
 }
 
-/// The reason why a stream broke: the super's own message, unless the connection failed.
-fn status_text(status: &tonic::Status) -> String {
-    if let Some(cause) = std::error::Error::source(status) {
-        return broken(cause);
-    }
-    if status.message().is_empty() { status.code().description().to_owned() } else { status.message().to_owned() }
-}
-
-fn broken(cause: &(dyn std::error::Error + 'static)) -> String {
-    tracing::debug!(cause, "the connection broke");
-    "the connection broke: the super or the network failed".into()
+fn status_text(status: &Status) -> &str {
+    if status.message().is_empty() { status.code().description() } else { status.message() }
 }

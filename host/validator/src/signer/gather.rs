@@ -11,10 +11,11 @@ use kernel::records::certificate::Attestation;
 use kernel::records::order::Batch;
 use kernel::records::seal::Seal;
 use kernel::records::validators::least_quorum;
+use net::call::CallError;
 use tokio::time::timeout;
 use wire::records::AttestRequest;
 
-use super::{JudgeResult, Signer};
+use super::{AttestError, GatherError, JudgeResult, SignatureError, Signer};
 
 /// Maximum time that a request for a signature waits for the evaluation of the batch.
 const MAX_ATTEST_WAIT: Duration = Duration::from_secs(10);
@@ -31,8 +32,10 @@ impl Signer {
                     .get(&number)
                     .map(|evaluation| (Arc::clone(&evaluation.batch), evaluation.result.clone()));
                 if let Some((batch, mut result)) = evaluation {
-                    let result =
-                        result.wait_for(|result| *result != JudgeResult::Pending).await.map(|result| result.clone());
+                    let result = result
+                        .wait_for(|result| !matches!(result, JudgeResult::Pending))
+                        .await
+                        .map(|result| result.clone());
                     // An error means that the evaluation was dropped: a new attempt replaced it, or the batch was
                     // sealed.
                     if let Ok(result) = result {
@@ -67,8 +70,8 @@ impl Signer {
     /// the same root for the batch.
     ///
     /// # Errors
-    /// A message for users that says why it does not sign.
-    pub async fn attest(&self, from: NodeId, request: &AttestRequest) -> Result<Signature, String> {
+    /// [`AttestError`].
+    pub async fn attest(&self, from: NodeId, request: &AttestRequest) -> Result<Signature, AttestError> {
         let answer = self.answer_request(from, request).await;
         let metrics = &self.inner.metrics;
         let counter = if answer.is_ok() { &metrics.signatures } else { &metrics.signatures_refused };
@@ -76,16 +79,16 @@ impl Signer {
         answer
     }
 
-    async fn answer_request(&self, from: NodeId, request: &AttestRequest) -> Result<Signature, String> {
+    async fn answer_request(&self, from: NodeId, request: &AttestRequest) -> Result<Signature, AttestError> {
         #[cfg(feature = "testing")]
         if self.inner.faults.mute.load(std::sync::atomic::Ordering::Relaxed) {
             return std::future::pending().await;
         }
         if self.lock().validators.get(&from).is_none() {
-            return Err("the caller is not in the validator set".into());
+            return Err(AttestError::UnknownCaller);
         }
         if !request.attestation.is_signed_by(&from, &request.signature) {
-            return Err("the caller's signature does not verify".into());
+            return Err(AttestError::InvalidSignature);
         }
         let within = self.lock().collector_timeout.min(MAX_ATTEST_WAIT);
         let result = self.wait_for_result(request.attestation.batch, within).await;
@@ -98,8 +101,10 @@ impl Signer {
         }
         let (batch, root) = match result {
             Some((batch, JudgeResult::Persisted { root, .. })) => (batch, root),
-            Some((_, JudgeResult::Abstains(why))) => return Err(why),
-            Some((_, JudgeResult::Pending)) | None => return Err(self.pending_reason(request.attestation.batch)),
+            Some((_, JudgeResult::Abstains(why))) => return Err(why.into()),
+            Some((_, JudgeResult::Pending)) | None => {
+                return Err(AttestError::Abstains(self.pending_reason(request.attestation.batch).into()));
+            }
         };
         let ours = self.attestation(&batch, root);
         if ours == request.attestation {
@@ -112,16 +117,16 @@ impl Signer {
                 batch = ours.batch, %from, ours = %ours.root, theirs = %request.attestation.root,
                 "another validator signed a different root for this batch"
             );
-            return Err(format!("this validator computed the root {}", ours.root));
+            return Err(AttestError::OtherRoot(ours.root));
         }
-        Err("the request is for another attempt or another validator set".into())
+        Err(AttestError::OtherAttempt)
     }
 
     /// Gathers the signatures of a batch and returns its seal.
     ///
     /// # Errors
-    /// A message for users that says which signatures are missing, and why.
-    pub async fn gather(&self, number: u64, attempt: u32) -> Result<Seal, String> {
+    /// [`GatherError`].
+    pub async fn gather(&self, number: u64, attempt: u32) -> Result<Seal, GatherError> {
         let (quorum, timeout_per_validator, set) = {
             let state = self.lock();
             (
@@ -130,18 +135,15 @@ impl Signer {
                 state.validators.set.clone(),
             )
         };
-        let not_signed = |why: String| format!("the collector itself does not sign: {why}");
-        let (batch, result) = self
-            .wait_for_result(number, timeout_per_validator)
-            .await
-            .ok_or_else(|| not_signed(self.pending_reason(number)))?;
+        let pending = || GatherError::Abstains(self.pending_reason(number).into());
+        let (batch, result) = self.wait_for_result(number, timeout_per_validator).await.ok_or_else(pending)?;
         let (codes, root) = match result {
             JudgeResult::Persisted { codes, root } => (codes, root),
-            JudgeResult::Abstains(why) => return Err(not_signed(why)),
-            JudgeResult::Pending => return Err(not_signed(self.pending_reason(number))),
+            JudgeResult::Abstains(why) => return Err(why.into()),
+            JudgeResult::Pending => return Err(pending()),
         };
         if batch.attempt != attempt {
-            return Err(format!("attempt {attempt} has ended; the batch is in attempt {}", batch.attempt));
+            return Err(GatherError::AttemptEnded { requested: attempt, current: batch.attempt });
         }
         let attestation = self.attestation(&batch, root);
         let signature = self.sign(&attestation);
@@ -166,7 +168,7 @@ impl Signer {
         let mut missing = Vec::new();
         while signatures.len() < quorum {
             let Some((node, name, answer)) = answers.next().await else {
-                return Err(format!("{} of {quorum} signatures; {}", signatures.len(), missing.join("; ")));
+                return Err(GatherError::NoQuorum { signatures: signatures.len(), quorum, missing });
             };
             let why = match answer {
                 Ok(Ok(signature)) if attestation.is_signed_by(&node, &signature) => {
@@ -176,13 +178,13 @@ impl Signer {
                 }
                 Ok(Ok(_)) => {
                     tracing::warn!(batch = number, %node, "invalid signature");
-                    "its signature is invalid".to_owned()
+                    SignatureError::Invalid
                 }
                 Ok(Err(why)) => why,
-                Err(_) => "no answer in time".to_owned(),
+                Err(_) => CallError::Timeout.into(),
             };
-            tracing::debug!(batch = number, %node, why, "no signature");
-            missing.push(format!("{name}: {why}"));
+            tracing::debug!(batch = number, %node, why = why.to_string(), "no signature");
+            missing.push((name, why));
         }
         if self.lock().witness.has_conflict(&attestation) {
             // A validator has signed another root for this batch. If it also signs this root, that proves equivocation,
@@ -200,7 +202,7 @@ impl Signer {
         }
         #[cfg(feature = "testing")]
         if self.inner.faults.withholds_certificate.load(std::sync::atomic::Ordering::Relaxed) {
-            return Err("the collector withholds the certificate".into());
+            return Err(GatherError::Withheld);
         }
         signatures.sort_unstable_by_key(|(node, _)| *node);
         let set_version = attestation.set_version;

@@ -15,7 +15,7 @@ use tokio::sync::{oneshot, watch};
 use tokio::time::sleep;
 
 use super::persist::PendingWrite;
-use super::{BatchEvaluation, JudgeResult, MAX_EVALUATIONS, Preparation, Ready, Signer};
+use super::{Abstention, BatchEvaluation, JudgeResult, MAX_EVALUATIONS, PendingReason, Preparation, Ready, Signer};
 
 /// Wait before a failed evaluation is retried.
 const RETRY_DELAY: Duration = Duration::from_millis(500);
@@ -37,14 +37,14 @@ impl Signer {
         let abstains = number <= state.abstains_to;
         let task = tokio::spawn(async move {
             let outcome = if abstains {
-                JudgeResult::Abstains("the batch is older than this validator's signature table".into())
+                JudgeResult::Abstains(Abstention::OlderThanSignatureTable)
             } else {
                 signer.evaluate(evaluated_batch, records).await
             };
             if let JudgeResult::Abstains(why) = &outcome
                 && !signer.is_sealed(number)
             {
-                tracing::warn!(batch = number, why, "not signing this batch");
+                tracing::warn!(batch = number, why = why.to_string(), "not signing this batch");
             }
             result_tx.send_replace(outcome);
             // Keep the sender alive, so that the channel closes only when the evaluation is dropped.
@@ -67,7 +67,7 @@ impl Signer {
         }
         let (codes, reasons) = self.run_policy(&batch, &contents).await;
         let Some(verdicts) = verdicts(&codes, &reasons) else {
-            return JudgeResult::Abstains("the policy returned a code for which it has no reason text".into());
+            return JudgeResult::Abstains(Abstention::UnknownCode);
         };
         let digests = batch.records.iter().map(|record| record.digest);
         let root = tree::root(leaves(batch.first_sequence, digests.zip(&verdicts)));
@@ -76,7 +76,7 @@ impl Signer {
             let (number, attempt, contents) = (batch.number, batch.attempt, Arc::clone(&contents));
             let write = PendingWrite::Persist { batch: number, attempt, root, contents, answer: answer_tx };
             if self.inner.writes.send(write).await.is_err() {
-                return JudgeResult::Abstains("this validator is stopping".into());
+                return JudgeResult::Abstains(Abstention::Stopping);
             }
             let answer = answer.await;
             // After a disk error, wait until the disk works again, because the batch may still need this signature.
@@ -89,37 +89,36 @@ impl Signer {
         };
         match result {
             Ok(Ok(SignPermission::Sign)) => JudgeResult::Persisted { codes: Arc::new(codes), root },
-            Ok(Ok(SignPermission::AlreadySealed)) => JudgeResult::Abstains("the batch is already sealed".into()),
+            Ok(Ok(SignPermission::AlreadySealed)) => JudgeResult::Abstains(Abstention::AlreadySealed),
             Ok(Ok(SignPermission::ConflictingRoot(signed))) => {
                 tracing::error!(
                     batch = batch.number, attempt = batch.attempt, %signed, %root,
                     "refusing to sign: this validator signed another root for this batch before. A validator's data \
                      folder was copied, or the log of this cluster was forked"
                 );
-                JudgeResult::Abstains(format!("this validator signed the root {signed} for this batch before"))
+                JudgeResult::Abstains(Abstention::SignedOtherRoot(signed))
             }
-            Ok(Err(why)) => JudgeResult::Abstains(format!("the records cannot be stored: {why}")),
-            Err(_) => JudgeResult::Abstains("this validator is stopping".into()),
+            Ok(Err(error)) => JudgeResult::Abstains(Abstention::Store(error)),
+            Err(_) => JudgeResult::Abstains(Abstention::Stopping),
         }
     }
 
     /// Checks that the records match the batch, and that a signature proves the author of each record.
-    async fn check_records(&self, batch: &Arc<Batch>, contents: &Arc<BatchContents>) -> Result<(), String> {
+    async fn check_records(&self, batch: &Arc<Batch>, contents: &Arc<BatchContents>) -> Result<(), Abstention> {
         let (batch, contents, cluster) = (Arc::clone(batch), Arc::clone(contents), self.inner.cluster.clone());
         let _permit = self.inner.evaluation_permits.acquire().await;
         let checked = tokio::task::spawn_blocking(move || {
-            let unproven =
-                contents.unproven(&cluster, &batch).ok_or("the records differ from the ones that were ordered")?;
+            let unproven = contents.unproven(&cluster, &batch).ok_or(Abstention::OtherRecords)?;
             if let Some(record) = unproven.first() {
-                return Err(format!("the author of the record {} is not proven", record.digest()));
+                return Err(Abstention::UnprovenAuthor(record.digest()));
             }
             for submitted in &contents.records {
                 header::read(&submitted.record, &cluster)
-                    .map_err(|why| format!("the record {}: {why}", submitted.record.digest()))?;
+                    .map_err(|why| Abstention::InvalidRecord { digest: submitted.record.digest(), why })?;
             }
             Ok(())
         });
-        checked.await.unwrap_or_else(|_| Err("checking the records failed".into()))
+        checked.await.unwrap_or(Err(Abstention::CheckPanicked))
     }
 
     /// Runs the policy and returns its codes and the texts of its reasons. Retries until the policy succeeds.
@@ -152,16 +151,15 @@ impl Signer {
         }
     }
 
-    /// Why a batch has no result yet. Callers put this validator's name before the text, which calls the validator
-    /// "it".
-    pub(super) fn pending_reason(&self, batch: u64) -> String {
+    /// Why a batch has no result yet.
+    pub(super) fn pending_reason(&self, batch: u64) -> PendingReason {
         let policy = self.lock().evaluations.get(&batch).map(|evaluation| evaluation.batch.policy);
-        let Some(policy) = policy else { return "it has not received the batch".into() };
+        let Some(policy) = policy else { return PendingReason::NoBatch };
         match self.inner.policies.borrow().get(&policy) {
-            None => "it has not received the signing policy".into(),
-            Some(Preparation::Compiling) => "it is compiling the signing policy".into(),
-            Some(Preparation::Failed(why)) => format!("the signing policy cannot run on it: {why}"),
-            Some(Preparation::Ready(_)) => "it is evaluating the records".into(),
+            None => PendingReason::NoPolicy,
+            Some(Preparation::Compiling) => PendingReason::Compiling,
+            Some(Preparation::Failed(why)) => PendingReason::PolicyFailed(why.clone()),
+            Some(Preparation::Ready(_)) => PendingReason::Evaluating,
         }
     }
 

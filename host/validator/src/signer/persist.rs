@@ -7,7 +7,7 @@ use kernel::base::id::Digest;
 use kernel::records::order::{Batch, BatchContents};
 use kernel::records::sealed_batch::SealedBatch;
 use kernel::records::validators::least_quorum;
-use store::{KEEP_SIGNED_ROOTS, PendingBatch, Records, SealResult, SignPermission};
+use store::{KEEP_SIGNED_ROOTS, PendingBatch, Records, SealResult, SignPermission, StoreError};
 use tokio::sync::{mpsc, oneshot};
 
 use super::Signer;
@@ -23,10 +23,10 @@ pub(super) enum PendingWrite {
         attempt: u32,
         root: Digest,
         contents: Arc<BatchContents>,
-        answer: oneshot::Sender<Result<SignPermission, String>>,
+        answer: oneshot::Sender<Result<SignPermission, Arc<StoreError>>>,
     },
     /// Store the batch after it was sealed.
-    Seal { batch: Box<SealedBatch>, answer: oneshot::Sender<Result<SealResult, String>> },
+    Seal { batch: Box<SealedBatch>, answer: oneshot::Sender<Result<SealResult, Arc<StoreError>>> },
 }
 
 impl Signer {
@@ -68,7 +68,7 @@ impl Signer {
                 tracing::error!(batch = number, %why, "sealed batch does not verify; not storing it");
                 return Ok(None);
             }
-            Ok::<_, store::StoreError>(Some(sealed_batch))
+            Ok::<_, StoreError>(Some(sealed_batch))
         });
         let batch = match sealed_batch.await {
             Ok(Ok(Some(sealed_batch))) => Box::new(sealed_batch),
@@ -152,8 +152,8 @@ fn write(store: &Records, all: Vec<PendingWrite>) {
         }
         Err(error) => {
             tracing::error!(%error, "cannot write batches; neither signing nor storing them");
-            let why = error.to_string();
-            (vec![Err(why.clone()); unsigned.len()], vec![Err(why); seal_answers.len()])
+            let error = Arc::new(error);
+            (vec![Err(Arc::clone(&error)); unsigned.len()], vec![Err(error); seal_answers.len()])
         }
     };
     for ((.., answer), permission) in unsigned.into_iter().zip(permissions) {
