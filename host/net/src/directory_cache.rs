@@ -233,8 +233,8 @@ impl DirectoryCache {
                     match result {
                         Ok(_) => {
                             retry.reset();
-                            // This wait limits the rate of fetches. A notification that arrives meanwhile triggers the next
-                            // fetch after it.
+                            // This wait limits the rate of fetches. A notification that arrives meanwhile triggers the
+                            // next fetch after it.
                             sleep(FIRST_RETRY_DELAY).await;
                             let _in_time = timeout(refresh, self.inner.stale.notified()).await;
                         }

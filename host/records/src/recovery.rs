@@ -54,7 +54,10 @@ pub fn open<'a>(
                 Ok(Err(StoreError::MustReopen { source })) => {
                     if !std::mem::replace(&mut is_logged, true) {
                         let disk = folder.map(disk_space::describe);
-                        tracing::error!(why = %source, disk, "cannot store records: opening their file failed; retrying");
+                        tracing::error!(
+                            why = %source, disk,
+                            "cannot store records: opening their file failed; retrying"
+                        );
                     }
                 }
                 Ok(opened) => return opened,

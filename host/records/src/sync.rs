@@ -344,7 +344,10 @@ impl RecordSync {
                     Ok(Ok(Some(fetched))) => match self.check(&fetched, digest).await {
                         Ok(()) => return Ok(Some(fetched)),
                         Err(why) => {
-                            tracing::warn!(validator = %to, %digest, why = why.to_string(), "fetched record does not verify");
+                            tracing::warn!(
+                                validator = %to, %digest, why = why.to_string(),
+                                "fetched record does not verify"
+                            );
                             last = why;
                         }
                     },
