@@ -6,6 +6,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
 use config::PeerAddress;
+use futures_util::future::BoxFuture;
 use http::Uri;
 use hyper_util::rt::TokioIo;
 use kernel::base::id::NodeId;
@@ -17,6 +18,7 @@ use tonic::transport::{Channel, Endpoint};
 use tower::service_fn;
 use wire::Io;
 
+use crate::call::CallError;
 use crate::keys::NodeKey;
 use crate::known_peers::{KnownPeers, KnownPeersError};
 use crate::network_faults::NetworkFaults;
@@ -119,16 +121,18 @@ impl LocalEndpoint {
 ///
 /// # Errors
 /// [`DialError`] with the step that failed.
-pub async fn dial(
-    key: &NodeKey,
-    known: &KnownPeers,
-    network_faults: &NetworkFaults,
-    to: &PeerAddress,
+pub fn dial<'a>(
+    key: &'a NodeKey,
+    known: &'a KnownPeers,
+    network_faults: &'a NetworkFaults,
+    to: &'a PeerAddress,
     from: LocalEndpoint,
     within: Duration,
-) -> Result<(Channel, NodeId), DialError> {
-    let (stream, presented) = open_tls(key, known, network_faults, to, from, within, |_| ()).await?;
-    Ok((open_channel(stream, to).await?, presented))
+) -> BoxFuture<'a, Result<(Channel, NodeId), DialError>> {
+    Box::pin(async move {
+        let (stream, presented) = open_tls(key, known, network_faults, to, from, within, |_| ()).await?;
+        Ok((open_channel(stream, to).await?, presented))
+    })
 }
 
 /// A TLS connection to another node.
@@ -294,13 +298,8 @@ impl Dialer {
     /// Connects to a node.
     ///
     /// # Errors
-    /// A message for users that says why the connection failed.
-    pub async fn connect(&self, to: &PeerAddress) -> Result<(Channel, NodeId), String> {
-        dial(&self.key, &self.known, &self.network_faults, to, LocalEndpoint::ANY, DIAL_TIMEOUT).await.map_err(
-            |error| {
-                let source = std::error::Error::source(&error).map(|source| format!(": {source}")).unwrap_or_default();
-                format!("{error}{source}")
-            },
-        )
+    /// [`CallError::Dial`].
+    pub async fn connect(&self, to: &PeerAddress) -> Result<(Channel, NodeId), CallError> {
+        Ok(dial(&self.key, &self.known, &self.network_faults, to, LocalEndpoint::ANY, DIAL_TIMEOUT).await?)
     }
 }

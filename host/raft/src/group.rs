@@ -11,6 +11,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use kernel::base::id::{LogIndex, NodeId, RoundId, Term};
 use kernel::machine::command::{Command, CreateCluster};
 use kernel::machine::outcome::{ClusterEvent, Rejection, Reply};
@@ -27,6 +28,7 @@ use wire::raft::{AcceptedInvitation, Invitation, Route};
 
 use crate::blocking::BlockingMode;
 use crate::introduce::Introducer;
+use crate::invitation::InvitationError;
 use crate::log::LogEnd;
 use crate::machine::Machine;
 use crate::network::{Calls, Network};
@@ -165,14 +167,17 @@ impl Group {
     ///
     /// # Errors
     /// [`GroupError`]: no answer came.
-    pub async fn propose(&self, command: Command) -> Result<Result<Reply, Rejection>, GroupError> {
-        Inner::propose(&self.inner, Arc::new(command)).await
+    pub fn propose(&self, command: Command) -> BoxFuture<'_, Result<Result<Reply, Rejection>, GroupError>> {
+        Box::pin(Inner::propose(&self.inner, Arc::new(command)))
     }
 
     /// Proposes several commands, in this order as long as the leader stays the same, and waits for all. Answers are in
     /// the order of the commands.
-    pub async fn propose_many(&self, commands: Vec<Command>) -> Vec<Result<Result<Reply, Rejection>, GroupError>> {
-        Inner::propose_many(&self.inner, commands).await
+    pub fn propose_many(
+        &self,
+        commands: Vec<Command>,
+    ) -> BoxFuture<'_, Vec<Result<Result<Reply, Rejection>, GroupError>>> {
+        Box::pin(Inner::propose_many(&self.inner, commands))
     }
 
     /// Reads the state after the last command applied here. Keep `f` short: no command is applied while it runs.
@@ -185,8 +190,8 @@ impl Group {
     ///
     /// # Errors
     /// [`GroupError::NoLeader`], [`GroupError::Stopped`], [`GroupError::NotInGroup`] or [`GroupError::Excluded`].
-    pub async fn linearizable(&self) -> Result<LogIndex, GroupError> {
-        self.inner.linearizable().await
+    pub fn linearizable(&self) -> BoxFuture<'_, Result<LogIndex, GroupError>> {
+        Box::pin(self.inner.linearizable())
     }
 
     /// The current leadership, and its changes.
@@ -244,18 +249,20 @@ impl Group {
     ///
     /// # Errors
     /// [`GroupError::Stopped`].
-    pub async fn wait_until_joined(&self) -> Result<(), GroupError> {
-        let mut applied = self.applied();
-        loop {
-            if self.read(State::is_created) {
-                return Ok(());
+    pub fn wait_until_joined(&self) -> BoxFuture<'_, Result<(), GroupError>> {
+        Box::pin(async move {
+            let mut applied = self.applied();
+            loop {
+                if self.read(State::is_created) {
+                    return Ok(());
+                }
+                tokio::select! {
+                    biased;
+                    () = self.inner.stopping.cancelled() => return Err(GroupError::Stopped),
+                    changed = applied.changed() => changed.map_err(|_| GroupError::Stopped)?,
+                }
             }
-            tokio::select! {
-                biased;
-                () = self.inner.stopping.cancelled() => return Err(GroupError::Stopped),
-                changed = applied.changed() => changed.map_err(|_| GroupError::Stopped)?,
-            }
-        }
+        })
     }
 
     /// Whether this replica votes, by the last membership entry in its own log.
@@ -370,17 +377,14 @@ impl Inner {
         &self,
         caller: Caller,
         invite: &Invitation,
-    ) -> Result<AcceptedInvitation, String> {
+    ) -> Result<AcceptedInvitation, InvitationError> {
         let accepted = AcceptedInvitation { name: self.name.clone(), run: self.run };
         if let Some(core) = self.core.get() {
             let cluster = &core.machine.identity().cluster;
             if core.id == invite.replica && *cluster == invite.cluster {
                 return Ok(accepted);
             }
-            return Err(format!(
-                "this super is replica {} of {cluster}; to add it elsewhere, stop it and give it an empty data_dir",
-                core.id
-            ));
+            return Err(InvitationError::AlreadyReplica { replica: core.id, cluster: cluster.clone() });
         }
         if invite.check_only {
             let ours = self
@@ -391,12 +395,12 @@ impl Inner {
                 .and_then(UnstartedReplica::invitation);
             return match ours {
                 Some(ours) if ours.replica == invite.replica && ours.cluster == invite.cluster => Ok(accepted),
-                Some(ours) => Err(format!("this super was invited as replica {} of {}", ours.replica, ours.cluster)),
-                None => Err("this super belongs to no group yet".into()),
+                Some(ours) => Err(InvitationError::OtherInvitation { replica: ours.replica, cluster: ours.cluster }),
+                None => Err(InvitationError::NotInvited),
             };
         }
         let mut unstarted = self.unstarted.lock().unwrap_or_else(PoisonError::into_inner);
-        let unstarted = unstarted.as_mut().ok_or("this replica is starting; retry")?;
+        let unstarted = unstarted.as_mut().ok_or(InvitationError::Starting)?;
         unstarted.accept_invitation(invite)?;
         tracing::info!(by = %caller.0, cluster = %invite.cluster, replica = invite.replica, "invited into a group");
         Ok(accepted)

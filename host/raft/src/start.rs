@@ -7,6 +7,7 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use kernel::base::id::NodeId;
 use kernel::machine::command::CreateCluster;
 use kernel::machine::state::State;
@@ -22,6 +23,7 @@ use crate::blocking::BlockingMode;
 use crate::dial::Dialer;
 use crate::group::{Core, Group, Inner, Leadership, Timing};
 use crate::introduce::Introducer;
+use crate::invitation::InvitationError;
 use crate::log::LogEnd;
 use crate::machine::Watcher;
 use crate::network::{Calls, Connector, Network};
@@ -172,15 +174,22 @@ impl Group {
     ///
     /// # Errors
     /// [`StartError`].
-    pub async fn open(options: GroupOptions) -> Result<Self, StartError> {
-        Self::open_with_clock(options, Arc::new(SystemClock)).await
+    pub fn open(options: GroupOptions) -> BoxFuture<'static, Result<Self, StartError>> {
+        Self::open_with_clock(options, Arc::new(SystemClock))
     }
 
     /// The same as [`Group::open`], with another wall clock than the machine's.
     ///
     /// # Errors
     /// [`StartError`].
-    pub async fn open_with_clock(options: GroupOptions, wall: Arc<dyn WallClock>) -> Result<Self, StartError> {
+    pub fn open_with_clock(
+        options: GroupOptions,
+        wall: Arc<dyn WallClock>,
+    ) -> BoxFuture<'static, Result<Self, StartError>> {
+        Box::pin(Self::open_replica(options, wall))
+    }
+
+    async fn open_replica(options: GroupOptions, wall: Arc<dyn WallClock>) -> Result<Self, StartError> {
         let files = ReplicaFiles::open(&options.log, Arc::clone(&options.store))?;
         let (dialer, log_disk) = (Dialer::new(Arc::clone(&options.connector)), options.log.to_string());
         let state = files.state();
@@ -327,12 +336,15 @@ impl UnstartedReplica {
     }
 
     /// Accepts an invitation. A later invitation replaces it, as long as the log and the state are empty.
-    pub(crate) fn accept_invitation(&mut self, invite: &Invitation) -> Result<(), String> {
+    pub(crate) fn accept_invitation(&mut self, invite: &Invitation) -> Result<(), InvitationError> {
         if invite.cluster.id != self.cluster {
-            return Err(format!("its config says cluster.id = \"{}\", the group is {}", self.cluster, invite.cluster));
+            return Err(InvitationError::OtherCluster {
+                configured: self.cluster.clone(),
+                group: invite.cluster.clone(),
+            });
         }
         let identity = Identity { cluster: invite.cluster.clone(), replica: invite.replica, key: self.key };
-        self.files.accept_invitation(identity).map_err(|error| error.to_string())
+        Ok(self.files.accept_invitation(identity)?)
     }
 
     /// Starts this replica.
