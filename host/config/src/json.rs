@@ -13,7 +13,6 @@ pub enum JsonError {
     /// Invalid JSON.
     #[error("this is not JSON: {0}")]
     Syntax(String),
-    /// Not an object.
     #[error("a policy's config is a JSON object, such as {{\"warn\":2}}")]
     NotAnObject,
     /// A fraction, a null, or a number beyond 64 bits.

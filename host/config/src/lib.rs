@@ -137,7 +137,6 @@ impl fmt::Display for PeerAddress {
 pub enum Component {
     /// Built into the binary, by name.
     Builtin(String),
-    /// In a file.
     File(PathBuf),
 }
 
@@ -153,7 +152,6 @@ impl fmt::Display for Component {
 /// A policy as configured in the file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PolicySource {
-    /// The component.
     pub component: Component,
     /// Its config as canonical JSON (see [`json`]).
     pub config: String,

@@ -27,7 +27,6 @@ pub struct ConfigProblem {
 pub enum SourceLocation {
     /// A line of the file.
     Line {
-        /// The path of the file.
         file: PathBuf,
         /// Line number, from 1.
         line: usize,

@@ -26,7 +26,6 @@ pub struct ConfigReader {
     pub values: BTreeMap<&'static str, (Value, SourceLocation)>,
     /// The problems, in the order in which they were found.
     pub problems: Vec<ConfigProblem>,
-    /// Warnings.
     pub warnings: Vec<String>,
 }
 

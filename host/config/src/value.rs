@@ -30,7 +30,6 @@ pub enum Value {
     Texts(Vec<String>),
     /// A number or a port.
     Number(u64),
-    /// A switch.
     Switch(bool),
     /// Canonical JSON: keys sorted, no spaces.
     Json(String),

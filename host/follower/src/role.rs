@@ -49,7 +49,6 @@ pub const OBSERVERS: usize = 2;
 /// The configuration and shared parts of a follower.
 #[derive(Debug)]
 pub struct FollowerSettings {
-    /// Its key.
     pub key: NodeKey,
     /// The keys and the cluster that the node remembers.
     pub known: KnownPeers,
@@ -172,7 +171,6 @@ impl FollowerFaults {
         self.current.send_modify(change);
     }
 
-    /// The current faults.
     #[must_use]
     pub fn current(&self) -> Faults {
         *self.current.borrow()

@@ -118,7 +118,6 @@ pub struct Profile {
     /// decided.
     #[n(14)]
     pub decided_by: Option<Digest>,
-    /// Its last claim.
     #[n(15)]
     pub claim: Option<Box<LastClaim>>,
     /// Counter for the limit of hellos per round: the last settled round at its last hello, and the number of hellos
@@ -140,7 +139,6 @@ pub struct LastClaim {
     /// Its digest, which identifies a retry.
     #[n(1)]
     pub digest: Digest,
-    /// The answer to the claim.
     #[n(2)]
     pub answer: ClaimAnswer,
     /// The last settled round when it was answered.
@@ -161,7 +159,6 @@ pub struct LastClaim {
     pub request: Option<(Amount, NodeId)>,
 }
 
-/// The answer to a claim.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum ClaimAnswer {
     /// The points were paid to the wallet.
@@ -178,7 +175,6 @@ pub struct Hot {
     /// Whether it is in the queue.
     #[n(0)]
     pub queue_state: QueueState,
-    /// Its standing.
     #[n(1)]
     pub standing: Standing,
     /// Its strikes, as the ban policy counts them.
@@ -270,7 +266,6 @@ pub const ABSENCE_COUNTED: u16 = u16::MAX;
 /// count as a join.
 pub const REMOVED_BY_RESTORE: u16 = u16::MAX - 1;
 
-/// A member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Member {
     /// Changes only with some events, such as a join, a claim or a new standing.

@@ -32,7 +32,6 @@ pub(crate) const EMERGENCY: &str = "emergency: without the notice that the setti
 /// A policy that is staged or in use.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct PolicyRow {
-    /// The slot.
     #[n(0)]
     pub slot: Slot,
     /// Digest of its component's bytes.
@@ -149,7 +148,6 @@ pub struct DeadlineLeaders {
 /// see [`shadow`](crate::replay::shadow).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ShadowRun {
-    /// The policy.
     #[n(0)]
     pub policy: Digest,
     /// The log entry that started it.

@@ -286,7 +286,6 @@ fn bind(target: SocketAddr, from: LocalEndpoint) -> io::Result<TcpSocket> {
 /// Connects to other nodes.
 #[derive(Clone)]
 pub struct Dialer {
-    /// This node's key.
     pub key: NodeKey,
     /// The keys of other nodes.
     pub known: KnownPeers,

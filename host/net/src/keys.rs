@@ -264,7 +264,6 @@ impl NodeKey {
         }
     }
 
-    /// Signs a directory.
     #[must_use]
     pub fn sign_directory(&self, directory: &Directory) -> Envelope {
         // Serializing a directory cannot fail.

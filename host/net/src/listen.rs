@@ -67,7 +67,6 @@ pub struct Limits {
 }
 
 impl Limits {
-    /// Limits for HTTP.
     pub const HTTP: Self = Self {
         connections: 1_000,
         per_address: 64,
@@ -132,7 +131,6 @@ impl Gate {
         Arc::new(Self { limits, proxies, open: Mutex::default(), handshakes, rejected, overloaded: AtomicU64::new(0) })
     }
 
-    /// The limits of this gate.
     #[must_use]
     pub const fn limits(&self) -> Limits {
         self.limits

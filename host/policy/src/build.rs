@@ -36,7 +36,6 @@ pub enum Language {
 }
 
 impl Language {
-    /// All languages.
     pub const ALL: [Self; 3] = [Self::Rust, Self::C, Self::JavaScript];
 
     /// The file that marks a folder as a package of this language.
@@ -65,7 +64,6 @@ impl Language {
     }
 }
 
-/// Options of a build.
 #[derive(Clone, Debug, Default)]
 pub struct BuildOptions {
     /// Folder for intermediate files; by default `policies` in the package's own target folder.
@@ -75,10 +73,8 @@ pub struct BuildOptions {
     pub locked: bool,
 }
 
-/// A built component.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BuiltComponent {
-    /// Path of the component.
     pub path: PathBuf,
     /// SHA-256 of its bytes.
     pub digest: Digest,

@@ -53,10 +53,8 @@ pub struct Case {
     config: Option<String>,
 }
 
-/// The result of a case.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CaseResult {
-    /// Name of the case.
     pub name: String,
     /// Differences from the expected results, one per line. Empty if the case passed.
     pub differences: Vec<String>,
@@ -92,7 +90,6 @@ pub enum CaseError {
     /// A case is invalid.
     #[error("case `{name}`: {message}")]
     Case {
-        /// Name of the case.
         name: String,
         /// Its line and column.
         position: (usize, usize),
@@ -102,7 +99,6 @@ pub enum CaseError {
     /// Admission rejects the policy with the case's config.
     #[error("case `{name}`: a node would reject the policy with this config:\n{findings}")]
     Refused {
-        /// Name of the case.
         name: String,
         /// Its line and column.
         position: (usize, usize),
@@ -148,7 +144,6 @@ pub fn cases(text: &str) -> Result<Vec<Case>, CaseError> {
 }
 
 impl Case {
-    /// Name of the case.
     #[must_use]
     pub fn name(&self) -> &str {
         self.keys.name.get_ref()

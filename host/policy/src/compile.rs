@@ -326,7 +326,6 @@ impl Drop for ChildProcess {
     }
 }
 
-/// Writes an answer.
 pub(crate) fn write_answer(mut to: impl Write, kind: AnswerKind, bytes: &[u8]) -> io::Result<()> {
     to.write_all(&ANSWER_MAGIC)?;
     to.write_all(&[kind as u8])?;

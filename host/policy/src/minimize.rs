@@ -23,11 +23,9 @@ const NAME_BYTES: usize = 80;
 /// A failed policy call.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FailedCall {
-    /// The inputs of the call.
     pub inputs: Inputs,
     /// Names of the members, in the order of `inputs.members`. Empty for members without a name.
     pub names: Vec<String>,
-    /// The fault.
     pub fault: Fault,
 }
 

@@ -66,7 +66,6 @@ impl InvalidEntry {
     }
 }
 
-/// Encodes an entry.
 pub(crate) fn encode_entry(from: &RaftEntry) -> Result<Vec<u8>, InvalidEntry> {
     let bytes = types::log_entry(from).to_bytes().map_err(InvalidEntry::new)?;
     if bytes.len() > ENTRY_BYTES {
@@ -75,18 +74,15 @@ pub(crate) fn encode_entry(from: &RaftEntry) -> Result<Vec<u8>, InvalidEntry> {
     Ok(bytes)
 }
 
-/// Decodes an entry.
 pub(crate) fn decode_entry(bytes: &[u8]) -> Result<RaftEntry, InvalidEntry> {
     let logged = LogEntry::from_bytes(bytes).map_err(InvalidEntry::new)?;
     types::raft_entry(logged).map_err(InvalidEntry::new)
 }
 
-/// Encodes a command.
 pub(crate) fn encode_command(from: &Command) -> Result<Vec<u8>, InvalidEntry> {
     kernel::base::cbor::to_vec(from).map_err(InvalidEntry::new)
 }
 
-/// Decodes a command.
 pub(crate) fn decode_command(bytes: &[u8]) -> Result<Command, InvalidEntry> {
     minicbor::decode(bytes).map_err(InvalidEntry::new)
 }

@@ -53,7 +53,6 @@ const CHANNELS: usize = 128;
 pub enum Lane {
     /// Entries and votes.
     Appends,
-    /// Heartbeats.
     Heartbeats,
     /// Snapshots of the state.
     Snapshots,

@@ -97,10 +97,8 @@ impl fmt::Debug for ReplicaFiles {
     }
 }
 
-/// An open replica.
 #[derive(Debug)]
 pub struct OpenReplica {
-    /// The log.
     pub log: Log,
     /// The state.
     pub machine: Machine,

@@ -78,7 +78,6 @@ pub struct GroupOptions {
     pub key: NodeId,
     /// `host:port` of its gRPC server, as the others reach it.
     pub address: String,
-    /// The disk of its log.
     pub log: Disk,
     /// The store with its state.
     pub store: Arc<Store>,
@@ -347,7 +346,6 @@ impl UnstartedReplica {
         Ok(self.files.accept_invitation(identity)?)
     }
 
-    /// Starts this replica.
     pub(crate) async fn start(self, identity: &Identity, timing: Timing) -> Result<(Core, LogEnd), StartError> {
         let watcher = Arc::new(ViewWatcher(Arc::downgrade(&self.view)));
         let OpenReplica { log, machine, log_end: end, progress } =

@@ -15,7 +15,6 @@ use crate::types::Types;
 pub struct Member {
     /// The id of its replica.
     pub replica: u64,
-    /// Its key.
     pub key: NodeId,
     /// Its display name, as sent when it was invited; may be empty.
     pub name: String,

@@ -9,7 +9,6 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use kernel::round::leader::{Clock, Stamp};
 use tokio::time::Instant;
 
-/// A wall clock.
 pub trait WallClock: fmt::Debug + Send + Sync + 'static {
     /// Milliseconds since 1970.
     fn now_ms(&self) -> u64;

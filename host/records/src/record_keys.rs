@@ -30,7 +30,6 @@ const REMEMBERED_KEYS: usize = 10_000;
 /// A record that was ordered, now or by an earlier request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OrderedRecord {
-    /// Its digest.
     pub digest: Digest,
     /// Its sequence number.
     pub sequence: u64,

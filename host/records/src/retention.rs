@@ -19,7 +19,6 @@ const MIN_INTERVAL: Duration = Duration::from_secs(1);
 const HOUR: Duration = Duration::from_secs(3_600);
 const DAY_MS: u64 = 24 * 3_600_000;
 
-/// The retention limits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RetentionLimits {
     /// Maximum size in bytes; `None` = no limit.

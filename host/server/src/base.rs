@@ -117,7 +117,6 @@ impl Base {
         Limits::GRPC.capped_to(self.descriptors, Limits::HTTP.connections.min(self.descriptors as usize / 8))
     }
 
-    /// Starts the REST listener.
     pub(crate) fn start_rest_listener(&self, rest: TcpListener) {
         let limits = Limits::HTTP.capped_to(self.descriptors / 8, 0);
         let proxies = self.config.trusted_proxies.clone().into();

@@ -30,7 +30,6 @@ const LOST_PART: u32 = u32::MAX - 1;
 /// always have the bit, and those of stored lines never do.
 const UNSUMMED: u32 = 1 << 31;
 
-/// A line of an account.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AccountLine {
     /// The line. The line with a round's points follows all other lines of the same log entry.

@@ -59,7 +59,6 @@ pub enum StoreError {
     /// A row does not contain the data that was written.
     #[error("row {key} of table `{table}` cannot be read ({what}): {}", remedy(table))]
     Damaged {
-        /// The table.
         table: &'static str,
         /// The key of the row.
         key: String,

@@ -26,9 +26,7 @@ const FIRST_ROUND: RoundId = RoundId(2);
 /// Selects rounds. All given bounds apply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub struct RoundFilter {
-    /// The first round.
     pub first_round: Option<u64>,
-    /// The last round.
     pub last_round: Option<u64>,
     /// The earliest time, ms since 1970.
     pub from_ms: Option<u64>,

@@ -45,13 +45,11 @@ const SUM_BYTES: usize = 8;
 /// in the same term.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Identity {
-    /// The cluster.
     #[n(0)]
     pub cluster: ClusterId,
     /// The replica's id in the group.
     #[n(1)]
     pub replica: u64,
-    /// Its key.
     #[n(2)]
     pub key: NodeId,
 }
@@ -79,7 +77,6 @@ pub struct LogHead {
     pub exclusion: Option<Exclusion>,
 }
 
-/// A change of the log.
 #[derive(Clone, Debug, PartialEq)]
 pub enum LogChange {
     /// Appends entries, each as its index and [`LogEntry::to_bytes`].

@@ -21,7 +21,6 @@ impl<K> Seek<K> {
         }
     }
 
-    /// The key.
     pub const fn key(&self) -> &K {
         match self {
             Self::After(key) | Self::Before(key) => key,

@@ -118,7 +118,6 @@ impl Records {
         Ok(())
     }
 
-    /// The open file.
     pub(crate) fn open_file(&self) -> Result<Arc<OpenFile>, StoreError> {
         let open = self.open_file.read().unwrap_or_else(PoisonError::into_inner).clone();
         open.ok_or_else(|| disk_error(redb::Error::PreviousIo))

@@ -31,7 +31,6 @@ use crate::group::Group;
 
 /// Short access to a state that may change between two calls.
 pub trait ReadState {
-    /// Reads the state.
     fn read_state<T>(&self, read: impl FnOnce(&State) -> T) -> T;
 }
 

@@ -81,7 +81,6 @@ pub struct GroupSetup {
     pub connector: SuperConnector,
     /// The leader's heartbeat interval.
     pub heartbeat: Duration,
-    /// The super's metrics.
     pub metrics: Arc<SuperMetrics>,
 }
 

@@ -23,18 +23,15 @@ pub enum FollowerEvent {
     Attach(Box<AttachRequest>),
     /// A message arrived on a stream that the super has accepted with a welcome.
     Message {
-        /// The stream.
         stream: StreamId,
         /// The follower's key.
         node: NodeId,
         /// When the bytes were read from the socket.
         at: Instant,
-        /// The message.
         message: FromFollower,
     },
     /// The stream has ended.
     Detached {
-        /// The stream.
         stream: StreamId,
         /// The follower's key.
         node: NodeId,
@@ -63,11 +60,9 @@ pub enum RoundMessage {
 /// A stream that waits for the answer to its hello.
 #[derive(Debug)]
 pub struct AttachRequest {
-    /// The stream.
     pub stream: StreamId,
     /// The follower's key, from TLS.
     pub node: NodeId,
-    /// The hello.
     pub hello: Hello,
     /// The follower's IP address.
     pub ip: IpAddr,

@@ -189,7 +189,6 @@ impl SuperMetrics {
         self.standing_changes.get_or_create(&[("to", to.name())]).inc();
     }
 
-    /// Counts a policy fault.
     pub fn count_policy_fault(&self, slot: Slot, kind: FaultKind) {
         self.policy_faults.get_or_create(&[("slot", slot.name()), ("kind", kind.name())]).inc();
     }

@@ -63,10 +63,7 @@ enum Preparation {
 #[derive(Clone, Debug)]
 pub enum ProposalResult {
     /// The policy is already active or scheduled.
-    Unchanged {
-        /// The policy's digest.
-        policy: Digest,
-    },
+    Unchanged { policy: Digest },
     /// The config file names another policy than the cluster, and the cluster's policy applies. Either the file names
     /// the same policy as before, or the file may not change this cluster: see `protocol.md#policy-changes`.
     OverriddenByCluster {
@@ -89,7 +86,6 @@ pub enum ProposalResult {
 /// A policy that was scheduled.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Scheduled {
-    /// The policy's digest.
     pub policy: Digest,
     /// Its name and version.
     pub name: String,
@@ -104,7 +100,6 @@ pub struct Scheduled {
 /// A policy that was staged.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Staged {
-    /// The policy's digest.
     pub policy: Digest,
     /// Like [`Scheduled::memory_empty`], if the policy were activated now.
     pub memory_empty: u64,
@@ -114,7 +109,6 @@ pub struct Staged {
     pub removed: Option<Removed>,
 }
 
-/// The result of a reload.
 #[derive(Clone, Debug)]
 pub struct ReloadResult {
     /// The result for each slot that the config names.

@@ -45,7 +45,6 @@ pub enum RestoreError {
     /// The file is not a backup, or only a part of one.
     #[error("this is not a complete backup: {what}")]
     Incomplete {
-        /// The file.
         file: PathBuf,
         /// The first problem that was found.
         what: String,
@@ -67,7 +66,6 @@ pub enum RestoreError {
     Cluster {
         /// The config file.
         config: PathBuf,
-        /// The cluster of the backup.
         backup: ClusterId,
         /// The id in the config.
         id: String,

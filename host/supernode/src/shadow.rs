@@ -76,7 +76,6 @@ pub struct ShadowRunner {
     pub shadows: Shadows,
 }
 
-/// A running shadow.
 struct RunningShadow {
     target: ShadowRun,
     shadow: Box<Shadow>,

@@ -40,7 +40,6 @@ const MAX_WAITING_FETCHES: usize = 4_096;
 /// The gRPC service.
 pub type KeeperServer = pb::keeper_server::KeeperServer<RecordServer>;
 
-/// The record server.
 #[derive(Clone)]
 pub struct RecordServer {
     cluster: ClusterId,

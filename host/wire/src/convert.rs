@@ -140,7 +140,6 @@ pub fn read_super_message(message: pb::ToFollower, me: NodeId) -> Result<ToFollo
     })
 }
 
-/// Writes a super's message.
 #[must_use]
 pub fn write_super_message(message: ToFollower) -> pb::ToFollower {
     let what = match message {

@@ -31,7 +31,6 @@ pub struct Hello {
     pub role: Role,
     /// Display name; the kernel checks whether it is allowed.
     pub name: String,
-    /// Its protocol version.
     pub version: ProtocolVersion,
     /// Its software version.
     pub software: String,
@@ -44,7 +43,6 @@ pub struct Hello {
 /// A ping, from a super or from a follower in its turn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Ping {
-    /// The round.
     pub round: RoundId,
     /// The leader's term.
     pub term: Term,
@@ -138,10 +136,8 @@ pub struct Welcome {
 /// Maximum number of supers in a welcome: one for each seat.
 pub const SUPERS: usize = kernel::base::limits::SEATS as usize;
 
-/// The address of a super.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SuperAddress {
-    /// Its key.
     pub key: NodeId,
     /// `host:port` of its gRPC server.
     pub address: String,
@@ -159,10 +155,8 @@ pub struct Policies {
     pub slots: Vec<SlotPolicies>,
 }
 
-/// The policies of a slot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SlotPolicies {
-    /// The slot.
     pub slot: Slot,
     /// The policy that decides the next round; `None` = the slot is neutral.
     pub active: Option<PolicyName>,

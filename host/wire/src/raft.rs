@@ -48,7 +48,6 @@ pub struct LogPosition {
 /// A replica's vote.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Vote {
-    /// The term.
     pub term: u64,
     /// The candidate or leader that got the vote.
     pub replica: u64,
@@ -80,7 +79,6 @@ pub struct AppendRequest {
     pub entries: Vec<Vec<u8>>,
 }
 
-/// The answer to an append.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AppendAnswer {
     /// The log matches the leader's up to and including this entry; `None` = no entry matches yet.
@@ -91,7 +89,6 @@ pub enum AppendAnswer {
     HigherVote(Vote),
 }
 
-/// A request for a vote.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct VoteRequest {
     /// Sender and receiver.
@@ -122,13 +119,11 @@ pub struct LeadershipTransfer {
     pub route: Route,
     /// The leader's vote.
     pub vote: Vote,
-    /// The transfer target.
     pub target: u64,
     /// The last entry that the target must have.
     pub last: Option<LogPosition>,
 }
 
-/// The answer to a leadership transfer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LeadershipTransferAnswer {
     /// The transfer has begun.
@@ -193,7 +188,6 @@ pub enum CommandResult {
 /// The answer to a request that only a leader can handle.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum LeaderAnswer<T> {
-    /// The leader's answer.
     Answer(T),
     /// The called replica is not the leader. Contains the id of the leader, if the replica knows it.
     NotLeader(Option<u64>),
@@ -204,7 +198,6 @@ pub enum LeaderAnswer<T> {
 pub enum MembershipChange {
     /// Adds a super as a learner.
     Add {
-        /// Its key.
         key: NodeId,
         /// `host:port` of its gRPC server, at most [`ADDRESS_BYTES`] printable characters.
         address: String,
@@ -218,7 +211,6 @@ pub enum MembershipChange {
 /// An operator's membership change, with its condition and reason.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ChangeRequest {
-    /// The change.
     pub change: MembershipChange,
     /// Reject the change unless the last membership change has this log index; `None` = no condition.
     pub expected_index: Option<u64>,

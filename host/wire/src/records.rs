@@ -40,7 +40,6 @@ pub struct ForwardedRecords {
     pub records: Vec<Record>,
 }
 
-/// The answer to forwarded records.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ForwardedRecordsAnswer {
     /// Number of the call.
@@ -52,7 +51,6 @@ pub struct ForwardedRecordsAnswer {
 /// Why a collector got no quorum for a batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UnsealedBatch {
-    /// The batch.
     pub batch: u64,
     /// The attempt to seal it.
     pub attempt: u32,
@@ -78,7 +76,6 @@ pub enum FromValidator {
     StoredUpTo(LogIndex),
     /// Whether the validator can run a signing policy.
     PolicyReadiness {
-        /// The digest of the policy.
         policy: Digest,
         /// Why it cannot run the policy; `None` if it can.
         error: Option<String>,
@@ -167,9 +164,7 @@ pub enum ToValidator {
     SigningSetup(Box<SigningSetup>),
     /// A signing policy that is staged or in use.
     Policy {
-        /// Its digest.
         digest: Digest,
-        /// Its component.
         component: Vec<u8>,
         /// Its config, exactly in the form that was hashed.
         config: String,
@@ -177,12 +172,7 @@ pub enum ToValidator {
     /// A batch to judge.
     Batch(Box<Batch>, Box<BatchContents>),
     /// Makes the validator the collector of a batch's signatures.
-    BecomeCollector {
-        /// The batch.
-        batch: u64,
-        /// The attempt.
-        attempt: u32,
-    },
+    BecomeCollector { batch: u64, attempt: u32 },
     /// A sealed batch, with its certificate and without its records.
     Sealed(Box<Batch>),
     /// Answers a keep-alive.
@@ -213,13 +203,10 @@ pub struct AttestRequest {
     pub signature: Signature,
 }
 
-/// A record with its proof.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct RecordWithProof {
-    /// The record.
     #[n(0)]
     pub record: Record,
-    /// Its proof.
     #[n(1)]
     pub proof: Proof,
     /// When it was ordered, ms since 1970.
@@ -268,7 +255,6 @@ fn read_rejection(code: String, detail: String) -> Result<RecordRejection, Malfo
     Ok(RecordRejection { code: check_length(code)?.into(), detail: check_length(detail)? })
 }
 
-/// Writes forwarded records.
 #[must_use]
 pub fn write_forwarded_records(from: &ForwardedRecords) -> pb::ForwardRecords {
     pb::ForwardRecords {
@@ -297,7 +283,6 @@ pub fn read_forwarded_records(from: &pb::ForwardRecords, sender: NodeId) -> Resu
     Ok(ForwardedRecords { call: from.call, forward, records: records.collect::<Result<_, _>>()? })
 }
 
-/// Writes the answer to forwarded records.
 #[must_use]
 pub fn write_forwarded_records_answer(from: &ForwardedRecordsAnswer) -> pb::OrderedRecords {
     use pb::ordered_records::{Answers, Refused, What};
@@ -325,7 +310,6 @@ pub fn read_forwarded_records_answer(from: pb::OrderedRecords) -> Result<Forward
     Ok(ForwardedRecordsAnswer { call: from.call, results })
 }
 
-/// Writes a validator's message.
 #[must_use]
 pub fn write_validator_message(from: &FromValidator) -> pb::FromValidator {
     use pb::from_validator::{Able, Alive, Hello, Unsealed, What};

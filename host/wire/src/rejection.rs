@@ -84,7 +84,6 @@ pub struct RecordRejection {
 }
 
 impl RecordRejection {
-    /// Creates a rejection.
     pub fn new(code: RejectionCode, detail: impl Into<String>) -> Self {
         Self { code, detail: detail.into() }
     }

@@ -38,7 +38,6 @@ pub fn read_partial_report(from: pb::ReportRequest) -> Result<SignedPartialRepor
     Ok(SignedPartialReport { signer, payload: from.payload, signature: Signature(signature) })
 }
 
-/// Writes a partial report.
 #[must_use]
 pub fn write_partial_report(from: &SignedPartialReport) -> pb::ReportRequest {
     pb::ReportRequest {

@@ -9,7 +9,6 @@ use crate::pb;
 /// Everything that a new node needs to find its cluster.
 #[derive(Clone, PartialEq, Eq)]
 pub struct TokenContent {
-    /// The cluster.
     pub cluster: ClusterId,
     /// The key and `host:port` of at least one super.
     pub supers: Vec<(NodeId, String)>,

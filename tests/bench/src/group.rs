@@ -32,7 +32,6 @@ pub(crate) const NOW_MS: u64 = 1_767_225_600_000;
 /// Small enough that old history is deleted during a measurement, as in a cluster that has run for long.
 const HISTORY_BYTES: u64 = 64 << 20;
 
-/// A running super.
 pub(crate) struct RunningSuper {
     pub(crate) group: Group,
     pub(crate) store: Arc<Store>,
@@ -216,7 +215,6 @@ fn key(start: [u8; 3]) -> NodeId {
     NodeId(bytes)
 }
 
-/// The key of a super.
 pub(crate) fn super_key(number: u8) -> NodeId {
     key([number, 0, 0])
 }

@@ -5,7 +5,6 @@
 use anyhow::Result;
 use kernel::policies::decide::{Members, RoundInput};
 
-/// The result of a script.
 pub(crate) struct ScriptResult {
     /// Points of each member.
     pub(crate) points: Vec<i64>,
@@ -149,7 +148,6 @@ mod engines {
         }
     }
 
-    /// Rhai.
     pub(super) struct Rhai {
         engine: rhai::Engine,
         policy: rhai::AST,

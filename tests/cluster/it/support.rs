@@ -385,9 +385,7 @@ pub fn assert_accounts_balance(api: &str) {
 /// A node in its own folder, with `node.toml`, key and data.
 #[derive(Clone)]
 pub struct Site {
-    /// Its name.
     pub name: String,
-    /// Its folder.
     pub folder: PathBuf,
     /// `http://host:port` of its API.
     pub api: String,

@@ -24,7 +24,6 @@ mod mishaps;
 mod records;
 mod swaps;
 
-/// Duration of a pause.
 const PAUSE: Duration = Duration::from_secs(5);
 /// Duration of a partition.
 const CUT: Duration = Duration::from_secs(5);
@@ -111,7 +110,6 @@ impl Report {
         all.get(at).copied().unwrap_or_default()
     }
 
-    /// The report as text.
     #[must_use]
     pub fn text(&self) -> String {
         let Timing { heartbeat, election_min, election_max } = Timing::default();

@@ -20,7 +20,6 @@ use tokio_util::sync::CancellationToken;
 /// Running followers.
 #[derive(Debug)]
 pub struct Followers {
-    /// Their keys.
     pub keys: Vec<NodeKey>,
     stop: CancellationToken,
     tasks: JoinSet<Result<()>>,

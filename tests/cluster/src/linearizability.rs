@@ -45,7 +45,6 @@ pub trait Model {
 pub struct Operation<C, A> {
     /// Name of the client, for messages.
     pub client: String,
-    /// The call.
     pub call: C,
     /// Time of the call in µs, on a clock shared by all clients.
     pub called_us: u64,

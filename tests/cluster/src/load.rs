@@ -78,7 +78,6 @@ pub struct Load {
 /// Numbers of the clients' operations.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct OperationCounts {
-    /// Answered operations.
     pub answered: usize,
     /// Abandoned claims.
     pub unanswered: usize,

@@ -30,7 +30,6 @@ pub enum Net {
     Proxies(Proxies),
 }
 
-/// Addresses of a super.
 #[derive(Clone, Copy, Debug)]
 pub struct SuperAddresses {
     /// Where it listens for nodes.

@@ -75,7 +75,6 @@ impl Process {
         Ok(())
     }
 
-    /// The last lines of the process's log.
     #[must_use]
     pub fn last_log_lines(&self) -> String {
         let text = std::fs::read(self.folder.join(LOG)).unwrap_or_default();

@@ -22,12 +22,10 @@ const FIRST_PORT: u16 = 12_000;
 pub struct RecordNode {
     /// `validator-1` and so on.
     pub name: String,
-    /// The node's key.
     pub key: NodeId,
     /// The address for other nodes.
     pub grpc: SocketAddr,
     rest: SocketAddr,
-    /// The node's process.
     pub process: Process,
 }
 
@@ -88,7 +86,6 @@ impl RecordNode {
         ApiClient::url(&format!("http://{}", self.rest)).map_err(|failure| anyhow!("{failure}"))
     }
 
-    /// The last lines of the node's log.
     #[must_use]
     pub fn last_log_lines(&self) -> String {
         format!("--- last log lines of {}:\n{}", self.name, self.process.last_log_lines())

@@ -67,7 +67,6 @@ pub struct Supers {
 /// One super.
 #[derive(Debug)]
 pub struct Super {
-    /// The super's key.
     pub key: NodeId,
     /// The super's current addresses.
     pub addresses: SuperAddresses,
@@ -110,7 +109,6 @@ impl Supers {
         Self { net, dir, program, round_ms, supers: Vec::new() }
     }
 
-    /// All supers.
     #[must_use]
     pub fn all(&self) -> &[Super] {
         &self.supers

@@ -10,7 +10,6 @@ pub struct Wallet {
     pub claimers: usize,
 }
 
-/// The state of a wallet.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct WalletState {
     /// Balance in points.
@@ -47,7 +46,6 @@ pub enum Answer {
     Paid(i64),
     /// The claim's sequence number was already used.
     Stale,
-    /// The balance.
     Balance(i64),
     /// The next valid sequence number.
     Next(u64),

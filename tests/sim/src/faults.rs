@@ -15,7 +15,6 @@ use crate::supers::ProcessState;
 use crate::world::{Event, ProcessId, World};
 use crate::{MS, Micros, Options, S, Scenario};
 
-/// Kinds of faults.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum FaultKind {
     /// A super's process is killed and starts again.
@@ -48,7 +47,6 @@ pub enum FaultKind {
 }
 
 impl FaultKind {
-    /// All kinds.
     pub const ALL: [Self; 13] = [
         Self::Kill,
         Self::Power,

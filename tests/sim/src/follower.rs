@@ -57,7 +57,6 @@ struct PendingClaim {
     retry_us: Micros,
 }
 
-/// A follower.
 #[derive(Clone, Debug)]
 pub(crate) struct Follower {
     pub(crate) node: NodeId,

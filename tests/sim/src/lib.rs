@@ -106,10 +106,8 @@ pub struct Options {
     pub length_us: Micros,
 }
 
-/// The result of a run.
 #[derive(Clone, Debug)]
 pub struct RunResult {
-    /// The seed.
     pub seed: u64,
     /// Simulated time.
     pub simulated_us: Micros,
@@ -125,7 +123,6 @@ pub struct RunResult {
     pub lines: Vec<String>,
 }
 
-/// Runs a seed.
 #[must_use]
 pub fn run_seed(seed: u64, options: Options) -> RunResult {
     if options.scenario == Scenario::Real { real::run_seed(seed, options) } else { World::new(seed, options).run() }

@@ -61,11 +61,18 @@ pub(crate) enum SuperMessage {
     /// The follower is rejected. Contains the time to wait in µs; 0 = try another super.
     Refused(Micros),
     /// A ping in the follower's turn.
-    Ping { round: RoundId, term: Term, nonce: u64, supers: Arc<[Id]> },
-    /// The answer to a keep-alive.
+    Ping {
+        round: RoundId,
+        term: Term,
+        nonce: u64,
+        supers: Arc<[Id]>,
+    },
     KeepAliveAnswer,
     /// The result of a claim.
-    ClaimAnswer { sequence: u64, answer: Box<Result<Reply, Rejection>> },
+    ClaimAnswer {
+        sequence: u64,
+        answer: Box<Result<Reply, Rejection>>,
+    },
     /// The stream was closed.
     Close,
 }

@@ -46,7 +46,6 @@ pub(crate) enum Event {
     Operator,
 }
 
-/// A process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum ProcessId {
     Super(Id),

@@ -115,7 +115,6 @@ impl SharedState {
         self.started.elapsed().as_secs()
     }
 
-    /// Timeout of a dial.
     pub fn dial_timeout(&self) -> Duration {
         self.interval
             .borrow()

@@ -261,8 +261,6 @@ pub struct RaiseLevel {
 /// A command with its log index.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Entry {
-    /// Its log index.
     pub index: LogIndex,
-    /// The command.
     pub command: Command,
 }

@@ -60,7 +60,6 @@ pub enum Reply {
     /// The round is settled.
     #[n(2)]
     Settled {
-        /// The round.
         #[n(0)]
         round: RoundId,
     },
@@ -70,7 +69,6 @@ pub enum Reply {
     /// The change applies from this round on.
     #[n(4)]
     From {
-        /// The round.
         #[n(0)]
         round: RoundId,
         /// Number of members whose policy memory does not carry over from the active policy; 0 = no memory is lost.
@@ -177,7 +175,6 @@ pub enum RowWrite {
     Pasts(u32, Option<Arc<PastBlock>>),
     /// A wallet; `None` = dropped.
     Wallet(NodeId, Option<Wallet>),
-    /// A slot.
     Slot(Slot, Box<SlotRow>),
     /// A policy that is staged or in use; `None` = dropped.
     Policy(Digest, Option<Box<PolicyRow>>),
@@ -233,7 +230,6 @@ pub enum ClusterEvent {
     },
     /// A policy was staged, scheduled, activated or automatically rolled back, or something else happened to it.
     Policy {
-        /// The slot.
         slot: Slot,
         /// The policy; `None` = the slot is neutral.
         policy: Option<Digest>,
@@ -247,7 +243,6 @@ pub enum ClusterEvent {
     },
     /// Several rounds in a row were suspect. An operator should decide whether the missing members are really gone.
     AskOperator {
-        /// The round.
         round: RoundId,
         /// Number of suspect rounds in a row.
         rounds: u32,
@@ -263,7 +258,6 @@ pub enum ClusterEvent {
     },
     /// The leader changed.
     Leader {
-        /// The term.
         term: Term,
         /// The new leader.
         leader: NodeId,
@@ -292,11 +286,9 @@ pub struct MemberStatus {
     pub round: RoundId,
     /// Whether it was up in the round.
     pub presence: Presence,
-    /// Its standing.
     pub standing: Standing,
     /// Reason for the standing; empty if there is none.
     pub reason: String,
-    /// Earned points.
     pub earned: Points,
     /// Its own wallet's points.
     pub wallet: Points,

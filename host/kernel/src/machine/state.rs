@@ -201,7 +201,6 @@ pub struct State {
     pub queue: Arc<[NodeId]>,
     /// The uptime and failures of the members in the last month, by member number / 256.
     pub pasts: BTreeMap<u32, Arc<PastBlock>>,
-    /// Wallets.
     pub wallets: BTreeMap<NodeId, Wallet>,
     /// Slots, in the order of [`Slot::ALL`].
     pub slots: [SlotState; Slot::ALL.len()],
@@ -376,7 +375,6 @@ impl State {
         !self.meta.cluster.id.is_empty()
     }
 
-    /// A slot.
     #[must_use]
     pub fn slot(&self, slot: Slot) -> &SlotState {
         let [reward, ban, signing] = &self.slots;

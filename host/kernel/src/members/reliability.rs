@@ -30,7 +30,6 @@ use crate::round::Presence;
 
 /// An hour in ms. Hours are numbered from 1970, in the cluster's time.
 pub const HOUR_MS: u64 = 3_600_000;
-/// Hours of a week.
 pub const WEEK_HOURS: u32 = 168;
 const DAY_HOURS: u64 = 24;
 const MONTH_DAYS: u64 = 30;

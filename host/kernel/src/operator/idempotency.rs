@@ -18,7 +18,6 @@ use crate::machine::state::{Effects, State};
 /// An accepted request with an idempotency key, and its answer.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct AnsweredRequest {
-    /// Digest of the key.
     #[n(0)]
     pub key: Digest,
     /// Digest of the request's content. See [`request_digest`].

@@ -24,7 +24,6 @@ const LONG_ROUND_FACTOR: u64 = 10;
 /// The effect of a changed setting on members.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SettingEffect {
-    /// The setting.
     pub setting: &'static str,
     /// Number of affected members.
     pub members: u64,

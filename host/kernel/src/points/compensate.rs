@@ -27,7 +27,6 @@ pub struct CompensationKeys(pub Vec<PaidKey>);
 /// The key of a paid compensation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct PaidKey {
-    /// The key.
     #[n(0)]
     pub key: Digest,
     /// The last settled round when it was paid.

@@ -18,7 +18,6 @@ use crate::machine::outcome::{Claimed, ClusterEvent, LedgerLine, LineKind, Rejec
 use crate::machine::state::{Effects, Meta, State};
 use crate::members::{ClaimAnswer, Hot, LastClaim, Member};
 
-/// An account.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 pub enum Account {
     /// Issues points. Its balance is the negative sum of all other accounts.
@@ -42,7 +41,6 @@ impl fmt::Display for Account {
     }
 }
 
-/// A wallet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default, Encode, Decode)]
 pub struct Wallet {
     /// Points in the wallet, never below zero.
@@ -51,7 +49,6 @@ pub struct Wallet {
     /// When it became empty, ms since 1970. The wallet is dropped a day later.
     #[n(1)]
     pub empty_since_ms: Option<u64>,
-    /// Its last transfer.
     #[n(2)]
     #[cbor(default)]
     pub transfer: Option<LastTransfer>,
@@ -66,7 +63,6 @@ pub struct LastTransfer {
     /// SHA-256 of its payload.
     #[n(1)]
     pub digest: Digest,
-    /// The answer to the transfer.
     #[n(2)]
     pub answer: Transferred,
     /// When it expires, ms since 1970. The wallet is stored until then, so that the transfer cannot be repeated.

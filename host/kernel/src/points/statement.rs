@@ -179,7 +179,6 @@ impl StatementTree {
 /// Where history has a sealed statement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct StatementLink {
-    /// The statement's round.
     #[n(0)]
     pub round: RoundId,
     /// Log index of its [`SealStatement`].

@@ -17,7 +17,6 @@ pub struct Attestation {
     /// The cluster, with its genesis.
     #[n(0)]
     pub cluster: ClusterId,
-    /// The batch.
     #[n(1)]
     pub batch: u64,
     /// Number of the attempt, from 0.

@@ -12,7 +12,6 @@ use crate::machine::state::State;
 pub enum CollectorStep {
     /// This validator becomes the collector.
     Assign {
-        /// The batch.
         batch: u64,
         /// The collector.
         validator: NodeId,
@@ -20,7 +19,6 @@ pub enum CollectorStep {
     /// The batch has no quorum after `turns` collectors per validator. Reported once per attempt and version of the
     /// validator set.
     Stuck {
-        /// The batch.
         batch: u64,
         /// Number of failed collectors, divided by the number of validators.
         turns: u64,

@@ -39,7 +39,6 @@ pub struct Order {
 /// A record to be ordered.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct SubmittedRecord {
-    /// The record.
     #[n(0)]
     pub record: Record,
     /// Index of its forward in [`Order::forwards`], and once it is ordered, in [`BatchContents::forwards`].
@@ -59,7 +58,6 @@ pub enum OrderResult {
         /// Its sequence number.
         #[n(0)]
         sequence: u64,
-        /// Its batch.
         #[n(1)]
         batch: u64,
     },

@@ -22,9 +22,7 @@ pub const POLICY_FAULT_REASON: &str = "policy_fault";
 pub struct ReviewedRecord<'a> {
     /// Its sequence number.
     pub sequence: u64,
-    /// Author of the record.
     pub author: NodeId,
-    /// Digest of the record.
     pub digest: Digest,
     /// Latest time to order it, as set by its author, ms since 1970.
     pub expires_ms: u64,
@@ -35,7 +33,6 @@ pub struct ReviewedRecord<'a> {
 /// Further input of the signing policy, all of it from the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub struct BatchContext {
-    /// The batch.
     pub batch: u64,
     /// The last settled round when it was ordered.
     pub round: u64,

@@ -19,7 +19,6 @@ use crate::machine::state::{Effects, State};
 /// Seals a batch: [`Command::Seal`](crate::machine::command::Command::Seal).
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Seal {
-    /// The batch.
     #[n(0)]
     pub batch: u64,
     /// The attempt that was signed.
@@ -39,7 +38,6 @@ pub struct Seal {
 /// The stored seal of a batch.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct StoredSeal {
-    /// Its log index.
     #[n(0)]
     pub log_index: LogIndex,
     /// Log index of the previous seal; 0 = this is the first seal. Nodes that copy sealed batches use it to detect a

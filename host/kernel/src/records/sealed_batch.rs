@@ -24,7 +24,6 @@ pub struct SealedBatch {
     /// When it was ordered, ms since 1970.
     #[n(2)]
     pub ordered_ms: u64,
-    /// Certificate of the batch.
     #[n(3)]
     pub certificate: Certificate,
     /// The decision about each record, in order.
@@ -52,7 +51,6 @@ impl SealedBatch {
         self.certificate.check(set, quorum)
     }
 
-    /// The batch's number.
     #[must_use]
     pub const fn number(&self) -> u64 {
         self.certificate.attestation.batch

@@ -124,7 +124,6 @@ pub const fn least_quorum(n: usize) -> usize {
 /// the validator later loses its table of signatures.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ValidatorConnected {
-    /// The validator.
     #[n(0)]
     pub validator: NodeId,
 }
@@ -132,10 +131,8 @@ pub struct ValidatorConnected {
 /// A validator has compiled and self-tested a signing policy, or cannot run it.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct PolicyReadiness {
-    /// The validator.
     #[n(0)]
     pub validator: NodeId,
-    /// The policy.
     #[n(1)]
     pub policy: Digest,
     /// Why the validator cannot run the policy; `None` if it can.
@@ -157,13 +154,10 @@ pub struct SignedAttestation {
 /// Evidence of equivocation: a validator signed two roots for the same batch and attempt.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Evidence {
-    /// The validator.
     #[n(0)]
     pub validator: NodeId,
-    /// The first attestation.
     #[n(1)]
     pub first: SignedAttestation,
-    /// The second attestation.
     #[n(2)]
     pub second: SignedAttestation,
     /// Time set by the leader, ms since 1970.

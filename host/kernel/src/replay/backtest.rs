@@ -94,7 +94,6 @@ impl Trial {
         &self.score
     }
 
-    /// The trial's state.
     #[must_use]
     pub fn state(&self) -> &State {
         match &self.cluster {

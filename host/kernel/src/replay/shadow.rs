@@ -37,7 +37,6 @@ pub struct Shadow {
     pub(crate) rules: Rules,
     /// The cluster's state.
     pub(crate) real: State,
-    /// The simulated state.
     pub(crate) simulated: State,
     tally: Tally,
     /// Members that differed after the tally was full, so that each is counted once.
@@ -98,7 +97,6 @@ pub struct MemberDifference {
     pub first: RoundId,
     /// Its real standing; `None` = forgotten.
     pub real: Option<Standing>,
-    /// Its simulated standing.
     pub simulated: Option<Standing>,
     /// The reason for the simulated standing; may be empty.
     pub reason: String,
@@ -156,7 +154,6 @@ impl Shadow {
         }
     }
 
-    /// The slot.
     #[must_use]
     pub const fn slot(&self) -> Slot {
         self.slot

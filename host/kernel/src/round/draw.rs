@@ -51,7 +51,6 @@ pub struct PlannedPing {
     pub at_us: u64,
     /// The member's position in the queue.
     pub position: u32,
-    /// Its nonce.
     pub nonce: u64,
 }
 

@@ -100,7 +100,6 @@ impl LeaderRounds {
         Self { opening: RoundOpener::new(term, now_us), rounds: VecDeque::new() }
     }
 
-    /// The leader's term.
     #[must_use]
     pub const fn term(&self) -> Term {
         self.opening.term()

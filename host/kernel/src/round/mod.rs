@@ -117,7 +117,6 @@ pub mod fact {
 /// The leader's message that a round begins. The leader sends it to every super, including itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct OpenRound {
-    /// The round.
     #[n(0)]
     pub round: RoundId,
     /// The leader's term.
@@ -273,7 +272,6 @@ pub struct SeatReport {
 /// after the previous settlement.
 #[derive(Clone, Debug, PartialEq, Eq, Default, Encode, Decode)]
 pub struct Report {
-    /// The round.
     #[n(0)]
     pub round: RoundId,
     /// The leader's term in which the round was observed.
@@ -303,7 +301,6 @@ pub struct Report {
     /// The seats that take part in the round, and those of removed supers whose followers may still be reconnecting.
     #[n(9)]
     pub seats: Vec<SeatReport>,
-    /// The guard's result.
     #[n(10)]
     pub guard_result: GuardResult,
 }

@@ -131,7 +131,6 @@ pub struct Carry {
 pub struct PingOut {
     /// The receiver.
     pub node: NodeId,
-    /// Its nonce.
     pub nonce: u64,
 }
 

@@ -44,7 +44,6 @@ pub struct Sighting {
     /// The super's key; `None` if it is not known.
     #[n(1)]
     pub observer: Option<NodeId>,
-    /// The result of its pings.
     #[n(2)]
     pub result: PingResult,
     /// The lowest round trip, µs; 0 = none.
@@ -55,7 +54,6 @@ pub struct Sighting {
 /// What the ban policy asked for, before the guardrails applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Verdict {
-    /// The standing.
     #[n(0)]
     pub standing: Standing,
     /// The strikes after the round.

@@ -20,7 +20,6 @@ const CHECKSUM_BYTES: usize = 4;
 pub struct JoinToken {
     /// The role of the new node.
     pub role: Role,
-    /// The cluster.
     pub cluster: ClusterId,
     /// The supers, each with its key.
     pub supers: Vec<PeerAddress>,

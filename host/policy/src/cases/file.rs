@@ -20,7 +20,6 @@ pub(super) struct File {
     pub(super) case: Vec<CaseKeys>,
 }
 
-/// The keys of a case.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct CaseKeys {

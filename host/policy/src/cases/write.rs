@@ -25,7 +25,6 @@ const REMARK_BYTES: usize = 1_000;
 pub struct CaseWriter<'a> {
     /// Comment lines above the case.
     pub remarks: &'a [String],
-    /// The case's name.
     pub name: &'a str,
     /// The call.
     pub inputs: &'a Inputs,
@@ -38,7 +37,6 @@ pub struct CaseWriter<'a> {
 /// The expected result of a written call. The strings are the reasons in the policy's description.
 #[derive(Clone, Copy, Debug)]
 pub enum Expected<'a> {
-    /// A fault.
     Fault(FaultKind),
     /// The result of a ban policy.
     Judged(&'a Judgement, &'a [String]),

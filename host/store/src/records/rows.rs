@@ -152,7 +152,6 @@ pub(crate) fn decode_head(at: u64, row: &[u8]) -> Result<Head, StoreError> {
     decode(HEADS_TABLE, at, row)
 }
 
-/// Encodes a log index.
 pub(crate) fn encode_log_index(at: LogIndex) -> [u8; 8] {
     at.0.to_be_bytes()
 }

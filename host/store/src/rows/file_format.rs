@@ -26,7 +26,6 @@ const LOG_NEWEST: u16 = 2;
 /// The newest format of a file of records.
 const RECORDS_NEWEST: u16 = 1;
 
-/// The format of a file.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct FileFormat {
     /// Increased by changes that make older releases misread the file.
@@ -67,7 +66,6 @@ impl FileFormat {
         Self { format: LOG_NEWEST, ..Self::new() }
     }
 
-    /// The format of a new file of records.
     pub(crate) fn new_records() -> Self {
         Self { format: RECORDS_NEWEST, ..Self::new() }
     }

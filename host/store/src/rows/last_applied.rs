@@ -25,7 +25,6 @@ pub struct LogPosition {
 /// A replica's vote.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default, Encode, Decode)]
 pub struct Vote {
-    /// The term.
     #[n(0)]
     pub term: u64,
     /// The candidate or leader that got the vote.
@@ -39,7 +38,6 @@ pub struct Vote {
 /// A member of the group as the log names it.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Replica {
-    /// Its key.
     #[n(0)]
     pub key: NodeId,
     /// Address of its gRPC server, `host:port`.

@@ -16,7 +16,6 @@ use crate::tables::{LINES, LINES_BY_KEY};
 
 const TABLE: &str = "lines";
 
-/// Bytes of a key.
 pub(crate) const KEY_BYTES: usize = 12;
 
 impl LineKey {

@@ -48,7 +48,6 @@ mod shared {
     }
 }
 
-/// An entry of the log.
 #[derive(Clone, Debug, PartialEq, Encode, Decode)]
 pub struct LogEntry {
     /// Its position.

@@ -37,7 +37,6 @@ const SEND_TIMEOUT: Duration = Duration::from_secs(20);
 /// The gRPC service.
 pub type IntakeServer = pb::intake_server::IntakeServer<RecordsService>;
 
-/// The service for records.
 #[derive(Clone)]
 pub struct RecordsService {
     record_orderer: RecordOrderer,

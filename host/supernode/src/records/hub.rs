@@ -59,7 +59,6 @@ struct Inner {
 /// Why the last collector of a batch got no quorum.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CollectorFailure {
-    /// The collector.
     pub collector: NodeId,
     /// Which signatures are missing, and why.
     pub reason: String,

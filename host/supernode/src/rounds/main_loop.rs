@@ -55,7 +55,6 @@ const SETTLEMENT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The connections, channels and shared state of a super's main loop.
 pub struct SupernodeParts {
-    /// The node's key.
     pub key: Arc<NodeKey>,
     /// The cluster's replicated state.
     pub group: Group,
@@ -69,7 +68,6 @@ pub struct SupernodeParts {
     pub order: watch::Sender<PingOrder>,
     /// The early warnings, which followers receive with their status.
     pub warnings: LatestWarnings,
-    /// The super's metrics.
     pub metrics: Arc<SuperMetrics>,
     /// The public event stream. The loop adds events that do not come from the replicated log, such as a wrong clock.
     pub events: Events,
@@ -86,7 +84,6 @@ pub struct SupernodeParts {
 /// The order in which this super pinged the members in a round. It is public once the round is settled.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct PingOrder {
-    /// The round.
     pub round: RoundId,
     /// The round's members, ordered by their first ping time.
     pub nodes: Arc<[NodeId]>,

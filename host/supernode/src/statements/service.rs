@@ -30,7 +30,6 @@ const WAIT: Duration = Duration::from_secs(20);
 /// The gRPC service.
 pub type StatementsServer = pb::statements_server::StatementsServer<StatementsService>;
 
-/// The service for statements.
 pub struct StatementsService {
     group: Group,
     store: Arc<Store>,

@@ -43,7 +43,6 @@ pub fn read_append_request(from: pb::Append) -> Result<AppendRequest, Malformed>
     })
 }
 
-/// Writes an append.
 #[must_use]
 pub fn write_append_request(from: AppendRequest) -> pb::Append {
     pb::Append {
@@ -69,7 +68,6 @@ pub fn read_append_answer(from: pb::Appended) -> Result<AppendAnswer, Malformed>
     })
 }
 
-/// Writes the answer to an append.
 #[must_use]
 pub fn write_append_answer(from: AppendAnswer) -> pb::Appended {
     use pb::appended::{Matching, What};
@@ -94,7 +92,6 @@ pub fn read_vote_request(from: pb::VoteRequest) -> Result<VoteRequest, Malformed
     })
 }
 
-/// Writes a request for a vote.
 #[must_use]
 pub fn write_vote_request(from: VoteRequest) -> pb::VoteRequest {
     pb::VoteRequest {
@@ -168,7 +165,6 @@ pub fn read_leadership_transfer_answer(from: pb::HandOverAnswer) -> Result<Leade
     })
 }
 
-/// Writes the answer to a leadership transfer.
 #[must_use]
 pub fn write_leadership_transfer_answer(from: LeadershipTransferAnswer) -> pb::HandOverAnswer {
     use pb::hand_over_answer::{NotFlushed, Taken, VoteChanged, What};
@@ -231,7 +227,6 @@ pub fn read_snapshot_answer(from: pb::SnapshotAnswer) -> Result<Vote, Malformed>
     read_vote(from.vote)
 }
 
-/// Writes the answer to a snapshot.
 #[must_use]
 pub fn write_snapshot_answer(from: Vote) -> pb::SnapshotAnswer {
     pb::SnapshotAnswer { vote: Some(write_vote(from)) }
@@ -314,7 +309,6 @@ pub fn read_read_index_request(from: pb::ReadIndexRequest) -> Result<Route, Malf
     read_route(from.route)
 }
 
-/// Writes a request for a read index.
 #[must_use]
 pub fn write_read_index_request(from: Route) -> pb::ReadIndexRequest {
     pb::ReadIndexRequest { route: Some(write_route(from)) }
@@ -416,7 +410,6 @@ pub fn read_invitation(from: &pb::InviteRequest) -> Result<Invitation, Malformed
     Ok(Invitation { cluster, replica: from.replica, check_only: from.known })
 }
 
-/// Writes an invitation.
 #[must_use]
 pub fn write_invitation(from: &Invitation) -> pb::InviteRequest {
     pb::InviteRequest { cluster: from.cluster.to_string(), replica: from.replica, known: from.check_only }
@@ -436,7 +429,6 @@ pub fn read_invitation_answer(from: pb::InviteAnswer) -> Result<Result<AcceptedI
     })
 }
 
-/// Writes the answer to an invitation.
 #[must_use]
 pub fn write_invitation_answer(from: Result<AcceptedInvitation, String>) -> pb::InviteAnswer {
     use pb::invite_answer::{Accepted, Refused, What};

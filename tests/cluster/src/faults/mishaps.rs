@@ -14,7 +14,6 @@ use crate::supers::{Supers, get, read, until};
 
 /// Clock offsets in hours. Each wrong clock uses the next one.
 const CLOCK_HOURS: [i32; 3] = [8, -3, 20];
-/// Duration of a wrong clock.
 const CLOCK_WRONG: Duration = Duration::from_secs(4);
 /// Duration of a frozen disk.
 const FROZEN: Duration = Duration::from_secs(12);

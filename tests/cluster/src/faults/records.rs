@@ -31,7 +31,6 @@ const USERS: usize = 8;
 const SUBMIT_DELAY: Duration = Duration::from_millis(20);
 /// Delay between two attempts to submit a record.
 const RETRY_DELAY: Duration = Duration::from_millis(50);
-/// Timeout for an answer.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(12);
 /// Longest time for which a killed node stays down, ms.
 const MAX_DOWN_MS: u64 = 2_500;

@@ -21,7 +21,6 @@ pub type Id = u8;
 /// The membership of the group.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct Config {
-    /// Voters.
     pub voters: BTreeSet<Id>,
     /// The previous voters during a joint change. Then both majorities are needed.
     pub outgoing: Option<BTreeSet<Id>>,
@@ -74,11 +73,9 @@ pub struct Entry {
 pub struct Snapshot {
     /// Index of the last included entry.
     pub index: u64,
-    /// Its term.
     pub term: u64,
     /// The membership at that entry, and the index of the entry that set it.
     pub config: (u64, Config),
-    /// The state.
     pub state: State,
 }
 
@@ -87,7 +84,6 @@ pub struct Snapshot {
 pub enum Message {
     /// A candidate asks for a vote.
     Vote {
-        /// Its term.
         term: u64,
         /// Index and term of its last entry.
         last: (u64, u64),
@@ -101,11 +97,9 @@ pub enum Message {
     },
     /// Entries from the leader. Without entries, a heartbeat.
     Append {
-        /// Its term.
         term: u64,
         /// Index and term of the entry before them.
         before: (u64, u64),
-        /// The entries.
         entries: Vec<Entry>,
         /// The leader's commit index.
         commit: u64,
@@ -121,10 +115,5 @@ pub enum Message {
         index: u64,
     },
     /// A snapshot, because the leader has removed the needed entries.
-    Install {
-        /// Its term.
-        term: u64,
-        /// The snapshot.
-        snapshot: Arc<Snapshot>,
-    },
+    Install { term: u64, snapshot: Arc<Snapshot> },
 }

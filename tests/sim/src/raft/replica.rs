@@ -51,11 +51,9 @@ pub struct Raft {
     pub term: u64,
     /// Its vote in this term, which is durable.
     voted_for: Option<Id>,
-    /// Its role.
     pub role: Role,
     /// The leader, if known.
     pub leader: Option<Id>,
-    /// Its log.
     pub log: Log,
     /// The highest known commit index.
     pub commit: u64,

@@ -76,7 +76,6 @@ impl RealRaft {
     }
 }
 
-/// Runs a seed.
 pub(crate) fn run_seed(seed: u64, options: Options) -> RunResult {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
     let _seeded = raft::seed(mix(seed ^ 0x6472_6177));

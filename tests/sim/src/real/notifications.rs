@@ -14,14 +14,31 @@ use crate::world::World;
 #[derive(Debug)]
 pub(crate) enum Notification {
     /// The replica was opened, or failed to open.
-    Opened { id: Id, run_number: u32, group: Box<Result<Group, String>> },
+    Opened {
+        id: Id,
+        run_number: u32,
+        group: Box<Result<Group, String>>,
+    },
     /// Entries were applied. `membership_index` is the index of the last membership entry.
     /// `installed`: the replica installed a snapshot instead.
-    Applied { id: Id, run_number: u32, index: u64, membership_index: u64, installed: bool },
-    /// The leadership changed.
-    LeadershipChanged { id: Id, run_number: u32, leadership: Leadership },
+    Applied {
+        id: Id,
+        run_number: u32,
+        index: u64,
+        membership_index: u64,
+        installed: bool,
+    },
+    LeadershipChanged {
+        id: Id,
+        run_number: u32,
+        leadership: Leadership,
+    },
     /// The replica stopped with an error.
-    Failed { id: Id, run_number: u32, error: String },
+    Failed {
+        id: Id,
+        run_number: u32,
+        error: String,
+    },
     /// The result of a command.
     Answered {
         id: Id,
@@ -31,12 +48,17 @@ pub(crate) enum Notification {
     },
     /// A linearizable read returned `read_round` as the last settled round. The settlement of the round `acknowledged`
     /// was acknowledged before the read.
-    Read { id: Id, read_round: RoundId, acknowledged: RoundId },
+    Read {
+        id: Id,
+        read_round: RoundId,
+        acknowledged: RoundId,
+    },
     /// A membership change ended.
-    MembershipChanged { description: String },
+    MembershipChanged {
+        description: String,
+    },
 }
 
-/// The purpose of a command.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum CommandPurpose {
     /// Settles a round.
@@ -55,7 +77,6 @@ impl CommandPurpose {
 }
 
 impl World {
-    /// Handles a notification.
     pub(super) fn handle_notification(&mut self, notification: Notification) {
         let is_current = |id: Id, run_number: u32, world: &Self| {
             let sup = &world.supers[usize::from(id)];

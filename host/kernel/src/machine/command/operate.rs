@@ -147,10 +147,8 @@ pub enum Operation {
     /// Activates a staged policy from a round on, after the notice period of the settings.
     #[n(8)]
     Activate {
-        /// The slot.
         #[n(0)]
         slot: Slot,
-        /// The policy.
         #[n(1)]
         policy: Digest,
         /// First round that it decides: last settled + 2 or later; `None` = the earliest.
@@ -163,17 +161,14 @@ pub enum Operation {
     /// Marks a staged policy as the slot's builtin: the last fallback of an automatic rollback.
     #[n(10)]
     SetBuiltin {
-        /// The slot.
         #[n(0)]
         slot: Slot,
-        /// The policy.
         #[n(1)]
         policy: Digest,
     },
     /// Stores which policy the config file names for a slot, so that only a change of the file applies.
     #[n(11)]
     StoreFilePolicy {
-        /// The slot.
         #[n(0)]
         slot: Slot,
         /// Digest of the policy that the file names.
@@ -183,10 +178,8 @@ pub enum Operation {
     /// The same as [`Operation::Activate`], without the notice period of the settings.
     #[n(13)]
     EmergencyActivate {
-        /// The slot.
         #[n(0)]
         slot: Slot,
-        /// The policy.
         #[n(1)]
         policy: Digest,
         /// First round that it decides: last settled + 2 or later; `None` = the earliest.
@@ -196,7 +189,6 @@ pub enum Operation {
     /// Runs a staged policy beside the active one, without effect.
     #[n(14)]
     SetShadow {
-        /// The slot.
         #[n(0)]
         slot: Slot,
         /// The policy; `None` ends the shadow run.
@@ -310,7 +302,6 @@ pub struct SettingChange {
     /// `section.name`.
     #[n(0)]
     pub key: String,
-    /// The value.
     #[n(1)]
     pub value: String,
 }

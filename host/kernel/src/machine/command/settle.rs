@@ -55,7 +55,6 @@ pub struct SlotDecision<T> {
     /// SHA-256 of its input; `None` if it was not called.
     #[n(1)]
     pub input: Option<Digest>,
-    /// Its answer.
     #[n(2)]
     pub answer: Answer<T>,
     /// Fuel that it used.
@@ -111,7 +110,6 @@ pub struct BanColumns {
 /// A reward policy's answer as encoded in the settlement: columns with one value per member, memory and tariff.
 #[derive(Clone, Debug, PartialEq, Eq, Default, Encode, Decode)]
 pub struct RewardColumns {
-    /// Points.
     #[n(0)]
     pub points: Vec<i64>,
     /// Reason codes.

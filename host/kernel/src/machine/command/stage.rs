@@ -30,7 +30,6 @@ pub struct Chunk {
 /// See [`Command::Stage`](super::Command::Stage).
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Stage {
-    /// The slot.
     #[n(0)]
     pub slot: Slot,
     /// The component, uploaded before.
@@ -56,7 +55,6 @@ pub struct Ready {
     /// Seat of the super that acknowledges the policy.
     #[n(0)]
     pub seat: Seat,
-    /// The policy.
     #[n(1)]
     pub policy: Digest,
 }
@@ -67,7 +65,6 @@ pub struct Unready {
     /// Seat of the super that cannot run the policy.
     #[n(0)]
     pub seat: Seat,
-    /// The policy.
     #[n(1)]
     pub policy: Digest,
     /// Reason for people, truncated to [`REASON_BYTES`](crate::base::limits::REASON_BYTES).

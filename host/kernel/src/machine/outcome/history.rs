@@ -16,7 +16,6 @@ use crate::round::GuardResult;
 /// A settled round as stored in history.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct RoundRecord {
-    /// The round.
     #[n(0)]
     pub round: RoundId,
     /// The term in which it was observed.
@@ -43,7 +42,6 @@ pub struct RoundRecord {
     /// Version of the settings that applied.
     #[n(8)]
     pub settings_version: u64,
-    /// Points issued.
     #[n(9)]
     pub issued: Points,
     /// Moves to a worse or better standing.
@@ -76,7 +74,6 @@ pub struct RoundRecord {
 /// A slot's part in a settled round.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct SlotRecord {
-    /// The slot.
     #[n(0)]
     pub slot: Slot,
     /// The active policy; `None` if the slot had none.
@@ -105,7 +102,6 @@ pub enum MoveCause {
     /// The host: a ban or a probation ended.
     #[n(1)]
     Host,
-    /// An operator.
     #[n(2)]
     Operator(#[n(0)] AuthMethod),
 }
@@ -156,13 +152,11 @@ pub enum LineKind {
     /// Points that the reward policy took from a member. Stored and computed like [`LineKind::Reward`].
     #[n(1)]
     Deduction,
-    /// A claim.
     #[n(2)]
     Claim,
     /// An over-claim's penalty.
     #[n(3)]
     Penalty,
-    /// A compensation.
     #[n(4)]
     Compensation,
     /// The fee of a new wallet.
@@ -171,7 +165,6 @@ pub enum LineKind {
     /// A transfer between wallets.
     #[n(6)]
     Transfer,
-    /// The fee of a record.
     #[n(7)]
     RecordFee,
 }
@@ -253,7 +246,6 @@ pub struct ChangeLogEntry {
     /// Value after.
     #[n(6)]
     pub to: String,
-    /// Reason.
     #[n(7)]
     pub reason: String,
 }

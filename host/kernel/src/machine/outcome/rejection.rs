@@ -116,7 +116,6 @@ pub enum Rejection {
         /// The least amount that can be paid.
         #[n(0)]
         least: Points,
-        /// Earned points.
         #[n(1)]
         earned: Points,
     },

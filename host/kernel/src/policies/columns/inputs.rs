@@ -25,7 +25,6 @@ pub struct Inputs {
     pub slot: Slot,
     /// Config: JSON, keys sorted, no spaces.
     pub config: String,
-    /// The round.
     pub round: RoundInput,
     /// The columns, including extra ones.
     pub members: Members,

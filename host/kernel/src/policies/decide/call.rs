@@ -12,7 +12,6 @@ use crate::base::id::{Digest, RoundId};
 /// The round to decide, as policies see it.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct RoundInput {
-    /// Its number.
     pub number: u64,
     /// The time stamp of its settlement, ms since 1970.
     pub now_ms: u64,
@@ -57,7 +56,6 @@ pub mod flag {
 pub struct Call<'a> {
     /// Config in the form that was hashed: JSON, keys sorted, no spaces.
     pub config: &'a str,
-    /// The round.
     pub round: &'a RoundInput,
     /// The columns.
     pub members: &'a Members,

@@ -51,7 +51,6 @@ impl PastBatch {
     }
 }
 
-/// Counts of verdicts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub struct VerdictCounts {
     /// Records that the policy signs.
@@ -69,9 +68,7 @@ pub struct VerdictCounts {
 pub struct ChangedRecord {
     /// Its sequence number.
     pub sequence: u64,
-    /// Its digest.
     pub digest: Digest,
-    /// Its author.
     pub author: NodeId,
     /// The policy's verdict.
     pub verdict: Verdict,

@@ -27,7 +27,6 @@ const SAMPLED_PINGS: usize = 1_024;
 /// If at least one in this many other members answers, a member's silence is confirmed.
 const ANSWER_SHARE: usize = 3;
 
-/// A control ping.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ControlPing {
     position: u32,

@@ -24,7 +24,6 @@ pub fn read_introduction(from: pb::Introduction) -> Result<Introduction, Malform
     })
 }
 
-/// Writes an introduction.
 #[must_use]
 pub fn write_introduction(from: Introduction) -> pb::Introduction {
     let progress = from.progress.into_iter().map(|row| pb::Progress {
