@@ -6,7 +6,7 @@
 //! The methods of [`Group`] return boxed futures. The body of an `async fn` is compiled in the crate that polls it, so
 //! each caller would otherwise compile openraft again.
 //!
-//! Other crates do the rest: `kernel` makes the decisions, `store` reads and writes the files, and `node` runs the
+//! Other crates do the rest: `kernel` makes the decisions, `store` reads and writes the files, and `supernode` runs the
 //! rounds.
 #![forbid(unsafe_code)]
 #![cfg_attr(

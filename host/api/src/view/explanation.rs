@@ -1,4 +1,4 @@
-//! Why a member has its standing and points, as JSON. [`explain`](supernode::explain) collects the values.
+//! Why a member has its standing and points, as JSON. A super's module `explain` collects the values.
 
 use serde::Serialize;
 use serde_json::Value;
