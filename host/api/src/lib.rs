@@ -1,6 +1,7 @@
 //! The JSON that clients see. Nodes write these types, and the command line reads them.
 //!
 //! - [`view`] has the bodies of responses, converted from the types of the kernel.
+//! - [`request`] has the bodies of an operator's requests, and [`payload`] the requests that owners sign.
 //! - [`problem`] has the errors, with one table of all codes.
 //! - [`events`] has the event stream and its buffer.
 //! - [`notify`] has the notifications that hooks receive.
@@ -27,6 +28,8 @@ pub mod envelope;
 pub mod events;
 pub mod header;
 pub mod notify;
+pub mod payload;
 pub mod period;
 pub mod problem;
+pub mod request;
 pub mod view;

@@ -8,7 +8,7 @@ use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use config::text::format_duration;
 use kernel::machine::outcome::Rejection;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use utoipa::ToSchema;
 
@@ -35,14 +35,14 @@ pub struct Problem {
 }
 
 /// An error response, in the format of RFC 9457.
-#[derive(Clone, Debug, Serialize, ToSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[schema(as = Problem)]
 pub struct ProblemView {
     /// Reference to the explanation of the code.
     #[serde(rename = "type")]
     pub kind: String,
     /// What happened, in general.
-    pub title: &'static str,
+    pub title: String,
     /// The HTTP status.
     pub status: u16,
     /// What happened in this request, and where.
@@ -50,7 +50,7 @@ pub struct ProblemView {
     /// `urn:uuid:` and the request's id, which is also in the header `x-request-id` and in the node's log.
     pub instance: Option<String>,
     /// The error code, stable across releases.
-    pub code: &'static str,
+    pub code: String,
     /// How to fix it.
     pub hint: String,
     /// Extra fields for programs; the code determines which ones.
@@ -118,11 +118,11 @@ impl Problem {
         let row = self.code.row();
         ProblemView {
             kind: format!("/v1/problems#{}", row.code),
-            title: row.title,
+            title: row.title.into(),
             status: row.status,
             detail: self.detail.clone(),
             instance: instance.map(|id| format!("urn:uuid:{id}")),
-            code: row.code,
+            code: row.code.into(),
             hint: self.hint.clone().unwrap_or_else(|| row.hint.to_string()),
             more: self.more.clone(),
         }
@@ -190,7 +190,7 @@ mod tests {
                 assert!(text.len() > 5 && !text.ends_with('.'), "{}: {text}", row.code);
             }
             let view = Problem::of(*code).view(Some("7"));
-            assert_eq!((view.status, view.code, view.hint.as_str()), (row.status, row.code, row.hint));
+            assert_eq!((view.status, view.code.as_str(), view.hint.as_str()), (row.status, row.code, row.hint));
             assert_eq!(view.kind, format!("/v1/problems#{}", row.code));
         }
     }

@@ -5,50 +5,68 @@
 //! digits.
 
 mod cluster;
+mod decisions;
 pub mod explanation;
+mod forecast_fit;
 mod history;
 mod inputs;
 mod ledger;
 mod nodes;
 mod owner;
+mod paging;
 mod policies;
 mod records;
 mod reliability;
 mod rules;
 mod shadow;
+mod staging;
 mod statements;
 mod status;
+mod validators;
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-pub use cluster::MemberView;
+pub use cluster::{MemberChanged, MemberView, Members, PermitView, Permits};
+pub use decisions::{
+    Accepted, Banned, Changed, Compensated, CompensationDryRun, DryRunLine, EffectiveFrom, SettingsChanged,
+    SettingsPreview, Warning,
+};
+pub use forecast_fit::{ForecastFit, HorizonScore, ScoredConstants};
 pub use history::{
-    BanView, ChangeView, FaultView, MarksView, MoveView, RoundMember, RoundSummary, RoundView, SlotPart, cause_names,
+    BanView, Bans, ChangeView, FaultView, MarksView, MoveView, RoundMember, RoundSummary, RoundView, Rounds, SlotPart,
+    cause_names,
 };
 pub use inputs::{FaultSaid, InputRow, InputsView, JudgedView, PaidView, RowAnswer, TariffView, hex};
 use kernel::base::id::{NodeId, RoundId};
 use kernel::machine::command::{AuthMethod, Ip};
 use kernel::machine::state::State;
-pub use ledger::{AccountView, EntryView, RewardView};
+pub use ledger::{AccountView, Entries, EntryView, Paid, RewardView, Rewards, TransferDone};
 pub use nodes::{
-    BanNow, NodeDetail, NodeObservation, NodeView, OtherNode, QueueEntry, is_connected, last_answer_ms, other_view,
+    BanNow, NodeDetail, NodeObservation, NodeView, Nodes, OtherNode, Outdated, Queue, QueueEntry, Removed,
+    is_connected, last_answer_ms, other_view,
 };
-pub use owner::{MaintenanceView, MaintenanceWindow, ObjectionView, OwnerEvent, RetirementView};
+pub use owner::{
+    MaintenanceList, MaintenanceView, MaintenanceWindow, NextMaintenance, ObjectionView, Objections, OwnerEvent,
+    RetirementView,
+};
+pub use paging::{HistoryLinks, PageLinks, SinceView};
 pub use policies::{
     PoliciesView, PolicyView, ReplicaView, ScheduledView, SettingsNext, SettingsView, SlotFault, SlotView, Slots,
     replicas,
 };
-pub use records::{CertificateView, RecordView, SignatureView};
+pub use records::{CertificateView, RecordView, RecordsPage, SignatureView, Submitted};
 pub use reliability::{
-    ForecastColumns, HorizonView, MedianUptime, NetworkForecast, Percent, ReliabilityColumns, ReliabilityView,
-    UptimeView,
+    ForecastColumns, HorizonView, MedianUptime, NetworkForecast, NodeForecast, Percent, ReliabilityColumns,
+    ReliabilityView, UptimeView,
 };
 pub use rules::{ComingRule, RuleView, RulesView, SlotRules};
 use serde::Serialize;
 use serde_json::Value;
-pub use shadow::{DiffersView, ShadowFault, ShadowRound, ShadowStatus, ShadowView, SumsView};
-pub use statements::{HoldingView, StatementView};
+pub use shadow::{DiffersView, ShadowFault, ShadowOf, ShadowRound, ShadowStatus, ShadowView, SumsView};
+pub use staging::{DryRunView, RemovedView, StagedView};
+pub use statements::{HoldingView, StatementView, StatementsView, ValidatorProgress};
 pub use status::{Alert, Check, GroupStatus, OwnStatus, Ready, RecordsStatus, Status, ValidatorStatus};
+pub use validators::{UnsealedView, ValidatorView, ValidatorsView};
 
 /// Converts a view to a JSON value.
 pub fn to_json<T: Serialize>(view: &T) -> Value {

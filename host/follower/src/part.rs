@@ -84,13 +84,13 @@ fn follower_status(part: &FollowerPart, common: Status) -> Status {
     let follower = part.view.borrow();
     let last_status = follower.status.as_ref();
     let mut status = OwnStatus {
-        standing: last_status.map(|last| last.status.standing.name()),
+        standing: last_status.map(|last| last.status.standing.name()).map(Into::into),
         reason: last_status.and_then(|last| view::non_empty(&last.status.reason)),
         earned: last_status.map(|last| last.status.earned.0),
         wallet: last_status.map(|last| last.status.wallet.0),
         warning: last_status.and_then(|last| last.warning.clone()),
         earliest_return: last_status.and_then(|last| last.until_ms),
-        presence: last_status.and_then(|last| last.status.presence.name()),
+        presence: last_status.and_then(|last| last.status.presence.name()).map(Into::into),
         rules: follower.policies.as_ref().map(view::RulesView::of),
         connected_to: connected_supers(&follower),
         refused: follower.refused.as_ref().map(|refused| refusal_problem(refused).view(None)),
@@ -102,7 +102,7 @@ fn follower_status(part: &FollowerPart, common: Status) -> Status {
     if let Some(HelloRejection::Banned { until_ms, reason, .. }) =
         follower.refused.as_ref().map(|refused| &refused.refusal)
     {
-        status.standing = Some(Standing::Banned.name());
+        status.standing = Some(Standing::Banned.name().into());
         status.reason = view::non_empty(reason);
         status.earliest_return = Some(*until_ms);
         status.presence = None;

@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use api::directory::parse_genesis;
 use api::problem::{Code, Problem};
-use api::view::RecordView;
+use api::view::{RecordView, RecordsPage};
 use kernel::base::id::{Digest, IdPrefix};
 use kernel::records::sealed_batch::{Proofs, SealedBatch};
 use rest::capacity::blocking;
-use rest::records::{RecordReader, RecordsPage};
+use rest::records::{RecordReader, records_page};
 use rest::watch::Source;
 use rest::{Answer, store_failed};
 use store::{Direction, Records, Seek, SequencePosition, StoreError};
@@ -134,5 +134,5 @@ fn page(store: &Records, seek: Option<Seek<u64>>, limit: usize) -> Result<Record
     if is_backward {
         records.reverse();
     }
-    Ok(RecordsPage::of(records, &stored, seek, store.oldest_ms()?))
+    Ok(records_page(records, &stored, seek, store.oldest_ms()?))
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use api::header;
 use api::problem::{Code, Problem};
-use api::view::CertificateView;
+use api::view::{CertificateView, Submitted};
 use axum::Json;
 use axum::extract::{Request, State};
 use axum::http::{HeaderMap, StatusCode};
@@ -20,7 +20,7 @@ use rest::idempotency::IdempotencyKey;
 use rest::input::{BODY_BYTES, QueryParams, body};
 use rest::signed::{UnverifiedPayload, read_envelope};
 use rest::{App, Route, RouteTable, Routes};
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::routes;
 use wire::records::RecordWithProof;
@@ -76,23 +76,6 @@ pub enum Wait {
     Sealed,
 }
 
-/// An accepted record.
-#[derive(Clone, Debug, Serialize, ToSchema)]
-pub struct Submitted {
-    /// Digest that identifies the record: `sha256:` and 64 hex digits.
-    pub digest: String,
-    /// Sequence number of the record.
-    pub sequence: u64,
-    /// Number of the record's batch.
-    pub batch: u64,
-    /// `ordered`, `signed` or `refused`.
-    pub state: &'static str,
-    /// Proof of the verdict; null until the record is sealed.
-    pub certificate: Option<CertificateView>,
-    /// Always null: the fee does not limit how long the record is stored.
-    pub expires_ms: Option<u64>,
-}
-
 /// Submits a record.
 ///
 /// The body is a DSSE envelope signed by its author, type `application/vnd.pingward.record`. Its payload is one line of
@@ -137,14 +120,14 @@ pub async fn submit(
         digest: digest.to_string(),
         sequence,
         batch,
-        state: "ordered",
+        state: "ordered".into(),
         certificate: None,
         expires_ms: None,
     };
     if query.wait == Some(Wait::Sealed) {
         let timeout = MAX_WAIT.min(app.response_timeout / 6 * 5);
         if let Some(sealed) = wait_until_sealed(part, digest, timeout).await? {
-            response.state = sealed.proof.verdict.name();
+            response.state = sealed.proof.verdict.name().into();
             response.certificate = Some(CertificateView::of(&sealed.proof));
             return Ok((StatusCode::CREATED, Json(response)).into_response());
         }

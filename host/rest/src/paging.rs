@@ -8,12 +8,13 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 
 use api::problem::{Code, Problem};
+use api::view::{HistoryLinks, PageLinks, SinceView};
 use kernel::base::id::{LogIndex, NodeId, RoundId};
 use kernel::machine::state::State as Cluster;
 use kernel::members::NodeTable;
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use store::{Direction, LineKey, MoveKey, Page, Seek, Since};
-use utoipa::{IntoParams, ToSchema};
+use utoipa::IntoParams;
 
 use super::input::ReadLevel;
 
@@ -92,76 +93,26 @@ pub fn seek<T: Cursor>(after: Option<&str>, before: Option<&str>) -> Result<Opti
     }
 }
 
-/// The neighbours of a page, the same in every list.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, ToSchema)]
-pub struct PageLinks {
-    /// Value of `after` for the next page; absent on the last one. A page can have a `next` and fewer than `limit`
-    /// items.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub next: Option<String>,
-    /// Value of `before` for the previous page; absent on the first one. A page can have a `previous` and fewer than
-    /// `limit` items.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub previous: Option<String>,
+/// The links of a page.
+pub fn page_links<T, K: Cursor>(page: &Page<T, K>) -> PageLinks {
+    PageLinks { next: page.next.as_ref().map(Cursor::write), previous: page.previous.as_ref().map(Cursor::write) }
 }
 
-impl PageLinks {
-    /// The links of a page.
-    pub fn of<T, K: Cursor>(page: &Page<T, K>) -> Self {
-        Self { next: page.next.as_ref().map(Cursor::write), previous: page.previous.as_ref().map(Cursor::write) }
-    }
-}
-
-/// The neighbours of a page of history, and how far the history reaches.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, ToSchema)]
-pub struct HistoryLinks {
-    /// Value of `after` for the next page; absent on the last one. A page can have a `next` and fewer than `limit`
-    /// items.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub next: Option<String>,
-    /// Value of `before` for the previous page, which has older items; absent on the oldest one. A page can have a
-    /// `previous` and fewer than `limit` items.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub previous: Option<String>,
-    /// Position of the last item. Only present if `after` is beyond it, because the cluster was restored from a backup
-    /// or this super is behind. Reload the list, then continue after this position.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub ends_at: Option<String>,
-    /// Since when the history is stored; absent if nothing is stored yet. Older items were deleted to limit the size of
-    /// history.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub since: Option<SinceView>,
-}
-
-impl HistoryLinks {
-    /// The links of a page that was read at `seek`.
-    pub fn of<T, K: HistoryCursor>(
-        page: &Page<T, K>,
-        seek: Option<&Seek<K>>,
-        since: Option<Since>,
-        state: &Cluster,
-    ) -> Self {
-        let PageLinks { next, previous } = PageLinks::of(page);
-        let end = K::end(state);
-        let is_beyond = matches!(seek, Some(Seek::After(after)) if after.is_beyond(&end));
-        Self { next, previous, ends_at: is_beyond.then(|| end.write()), since: since.map(SinceView::of) }
-    }
-}
-
-/// The oldest stored item of a list.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
-pub struct SinceView {
-    /// The round of the item; null if it is not known, or if no round was settled before it.
-    pub round: Option<u64>,
-    /// The time of the item, ms since 1970.
-    pub time_ms: u64,
-}
-
-impl SinceView {
-    /// Converts the start of a list.
-    #[must_use]
-    pub fn of(since: Since) -> Self {
-        Self { round: since.round.map(|round| round.0), time_ms: since.now_ms }
+/// The links of a page that was read at `seek`.
+pub fn history_links<T, K: HistoryCursor>(
+    page: &Page<T, K>,
+    seek: Option<&Seek<K>>,
+    since: Option<Since>,
+    state: &Cluster,
+) -> HistoryLinks {
+    let PageLinks { next, previous } = page_links(page);
+    let end = K::end(state);
+    let is_beyond = matches!(seek, Some(Seek::After(after)) if after.is_beyond(&end));
+    HistoryLinks {
+        next,
+        previous,
+        ends_at: is_beyond.then(|| end.write()),
+        since: since.map(|since| SinceView { round: since.round.map(|round| round.0), time_ms: since.now_ms }),
     }
 }
 
@@ -222,7 +173,7 @@ pub fn filtered_page_of_map<K: Copy + Ord + Cursor, M: OrderedMap<K>, T>(
     let items = |range: KeyRange<K>| map.range(range).filter_map(|(key, value)| Some((*key, select(key, value)?)));
     let has_others = others.is_some_and(|others| items(others).next().is_some());
     let page = Page::new(direction.take(items(range), limit + 1), limit, direction, has_others, |(key, _)| *key);
-    let links = PageLinks::of(&page);
+    let links = page_links(&page);
     (page.items.into_iter().map(|(_, item)| item).collect(), links)
 }
 

@@ -4,18 +4,18 @@ use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
 use api::problem::{Code, Problem};
-use api::view::RecordView;
+use api::view::{RecordView, RecordsPage, SinceView};
 use axum::Json;
 use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, State};
 use axum::response::{IntoResponse as _, Response};
 use kernel::base::id::{Digest, IdPrefix};
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use store::Seek;
-use utoipa::{IntoParams, ToSchema};
+use utoipa::IntoParams;
 
 use crate::input::{QueryParams, ReadLevel};
-use crate::paging::{self, HISTORY_PAGE, SinceView};
+use crate::paging::{self, HISTORY_PAGE};
 use crate::short_ids::single;
 use crate::watch::Source;
 use crate::{Answer, App};
@@ -50,26 +50,6 @@ pub async fn get_record(
     Ok(Json(records.get(find_digest(records, &text).await?).await?))
 }
 
-/// A page of sealed records.
-#[derive(Clone, Debug, Default, Serialize, ToSchema)]
-pub struct RecordsPage {
-    /// The records, ordered by sequence number. Missing numbers belong to batches that are not sealed or not stored
-    /// here.
-    pub records: Vec<RecordView>,
-    /// Value of `after` for the next page; null on the last one.
-    pub next: Option<String>,
-    /// Value of `before` for the previous page, which has older records; absent on the oldest one.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub previous: Option<String>,
-    /// Since when records are stored here; absent if there are none.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub since: Option<SinceView>,
-    /// Position of the last item. Only present if `after` is beyond it, because the cluster was restored from a backup
-    /// or this super is behind. Reload the list, then continue after this position.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub ends_at: Option<String>,
-}
-
 /// Parameters of the list of records.
 #[derive(Clone, Debug, Default, Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
@@ -100,20 +80,23 @@ pub async fn list(State(app): State<App>, QueryParams(query): QueryParams<Record
     Ok(Json(app.context.part.records()?.page(cluster, seek, limit).await?).into_response())
 }
 
-impl RecordsPage {
-    /// Adds the neighbouring pages. `stored` has the first and the last sequence number, `oldest_ms` the time of the
-    /// first record.
-    #[must_use]
-    pub fn of(records: Vec<RecordView>, stored: &RangeInclusive<u64>, seek: Seek<u64>, oldest_ms: Option<u64>) -> Self {
-        let (first, last) = (records.first(), records.last());
-        let (first, last) = (first.map(|record| record.sequence), last.map(|record| record.sequence));
-        Self {
-            next: last.filter(|last| last < stored.end()).map(|last| last.to_string()),
-            previous: first.filter(|first| first > stored.start()).map(|first| first.to_string()),
-            since: oldest_ms.map(|time_ms| SinceView { round: None, time_ms }),
-            ends_at: matches!(seek, Seek::After(after) if after > *stored.end()).then(|| stored.end().to_string()),
-            records,
-        }
+/// Adds the neighbouring pages. `stored` has the first and the last sequence number, `oldest_ms` the time of the
+/// first record.
+#[must_use]
+pub fn records_page(
+    records: Vec<RecordView>,
+    stored: &RangeInclusive<u64>,
+    seek: Seek<u64>,
+    oldest_ms: Option<u64>,
+) -> RecordsPage {
+    let (first, last) = (records.first(), records.last());
+    let (first, last) = (first.map(|record| record.sequence), last.map(|record| record.sequence));
+    RecordsPage {
+        next: last.filter(|last| last < stored.end()).map(|last| last.to_string()),
+        previous: first.filter(|first| first > stored.start()).map(|first| first.to_string()),
+        since: oldest_ms.map(|time_ms| SinceView { round: None, time_ms }),
+        ends_at: matches!(seek, Seek::After(after) if after > *stored.end()).then(|| stored.end().to_string()),
+        records,
     }
 }
 

@@ -34,8 +34,8 @@ fn common_status(context: &Context) -> Status {
     Status {
         node: context.node.to_string(),
         name: view::non_empty(&context.name),
-        role: context.role.name(),
-        version: env!("CARGO_PKG_VERSION"),
+        role: context.role.name().into(),
+        version: env!("CARGO_PKG_VERSION").into(),
         protocol: ProtocolVersion::OURS.to_string(),
         cluster: None,
         leader: None,

@@ -4,6 +4,7 @@
 //! cluster with its expected state. It logs each problem when it begins and when it ends, and lists the open ones in
 //! `/v1/status`.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -149,10 +150,10 @@ impl Alerts {
                 let Ok(problems) = current else { continue };
                 let (begun, resolved) = self.lock().firing.update(Instant::now(), problems);
                 for Alert { code, summary, hint, .. } in begun {
-                    tracing::warn!(alert = code, hint, "{summary}");
+                    tracing::warn!(alert = code.as_ref(), hint, "{summary}");
                 }
                 for Alert { code, summary, .. } in resolved {
-                    tracing::info!(alert = code, "resolved: {summary}");
+                    tracing::info!(alert = code.as_ref(), "resolved: {summary}");
                 }
             }
         };
@@ -277,7 +278,7 @@ impl Health {
 #[derive(Debug, Default)]
 struct AlertTracker {
     /// The current problems, each with its start and whether it was reported as an alert.
-    active: BTreeMap<(&'static str, String), (Instant, bool, Alert)>,
+    active: BTreeMap<(Cow<'static, str>, String), (Instant, bool, Alert)>,
 }
 
 impl AlertTracker {
@@ -290,7 +291,7 @@ impl AlertTracker {
         let mut before = std::mem::take(&mut self.active);
         let mut begun = Vec::new();
         for alert in problems {
-            let key = (alert.code, alert.about.clone());
+            let key = (alert.code.clone(), alert.about.clone());
             let (since, reported) = before.remove(&key).map_or((now, false), |(since, reported, _)| (since, reported));
             let is_due = now.duration_since(since) >= ALERT_DELAY;
             if is_due && !reported {
@@ -299,8 +300,8 @@ impl AlertTracker {
             self.active.insert(key, (since, is_due || reported, alert));
         }
         // `no_majority` hides `no_rounds`. The rounds have not resumed, so an alert about them must not be resolved.
-        if self.active.contains_key(&("no_majority", String::new())) {
-            self.active.extend(before.remove_entry(&("no_rounds", String::new())));
+        if self.active.contains_key(&("no_majority".into(), String::new())) {
+            self.active.extend(before.remove_entry(&("no_rounds".into(), String::new())));
         }
         let resolved = before.into_values().filter(|(_, reported, _)| *reported).map(|(.., alert)| alert).collect();
         (begun, resolved)
@@ -327,7 +328,7 @@ mod tests {
         }
     }
 
-    fn codes(health: &Health) -> Vec<&'static str> {
+    fn codes(health: &Health) -> Vec<Cow<'static, str>> {
         health.alerts().into_iter().map(|alert| alert.code).collect()
     }
 

@@ -97,11 +97,11 @@ pub fn explain(
             round: stored.round.0,
             summary: stored.record.as_ref().map(RoundSummary::of),
             seen: stored.grounds.as_ref().map(|grounds| seen(grounds, state)),
-            recent: stored.recent,
+            recent: stored.recent.into_iter().map(Into::into).collect(),
             last_up_round: nonzero_round(stored.last_up),
             ban_policy,
             verdict: verdict.map(|verdict| VerdictView {
-                standing: verdict.standing.name(),
+                standing: verdict.standing.name().into(),
                 strikes: verdict.strikes,
                 rounds: Some(verdict.rounds).filter(|rounds| *rounds > 0 && verdict.standing.is_excluded()),
             }),
@@ -138,7 +138,7 @@ fn policy_part(store: &Store, stored: &StoredRound, slot: Slot, reason: u16) -> 
         reason: description
             .filter(|_| fault.is_none())
             .and_then(|description| non_empty(description.reason_text(reason))),
-        fault: fault.map(|fault| FaultView { kind: fault.kind.name(), message: fault.message.clone() }),
+        fault: fault.map(|fault| FaultView { kind: fault.kind.name().into(), message: fault.message.clone() }),
     }))
 }
 
@@ -148,17 +148,17 @@ fn seen(grounds: &Grounds, state: &State) -> SeenView {
         node: sighting.observer.map(|node| node.to_string()),
         name: sighting.observer.and_then(|node| name_of(state, &node)),
         result: match sighting.result {
-            PingResult::Answered => "answered",
-            PingResult::Missed => "missed",
-            PingResult::NotPinged => "not_pinged",
-            PingResult::NoReport => "no_report",
+            PingResult::Answered => "answered".into(),
+            PingResult::Missed => "missed".into(),
+            PingResult::NotPinged => "not_pinged".into(),
+            PingResult::NoReport => "no_report".into(),
         },
         rtt_us: Some(sighting.rtt_us).filter(|us| *us > 0),
     };
     let facts = fact::NAMES.into_iter().enumerate().filter(|(bit, _)| grounds.facts & 1 << bit != 0);
     SeenView {
-        presence: grounds.presence.name(),
-        facts: facts.map(|(_, name)| name).collect(),
+        presence: grounds.presence.name().map(Into::into),
+        facts: facts.map(|(_, name)| name.into()).collect(),
         supers: grounds.sightings.iter().map(sighting).collect(),
     }
 }
@@ -167,19 +167,19 @@ fn situation(member: &Member, settled: RoundId, outlook: &Outlook, state: &State
     let hot = &member.hot;
     let until_round = nonzero_round(hot.until).filter(|_| hot.standing.is_excluded());
     let thresholds = outlook.thresholds.iter().map(|threshold| ThresholdView {
-        standing: threshold.standing.name(),
+        standing: threshold.standing.name().into(),
         misses: threshold.misses,
         in_ms: outlook.time_ms(threshold),
     });
     Situation {
         round: settled.0,
-        standing: hot.standing.name(),
+        standing: hot.standing.name().into(),
         strikes: hot.strikes,
         reason: non_empty(&member.profile.reason),
         out: hot.queue_state.is_out(),
         retired: member.retirement().is_some(),
         maintenance: MaintenanceWindow::next(member, state.meta.stamp_ms),
-        objection: member.objection().map(Objection::status),
+        objection: member.objection().map(Objection::status).map(Into::into),
         until_round,
         until_ms: until_round.filter(|_| hot.until > settled).map(|_| state.round_end_ms(hot.until)),
         probation_left: (hot.standing == Standing::Probation).then_some(hot.probation_left),

@@ -9,15 +9,13 @@ mod search;
 use std::ops::Range;
 use std::sync::Arc;
 
+use api::view::ForecastFit;
 use config::text::pluralize;
 use kernel::machine::state::State;
 use kernel::members::reliability::{FailureRate, HORIZON_HOURS, KEPT_HOURS, Past, PastBlock, Prior};
 use kernel::round::Presence;
 use score::Scorer;
-pub use score::{HorizonScore, ScoredConstants};
 use search::Histogram;
-use serde::Serialize;
-use utoipa::ToSchema;
 
 /// The longest horizon. The outcome of a forecast is known only this many hours later.
 const OUTCOME_HOURS: usize = 24;
@@ -29,23 +27,6 @@ const MIN_FAILURES: u64 = 20;
 const MAX_MEMBERS: usize = 20_000;
 /// The share by which learned constants must lower the log loss to be recommended.
 const MIN_GAIN: f64 = 0.01;
-
-/// The learned constants beside the current ones.
-#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
-pub struct ForecastFit {
-    /// Number of nodes whose past was read.
-    pub members: usize,
-    /// Number of hours to which the constants were fitted.
-    pub fitted_hours: usize,
-    /// Number of later hours on which both pairs of constants were scored.
-    pub scored_hours: usize,
-    /// The constants in the cluster's settings.
-    pub current: ScoredConstants,
-    /// The constants that fit best.
-    pub learned: ScoredConstants,
-    /// Whether the learned constants lower the log loss by at least 1 %.
-    pub recommended: bool,
-}
 
 /// The stored hours of all members. Taking them from the state copies nothing, so commands do not wait for the fit.
 #[derive(Clone, Debug)]

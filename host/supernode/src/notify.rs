@@ -82,11 +82,11 @@ impl Reporter {
         let contains = |alerts: &[Alert], alert: &Alert| alerts.iter().any(|other| other.is_same_problem(alert));
         for ended in self.alerts.iter().filter(|alert| !contains(&firing, alert)) {
             // Only the leader measures some problems, so a former leader cannot tell whether they have ended.
-            if leads || OWN_ALERTS.contains(&ended.code) {
+            if leads || OWN_ALERTS.contains(&ended.code.as_ref()) {
                 self.report(Kind::Resolved, &ended.summary);
             }
         }
-        firing.retain(|alert| leads || OWN_ALERTS.contains(&alert.code) || contains(&self.alerts, alert));
+        firing.retain(|alert| leads || OWN_ALERTS.contains(&alert.code.as_ref()) || contains(&self.alerts, alert));
         for begun in firing.iter().filter(|alert| !contains(&self.alerts, alert)) {
             self.report(Kind::Alert, &format!("{}; {}", begun.summary, begun.hint));
         }

@@ -1,13 +1,15 @@
 //! Why a member has its standing and points, as JSON. [`explain`](supernode::explain) collects the values.
 
-use serde::Serialize;
+use std::borrow::Cow;
+
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
 
 use super::{FaultView, MaintenanceWindow, MoveView, ReliabilityView, RoundSummary};
 
 /// What was seen and decided about a member in a round, and what comes next.
-#[derive(Clone, Debug, Serialize, ToSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Explanation {
     /// The member's public key.
     pub node: String,
@@ -21,7 +23,7 @@ pub struct Explanation {
     pub seen: Option<SeenView>,
     /// The member's presence in up to 30 stored rounds that end with this one, oldest first: `up`, `down`, `unknown`,
     /// `suspect` (down in a round that did not count) or `out` (not in the queue).
-    pub recent: Vec<&'static str>,
+    pub recent: Vec<Cow<'static, str>>,
     /// The last round up to this one in which the member was up; null if none is known.
     pub last_up_round: Option<u64>,
     /// The ban policy's part; null if there was none, or if `seen` is null.
@@ -47,18 +49,18 @@ pub struct Explanation {
 }
 
 /// The observations of a member in a round.
-#[derive(Clone, Debug, Serialize, ToSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct SeenView {
     /// `up` or `down`; null if it had no fair chance to answer.
-    pub presence: Option<&'static str>,
+    pub presence: Option<Cow<'static, str>>,
     /// `absent`, `missed`, `late`, `stale_nonce`, `out_of_turn`, `malformed`, `flood`, `unconfirmed`.
-    pub facts: Vec<&'static str>,
+    pub facts: Vec<Cow<'static, str>>,
     /// The observation of each super.
     pub supers: Vec<SightingView>,
 }
 
 /// The observation of one super.
-#[derive(Clone, Debug, Serialize, ToSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct SightingView {
     /// The super's seat in that round.
     pub seat: u8,
@@ -67,14 +69,14 @@ pub struct SightingView {
     /// Display name; null if it has none, or has left the group.
     pub name: Option<String>,
     /// `answered`, `missed`, `not_pinged` (no connection, or the ping did not count) or `no_report`.
-    pub result: &'static str,
+    pub result: Cow<'static, str>,
     /// Round-trip time, µs.
     pub rtt_us: Option<u32>,
 }
 
 /// A policy, and its reason for the decision on one member. Name, version and config are null if the cluster dropped the
 /// policy before release 0.4.0.
-#[derive(Clone, Debug, Serialize, ToSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct PolicyPart {
     /// Digest of the policy.
     pub policy: String,
@@ -92,10 +94,10 @@ pub struct PolicyPart {
 }
 
 /// The answer of a ban policy about one member.
-#[derive(Clone, Debug, Serialize, ToSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct VerdictView {
     /// `good`, `warned`, `suspended` or `banned`.
-    pub standing: &'static str,
+    pub standing: Cow<'static, str>,
     /// Number of strikes after the round.
     pub strikes: u16,
     /// Length of the ban or suspension, rounds.
@@ -103,7 +105,7 @@ pub struct VerdictView {
 }
 
 /// The other members that got a worse standing from the ban policy in a round.
-#[derive(Clone, Debug, Serialize, ToSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct OthersHit {
     /// Number of members that were warned.
     pub warned: u32,
@@ -116,12 +118,12 @@ pub struct OthersHit {
 }
 
 /// A member's situation after the last settled round.
-#[derive(Clone, Debug, Serialize, ToSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Situation {
     /// The last settled round.
     pub round: u64,
     /// `good`, `warned`, `suspended`, `banned` or `probation`.
-    pub standing: &'static str,
+    pub standing: Cow<'static, str>,
     /// Number of strikes.
     pub strikes: u16,
     /// Why it has its standing.
@@ -133,7 +135,7 @@ pub struct Situation {
     /// The active or next maintenance window; null if there is none.
     pub maintenance: Option<MaintenanceWindow>,
     /// Status of the owner's latest objection: `open`, `accepted` or `rejected`; null if there is none.
-    pub objection: Option<&'static str>,
+    pub objection: Option<Cow<'static, str>>,
     /// Last round of its ban, or earliest return from its suspension.
     pub until_round: Option<u64>,
     /// Estimated end of that round, ms since 1970; null if it is settled.
@@ -149,10 +151,10 @@ pub struct Situation {
 }
 
 /// A standing that a member reaches if it stays away.
-#[derive(Clone, Debug, Serialize, ToSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct ThresholdView {
     /// `warned`, `suspended` or `banned`.
-    pub standing: &'static str,
+    pub standing: Cow<'static, str>,
     /// Number of further misses in a row that lead to it.
     pub misses: u32,
     /// The time that these rounds take, ms.
@@ -160,7 +162,7 @@ pub struct ThresholdView {
 }
 
 /// Sentences about one subject.
-#[derive(Clone, Debug, Serialize, ToSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Paragraph {
     /// The subject.
     pub title: String,

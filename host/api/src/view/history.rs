@@ -1,18 +1,19 @@
 //! Settled rounds, changes of standing and the change log as JSON.
 
+use std::borrow::Cow;
+
 use kernel::base::id::RoundId;
 use kernel::machine::outcome::{ChangeLogEntry, Move, MoveCause, RoundRecord, SlotRecord};
 use kernel::machine::state::State;
 use kernel::policies::decide::Slot;
-use kernel::round::Presence;
-use serde::Serialize;
+use kernel::round::{Presence, cause};
+use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{name_of, non_empty, nonzero_round, operator_name};
-use kernel::round::cause;
+use super::{HistoryLinks, name_of, non_empty, nonzero_round, operator_name};
 
 /// A settled round in a list.
-#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct RoundSummary {
     /// Round number.
     pub round: u64,
@@ -23,7 +24,7 @@ pub struct RoundSummary {
     /// Whether the guard distrusted the observations; no strikes are given in a suspect round.
     pub suspect: bool,
     /// Why the round is suspect: `many_missing`, `lag`, `leader_change`, `disagreement`, `cut_off`.
-    pub causes: Vec<&'static str>,
+    pub causes: Vec<Cow<'static, str>>,
     /// Number of members that answered.
     pub up: u32,
     /// Number of members that had a fair chance to answer, but did not.
@@ -50,7 +51,7 @@ pub struct RoundSummary {
 }
 
 /// Digests of the policies, by slot.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Digests {
     /// Digest of the reward policy.
     pub reward: Option<String>,
@@ -72,7 +73,7 @@ impl RoundSummary {
             term: record.term.0,
             time_ms: record.now_ms,
             suspect: record.guard_result.is_suspect(),
-            causes: cause_names(record.guard_result.causes).collect(),
+            causes: cause_names(record.guard_result.causes).map(Cow::from).collect(),
             up,
             down,
             unknown,
@@ -89,7 +90,7 @@ impl RoundSummary {
 }
 
 /// A settled round with the numbers on which the guard's decision is based.
-#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct RoundView {
     /// The same fields as in the list of rounds.
     #[serde(flatten)]
@@ -103,7 +104,7 @@ pub struct RoundView {
 }
 
 /// The numbers on which the guard's decision is based. See `protocol.md#guard`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct MarksView {
     /// Members that were up in the last trusted round, are still in the queue and are down in this round.
     pub missing: u32,
@@ -122,10 +123,10 @@ pub struct MarksView {
 }
 
 /// What a slot did in a round.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct SlotPart {
     /// `reward` or `ban`.
-    pub slot: &'static str,
+    pub slot: Cow<'static, str>,
     /// Digest of the active policy; null if the slot had none.
     pub policy: Option<String>,
     /// Whether the policy was called. A ban policy is not called in a suspect round.
@@ -139,11 +140,11 @@ pub struct SlotPart {
 }
 
 /// Why a policy's answer was discarded.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct FaultView {
     /// `trap`, `fuel`, `deadline`, `memory`, `stack`, `output`, `length`, `code`, `refused`, `delta`, `points`, `log`
     /// or `not_prepared`.
-    pub kind: &'static str,
+    pub kind: Cow<'static, str>,
     /// Description for people; the panic message after a panic.
     pub message: String,
 }
@@ -173,14 +174,14 @@ impl RoundView {
 impl SlotPart {
     fn of(part: &SlotRecord) -> Self {
         Self {
-            slot: part.slot.name(),
+            slot: part.slot.name().into(),
             policy: part.policy.map(|digest| digest.to_string()),
             called: part.called,
             input: part.input.map(|digest| digest.to_string()),
             fault: part
                 .fault
                 .as_ref()
-                .map(|fault| FaultView { kind: fault.kind.name(), message: fault.message.clone() }),
+                .map(|fault| FaultView { kind: fault.kind.name().into(), message: fault.message.clone() }),
             fuel: part.called.then_some(part.fuel),
         }
     }
@@ -221,7 +222,7 @@ impl RoundMember {
 }
 
 /// A change of standing.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct MoveView {
     /// Log index of the change.
     pub index: u64,
@@ -234,9 +235,9 @@ pub struct MoveView {
     /// Time of the change, ms since 1970.
     pub time_ms: u64,
     /// Standing before.
-    pub from: &'static str,
+    pub from: Cow<'static, str>,
     /// Standing after.
-    pub to: &'static str,
+    pub to: Cow<'static, str>,
     /// Number of strikes after the change.
     pub strikes: u16,
     /// Last round of a ban, or earliest return from a suspension.
@@ -247,7 +248,7 @@ pub struct MoveView {
     pub reason: Option<String>,
     /// Who decided: `policy`; `host`, when a ban or a probation ended; or an operator, by authentication: `token`,
     /// `socket`, `file`, `console`.
-    pub by: &'static str,
+    pub by: Cow<'static, str>,
     /// Digest of the deciding policy; null if no policy decided.
     pub policy: Option<String>,
 }
@@ -267,13 +268,13 @@ impl MoveView {
             name: name_of(state, &moved.node),
             round: nonzero_round(moved.round),
             time_ms: moved.now_ms,
-            from: moved.from.name(),
-            to: moved.to.name(),
+            from: moved.from.name().into(),
+            to: moved.to.name().into(),
             strikes: moved.strikes,
             until_round: moved.until.map(|until| until.0),
             until_ms: moved.until.map(|until| until_ms(moved, until, state)),
             reason: non_empty(&moved.reason),
-            by,
+            by: by.into(),
             policy,
         }
     }
@@ -287,7 +288,7 @@ fn until_ms(moved: &Move, until: RoundId, state: &State) -> u64 {
 }
 
 /// A ban.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct BanView {
     /// The change of standing that started the ban.
     #[serde(flatten)]
@@ -351,4 +352,24 @@ impl ChangeView {
 /// Names of the bits of [`cause`] that are set.
 pub fn cause_names(causes: u8) -> impl Iterator<Item = &'static str> {
     cause::NAMES.into_iter().enumerate().filter(move |(bit, _)| causes & (1 << bit) != 0).map(|(_, name)| name)
+}
+
+/// A page of bans.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct Bans {
+    /// The bans, oldest first; `active` marks those that still apply.
+    pub bans: Vec<BanView>,
+    /// The neighbouring pages.
+    #[serde(flatten)]
+    pub links: HistoryLinks,
+}
+
+/// A page of rounds.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct Rounds {
+    /// The rounds, oldest first.
+    pub rounds: Vec<RoundSummary>,
+    /// The neighbouring pages.
+    #[serde(flatten)]
+    pub links: HistoryLinks,
 }

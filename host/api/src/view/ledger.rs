@@ -1,17 +1,19 @@
 //! Balances of members and wallets, and movements of points, as JSON.
 
+use std::borrow::Cow;
+
 use kernel::base::id::NodeId;
 use kernel::machine::state::State;
 use kernel::members::Member;
 use kernel::points::ledger::Wallet;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use store::AccountLine;
 use utoipa::ToSchema;
 
-use super::{name_of, non_empty, nonzero_round};
+use super::{HistoryLinks, PageLinks, name_of, non_empty, nonzero_round};
 
 /// A member's points.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct RewardView {
     /// The member's public key.
     pub node: String,
@@ -43,7 +45,7 @@ impl RewardView {
 }
 
 /// The balances of a key.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct AccountView {
     /// The key, or `treasury`.
     pub key: String,
@@ -106,7 +108,7 @@ impl AccountView {
 }
 
 /// A movement of points between two accounts.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct EntryView {
     /// Log index of the movement.
     pub index: u64,
@@ -119,7 +121,7 @@ pub struct EntryView {
     /// Time of the movement, ms since 1970.
     pub time_ms: u64,
     /// `reward`, `deduction`, `claim`, `penalty`, `compensation`, `wallet_fee`, `transfer`, `record_fee`.
-    pub kind: &'static str,
+    pub kind: Cow<'static, str>,
     /// The account that was debited: `treasury`, `earned:<node>` or `wallet:<key>`.
     pub from: String,
     /// The account that was credited.
@@ -147,7 +149,7 @@ impl EntryView {
             round: nonzero_round(line.round),
             first_round: item.first_round.map(|round| round.0),
             time_ms: line.now_ms,
-            kind: line.kind.name(),
+            kind: line.kind.name().into(),
             from: line.from.to_string(),
             to: line.to.to_string(),
             points: line.points.0,
@@ -155,4 +157,52 @@ impl EntryView {
             reason: non_empty(&line.reason).or(sum).or_else(|| policy_reason.flatten()),
         }
     }
+}
+
+/// A page of movements.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct Entries {
+    /// The movements, oldest first.
+    pub entries: Vec<EntryView>,
+    /// The neighbouring pages.
+    #[serde(flatten)]
+    pub links: HistoryLinks,
+}
+
+/// A page of members' points, ordered by public key.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct Rewards {
+    /// All members, including those outside of the queue.
+    pub rewards: Vec<RewardView>,
+    /// Total of all points ever issued.
+    pub total_issued: i64,
+    /// The neighbouring pages.
+    #[serde(flatten)]
+    pub links: PageLinks,
+}
+
+/// A claim that was paid.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct Paid {
+    /// SHA-256 of the payload. A repeated claim gets the same response.
+    pub claim: String,
+    /// Points credited to the wallet.
+    pub paid: i64,
+    /// Earned points that remain.
+    pub earned: i64,
+    /// Balance of the wallet after the claim.
+    pub wallet: i64,
+}
+
+/// A completed transfer.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct TransferDone {
+    /// SHA-256 of the payload. A repeated transfer gets the same response.
+    pub transfer: String,
+    /// Points debited from the signer's wallet.
+    pub amount: i64,
+    /// Points credited to the other wallet. The first credit to a new wallet is reduced by the fee for the wallet.
+    pub credited: i64,
+    /// Balance of the signer's wallet after the transfer.
+    pub wallet: i64,
 }

@@ -1,17 +1,20 @@
 //! Members and supers as JSON.
 
+use std::borrow::Cow;
+
 use config::Role;
 use kernel::base::id::{NodeId, RoundId};
 use kernel::base::standing::Standing;
 use kernel::machine::state::State;
 use kernel::members::{Member, QueueState};
 use kernel::round::Presence;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use wire::records::NodeInfo;
 
 use super::{
-    MaintenanceWindow, ObjectionView, ReliabilityColumns, RetirementView, format_ip, non_empty, nonzero_round,
+    MaintenanceWindow, ObjectionView, PageLinks, ReliabilityColumns, RetirementView, format_ip, non_empty,
+    nonzero_round,
 };
 
 /// What this super observes of a node at the moment, in addition to the replicated state.
@@ -36,7 +39,7 @@ pub struct NodeObservation {
 }
 
 /// A member's position in the queue, as of the last settled round.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct QueueEntry {
     /// Position from 1, in the ping order of the last settled round. The order of the current round is secret.
     pub position: u64,
@@ -47,7 +50,7 @@ pub struct QueueEntry {
     /// Address that the member reports in its pongs; null if the client may not see addresses.
     pub address: Option<String>,
     /// `good`, `warned`, `suspended`, `banned` or `probation`.
-    pub standing: &'static str,
+    pub standing: Cow<'static, str>,
 }
 
 impl QueueEntry {
@@ -59,20 +62,20 @@ impl QueueEntry {
             node: node.to_string(),
             name: non_empty(&member.profile.name),
             address: member.profile.address.clone().filter(|_| shows_addresses),
-            standing: member.hot.standing.name(),
+            standing: member.hot.standing.name().into(),
         }
     }
 }
 
 /// A node of any role.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct NodeView {
     /// The node's public key, 64 hex digits.
     pub node: String,
     /// Display name; not unique, so identify nodes by `node`.
     pub name: Option<String>,
     /// `super`, `follower`, `validator` or `bootstrap`.
-    pub role: &'static str,
+    pub role: Cow<'static, str>,
     /// IP address of a follower's last connection, or the host in another node's gRPC address; null if the client may
     /// not see addresses.
     pub ip: Option<String>,
@@ -89,7 +92,7 @@ pub struct NodeView {
     /// Software version of the node.
     pub software: Option<String>,
     /// `good`, `warned`, `suspended`, `banned`, `probation`; null for other roles than followers.
-    pub standing: Option<&'static str>,
+    pub standing: Option<Cow<'static, str>>,
     /// For a follower: whether it has a stream to this super, or answered another super in the last settled round. For
     /// a super: whether it answers the leader. For a validator: whether it has a stream to this super. For a bootstrap
     /// node: whether this super has heard from it in the last minutes.
@@ -99,7 +102,7 @@ pub struct NodeView {
     /// Whether its owner has retired the node.
     pub retired: bool,
     /// `up` or `down` in the last settled round; null if it had no fair chance to answer.
-    pub presence: Option<&'static str>,
+    pub presence: Option<Cow<'static, str>>,
     /// The last settled round when it first joined; null for a super, or if no round was settled yet.
     pub joined_round: Option<u64>,
     /// When its last pong arrived at this super, ms since 1970.
@@ -132,18 +135,18 @@ impl NodeView {
         Self {
             node: node.to_string(),
             name: non_empty(&profile.name),
-            role: "follower",
+            role: "follower".into(),
             ip: observation.shows_addresses.then(|| format_ip(&profile.ip)),
             port: observation.shows_addresses.then_some(profile.port),
             rest: profile.rest.clone().filter(|_| observation.shows_addresses),
             address: profile.address.clone().filter(|_| observation.shows_addresses),
             version: Some(profile.version.to_string()),
             software: non_empty(&profile.software),
-            standing: Some(hot.standing.name()),
+            standing: Some(hot.standing.name().into()),
             connected: is_connected(member, observation),
             queued: hot.queue_state.is_queued(),
             retired: member.retirement().is_some(),
-            presence: if hot.queue_state.is_queued() { hot.presence.name() } else { None },
+            presence: hot.presence.name().filter(|_| hot.queue_state.is_queued()).map(Cow::from),
             joined_round: nonzero_round(profile.joined),
             last_pong_ms: observation.last_pong_ms,
             rtt_us: observation.rtt_us.or(settled_rtt),
@@ -192,7 +195,7 @@ pub fn other_view(node: &NodeId, other: OtherNode<'_>, observation: &NodeObserva
     NodeView {
         node: node.to_string(),
         name: non_empty(other.name),
-        role: other.role.name(),
+        role: other.role.name().into(),
         ip: observation
             .shows_addresses
             .then(|| host.trim_matches(['[', ']']).to_string())
@@ -217,7 +220,7 @@ pub fn other_view(node: &NodeId, other: OtherNode<'_>, observation: &NodeObserva
 }
 
 /// A ban. The member stays banned and out of the queue until it connects again after the ban's last round.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct BanNow {
     /// Last round of the ban.
     pub until_round: u64,
@@ -230,7 +233,7 @@ pub struct BanNow {
 }
 
 /// Details of a node.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct NodeDetail {
     /// The same fields as in the list of nodes.
     #[serde(flatten)]
@@ -275,7 +278,7 @@ pub struct NodeDetail {
     /// Index of its network group; null for a super.
     pub group: Option<u32>,
     /// State in the queue: `out`, `entering`, `queued`, `leaving`, `outdated`; null for a super.
-    pub place: Option<&'static str>,
+    pub place: Option<Cow<'static, str>>,
 }
 
 impl NodeDetail {
@@ -321,7 +324,7 @@ impl NodeDetail {
             joined_ms: Some(profile.joined_ms),
             class: Some(profile.class),
             group: Some(profile.network_group),
-            place: Some(queue_state(hot.queue_state)),
+            place: Some(queue_state(hot.queue_state).into()),
         }
     }
 
@@ -362,4 +365,48 @@ const fn queue_state(state: QueueState) -> &'static str {
         QueueState::Leaving => "leaving",
         QueueState::Outdated | QueueState::OutOutdated => "outdated",
     }
+}
+
+/// A page of nodes, ordered by public key unless the client chose another order.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct Nodes {
+    /// Nodes of all roles, including members outside of the queue.
+    pub nodes: Vec<NodeView>,
+    /// The neighbouring pages.
+    #[serde(flatten)]
+    pub links: PageLinks,
+}
+
+/// The queue after the last settled round.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct Queue {
+    /// The last settled round, 0 before the first.
+    pub round: u64,
+    /// The members in the ping order of the last settled round, followed by members that joined since. Later pages use
+    /// the order of the first page.
+    pub queue: Vec<QueueEntry>,
+    /// The members that are excluded because of their protocol version; null if there are none, or if the queue is not
+    /// empty.
+    pub outdated: Option<Outdated>,
+    /// The neighbouring pages.
+    #[serde(flatten)]
+    pub links: PageLinks,
+}
+
+/// Members that are excluded because of their protocol version.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Outdated {
+    /// Number of members.
+    pub members: u64,
+    /// The accepted range of protocol versions.
+    pub accept_versions: String,
+}
+
+/// The result of a removal.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct Removed {
+    /// Number of removed members; 0 with `dry_run`.
+    pub removed: u64,
+    /// Number of members that can still be removed. One request removes at most 10,000.
+    pub remaining: u64,
 }

@@ -1,29 +1,31 @@
 //! Maintenance, retirements and objections as JSON.
 
+use std::borrow::Cow;
+
 use kernel::base::id::NodeId;
 use kernel::machine::state::State;
 use kernel::members::Member;
 use kernel::members::owner::maintenance::Window;
 use kernel::members::owner::objection::Objection;
 use kernel::members::owner::{OwnerChange, Retirement, maintenance};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{name_of, non_empty, nonzero_round};
+use super::{PageLinks, name_of, non_empty, nonzero_round};
 
 /// A maintenance window.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct MaintenanceWindow {
     /// Its start, ms since 1970.
     pub start_ms: u64,
     /// Its end, ms since 1970.
     pub end_ms: u64,
     /// `planned`, `active` or `over`.
-    pub status: &'static str,
+    pub status: Cow<'static, str>,
 }
 
 impl MaintenanceWindow {
-    const fn of(Window { start_ms, end_ms }: Window, now_ms: u64) -> Self {
+    fn of(Window { start_ms, end_ms }: Window, now_ms: u64) -> Self {
         let status = if now_ms < start_ms {
             "planned"
         } else if now_ms < end_ms {
@@ -31,7 +33,7 @@ impl MaintenanceWindow {
         } else {
             "over"
         };
-        Self { start_ms, end_ms, status }
+        Self { start_ms, end_ms, status: status.into() }
     }
 
     /// A member's first window that is not over.
@@ -42,7 +44,7 @@ impl MaintenanceWindow {
 }
 
 /// The maintenance of a member.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct MaintenanceView {
     /// The member's public key.
     pub node: String,
@@ -73,7 +75,7 @@ impl MaintenanceView {
 }
 
 /// The retirement of a member.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct RetirementView {
     /// When the owner retired the member, ms since 1970.
     pub time_ms: u64,
@@ -92,7 +94,7 @@ impl RetirementView {
 }
 
 /// An owner's objection to a ban or suspension.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ObjectionView {
     /// The member's public key.
     pub node: String,
@@ -105,7 +107,7 @@ pub struct ObjectionView {
     /// The owner's text.
     pub reason: String,
     /// `open`, `accepted` or `rejected`.
-    pub status: &'static str,
+    pub status: Cow<'static, str>,
     /// The operator's text; null while the objection is open.
     pub answer: Option<String>,
     /// When the operator answered, ms since 1970; null while the objection is open.
@@ -122,7 +124,7 @@ impl ObjectionView {
             time_ms: objection.time_ms,
             round: nonzero_round(objection.round),
             reason: objection.reason.clone(),
-            status: objection.status(),
+            status: objection.status().into(),
             answer: objection.answer.as_ref().map(|answer| answer.reason.clone()),
             answered_ms: objection.answer.as_ref().map(|answer| answer.time_ms),
         }
@@ -130,7 +132,7 @@ impl ObjectionView {
 }
 
 /// An owner's request, or an operator's answer to an objection.
-#[derive(Clone, Debug, Serialize, ToSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct OwnerEvent {
     /// Time of the event, ms since 1970.
     pub time_ms: u64,
@@ -139,7 +141,7 @@ pub struct OwnerEvent {
     /// Display name; null if it has none.
     pub name: Option<String>,
     /// `maintenance`, `maintenance_ended`, `retired`, `objection`, or the answer to it: `accepted` or `rejected`.
-    pub what: &'static str,
+    pub what: Cow<'static, str>,
     /// Declared start of the maintenance window, ms since 1970; otherwise null.
     pub start_ms: Option<u64>,
     /// Declared end of the maintenance window, ms since 1970; otherwise null.
@@ -166,10 +168,42 @@ impl OwnerEvent {
             time_ms,
             node: node.to_string(),
             name: name_of(state, node),
-            what,
+            what: what.into(),
             start_ms,
             end_ms,
             reason: non_empty(reason),
         }
     }
+}
+
+/// The active or next maintenance window of a member.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct NextMaintenance {
+    /// The member's public key.
+    pub node: String,
+    /// Display name; null if it has none.
+    pub name: Option<String>,
+    /// The window.
+    #[serde(flatten)]
+    pub window: MaintenanceWindow,
+}
+
+/// A page of members with active or planned maintenance.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct MaintenanceList {
+    /// One window for each member, in ascending order of key.
+    pub windows: Vec<NextMaintenance>,
+    /// The neighbouring pages.
+    #[serde(flatten)]
+    pub links: PageLinks,
+}
+
+/// A page of objections.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct Objections {
+    /// The objections, in ascending order of the member's key.
+    pub objections: Vec<ObjectionView>,
+    /// The neighbouring pages.
+    #[serde(flatten)]
+    pub links: PageLinks,
 }

@@ -1,5 +1,6 @@
 //! Policies and settings as JSON.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use kernel::base::id::{Digest, RoundId};
@@ -9,21 +10,21 @@ use kernel::machine::state::State;
 use kernel::policies::PolicyRow;
 use kernel::policies::decide::Slot;
 use kernel::records::validators::Validator;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
 
 use super::non_empty;
 
 /// The policies of all slots.
-#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct PoliciesView {
     /// The slots, by name.
     pub slots: Slots,
 }
 
 /// The three slots of the cluster.
-#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct Slots {
     /// The slot of the policy that decides the points for a round, and the tariff.
     pub reward: SlotView,
@@ -55,14 +56,14 @@ impl SlotFault {
         let fault = part.and_then(|part| part.fault.as_ref());
         Self {
             round: round.0,
-            kind: fault.map(|fault| fault.kind.name()),
+            kind: fault.map(|fault| fault.kind.name()).map(Into::into),
             message: fault.map(|fault| fault.message.clone()),
         }
     }
 }
 
 /// A slot and its policies.
-#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct SlotView {
     /// The policy that decides the next round; null if the slot is neutral.
     pub active: Option<PolicyView>,
@@ -84,7 +85,7 @@ pub struct SlotView {
 }
 
 /// A policy: a component with its config.
-#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct PolicyView {
     /// Identifies the policy: SHA-256 of `component` and `config_digest`.
     pub digest: String,
@@ -104,7 +105,7 @@ pub struct PolicyView {
     /// Name of the memory's format. Memory survives a switch between policies with the same schema and size.
     pub memory_schema: Option<String>,
     /// `active`, `previous`, `scheduled`, `shadow` or `staged`.
-    pub state: &'static str,
+    pub state: Cow<'static, str>,
     /// Whether it is built into the binary; the cluster reverts to it as a last resort.
     pub builtin: bool,
     /// Whether each super has compiled and self-tested the policy.
@@ -114,14 +115,14 @@ pub struct PolicyView {
 }
 
 /// The readiness of a policy on a super or validator.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ReplicaView {
     /// Public key of the super or validator.
     pub node: String,
     /// Display name; null if it has none.
     pub name: Option<String>,
     /// `ready`; `waiting` if it is compiling or does not answer; `failed` if it cannot run the policy.
-    pub state: &'static str,
+    pub state: Cow<'static, str>,
     /// Why it cannot run the policy; null if it can.
     pub why: Option<String>,
 }
@@ -144,9 +145,9 @@ pub fn replicas(row: &PolicyRow, state: &State) -> Vec<ReplicaView> {
             node: seat.holder.node.to_string(),
             name: non_empty(&seat.holder.name),
             state: match (row.ready_seats.contains(&seat.seat), &why) {
-                (true, _) => "ready",
-                (false, Some(_)) => "failed",
-                (false, None) => "waiting",
+                (true, _) => "ready".into(),
+                (false, Some(_)) => "failed".into(),
+                (false, None) => "waiting".into(),
             },
             why,
         }
@@ -167,9 +168,9 @@ pub fn validators(row: &PolicyRow, state: &State) -> Vec<ReplicaView> {
             node: validator.node.to_string(),
             name: non_empty(&validator.name),
             state: match (row.ready_validators.contains(&validator.node), &why) {
-                (true, _) => "ready",
-                (false, Some(_)) => "failed",
-                (false, None) => "waiting",
+                (true, _) => "ready".into(),
+                (false, Some(_)) => "failed".into(),
+                (false, None) => "waiting".into(),
             },
             why,
         }
@@ -178,18 +179,18 @@ pub fn validators(row: &PolicyRow, state: &State) -> Vec<ReplicaView> {
 }
 
 /// A failure of a slot's policy.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct SlotFault {
     /// The round in which the policy failed.
     pub round: u64,
     /// Kind of the fault, as in `GET /v1/rounds/{round}`; null if the round is no longer stored.
-    pub kind: Option<&'static str>,
+    pub kind: Option<Cow<'static, str>>,
     /// Description of the fault; null if the round is no longer stored.
     pub message: Option<String>,
 }
 
 /// A scheduled change of a slot's active policy.
-#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct ScheduledView {
     /// Digest of the policy; null if the slot becomes neutral.
     pub digest: Option<String>,
@@ -245,7 +246,7 @@ impl PolicyView {
             version: non_empty(&row.description.version),
             memory_bytes: row.description.memory_bytes,
             memory_schema: non_empty(&row.description.memory_schema),
-            state: state_name,
+            state: state_name.into(),
             builtin: state.slot(row.slot).row.builtin == Some(*digest),
             replicas: replicas(row, state),
             validators: validators(row, state),

@@ -1,5 +1,7 @@
 //! Records and their certificates as JSON.
 
+use std::borrow::Cow;
+
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
@@ -7,6 +9,8 @@ use utoipa::ToSchema;
 
 use kernel::records::certificate::{Certificate, Proof};
 use wire::records::RecordWithProof;
+
+use super::SinceView;
 
 /// A record with its certificate.
 // Files of later releases may have more fields, so unknown ones are ignored. Every field that can be null must be present
@@ -132,4 +136,41 @@ impl RecordView {
             certificate: Some(CertificateView::of(&sealed.proof)),
         }
     }
+}
+
+/// An accepted record.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct Submitted {
+    /// Digest that identifies the record: `sha256:` and 64 hex digits.
+    pub digest: String,
+    /// Sequence number of the record.
+    pub sequence: u64,
+    /// Number of the record's batch.
+    pub batch: u64,
+    /// `ordered`, `signed` or `refused`.
+    pub state: Cow<'static, str>,
+    /// Proof of the verdict; null until the record is sealed.
+    pub certificate: Option<CertificateView>,
+    /// Always null: the fee does not limit how long the record is stored.
+    pub expires_ms: Option<u64>,
+}
+
+/// A page of sealed records.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+pub struct RecordsPage {
+    /// The records, ordered by sequence number. Missing numbers belong to batches that are not sealed or not stored
+    /// here.
+    pub records: Vec<RecordView>,
+    /// Value of `after` for the next page; null on the last one.
+    pub next: Option<String>,
+    /// Value of `before` for the previous page, which has older records; absent on the oldest one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub previous: Option<String>,
+    /// Since when records are stored here; absent if there are none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub since: Option<SinceView>,
+    /// Position of the last item. Only present if `after` is beyond it, because the cluster was restored from a backup
+    /// or this super is behind. Reload the list, then continue after this position.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ends_at: Option<String>,
 }

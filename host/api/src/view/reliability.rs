@@ -1,12 +1,13 @@
 //! Uptimes and forecasts as JSON, and in words.
 
+use std::borrow::Cow;
 use std::fmt;
 
 use config::text::{format_duration, pluralize, rounds};
 use kernel::machine::state::State;
 use kernel::members::Member;
 use kernel::members::reliability::{HORIZON_HOURS, MILLION, NoForecast, Past, Uptime};
-use serde::{Serialize, Serializer};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use utoipa::ToSchema;
 
 /// A share in per cent, from 0 to 100.
@@ -55,9 +56,15 @@ impl Serialize for Percent {
     }
 }
 
+impl<'de> Deserialize<'de> for Percent {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        f64::deserialize(deserializer).map(Self::from_number)
+    }
+}
+
 /// A node's failures and its forecast. The chances are null in a cluster's first week, and for a node that is new or
 /// not up.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Default, Serialize, ToSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Default, Serialize, Deserialize, ToSchema)]
 pub struct ForecastColumns {
     /// How often in the last 7 days it was down at the end of an hour, after being up at the end of the hour before.
     pub failures_7d: Option<u32>,
@@ -79,7 +86,7 @@ impl ForecastColumns {
 }
 
 /// Uptimes and forecast in the list of nodes; null for other roles than followers.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Default, Serialize, ToSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Default, Serialize, Deserialize, ToSchema)]
 pub struct ReliabilityColumns {
     /// Uptime in this hour and the one before.
     pub uptime_hour_percent: Option<Percent>,
@@ -107,10 +114,10 @@ impl ReliabilityColumns {
 const PERIODS: [&str; 3] = ["hour", "day", "month"];
 
 /// A node's uptime in one period. Suspect rounds do not count, nor do those in which the node had no fair chance.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct UptimeView {
     /// `hour`, `day` or `month`.
-    pub period: &'static str,
+    pub period: Cow<'static, str>,
     /// Length of the period, ms. It begins with a full hour or day, and ends with the last settled round.
     pub length_ms: u64,
     /// Rounds in which the node answered.
@@ -137,7 +144,7 @@ impl UptimeView {
 }
 
 /// How reliable a follower was, and how likely it is to go down.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ReliabilityView {
     /// Uptime over an hour, a day and a month; empty until the cluster has counted a round.
     pub uptime: Vec<UptimeView>,
@@ -145,7 +152,7 @@ pub struct ReliabilityView {
     #[serde(flatten)]
     pub forecast: ForecastColumns,
     /// Why there is no forecast: `first_week`, `not_up` or `new`; null if there is one.
-    pub no_forecast: Option<&'static str>,
+    pub no_forecast: Option<Cow<'static, str>>,
 }
 
 impl ReliabilityView {
@@ -154,8 +161,8 @@ impl ReliabilityView {
     pub fn of(member: &Member, state: &State) -> Self {
         let periods = PERIODS.into_iter().zip(state.uptime_starts_ms().into_iter().flatten());
         let figures = state.uptimes(member).into_iter().zip(state.median_uptimes());
-        let view = |((period, start_ms), (uptime, median)): (_, (Uptime, Option<u32>))| UptimeView {
-            period,
+        let view = |((period, start_ms), (uptime, median)): ((&'static str, u64), (Uptime, Option<u32>))| UptimeView {
+            period: period.into(),
             length_ms: state.meta.settled_ms.saturating_sub(start_ms),
             rounds_up: uptime.up,
             rounds_down: uptime.down,
@@ -165,11 +172,15 @@ impl ReliabilityView {
         Self {
             uptime: periods.zip(figures).map(view).collect(),
             forecast: ForecastColumns::of(member, state),
-            no_forecast: state.forecast(member).err().map(|reason| match reason {
-                NoForecast::FirstWeek => "first_week",
-                NoForecast::NotUp => "not_up",
-                NoForecast::New => "new",
-            }),
+            no_forecast: state
+                .forecast(member)
+                .err()
+                .map(|reason| match reason {
+                    NoForecast::FirstWeek => "first_week",
+                    NoForecast::NotUp => "not_up",
+                    NoForecast::New => "new",
+                })
+                .map(Into::into),
         }
     }
 
@@ -197,16 +208,16 @@ impl ReliabilityView {
 }
 
 /// The median uptime of the nodes in the queue.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct MedianUptime {
     /// `hour`, `day` or `month`.
-    pub period: &'static str,
+    pub period: Cow<'static, str>,
     /// The median; null if no node has an uptime.
     pub median_percent: Option<Percent>,
 }
 
 /// The forecasts of all nodes for one horizon.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize, ToSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct HorizonView {
     /// 1, 6 or 24.
     pub hours: u32,
@@ -217,7 +228,7 @@ pub struct HorizonView {
 }
 
 /// Uptime and forecast of the whole network.
-#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct NetworkForecast {
     /// Hours that the cluster must still observe before it makes forecasts; 0 after its first week.
     pub hours_until_forecasts: u32,
@@ -247,11 +258,22 @@ impl NetworkForecast {
             at_risk,
         });
         let medians = PERIODS.into_iter().zip(state.median_uptimes());
-        let uptime = medians.map(|(period, median)| MedianUptime { period, median_percent: median.map(Percent) });
+        let uptime =
+            medians.map(|(period, median)| MedianUptime { period: period.into(), median_percent: median.map(Percent) });
         let hours_until_forecasts = state.hours_until_forecasts();
         let horizons = if hours_until_forecasts == 0 { horizons.collect() } else { Vec::new() };
         Self { hours_until_forecasts, forecasts, horizons, uptime: uptime.collect() }
     }
+}
+
+/// A follower's uptime and forecast.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct NodeForecast {
+    /// The figures.
+    #[serde(flatten)]
+    pub figures: ReliabilityView,
+    /// The same in words, for the node's owner.
+    pub sentences: Vec<String>,
 }
 
 #[cfg(test)]

@@ -1,7 +1,9 @@
 //! The policies that a follower has received from its super. A super shows more details: see `PoliciesView`.
 
+use std::borrow::Cow;
+
 use kernel::policies::decide::Slot;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use wire::message::{PolicyName, ScheduledKind};
 
@@ -9,7 +11,7 @@ use super::non_empty;
 use crate::announced_policies::{KnownPolicies, KnownSlot, ScheduledChange};
 
 /// The active and the scheduled policies; null for a slot about which the node has received nothing.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct RulesView {
     /// The slot of the policy that decides the points for a round, and the tariff.
     pub reward: Option<SlotRules>,
@@ -20,7 +22,7 @@ pub struct RulesView {
 }
 
 /// The policies of a slot.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct SlotRules {
     /// The policy that decides the next round; null if the slot is neutral.
     pub active: Option<RuleView>,
@@ -29,7 +31,7 @@ pub struct SlotRules {
 }
 
 /// A policy with its name and version.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct RuleView {
     /// Digest that identifies the policy.
     pub digest: String,
@@ -40,7 +42,7 @@ pub struct RuleView {
 }
 
 /// A scheduled policy.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ComingRule {
     /// Digest that identifies the policy; null if the slot becomes neutral.
     pub digest: Option<String>,
@@ -56,7 +58,7 @@ pub struct ComingRule {
     pub notice_ms: u64,
     /// `scheduled` by an operator, `returned` automatically after the active policy failed too often, or an operator's
     /// `emergency`. Null if this release does not know the reason.
-    pub kind: Option<&'static str>,
+    pub kind: Option<Cow<'static, str>>,
 }
 
 impl RulesView {
@@ -93,7 +95,7 @@ impl ComingRule {
             round: scheduled.round.0,
             notice_rounds: notice.rounds,
             notice_ms: notice.ms,
-            kind: scheduled.kind.map(ScheduledKind::name),
+            kind: scheduled.kind.map(ScheduledKind::name).map(Into::into),
         }
     }
 }

@@ -1,12 +1,12 @@
 //! Differences between a simulated policy and the active one, as JSON.
 
-use kernel::base::id::NodeId;
+use kernel::base::id::{Digest, NodeId, RoundId};
 use kernel::replay::shadow::{MemberDifference, RoundDifference, Shadow, ShadowTotals, Tally};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::non_empty;
-use kernel::base::id::{Digest, RoundId};
+use std::borrow::Cow;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
@@ -33,7 +33,7 @@ pub struct ShadowStatus {
 const MAX_MEMBERS: usize = 1_000;
 
 /// The differences between a simulated policy and the active one.
-#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct ShadowView {
     /// Digest of the simulated policy.
     pub policy: String,
@@ -71,7 +71,7 @@ pub struct ShadowView {
 }
 
 /// Totals of all simulated rounds.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct SumsView {
     /// Points issued, minus points taken.
     pub points: i64,
@@ -90,18 +90,18 @@ pub struct SumsView {
 }
 
 /// A fault of a simulated policy.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ShadowFault {
     /// The round in which it failed.
     pub round: u64,
     /// Kind of the fault, as in `GET /v1/rounds/{round}`.
-    pub kind: &'static str,
+    pub kind: Cow<'static, str>,
     /// Description for people.
     pub message: String,
 }
 
 /// A member whose points or standing differ in the simulation.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct DiffersView {
     /// The member's public key.
     pub node: String,
@@ -110,9 +110,9 @@ pub struct DiffersView {
     /// The first round in which its points or standing differed.
     pub first_difference: u64,
     /// Its real standing; null if the cluster has forgotten the member.
-    pub standing: Option<&'static str>,
+    pub standing: Option<Cow<'static, str>>,
     /// Its simulated standing.
-    pub shadow_standing: Option<&'static str>,
+    pub shadow_standing: Option<Cow<'static, str>>,
     /// Reason for the simulated standing.
     pub shadow_reason: Option<String>,
     /// Points that the member got since the first difference.
@@ -125,7 +125,7 @@ pub struct DiffersView {
 }
 
 /// The differences in one round.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ShadowRound {
     /// Round number.
     pub round: u64,
@@ -180,7 +180,7 @@ impl ShadowView {
             shadow: SumsView::of(&tally.simulated),
             fault: tally.fault.as_ref().map(|(round, fault)| ShadowFault {
                 round: round.0,
-                kind: fault.kind.name(),
+                kind: fault.kind.name().into(),
                 message: fault.message.clone(),
             }),
             returned: tally.rollback_round.map(|round| round.0),
@@ -216,8 +216,8 @@ impl DiffersView {
             node: node.to_string(),
             name: non_empty(name),
             first_difference: row.first.0,
-            standing: row.real.map(|standing| standing.name()),
-            shadow_standing: row.simulated.map(|standing| standing.name()),
+            standing: row.real.map(|standing| standing.name()).map(Into::into),
+            shadow_standing: row.simulated.map(|standing| standing.name()).map(Into::into),
             shadow_reason: non_empty(&row.reason),
             points: row.real_points.0,
             shadow_points: row.simulated_points.0,
@@ -237,4 +237,14 @@ impl ShadowRound {
             fault: round.fault.as_ref().map(ToString::to_string),
         }
     }
+}
+
+/// The simulation in a slot.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct ShadowOf {
+    /// Name of the slot.
+    pub slot: Cow<'static, str>,
+    /// The differences from the active policy, as computed by this super. Null if no policy is simulated, or the
+    /// simulation has not started here.
+    pub shadow: Option<ShadowView>,
 }

@@ -100,3 +100,33 @@ impl StatementView {
         }
     }
 }
+
+/// The latest statement, and the progress towards the next one.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct StatementsView {
+    /// The latest sealed statement; null if history has none.
+    pub latest: Option<StatementView>,
+    /// The last settled round.
+    pub round: u64,
+    /// The next round that gets a statement; null if the cluster makes none.
+    pub next_round: Option<u64>,
+    /// Why the cluster makes no statements; null if it makes them.
+    pub off_reason: Option<String>,
+    /// Number of signatures that seal a statement.
+    pub quorum: usize,
+    /// The progress of each validator. Only the leader knows it; null on other supers.
+    pub validators: Option<Vec<ValidatorProgress>>,
+}
+
+/// How far a validator has checked the rounds, as it reported last.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct ValidatorProgress {
+    /// Public key of the validator.
+    pub node: String,
+    /// Display name; null if it has none.
+    pub name: Option<String>,
+    /// The last round that it has checked; null if it has reported none.
+    pub checked_round: Option<u64>,
+    /// Why it does not continue; null if it has reported no problem.
+    pub problem: Option<String>,
+}

@@ -1,6 +1,12 @@
 //! The status and the health of a node.
 
-use serde::Serialize;
+use std::borrow::Cow;
+
+use config::Role;
+use serde::Deserializer;
+use serde::de::Error as _;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
 use utoipa::ToSchema;
 
 use super::RulesView;
@@ -17,9 +23,9 @@ pub struct Status {
     /// Display name; null if it has none.
     pub name: Option<String>,
     /// `super`, `follower`, `validator` or `bootstrap`.
-    pub role: &'static str,
+    pub role: Cow<'static, str>,
     /// Release version of the software.
-    pub version: &'static str,
+    pub version: Cow<'static, str>,
     /// Protocol version of the node.
     pub protocol: String,
     /// The cluster, as `id#genesis`; null if the node has not joined one yet.
@@ -49,11 +55,62 @@ pub struct Status {
     pub kept: Option<RecordsStatus>,
 }
 
+/// Reads the parts that the node's role has. A derived implementation would turn an unreadable part into `None`, and
+/// would give a field that several roles have, such as `clock_off_ms`, only to the first part.
+impl<'de> Deserialize<'de> for Status {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        Self::read(&Value::deserialize(deserializer)?).map_err(D::Error::custom)
+    }
+}
+
+impl Status {
+    fn read(json: &Value) -> Result<Self, serde_json::Error> {
+        #[derive(Deserialize)]
+        struct CommonFields {
+            node: String,
+            name: Option<String>,
+            role: Cow<'static, str>,
+            version: Cow<'static, str>,
+            protocol: String,
+            cluster: Option<String>,
+            leader: Option<String>,
+            round: Option<u64>,
+            suspect: Option<bool>,
+            uptime_ms: u64,
+            time_ms: Option<u64>,
+        }
+        let CommonFields { node, name, role, version, protocol, cluster, leader, round, suspect, uptime_ms, time_ms } =
+            CommonFields::deserialize(json)?;
+        let is = |wanted: Role| role == wanted.name();
+        let group = is(Role::Super).then(|| GroupStatus::deserialize(json)).transpose()?;
+        let own = is(Role::Follower).then(|| OwnStatus::deserialize(json)).transpose()?;
+        let validator = is(Role::Validator).then(|| ValidatorStatus::deserialize(json)).transpose()?;
+        let kept = (own.is_some() || validator.is_some()).then(|| RecordsStatus::deserialize(json)).transpose()?;
+        Ok(Self {
+            node,
+            name,
+            role,
+            version,
+            protocol,
+            cluster,
+            leader,
+            round,
+            suspect,
+            uptime_ms,
+            time_ms,
+            group,
+            own,
+            validator,
+            kept,
+        })
+    }
+}
+
 /// The status of a super.
-#[derive(Clone, Debug, Serialize, ToSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct GroupStatus {
     /// `disk`, or `memory` if no data survives a restart.
-    pub storage: &'static str,
+    pub storage: Cow<'static, str>,
     /// The version of the rules and of the stored data. It rises when all supers run a release that supports it.
     pub feature_level: u32,
     /// The current Raft term.
@@ -71,7 +128,7 @@ pub struct GroupStatus {
     /// Number of followers that are connected to this super.
     pub connected: usize,
     /// Slots whose moves are paused until an operator accepts them.
-    pub held: Vec<&'static str>,
+    pub held: Vec<Cow<'static, str>>,
     /// Limits that an operator has lowered so far that a policy's answers are rejected. Until such a limit is raised
     /// again, the decisions of that policy are neutral: they change nothing.
     pub refused_by: Vec<String>,
@@ -97,7 +154,7 @@ pub struct GroupStatus {
 }
 
 /// The records on a follower or validator.
-#[derive(Clone, Debug, Serialize, ToSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct RecordsStatus {
     /// Number of records stored here; null if the node stores none.
     pub records_kept: Option<u64>,
@@ -114,7 +171,7 @@ pub struct RecordsStatus {
 }
 
 /// The status of a validator.
-#[derive(Clone, Debug, Serialize, ToSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct ValidatorStatus {
     /// The supers that it is connected to.
     pub connected_to: Vec<String>,
@@ -123,10 +180,10 @@ pub struct ValidatorStatus {
 }
 
 /// The status of a follower, as last received from its supers. Unknown values are null.
-#[derive(Clone, Debug, Default, Serialize, ToSchema)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct OwnStatus {
     /// `good`, `warned`, `suspended`, `banned`, `probation`.
-    pub standing: Option<&'static str>,
+    pub standing: Option<Cow<'static, str>>,
     /// Why it has its standing.
     pub reason: Option<String>,
     /// Points earned and not claimed yet.
@@ -138,7 +195,7 @@ pub struct OwnStatus {
     /// Estimated earliest return from a suspension or ban, ms since 1970.
     pub earliest_return: Option<u64>,
     /// `up` or `down` in the last settled round; null also if it had no fair chance to answer.
-    pub presence: Option<&'static str>,
+    pub presence: Option<Cow<'static, str>>,
     /// The active and scheduled policies; null if no super has sent them.
     pub rules: Option<RulesView>,
     /// The supers that it is connected to.
@@ -191,10 +248,10 @@ impl Check {
 }
 
 /// A problem that needs an operator.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
 pub struct Alert {
     /// The kind of problem. Codes stay the same in later releases.
-    pub code: &'static str,
+    pub code: Cow<'static, str>,
     /// What is wrong, with the names of the affected nodes.
     pub summary: String,
     /// What to do, with the command that helps.
@@ -207,12 +264,12 @@ pub struct Alert {
 impl Alert {
     /// An alert that is the only one of its kind.
     pub fn new(code: &'static str, summary: impl Into<String>, hint: impl Into<String>) -> Self {
-        Self { code, summary: summary.into(), hint: hint.into(), about: String::new() }
+        Self { code: code.into(), summary: summary.into(), hint: hint.into(), about: String::new() }
     }
 
     /// Whether both alerts report the same problem. The summary of a problem can change while it lasts.
     pub fn is_same_problem(&self, other: &Self) -> bool {
-        (self.code, &self.about) == (other.code, &other.about)
+        (&self.code, &self.about) == (&other.code, &other.about)
     }
 
     /// Names what the alert is about, so that several of its kind can be open.

@@ -8,16 +8,15 @@ mod events;
 use std::collections::BTreeMap;
 
 use api::header::Header;
+use api::payload::{
+    All, ClaimAmount, ClaimPayload, MaintenanceEndPayload, MaintenancePayload, ObjectionPayload, RetirementPayload,
+    TransferPayload,
+};
 use api::problem;
 use api::problem::ProblemView;
 use events::EventData;
 use rest::idempotency;
 use rest::input::ReadLevel;
-use supernode::routes::claims::{All, ClaimAmount, ClaimPayload};
-use supernode::routes::maintenance::{MaintenanceEndPayload, MaintenancePayload};
-use supernode::routes::objections::ObjectionPayload;
-use supernode::routes::owner::RetirementPayload;
-use supernode::routes::transfers::TransferPayload;
 use utoipa::openapi::path::Operation;
 use utoipa::openapi::schema::{AdditionalProperties, AnyOfBuilder, ArrayItems, SchemaType};
 use utoipa::openapi::security::{HttpAuthScheme, HttpBuilder, SecurityScheme};

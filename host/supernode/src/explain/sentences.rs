@@ -59,10 +59,10 @@ fn because(reason: Option<&String>) -> String {
 fn now(explanation: &Explanation) -> Vec<String> {
     let now = &explanation.now;
     let name = label(explanation.name.as_ref(), &explanation.node);
-    let mut text = vec![format!("{name} is {}{}", standing_words(now.standing), because(now.reason.as_ref()))];
+    let mut text = vec![format!("{name} is {}{}", standing_words(&now.standing), because(now.reason.as_ref()))];
     let until =
         now.until_round.zip(now.until_ms).map(|(round, ms)| format!("round {round}, at about {}", format_utc(ms)));
-    text.extend(match (now.standing, until) {
+    text.extend(match (now.standing.as_ref(), until) {
         _ if now.retired => Some("Its owner has retired it, so it cannot connect again.".into()),
         ("banned", Some(until)) => {
             Some(format!("The ban ends after {until}. A running node then returns on probation."))
@@ -103,12 +103,12 @@ fn seen(explanation: &Explanation) -> Vec<String> {
         };
         return vec![why.into()];
     };
-    let mut text = vec![match seen.presence {
+    let mut text = vec![match seen.presence.as_deref() {
         Some(presence) => format!("The node was {presence}."),
         None => "No super had a fair chance to see the node. That does not count as a miss.".into(),
     }];
     text.extend(seen.facts.iter().filter_map(|fact| fact_sentence(fact)).map(String::from));
-    let was_absent = seen.facts.contains(&"absent");
+    let was_absent = seen.facts.iter().any(|fact| fact == "absent");
     text.extend(seen.supers.iter().map(|one| sighting(one, was_absent)));
     if let Some(last) = explanation.last_up_round.filter(|last| *last < explanation.round) {
         text.push(format!("Its last answer was in round {last}, {} earlier.", rounds(explanation.round - last)));
@@ -148,7 +148,7 @@ fn fact_sentence(fact: &str) -> Option<&'static str> {
 
 fn sighting(sighting: &SightingView, was_absent: bool) -> String {
     let name = sighting.name.clone().unwrap_or_else(|| format!("The super on seat {}", sighting.seat));
-    match (sighting.result, sighting.rtt_us) {
+    match (sighting.result.as_ref(), sighting.rtt_us) {
         ("answered", Some(us)) => format!("{name} got an answer after {:.1} ms.", f64::from(us) / 1_000.0),
         ("answered", None) => format!("{name} got an answer."),
         ("missed", _) => format!("{name} sent a ping and got no answer in time."),
@@ -170,7 +170,10 @@ fn decided(explanation: &Explanation) -> Vec<String> {
             let reason = because(part.reason.as_ref());
             text.push(format!("Its verdict was {}, with {strikes}{reason}", verdict.standing));
             let may_be_held = explanation.summary.as_ref().is_some_and(|summary| summary.held > 0);
-            if may_be_held && explanation.moves.is_empty() && ["suspended", "banned"].contains(&verdict.standing) {
+            if may_be_held
+                && explanation.moves.is_empty()
+                && ["suspended", "banned"].contains(&verdict.standing.as_ref())
+            {
                 text.push("The standing did not change. Further suspensions and bans waited for an operator.".into());
             }
         }
@@ -183,7 +186,7 @@ fn decided(explanation: &Explanation) -> Vec<String> {
         let amount = pluralize(&points.unsigned_abs(), "point", "points");
         let verb = if points < 0 { "lost" } else { "got" };
         text.push(format!("The node {verb} {amount}{}", because(part.reason.as_ref())));
-        let was_up = explanation.seen.as_ref().is_some_and(|seen| seen.presence == Some("up"));
+        let was_up = explanation.seen.as_ref().is_some_and(|seen| seen.presence.as_deref() == Some("up"));
         if points == 0 && was_up && part.fault.is_none() {
             text.push("A node that ends a round suspended, banned, outdated or retired is never paid for it.".into());
         }
@@ -221,7 +224,7 @@ fn change(moved: &MoveView, said: Option<&String>) -> String {
     let from = if moved.from == moved.to { String::new() } else { format!("from {} ", moved.from) };
     let change = format!("{from}to {}{}", moved.to, until.unwrap_or_default());
     let reason = because(moved.reason.as_ref().filter(|reason| Some(*reason) != said));
-    match moved.by {
+    match moved.by.as_ref() {
         "policy" | "host" => format!("The standing changed automatically {change}{reason}"),
         _ => format!("After this round, an operator changed the standing {change}{reason}"),
     }
@@ -246,12 +249,12 @@ fn others(others: &OthersHit) -> String {
 
 fn remedies(explanation: &Explanation) -> Vec<String> {
     let (now, mut text) = (&explanation.now, Vec::new());
-    if let Some(status) = now.objection {
+    if let Some(status) = &now.objection {
         let key = label(None, &explanation.node);
         text.push(format!("The last objection is {status}. To read it, run `pingward objections {key}`."));
     }
     let is_excluded = now.standing == "suspended" || now.standing == "banned" && now.until_ms.is_some();
-    if is_excluded && !now.retired && now.objection != Some("open") {
+    if is_excluded && !now.retired && now.objection.as_deref() != Some("open") {
         text.push("To object, run `pingward object --key FILE --reason TEXT` with the node's key.".into());
     }
     let bans = explanation.ban_rounds.iter().rev().filter(|round| **round != explanation.round);

@@ -5,16 +5,16 @@ use std::sync::atomic::AtomicU64;
 use api::view::NetworkForecast;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
-use rest::metrics::{Label, Series};
+use rest::metrics::Series;
 
-type ByHorizon = [(&'static str, String); 1];
+type OwnedLabel = [(&'static str, String); 1];
 
 /// Adds the median uptimes and the sums of the forecasts, as far as they are known.
 pub fn add_forecast(series: &mut Series, network: &NetworkForecast) {
-    let medians = Family::<Label, Gauge<f64, AtomicU64>>::default();
+    let medians = Family::<OwnedLabel, Gauge<f64, AtomicU64>>::default();
     for uptime in &network.uptime {
         if let Some(median) = uptime.median_percent {
-            medians.get_or_create(&[("period", uptime.period)]).set(median.ratio());
+            medians.get_or_create(&[("period", uptime.period.to_string())]).set(median.ratio());
         }
     }
     if network.uptime.iter().any(|uptime| uptime.median_percent.is_some()) {
@@ -23,8 +23,8 @@ pub fn add_forecast(series: &mut Series, network: &NetworkForecast) {
     if network.horizons.is_empty() {
         return;
     }
-    let expected = Family::<ByHorizon, Gauge<f64, AtomicU64>>::default();
-    let at_risk = Family::<ByHorizon, Gauge>::default();
+    let expected = Family::<OwnedLabel, Gauge<f64, AtomicU64>>::default();
+    let at_risk = Family::<OwnedLabel, Gauge>::default();
     for horizon in &network.horizons {
         let label = [("within", format!("{}h", horizon.hours))];
         expected.get_or_create(&label).set(horizon.expected_failures);

@@ -1,27 +1,15 @@
 //! The list of bans.
 
 use api::problem::Problem;
-use api::view::BanView;
+use api::view::{BanView, Bans};
 use axum::extract::State;
 use kernel::base::standing::Standing;
 use rest::input::QueryParams;
-use rest::paging::{HISTORY_PAGE, HistoryLinks, ListQuery};
-use serde::Serialize;
+use rest::paging::{HISTORY_PAGE, ListQuery, history_links};
 use store::MoveKey;
-use utoipa::ToSchema;
 
 use super::App;
 use super::response::ReadResponse;
-
-/// A page of bans.
-#[derive(Clone, Debug, Serialize, ToSchema)]
-pub struct Bans {
-    /// The bans, oldest first; `active` marks those that still apply.
-    pub bans: Vec<BanView>,
-    /// The neighbouring pages.
-    #[serde(flatten)]
-    pub links: HistoryLinks,
-}
 
 /// Lists bans.
 ///
@@ -37,7 +25,7 @@ pub async fn bans(
         move |store| Ok((store.moves_to(Standing::Banned, seek, limit)?, store.moves_since()?)),
         move |(page, since), state| Bans {
             bans: page.items.iter().map(|moved| BanView::of(moved, state)).collect(),
-            links: HistoryLinks::of(&page, seek.as_ref(), since, state),
+            links: history_links(&page, seek.as_ref(), since, state),
         },
     )
     .await

@@ -1,77 +1,20 @@
 //! Claims: a node signs a request to move its earned points to a wallet.
 
 use api::envelope::Envelope;
+use api::payload::ClaimPayload;
 use api::problem::{Code, Problem};
+use api::view::Paid;
 use axum::extract::{Request, State};
 use axum::http::StatusCode;
 use kernel::base::envelope::CLAIM_TYPE;
 use kernel::base::id::NodeId;
-use kernel::machine::command::{Amount, Claim, Command};
+use kernel::machine::command::{Claim, Command};
 use kernel::machine::outcome::{Claimed, Rejection, Reply};
 use rest::input::{BODY_BYTES, body};
 use rest::signed::{VerifiedPayload, check_cluster, verify_envelope};
-use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
 
 use super::App;
 use super::response::ChangeResponse;
-
-/// The payload of a claim, type `application/vnd.pingward.claim+json`.
-#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub struct ClaimPayload {
-    /// The cluster, as `id#genesis` from `GET /v1/status`.
-    pub cluster: String,
-    /// Must be above the last sequence that this key used for claims; `next_sequence` of its account is valid.
-    pub sequence: u64,
-    /// Time of expiry, ms since 1970; at most 24 hours ahead.
-    pub expires_ms: u64,
-    /// Number of points, at least 1, or `"all"` for all earned points. `"all"` is never an over-claim.
-    pub amount: ClaimAmount,
-    /// The wallet to credit, 64 hex digits; the default is the signer's own.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub to: Option<String>,
-}
-
-/// The amount of a claim.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(untagged, expecting = "amount: expected a whole number of at least 1, or \"all\"")]
-pub enum ClaimAmount {
-    /// This number of points.
-    Exactly(u64),
-    /// All earned points.
-    All(All),
-}
-
-/// The value `"all"`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(rename_all = "lowercase")]
-pub enum All {
-    /// All earned points.
-    All,
-}
-
-impl From<ClaimAmount> for Amount {
-    fn from(amount: ClaimAmount) -> Self {
-        match amount {
-            ClaimAmount::Exactly(points) => Self::Exactly(points),
-            ClaimAmount::All(All::All) => Self::All,
-        }
-    }
-}
-
-/// A claim that was paid.
-#[derive(Clone, Debug, Serialize, ToSchema)]
-pub struct Paid {
-    /// SHA-256 of the payload. A repeated claim gets the same response.
-    pub claim: String,
-    /// Points credited to the wallet.
-    pub paid: i64,
-    /// Earned points that remain.
-    pub earned: i64,
-    /// Balance of the wallet after the claim.
-    pub wallet: i64,
-}
 
 /// Moves earned points to a wallet.
 ///

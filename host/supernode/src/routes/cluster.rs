@@ -2,7 +2,8 @@
 
 use super::conditions::require_key_support;
 use api::problem::{Code, Problem};
-use api::view::{MemberView, name_of, non_empty, nonzero_round};
+use api::request::{AddBody, RemoveBody};
+use api::view::{MemberChanged, MemberView, Members, name_of, non_empty, nonzero_round};
 use axum::extract::State;
 use axum::http::StatusCode;
 use config::{self, PeerAddress};
@@ -15,7 +16,7 @@ use raft::{ChangeError, GroupError};
 use rest::access::OperatorAuth;
 use rest::input::{JsonBody, QueryParams, ReadQuery, parse_id};
 use rest::tag::Tag;
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 use utoipa::ToSchema;
 use wire::raft::{ChangeRequest, MembershipChange};
 
@@ -23,13 +24,6 @@ use super::response::{ChangeResponse, ReadResponse};
 use super::{App, unexpected_reply};
 use crate::routes::conditions::{ChangeAuthor, Tagged};
 use crate::routes::path::PathParam;
-
-/// The group of supers.
-#[derive(Clone, Debug, Serialize, ToSchema)]
-pub struct Members {
-    /// The supers, ordered by replica number.
-    pub members: Vec<MemberView>,
-}
 
 /// Lists the supers of the group: voters, leader and replication state.
 ///
@@ -47,27 +41,6 @@ pub async fn members(
         Ok::<_, Problem>((Some(index), Members { members: member_views(&members, state) }))
     });
     Ok(Tagged::uncached(read.await?.transpose()?))
-}
-
-/// A super to add to the group.
-#[derive(Clone, Debug, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub struct AddBody {
-    /// Public key of the super, 64 hex digits.
-    pub node: String,
-    /// gRPC address at which the other supers reach it, `host:port`.
-    pub address: String,
-}
-
-/// A completed change of the group.
-#[derive(Clone, Debug, Serialize, ToSchema)]
-pub struct MemberChanged {
-    /// Public key of the super.
-    pub node: String,
-    /// Its replica number.
-    pub replica: u64,
-    /// Number of voters that can fail while the group still works; null if it is not known yet.
-    pub failure_tolerance: Option<u64>,
 }
 
 /// Adds a super as a learner.
@@ -110,14 +83,6 @@ pub async fn promote(
     PathParam(node): PathParam<NodeId>,
 ) -> Result<ChangeResponse<MemberChanged>, Problem> {
     change_group(&app, by, StatusCode::OK, node, MembershipChange::Promote(node).into()).await
-}
-
-/// The reason for a removal.
-#[derive(Clone, Debug, Default, Deserialize, ToSchema)]
-pub struct RemoveBody {
-    /// Reason for the change log and the removed super, at most 200 bytes.
-    #[serde(default)]
-    pub reason: String,
 }
 
 /// Removes a super from the group.
@@ -271,7 +236,7 @@ fn member_views(members: &[raft::Member], state: &kernel::machine::state::State)
         address: member.address.clone(),
         replica: member.replica,
         seat: member.seat.map(|seat| seat.0),
-        state: if member.voter { "voter" } else { "learner" },
+        state: if member.voter { "voter".into() } else { "learner".into() },
         leader: is_leader_known.then_some(member.leader),
         lag: member.lag,
         reachable: member.reachable,

@@ -4,7 +4,7 @@ use std::io;
 
 use api::period::Period;
 use api::problem::{Code, Problem};
-use api::view::EntryView;
+use api::view::{Entries, EntryView};
 use axum::body::{Body, Bytes};
 use axum::extract::State;
 use axum::http::{HeaderMap, HeaderValue, header};
@@ -14,8 +14,8 @@ use futures_util::stream::try_unfold;
 use kernel::base::id::MemberNumber;
 use rest::input::{QueryParams, ReadLevel};
 use rest::paging;
-use rest::paging::{HISTORY_PAGE, HistoryLinks, MAX_PAGE_ITEMS};
-use serde::{Deserialize, Serialize};
+use rest::paging::{HISTORY_PAGE, MAX_PAGE_ITEMS, history_links};
+use serde::Deserialize;
 use store::{AccountLine, LineKey, Page, Seek, Store, StoreError};
 use utoipa::{IntoParams, ToSchema};
 
@@ -23,16 +23,6 @@ use super::App;
 use super::accounts::{AccountOwner, unknown_account};
 use super::response::Freshness;
 use crate::routes::path::PathParam;
-
-/// A page of movements.
-#[derive(Clone, Debug, Serialize, ToSchema)]
-pub struct Entries {
-    /// The movements, oldest first.
-    pub entries: Vec<EntryView>,
-    /// The neighbouring pages.
-    #[serde(flatten)]
-    pub links: HistoryLinks,
-}
 
 /// Parameters of the list of movements.
 #[derive(Clone, Debug, Default, Deserialize, IntoParams)]
@@ -132,7 +122,7 @@ pub async fn entries(
         move |(page, since), state| {
             page.map(|page| Entries {
                 entries: page.items.iter().map(|item| EntryView::of(item, state)).collect(),
-                links: HistoryLinks::of(&page, seek.as_ref(), since, state),
+                links: history_links(&page, seek.as_ref(), since, state),
             })
         },
     );
@@ -275,7 +265,7 @@ fn write_csv(entries: impl Iterator<Item = EntryView>, with_header: bool) -> Res
         writer.write_record([
             time.trim_end_matches('Z'),
             &entry.round.map(|round| round.to_string()).unwrap_or_default(),
-            entry.kind,
+            &entry.kind,
             &entry.points.to_string(),
             &entry.from,
             &entry.to,

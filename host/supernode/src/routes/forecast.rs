@@ -1,28 +1,16 @@
 //! Uptimes and forecasts: of one node, of the network, and the constants that fit the network best.
 
 use api::problem::{Code, Problem};
-use api::view::{NetworkForecast, ReliabilityView};
+use api::view::{ForecastFit, NetworkForecast, NodeForecast, ReliabilityView};
 use axum::extract::State;
 use kernel::base::id::NodeId;
 use rest::access::OperatorAuth;
 use rest::input::{QueryParams, ReadQuery};
-use serde::Serialize;
-use utoipa::ToSchema;
 
 use super::App;
 use super::response::ReadResponse;
-use crate::forecast_fit::{ForecastFit, StoredHours};
+use crate::forecast_fit::StoredHours;
 use crate::routes::path::PathParam;
-
-/// A follower's uptime and forecast.
-#[derive(Clone, Debug, Serialize, ToSchema)]
-pub struct NodeForecast {
-    /// The figures.
-    #[serde(flatten)]
-    pub figures: ReliabilityView,
-    /// The same in words, for the node's owner.
-    pub sentences: Vec<String>,
-}
 
 /// Returns a follower's uptime beside the network's median, and its chance of going down.
 #[utoipa::path(get, path = "/v1/nodes/{node}/forecast", tag = "read",

@@ -1,40 +1,21 @@
 //! Planned maintenance: owners declare and end it, and anybody can read it.
 
 use api::envelope::Envelope;
+use api::payload::{MaintenanceEndPayload, MaintenancePayload};
 use api::problem::{Code, Problem};
-use api::view::{MaintenanceView, MaintenanceWindow, non_empty};
+use api::view::{MaintenanceList, MaintenanceView, MaintenanceWindow, NextMaintenance, non_empty};
 use axum::extract::{Request, State};
 use kernel::base::envelope::{MAINTENANCE_END_TYPE, MAINTENANCE_TYPE};
 use kernel::base::id::NodeId;
 use kernel::machine::state::State as Cluster;
 use kernel::members::owner::OwnerAction;
 use rest::input::{QueryParams, ReadQuery};
-use rest::paging::{HISTORY_PAGE, ListQuery, PageLinks, filtered_page_of_map};
-use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
+use rest::paging::{HISTORY_PAGE, ListQuery, filtered_page_of_map};
 
 use super::App;
 use super::owner::{Content, OwnerPayload, no_member, require_support, respond, submit};
 use super::response::{ChangeResponse, ReadResponse};
 use crate::routes::path::PathParam;
-
-/// The payload that declares maintenance, type `application/vnd.pingward.maintenance+json`.
-#[derive(Clone, Debug, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub struct MaintenancePayload {
-    /// The cluster, as `id#genesis` from `GET /v1/status`.
-    pub cluster: String,
-    /// Must be at least `next_owner_sequence` of `GET /v1/nodes/{node}`.
-    pub sequence: u64,
-    /// Time of expiry, ms since 1970; at most 24 hours ahead.
-    pub expires_ms: u64,
-    /// Start of the window, ms since 1970; from one round to 90 days ahead. The default is one round ahead.
-    pub start_ms: Option<u64>,
-    /// End of the window, ms since 1970; only with `start_ms`.
-    pub end_ms: Option<u64>,
-    /// Length of the window, ms; instead of `end_ms`.
-    pub duration_ms: Option<u64>,
-}
 
 impl OwnerPayload for MaintenancePayload {
     const TYPE: &'static str = MAINTENANCE_TYPE;
@@ -49,20 +30,6 @@ impl OwnerPayload for MaintenancePayload {
         let duration_ms = duration_ms.map_err(|detail| Problem::new(Code::BadWindow, detail))?;
         Ok(Content { cluster, sequence, expires_ms, action: OwnerAction::DeclareMaintenance { start_ms, duration_ms } })
     }
-}
-
-/// The payload that ends maintenance, type `application/vnd.pingward.maintenance-end+json`.
-#[derive(Clone, Debug, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub struct MaintenanceEndPayload {
-    /// The cluster, as `id#genesis` from `GET /v1/status`.
-    pub cluster: String,
-    /// Must be at least `next_owner_sequence` of `GET /v1/nodes/{node}`.
-    pub sequence: u64,
-    /// Time of expiry, ms since 1970; at most 24 hours ahead.
-    pub expires_ms: u64,
-    /// Start of the window to end, ms since 1970. The default is the first window that is not over.
-    pub start_ms: Option<u64>,
 }
 
 impl OwnerPayload for MaintenanceEndPayload {
@@ -116,28 +83,6 @@ pub async fn of_node(
         require_support(state).map(|()| MaintenanceView::of(&node, member, now_ms, state))
     };
     app.read(app.await_freshness(query.level()).await?, read).await?.transpose()
-}
-
-/// The active or next maintenance window of a member.
-#[derive(Clone, Debug, Serialize, ToSchema)]
-pub struct NextMaintenance {
-    /// The member's public key.
-    pub node: String,
-    /// Display name; null if it has none.
-    pub name: Option<String>,
-    /// The window.
-    #[serde(flatten)]
-    pub window: MaintenanceWindow,
-}
-
-/// A page of members with active or planned maintenance.
-#[derive(Clone, Debug, Serialize, ToSchema)]
-pub struct MaintenanceList {
-    /// One window for each member, in ascending order of key.
-    pub windows: Vec<NextMaintenance>,
-    /// The neighbouring pages.
-    #[serde(flatten)]
-    pub links: PageLinks,
 }
 
 /// Lists the active or next maintenance window of each member that has one.

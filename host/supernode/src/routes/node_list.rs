@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::ops::RangeBounds as _;
 
 use api::problem::{Code, Problem};
-use api::view::{NodeView, OtherNode, is_connected, other_view};
+use api::view::{NodeView, Nodes, OtherNode, is_connected, other_view};
 use axum::extract::State;
 use config::Role;
 use kernel::base::id::NodeId;
@@ -13,25 +13,15 @@ use kernel::members::Member;
 use rest::access::Caller;
 use rest::input::{QueryParams, ReadLevel};
 use rest::paging;
-use rest::paging::{MAX_PAGE_ITEMS, PageLinks};
-use serde::{Deserialize, Serialize};
+use rest::paging::{MAX_PAGE_ITEMS, page_links};
+use serde::Deserialize;
 use store::{Direction, Page, Seek};
-use utoipa::{IntoParams, ToSchema};
+use utoipa::IntoParams;
 
 use super::App;
 use super::node_order::{Order, SortedNodes, SortedPosition};
 use super::observations::Observations;
 use super::response::ReadResponse;
-
-/// A page of nodes, ordered by public key unless the client chose another order.
-#[derive(Clone, Debug, Serialize, ToSchema)]
-pub struct Nodes {
-    /// Nodes of all roles, including members outside of the queue.
-    pub nodes: Vec<NodeView>,
-    /// The neighbouring pages.
-    #[serde(flatten)]
-    pub links: PageLinks,
-}
 
 /// Parameters of the list of nodes.
 #[derive(Clone, Debug, Default, Deserialize, IntoParams)]
@@ -217,7 +207,7 @@ fn view_sorted(page: &Page<SortedPosition, SortedPosition>, observations: &Obser
         let row = state.members.get(node).map(Row::Member).or_else(|| others.get(node).copied().map(Row::Other));
         row.map(|row| row.view(node, observations, state))
     };
-    Nodes { nodes: page.items.iter().filter_map(view).collect(), links: PageLinks::of(page) }
+    Nodes { nodes: page.items.iter().filter_map(view).collect(), links: page_links(page) }
 }
 
 /// Creates a page in the order of the public keys, from at most `max_rows` members.
@@ -268,7 +258,7 @@ pub fn page(
     let page = Page::new(rows, limit, direction, has_skipped, |(node, _)| *node);
     let page = page.stopped_at(direction, stopped_at, has_skipped);
     Nodes {
-        links: PageLinks::of(&page),
+        links: page_links(&page),
         nodes: page.items.iter().map(|(node, row)| row.view(node, observations, state)).collect(),
     }
 }

@@ -1,6 +1,8 @@
 //! Removal of members that left. The cluster removes them itself after `guardrails.forget_days`.
 
 use api::problem::{Code, Problem};
+use api::request::{Reason, RemoveAbsentBody};
+use api::view::{Changed, Removed};
 use axum::extract::State;
 use axum::http::StatusCode;
 use kernel::base::id::NodeId;
@@ -8,11 +10,9 @@ use kernel::machine::command::Operation;
 use kernel::machine::features::FeatureLevel;
 use kernel::machine::state::State as Cluster;
 use rest::input::JsonBody;
-use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
 
 use super::App;
-use super::operate::{Changed, Reason, apply_change};
+use super::operate::apply_change;
 use super::response::ChangeResponse;
 use crate::routes::conditions::ChangeAuthor;
 use crate::routes::path::PathParam;
@@ -33,39 +33,15 @@ pub async fn remove(
     apply_change(&app, by, body.reason, Operation::RemoveMember(node)).await
 }
 
-/// The members to remove.
-#[derive(Clone, Debug, Deserialize, ToSchema)]
-#[schema(as = RemoveAbsentBody)]
-#[serde(deny_unknown_fields)]
-pub struct RemoveBody {
-    /// Remove the members that could have joined again for this number of days, but did not. 0 removes all that left.
-    pub absent_days: u64,
-    /// Remove nothing: return how many members would be removed.
-    #[serde(default)]
-    pub dry_run: bool,
-    /// Reason for the change log, at most 200 bytes.
-    #[serde(default)]
-    pub reason: String,
-}
-
-/// The result of a removal.
-#[derive(Clone, Debug, Serialize, ToSchema)]
-pub struct Removed {
-    /// Number of removed members; 0 with `dry_run`.
-    pub removed: u64,
-    /// Number of members that can still be removed. One request removes at most 10,000.
-    pub remaining: u64,
-}
-
 /// Removes all members that have been absent for some days.
 ///
 /// Members that are suspended or banned, or have unclaimed points, stay.
-#[utoipa::path(post, path = "/v1/nodes/remove", tag = "operator", request_body = RemoveBody,
+#[utoipa::path(post, path = "/v1/nodes/remove", tag = "operator", request_body = RemoveAbsentBody,
     responses((status = 200, body = Removed)), security(("token" = [])))]
 pub async fn remove_absent(
     by: ChangeAuthor,
     State(app): State<App>,
-    JsonBody(body): JsonBody<RemoveBody>,
+    JsonBody(body): JsonBody<RemoveAbsentBody>,
 ) -> Result<ChangeResponse<Removed>, Problem> {
     let days = body.absent_days;
     let removed = if body.dry_run {

@@ -1,12 +1,12 @@
 //! The details of a node, and its changes of standing.
 
 use api::problem::{Code, Problem};
-use api::view::{MoveView, NodeDetail};
+use api::view::{HistoryLinks, MoveView, NodeDetail};
 use axum::extract::State;
 use kernel::base::id::NodeId;
 use rest::access::Caller;
 use rest::input::{QueryParams, ReadQuery};
-use rest::paging::{HISTORY_PAGE, HistoryLinks, ListQuery};
+use rest::paging::{HISTORY_PAGE, ListQuery, history_links};
 use serde::Serialize;
 use store::MoveKey;
 use utoipa::ToSchema;
@@ -77,7 +77,7 @@ pub async fn moves(
         move |store| Ok((store.moves(Some(node), seek, limit)?, store.moves_since()?)),
         move |(page, since), state| Moves {
             moves: page.items.iter().map(|moved| MoveView::of(moved, state)).collect(),
-            links: HistoryLinks::of(&page, seek.as_ref(), since, state),
+            links: history_links(&page, seek.as_ref(), since, state),
         },
     )
     .await

@@ -1,8 +1,10 @@
 //! Objections to bans and suspensions: owners make them, operators answer them, and anybody can read them.
 
 use api::envelope::Envelope;
+use api::payload::ObjectionPayload;
 use api::problem::Problem;
-use api::view::ObjectionView;
+use api::request::ObjectionAnswerBody;
+use api::view::{ObjectionView, Objections};
 use axum::extract::{Request, State};
 use kernel::base::envelope::OBJECTION_TYPE;
 use kernel::base::id::NodeId;
@@ -11,9 +13,9 @@ use kernel::machine::state::State as Cluster;
 use kernel::members::owner::OwnerAction;
 use rest::input::{JsonBody, QueryParams, ReadLevel};
 use rest::paging;
-use rest::paging::{HISTORY_PAGE, PageLinks, filtered_page_of_map};
-use serde::{Deserialize, Serialize};
-use utoipa::{IntoParams, ToSchema};
+use rest::paging::{HISTORY_PAGE, filtered_page_of_map};
+use serde::Deserialize;
+use utoipa::IntoParams;
 
 use super::App;
 use super::operate::apply_change;
@@ -21,20 +23,6 @@ use super::owner::{Content, OwnerPayload, require_support, respond, submit};
 use super::response::{ChangeResponse, ReadResponse};
 use crate::routes::conditions::ChangeAuthor;
 use crate::routes::path::PathParam;
-
-/// The payload of an objection, type `application/vnd.pingward.objection+json`.
-#[derive(Clone, Debug, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub struct ObjectionPayload {
-    /// The cluster, as `id#genesis` from `GET /v1/status`.
-    pub cluster: String,
-    /// Must be at least `next_owner_sequence` of `GET /v1/nodes/{node}`.
-    pub sequence: u64,
-    /// Time of expiry, ms since 1970; at most 24 hours ahead.
-    pub expires_ms: u64,
-    /// Why the decision is wrong: one public line of at most 1,000 bytes.
-    pub reason: String,
-}
 
 impl OwnerPayload for ObjectionPayload {
     const TYPE: &'static str = OBJECTION_TYPE;
@@ -58,16 +46,6 @@ pub async fn object(State(app): State<App>, request: Request) -> Result<ChangeRe
 
 async fn respond_with_objection(app: &App, node: NodeId) -> Result<ChangeResponse<ObjectionView>, Problem> {
     respond(app, node, move |member, state| Some(ObjectionView::of(&node, member.objection()?, state))).await
-}
-
-/// An operator's answer to an objection.
-#[derive(Clone, Debug, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub struct ObjectionAnswerBody {
-    /// `true` restores the member to good standing; `false` leaves its standing as it is.
-    pub accept: bool,
-    /// The text for the owner and the change log: one public line of at most 1,000 bytes.
-    pub reason: String,
 }
 
 /// Answers the open objection of a member.
@@ -103,16 +81,6 @@ pub struct ObjectionsQuery {
     pub before: Option<String>,
     /// How fresh the data must be; the default is `linearizable`.
     pub read: Option<ReadLevel>,
-}
-
-/// A page of objections.
-#[derive(Clone, Debug, Serialize, ToSchema)]
-pub struct Objections {
-    /// The objections, in ascending order of the member's key.
-    pub objections: Vec<ObjectionView>,
-    /// The neighbouring pages.
-    #[serde(flatten)]
-    pub links: PageLinks,
 }
 
 /// Lists the latest objection of each member that has made one.

@@ -1,10 +1,12 @@
 //! Changes by operators. Each change is a command in the log, and the change log records who made it, when and why.
 
-use std::collections::BTreeMap;
-
 use super::conditions::require_key_support;
 use api::problem::{Code, Problem};
-use api::view::non_empty;
+use api::request::{BanBody, ClassBody, CompensateBody, LiftBody, Reason, SetBody};
+use api::view::{
+    Accepted, Banned, Changed, Compensated, CompensationDryRun, DryRunLine, EffectiveFrom, SettingsChanged,
+    SettingsPreview, Warning, non_empty,
+};
 use axum::extract::State;
 use axum::http::StatusCode;
 use kernel::base::id::{Digest, NodeId, RoundId};
@@ -20,7 +22,7 @@ use kernel::points::compensate::CompensationPreview;
 use kernel::policies::decide::Slot;
 use rest::access::OperatorAuth;
 use rest::input::{COMPENSATION_BYTES, JsonBody};
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 use serde_json::Value;
 use utoipa::ToSchema;
 
@@ -30,37 +32,6 @@ use super::short_ids::{find_node, find_policy};
 use super::{App, unexpected_reply};
 use crate::routes::conditions::ChangeAuthor;
 use crate::routes::path::PathParam;
-
-/// The reason for a change.
-#[derive(Clone, Debug, Default, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub struct Reason {
-    /// Reason for the change log, at most 200 bytes.
-    #[serde(default)]
-    pub reason: String,
-}
-
-/// When a change takes effect.
-#[derive(Clone, Debug, Serialize, ToSchema)]
-#[schema(as = From)]
-pub struct EffectiveFrom {
-    /// The first round to which the change applies.
-    pub round: u64,
-    /// Number of members whose policy memory is not taken over from the active policy. It starts empty, or as this
-    /// policy left it.
-    pub memory_empty: u64,
-    /// Number of members whose strikes are not taken over from the active policy. They start at 0, or as this policy
-    /// left them.
-    #[serde(skip_serializing_if = "is_zero")]
-    pub strikes_reset: u64,
-}
-
-/// The result of a change.
-#[derive(Clone, Debug, Serialize, ToSchema)]
-pub struct Changed {
-    /// Number of changed items.
-    pub changed: u64,
-}
 
 async fn propose_operation(
     app: &App,
@@ -109,20 +80,6 @@ pub(super) async fn schedule_change(
     let reply = propose_operation(app, by, reason, operation).await?;
     let Reply::From { round, memory_empty, strikes_reset } = reply else { return Err(unexpected_reply(&reply)) };
     Ok(ChangeResponse(StatusCode::ACCEPTED, EffectiveFrom { round: round.0, memory_empty, strikes_reset }))
-}
-
-#[allow(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
-const fn is_zero(count: &u64) -> bool {
-    *count == 0
-}
-
-/// The new trusted round.
-#[derive(Clone, Debug, Serialize, ToSchema)]
-pub struct Accepted {
-    /// The trusted round. Later rounds are compared with the presence of its members.
-    pub round: u64,
-    /// Number of members that were up in the trusted round.
-    pub up: u64,
 }
 
 /// Trusts the observations of the last settled round.
@@ -182,32 +139,6 @@ pub async fn rollback(
     schedule_change(&app, by, body.reason, Operation::Rollback(slot)).await
 }
 
-/// A ban by an operator.
-#[derive(Clone, Debug, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub struct BanBody {
-    /// Public key of the member, 64 hex digits.
-    pub node: String,
-    /// Length of the ban in rounds, from the last settled one.
-    #[schema(minimum = 1)]
-    pub rounds: u64,
-    /// Reason for the change log and the member, at most 200 bytes.
-    pub reason: String,
-}
-
-/// A ban that was set.
-#[derive(Clone, Debug, Serialize, ToSchema)]
-pub struct Banned {
-    /// Public key of the member.
-    pub node: String,
-    /// Last round of the ban.
-    pub until_round: u64,
-    /// Estimated end of that round, ms since 1970.
-    pub until_ms: u64,
-    /// Reason for the ban.
-    pub reason: String,
-}
-
 /// Bans a member for a number of rounds.
 #[utoipa::path(post, path = "/v1/bans", tag = "operator", request_body = BanBody,
     responses((status = 201, body = Banned)), security(("token" = [])))]
@@ -235,42 +166,24 @@ pub async fn ban(
     ))
 }
 
-/// The members whose bans and suspensions are lifted: `node`, `nodes`, or `policy` with `since`.
-#[derive(Clone, Debug, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub struct LiftBody {
-    /// Public key of a member.
-    pub node: Option<String>,
-    /// Public keys of several members.
-    pub nodes: Option<Vec<String>>,
-    /// Digest of a policy: lifts the bans and suspensions that it decided.
-    pub policy: Option<String>,
-    /// With `policy`: the first round of its decisions to lift.
-    pub since: Option<u64>,
-    /// Reason for the change log, at most 200 bytes.
-    pub reason: String,
-}
-
-impl LiftBody {
-    async fn operation(&self, app: &App) -> Result<Operation, Problem> {
-        let usage = "name either `node`, `nodes`, or `policy` and `since`";
-        match (&self.node, &self.nodes, &self.policy, self.since) {
-            (Some(node), None, None, None) => {
-                Ok(Operation::LiftNodes(vec![find_node(app, ("node", Code::BadJson), node).await?]))
-            }
-            (None, Some(nodes), None, None) if !nodes.is_empty() => {
-                let mut keys = Vec::with_capacity(nodes.len());
-                for (at, node) in nodes.iter().enumerate() {
-                    keys.push(find_node(app, (&format!("nodes[{at}]"), Code::BadJson), node).await?);
-                }
-                Ok(Operation::LiftNodes(keys))
-            }
-            (None, None, Some(policy), Some(since)) => {
-                let policy = find_policy(app, ("policy", Code::BadJson), policy).await?;
-                Ok(Operation::LiftPolicy { policy, since: RoundId(since) })
-            }
-            _ => Err(Problem::new(Code::BadJson, usage)),
+async fn lift_operation(body: &LiftBody, app: &App) -> Result<Operation, Problem> {
+    let usage = "name either `node`, `nodes`, or `policy` and `since`";
+    match (&body.node, &body.nodes, &body.policy, body.since) {
+        (Some(node), None, None, None) => {
+            Ok(Operation::LiftNodes(vec![find_node(app, ("node", Code::BadJson), node).await?]))
         }
+        (None, Some(nodes), None, None) if !nodes.is_empty() => {
+            let mut keys = Vec::with_capacity(nodes.len());
+            for (at, node) in nodes.iter().enumerate() {
+                keys.push(find_node(app, (&format!("nodes[{at}]"), Code::BadJson), node).await?);
+            }
+            Ok(Operation::LiftNodes(keys))
+        }
+        (None, None, Some(policy), Some(since)) => {
+            let policy = find_policy(app, ("policy", Code::BadJson), policy).await?;
+            Ok(Operation::LiftPolicy { policy, since: RoundId(since) })
+        }
+        _ => Err(Problem::new(Code::BadJson, usage)),
     }
 }
 
@@ -286,55 +199,12 @@ pub async fn lift(
     State(app): State<App>,
     JsonBody(body): JsonBody<LiftBody, COMPENSATION_BYTES>,
 ) -> Result<ChangeResponse<Changed>, Problem> {
-    let operation = body.operation(&app).await?;
+    let operation = lift_operation(&body, &app).await?;
     require_text("reason", &body.reason)?;
     if let Operation::LiftNodes(nodes) = &operation {
         require_members(&app, by.key, nodes.clone()).await?;
     }
     apply_change(&app, by, body.reason, operation).await
-}
-
-/// Points to pay from the treasury.
-#[derive(Clone, Debug, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub struct CompensateBody {
-    /// The payments, at most 10,000.
-    pub lines: Vec<CompensateLine>,
-    /// Reason for the change log, at most 200 bytes.
-    pub reason: String,
-    /// Identifies the compensation, at most 200 bytes: a second request with the same key is rejected as `paid_before`.
-    /// Without a key, each request pays. The key is ignored until the cluster has feature level 1, which it reaches
-    /// when all supers run release 0.2.0 or later.
-    #[serde(default)]
-    pub key: Option<String>,
-    /// Pay nothing: return what would be paid, and which lines would be refused.
-    // This is no query parameter: older releases would ignore it and pay.
-    #[serde(default)]
-    pub dry_run: bool,
-}
-
-/// A payment to one member.
-#[derive(Clone, Debug, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub struct CompensateLine {
-    /// Public key of the member, 64 hex digits.
-    pub node: String,
-    /// Amount in points, at least 1.
-    #[schema(minimum = 1)]
-    pub points: i64,
-    /// The settled round that the payment compensates for.
-    pub round: u64,
-    /// Reason for this payment, at most 200 bytes; the default is the reason of the compensation.
-    pub reason: Option<String>,
-}
-
-/// A compensation that was paid completely.
-#[derive(Clone, Debug, Serialize, ToSchema)]
-pub struct Compensated {
-    /// Number of payments.
-    pub lines: u64,
-    /// Total of all payments in points.
-    pub points: i64,
 }
 
 /// The answer to a compensation.
@@ -347,51 +217,21 @@ pub enum CompensateAnswer {
     DryRun(CompensationDryRun),
 }
 
-/// What a compensation would do.
-#[derive(Clone, Debug, Serialize, ToSchema)]
-pub struct CompensationDryRun {
-    /// Whether the compensation would be paid. It is not if a line would be refused, because all lines are paid or none.
-    pub accepted: bool,
-    /// Total of all lines in points.
-    pub points: i64,
-    /// Why the whole compensation would be refused, even if each line is valid; null if it would not.
-    pub refused: Option<String>,
-    /// The lines, in the order of the request.
-    pub lines: Vec<DryRunLine>,
-}
-
-/// A line of a compensation that was not paid.
-#[derive(Clone, Debug, Serialize, ToSchema)]
-pub struct DryRunLine {
-    /// Public key of the member.
-    pub node: String,
-    /// Its display name; null if it has none.
-    pub name: Option<String>,
-    /// Amount in points.
-    pub points: i64,
-    /// The round that the payment would compensate for.
-    pub round: u64,
-    /// Why the line would be refused; null if it is valid.
-    pub refused: Option<String>,
-}
-
-impl CompensationDryRun {
-    fn of(state: &Cluster, lines: &[Compensation], key: Option<Digest>) -> Self {
-        let CompensationPreview { total, lines: refusals, refused } = state.preview_compensation(lines, key);
-        let detail = |rejection: Rejection| Problem::from(rejection).detail;
-        let describe = |(line, refused): (&Compensation, Option<Rejection>)| DryRunLine {
-            node: line.node.to_string(),
-            name: state.members.get(&line.node).and_then(|member| non_empty(&member.profile.name)),
-            points: line.points.0,
-            round: line.round.0,
-            refused: refused.map(detail),
-        };
-        Self {
-            accepted: refused.is_none() && refusals.iter().all(Option::is_none),
-            points: total.0,
-            refused: refused.map(detail),
-            lines: lines.iter().zip(refusals).map(describe).collect(),
-        }
+fn compensation_dry_run(state: &Cluster, lines: &[Compensation], key: Option<Digest>) -> CompensationDryRun {
+    let CompensationPreview { total, lines: refusals, refused } = state.preview_compensation(lines, key);
+    let detail = |rejection: Rejection| Problem::from(rejection).detail;
+    let describe = |(line, refused): (&Compensation, Option<Rejection>)| DryRunLine {
+        node: line.node.to_string(),
+        name: state.members.get(&line.node).and_then(|member| non_empty(&member.profile.name)),
+        points: line.points.0,
+        round: line.round.0,
+        refused: refused.map(detail),
+    };
+    CompensationDryRun {
+        accepted: refused.is_none() && refusals.iter().all(Option::is_none),
+        points: total.0,
+        refused: refused.map(detail),
+        lines: lines.iter().zip(refusals).map(describe).collect(),
     }
 }
 
@@ -422,7 +262,7 @@ pub async fn compensate(
         app.read(app.await_linearizable().await?, |state| state.has_level(FeatureLevel::ONE)).await?.body;
     let content_key = body.key.filter(|_| supports_keys).map(|key| Digest::of(key.as_bytes()));
     if body.dry_run {
-        let preview = move |state: &Cluster| CompensationDryRun::of(state, &lines, content_key);
+        let preview = move |state: &Cluster| compensation_dry_run(state, &lines, content_key);
         let preview = app.read_limited(Freshness::LOCAL, &app.capacity.lists, preview).await?.body;
         return Ok(ChangeResponse(StatusCode::OK, CompensateAnswer::DryRun(preview)));
     }
@@ -435,17 +275,6 @@ pub async fn compensate(
     let ChangeResponse(status, done) = apply_change(&app, by, body.reason, operation).await?;
     let paid = Compensated { lines: done.changed, points: points.0 };
     Ok(ChangeResponse(status, CompensateAnswer::Paid(paid)))
-}
-
-/// The class of a member.
-#[derive(Clone, Debug, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub struct ClassBody {
-    /// The class, a number that is an input of policies.
-    pub class: u32,
-    /// Reason for the change log, at most 200 bytes.
-    #[serde(default)]
-    pub reason: String,
 }
 
 /// The new class of a member.
@@ -473,68 +302,21 @@ pub async fn class(
     Ok(ChangeResponse(StatusCode::OK, Class { node: node.to_string(), class: body.class }))
 }
 
-/// Settings to change, either all or none.
-#[derive(Clone, Debug, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub struct SetBody {
-    /// Values by key, such as `round.interval_ms`: a whole number, `true` or `false`, or text.
-    #[schema(value_type = Object)]
-    pub settings: BTreeMap<String, Value>,
-    /// Reason for the change log, at most 200 bytes.
-    #[serde(default)]
-    pub reason: String,
+fn setting_changes(body: &SetBody) -> Result<Vec<SettingChange>, Problem> {
+    let change = |(key, value): (&String, &Value)| match value {
+        Value::String(text) => Ok(SettingChange { key: key.clone(), value: text.clone() }),
+        Value::Bool(_) | Value::Number(_) => Ok(SettingChange { key: key.clone(), value: value.to_string() }),
+        Value::Null | Value::Array(_) | Value::Object(_) => {
+            let detail = format!("settings.{key}: expected a whole number, true or false, or text");
+            Err(Problem::new(Code::BadJson, detail))
+        }
+    };
+    body.settings.iter().map(change).collect()
 }
 
-impl SetBody {
-    fn changes(&self) -> Result<Vec<SettingChange>, Problem> {
-        let change = |(key, value): (&String, &Value)| match value {
-            Value::String(text) => Ok(SettingChange { key: key.clone(), value: text.clone() }),
-            Value::Bool(_) | Value::Number(_) => Ok(SettingChange { key: key.clone(), value: value.to_string() }),
-            Value::Null | Value::Array(_) | Value::Object(_) => {
-                let detail = format!("settings.{key}: expected a whole number, true or false, or text");
-                Err(Problem::new(Code::BadJson, detail))
-            }
-        };
-        self.settings.iter().map(change).collect()
-    }
-}
-
-/// An effect of a changed setting on members.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
-pub struct Warning {
-    /// Key of the setting.
-    pub setting: &'static str,
-    /// Number of affected members.
-    pub members: u64,
-    /// Description of the effect.
-    pub text: String,
-}
-
-impl Warning {
-    fn all(state: &Cluster, changes: &[SettingChange]) -> Result<Vec<Self>, Rejection> {
-        let warning = |SettingEffect { setting, members, text }| Self { setting, members, text };
-        Ok(state.preview_settings(changes)?.into_iter().map(warning).collect())
-    }
-}
-
-/// An accepted change of settings.
-#[derive(Clone, Debug, Serialize, ToSchema)]
-pub struct SettingsChanged {
-    /// The first round to which the whole change applies.
-    pub round: u64,
-    /// Always 0: policies keep their memory.
-    pub memory_empty: u64,
-    /// Estimated time until that round begins, ms.
-    pub applies_in_ms: u64,
-    /// Effects of the change on members; empty if there are none.
-    pub warnings: Vec<Warning>,
-}
-
-/// The effects that a change of settings would have.
-#[derive(Clone, Debug, Serialize, ToSchema)]
-pub struct SettingsPreview {
-    /// Effects of the change on members; empty if there are none.
-    pub warnings: Vec<Warning>,
+fn setting_warnings(state: &Cluster, changes: &[SettingChange]) -> Result<Vec<Warning>, Rejection> {
+    let warning = |SettingEffect { setting, members, text }| Warning { setting: setting.into(), members, text };
+    Ok(state.preview_settings(changes)?.into_iter().map(warning).collect())
 }
 
 /// Changes settings, either all or none.
@@ -549,11 +331,11 @@ pub async fn set(
     State(app): State<App>,
     JsonBody(body): JsonBody<SetBody>,
 ) -> Result<ChangeResponse<SettingsChanged>, Problem> {
-    let changes = body.changes()?;
+    let changes = setting_changes(&body)?;
     let previewed = changes.clone();
     // A rejected change has no effects; the group returns the reason.
     let warnings =
-        app.read(Freshness::LOCAL, move |state| Warning::all(state, &previewed).unwrap_or_default()).await?.body;
+        app.read(Freshness::LOCAL, move |state| setting_warnings(state, &previewed).unwrap_or_default()).await?.body;
     let ChangeResponse(status, EffectiveFrom { round, memory_empty, .. }) =
         schedule_change(&app, by, body.reason, Operation::ChangeSettings(changes)).await?;
     let (now_ms, freshness) = (app.part.group.now_ms(), app.await_linearizable().await.unwrap_or(Freshness::LOCAL));
@@ -569,8 +351,9 @@ pub async fn preview(
     State(app): State<App>,
     JsonBody(body): JsonBody<SetBody>,
 ) -> Result<ChangeResponse<SettingsPreview>, Problem> {
-    let changes = body.changes()?;
-    let warnings = app.read(app.await_linearizable().await?, move |state| Warning::all(state, &changes)).await?.body?;
+    let changes = setting_changes(&body)?;
+    let warnings =
+        app.read(app.await_linearizable().await?, move |state| setting_warnings(state, &changes)).await?.body?;
     Ok(ChangeResponse(StatusCode::OK, SettingsPreview { warnings }))
 }
 

@@ -1,6 +1,7 @@
 //! The steps that all signed requests of owners share, and the retirement of a node.
 
 use api::envelope::Envelope;
+use api::payload::RetirementPayload;
 use api::problem::{Code, Problem};
 use api::view::RetirementView;
 use axum::extract::{Request, State};
@@ -15,9 +16,7 @@ use kernel::members::Member;
 use kernel::members::owner::{OwnerAction, OwnerRequest};
 use rest::input::{BODY_BYTES, body};
 use rest::signed::{VerifiedPayload, check_cluster, verify_envelope};
-use serde::Deserialize;
 use serde::de::DeserializeOwned;
-use utoipa::ToSchema;
 
 use super::App;
 use super::response::ChangeResponse;
@@ -95,21 +94,6 @@ pub async fn respond<T: Send + 'static>(
     let freshness = app.await_linearizable().await.map_err(|_| Problem::of(Code::OutcomeUnknown))?;
     let view = app.read(freshness, move |state| view(state.members.get(&node)?, state)).await?.body;
     Ok(ChangeResponse(StatusCode::OK, view.ok_or_else(|| no_member(&node))?))
-}
-
-/// The payload of a retirement, type `application/vnd.pingward.retirement+json`.
-#[derive(Clone, Debug, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub struct RetirementPayload {
-    /// The cluster, as `id#genesis` from `GET /v1/status`.
-    pub cluster: String,
-    /// Must be at least `next_owner_sequence` of `GET /v1/nodes/{node}`.
-    pub sequence: u64,
-    /// Time of expiry, ms since 1970; at most 24 hours ahead.
-    pub expires_ms: u64,
-    /// Why the node is retired: one public line of at most 200 bytes.
-    #[serde(default)]
-    pub reason: String,
 }
 
 impl OwnerPayload for RetirementPayload {

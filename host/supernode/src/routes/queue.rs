@@ -3,52 +3,23 @@
 use std::collections::BTreeSet;
 
 use api::problem::{Code, Problem};
-use api::view::QueueEntry;
+use api::view::{Outdated, Queue, QueueEntry};
 use axum::extract::State;
 use kernel::base::id::{NodeId, RoundId};
 use kernel::machine::state::State as Cluster;
 use rest::access::Caller;
 use rest::input::QueryParams;
-use rest::paging::{Cursor, ListQuery, MAX_PAGE_ITEMS, PageLinks};
-use serde::Serialize;
+use rest::paging::{Cursor, ListQuery, MAX_PAGE_ITEMS, page_links};
 use store::{Direction, Page, Seek};
-use utoipa::ToSchema;
 
 use super::App;
 use super::observations::version_mismatch;
 use super::response::ReadResponse;
 
-/// The queue after the last settled round.
-#[derive(Clone, Debug, Serialize, ToSchema)]
-pub struct Queue {
-    /// The last settled round, 0 before the first.
-    pub round: u64,
-    /// The members in the ping order of the last settled round, followed by members that joined since. Later pages use
-    /// the order of the first page.
-    pub queue: Vec<QueueEntry>,
-    /// The members that are excluded because of their protocol version; null if there are none, or if the queue is not
-    /// empty.
-    pub outdated: Option<Outdated>,
-    /// The neighbouring pages.
-    #[serde(flatten)]
-    pub links: PageLinks,
-}
-
-/// Members that are excluded because of their protocol version.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
-pub struct Outdated {
-    /// Number of members.
-    pub members: u64,
-    /// The accepted range of protocol versions.
-    pub accept_versions: String,
-}
-
-impl Outdated {
-    fn of(state: &Cluster) -> Option<Self> {
-        let mut excluded = state.members.values().filter_map(|member| version_mismatch(state, member));
-        let accept_versions = excluded.next()?;
-        Some(Self { members: 1 + excluded.count() as u64, accept_versions })
-    }
+fn outdated_members(state: &Cluster) -> Option<Outdated> {
+    let mut excluded = state.members.values().filter_map(|member| version_mismatch(state, member));
+    let accept_versions = excluded.next()?;
+    Some(Outdated { members: 1 + excluded.count() as u64, accept_versions })
 }
 
 /// A position in the queue. All pages use the order of the round in which the client started.
@@ -131,11 +102,11 @@ fn page(
         let position = u64::try_from(at + 1).unwrap_or(u64::MAX);
         state.members.get(node).map(|member| QueueEntry::of(position, node, member, shows_addresses))
     };
-    let excluded = if state.queue.is_empty() { Outdated::of(state) } else { None };
+    let excluded = if state.queue.is_empty() { outdated_members(state) } else { None };
     Queue {
         round: state.meta.settled.0,
         queue: page.items.iter().filter_map(entry).collect(),
         outdated: excluded,
-        links: PageLinks::of(&page),
+        links: page_links(&page),
     }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use api::directory::parse_genesis;
 use api::problem::{Code, Problem};
-use api::view::{CertificateView, RecordView};
+use api::view::{CertificateView, RecordView, RecordsPage};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use futures_util::future::BoxFuture;
@@ -13,7 +13,7 @@ use kernel::base::id::{ClusterId, Digest, IdPrefix, LogIndex};
 use kernel::records::order::{Batch, BatchContents};
 use rest::Answer;
 use rest::capacity::blocking;
-use rest::records::{RecordReader, RecordsPage};
+use rest::records::{RecordReader, records_page};
 use rest::watch::{BATCHES_PER_PAGE, Page, RecordPosition, Source, end_of_batch, is_gap};
 use store::{Direction, Seek};
 
@@ -173,7 +173,7 @@ fn super_page(group: &Group, seek: Option<Seek<u64>>, limit: usize) -> RecordsPa
     let views = batches.iter().flat_map(BatchSnapshot::views).map(|(_, view)| view);
     let views: Vec<RecordView> = views.filter(|view| is_on_side(view.sequence, seek)).collect();
     let records = seek.direction().take(views.into_iter(), limit);
-    RecordsPage::of(records, &stored, seek, oldest_ms)
+    records_page(records, &stored, seek, oldest_ms)
 }
 
 /// Whether a record belongs to the page at this position, or to those that follow in its direction.

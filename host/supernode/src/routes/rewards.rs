@@ -1,29 +1,15 @@
 //! The points of members.
 
 use api::problem::Problem;
-use api::view::RewardView;
+use api::view::{RewardView, Rewards};
 use axum::extract::State;
 use kernel::base::id::NodeId;
 use rest::access::Caller;
 use rest::input::QueryParams;
-use rest::paging::{ListQuery, MAX_PAGE_ITEMS, PageLinks, page_of_map};
-use serde::Serialize;
-use utoipa::ToSchema;
+use rest::paging::{ListQuery, MAX_PAGE_ITEMS, page_links, page_of_map};
 
 use super::App;
 use super::response::ReadResponse;
-
-/// A page of members' points, ordered by public key.
-#[derive(Clone, Debug, Serialize, ToSchema)]
-pub struct Rewards {
-    /// All members, including those outside of the queue.
-    pub rewards: Vec<RewardView>,
-    /// Total of all points ever issued.
-    pub total_issued: i64,
-    /// The neighbouring pages.
-    #[serde(flatten)]
-    pub links: PageLinks,
-}
 
 /// Lists the points that members earned, claimed and lost.
 #[utoipa::path(get, path = "/v1/rewards", tag = "read", params(ListQuery), responses((status = 200, body = Rewards)))]
@@ -38,7 +24,7 @@ pub async fn rewards(
     app.read_limited(freshness, &app.capacity.lists, move |state| {
         let page = page_of_map(&state.members, seek, limit);
         Rewards {
-            links: PageLinks::of(&page),
+            links: page_links(&page),
             rewards: page.items.iter().map(|(node, member)| RewardView::of(node, member, shows_addresses)).collect(),
             total_issued: state.meta.issued.0,
         }

@@ -1,11 +1,11 @@
 //! Settled rounds.
 
 use api::problem::{Code, Problem};
-use api::view::{RoundMember, RoundSummary, RoundView};
+use api::view::{PageLinks, RoundMember, RoundSummary, RoundView, Rounds};
 use axum::extract::State;
 use kernel::base::id::RoundId;
 use rest::input::{QueryParams, ReadQuery};
-use rest::paging::{HISTORY_PAGE, HistoryLinks, ListQuery, MAX_PAGE_ITEMS, PageLinks};
+use rest::paging::{HISTORY_PAGE, ListQuery, MAX_PAGE_ITEMS, history_links, page_links};
 use serde::Serialize;
 use store::{Direction, Page, Seek};
 use utoipa::ToSchema;
@@ -13,16 +13,6 @@ use utoipa::ToSchema;
 use super::App;
 use super::response::ReadResponse;
 use crate::routes::path::PathParam;
-
-/// A page of rounds.
-#[derive(Clone, Debug, Serialize, ToSchema)]
-pub struct Rounds {
-    /// The rounds, oldest first.
-    pub rounds: Vec<RoundSummary>,
-    /// The neighbouring pages.
-    #[serde(flatten)]
-    pub links: HistoryLinks,
-}
 
 /// Lists settled rounds.
 ///
@@ -38,7 +28,7 @@ pub async fn rounds(
         move |store| Ok((store.rounds(seek, limit)?, store.rounds_since()?)),
         move |(page, since), state| Rounds {
             rounds: page.items.iter().map(RoundSummary::of).collect(),
-            links: HistoryLinks::of(&page, seek.as_ref(), since, state),
+            links: history_links(&page, seek.as_ref(), since, state),
         },
     )
     .await
@@ -113,7 +103,7 @@ pub async fn members(
             let members = direction.take(range.filter_map(|at| RoundMember::at(&record, at, state)), limit + 1);
             let number = |member: &RoundMember| RoundId(member.number.into());
             let page = Page::new(members, limit, direction, has_others, number);
-            Ok(RoundMembers { round: round.0, links: PageLinks::of(&page), members: page.items })
+            Ok(RoundMembers { round: round.0, links: page_links(&page), members: page.items })
         },
     );
     found.await?.transpose()

@@ -1,6 +1,7 @@
 //! Rounds as time series for plots: of the network, and of one member.
 
 use api::problem::{Code, Problem};
+use api::view::HistoryLinks;
 use axum::extract::State;
 use kernel::base::id::{NodeId, RoundId};
 use kernel::machine::outcome::RoundRecord;
@@ -8,7 +9,7 @@ use kernel::policies::decide::Slot;
 use kernel::round::Presence;
 use rest::input::{QueryParams, ReadLevel};
 use rest::paging;
-use rest::paging::{HISTORY_PAGE, HistoryLinks, ListQuery, MAX_PAGE_ITEMS};
+use rest::paging::{HISTORY_PAGE, ListQuery, MAX_PAGE_ITEMS, history_links};
 use serde::{Deserialize, Serialize};
 use store::{Seek, Store, StoreError};
 use utoipa::{IntoParams, ToSchema};
@@ -176,7 +177,7 @@ pub async fn node_rounds(
     };
     app.history(freshness, read_store, move |(rounds, page, since), state| NodeRounds {
         rounds,
-        links: HistoryLinks::of(&page, seek.as_ref(), since, state),
+        links: history_links(&page, seek.as_ref(), since, state),
     })
     .await
 }

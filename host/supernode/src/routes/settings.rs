@@ -1,13 +1,13 @@
 //! The cluster's settings, and the log of changes.
 
 use api::problem::Problem;
-use api::view::{ChangeView, SettingsView};
+use api::view::{ChangeView, HistoryLinks, SettingsView};
 use axum::Json;
 use axum::extract::State;
 use kernel::machine::settings::{SettingKey, Settings};
 use kernel::machine::state::State as Cluster;
 use rest::input::{QueryParams, ReadQuery};
-use rest::paging::{HISTORY_PAGE, HistoryLinks, ListQuery};
+use rest::paging::{HISTORY_PAGE, ListQuery, history_links};
 use rest::tag::IfNoneMatch;
 use serde::Serialize;
 use store::LineKey;
@@ -55,7 +55,7 @@ pub async fn changes(
         move |store| Ok((store.changes(seek, limit)?, store.changes_since()?)),
         move |(page, since), state| Changes {
             changes: page.items.iter().map(ChangeView::of).collect(),
-            links: HistoryLinks::of(&page, seek.as_ref(), since, state),
+            links: history_links(&page, seek.as_ref(), since, state),
         },
     )
     .await

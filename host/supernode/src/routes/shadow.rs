@@ -1,43 +1,20 @@
 //! Simulation of policies beside the active ones.
 
 use api::problem::{Code, Problem};
-use api::view::ShadowView;
+use api::request::ShadowBody;
+use api::view::{EffectiveFrom, ShadowOf, ShadowView};
 use axum::extract::State;
 use axum::http::StatusCode;
 use kernel::machine::command::Operation;
 use kernel::policies::decide::Slot;
 use rest::input::JsonBody;
-use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
 
 use super::App;
-use super::operate::{EffectiveFrom, schedule_change};
+use super::operate::schedule_change;
 use super::response::{ChangeResponse, Freshness, ReadResponse};
 use super::short_ids::find_policy;
 use crate::routes::conditions::ChangeAuthor;
 use crate::routes::path::{PathParam, require_round_slot};
-
-/// The policy to simulate.
-#[derive(Clone, Debug, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub struct ShadowBody {
-    /// Digest of a staged policy; null ends the simulation.
-    #[serde(default)]
-    pub digest: Option<String>,
-    /// Reason for the change log, at most 200 bytes.
-    #[serde(default)]
-    pub reason: String,
-}
-
-/// The simulation in a slot.
-#[derive(Clone, Debug, Serialize, ToSchema)]
-pub struct ShadowOf {
-    /// Name of the slot.
-    pub slot: &'static str,
-    /// The differences from the active policy, as computed by this super. Null if no policy is simulated, or the
-    /// simulation has not started here.
-    pub shadow: Option<ShadowView>,
-}
 
 /// Simulates a staged policy beside the active one, from the next round on.
 ///
@@ -74,7 +51,7 @@ pub async fn report(
     require_round_slot(slot)?;
     let simulation = app.part.shadows.status(slot);
     app.read(Freshness::LOCAL, move |_| ShadowOf {
-        slot: slot.name(),
+        slot: slot.name().into(),
         shadow: simulation.as_ref().map(ShadowView::from_simulation),
     })
     .await

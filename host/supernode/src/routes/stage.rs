@@ -5,7 +5,8 @@
 use std::sync::Arc;
 
 use api::problem::{Code, Problem};
-use api::view::{ReplicaView, ShadowView, non_empty, replicas};
+use api::request::ActivateBody;
+use api::view::{DryRunView, EffectiveFrom, RemovedView, ReplicaView, ShadowView, StagedView, non_empty, replicas};
 use axum::body::Body;
 use axum::extract::{FromRequest as _, Multipart, Request, State};
 use axum::http::StatusCode;
@@ -20,12 +21,12 @@ use policy::{Admitted, Findings};
 use rest::access::OperatorAuth;
 use rest::input::{JsonBody, QueryParams, body};
 use rest::store_failed;
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use serde_json::json;
 use utoipa::{IntoParams, ToSchema};
 
 use super::App;
-use super::operate::{EffectiveFrom, schedule_change};
+use super::operate::schedule_change;
 use super::response::ChangeResponse;
 use super::short_ids::find_policy;
 use crate::policy_manager::PolicyError;
@@ -57,57 +58,6 @@ pub struct StageQuery {
     /// in the signing slot, which decides no rounds.
     #[serde(default)]
     pub dry_run: bool,
-}
-
-/// A staged policy.
-#[derive(Clone, Debug, Serialize, ToSchema)]
-pub struct StagedView {
-    /// Name of the slot.
-    pub slot: &'static str,
-    /// Identifies the policy in later requests, such as its activation.
-    pub digest: String,
-    /// SHA-256 of the component's bytes.
-    pub component: String,
-    /// SHA-256 of the config.
-    pub config_digest: String,
-    /// The policy's name, from its own description.
-    pub name: Option<String>,
-    /// The policy's version, from its own description.
-    pub version: Option<String>,
-    /// Bytes that the policy stores per member.
-    pub memory_bytes: u32,
-    /// Name of the memory's format. Memory survives a switch between policies with the same schema and size.
-    pub memory_schema: Option<String>,
-    /// Number of members whose policy memory would start empty if the policy were activated now; 0 if memory is kept.
-    pub memory_empty: u64,
-    /// Number of members whose strikes would be reset, because another policy counted them; 0 if strikes are kept.
-    pub strikes_reset: u64,
-    /// The slot's oldest candidate, if it was removed: a slot has at most four.
-    pub removed: Option<RemovedView>,
-    /// Whether each super has compiled and self-tested the policy.
-    pub replicas: Vec<ReplicaView>,
-}
-
-/// A candidate that was replaced by a newer one.
-#[derive(Clone, Debug, Serialize, ToSchema)]
-pub struct RemovedView {
-    /// Digest that identifies the policy.
-    pub digest: String,
-    /// The policy's name, from its own description.
-    pub name: Option<String>,
-}
-
-/// The result of a dry run.
-#[derive(Clone, Debug, Serialize, ToSchema)]
-pub struct DryRunView {
-    /// Digest that the policy gets if it is staged.
-    pub digest: String,
-    /// The policy's name, from its own description.
-    pub name: Option<String>,
-    /// The policy's version, from its own description.
-    pub version: Option<String>,
-    /// How its decisions differ from the real ones; null if there are no past rounds to simulate.
-    pub differences: Option<ShadowView>,
 }
 
 /// Stages a component with a config as a candidate for the slot.
@@ -145,7 +95,7 @@ async fn stage_policy(
     let view = app.read(super::response::Freshness::LOCAL, move |state| {
         let row = state.policies.get(&staged.policy)?;
         Some(StagedView {
-            slot: slot.name(),
+            slot: slot.name().into(),
             digest: staged.policy.to_string(),
             component: row.component.to_string(),
             config_digest: row.config_digest.to_string(),
@@ -244,23 +194,6 @@ impl core::convert::From<PolicyError> for Problem {
             }
         }
     }
-}
-
-/// An activation of a staged policy.
-#[derive(Clone, Debug, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub struct ActivateBody {
-    /// Digest of the staged policy.
-    pub digest: String,
-    /// The first round that it decides; the default is the earliest possible one.
-    pub round: Option<u64>,
-    /// Skip the notice period of `guardrails.notice_rounds`. The change log records the emergency, and all nodes are
-    /// notified of it.
-    #[serde(default)]
-    pub emergency: bool,
-    /// Reason for the change log, at most 200 bytes.
-    #[serde(default)]
-    pub reason: String,
 }
 
 /// Activates a staged policy from a round on.

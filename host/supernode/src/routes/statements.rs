@@ -3,48 +3,18 @@
 use std::sync::Arc;
 
 use api::problem::{Code, Problem};
-use api::view::{HoldingView, StatementView, non_empty, nonzero_round};
+use api::view::{HoldingView, StatementView, StatementsView, ValidatorProgress, non_empty, nonzero_round};
 use axum::extract::State;
 use kernel::base::id::{NodeId, RoundId};
 use kernel::machine::features::FeatureLevel;
 use kernel::machine::state::State as Cluster;
 use rest::input::{QueryParams, ReadLevel, ReadQuery};
-use serde::{Deserialize, Serialize};
-use utoipa::{IntoParams, ToSchema};
+use serde::Deserialize;
+use utoipa::IntoParams;
 
 use super::App;
 use super::response::ReadResponse;
 use crate::routes::path::PathParam;
-
-/// The latest statement, and the progress towards the next one.
-#[derive(Clone, Debug, Serialize, ToSchema)]
-pub struct StatementsView {
-    /// The latest sealed statement; null if history has none.
-    pub latest: Option<StatementView>,
-    /// The last settled round.
-    pub round: u64,
-    /// The next round that gets a statement; null if the cluster makes none.
-    pub next_round: Option<u64>,
-    /// Why the cluster makes no statements; null if it makes them.
-    pub off_reason: Option<String>,
-    /// Number of signatures that seal a statement.
-    pub quorum: usize,
-    /// The progress of each validator. Only the leader knows it; null on other supers.
-    pub validators: Option<Vec<ValidatorProgress>>,
-}
-
-/// How far a validator has checked the rounds, as it reported last.
-#[derive(Clone, Debug, Serialize, ToSchema)]
-pub struct ValidatorProgress {
-    /// Public key of the validator.
-    pub node: String,
-    /// Display name; null if it has none.
-    pub name: Option<String>,
-    /// The last round that it has checked; null if it has reported none.
-    pub checked_round: Option<u64>,
-    /// Why it does not continue; null if it has reported no problem.
-    pub problem: Option<String>,
-}
 
 /// Returns the latest statement, and how far each validator has checked the rounds.
 #[utoipa::path(get, path = "/v1/statements", tag = "read", params(ReadQuery), responses((status = 200, body = StatementsView)))]

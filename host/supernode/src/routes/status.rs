@@ -32,7 +32,7 @@ pub(super) async fn status(app: &App, common: Status) -> Result<Response, Proble
             time_ms: Some(now_ms.max(meta.stamp_ms)),
             suspect: settled.map(|_| meta.suspect),
             group: Some(GroupStatus {
-                storage: if in_memory { "memory" } else { "disk" },
+                storage: if in_memory { "memory".into() } else { "disk".into() },
                 feature_level: meta.level.0,
                 term: meta.term.0,
                 settled_ms: settled.map(|_| meta.settled_ms),
@@ -44,7 +44,7 @@ pub(super) async fn status(app: &App, common: Status) -> Result<Response, Proble
                 held: Slot::ALL
                     .into_iter()
                     .filter(|slot| state.slot(*slot).row.has_held_moves)
-                    .map(Slot::name)
+                    .map(|slot| slot.name().into())
                     .collect(),
                 refused_by: Slot::ALL
                     .into_iter()

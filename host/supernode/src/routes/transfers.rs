@@ -1,7 +1,9 @@
 //! Transfers: the owner of a wallet signs a request to move points to another wallet.
 
 use api::envelope::Envelope;
+use api::payload::TransferPayload;
 use api::problem::{Code, Problem};
+use api::view::TransferDone;
 use axum::extract::{Request, State};
 use axum::http::StatusCode;
 use kernel::base::envelope::TRANSFER_TYPE;
@@ -10,40 +12,9 @@ use kernel::machine::command::{Command, Transfer};
 use kernel::machine::outcome::Reply;
 use rest::input::{BODY_BYTES, body};
 use rest::signed::{VerifiedPayload, check_cluster, verify_envelope};
-use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
 
 use super::App;
 use super::response::ChangeResponse;
-
-/// The payload of a transfer, type `application/vnd.pingward.transfer+json`.
-#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub struct TransferPayload {
-    /// The cluster, as `id#genesis` from `GET /v1/status`.
-    pub cluster: String,
-    /// Must be above the last sequence that this key used for transfers.
-    pub sequence: u64,
-    /// Time of expiry, ms since 1970; at most 24 hours ahead.
-    pub expires_ms: u64,
-    /// The wallet to credit, 64 hex digits.
-    pub to: String,
-    /// Points to debit from the signer's wallet, at least 1.
-    pub amount: u64,
-}
-
-/// A completed transfer.
-#[derive(Clone, Debug, Serialize, ToSchema)]
-pub struct TransferDone {
-    /// SHA-256 of the payload. A repeated transfer gets the same response.
-    pub transfer: String,
-    /// Points debited from the signer's wallet.
-    pub amount: i64,
-    /// Points credited to the other wallet. The first credit to a new wallet is reduced by the fee for the wallet.
-    pub credited: i64,
-    /// Balance of the signer's wallet after the transfer.
-    pub wallet: i64,
-}
 
 /// Moves points between wallets.
 ///

@@ -2,6 +2,8 @@
 
 use api::envelope::from_base64;
 use api::problem::{Code, Problem};
+use api::request::{AddValidator, Reason, RetryBody};
+use api::view::{Changed, UnsealedView, ValidatorView, ValidatorsView};
 use axum::extract::State;
 use axum::http::StatusCode;
 use config;
@@ -10,64 +12,15 @@ use kernel::machine::command::{Command, Operation};
 use kernel::machine::outcome::Reply;
 use kernel::records::validators::{Evidence, SignedAttestation, Validator};
 use rest::input::{JsonBody as Body, QueryParams, ReadQuery, parse_id};
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use utoipa::ToSchema;
 
-use super::operate::{Changed, Reason, apply_change};
+use super::operate::apply_change;
 use super::response::ChangeResponse;
 use super::{App, unexpected_reply};
 use crate::records::hub::CollectorFailure;
 use crate::routes::conditions::{ChangeAuthor, Tagged};
 use crate::routes::path::PathParam;
-
-/// The set of validators, and the state of the records.
-#[derive(Clone, Debug, Serialize, ToSchema)]
-pub struct ValidatorsView {
-    /// Version of the set; 0 if there never was a validator.
-    pub version: u64,
-    /// Number of signatures that seal a batch.
-    pub quorum: usize,
-    /// Number of validators that can fail while records are still sealed.
-    pub tolerates: usize,
-    /// The validators, ordered by public key. The collectors of batches are selected in this order.
-    pub validators: Vec<ValidatorView>,
-    /// Sequence number of the last ordered record; 0 if there is none.
-    pub last_sequence: u64,
-    /// Number of records that a quorum signed.
-    pub signed: u64,
-    /// Number of records that a quorum refused.
-    pub refused: u64,
-    /// Number of batches that are ordered and not sealed yet.
-    pub pending_batches: usize,
-    /// Batches that get no quorum. Only the leader knows them.
-    pub stuck: Vec<u64>,
-    /// Why batches are not sealed yet. Only the leader knows it.
-    pub unsealed: Vec<UnsealedView>,
-}
-
-/// Why a batch is not sealed yet.
-#[derive(Clone, Debug, Serialize, ToSchema)]
-pub struct UnsealedView {
-    /// Number of the batch.
-    pub batch: u64,
-    /// Public key of the validator that tried to collect the signatures last.
-    pub collector: String,
-    /// Which signatures are missing, and why.
-    pub reason: String,
-}
-
-/// A validator.
-#[derive(Clone, Debug, Serialize, ToSchema)]
-pub struct ValidatorView {
-    /// Public key of the validator.
-    pub node: String,
-    /// Display name; null if it has none.
-    pub name: Option<String>,
-    /// gRPC address, `host:port`.
-    pub address: String,
-    /// Whether it is connected to this super.
-    pub connected: bool,
-}
 
 /// Returns the set of validators, and the state of the records.
 #[utoipa::path(get, path = "/v1/validators", tag = "records", params(ReadQuery), responses((status = 200, body = ValidatorsView)))]
@@ -115,22 +68,6 @@ pub async fn validators(
     Ok(Tagged::uncached(read.await?))
 }
 
-/// A validator to add.
-#[derive(Clone, Debug, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub struct AddValidator {
-    /// Public key of the validator, 64 hex digits.
-    pub node: String,
-    /// gRPC address at which other validators and followers reach it, `host:port`.
-    pub address: String,
-    /// Display name.
-    #[serde(default)]
-    pub name: String,
-    /// Reason for the change log, at most 200 bytes.
-    #[serde(default)]
-    pub reason: String,
-}
-
 /// Adds a validator to the set, or changes the name or address of an existing one.
 ///
 /// The new set signs all batches that are not sealed yet.
@@ -167,17 +104,6 @@ pub async fn remove(
     Body(body): Body<Reason>,
 ) -> Result<ChangeResponse<Changed>, Problem> {
     apply_change(&app, by, body.reason, Operation::RemoveValidator(node)).await
-}
-
-/// A batch to retry.
-#[derive(Clone, Debug, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub struct RetryBody {
-    /// Number of the batch.
-    pub batch: u64,
-    /// Reason for the change log, at most 200 bytes.
-    #[serde(default)]
-    pub reason: String,
 }
 
 /// Starts another attempt at a batch that gets no quorum, under the active signing policy.

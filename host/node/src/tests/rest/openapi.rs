@@ -4,6 +4,7 @@ use std::path::Path;
 use api::announced_policies::{PolicyChange, PolicyChangeKind};
 use api::events::EventKind;
 use api::header::Header;
+use api::payload::{ClaimPayload, TransferPayload};
 use axum::body::Body;
 use axum::http::Request;
 use kernel::base::id::{Digest, RoundId, Term};
@@ -17,8 +18,6 @@ use kernel::policies::decide::Slot;
 use kernel::replay::shadow::RoundDifference;
 use kernel::round::Presence;
 use serde_json::{Value, json};
-use supernode::routes::claims::ClaimPayload;
-use supernode::routes::transfers::TransferPayload;
 use test_support::openapi::{check_value, described_content, schema};
 
 use super::rig::{Rig, key};

@@ -1,0 +1,238 @@
+//! The bodies of an operator's requests.
+//!
+//! Nodes reject unknown fields. A client therefore leaves out a field that older releases lack, unless it is needed.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use utoipa::ToSchema;
+
+/// The reason for a change.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Reason {
+    /// Reason for the change log, at most 200 bytes.
+    #[serde(default)]
+    pub reason: String,
+}
+
+/// A ban by an operator.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct BanBody {
+    /// Public key of the member, 64 hex digits.
+    pub node: String,
+    /// Length of the ban in rounds, from the last settled one.
+    #[schema(minimum = 1)]
+    pub rounds: u64,
+    /// Reason for the change log and the member, at most 200 bytes.
+    pub reason: String,
+}
+
+/// The members whose bans and suspensions are lifted: `node`, `nodes`, or `policy` with `since`.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct LiftBody {
+    /// Public key of a member.
+    pub node: Option<String>,
+    /// Public keys of several members.
+    pub nodes: Option<Vec<String>>,
+    /// Digest of a policy: lifts the bans and suspensions that it decided.
+    pub policy: Option<String>,
+    /// With `policy`: the first round of its decisions to lift.
+    pub since: Option<u64>,
+    /// Reason for the change log, at most 200 bytes.
+    pub reason: String,
+}
+
+/// Points to pay from the treasury.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct CompensateBody {
+    /// The payments, at most 10,000.
+    pub lines: Vec<CompensateLine>,
+    /// Reason for the change log, at most 200 bytes.
+    pub reason: String,
+    /// Identifies the compensation, at most 200 bytes: a second request with the same key is rejected as `paid_before`.
+    /// Without a key, each request pays. The key is ignored until the cluster has feature level 1, which it reaches
+    /// when all supers run release 0.2.0 or later.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub key: Option<String>,
+    /// Pay nothing: return what would be paid, and which lines would be refused.
+    // This is no query parameter: older releases would ignore it and pay.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub dry_run: bool,
+}
+
+/// A payment to one member.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct CompensateLine {
+    /// Public key of the member, 64 hex digits.
+    pub node: String,
+    /// Amount in points, at least 1.
+    #[schema(minimum = 1)]
+    pub points: i64,
+    /// The settled round that the payment compensates for.
+    pub round: u64,
+    /// Reason for this payment, at most 200 bytes; the default is the reason of the compensation.
+    pub reason: Option<String>,
+}
+
+/// The class of a member.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ClassBody {
+    /// The class, a number that is an input of policies.
+    pub class: u32,
+    /// Reason for the change log, at most 200 bytes.
+    #[serde(default)]
+    pub reason: String,
+}
+
+/// Settings to change, either all or none.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct SetBody {
+    /// Values by key, such as `round.interval_ms`: a whole number, `true` or `false`, or text.
+    #[schema(value_type = Object)]
+    pub settings: BTreeMap<String, Value>,
+    /// Reason for the change log, at most 200 bytes.
+    #[serde(default)]
+    pub reason: String,
+}
+
+/// A super to add to the group.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct AddBody {
+    /// Public key of the super, 64 hex digits.
+    pub node: String,
+    /// gRPC address at which the other supers reach it, `host:port`.
+    pub address: String,
+}
+
+/// The reason for a removal.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+pub struct RemoveBody {
+    /// Reason for the change log and the removed super, at most 200 bytes.
+    #[serde(default)]
+    pub reason: String,
+}
+
+/// The members to remove.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct RemoveAbsentBody {
+    /// Remove the members that could have joined again for this number of days, but did not. 0 removes all that left.
+    pub absent_days: u64,
+    /// Remove nothing: return how many members would be removed.
+    #[serde(default)]
+    pub dry_run: bool,
+    /// Reason for the change log, at most 200 bytes.
+    #[serde(default)]
+    pub reason: String,
+}
+
+/// An operator's answer to an objection.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ObjectionAnswerBody {
+    /// `true` restores the member to good standing; `false` leaves its standing as it is.
+    pub accept: bool,
+    /// The text for the owner and the change log: one public line of at most 1,000 bytes.
+    pub reason: String,
+}
+
+/// A role that needs a permit.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum PermitRole {
+    /// A super.
+    Super,
+    /// A validator.
+    Validator,
+}
+
+/// A new permit.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct IssuePermit {
+    /// SHA-256 of a new random secret.
+    pub digest: String,
+    /// The role that the node gets.
+    pub role: PermitRole,
+    /// How long the permit is valid, ms; at most 30 days.
+    pub valid_ms: u64,
+    /// Reason for the change log, at most 200 bytes.
+    #[serde(default)]
+    pub reason: String,
+}
+
+/// A permit to revoke.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct RevokePermit {
+    /// SHA-256 of its secret, as in the list of permits.
+    pub digest: String,
+    /// Reason for the change log, at most 200 bytes.
+    #[serde(default)]
+    pub reason: String,
+}
+
+/// An activation of a staged policy.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ActivateBody {
+    /// Digest of the staged policy.
+    pub digest: String,
+    /// The first round that it decides; the default is the earliest possible one.
+    pub round: Option<u64>,
+    /// Skip the notice period of `guardrails.notice_rounds`. The change log records the emergency, and all nodes are
+    /// notified of it.
+    #[serde(default)]
+    pub emergency: bool,
+    /// Reason for the change log, at most 200 bytes.
+    #[serde(default)]
+    pub reason: String,
+}
+
+/// The policy to simulate.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ShadowBody {
+    /// Digest of a staged policy; null ends the simulation.
+    #[serde(default)]
+    pub digest: Option<String>,
+    /// Reason for the change log, at most 200 bytes.
+    #[serde(default)]
+    pub reason: String,
+}
+
+/// A validator to add.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct AddValidator {
+    /// Public key of the validator, 64 hex digits.
+    pub node: String,
+    /// gRPC address at which other validators and followers reach it, `host:port`.
+    pub address: String,
+    /// Display name.
+    #[serde(default)]
+    pub name: String,
+    /// Reason for the change log, at most 200 bytes.
+    #[serde(default)]
+    pub reason: String,
+}
+
+/// A batch to retry.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct RetryBody {
+    /// Number of the batch.
+    pub batch: u64,
+    /// Reason for the change log, at most 200 bytes.
+    #[serde(default)]
+    pub reason: String,
+}

@@ -1,0 +1,123 @@
+//! The answers to an operator's changes, as JSON.
+
+use std::borrow::Cow;
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+/// When a change takes effect.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[schema(as = From)]
+pub struct EffectiveFrom {
+    /// The first round to which the change applies.
+    pub round: u64,
+    /// Number of members whose policy memory is not taken over from the active policy. It starts empty, or as this
+    /// policy left it.
+    pub memory_empty: u64,
+    /// Number of members whose strikes are not taken over from the active policy. They start at 0, or as this policy
+    /// left them.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub strikes_reset: u64,
+}
+
+/// The result of a change.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct Changed {
+    /// Number of changed items.
+    pub changed: u64,
+}
+
+/// The new trusted round.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct Accepted {
+    /// The trusted round. Later rounds are compared with the presence of its members.
+    pub round: u64,
+    /// Number of members that were up in the trusted round.
+    pub up: u64,
+}
+
+/// A ban that was set.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct Banned {
+    /// Public key of the member.
+    pub node: String,
+    /// Last round of the ban.
+    pub until_round: u64,
+    /// Estimated end of that round, ms since 1970.
+    pub until_ms: u64,
+    /// Reason for the ban.
+    pub reason: String,
+}
+
+/// A compensation that was paid completely.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct Compensated {
+    /// Number of payments.
+    pub lines: u64,
+    /// Total of all payments in points.
+    pub points: i64,
+}
+
+/// What a compensation would do.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct CompensationDryRun {
+    /// Whether the compensation would be paid. It is not if a line would be refused, because all lines are paid or none.
+    pub accepted: bool,
+    /// Total of all lines in points.
+    pub points: i64,
+    /// Why the whole compensation would be refused, even if each line is valid; null if it would not.
+    pub refused: Option<String>,
+    /// The lines, in the order of the request.
+    pub lines: Vec<DryRunLine>,
+}
+
+/// A line of a compensation that was not paid.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct DryRunLine {
+    /// Public key of the member.
+    pub node: String,
+    /// Its display name; null if it has none.
+    pub name: Option<String>,
+    /// Amount in points.
+    pub points: i64,
+    /// The round that the payment would compensate for.
+    pub round: u64,
+    /// Why the line would be refused; null if it is valid.
+    pub refused: Option<String>,
+}
+
+/// An effect of a changed setting on members.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Warning {
+    /// Key of the setting.
+    pub setting: Cow<'static, str>,
+    /// Number of affected members.
+    pub members: u64,
+    /// Description of the effect.
+    pub text: String,
+}
+
+/// An accepted change of settings.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct SettingsChanged {
+    /// The first round to which the whole change applies.
+    pub round: u64,
+    /// Always 0: policies keep their memory.
+    pub memory_empty: u64,
+    /// Estimated time until that round begins, ms.
+    pub applies_in_ms: u64,
+    /// Effects of the change on members; empty if there are none.
+    pub warnings: Vec<Warning>,
+}
+
+/// The effects that a change of settings would have.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct SettingsPreview {
+    /// Effects of the change on members; empty if there are none.
+    pub warnings: Vec<Warning>,
+}
+
+#[allow(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
+const fn is_zero(count: &u64) -> bool {
+    *count == 0
+}

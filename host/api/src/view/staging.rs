@@ -1,0 +1,59 @@
+//! The answers to the upload of a policy, as JSON.
+
+use std::borrow::Cow;
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use super::{ReplicaView, ShadowView};
+
+/// A staged policy.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct StagedView {
+    /// Name of the slot.
+    pub slot: Cow<'static, str>,
+    /// Identifies the policy in later requests, such as its activation.
+    pub digest: String,
+    /// SHA-256 of the component's bytes.
+    pub component: String,
+    /// SHA-256 of the config.
+    pub config_digest: String,
+    /// The policy's name, from its own description.
+    pub name: Option<String>,
+    /// The policy's version, from its own description.
+    pub version: Option<String>,
+    /// Bytes that the policy stores per member.
+    pub memory_bytes: u32,
+    /// Name of the memory's format. Memory survives a switch between policies with the same schema and size.
+    pub memory_schema: Option<String>,
+    /// Number of members whose policy memory would start empty if the policy were activated now; 0 if memory is kept.
+    pub memory_empty: u64,
+    /// Number of members whose strikes would be reset, because another policy counted them; 0 if strikes are kept.
+    pub strikes_reset: u64,
+    /// The slot's oldest candidate, if it was removed: a slot has at most four.
+    pub removed: Option<RemovedView>,
+    /// Whether each super has compiled and self-tested the policy.
+    pub replicas: Vec<ReplicaView>,
+}
+
+/// A candidate that was replaced by a newer one.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct RemovedView {
+    /// Digest that identifies the policy.
+    pub digest: String,
+    /// The policy's name, from its own description.
+    pub name: Option<String>,
+}
+
+/// The result of a dry run.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct DryRunView {
+    /// Digest that the policy gets if it is staged.
+    pub digest: String,
+    /// The policy's name, from its own description.
+    pub name: Option<String>,
+    /// The policy's version, from its own description.
+    pub version: Option<String>,
+    /// How its decisions differ from the real ones; null if there are no past rounds to simulate.
+    pub differences: Option<ShadowView>,
+}

@@ -1,0 +1,53 @@
+//! The set of validators as JSON.
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+/// The set of validators, and the state of the records.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct ValidatorsView {
+    /// Version of the set; 0 if there never was a validator.
+    pub version: u64,
+    /// Number of signatures that seal a batch.
+    pub quorum: usize,
+    /// Number of validators that can fail while records are still sealed.
+    pub tolerates: usize,
+    /// The validators, ordered by public key. The collectors of batches are selected in this order.
+    pub validators: Vec<ValidatorView>,
+    /// Sequence number of the last ordered record; 0 if there is none.
+    pub last_sequence: u64,
+    /// Number of records that a quorum signed.
+    pub signed: u64,
+    /// Number of records that a quorum refused.
+    pub refused: u64,
+    /// Number of batches that are ordered and not sealed yet.
+    pub pending_batches: usize,
+    /// Batches that get no quorum. Only the leader knows them.
+    pub stuck: Vec<u64>,
+    /// Why batches are not sealed yet. Only the leader knows it.
+    pub unsealed: Vec<UnsealedView>,
+}
+
+/// Why a batch is not sealed yet.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct UnsealedView {
+    /// Number of the batch.
+    pub batch: u64,
+    /// Public key of the validator that tried to collect the signatures last.
+    pub collector: String,
+    /// Which signatures are missing, and why.
+    pub reason: String,
+}
+
+/// A validator.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct ValidatorView {
+    /// Public key of the validator.
+    pub node: String,
+    /// Display name; null if it has none.
+    pub name: Option<String>,
+    /// gRPC address, `host:port`.
+    pub address: String,
+    /// Whether it is connected to this super.
+    pub connected: bool,
+}
