@@ -19,14 +19,19 @@ use kernel::machine::state::State;
 use kernel::policies::decide::Slot;
 use kernel::records::order::Batch;
 use kernel::replay::shadow::RoundDifference;
-use serde_json::{Value, json};
+use serde::Serialize;
 use tokio::sync::watch;
 
 use crate::announced_policies::PolicyChange;
 use crate::view;
 
+mod data;
 mod subscription;
 
+pub use data::{
+    ClaimEvent, ClockEvent, LaggedEvent, LeaderEvent, OwnRoundEvent, PolicyEvent, RecordEvent, RecordsLaggedEvent,
+    ShadowEvent, SuspectEvent, WarningEvent,
+};
 pub use subscription::{Gap, Start, Subscription, Update};
 
 /// Events that are stored for slow readers and for readers that reconnect: some minutes of a busy cluster.
@@ -177,15 +182,16 @@ impl Events {
         Self { inner: Arc::new(Mutex::new(inner)), run }
     }
 
-    /// Stores an event and notifies all readers. `data` must be an object; `time_ms` is added to it.
-    pub fn publish(&self, kind: EventKind, time_ms: u64, mut data: Value) {
-        if let Some(object) = data.as_object_mut() {
-            object.insert("time_ms".into(), time_ms.into());
-        }
+    /// Stores an event and notifies all readers. `data` must be an object with the field `time_ms`.
+    pub fn publish(&self, kind: EventKind, time_ms: u64, data: impl Serialize) {
+        self.store(kind, time_ms, view::to_json(&data).to_string());
+    }
+
+    fn store(&self, kind: EventKind, time_ms: u64, data: String) {
         let mut inner = self.lock();
         inner.number += 1;
         let id = EventId { run: self.run, number: inner.number };
-        let event = Arc::new(Event { id, kind, time_ms, data: data.to_string() });
+        let event = Arc::new(Event { id, kind, time_ms, data });
         if inner.stored.len() == STORED_EVENTS
             && let Some(oldest) = inner.stored.pop_front()
         {
@@ -220,56 +226,69 @@ impl Events {
         let now_ms = state.meta.stamp_ms;
         match event {
             ClusterEvent::Round(record) => {
-                self.publish(EventKind::Round, record.now_ms, view::to_json(&view::RoundSummary::of(record)));
+                self.publish(EventKind::Round, record.now_ms, view::RoundSummary::of(record));
             }
             ClusterEvent::Moved(moved) => self.publish_move(moved, state),
             ClusterEvent::Claimed { node, answer } => {
                 let name = view::name_of(state, node);
-                let data = match answer {
-                    Ok(paid) => json!({
-                        "node": node.to_string(), "name": name, "result": "paid",
-                        "paid": paid.paid.0, "earned": paid.earned.0, "wallet": paid.wallet.0,
-                    }),
-                    Err((penalty, earned)) => json!({
-                        "node": node.to_string(), "name": name, "result": "overclaim",
-                        "penalty": penalty.0, "earned": earned.0,
-                    }),
+                let (result, paid, penalty, earned, wallet) = match answer {
+                    Ok(paid) => ("paid", Some(paid.paid.0), None, paid.earned.0, Some(paid.wallet.0)),
+                    Err((penalty, earned)) => ("overclaim", None, Some(penalty.0), earned.0, None),
                 };
+                let (node, result) = (node.to_string(), result.into());
+                let data = ClaimEvent { time_ms: now_ms, node, name, result, paid, penalty, earned, wallet };
                 self.publish(EventKind::Claim, now_ms, data);
             }
             ClusterEvent::Policy { slot, policy, kind, round, detail } => {
                 let name =
                     policy.and_then(|digest| state.policies.get(&digest)).map(|row| row.description.name.clone());
                 let hint = (*kind == "fault").then(|| capture_hint(*slot, *round));
-                let data = json!({
-                    "slot": slot.name(), "policy": policy.map(|digest| digest.to_string()), "name": name,
-                    "what": kind, "round": round.0, "detail": detail, "hint": hint,
-                });
+                let data = PolicyEvent {
+                    time_ms: now_ms,
+                    slot: slot.name().into(),
+                    policy: policy.map(|digest| digest.to_string()),
+                    name,
+                    what: (*kind).into(),
+                    round: Some(round.0),
+                    detail: detail.clone(),
+                    hint,
+                    version: None,
+                    notice_rounds: None,
+                    notice_ms: None,
+                };
                 self.publish(EventKind::Policy, now_ms, data);
             }
             ClusterEvent::AskOperator { round, rounds } => {
-                let data = json!({
-                    "round": round.0, "suspect_rounds": rounds,
-                    "hint": "if these nodes are really gone, run `pingward rounds accept`; they get no \
-                             strikes until then",
-                });
+                let hint =
+                    "if these nodes are really gone, run `pingward rounds accept`; they get no strikes until then";
+                let data = SuspectEvent { time_ms: now_ms, round: round.0, suspect_rounds: *rounds, hint: hint.into() };
                 self.publish(EventKind::Suspect, now_ms, data);
             }
             ClusterEvent::Leader { term, leader } => {
-                self.publish(EventKind::Leader, now_ms, json!({ "term": term.0, "leader": leader.to_string() }));
+                self.publish(
+                    EventKind::Leader,
+                    now_ms,
+                    LeaderEvent { time_ms: now_ms, term: term.0, leader: leader.to_string() },
+                );
             }
             ClusterEvent::Changed(change) => {
-                self.publish(kind_of(change), change.now_ms, view::to_json(&view::ChangeView::of(change)));
+                self.publish(kind_of(change), change.now_ms, view::ChangeView::of(change));
             }
             ClusterEvent::Owner { node, now_ms, change } => {
                 let event = view::OwnerEvent::of(node, *now_ms, change, state);
-                self.publish(EventKind::Owner, *now_ms, view::to_json(&event));
+                self.publish(EventKind::Owner, *now_ms, event);
             }
             ClusterEvent::Sealed(batch) => self.publish_sealed(now_ms, batch),
             ClusterEvent::Validators { version } => {
                 let set = state.validators.set.len();
-                let data =
-                    json!({ "what": "validators", "version": version, "validators": set, "quorum": state.quorum() });
+                let data = RecordEvent {
+                    time_ms: now_ms,
+                    what: "validators".into(),
+                    version: Some(*version),
+                    validators: Some(set as u64),
+                    quorum: Some(state.quorum() as u64),
+                    ..RecordEvent::default()
+                };
                 self.publish(EventKind::Record, now_ms, data);
             }
             // The `standing` event gives the reason for a closed stream. Records are reported when they are sealed.
@@ -292,48 +311,81 @@ impl Events {
         refused: usize,
         ordered_ms: u64,
     ) {
-        let data = json!({
-            "what": "sealed", "batch": batch, "first_sequence": first, "count": count, "refused": refused,
-            "ordered_ms": ordered_ms,
-        });
+        let data = RecordEvent {
+            time_ms: now_ms,
+            what: "sealed".into(),
+            batch: Some(batch),
+            first_sequence: Some(first),
+            count: Some(count),
+            refused: Some(refused as u64),
+            ordered_ms: Some(ordered_ms),
+            ..RecordEvent::default()
+        };
         self.publish(EventKind::Record, now_ms, data);
     }
 
     /// Publishes that a batch does not get enough signatures.
     pub fn publish_stuck_batch(&self, now_ms: u64, batch: u64, detail: &str) {
-        self.publish(EventKind::Record, now_ms, json!({ "what": "stuck", "batch": batch, "detail": detail }));
+        self.publish(
+            EventKind::Record,
+            now_ms,
+            RecordEvent {
+                time_ms: now_ms,
+                what: "stuck".into(),
+                batch: Some(batch),
+                detail: Some(detail.into()),
+                ..RecordEvent::default()
+            },
+        );
     }
 
     /// Publishes how the decisions of a shadow policy differed in a round.
     pub fn publish_shadow_round(&self, slot: Slot, policy: Digest, round: &RoundDifference, now_ms: u64) {
-        let data = json!({
-            "slot": slot.name(), "policy": policy.to_string(), "round": round.round.0,
-            "paid_otherwise": round.differing_points, "placed_otherwise": round.differing_standings,
-            "points": round.real_points.0, "shadow_points": round.simulated_points.0,
-            "fault": round.fault.as_ref().map(ToString::to_string),
-        });
+        let data = ShadowEvent {
+            time_ms: now_ms,
+            slot: slot.name().into(),
+            policy: policy.to_string(),
+            round: round.round.0,
+            paid_otherwise: round.differing_points,
+            placed_otherwise: round.differing_standings,
+            points: round.real_points.0,
+            shadow_points: round.simulated_points.0,
+            fault: round.fault.as_ref().map(ToString::to_string),
+        };
         self.publish(EventKind::Shadow, now_ms, data);
     }
 
     /// Publishes an early warning for a member that was missing in a round.
     pub fn publish_warning(&self, now_ms: u64, round: RoundId, node: &NodeId, name: Option<&str>, warning: &str) {
-        let data = json!({ "node": node.to_string(), "name": name, "round": round.0, "warning": warning });
+        let data = WarningEvent {
+            time_ms: now_ms,
+            node: node.to_string(),
+            name: name.map(Into::into),
+            round: round.0,
+            warning: warning.into(),
+        };
         self.publish(EventKind::Warning, now_ms, data);
     }
 
     /// Publishes that this machine's clock is off by `off_ms`.
     pub fn publish_clock_offset(&self, now_ms: u64, off_ms: i64) {
         let hint = "timestamps follow elapsed time until you set this machine's clock";
-        self.publish(EventKind::Clock, now_ms, json!({ "off_ms": off_ms, "hint": hint }));
+        self.publish(EventKind::Clock, now_ms, ClockEvent { time_ms: now_ms, off_ms, hint: hint.into() });
     }
 
     /// Publishes a follower's own standing after a settlement.
     pub fn publish_status(&self, time_ms: u64, status: &MemberStatus, until_ms: Option<u64>, warning: Option<&str>) {
-        let data = json!({
-            "round": status.round.0, "presence": status.presence.name(), "standing": status.standing.name(),
-            "reason": view::non_empty(&status.reason), "earned": status.earned.0, "wallet": status.wallet.0,
-            "warning": warning, "earliest_return": until_ms,
-        });
+        let data = OwnRoundEvent {
+            time_ms,
+            round: status.round.0,
+            presence: status.presence.name().map(Into::into),
+            standing: status.standing.name().into(),
+            reason: view::non_empty(&status.reason),
+            earned: status.earned.0,
+            wallet: status.wallet.0,
+            warning: warning.map(Into::into),
+            earliest_return: until_ms,
+        };
         self.publish(EventKind::Round, time_ms, data);
     }
 
@@ -341,20 +393,26 @@ impl Events {
     /// round from which the change applies.
     pub fn publish_policy_change(&self, time_ms: u64, change: &PolicyChange) {
         let (policy, notice) = (change.policy.as_ref(), change.notice());
-        let data = json!({
-            "slot": change.slot.name(), "policy": policy.map(|policy| policy.digest.to_string()),
-            "name": policy.and_then(|policy| view::non_empty(&policy.name)),
-            "version": policy.and_then(|policy| view::non_empty(&policy.version)),
-            "what": change.name(), "round": change.round.map(|round| round.0), "detail": "", "hint": null,
-            "notice_rounds": notice.map(|notice| notice.rounds), "notice_ms": notice.map(|notice| notice.ms),
-        });
+        let data = PolicyEvent {
+            time_ms,
+            slot: change.slot.name().into(),
+            policy: policy.map(|policy| policy.digest.to_string()),
+            name: policy.and_then(|policy| view::non_empty(&policy.name)),
+            what: change.name().into(),
+            round: change.round.map(|round| round.0),
+            detail: String::new(),
+            hint: None,
+            version: Some(policy.and_then(|policy| view::non_empty(&policy.version))),
+            notice_rounds: Some(notice.map(|notice| notice.rounds)),
+            notice_ms: Some(notice.map(|notice| notice.ms)),
+        };
         self.publish(EventKind::Policy, time_ms, data);
     }
 
     fn publish_move(&self, moved: &Move, state: &State) {
-        let data = view::to_json(&view::MoveView::of(moved, state));
+        let data = view::MoveView::of(moved, state);
         if moved.to == Standing::Banned {
-            self.publish(EventKind::Standing, moved.now_ms, data.clone());
+            self.publish(EventKind::Standing, moved.now_ms, &data);
             self.publish(EventKind::Ban, moved.now_ms, data);
         } else {
             self.publish(EventKind::Standing, moved.now_ms, data);

@@ -4,8 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::App;
-use api::events::{EventId, EventKind, Gap, Start, Subscription, Update};
+use api::events::{EventId, EventKind, Gap, LaggedEvent, Start, Subscription, Update};
 use api::problem::{Code, Problem};
+use api::view::to_json;
 use axum::extract::State;
 use axum::http::HeaderMap;
 use axum::response::Response;
@@ -148,7 +149,7 @@ impl EventWriter {
     fn lagged(&self, line: Line, gap: Gap) -> Line {
         self.metrics.events_lagged.inc();
         let hint = "events were missed: reload the data that you show";
-        let data = serde_json::json!({ "missed": gap.missed, "hint": hint });
+        let data = to_json(&LaggedEvent { missed: gap.missed, hint: hint.into() });
         line.event("lagged").data(data.to_string())
     }
 

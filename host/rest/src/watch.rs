@@ -9,8 +9,9 @@ use std::str::FromStr;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use api::events::RecordsLaggedEvent;
 use api::problem::{Code, Problem};
-use api::view::RecordView;
+use api::view::{RecordView, to_json};
 use axum::Extension;
 use axum::extract::State;
 use axum::http::HeaderMap;
@@ -19,7 +20,6 @@ use axum::response::sse::Event as Line;
 use kernel::base::id::{LogIndex, NodeId};
 use net::listen::http::ConnectionCloser;
 use serde::Deserialize;
-use serde_json::json;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until, timeout};
 use tokio_stream::wrappers::ReceiverStream;
@@ -138,13 +138,14 @@ impl StreamItem for event_stream::Item {
     // cannot miss a record.
 
     fn beyond_end(end: RecordPosition) -> Option<Self> {
-        let data = json!({ "ends_at": end.to_string() });
+        let data = to_json(&RecordsLaggedEvent { ends_at: Some(end.to_string()), hint: None });
         Some(Ok(Line::default().event("lagged").data(data.to_string())))
     }
 
     fn gap() -> Option<Self> {
         let hint = "this node no longer stores some of the records after your position; other nodes may have them";
-        Some(Ok(Line::default().event("lagged").data(json!({ "hint": hint }).to_string())))
+        let data = to_json(&RecordsLaggedEvent { ends_at: None, hint: Some(hint.into()) });
+        Some(Ok(Line::default().event("lagged").data(data.to_string())))
     }
 }
 

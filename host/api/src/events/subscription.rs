@@ -148,7 +148,7 @@ mod tests {
 
     fn publish(events: &Events, kind: EventKind, count: usize) {
         for _ in 0..count {
-            events.publish(kind, 9, json!({}));
+            events.publish(kind, 9, json!({ "time_ms": 9 }));
         }
     }
 

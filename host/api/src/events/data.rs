@@ -1,0 +1,214 @@
+//! The data of the events that are not a [`view`](crate::view).
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+/// The standing of a follower after a settled round.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct OwnRoundEvent {
+    /// Time of the event, ms since 1970.
+    pub time_ms: u64,
+    /// The settled round.
+    pub round: u64,
+    /// `up` or `down`; null if it had no fair chance to answer.
+    pub presence: Option<String>,
+    /// `good`, `warned`, `suspended`, `banned` or `probation`.
+    pub standing: String,
+    /// Why it has its standing.
+    pub reason: Option<String>,
+    /// Points earned and not claimed yet.
+    pub earned: i64,
+    /// Balance of its own wallet.
+    pub wallet: i64,
+    /// A problem that needs attention; null if there is none.
+    pub warning: Option<String>,
+    /// Estimated earliest return from a suspension or ban, ms since 1970.
+    pub earliest_return: Option<u64>,
+}
+
+/// An early warning.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct WarningEvent {
+    /// Time of the event, ms since 1970.
+    pub time_ms: u64,
+    /// Public key of the member that is missing.
+    pub node: String,
+    /// Display name; null if it has none.
+    pub name: Option<String>,
+    /// The last round that it missed.
+    pub round: u64,
+    /// What happens if it stays away, and when.
+    pub warning: String,
+}
+
+/// A claim.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct ClaimEvent {
+    /// Time of the event, ms since 1970.
+    pub time_ms: u64,
+    /// Public key of the member that claimed.
+    pub node: String,
+    /// Display name; null if it has none.
+    pub name: Option<String>,
+    /// `paid` or `overclaim`.
+    pub result: String,
+    /// Points credited to the wallet; only if paid.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub paid: Option<i64>,
+    /// The penalty; only for an over-claim.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub penalty: Option<i64>,
+    /// Earned points that remain.
+    pub earned: i64,
+    /// Balance of the wallet after the claim; only if paid.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub wallet: Option<i64>,
+}
+
+/// A change of records or validators. `what` determines which other fields exist.
+#[derive(Clone, Debug, Default, Serialize, ToSchema)]
+pub struct RecordEvent {
+    /// Time of the event, ms since 1970.
+    pub time_ms: u64,
+    /// `sealed`, `stuck` or `validators`.
+    pub what: String,
+    /// Number of the batch; for `sealed` and `stuck`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub batch: Option<u64>,
+    /// Sequence number of the batch's first record; for `sealed`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub first_sequence: Option<u64>,
+    /// Number of records in the batch; for `sealed`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub count: Option<u32>,
+    /// Number of refused records in the batch; for `sealed`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub refused: Option<u64>,
+    /// Time at which the batch was ordered, ms since 1970; for `sealed`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ordered_ms: Option<u64>,
+    /// Why the batch gets no quorum; for `stuck`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub detail: Option<String>,
+    /// Version of the validator set; for `validators`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub version: Option<u64>,
+    /// Number of validators; for `validators`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub validators: Option<u64>,
+    /// Number of signatures that seal a batch; for `validators`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub quorum: Option<u64>,
+}
+
+/// A change of a policy's state, or a fault.
+// Supers leave out the last three fields. Followers always send them, as null if they are unknown.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct PolicyEvent {
+    /// Time of the event, ms since 1970.
+    pub time_ms: u64,
+    /// `reward`, `ban` or `signing`.
+    pub slot: String,
+    /// Digest of the policy; null if the slot is neutral.
+    pub policy: Option<String>,
+    /// The policy's name, from its own description.
+    pub name: Option<String>,
+    /// What happened, such as `staged`, `ready`, `scheduled`, `active`, `returned`, `fault` or `held`.
+    pub what: String,
+    /// The round from which it applies, or in which it happened; null if the node does not know it.
+    pub round: Option<u64>,
+    /// Details for people; can be empty.
+    pub detail: String,
+    /// What to do; null if nothing is needed.
+    pub hint: Option<String>,
+    /// The policy's version, from its own description; only from followers.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>)]
+    pub version: Option<Option<String>>,
+    /// Number of rounds between this event and `round`; only from followers.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<u64>)]
+    pub notice_rounds: Option<Option<u64>>,
+    /// Estimated duration of these rounds, ms; only from followers.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<u64>)]
+    pub notice_ms: Option<Option<u64>>,
+}
+
+/// The difference between a shadow policy and reality in a round.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct ShadowEvent {
+    /// Time of the event, ms since 1970.
+    pub time_ms: u64,
+    /// `reward` or `ban`.
+    pub slot: String,
+    /// Digest of the shadow policy.
+    pub policy: String,
+    /// The round.
+    pub round: u64,
+    /// Number of members that got different points in the simulation.
+    pub paid_otherwise: u32,
+    /// Number of members with a different standing in the simulation.
+    pub placed_otherwise: u32,
+    /// Points issued, minus points taken.
+    pub points: i64,
+    /// The same in the simulation.
+    pub shadow_points: i64,
+    /// Why the shadow policy failed; null if it did not.
+    pub fault: Option<String>,
+}
+
+/// A change of leader.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct LeaderEvent {
+    /// Time of the event, ms since 1970.
+    pub time_ms: u64,
+    /// The Raft term.
+    pub term: u64,
+    /// Public key of the leader.
+    pub leader: String,
+}
+
+/// A warning that several rounds in a row were suspect.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct SuspectEvent {
+    /// Time of the event, ms since 1970.
+    pub time_ms: u64,
+    /// The last suspect round.
+    pub round: u64,
+    /// Number of suspect rounds in a row.
+    pub suspect_rounds: u32,
+    /// What to do.
+    pub hint: String,
+}
+
+/// A warning that the leader's clock is off.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct ClockEvent {
+    /// Time of the event, ms since 1970.
+    pub time_ms: u64,
+    /// Deviation of the clock, ms.
+    pub off_ms: i64,
+    /// What to do.
+    pub hint: String,
+}
+
+/// A notification that the client missed events.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct LaggedEvent {
+    /// Number of missed events; null if it is unknown.
+    pub missed: Option<u64>,
+    /// What to do.
+    pub hint: String,
+}
+
+/// The event `lagged` in a stream of records. It has one of the two fields.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct RecordsLaggedEvent {
+    /// The last position, if the client asked for a later one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ends_at: Option<String>,
+    /// What to do, if the node no longer stores some of the records.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub hint: Option<String>,
+}
