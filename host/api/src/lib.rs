@@ -9,6 +9,9 @@
 //!
 //! This crate opens no socket and has no route. Field names are released: they may be added, but never renamed. Doc
 //! comments of these types are published in `openapi.json`, so every public item needs one.
+//!
+//! The command line also reads the answers of older nodes. A new field is therefore an `Option`, or has
+//! `#[serde(default)]`. With `#[schema(required = true)]`, the description still says that this release sends it.
 #![cfg_attr(
     test,
     allow(

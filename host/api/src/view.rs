@@ -22,6 +22,8 @@ mod shadow;
 mod staging;
 mod statements;
 mod status;
+#[cfg(test)]
+mod tests;
 mod validators;
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};

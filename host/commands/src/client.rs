@@ -9,6 +9,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Once;
 use std::time::Duration;
 
+use api::payload::{All, ClaimAmount, ClaimPayload, TransferPayload};
+use api::view::{AccountView, Status, to_json};
 use bytes::Bytes;
 use change::{is_outcome_unknown, no_answer};
 use futures_util::future::{BoxFuture, LocalBoxFuture};
@@ -24,7 +26,9 @@ use kernel::base::limits::REASON_BYTES;
 use kernel::machine::command::Amount;
 use net::cluster_time::system_time_ms;
 use net::keys::NodeKey;
-use serde_json::{Value, json};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
 use tls::Tls;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpStream, UnixStream};
@@ -136,7 +140,12 @@ impl ApiClient {
         }
     }
 
-    /// Reads a route.
+    /// Reads a route, and converts the answer to its type of the API.
+    pub async fn read<T: DeserializeOwned>(&self, route: &str) -> Result<T, Failure> {
+        decode(&self.get(route).await?).map_err(|failure| failure.at(self.location(&Method::GET, route)))
+    }
+
+    /// Reads a route. The answer is what the node sent, including fields that this release does not know.
     pub fn get<'a>(&'a self, route: &'a str) -> BoxFuture<'a, Result<Value, Failure>> {
         Box::pin(async move {
             let route_with_level = self
@@ -151,9 +160,13 @@ impl ApiClient {
         &'a self,
         method: Method,
         route: &'a str,
-        body: &'a Value,
+        body: &impl Serialize,
     ) -> BoxFuture<'a, Result<Value, Failure>> {
-        Box::pin(async move { self.change(method, route, RequestBody::json(body), RESPONSE_TIMEOUT).await })
+        self.send_json(method, route, to_json(body))
+    }
+
+    fn send_json<'a>(&'a self, method: Method, route: &'a str, body: Value) -> BoxFuture<'a, Result<Value, Failure>> {
+        Box::pin(async move { self.change(method, route, RequestBody::json(&body), RESPONSE_TIMEOUT).await })
     }
 
     /// Uploads files to a route as a multipart form. Each part is a name with its bytes.
@@ -369,6 +382,17 @@ impl ApiClient {
     }
 }
 
+/// Converts a successful answer to its type of the API.
+pub fn decode<T: DeserializeOwned>(answer: &Value) -> Result<T, Failure> {
+    T::deserialize(answer).map_err(|error| unreadable(&error))
+}
+
+/// The request may have been a change, so the message must not suggest that it failed.
+fn unreadable(error: &serde_json::Error) -> Failure {
+    let message = format!("the request succeeded, but this release cannot read the answer: {error}");
+    Failure::new(printable(&message), "use the same release as the node that you ask")
+}
+
 /// Whether a connection between these addresses stays on this machine.
 fn is_same_machine(local: IpAddr, peer: IpAddr) -> bool {
     peer.to_canonical().is_loopback() || peer == local
@@ -398,21 +422,21 @@ pub struct SigningContext {
 impl SigningContext {
     /// Reads the id and the time from a node.
     pub fn fetch(api: &ApiClient) -> BoxFuture<'_, Result<Self, Failure>> {
-        Box::pin(async move { Self::of(&api.get("/v1/status").await?, system_time_ms()) })
+        Box::pin(async move { Self::of(&api.read("/v1/status").await?, system_time_ms()) })
     }
 
     /// Reads the id and the time from a node's status. `machine_ms` is this machine's time. It is used only if the
     /// status contains neither the cluster's time nor the time of the last settlement.
-    fn of(status: &Value, machine_ms: u64) -> Result<Self, Failure> {
-        let cluster = status.get("cluster").and_then(Value::as_str).and_then(|cluster| cluster.parse().ok());
+    fn of(status: &Status, machine_ms: u64) -> Result<Self, Failure> {
+        let cluster = status.cluster.as_ref().and_then(|cluster| cluster.parse().ok());
         let cluster = cluster.ok_or_else(|| {
             Failure::new(
                 "the node does not know its cluster yet",
                 "wait until it is connected, or ask a super with --api URL",
             )
         })?;
-        let time = |name: &str| status.get(name).and_then(Value::as_u64);
-        Ok(Self { cluster, now_ms: time("time_ms").or_else(|| time("settled_ms")).unwrap_or(machine_ms) })
+        let settled_ms = status.group.as_ref().and_then(|group| group.settled_ms);
+        Ok(Self { cluster, now_ms: status.time_ms.or(settled_ms).unwrap_or(machine_ms) })
     }
 
     /// The default sequence: the cluster's time, or `next`, the lowest free sequence, if that is higher.
@@ -425,12 +449,12 @@ impl SigningContext {
     }
 }
 
-/// A key's account; null if the cluster does not know the key.
-pub fn account(api: &ApiClient, key: NodeId) -> BoxFuture<'_, Result<Value, Failure>> {
+/// A key's account; `None` if the cluster does not know the key.
+pub fn account(api: &ApiClient, key: NodeId) -> BoxFuture<'_, Result<Option<AccountView>, Failure>> {
     Box::pin(async move {
-        match api.get(&format!("/v1/accounts/{key}")).await {
-            Err(failure) if failure.code.as_deref() == Some("unknown_account") => Ok(Value::Null),
-            answer => answer,
+        match api.read(&format!("/v1/accounts/{key}")).await {
+            Err(failure) if failure.code.as_deref() == Some("unknown_account") => Ok(None),
+            answer => answer.map(Some),
         }
     })
 }
@@ -448,12 +472,11 @@ pub fn claim<'a>(
         let signing = SigningContext::fetch(api).await?;
         let sequence = match sequence {
             Some(sequence) => sequence,
-            None => signing.sequence(account(api, key.id()).await?.get("next_sequence").and_then(Value::as_u64)),
+            None => signing.sequence(account(api, key.id()).await?.and_then(|account| account.next_sequence)),
         };
         let payload = claim_payload(&signing.cluster, sequence, signing.expires_ms(), amount, to);
         let envelope = key.envelope(CLAIM_TYPE, payload.as_bytes());
-        let body = serde_json::to_value(&envelope).map_err(|error| Failure::plain(error.to_string()))?;
-        api.send(Method::POST, "/v1/claims", &body).await.map_err(|failure| with_sequence(failure, sequence))
+        api.send(Method::POST, "/v1/claims", &envelope).await.map_err(|failure| with_sequence(failure, sequence))
     })
 }
 
@@ -469,17 +492,17 @@ pub fn transfer<'a>(
         let signing = SigningContext::fetch(api).await?;
         let sequence = match sequence {
             Some(sequence) => sequence,
-            None => {
-                signing.sequence(account(api, key.id()).await?.get("next_transfer_sequence").and_then(Value::as_u64))
-            }
+            None => signing.sequence(account(api, key.id()).await?.and_then(|account| account.next_transfer_sequence)),
         };
-        let payload = json!({
-            "cluster": signing.cluster.to_string(), "sequence": sequence, "expires_ms": signing.expires_ms(),
-            "to": to.to_string(), "amount": amount,
+        let payload = to_json(&TransferPayload {
+            cluster: signing.cluster.to_string(),
+            sequence,
+            expires_ms: signing.expires_ms(),
+            to: to.to_string(),
+            amount,
         });
         let envelope = key.envelope(TRANSFER_TYPE, payload.to_string().as_bytes());
-        let body = serde_json::to_value(&envelope).map_err(|error| Failure::plain(error.to_string()))?;
-        api.send(Method::POST, "/v1/transfers", &body).await.map_err(|failure| with_sequence(failure, sequence))
+        api.send(Method::POST, "/v1/transfers", &envelope).await.map_err(|failure| with_sequence(failure, sequence))
     })
 }
 
@@ -494,16 +517,11 @@ fn with_sequence(failure: Failure, sequence: u64) -> Failure {
 
 fn claim_payload(cluster: &ClusterId, sequence: u64, expires_ms: u64, amount: Amount, to: Option<NodeId>) -> String {
     let amount = match amount {
-        Amount::All => Value::from("all"),
-        Amount::Exactly(points) => points.into(),
+        Amount::All => ClaimAmount::All(All::All),
+        Amount::Exactly(points) => ClaimAmount::Exactly(points),
     };
-    let mut payload = json!({
-        "cluster": cluster.to_string(), "sequence": sequence, "expires_ms": expires_ms, "amount": amount,
-    });
-    if let (Some(to), Some(payload)) = (to, payload.as_object_mut()) {
-        payload.insert("to".into(), to.to_string().into());
-    }
-    payload.to_string()
+    let (cluster, to) = (cluster.to_string(), to.map(|to| to.to_string()));
+    to_json(&ClaimPayload { cluster, sequence, expires_ms, amount, to }).to_string()
 }
 
 async fn exchange<S>(stream: S, request: Request<Full<Bytes>>) -> Result<Response<Incoming>, Failure>

@@ -3,6 +3,7 @@
 #[cfg(test)]
 pub(crate) mod testing;
 
+use std::borrow::Cow;
 use std::io::{ErrorKind, Write};
 
 use comfy_table::{ContentArrangement, Table, presets};
@@ -80,47 +81,82 @@ pub fn pairs(rows: &[(&str, String)]) -> String {
 /// The text for an unknown value.
 pub const NONE: &str = "-";
 
-/// A field as text; `-` if it is null, missing or an empty list.
-pub fn field(value: &Value, name: &str) -> String {
-    match value.get(name) {
-        None | Some(Value::Null) => NONE.into(),
-        Some(Value::String(text)) => text.clone(),
-        Some(Value::Bool(true)) => "yes".into(),
-        Some(Value::Bool(false)) => "no".into(),
-        Some(Value::Array(items)) => {
-            let items: Vec<String> =
-                items.iter().map(|item| item.as_str().map_or_else(|| item.to_string(), Into::into)).collect();
-            if items.is_empty() { NONE.into() } else { items.join(", ") }
-        }
-        Some(other @ (Value::Number(_) | Value::Object(_))) => other.to_string(),
+/// A type of the API's fields that tables can show.
+pub trait Field {
+    /// The value as text; `-` if it is unknown or an empty list.
+    fn text(&self) -> String;
+}
+
+macro_rules! shown_as_it_is {
+    ($($type:ty),*) => {
+        $(impl Field for $type {
+            fn text(&self) -> String {
+                self.to_string()
+            }
+        })*
+    };
+}
+
+shown_as_it_is!(String, Cow<'_, str>, u8, u16, u32, u64, usize, i64);
+
+impl Field for bool {
+    fn text(&self) -> String {
+        if *self { "yes" } else { "no" }.into()
     }
 }
 
+impl<T: Field> Field for Option<T> {
+    fn text(&self) -> String {
+        self.as_ref().map_or_else(|| NONE.into(), T::text)
+    }
+}
+
+impl<T: Field> Field for Vec<T> {
+    fn text(&self) -> String {
+        if self.is_empty() { NONE.into() } else { self.iter().map(T::text).collect::<Vec<_>>().join(", ") }
+    }
+}
+
+/// For JSON that has no fixed form, such as a policy's config.
+impl Field for Value {
+    fn text(&self) -> String {
+        match self {
+            Self::Null => NONE.into(),
+            Self::String(text) => text.clone(),
+            Self::Bool(is_set) => is_set.text(),
+            Self::Array(items) => {
+                let item = |item: &Self| item.as_str().map_or_else(|| item.to_string(), Into::into);
+                items.iter().map(item).collect::<Vec<String>>().text()
+            }
+            Self::Number(_) | Self::Object(_) => self.to_string(),
+        }
+    }
+}
+
+/// A field as text; `-` if it is unknown or an empty list.
+pub fn field(value: &impl Field) -> String {
+    value.text()
+}
+
 /// The first eight characters of a key, or of a digest after its prefix.
-pub fn short(value: &Value, name: &str) -> String {
-    let text = field(value, name);
+pub fn short(value: &impl Field) -> String {
+    let text = value.text();
     text.strip_prefix("sha256:").unwrap_or(&text).chars().take(8).collect()
 }
 
-/// The items of a field that is a list; empty if the field is missing.
-pub fn list<'a>(value: &'a Value, name: &str) -> &'a [Value] {
-    value.get(name).and_then(Value::as_array).map_or(&[], Vec::as_slice)
-}
-
 /// A time of the API (ms since 1970), shown in UTC.
-pub fn time(value: &Value, name: &str) -> String {
-    value.get(name).and_then(Value::as_u64).map_or_else(|| NONE.into(), format_utc)
+pub fn time(ms: impl Into<Option<u64>>) -> String {
+    ms.into().map(format_utc).text()
 }
 
 /// A duration of the API (ms), shown with its units.
-pub fn duration_text(value: &Value, name: &str) -> String {
-    value.get(name).and_then(Value::as_u64).map_or_else(|| NONE.into(), format_duration)
+pub fn duration_text(ms: impl Into<Option<u64>>) -> String {
+    ms.into().map(format_duration).text()
 }
 
 /// A round-trip time of the API (µs), shown in ms.
-pub fn rtt(value: &Value, name: &str) -> String {
-    let us = value.get(name).and_then(Value::as_u64);
-    us.map_or_else(|| NONE.into(), |us| format!("{}.{} ms", us / 1_000, us % 1_000 / 100))
+pub fn rtt(us: Option<u32>) -> String {
+    us.map(|us| format!("{}.{} ms", us / 1_000, us % 1_000 / 100)).text()
 }
 
 /// Reads the answer to a question.
@@ -154,13 +190,14 @@ mod tests {
 
     #[test]
     fn unknown_is_a_dash_and_never_zero() {
-        let value = json!({ "a": null, "b": 0, "list": [], "on": true });
-        for (name, text) in [("a", "-"), ("b", "0"), ("c", "-"), ("list", "-"), ("on", "yes")] {
-            assert_eq!(field(&value, name), text, "{name}");
-        }
         assert_eq!(
-            (time(&value, "a"), duration_text(&value, "a"), rtt(&value, "a")),
-            ("-".into(), "-".into(), "-".into())
+            [field(&None::<u64>), field(&Some(0_u64)), field(&Vec::<u64>::new()), field(&true)],
+            ["-", "0", "-", "yes"]
+        );
+        assert_eq!([time(None), duration_text(None), rtt(None)], ["-"; 3]);
+        assert_eq!(
+            [json!(null), json!([]), json!(["a", 1]), json!({})].map(|value| field(&value)),
+            ["-", "-", "a, 1", "{}"]
         );
     }
 
@@ -175,7 +212,7 @@ mod tests {
 
     #[test]
     fn times_are_utc() {
-        assert_eq!(time(&json!({ "t": 1_764_064_502_123_u64 }), "t"), "2025-11-25 09:55:02Z");
+        assert_eq!(time(1_764_064_502_123), "2025-11-25 09:55:02Z");
     }
 
     #[test]

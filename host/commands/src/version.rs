@@ -39,7 +39,7 @@ impl Build {
     pub fn text(&self) -> String {
         let facts = self.facts();
         let rows = ["commit", "target", "features", "engine", "protocol", "feature level"];
-        let rows = rows.map(|name| (name, field(&facts, &name.replace(' ', "_"))));
+        let rows = rows.map(|name| (name, field(&facts.get(name.replace(' ', "_")).cloned())));
         format!("{}\n{}", env!("CARGO_PKG_VERSION"), pairs(&rows).trim_end())
     }
 }

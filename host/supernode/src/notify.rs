@@ -5,15 +5,15 @@
 
 use std::time::Duration;
 
-use api::events::{Event, EventKind, Start, Subscription, Update};
+use api::events::{Event, EventKind, Start, Subscription, Update, WarningEvent};
 use api::notify::{Kind, Notification, Sink, Subject, parse_standing};
-use api::view::Alert;
+use api::view::{Alert, MoveView, OwnerEvent, RoundSummary};
 use config::text::format_utc;
 use kernel::base::id::NodeId;
 use net::cluster_time::system_time_ms;
 use net::tasks::Tasks;
 use rest::Context;
-use serde_json::Value;
+use serde::de::DeserializeOwned;
 use tokio::time::MissedTickBehavior;
 
 use crate::SuperPart;
@@ -94,8 +94,8 @@ impl Reporter {
     }
 
     pub fn report_event(&mut self, event: &Event, leads: bool) {
-        let Ok(data) = serde_json::from_str::<Value>(&event.data) else { return };
-        let is_trusted_round = event.kind == EventKind::Round && data.get("suspect") == Some(&Value::Bool(false));
+        let is_trusted_round =
+            event.kind == EventKind::Round && data::<RoundSummary>(event).is_some_and(|round| !round.suspect);
         if is_trusted_round && std::mem::take(&mut self.has_reported_suspect) {
             self.report(Kind::Resolved, "rounds are trusted again");
         }
@@ -108,24 +108,43 @@ impl Reporter {
                 "several rounds in a row were suspect, so nobody is judged; see `pingward rounds`",
             );
         }
-        if let Some(notification) = about_member(event, &data) {
+        if let Some(notification) = about_member(event) {
             (self.sink)(notification);
         }
     }
 }
 
-fn about_member(event: &Event, data: &Value) -> Option<Notification> {
-    let text = |name| data.get(name).and_then(Value::as_str);
-    let number = |name| data.get(name).and_then(Value::as_u64);
-    let subject = Subject { node: NodeId::parse(text("node")?).ok()?, name: text("name"), time_ms: event.time_ms };
+fn data<T: DeserializeOwned>(event: &Event) -> Option<T> {
+    serde_json::from_str(&event.data).ok()
+}
+
+fn subject<'a>(node: &str, name: Option<&'a str>, time_ms: u64) -> Option<Subject<'a>> {
+    Some(Subject { node: NodeId::parse(node).ok()?, name, time_ms })
+}
+
+fn about_member(event: &Event) -> Option<Notification> {
+    if event.kind == EventKind::Standing {
+        let moved: MoveView = data(event)?;
+        let subject = subject(&moved.node, moved.name.as_deref(), event.time_ms)?;
+        Some(subject.standing(parse_standing(&moved.to)?, moved.reason.as_deref(), moved.until_ms))
+    } else if event.kind == EventKind::Warning {
+        let WarningEvent { node, name, warning, .. } = data(event)?;
+        Some(subject(&node, name.as_deref(), event.time_ms)?.warning(&warning))
+    } else if event.kind == EventKind::Owner {
+        about_owner(&data(event)?)
+    } else {
+        None
+    }
+}
+
+fn about_owner(event: &OwnerEvent) -> Option<Notification> {
+    let subject = subject(&event.node, event.name.as_deref(), event.time_ms)?;
     let maintenance = |verb: &str| {
-        let (start, end) = (format_utc(number("start_ms")?), format_utc(number("end_ms")?));
+        let (start, end) = (format_utc(event.start_ms?), format_utc(event.end_ms?));
         Some(subject.notification(Kind::Maintenance, &format!("{verb} maintenance from {start} to {end}"), None))
     };
-    let reason = text("reason");
-    match text("what").unwrap_or(event.kind.name()) {
-        "standing" => Some(subject.standing(parse_standing(text("to")?)?, reason, number("until_ms"))),
-        "warning" => Some(subject.warning(text("warning")?)),
+    let reason = event.reason.as_deref();
+    match event.what.as_ref() {
         "maintenance" => maintenance("has declared"),
         "maintenance_ended" => maintenance("has ended its"),
         "retired" => Some(subject.retired(reason)),

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use config::text::format_duration;
 use kernel::base::standing::Standing;
-use serde_json::Value;
 
 use super::{Kind, Notification, Subject, parse_standing};
+use crate::view::NodeDetail;
 
 /// The condition of a node. The default is that of a healthy node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -39,33 +39,37 @@ pub struct Answer {
 impl Condition {
     /// The condition that follows this one, from an answer of `GET /v1/nodes/{node}`; `None` if that is no follower.
     #[must_use]
-    pub fn updated(&self, detail: &Value, offline_after: Duration) -> Option<Self> {
-        let text = |path| detail.pointer(path).and_then(Value::as_str);
-        let number = |path| detail.pointer(path).and_then(Value::as_u64);
-        let is_set = |name| detail.get(name).and_then(Value::as_bool) == Some(true);
-        let standing = parse_standing(text("/standing")?)?;
-        let is_silent = text("/presence") == Some("down") || !is_set("connected");
-        let is_excused = standing == Standing::Banned || text("/maintenance/status") == Some("active");
-        let silent_ms = number("/last_answer_ago_ms").filter(|ms| Duration::from_millis(*ms) >= offline_after);
+    pub fn updated(&self, detail: &NodeDetail, offline_after: Duration) -> Option<Self> {
+        let node = &detail.node;
+        let standing = parse_standing(node.standing.as_deref()?)?;
+        let presence = node.presence.as_deref();
+        let is_silent = presence == Some("down") || !node.connected;
+        let is_in_maintenance = detail.maintenance.as_ref().is_some_and(|window| window.status == "active");
+        let is_excused = standing == Standing::Banned || is_in_maintenance;
+        let silent_ms = node.last_answer_ago_ms.filter(|ms| Duration::from_millis(*ms) >= offline_after);
         let offline = match silent_ms {
-            _ if text("/presence") == Some("up") => None,
+            _ if presence == Some("up") => None,
             Some(ms) if is_silent && !is_excused => Some(format!("its last answer was {} ago", format_duration(ms))),
-            None if number("/last_answer_ago_ms").is_none() && text("/presence") == Some("down") && !is_excused => {
+            None if node.last_answer_ago_ms.is_none() && presence == Some("down") && !is_excused => {
                 Some("it has never answered".into())
             }
             Some(_) | None => self.offline.clone(),
         };
-        let answer = number("/objection/answered_ms").and_then(|time_ms| {
-            Some(Answer { time_ms, status: text("/objection/status")?.into(), text: text("/objection/answer")?.into() })
+        let answer = detail.objection.as_ref().and_then(|objection| {
+            Some(Answer {
+                time_ms: objection.answered_ms?,
+                status: objection.status.to_string(),
+                text: objection.answer.clone()?,
+            })
         });
         Some(Self {
             standing,
-            reason: text("/reason").map(Into::into),
-            until_ms: number("/earliest_return"),
-            warning: text("/warning").map(Into::into),
+            reason: detail.reason.clone(),
+            until_ms: detail.earliest_return,
+            warning: detail.warning.clone(),
             offline,
             answer,
-            is_retired: is_set("retired"),
+            is_retired: node.retired,
         })
     }
 

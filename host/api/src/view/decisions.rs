@@ -59,7 +59,7 @@ pub struct Compensated {
 }
 
 /// What a compensation would do.
-#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct CompensationDryRun {
     /// Whether the compensation would be paid. It is not if a line would be refused, because all lines are paid or none.
     pub accepted: bool,
@@ -105,8 +105,12 @@ pub struct SettingsChanged {
     /// Always 0: policies keep their memory.
     pub memory_empty: u64,
     /// Estimated time until that round begins, ms.
-    pub applies_in_ms: u64,
+    // Older releases do not send this field.
+    #[schema(value_type = u64)]
+    pub applies_in_ms: Option<u64>,
     /// Effects of the change on members; empty if there are none.
+    #[serde(default)]
+    #[schema(required = true)]
     pub warnings: Vec<Warning>,
 }
 

@@ -41,6 +41,8 @@ pub struct Explanation {
     /// The member's situation after the last settled round.
     pub now: Situation,
     /// Its uptime beside the network's median, and its forecast, after the last settled round.
+    #[serde(default)]
+    #[schema(required = true)]
     pub reliability: ReliabilityView,
     /// The rounds of its bans, oldest first. Each can be explained.
     pub ban_rounds: Vec<u64>,
@@ -131,6 +133,8 @@ pub struct Situation {
     /// Whether it is out of the queue, and has not connected again.
     pub out: bool,
     /// Whether its owner has retired the node.
+    #[serde(default)]
+    #[schema(required = true)]
     pub retired: bool,
     /// The active or next maintenance window; null if there is none.
     pub maintenance: Option<MaintenanceWindow>,

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 /// The learned constants beside the current ones.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct ForecastFit {
     /// Number of nodes whose past was read.
     pub members: usize,
@@ -21,7 +21,7 @@ pub struct ForecastFit {
 }
 
 /// A pair of constants, and how right its forecasts were.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct ScoredConstants {
     /// The value for `forecast.prior_failures_milli`.
     pub prior_failures_milli: u64,

@@ -13,7 +13,7 @@ use utoipa::ToSchema;
 use super::{HistoryLinks, name_of, non_empty, nonzero_round, operator_name};
 
 /// A settled round in a list.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct RoundSummary {
     /// Round number.
     pub round: u64,
@@ -51,7 +51,7 @@ pub struct RoundSummary {
 }
 
 /// Digests of the policies, by slot.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Digests {
     /// Digest of the reward policy.
     pub reward: Option<String>,
@@ -222,7 +222,7 @@ impl RoundMember {
 }
 
 /// A change of standing.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct MoveView {
     /// Log index of the change.
     pub index: u64,

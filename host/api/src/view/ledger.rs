@@ -45,7 +45,7 @@ impl RewardView {
 }
 
 /// The balances of a key.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct AccountView {
     /// The key, or `treasury`.
     pub key: String,

@@ -68,7 +68,7 @@ impl QueueEntry {
 }
 
 /// A node of any role.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct NodeView {
     /// The node's public key, 64 hex digits.
     pub node: String,
@@ -100,6 +100,8 @@ pub struct NodeView {
     /// Whether the node is in the queue.
     pub queued: bool,
     /// Whether its owner has retired the node.
+    #[serde(default)]
+    #[schema(required = true)]
     pub retired: bool,
     /// `up` or `down` in the last settled round; null if it had no fair chance to answer.
     pub presence: Option<Cow<'static, str>>,
@@ -233,7 +235,7 @@ pub struct BanNow {
 }
 
 /// Details of a node.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct NodeDetail {
     /// The same fields as in the list of nodes.
     #[serde(flatten)]

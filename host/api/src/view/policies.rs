@@ -17,14 +17,14 @@ use utoipa::ToSchema;
 use super::non_empty;
 
 /// The policies of all slots.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct PoliciesView {
     /// The slots, by name.
     pub slots: Slots,
 }
 
 /// The three slots of the cluster.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct Slots {
     /// The slot of the policy that decides the points for a round, and the tariff.
     pub reward: SlotView,
@@ -32,6 +32,18 @@ pub struct Slots {
     pub ban: SlotView,
     /// The slot of the policy that decides whether a record is signed or refused.
     pub signing: SlotView,
+}
+
+impl Slots {
+    /// The policies of one slot.
+    #[must_use]
+    pub const fn get(&self, slot: Slot) -> &SlotView {
+        match slot {
+            Slot::Reward => &self.reward,
+            Slot::Ban => &self.ban,
+            Slot::Signing => &self.signing,
+        }
+    }
 }
 
 impl PoliciesView {
@@ -63,7 +75,7 @@ impl SlotFault {
 }
 
 /// A slot and its policies.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct SlotView {
     /// The policy that decides the next round; null if the slot is neutral.
     pub active: Option<PolicyView>,
@@ -85,7 +97,7 @@ pub struct SlotView {
 }
 
 /// A policy: a component with its config.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct PolicyView {
     /// Identifies the policy: SHA-256 of `component` and `config_digest`.
     pub digest: String,

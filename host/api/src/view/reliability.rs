@@ -19,12 +19,6 @@ pub struct Percent(u32);
 const PER_CENT: u32 = MILLION / 100;
 
 impl Percent {
-    /// Reads a number of the API.
-    #[must_use]
-    pub fn from_number(percent: f64) -> Self {
-        Self((percent * f64::from(PER_CENT)).round() as u32)
-    }
-
     /// The share from 0 to 1.
     #[must_use]
     pub fn ratio(self) -> f64 {
@@ -58,7 +52,7 @@ impl Serialize for Percent {
 
 impl<'de> Deserialize<'de> for Percent {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        f64::deserialize(deserializer).map(Self::from_number)
+        f64::deserialize(deserializer).map(|percent| Self((percent * f64::from(PER_CENT)).round() as u32))
     }
 }
 
@@ -144,7 +138,7 @@ impl UptimeView {
 }
 
 /// How reliable a follower was, and how likely it is to go down.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ReliabilityView {
     /// Uptime over an hour, a day and a month; empty until the cluster has counted a round.
     pub uptime: Vec<UptimeView>,

@@ -8,7 +8,7 @@ use utoipa::ToSchema;
 use super::{ReplicaView, ShadowView};
 
 /// A staged policy.
-#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct StagedView {
     /// Name of the slot.
     pub slot: Cow<'static, str>,
@@ -29,6 +29,8 @@ pub struct StagedView {
     /// Number of members whose policy memory would start empty if the policy were activated now; 0 if memory is kept.
     pub memory_empty: u64,
     /// Number of members whose strikes would be reset, because another policy counted them; 0 if strikes are kept.
+    #[serde(default)]
+    #[schema(required = true)]
     pub strikes_reset: u64,
     /// The slot's oldest candidate, if it was removed: a slot has at most four.
     pub removed: Option<RemovedView>,

@@ -3,9 +3,8 @@
 use std::borrow::Cow;
 
 use config::Role;
-use serde::Deserializer;
 use serde::de::Error as _;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
 
@@ -16,7 +15,7 @@ use crate::problem::ProblemView;
 ///
 /// A super also has the fields of GroupStatus, a follower those of OwnStatus, and a validator those of ValidatorStatus.
 /// Followers and validators have those of RecordsStatus too.
-#[derive(Clone, Debug, Serialize, ToSchema)]
+#[derive(Clone, Debug, Default, Serialize, ToSchema)]
 pub struct Status {
     /// The node's public key, 64 hex digits.
     pub node: String,
@@ -107,11 +106,13 @@ impl Status {
 }
 
 /// The status of a super.
-#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct GroupStatus {
     /// `disk`, or `memory` if no data survives a restart.
     pub storage: Cow<'static, str>,
     /// The version of the rules and of the stored data. It rises when all supers run a release that supports it.
+    #[serde(default)]
+    #[schema(required = true)]
     pub feature_level: u32,
     /// The current Raft term.
     pub term: u64,
@@ -131,6 +132,8 @@ pub struct GroupStatus {
     pub held: Vec<Cow<'static, str>>,
     /// Limits that an operator has lowered so far that a policy's answers are rejected. Until such a limit is raised
     /// again, the decisions of that policy are neutral: they change nothing.
+    #[serde(default)]
+    #[schema(required = true)]
     pub refused_by: Vec<String>,
     /// Deviation of this machine's clock from the cluster's time, ms; negative if it is behind. Null if it is small.
     pub clock_off_ms: Option<i64>,
@@ -144,12 +147,18 @@ pub struct GroupStatus {
     /// batch that gets no quorum.
     pub records: String,
     /// Number of voters in the group of supers.
-    pub voters: usize,
+    // Older releases do not send this field.
+    #[schema(value_type = usize)]
+    pub voters: Option<usize>,
     /// Number of voters that answer; null if this super does not know.
     pub voters_answering: Option<usize>,
     /// Number of validators that are connected to this super.
-    pub validators_connected: usize,
+    // Older releases do not send this field.
+    #[schema(value_type = usize)]
+    pub validators_connected: Option<usize>,
     /// Problems that need an operator.
+    #[serde(default)]
+    #[schema(required = true)]
     pub alerts: Vec<Alert>,
 }
 

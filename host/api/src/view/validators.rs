@@ -25,6 +25,8 @@ pub struct ValidatorsView {
     /// Batches that get no quorum. Only the leader knows them.
     pub stuck: Vec<u64>,
     /// Why batches are not sealed yet. Only the leader knows it.
+    #[serde(default)]
+    #[schema(required = true)]
     pub unsealed: Vec<UnsealedView>,
 }
 

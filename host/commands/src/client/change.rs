@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use api::header::random_nonce;
 use http::Method;
+use serde::Deserialize;
 use serde_json::Value;
 use tokio::time::{sleep, timeout};
 
 use super::{ApiClient, RequestBody};
 use crate::failure::Failure;
-use crate::text::list;
 
 /// How often a request is repeated if no answer arrives.
 const REPETITIONS: u32 = 3;
@@ -77,8 +77,17 @@ impl ApiClient {
 
     /// Whether the node knows idempotency keys. Older releases ignore them, and would make the change twice.
     async fn supports_keys(&self) -> bool {
-        let problems = self.get("/v1/problems").await.unwrap_or_default();
-        list(&problems, "problems").iter().any(|row| row.get("code").is_some_and(|code| code == "keys_unsupported"))
+        // The API's rows are constants, which cannot be read from JSON.
+        #[derive(Deserialize)]
+        struct Table {
+            problems: Vec<Row>,
+        }
+        #[derive(Deserialize)]
+        struct Row {
+            code: String,
+        }
+        let table = self.read::<Table>("/v1/problems").await;
+        table.is_ok_and(|table| table.problems.iter().any(|row| row.code == "keys_unsupported"))
     }
 }
 

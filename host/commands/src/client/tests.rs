@@ -1,3 +1,5 @@
+use api::view::GroupStatus;
+use serde_json::json;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpListener;
 
@@ -49,13 +51,17 @@ fn a_claim_payload_has_exactly_the_fields_of_the_protocol() {
     );
 }
 
+fn super_status(time_ms: Option<u64>, settled_ms: Option<u64>) -> Status {
+    let (cluster, group) = (format!("lab#{}", "05".repeat(16)), GroupStatus { settled_ms, ..GroupStatus::default() });
+    Status { cluster: Some(cluster), time_ms, group: Some(group), ..Status::default() }
+}
+
 /// A payload is valid for ten minutes, whatever this machine's clock shows.
 #[test]
 fn signed_payloads_use_the_clusters_clock() {
     const HOUR_MS: u64 = 3_600_000;
     let now_ms = 1_797_559_054_205;
-    let cluster = format!("lab#{}", "05".repeat(16));
-    let status = json!({ "cluster": cluster, "time_ms": now_ms, "settled_ms": now_ms - 9_000 });
+    let status = super_status(Some(now_ms), Some(now_ms - 9_000));
     for machine_ms in [0, now_ms - 3 * HOUR_MS, now_ms, now_ms + 20 * HOUR_MS] {
         let signing = SigningContext::of(&status, machine_ms).unwrap();
         assert_eq!((signing.now_ms, signing.expires_ms()), (now_ms, now_ms + SIGNED_VALIDITY_MS), "{machine_ms}");
@@ -64,10 +70,10 @@ fn signed_payloads_use_the_clusters_clock() {
         let ahead = now_ms + 20 * HOUR_MS + 1;
         assert_eq!(signing.sequence(Some(ahead)), ahead);
     }
-    let older = json!({ "cluster": cluster, "settled_ms": 7 });
+    let older = super_status(None, Some(7));
     assert_eq!(SigningContext::of(&older, now_ms).unwrap().now_ms, 7, "a super of the first release");
-    assert_eq!(SigningContext::of(&json!({ "cluster": cluster }), now_ms).unwrap().now_ms, now_ms);
-    assert!(SigningContext::of(&json!({ "cluster": null }), now_ms).unwrap_err().hint.unwrap().contains("--api"));
+    assert_eq!(SigningContext::of(&super_status(None, None), now_ms).unwrap().now_ms, now_ms);
+    assert!(SigningContext::of(&Status::default(), now_ms).unwrap_err().hint.unwrap().contains("--api"));
 }
 
 #[test]
@@ -208,8 +214,8 @@ async fn the_repetitions_share_the_time_limit_of_one_request() {
 #[tokio::test]
 async fn a_payment_without_an_answer_is_repeated_with_its_sequence() {
     let key = NodeKey::from_seed(&[1; 32]);
-    let status = json!({ "cluster": format!("lab#{}", "05".repeat(16)), "time_ms": 5 }).to_string();
-    let account = r#"{"next_sequence":8,"next_transfer_sequence":9}"#;
+    let status = to_json(&super_status(Some(5), None)).to_string();
+    let account = r#"{"key":"a","next_sequence":8,"next_transfer_sequence":9}"#;
     let old = r#"{"problems":[]}"#;
     let answers = [status.as_str(), account, "", old, old, old];
     for (is_claim, sequence) in [(true, 8), (false, 9)] {
@@ -226,6 +232,16 @@ async fn a_payment_without_an_answer_is_repeated_with_its_sequence() {
         let expected = format!("repeat it with `--sequence {sequence}`: it is carried out once");
         assert_eq!(answer.unwrap_err().hint, Some(expected));
     }
+}
+
+#[tokio::test]
+async fn an_answer_of_another_form_names_the_problem_and_the_route() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let api = ApiClient::url(&format!("http://{}", listener.local_addr().unwrap())).unwrap();
+    let (_, answer) = tokio::join!(serve(listener, &["{}"]), api.read::<AccountView>("/v1/accounts/treasury"));
+    let failure = answer.unwrap_err();
+    assert_eq!(failure.message, "the request succeeded, but this release cannot read the answer: missing field `key`");
+    assert!(failure.location.unwrap().ends_with("/v1/accounts/treasury"));
 }
 
 #[tokio::test]

@@ -6,7 +6,8 @@ use clap::Args;
 use config;
 use http::Method;
 use kernel::base::text::trim_copied;
-use serde_json::Value;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 
 use super::output::OutputOptions;
 use crate::client::{ApiClient, DEFAULT_URL};
@@ -92,15 +93,15 @@ impl AdminOptions {
     }
 
     /// Sends a decision and prints its result.
-    pub async fn send_change(
+    pub async fn send_change<T: DeserializeOwned>(
         &self,
         api: &ApiClient,
         (method, route): (Method, &str),
-        body: &Value,
-        message: impl FnOnce(&Value) -> String,
+        body: &impl Serialize,
+        message: impl FnOnce(&T) -> String,
     ) -> Result<(), Failure> {
         let answer = api.send(method, route, body).await?;
-        self.output.print(&answer, |answer| format!("{}\n", message(answer)))
+        self.output.show(&answer, |answer| format!("{}\n", message(answer)))
     }
 }
 

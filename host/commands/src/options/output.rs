@@ -1,9 +1,12 @@
 //! The `--output` option of every command that prints facts: text for people, or JSON for programs, with the names of
 //! the API's fields.
 
+use api::view::HistoryLinks;
 use clap::{Args, ValueEnum};
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 
+use crate::client::decode;
 use crate::failure::Failure;
 use crate::text::{note, print, write_note};
 
@@ -26,7 +29,16 @@ pub struct OutputOptions {
 }
 
 impl OutputOptions {
-    /// Prints an answer as JSON, or as the text that `table` returns.
+    /// Prints a node's answer: as JSON with all fields that the node sent, or as the text that `table` returns for its
+    /// type of the API.
+    pub fn show<T: DeserializeOwned>(self, answer: &Value, table: impl FnOnce(&T) -> String) -> Result<(), Failure> {
+        match self.output {
+            Format::Json => print(&format!("{answer:#}\n")),
+            Format::Table => print(&table(&decode(answer)?)),
+        }
+    }
+
+    /// Prints a result of this program as JSON, or as the text that `table` returns.
     pub fn print(self, value: &Value, table: impl FnOnce(&Value) -> String) -> Result<(), Failure> {
         match self.output {
             Format::Json => print(&format!("{value:#}\n")),
@@ -48,15 +60,14 @@ impl OutputOptions {
 }
 
 /// Prints notes if a list continues in either direction, or if `--after` was beyond its end.
-pub fn print_list_notes(value: &Value) {
-    if let Some(next) = value.get("next").filter(|next| !next.is_null()) {
-        let next = next.as_str().map_or_else(|| next.to_string(), Into::into);
+pub fn print_list_notes(links: &HistoryLinks) {
+    if let Some(next) = &links.next {
         note(&format!("there is more: add --after {next}"));
     }
-    if let Some(previous) = value.get("previous").and_then(Value::as_str) {
+    if let Some(previous) = &links.previous {
         note(&format!("there are earlier entries: add --before {previous}"));
     }
-    if let Some(end) = value.get("ends_at").and_then(Value::as_str) {
+    if let Some(end) = &links.ends_at {
         note(&format!(
             "--after is beyond the end of this list ({end}): the cluster was restored from a backup, or this node is \
              behind"

@@ -2,10 +2,12 @@
 
 use std::path::PathBuf;
 
+use api::view::{NodeDetail, to_json};
 use clap::Args;
 use http::Method;
 use net::keys::NodeKey;
-use serde_json::{Value, json};
+use serde::Serialize;
+use serde_json::Value;
 
 use super::source::ApiOptions;
 use crate::client::{ApiClient, SigningContext};
@@ -26,7 +28,7 @@ pub struct Owner {
     api: ApiClient,
     key: NodeKey,
     /// The details of the node, from the API.
-    pub node: Value,
+    pub node: NodeDetail,
 }
 
 impl OwnerOptions {
@@ -36,22 +38,31 @@ impl OwnerOptions {
             Failure::new(error_chain(&error), "use the file of `node.key_file` in the node's config")
         })?;
         let api = self.source.api()?;
-        let node = api.get(&format!("/v1/nodes/{}", key.id())).await?;
+        let node = api.read(&format!("/v1/nodes/{}", key.id())).await?;
         Ok(Owner { api, key, node })
     }
 }
 
+/// The fields that prevent the replay of an owner's request.
+pub(crate) struct Validity {
+    pub cluster: String,
+    pub sequence: u64,
+    pub expires_ms: u64,
+}
+
 impl Owner {
-    /// Adds cluster, sequence and expiry to a payload, signs it, and sends it.
-    pub(crate) async fn send(&self, route: &str, payload_type: &str, mut payload: Value) -> Result<Value, Failure> {
+    /// Signs a payload and sends it. `payload` gets the fields that every payload has.
+    pub(crate) async fn send<P: Serialize>(
+        &self,
+        route: &str,
+        payload_type: &str,
+        payload: impl FnOnce(Validity) -> P,
+    ) -> Result<Value, Failure> {
         let signing = SigningContext::fetch(&self.api).await?;
-        let sequence = signing.sequence(self.node.get("next_owner_sequence").and_then(Value::as_u64));
-        if let Some(payload) = payload.as_object_mut() {
-            payload.insert("cluster".into(), signing.cluster.to_string().into());
-            payload.insert("sequence".into(), sequence.into());
-            payload.insert("expires_ms".into(), signing.expires_ms().into());
-        }
-        let envelope = self.key.envelope(payload_type, payload.to_string().as_bytes());
-        self.api.send(Method::POST, route, &json!(envelope)).await
+        let sequence = signing.sequence(self.node.next_owner_sequence);
+        let payload =
+            payload(Validity { cluster: signing.cluster.to_string(), sequence, expires_ms: signing.expires_ms() });
+        let envelope = self.key.envelope(payload_type, to_json(&payload).to_string().as_bytes());
+        self.api.send(Method::POST, route, &envelope).await
     }
 }

@@ -1,19 +1,22 @@
 //! Finds a node or record by its key or digest, by the first digits, or by its name. Each is understood as people copy
 //! it, for example with `0x` before it or dots after the digits.
 
+use api::view::{Members, NodeView, Nodes, ValidatorsView};
 use futures_util::future::BoxFuture;
 use kernel::base::id::{Digest, IdPrefix, NodeId, ParseIdError};
 use kernel::base::text::trim_copied;
-use serde_json::Value;
 
 use crate::client::ApiClient;
 use crate::failure::Failure;
-use crate::text::{field, list};
+use crate::text::field;
 
 /// Maximum number of pages of the node list to read: a million nodes.
 const MAX_PAGES: usize = 1_000;
 /// Maximum number of matches that are listed when a name is ambiguous.
 const MAX_LISTED: usize = 20;
+
+/// The key and the display name of a node.
+type Candidate = (String, Option<String>);
 
 /// What a user wrote to name a node.
 struct NodeName<'a> {
@@ -26,11 +29,15 @@ impl<'a> NodeName<'a> {
         Self { name: trim_copied(text), prefix: IdPrefix::parse(text) }
     }
 
-    fn is_name_of(&self, node: &Value) -> bool {
-        let has_prefix = self.prefix.as_ref().is_some_and(|prefix| field(node, "node").starts_with(prefix.digits()));
+    fn is_name_of(&self, key: &str, name: Option<&str>) -> bool {
+        let has_prefix = self.prefix.as_ref().is_some_and(|prefix| key.starts_with(prefix.digits()));
         // Names are in lower case, but spreadsheet programs capitalise words. A node may have no name.
-        let name = node.get("name").and_then(Value::as_str).filter(|name| !name.is_empty());
-        has_prefix || name.is_some_and(|name| name.eq_ignore_ascii_case(self.name))
+        has_prefix || name.is_some_and(|name| !name.is_empty() && name.eq_ignore_ascii_case(self.name))
+    }
+
+    /// The candidates that have this name.
+    fn matches(&self, candidates: impl Iterator<Item = Candidate>) -> Vec<Candidate> {
+        candidates.filter(|(key, name)| self.is_name_of(key, name.as_deref())).collect()
     }
 }
 
@@ -56,18 +63,19 @@ pub fn node<'a>(api: &'a ApiClient, text: &'a str) -> BoxFuture<'a, Result<NodeI
         let mut matches = Vec::new();
         let mut after = None;
         for _ in 0..MAX_PAGES {
-            let page = api.get(&route(after.as_deref())).await?;
-            matches.extend(list(&page, "nodes").iter().filter(|node| wanted.is_name_of(node)).cloned());
-            match page.get("next").and_then(Value::as_str) {
-                Some(next) => after = Some(next.to_string()),
+            let page: Nodes = api.read(&route(after.as_deref())).await?;
+            matches.extend(page.nodes.into_iter().filter(|node| wanted.is_name_of(&node.node, node.name.as_deref())));
+            match page.links.next {
+                Some(next) => after = Some(next),
                 None => break,
             }
         }
         // Commands concern followers and supers. A validator or bootstrap node on the same machine may have the same name.
-        let has_standard_role = |node: &Value| ["follower", "super"].contains(&field(node, "role").as_str());
+        let has_standard_role = |node: &NodeView| node.role == "follower" || node.role == "super";
         if matches.iter().any(has_standard_role) {
             matches.retain(has_standard_role);
         }
+        let matches: Vec<Candidate> = matches.into_iter().map(|node| (node.node, node.name)).collect();
         single_match(text, &matches, "nodes")
     })
 }
@@ -80,11 +88,10 @@ pub fn member<'a>(api: &'a ApiClient, text: &'a str) -> BoxFuture<'a, Result<Nod
         }
         let wanted = NodeName::new(text);
         // A local read is enough to find a name, and works without a leader.
-        let answer = api.get("/v1/cluster/members?read=local").await?;
-        let mut matches: Vec<Value> =
-            list(&answer, "members").iter().filter(|member| wanted.is_name_of(member)).cloned().collect();
+        let answer: Members = api.read("/v1/cluster/members?read=local").await?;
+        let mut matches = wanted.matches(answer.members.into_iter().map(|member| (member.node, member.name)));
         // Two replicas with the same key are one super.
-        matches.dedup_by_key(|member| field(member, "node"));
+        matches.dedup_by_key(|(key, _)| key.clone());
         single_match(text, &matches, "cluster members")
     })
 }
@@ -93,9 +100,8 @@ pub fn member<'a>(api: &'a ApiClient, text: &'a str) -> BoxFuture<'a, Result<Nod
 pub fn validator<'a>(api: &'a ApiClient, text: &'a str) -> BoxFuture<'a, Result<NodeId, Failure>> {
     Box::pin(async move {
         let wanted = NodeName::new(text);
-        let answer = api.get("/v1/validators").await?;
-        let matches: Vec<Value> =
-            list(&answer, "validators").iter().filter(|validator| wanted.is_name_of(validator)).cloned().collect();
+        let answer: ValidatorsView = api.read("/v1/validators").await?;
+        let matches = wanted.matches(answer.validators.into_iter().map(|validator| (validator.node, validator.name)));
         single_match(text, &matches, "validators list")
     })
 }
@@ -113,10 +119,11 @@ fn route(after: Option<&str>) -> String {
     after.map_or_else(|| "/v1/nodes?limit=1000".into(), |after| format!("/v1/nodes?limit=1000&after={after}"))
 }
 
-fn single_match(text: &str, matches: &[Value], list: &str) -> Result<NodeId, Failure> {
+fn single_match(text: &str, matches: &[Candidate], list: &str) -> Result<NodeId, Failure> {
     match matches {
-        [node] => NodeId::parse(&field(node, "node"))
-            .map_err(|error| Failure::plain(format!("the node's answer has an invalid key: {error}"))),
+        [(key, _)] => {
+            NodeId::parse(key).map_err(|error| Failure::plain(format!("the node's answer has an invalid key: {error}")))
+        }
         [] => {
             let digits = trim_copied(text).trim_end_matches(['.', '…']);
             let is_short = digits.len() < IdPrefix::MIN_DIGITS && digits.bytes().all(|b| b.is_ascii_hexdigit());
@@ -129,8 +136,8 @@ fn single_match(text: &str, matches: &[Value], list: &str) -> Result<NodeId, Fai
         }
         several => {
             let mut message = format!("`{text}` matches {} nodes:", several.len());
-            for node in several.iter().take(MAX_LISTED) {
-                message.push_str(&format!("\n  {}  {}", field(node, "node"), field(node, "name")));
+            for (key, name) in several.iter().take(MAX_LISTED) {
+                message.push_str(&format!("\n  {key}  {}", field(name)));
             }
             if several.len() > MAX_LISTED {
                 message.push_str("\n  ...");
@@ -142,22 +149,14 @@ fn single_match(text: &str, matches: &[Value], list: &str) -> Result<NodeId, Fai
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
 
     const A: &str = "8a88e3dd7409f195fd52db2d3cba5d72ca6709bf1d94121bf3748801b40f6f5c";
     const B: &str = "8a88e3dd00000000000000000000000000000000000000000000000000000000";
 
     fn find(text: &str) -> Result<NodeId, Failure> {
-        let nodes = [
-            json!({"node": A, "name": "follower-1"}),
-            json!({"node": B, "name": "twin"}),
-            json!({"node": B, "name": "twin"}),
-        ];
-        let wanted = NodeName::new(text);
-        let matches: Vec<Value> = nodes.into_iter().filter(|node| wanted.is_name_of(node)).collect();
-        single_match(text, &matches, "nodes")
+        let nodes = [(A, "follower-1"), (B, "twin"), (B, "twin")].map(|(key, name)| (key.into(), Some(name.into())));
+        single_match(text, &NodeName::new(text).matches(nodes.into_iter()), "nodes")
     }
 
     #[test]

@@ -1,10 +1,10 @@
 //! Options of commands that read: the node, the read level, and the page of a list.
 
 use clap::{Args, ValueEnum};
-use serde_json::Value;
+use serde::de::DeserializeOwned;
 
 use super::output::{Format, OutputOptions, print_list_notes};
-use crate::client::{ApiClient, DEFAULT_URL};
+use crate::client::{ApiClient, DEFAULT_URL, decode};
 use crate::failure::Failure;
 
 /// The node to read from.
@@ -70,11 +70,16 @@ impl ReadOptions {
     }
 
     /// Reads a route and prints it.
-    pub async fn show(&self, route: &str, table: impl FnOnce(&Value) -> String) -> Result<(), Failure> {
+    pub async fn show<T: DeserializeOwned>(
+        &self,
+        route: &str,
+        table: impl FnOnce(&T) -> String,
+    ) -> Result<(), Failure> {
         let answer = self.api()?.get(route).await?;
-        self.output().print(&answer, table)?;
+        self.output().show(&answer, table)?;
         if self.output().output == Format::Table {
-            print_list_notes(&answer);
+            // The links of every list have these names, and all of them are optional.
+            print_list_notes(&decode(&answer)?);
         }
         Ok(())
     }

@@ -2,16 +2,17 @@
 
 use std::path::PathBuf;
 
+use api::view::{AccountView, Entries};
 use clap::Args;
-use serde_json::Value;
 
 use super::export;
 use crate::block_on;
+use crate::client::decode;
 use crate::failure::Failure;
 use crate::options::output::{Format, print_list_notes};
 use crate::options::resolve;
 use crate::options::source::{PageOptions, ReadOptions};
-use crate::text::{Columns, NONE, field, list, pairs, print, time};
+use crate::text::{Columns, field, pairs, print, time};
 
 /// Show a key's points and its ledger entries
 #[derive(Debug, Args)]
@@ -69,14 +70,15 @@ impl Accounts {
             Format::Json => {
                 let of = |name: &str| entries.get(name).cloned().unwrap_or_default();
                 let both = serde_json::json!({
-                    "account": account, "entries": list(&entries, "entries"),
+                    "account": account, "entries": of("entries"),
                     "next": of("next"), "previous": of("previous"), "since": of("since"),
                 });
                 print(&format!("{both:#}\n"))
             }
             Format::Table => {
-                print(&account_text(&account, &entries))?;
-                print_list_notes(&entries);
+                let entries = decode(&entries)?;
+                print(&account_text(&decode(&account)?, &entries))?;
+                print_list_notes(&entries.links);
                 Ok(())
             }
         }
@@ -92,29 +94,29 @@ fn time_text(text: &str) -> Result<String, String> {
     Ok(text.trim().replace('+', "%2B").replace(' ', "T"))
 }
 
-fn account_text(account: &Value, entries: &Value) -> String {
-    let mut rows = vec![("key", field(account, "key")), ("name", field(account, "name"))];
-    if field(account, "balance") == NONE {
+fn account_text(account: &AccountView, entries: &Entries) -> String {
+    let mut rows = vec![("key", field(&account.key)), ("name", field(&account.name))];
+    if account.balance.is_none() {
         rows.extend([
-            ("earned", field(account, "earned")),
-            ("wallet", field(account, "wallet")),
-            ("claimed", field(account, "claimed")),
-            ("penalties", field(account, "penalties")),
-            ("next sequence", field(account, "next_sequence")),
+            ("earned", field(&account.earned)),
+            ("wallet", field(&account.wallet)),
+            ("claimed", field(&account.claimed)),
+            ("penalties", field(&account.penalties)),
+            ("next sequence", field(&account.next_sequence)),
         ]);
     } else {
-        rows.push(("balance", field(account, "balance")));
+        rows.push(("balance", field(&account.balance)));
     }
     let mut columns = Columns::new(&["round", "time", "kind", "points", "from", "to", "reason"]);
-    for entry in list(entries, "entries") {
+    for entry in &entries.entries {
         columns.row([
-            field(entry, "round"),
-            time(entry, "time_ms"),
-            field(entry, "kind"),
-            field(entry, "points"),
-            short_account(&field(entry, "from")),
-            short_account(&field(entry, "to")),
-            field(entry, "reason"),
+            field(&entry.round),
+            time(entry.time_ms),
+            field(&entry.kind),
+            field(&entry.points),
+            short_account(&entry.from),
+            short_account(&entry.to),
+            field(&entry.reason),
         ]);
     }
     format!("{}\n{}", pairs(&rows), columns.text("no ledger entries"))
@@ -140,7 +142,7 @@ mod tests {
         let entries = json!({ "entries": [{ "index": 1, "part": 0, "round": 2, "time_ms": 1_764_064_502_123_u64, "kind": "reward",
         "from": "treasury", "to": format!("earned:{KEY}"), "points": 10, "policy": null, "reason": null }] });
         check(
-            &account_text(&account, &entries),
+            &account_text(&decode(&account).unwrap(), &decode(&entries).unwrap()),
             "
 key            8a88e3dd7409f195fd52db2d3cba5d72ca6709bf1d94121bf3748801b40f6f5c
 name           f

@@ -2,10 +2,10 @@
 
 use std::path::PathBuf;
 
+use api::view::{AccountView, Paid};
 use clap::Args;
 use kernel::machine::command::Amount;
 use net::keys::NodeKey;
-use serde_json::Value;
 
 use crate::block_on;
 use crate::client::{account, claim};
@@ -68,19 +68,19 @@ impl Claim {
             None => None,
         };
         if let Amount::Exactly(points) = self.amount {
-            check_earned(&account(&api, key.id()).await?, points, self.sequence)?;
+            check_earned(account(&api, key.id()).await?.as_ref(), points, self.sequence)?;
         }
         let answer = claim(&api, &key, self.amount, to, self.sequence).await?;
-        self.source.output.print(&answer, claim_text)
+        self.source.output.show(&answer, claim_text)
     }
 }
 
 /// Rejects a claim that exceeds the earned points, before it costs a penalty. A claim with a used sequence number is
 /// always sent, because the cluster repeats its first answer, which does not depend on the current points.
-fn check_earned(account: &Value, points: u64, sequence: Option<u64>) -> Result<(), Failure> {
-    let number = |name: &str| account.get(name).and_then(Value::as_u64);
-    let is_used = sequence.zip(number("next_sequence")).is_some_and(|(sequence, next)| sequence < next);
-    match number("earned") {
+fn check_earned(account: Option<&AccountView>, points: u64, sequence: Option<u64>) -> Result<(), Failure> {
+    let Some(account) = account else { return Ok(()) };
+    let is_used = sequence.zip(account.next_sequence).is_some_and(|(sequence, next)| sequence < next);
+    match account.earned.and_then(|earned| u64::try_from(earned).ok()) {
         Some(earned) if points > earned && !is_used => Err(Failure::new(
             format!(
                 "only {} earned, and claiming {points} would cost a penalty: nothing was claimed",
@@ -92,8 +92,8 @@ fn check_earned(account: &Value, points: u64, sequence: Option<u64>) -> Result<(
     }
 }
 
-fn claim_text(answer: &Value) -> String {
-    pairs(&[("paid", field(answer, "paid")), ("earned", field(answer, "earned")), ("wallet", field(answer, "wallet"))])
+fn claim_text(answer: &Paid) -> String {
+    pairs(&[("paid", field(&answer.paid)), ("earned", field(&answer.earned)), ("wallet", field(&answer.wallet))])
 }
 
 #[cfg(test)]
@@ -110,20 +110,20 @@ mod tests {
 
     #[test]
     fn a_claim_that_exceeds_the_earned_points_is_not_sent() {
-        let account = serde_json::json!({ "earned": 810, "next_sequence": 8 });
-        let refused = check_earned(&account, 8_100, None).unwrap_err();
+        let account = AccountView { earned: Some(810), next_sequence: Some(8), ..AccountView::default() };
+        let refused = check_earned(Some(&account), 8_100, None).unwrap_err();
         assert!(
             refused.message.starts_with("only 810 points earned") && refused.hint.unwrap().contains("--amount all")
         );
-        assert!(check_earned(&account, 811, Some(8)).is_err());
-        assert_eq!(check_earned(&account, 810, None), Ok(()));
-        assert_eq!(check_earned(&account, 8_100, Some(7)), Ok(()), "the cluster repeats its first answer");
-        assert_eq!(check_earned(&Value::Null, 5, None), Ok(()), "the cluster reports what is wrong with the key");
+        assert!(check_earned(Some(&account), 811, Some(8)).is_err());
+        assert_eq!(check_earned(Some(&account), 810, None), Ok(()));
+        assert_eq!(check_earned(Some(&account), 8_100, Some(7)), Ok(()), "the cluster repeats its first answer");
+        assert_eq!(check_earned(None, 5, None), Ok(()), "the cluster reports what is wrong with the key");
     }
 
     #[test]
     fn a_paid_claim_is_shown_as_pairs() {
-        let answer = serde_json::json!({ "claim": {}, "paid": 10, "earned": 5, "wallet": 9 });
+        let answer = Paid { claim: String::new(), paid: 10, earned: 5, wallet: 9 };
         assert_eq!(claim_text(&answer), "paid    10\nearned  5\nwallet  9\n");
     }
 }

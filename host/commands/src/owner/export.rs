@@ -9,7 +9,7 @@ use serde_json::json;
 use crate::client::ApiClient;
 use crate::failure::Failure;
 use crate::options::output::OutputOptions;
-use crate::text::{field, print_bytes};
+use crate::text::print_bytes;
 
 /// Downloads a route to a file, or to standard output if `file` is `-`. The file appears only when it is complete.
 pub(crate) async fn download(
@@ -47,6 +47,7 @@ pub(crate) async fn download(
         // The original error matters more than a draft that cannot be deleted.
         let _ = std::fs::remove_file(&draft);
     }
-    let summary = json!({ "file": location, "bytes": downloaded? });
-    output.print(&summary, |summary| format!("wrote {}: {} bytes\n", field(summary, "file"), field(summary, "bytes")))
+    let bytes = downloaded?;
+    let summary = json!({ "file": location, "bytes": bytes });
+    output.print(&summary, |_| format!("wrote {location}: {bytes} bytes\n"))
 }

@@ -1,18 +1,19 @@
 //! `pingward maintenance`: declares, ends and shows planned maintenance.
 
+use api::payload::{MaintenanceEndPayload, MaintenancePayload};
+use api::view::{MaintenanceList, MaintenanceView, NextMaintenance};
 use clap::{Args, Subcommand};
 use jiff::Timestamp;
 use kernel::base::envelope::{MAINTENANCE_END_TYPE, MAINTENANCE_TYPE};
 use kernel::base::text::trim_copied;
-use serde_json::{Value, json};
 
 use crate::block_on;
 use crate::failure::Failure;
 use crate::options::duration::duration_ms;
-use crate::options::owner::OwnerOptions;
+use crate::options::owner::{OwnerOptions, Validity};
 use crate::options::resolve;
 use crate::options::source::{PageOptions, ReadOptions};
-use crate::text::{Columns, duration_text, field, list, short, time};
+use crate::text::{Columns, duration_text, field, short, time};
 
 /// Show planned maintenance; declare or end it for your node
 #[derive(Debug, Args)]
@@ -71,24 +72,38 @@ impl Maintenance {
     }
 
     async fn execute(self) -> Result<(), Failure> {
-        let (owner, route, payload_type, payload) = match (self.change, self.node) {
-            (Some(Change::Declare { duration, start, end, owner }), _) => {
-                let payload = json!({ "start_ms": start, "end_ms": end, "duration_ms": duration });
-                (owner, "/v1/maintenance", MAINTENANCE_TYPE, payload)
+        match (self.change, self.node) {
+            (Some(Change::Declare { duration: duration_ms, start: start_ms, end: end_ms, owner }), _) => {
+                let payload = |Validity { cluster, sequence, expires_ms }| MaintenancePayload {
+                    cluster,
+                    sequence,
+                    expires_ms,
+                    start_ms,
+                    end_ms,
+                    duration_ms,
+                };
+                let answer = owner.connect().await?.send("/v1/maintenance", MAINTENANCE_TYPE, payload).await?;
+                owner.source.output.show(&answer, node_text)
             }
-            (Some(Change::End { start, owner }), _) => {
-                (owner, "/v1/maintenance/end", MAINTENANCE_END_TYPE, json!({ "start_ms": start }))
+            (Some(Change::End { start: start_ms, owner }), _) => {
+                let payload = |Validity { cluster, sequence, expires_ms }| MaintenanceEndPayload {
+                    cluster,
+                    sequence,
+                    expires_ms,
+                    start_ms,
+                };
+                let answer = owner.connect().await?.send("/v1/maintenance/end", MAINTENANCE_END_TYPE, payload).await?;
+                owner.source.output.show(&answer, node_text)
             }
             (None, Some(node)) => {
                 let node = resolve::node(&self.source.api()?, &node).await?;
-                return self.source.show(&format!("/v1/nodes/{node}/maintenance"), node_text).await;
+                self.source.show(&format!("/v1/nodes/{node}/maintenance"), node_text).await
             }
             (None, None) => {
-                return self.source.show(&self.page.route("/v1/maintenance")?, |page| windows_text(page, None)).await;
+                let text = |page: &MaintenanceList| windows_text(&page.windows);
+                self.source.show(&self.page.route("/v1/maintenance")?, text).await
             }
-        };
-        let answer = owner.connect().await?.send(route, payload_type, payload).await?;
-        owner.source.output.print(&answer, node_text)
+        }
     }
 }
 
@@ -98,20 +113,19 @@ fn time_ms(text: &str) -> Result<u64, &'static str> {
     ms.ok_or("write date, time and offset, such as 2027-01-31T22:00Z for UTC, or 2027-01-31T23:00+01:00")
 }
 
-/// A table of windows. Without `node`, each window names its own node.
-fn windows_text(answer: &Value, node: Option<&Value>) -> String {
+fn windows_text(windows: &[NextMaintenance]) -> String {
     let mut columns = Columns::new(&["name", "key", "start", "end", "status"]);
-    for window in list(answer, "windows") {
-        let node = node.unwrap_or(window);
-        let (start, end) = (time(window, "start_ms"), time(window, "end_ms"));
-        columns.row([field(node, "name"), short(node, "node"), start, end, field(window, "status")]);
+    for NextMaintenance { node, name, window } in windows {
+        columns.row([field(name), short(node), time(window.start_ms), time(window.end_ms), field(&window.status)]);
     }
     columns.text("no maintenance is planned")
 }
 
-fn node_text(answer: &Value) -> String {
-    let (available, quota) = (duration_text(answer, "available_ms"), duration_text(answer, "quota_ms"));
-    format!("{}quota: {available} left of {quota} in 30 days\n", windows_text(answer, Some(answer)))
+fn node_text(answer: &MaintenanceView) -> String {
+    let row = |window| NextMaintenance { node: answer.node.clone(), name: answer.name.clone(), window };
+    let windows: Vec<_> = answer.windows.iter().cloned().map(row).collect();
+    let (available, quota) = (duration_text(answer.available_ms), duration_text(answer.quota_ms));
+    format!("{}quota: {available} left of {quota} in 30 days\n", windows_text(&windows))
 }
 
 #[cfg(test)]

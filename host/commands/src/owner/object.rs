@@ -1,12 +1,13 @@
 //! `object`: sends the owner's objection to a ban or suspension.
 
+use api::payload::ObjectionPayload;
+use api::view::ObjectionView;
 use clap::Args;
 use kernel::base::envelope::OBJECTION_TYPE;
-use serde_json::json;
 
 use super::objections::one_line;
 use crate::failure::Failure;
-use crate::options::owner::OwnerOptions;
+use crate::options::owner::{OwnerOptions, Validity};
 use crate::text::short;
 use crate::{block_on, renaming};
 
@@ -30,12 +31,14 @@ impl Object {
     }
 
     async fn execute(self) -> Result<(), Failure> {
-        let payload = json!({ "reason": one_line(&self.reason) });
+        let reason = one_line(&self.reason);
+        let payload =
+            |Validity { cluster, sequence, expires_ms }| ObjectionPayload { cluster, sequence, expires_ms, reason };
         let answer = self.owner.connect().await?.send("/v1/objections", OBJECTION_TYPE, payload).await?;
-        self.owner.source.output.print(&answer, |answer| {
+        self.owner.source.output.show(&answer, |answer: &ObjectionView| {
             renaming::hint(&format!(
                 "the objection is open; `pingward objections {}` will show the answer\n",
-                short(answer, "node")
+                short(&answer.node)
             ))
         })
     }

@@ -1,16 +1,18 @@
 //! `objections`: shows objections, and lets the operator answer them.
 
+use api::request::ObjectionAnswerBody;
+use api::view::{self, NodeDetail, ObjectionView};
 use clap::{Args, Subcommand};
 use http::Method;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::block_on;
-use crate::client::printable;
+use crate::client::{decode, printable};
 use crate::failure::Failure;
 use crate::options::admin::AdminOptions;
 use crate::options::resolve;
 use crate::options::source::{PageOptions, ReadOptions};
-use crate::text::{Columns, field, list, pairs, short, time};
+use crate::text::{Columns, field, pairs, short, time};
 
 /// Show objections to bans and their answers; accept or reject one as the operator
 #[derive(Debug, Args)]
@@ -67,7 +69,8 @@ impl Objections {
                 let api = self.source.api()?;
                 let node = resolve::node(&api, &node).await?;
                 let detail = api.get(&format!("/v1/nodes/{node}")).await?;
-                self.source.output().print(detail.get("objection").unwrap_or(&Value::Null), objection_text)
+                let text = objection_text(decode::<NodeDetail>(&detail)?.objection.as_ref());
+                self.source.output().print(detail.get("objection").unwrap_or(&Value::Null), |_| text)
             }
             (None, None) => {
                 let (filter, none) =
@@ -82,9 +85,10 @@ impl Answer {
     async fn send(self, accept: bool) -> Result<(), Failure> {
         let api = self.admin.client()?;
         let route = format!("/v1/objections/{}/answer", resolve::node(&api, &self.node).await?);
-        let body = json!({ "accept": accept, "reason": one_line(&self.reason) });
+        let body = ObjectionAnswerBody { accept, reason: one_line(&self.reason) };
         let effect = if accept { "is in good standing" } else { "keeps its standing" };
-        let message = |answer: &Value| format!("{} the objection: {} {effect}", field(answer, "status"), self.node);
+        let message =
+            |answer: &ObjectionView| format!("{} the objection: {} {effect}", field(&answer.status), self.node);
         self.admin.send_change(&api, (Method::POST, &route), &body, message).await
     }
 }
@@ -94,26 +98,24 @@ pub(super) fn one_line(text: &str) -> String {
     text.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
-fn table(page: &Value) -> Columns {
+fn table(page: &view::Objections) -> Columns {
     let mut columns = Columns::new(&["name", "key", "time", "status", "reason"]);
-    for row in list(page, "objections") {
-        let reason = printable(&field(row, "reason"));
-        columns.row([field(row, "name"), short(row, "node"), time(row, "time_ms"), field(row, "status"), reason]);
+    for row in &page.objections {
+        let reason = printable(&field(&row.reason));
+        columns.row([field(&row.name), short(&row.node), time(row.time_ms), field(&row.status), reason]);
     }
     columns
 }
 
-fn objection_text(objection: &Value) -> String {
-    if objection.is_null() {
-        return "the node has no objection\n".into();
-    }
+fn objection_text(objection: Option<&ObjectionView>) -> String {
+    let Some(objection) = objection else { return "the node has no objection\n".into() };
     pairs(&[
-        ("node", field(objection, "node")),
-        ("name", field(objection, "name")),
-        ("objected", time(objection, "time_ms")),
-        ("reason", printable(&field(objection, "reason"))),
-        ("status", field(objection, "status")),
-        ("answered", time(objection, "answered_ms")),
-        ("answer", printable(&field(objection, "answer"))),
+        ("node", field(&objection.node)),
+        ("name", field(&objection.name)),
+        ("objected", time(objection.time_ms)),
+        ("reason", printable(&field(&objection.reason))),
+        ("status", field(&objection.status)),
+        ("answered", time(objection.answered_ms)),
+        ("answer", printable(&field(&objection.answer))),
     ])
 }

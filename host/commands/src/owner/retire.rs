@@ -1,11 +1,12 @@
 //! `retire`: removes a node at the request of its owner.
 
+use api::payload::RetirementPayload;
+use api::view::RetirementView;
 use clap::Args;
 use kernel::base::envelope::RETIREMENT_TYPE;
-use serde_json::json;
 
 use crate::failure::Failure;
-use crate::options::owner::OwnerOptions;
+use crate::options::owner::{OwnerOptions, Validity};
 use crate::options::values::reason;
 use crate::text::{field, pluralize, short};
 use crate::{block_on, renaming};
@@ -35,15 +36,18 @@ impl Retire {
 
     async fn execute(self) -> Result<(), Failure> {
         let owner = self.owner.connect().await?;
-        let name = format!("{} ({})", field(&owner.node, "name"), short(&owner.node, "node"));
+        let node = &owner.node.node;
+        let name = format!("{} ({})", field(&node.name), short(&node.node));
         if !self.yes {
             let message = format!("this would retire {name}, and you cannot undo that: nothing was done");
             return Err(Failure::usage(message, "add --yes to retire it; for a pause, use `pingward maintenance`"));
         }
-        let payload = json!({ "reason": self.reason.unwrap_or_default() });
+        let reason = self.reason.unwrap_or_default();
+        let payload =
+            |Validity { cluster, sequence, expires_ms }| RetirementPayload { cluster, sequence, expires_ms, reason };
         let answer = owner.send("/v1/retirements", RETIREMENT_TYPE, payload).await?;
-        self.owner.source.output.print(&answer, |answer| {
-            let points = pluralize(&field(answer, "paid"), "point", "points");
+        self.owner.source.output.show(&answer, |answer: &RetirementView| {
+            let points = pluralize(&answer.paid, "point", "points");
             renaming::hint(&format!(
                 "retired {name}; {points} went to its wallet\nkeep the key file: `pingward transfer` needs it\n"
             ))

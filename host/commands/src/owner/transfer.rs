@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use api::view::TransferDone;
 use clap::Args;
 use net::keys::NodeKey;
 
@@ -48,11 +49,11 @@ impl Transfer {
         let api = self.source.api()?;
         let to = resolve::node(&api, &self.to).await?;
         let answer = transfer(&api, &key, self.amount, to, self.sequence).await?;
-        self.source.output.print(&answer, |answer| {
+        self.source.output.show(&answer, |answer: &TransferDone| {
             pairs(&[
-                ("moved", field(answer, "amount")),
-                ("credited", field(answer, "credited")),
-                ("wallet", field(answer, "wallet")),
+                ("moved", field(&answer.amount)),
+                ("credited", field(&answer.credited)),
+                ("wallet", field(&answer.wallet)),
             ])
         })
     }

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use api::events::EventKind;
+use api::events::{EventKind, WarningEvent};
+use api::view::{MoveView, RoundSummary};
 use clap::Args;
 use clap::builder::PossibleValuesParser;
 use http_body_util::BodyExt as _;
@@ -10,12 +11,14 @@ use hyper::body::Incoming;
 use serde_json::{Value, json};
 
 use crate::block_on;
-use crate::client::printable;
+use crate::client::{decode, printable};
 use crate::failure::Failure;
 use crate::options::output::Format;
 use crate::options::source::ApiOptions;
 use crate::text::{field, print, short, time};
 
+/// The field that events of all kinds have, including kinds that this release does not know.
+const TIME_FIELD: &str = "time_ms";
 /// Largest event. A node's events are short lines.
 const EVENT_BYTES: usize = 1 << 20;
 /// Longest time without data on a stream. The node sends keep-alives more often.
@@ -81,39 +84,35 @@ fn kind_names() -> PossibleValuesParser {
 
 /// One event as a line of text.
 fn line(kind: &str, data: &Value) -> String {
-    let description = match kind {
-        "round" if data.get("up").is_some() => format!(
-            "round {}: up {}, down {}, unknown {}, issued {}{}",
-            field(data, "round"),
-            field(data, "up"),
-            field(data, "down"),
-            field(data, "unknown"),
-            field(data, "issued"),
-            if field(data, "suspect") == "yes" {
-                format!(", suspect: {}", field(data, "causes"))
-            } else {
-                String::new()
-            }
-        ),
-        "warning" => format!("{} {}: {}", field(data, "name"), short(data, "node"), field(data, "warning")),
-        "standing" | "ban" => format!(
-            "{} {}: {} -> {}, {}",
-            field(data, "name"),
-            short(data, "node"),
-            field(data, "from"),
-            field(data, "to"),
-            field(data, "reason")
-        ),
-        _ => fields(data),
-    };
-    format!("{}  {kind:8}  {description}\n", time(data, "time_ms"))
+    let description = describe(kind, data).unwrap_or_else(|| fields(data));
+    format!("{}  {kind:8}  {description}\n", time(data.get(TIME_FIELD).and_then(Value::as_u64)))
+}
+
+/// The text of an event that has a format of its own. A follower's `round` event has none.
+fn describe(kind: &str, data: &Value) -> Option<String> {
+    match kind {
+        "round" => {
+            let RoundSummary { round, up, down, unknown, issued, suspect, causes, .. } = decode(data).ok()?;
+            let causes = if suspect { format!(", suspect: {}", field(&causes)) } else { String::new() };
+            Some(format!("round {round}: up {up}, down {down}, unknown {unknown}, issued {issued}{causes}"))
+        }
+        "warning" => {
+            let WarningEvent { node, name, warning, .. } = decode(data).ok()?;
+            Some(format!("{} {}: {warning}", field(&name), short(&node)))
+        }
+        "standing" | "ban" => {
+            let MoveView { node, name, from, to, reason, .. } = decode(data).ok()?;
+            Some(format!("{} {}: {from} -> {to}, {}", field(&name), short(&node), field(&reason)))
+        }
+        _ => None,
+    }
 }
 
 /// The fields of an event that has no format of its own.
 fn fields(data: &Value) -> String {
     let Some(object) = data.as_object() else { return printable(&data.to_string()) };
-    let known = object.iter().filter(|(name, value)| *name != "time_ms" && !value.is_null());
-    known.map(|(name, _)| format!("{name}={}", field(data, name))).collect::<Vec<_>>().join(" ")
+    let known = object.iter().filter(|(name, value)| *name != TIME_FIELD && !value.is_null());
+    known.map(|(name, value)| format!("{name}={}", field(value))).collect::<Vec<_>>().join(" ")
 }
 
 /// A server-sent event.
@@ -234,12 +233,13 @@ mod tests {
     fn an_event_is_one_line() {
         let at = 1_764_064_502_123_u64;
         let round =
-            json!({ "round": 3, "up": 2, "down": 1, "unknown": 0, "issued": 20, "suspect": false, "time_ms": at });
+            json!(RoundSummary { round: 3, up: 2, down: 1, issued: 20, time_ms: at, ..RoundSummary::default() });
         assert_eq!(
             line("round", &round),
             "2025-11-25 09:55:02Z  round     round 3: up 2, down 1, unknown 0, issued 20\n"
         );
-        let moved = json!({ "name": "f", "node": "8a88e3dd74", "from": "good", "to": "warned", "reason": "1 miss", "time_ms": at });
+        let moved = json!({ "name": "f", "node": "8a88e3dd74", "from": "good", "to": "warned", "reason": "1 miss",
+            "index": 1, "strikes": 1, "by": "policy", "time_ms": at });
         assert_eq!(line("standing", &moved), "2025-11-25 09:55:02Z  standing  f 8a88e3dd: good -> warned, 1 miss\n");
         assert_eq!(
             line("leader", &json!({ "term": 2, "leader": null, "time_ms": at })),

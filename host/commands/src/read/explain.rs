@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use api::view::explanation::{Explanation, Paragraph};
 use clap::Args;
 use futures_util::future::BoxFuture;
 use serde_json::Value;
@@ -12,7 +13,7 @@ use crate::options::admin::AdminOptions;
 use crate::options::output::OutputOptions;
 use crate::options::resolve;
 use crate::options::source::ReadLevel;
-use crate::text::{field, list};
+use crate::text::field;
 use crate::{block_on, renaming};
 
 /// The first line of the help. `pingward` has the same help, and more options.
@@ -91,18 +92,18 @@ impl Question {
             let node = resolve::node(api, &self.node.unwrap_or_default()).await?;
             let query = self.round.map(|round| format!("?round={round}")).unwrap_or_default();
             let explanation = api.get(&format!("/v1/nodes/{node}/explain{query}")).await?;
-            output.print(&explanation, text)?;
+            output.show(&explanation, text)?;
             Ok(explanation)
         })
     }
 }
 
-fn text(explanation: &Value) -> String {
-    let paragraph = |paragraph: &Value| {
-        let sentences = list(paragraph, "sentences").iter().filter_map(Value::as_str);
+fn text(explanation: &Explanation) -> String {
+    let paragraph = |paragraph: &Paragraph| {
+        let sentences = paragraph.sentences.iter();
         let sentences: String =
             sentences.map(|sentence| format!("  {}\n", renaming::hint(&printable(sentence)))).collect();
-        format!("{}\n{sentences}", field(paragraph, "title"))
+        format!("{}\n{sentences}", field(&paragraph.title))
     };
-    list(explanation, "text").iter().map(paragraph).collect::<Vec<_>>().join("\n")
+    explanation.text.iter().map(paragraph).collect::<Vec<_>>().join("\n")
 }

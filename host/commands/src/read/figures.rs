@@ -1,36 +1,63 @@
 //! The figures about uptime and forecast that `nodes` and `forecast` show.
 
-use api::view::Percent;
-use serde_json::Value;
+use api::view::{NodeView, Percent, ReliabilityColumns};
 
-use crate::text::field;
-
-pub fn number(value: &Value, name: &str) -> Option<f64> {
-    value.get(name).and_then(Value::as_f64)
+/// A column about uptime or forecast.
+#[derive(Clone, Copy)]
+pub struct Figure {
+    /// The name by which the API sorts.
+    pub name: &'static str,
+    pub heading: &'static str,
+    read: fn(&ReliabilityColumns) -> Option<String>,
 }
 
-/// The API's fields about uptime and forecast, with their headings.
-pub const FIGURES: [(&str, &str); 7] = [
-    ("uptime_hour_percent", "uptime 1 h"),
-    ("uptime_day_percent", "uptime 24 h"),
-    ("uptime_month_percent", "uptime 30 d"),
-    ("failures_7d", "failures 7 d"),
-    ("down_1h_percent", "down in 1 h"),
-    ("down_6h_percent", "down in 6 h"),
-    ("down_24h_percent", "down in 24 h"),
+const FIGURES: [Figure; 7] = [
+    Figure {
+        name: "uptime_hour_percent",
+        heading: "uptime 1 h",
+        read: |node| node.uptime_hour_percent.map(|share| share.to_string()),
+    },
+    Figure {
+        name: "uptime_day_percent",
+        heading: "uptime 24 h",
+        read: |node| node.uptime_day_percent.map(|share| share.to_string()),
+    },
+    Figure {
+        name: "uptime_month_percent",
+        heading: "uptime 30 d",
+        read: |node| node.uptime_month_percent.map(|share| share.to_string()),
+    },
+    Figure {
+        name: "failures_7d",
+        heading: "failures 7 d",
+        read: |node| node.forecast.failures_7d.map(|count| count.to_string()),
+    },
+    Figure {
+        name: "down_1h_percent",
+        heading: "down in 1 h",
+        read: |node| node.forecast.down_1h_percent.map(Percent::chance_text),
+    },
+    Figure {
+        name: "down_6h_percent",
+        heading: "down in 6 h",
+        read: |node| node.forecast.down_6h_percent.map(Percent::chance_text),
+    },
+    Figure {
+        name: "down_24h_percent",
+        heading: "down in 24 h",
+        read: |node| node.forecast.down_24h_percent.map(Percent::chance_text),
+    },
 ];
 
-/// One of the [`FIGURES`] as text.
-pub fn figure_text(node: &Value, name: &str) -> String {
-    match number(node, name).filter(|_| name.ends_with("_percent")).map(Percent::from_number) {
-        Some(chance) if name.starts_with("down_") => chance.chance_text(),
-        Some(uptime) => uptime.to_string(),
-        None => field(node, name),
+impl Figure {
+    /// The node's value as text; `None` if it has none.
+    pub fn text(&self, node: &NodeView) -> Option<String> {
+        (self.read)(&node.reliability)
     }
 }
 
-/// The wanted [`FIGURES`] for which any of the nodes has a value.
-pub fn known_figures(nodes: &[Value], is_wanted: impl Fn(&str) -> bool) -> Vec<(&'static str, &'static str)> {
-    let is_known = |name: &str| nodes.iter().any(|node| number(node, name).is_some());
-    FIGURES.into_iter().filter(|(name, _)| is_wanted(name) && is_known(name)).collect()
+/// The wanted figures for which any of the nodes has a value.
+pub fn known_figures(nodes: &[NodeView], is_wanted: impl Fn(&str) -> bool) -> Vec<Figure> {
+    let is_known = |figure: &Figure| nodes.iter().any(|node| figure.text(node).is_some());
+    FIGURES.into_iter().filter(|figure| is_wanted(figure.name) && is_known(figure)).collect()
 }

@@ -1,8 +1,10 @@
 //! `pingward nodes`: shows the nodes of the network and their standing.
 
+use api::request::{ClassBody, Reason, RemoveAbsentBody};
+use api::view::{self, NodeDetail, NodeView, Removed};
 use clap::{Args, Subcommand};
 use http::Method;
-use serde_json::{Value, json};
+use serde::de::IgnoredAny;
 
 use crate::block_on;
 use crate::client::ApiClient;
@@ -12,8 +14,8 @@ use crate::options::output::Format;
 use crate::options::resolve;
 use crate::options::source::{PageOptions, ReadOptions};
 use crate::options::values::reason;
-use crate::read::figures::{figure_text, known_figures};
-use crate::text::{Columns, NONE, duration_text, field, list, note, pairs, pluralize, print, rtt, short, time};
+use crate::read::figures::known_figures;
+use crate::text::{Columns, NONE, duration_text, field, note, pairs, pluralize, print, rtt, short, time};
 
 /// Show the nodes, or one of them with its strikes, ban and warning; set a node's class, or remove nodes
 #[derive(Debug, Args)]
@@ -101,24 +103,25 @@ impl RemoveNodes {
         let api = self.admin.client()?;
         if let Some(node) = &self.node {
             let node = resolve::node(&api, node).await?;
-            let (route, body) = (format!("/v1/nodes/{node}"), json!({ "reason": self.reason }));
-            return self.admin.send_change(&api, (Method::DELETE, &route), &body, |_| format!("removed {node}")).await;
+            let (route, body) = (format!("/v1/nodes/{node}"), Reason { reason: self.reason });
+            let message = |_: &IgnoredAny| format!("removed {node}");
+            return self.admin.send_change(&api, (Method::DELETE, &route), &body, message).await;
         }
-        let body = json!({ "absent_days": self.absent_days, "dry_run": self.dry_run, "reason": self.reason });
+        let absent_days =
+            self.absent_days.ok_or_else(|| Failure::usage("no node is named", "name one, or use --absent-days N"))?;
+        let body = RemoveAbsentBody { absent_days, dry_run: self.dry_run, reason: self.reason };
         self.admin
             .send_change(&api, (Method::POST, "/v1/nodes/remove"), &body, |answer| removal_text(answer, self.dry_run))
             .await
     }
 }
 
-pub fn removal_text(answer: &Value, is_dry_run: bool) -> String {
-    let nodes = |name| pluralize(&field(answer, name), "node", "nodes");
-    if is_dry_run {
-        return format!("this would remove {}", nodes("remaining"));
-    }
-    match field(answer, "remaining").as_str() {
-        "0" => format!("removed {}", nodes("removed")),
-        _ => format!("removed {}; run the command again to remove {}", nodes("removed"), nodes("remaining")),
+pub fn removal_text(answer: &Removed, is_dry_run: bool) -> String {
+    let [removed, remaining] = [answer.removed, answer.remaining].map(|count| pluralize(&count, "node", "nodes"));
+    match answer.remaining {
+        _ if is_dry_run => format!("this would remove {remaining}"),
+        0 => format!("removed {removed}"),
+        _ => format!("removed {removed}; run the command again to remove {remaining}"),
     }
 }
 
@@ -155,7 +158,9 @@ impl Nodes {
                 let open = self.open.map(|open| format!("&open={open}")).unwrap_or_default();
                 let sort = self.sort.as_ref().map(|sort| format!("&sort={sort}")).unwrap_or_default();
                 let route = format!("{}{open}{filters}{sort}", self.page.route("/v1/nodes")?);
-                self.source.show(&route, |answer| sorted_nodes_text(answer, self.sort.as_deref())).await
+                self.source
+                    .show(&route, |page: &view::Nodes| sorted_nodes_text(&page.nodes, self.sort.as_deref()))
+                    .await
             }
         }
     }
@@ -183,8 +188,8 @@ pub(crate) async fn connected_first(
     api: &ApiClient,
     filter: &str,
     limit: usize,
-) -> Result<(Value, Option<String>), Failure> {
-    let mut nodes: Vec<Value> = Vec::new();
+) -> Result<(Vec<NodeView>, Option<String>), Failure> {
+    let mut nodes: Vec<NodeView> = Vec::new();
     let mut more = None;
     for (open, option) in [(true, "--open"), (false, "--open=false")] {
         let mut after = None;
@@ -192,116 +197,109 @@ pub(crate) async fn connected_first(
             let remaining = limit.saturating_sub(nodes.len());
             let from = after.as_ref().map(|after| format!("&after={after}")).unwrap_or_default();
             // At the limit, request one more node to see whether there are more.
-            let page = api.get(&format!("/v1/nodes?limit={}&open={open}{from}{filter}", remaining.max(1))).await?;
-            let (rows, next) = (list(&page, "nodes"), page.get("next").and_then(Value::as_str));
-            if remaining == 0 && !rows.is_empty() {
+            let page: view::Nodes =
+                api.read(&format!("/v1/nodes?limit={}&open={open}{from}{filter}", remaining.max(1))).await?;
+            if remaining == 0 && !page.nodes.is_empty() {
                 let from = after.as_ref().map(|after| format!(" --after {after}")).unwrap_or_default();
                 more = Some(format!("{option}{from}"));
                 break;
             }
-            nodes.extend_from_slice(rows);
-            match next {
-                Some(next) => after = Some(next.to_owned()),
+            nodes.extend(page.nodes);
+            match page.links.next {
+                Some(next) => after = Some(next),
                 None => break,
             }
         }
     }
-    Ok((json!({ "nodes": nodes }), more))
+    Ok((nodes, more))
 }
 
-pub fn nodes_text(answer: &Value) -> String {
-    sorted_nodes_text(answer, None)
+pub fn nodes_text(nodes: &[NodeView]) -> String {
+    sorted_nodes_text(nodes, None)
 }
 
 /// The table of nodes. It has the most useful figures about uptime and forecast, and the one that it is sorted by.
-fn sorted_nodes_text(answer: &Value, sort: Option<&str>) -> String {
+fn sorted_nodes_text(nodes: &[NodeView], sort: Option<&str>) -> String {
     let shown =
         ["uptime_day_percent", "failures_7d", "down_6h_percent", sort.unwrap_or_default().trim_start_matches('-')];
-    let figures = known_figures(list(answer, "nodes"), |name| shown.contains(&name));
+    let figures = known_figures(nodes, |name| shown.contains(&name));
     let mut headings = vec!["name", "key", "role", "standing", "stream", "last pong", "rtt"];
-    headings.extend(figures.iter().map(|(_, heading)| *heading));
+    headings.extend(figures.iter().map(|figure| figure.heading));
     let mut columns = Columns::new(&headings);
-    for node in list(answer, "nodes") {
+    for node in nodes {
         let cells = [
-            field(node, "name"),
-            short(node, "node"),
-            field(node, "role"),
-            if field(node, "retired") == "yes" {
+            field(&node.name),
+            short(&node.node),
+            field(&node.role),
+            if node.retired {
                 "retired".into()
-            } else if is_outdated(node) {
+            } else if node.outdated.is_some() {
                 "outdated".into()
             } else {
-                field(node, "standing")
+                field(&node.standing)
             },
-            if field(node, "connected") == "yes" { "open".into() } else { NONE.into() },
-            duration_text(node, "last_answer_ago_ms"),
-            rtt(node, "rtt_us"),
+            if node.connected { "open".into() } else { NONE.into() },
+            duration_text(node.last_answer_ago_ms),
+            rtt(node.rtt_us),
         ];
-        columns.row(cells.into_iter().chain(figures.iter().map(|(name, _)| figure_text(node, name))));
+        columns.row(cells.into_iter().chain(figures.iter().map(|figure| field(&figure.text(node)))));
     }
     columns.text("no nodes")
 }
 
-/// Whether a node is excluded because of its version.
-fn is_outdated(node: &Value) -> bool {
-    node.get("outdated").is_some_and(Value::is_string)
-}
-
-pub fn node_text(node: &Value) -> String {
+pub fn node_text(detail: &NodeDetail) -> String {
+    let node = &detail.node;
     let mut rows = vec![
-        ("node", field(node, "node")),
-        ("name", field(node, "name")),
-        ("role", field(node, "role")),
-        ("ip", field(node, "ip")),
-        ("port", field(node, "port")),
-        ("address", field(node, "address")),
-        ("rest", field(node, "rest")),
-        ("version", field(node, "version")),
-        ("stream open", field(node, "connected")),
-        ("in the queue", field(node, "queued")),
-        ("presence", field(node, "presence")),
-        ("joined in round", field(node, "joined_round")),
-        ("last answer", duration_text(node, "last_answer_ago_ms")),
-        ("rtt", rtt(node, "rtt_us")),
-        ("standing", field(node, "standing")),
-        ("reason", field(node, "reason")),
-        ("strikes", field(node, "strikes")),
-        ("earned", field(node, "earned")),
-        ("warning", field(node, "warning")),
+        ("node", field(&node.node)),
+        ("name", field(&node.name)),
+        ("role", field(&node.role)),
+        ("ip", field(&node.ip)),
+        ("port", field(&node.port)),
+        ("address", field(&node.address)),
+        ("rest", field(&node.rest)),
+        ("version", field(&node.version)),
+        ("stream open", field(&node.connected)),
+        ("in the queue", field(&node.queued)),
+        ("presence", field(&node.presence)),
+        ("joined in round", field(&node.joined_round)),
+        ("last answer", duration_text(node.last_answer_ago_ms)),
+        ("rtt", rtt(node.rtt_us)),
+        ("standing", field(&node.standing)),
+        ("reason", field(&detail.reason)),
+        ("strikes", field(&detail.strikes)),
+        ("earned", field(&detail.earned)),
+        ("warning", field(&detail.warning)),
     ];
     let figures = known_figures(std::slice::from_ref(node), |_| true);
-    rows.extend(figures.into_iter().map(|(name, heading)| (heading, figure_text(node, name))));
-    if is_outdated(node) {
-        let (version, accepted) = (field(node, "version"), field(node, "outdated"));
+    rows.extend(figures.into_iter().map(|figure| (figure.heading, field(&figure.text(node)))));
+    if let Some(accepted) = &node.outdated {
+        let version = field(&node.version);
         rows.push((
             "outdated",
             format!("the node has version {version}, the cluster accepts {accepted}: update the node"),
         ));
     }
-    let part = |name| node.get(name).filter(|part| part.is_object());
-    if let Some(window) = part("maintenance") {
-        rows.push(("maintenance", format!("{} to {}", time(window, "start_ms"), time(window, "end_ms"))));
+    if let Some(window) = &detail.maintenance {
+        rows.push(("maintenance", format!("{} to {}", time(window.start_ms), time(window.end_ms))));
     }
-    if let Some(objection) = part("objection") {
-        let (status, key) = (field(objection, "status"), short(node, "node"));
-        rows.push(("objection", format!("{status}; see `pingward objections {key}`")));
+    if let Some(objection) = &detail.objection {
+        rows.push(("objection", format!("{}; see `pingward objections {}`", objection.status, short(&node.node))));
     }
-    if let Some(retirement) = part("retirement") {
-        rows.extend([("retired", time(retirement, "time_ms")), ("retired because", field(retirement, "reason"))]);
+    if let Some(retirement) = &detail.retirement {
+        rows.extend([("retired", time(retirement.time_ms)), ("retired because", field(&retirement.reason))]);
     }
-    if field(node, "same_key") != NONE {
-        rows.push(("same key", format!("another machine connects with this key, from {}", field(node, "same_key"))));
+    if let Some(address) = &detail.same_key {
+        rows.push(("same key", format!("another machine connects with this key, from {address}")));
     }
-    if let Some(ban) = node.get("ban").filter(|ban| ban.is_object()) {
-        rows.push(("banned until round", field(ban, "until_round")));
-        let is_over = ban.get("over").and_then(Value::as_bool) == Some(true);
-        let until = if is_over {
+    if let Some(ban) = &detail.ban {
+        rows.push(("banned until round", field(&ban.until_round)));
+        let until = if ban.over {
             "over: the node may return, on probation".into()
         } else {
-            format!("about {}", time(ban, "until_ms"))
+            format!("about {}", time(ban.until_ms))
         };
         rows.push(("banned until", until));
-        rows.push(("ban reason", field(ban, "reason")));
+        rows.push(("ban reason", field(&ban.reason)));
     }
     pairs(&rows)
 }
@@ -327,8 +325,8 @@ impl SetClass {
     pub(crate) async fn run(self) -> Result<(), Failure> {
         let api = self.admin.client()?;
         let node = resolve::node(&api, &self.node).await?;
-        let body = json!({ "class": self.class, "reason": self.reason });
-        let message = |_: &Value| format!("{node} has class {}", self.class);
+        let body = ClassBody { class: self.class, reason: self.reason };
+        let message = |_: &IgnoredAny| format!("{node} has class {}", self.class);
         self.admin.send_change(&api, (Method::PUT, &format!("/v1/nodes/{node}/class")), &body, message).await
     }
 }
@@ -338,13 +336,22 @@ mod tests {
     use super::*;
     use crate::text::testing::{KEY, check};
 
+    fn follower() -> NodeView {
+        NodeView {
+            node: KEY.into(),
+            name: Some("follower-1".into()),
+            role: "follower".into(),
+            standing: Some("good".into()),
+            ..NodeView::default()
+        }
+    }
+
     #[test]
     fn nodes_fit_eighty_columns() {
-        let answer = json!({ "nodes": [
-        { "node": KEY, "name": "super-1", "role": "super", "standing": null, "connected": false, "last_answer_ago_ms": null, "rtt_us": null },
-        { "node": KEY, "name": "follower-1", "role": "follower", "standing": "good", "connected": true, "last_answer_ago_ms": 400, "rtt_us": 1_250 },
-    ], "next": null });
-        let text = nodes_text(&answer);
+        let text = nodes_text(&[
+            NodeView { node: KEY.into(), name: Some("super-1".into()), role: "super".into(), ..NodeView::default() },
+            NodeView { connected: true, last_answer_ago_ms: Some(400), rtt_us: Some(1_250), ..follower() },
+        ]);
         check(
             &text,
             "
@@ -358,19 +365,16 @@ follower-1  8a88e3dd  follower  good      open    400 ms     1.2 ms
 
     #[test]
     fn a_node_that_is_excluded_for_its_version_is_outdated_and_not_good() {
-        let mut node = json!({ "node": KEY, "name": "f", "role": "follower", "standing": "good", "version": "0.1" });
-        node["outdated"] = json!(">=0.2, <0.3");
-        let table = nodes_text(&json!({ "nodes": [node] }));
+        let node = NodeView { version: Some("0.1".into()), outdated: Some(">=0.2, <0.3".into()), ..follower() };
+        let table = nodes_text(std::slice::from_ref(&node));
         assert!(table.contains("outdated") && !table.contains("good"), "{table}");
-        let text = node_text(&node);
+        let text = node_text(&NodeDetail { node, ..NodeDetail::default() });
         assert!(text.contains("the node has version 0.1, the cluster accepts >=0.2, <0.3: update the node"), "{text}");
     }
 
     #[test]
     fn a_removal_names_the_nodes_that_are_left() {
-        let text = |removed, remaining, is_dry_run| {
-            removal_text(&json!({ "removed": removed, "remaining": remaining }), is_dry_run)
-        };
+        let text = |removed, remaining, is_dry_run| removal_text(&Removed { removed, remaining }, is_dry_run);
         assert_eq!(text(0, 3, true), "this would remove 3 nodes");
         assert_eq!(text(1, 0, false), "removed 1 node");
         assert_eq!(text(10_000, 20, false), "removed 10000 nodes; run the command again to remove 20 nodes");

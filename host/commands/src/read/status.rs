@@ -1,13 +1,14 @@
 //! `status`: shows one node.
 
+use api::view::{self, ComingRule, GroupStatus, OwnStatus, RulesView, SlotRules};
 use clap::Args;
-use serde_json::Value;
 
 use super::nodes::{connected_first, nodes_text};
+use crate::client::decode;
 use crate::failure::Failure;
 use crate::options::output::Format;
 use crate::options::source::ApiOptions;
-use crate::text::{NONE, duration_text, field, format_duration, list, note, pairs, pluralize, print, rounds, time};
+use crate::text::{NONE, duration_text, field, format_duration, note, pairs, pluralize, print, rounds, time};
 use crate::{block_on, renaming};
 
 /// Maximum number of nodes that `status` lists for a super.
@@ -34,8 +35,8 @@ impl Status {
         let api = self.source.api()?;
         let status = api.get("/v1/status").await?;
         let output = self.source.output;
-        output.print(&status, status_text)?;
-        if output.output == Format::Table && field(&status, "role") == "super" {
+        output.show(&status, status_text)?;
+        if output.output == Format::Table && decode::<view::Status>(&status)?.group.is_some() {
             let (nodes, more) = connected_first(&api, "&read=local", STATUS_NODES).await?;
             print(&format!("\n{}", nodes_text(&nodes)))?;
             if more.is_some() {
@@ -46,141 +47,134 @@ impl Status {
     }
 }
 
-fn status_text(status: &Value) -> String {
+fn status_text(status: &view::Status) -> String {
     let mut rows = vec![
-        ("node", field(status, "node")),
-        ("name", field(status, "name")),
-        ("role", field(status, "role")),
-        ("version", field(status, "version")),
-        ("cluster", field(status, "cluster")),
-        ("leader", field(status, "leader")),
-        ("round", field(status, "round")),
-        ("suspect", field(status, "suspect")),
-        ("up for", duration_text(status, "uptime_ms")),
+        ("node", field(&status.node)),
+        ("name", field(&status.name)),
+        ("role", field(&status.role)),
+        ("version", field(&status.version)),
+        ("cluster", field(&status.cluster)),
+        ("leader", field(&status.leader)),
+        ("round", field(&status.round)),
+        ("suspect", field(&status.suspect)),
+        ("up for", duration_text(status.uptime_ms)),
     ];
-    if field(status, "role") == "follower" {
-        rows.extend([
-            ("standing", field(status, "standing")),
-            ("reason", field(status, "reason")),
-            ("earned", field(status, "earned")),
-            ("wallet", field(status, "wallet")),
-            ("warning", field(status, "warning")),
-            ("returns", time(status, "earliest_return")),
-        ]);
-        rows.extend(policy_rows(status));
-        rows.push(("attached to", field(status, "connected_to")));
-        if let Some(refused) = status.get("refused").filter(|refused| refused.is_object()) {
-            rows.push(("refused", format!("{} [{}]", field(refused, "detail"), field(refused, "code"))));
-            rows.push(("hint", renaming::hint(&field(refused, "hint"))));
-            rows.push(("next retry", time(status, "retry_ms")));
-        }
-        if field(status, "failed") != NONE {
-            rows.push(("failed", field(status, "failed")));
-        }
-    } else if field(status, "role") == "validator" {
-        rows.push(("attached to", field(status, "connected_to")));
-        if field(status, "refused") != NONE {
-            rows.push(("refused", field(status, "refused")));
-        }
-    } else if field(status, "role") == "super" {
-        rows.extend([
-            ("storage", field(status, "storage")),
-            ("supers", answering_supers(status)),
-            ("queue", pluralize(&field(status, "queue"), "member", "members")),
-            ("followers", format!("{} connected", field(status, "connected"))),
-            ("paused slots", field(status, "held")),
-            (
-                "validators",
-                format!("{}, {} connected", field(status, "validators"), field(status, "validators_connected")),
-            ),
-            ("records", field(status, "records")),
-        ]);
-        if field(status, "refused_by") != NONE {
-            rows.push((
-                "limited",
-                format!("{}: too low, so a policy's decisions are rejected", field(status, "refused_by")),
-            ));
-        }
-        for alert in list(status, "alerts") {
-            rows.push(("alert", field(alert, "summary")));
-            rows.push(("hint", field(alert, "hint")));
-        }
+    rows.extend(status.own.iter().flat_map(|own| follower_rows(own, status.round)));
+    if let Some(validator) = &status.validator {
+        rows.push(("attached to", field(&validator.connected_to)));
+        rows.extend(validator.refused.clone().map(|why| ("refused", why)));
     }
-    if field(status, "clock_off_ms") != NONE {
-        rows.push(("clock off", format!("{} ms: set this machine's clock", field(status, "clock_off_ms"))));
+    rows.extend(status.group.iter().flat_map(super_rows));
+    let clock_off_ms = status.group.as_ref().and_then(|group| group.clock_off_ms);
+    if let Some(ms) = clock_off_ms.or_else(|| status.own.as_ref()?.clock_off_ms) {
+        rows.push(("clock off", format!("{ms} ms: set this machine's clock")));
     }
-    if field(status, "records_kept") != NONE {
-        rows.push((
-            "records",
-            format!(
-                "{} stored, {}",
-                field(status, "records_kept"),
-                pluralize(&field(status, "records_bytes"), "byte", "bytes")
-            ),
-        ));
-    }
-    if field(status, "records_failure") != NONE {
-        rows.push(("not stored", format!("{}: free some space on the disk", field(status, "records_failure"))));
+    if let Some(records) = &status.kept {
+        let bytes = pluralize(&field(&records.records_bytes), "byte", "bytes");
+        rows.extend(records.records_kept.map(|count| ("records", format!("{count} stored, {bytes}"))));
+        if let Some(failure) = &records.records_failure {
+            rows.push(("not stored", format!("{failure}: free some space on the disk")));
+        }
     }
     pairs(&rows)
 }
 
-/// How many of the supers answer. If the node does not know that, only how many supers there are.
-fn answering_supers(status: &Value) -> String {
-    match field(status, "voters_answering") {
-        unknown if unknown == NONE => field(status, "voters"),
-        answering => format!("{answering} of {} answer", field(status, "voters")),
+type Rows = Vec<(&'static str, String)>;
+
+/// `settled` is the last settled round that the follower knows.
+fn follower_rows(own: &OwnStatus, settled: Option<u64>) -> Rows {
+    let mut rows = vec![
+        ("standing", field(&own.standing)),
+        ("reason", field(&own.reason)),
+        ("earned", field(&own.earned)),
+        ("wallet", field(&own.wallet)),
+        ("warning", field(&own.warning)),
+        ("returns", time(own.earliest_return)),
+    ];
+    rows.extend(policy_rows(own.rules.as_ref(), settled));
+    rows.push(("attached to", field(&own.connected_to)));
+    if let Some(refused) = &own.refused {
+        rows.push(("refused", format!("{} [{}]", refused.detail, refused.code)));
+        rows.push(("hint", renaming::hint(&refused.hint)));
+        rows.push(("next retry", time(own.retry_ms)));
     }
+    rows.extend(own.failed.clone().map(|why| ("failed", why)));
+    rows
+}
+
+fn super_rows(group: &GroupStatus) -> Rows {
+    let voters = field(&group.voters);
+    let mut rows = vec![
+        ("storage", field(&group.storage)),
+        ("supers", group.voters_answering.map(|count| format!("{count} of {voters} answer")).unwrap_or(voters)),
+        ("queue", pluralize(&group.queue, "member", "members")),
+        ("followers", format!("{} connected", group.connected)),
+        ("paused slots", field(&group.held)),
+        ("validators", format!("{}, {} connected", group.validators, field(&group.validators_connected))),
+        ("records", field(&group.records)),
+    ];
+    if !group.refused_by.is_empty() {
+        rows.push(("limited", format!("{}: too low, so a policy's decisions are rejected", field(&group.refused_by))));
+    }
+    for alert in &group.alerts {
+        rows.extend([("alert", alert.summary.clone()), ("hint", alert.hint.clone())]);
+    }
+    rows
 }
 
 /// The active policy of each slot, and below it the scheduled one.
-fn policy_rows(status: &Value) -> Vec<(&'static str, String)> {
+fn policy_rows(rules: Option<&RulesView>, settled: Option<u64>) -> Rows {
+    let slots = rules.map_or([None; 3], |rules| [&rules.reward, &rules.ban, &rules.signing].map(Option::as_ref));
     let mut rows = Vec::new();
-    for (name, slot) in [("reward policy", "reward"), ("ban policy", "ban"), ("signing policy", "signing")] {
-        let slot = status.get("rules").and_then(|rules| rules.get(slot)).filter(|slot| slot.is_object());
-        rows.push((name, slot.map_or_else(|| NONE.into(), |slot| policy_text(slot.get("active")))));
-        if let Some(scheduled) = slot.and_then(|slot| slot.get("scheduled")).filter(|policy| policy.is_object()) {
-            rows.push(("scheduled", scheduled_policy_text(scheduled, status)));
-        }
+    for (name, slot) in ["reward policy", "ban policy", "signing policy"].into_iter().zip(slots) {
+        let Some(SlotRules { active, scheduled }) = slot else {
+            rows.push((name, NONE.into()));
+            continue;
+        };
+        let words = active.as_ref().map(|policy| [policy.name.as_ref(), policy.version.as_ref(), Some(&policy.digest)]);
+        rows.push((name, policy_text(words.unwrap_or_default())));
+        rows.extend(scheduled.as_ref().map(|scheduled| ("scheduled", scheduled_policy_text(scheduled, settled))));
     }
     rows
 }
 
 /// A policy's name, version and digest, or a text for a slot without a policy.
-fn policy_text(policy: Option<&Value>) -> String {
-    let words =
-        ["name", "version", "digest"].map(|name| policy.map_or_else(|| NONE.into(), |policy| field(policy, name)));
-    let words: Vec<String> = words.into_iter().filter(|word| word != NONE).collect();
+fn policy_text(words: [Option<&String>; 3]) -> String {
+    let words: Vec<&str> = words.into_iter().flatten().map(String::as_str).collect();
     if words.is_empty() { "none, so this slot decides nothing".into() } else { words.join(" ") }
 }
 
-fn scheduled_policy_text(scheduled: &Value, status: &Value) -> String {
-    let number = |value: &Value, name: &str| value.get(name).and_then(Value::as_u64);
-    let notice = number(scheduled, "notice_rounds");
+fn scheduled_policy_text(scheduled: &ComingRule, settled: Option<u64>) -> String {
+    let ComingRule { digest, name, version, round, notice_rounds, notice_ms, kind } = scheduled;
     // A node may receive a new policy before the latest round. The difference would then be too large, so it is limited
     // to the notice period.
-    let left =
-        number(scheduled, "round").zip(number(status, "round")).map(|(first, settled)| first.saturating_sub(settled));
-    let left = left.map_or(notice, |left| notice.map(|notice| left.min(notice)));
-    let ms = number(scheduled, "notice_ms").zip(notice).and_then(|(ms, rounds)| ms.checked_div(rounds));
-    let when = match left.zip(ms) {
-        Some((left, ms)) => format!(" (in {}, about {})", rounds(left), format_duration(ms.saturating_mul(left))),
+    let left = settled.map_or(*notice_rounds, |settled| round.saturating_sub(settled).min(*notice_rounds));
+    let when = match notice_ms.checked_div(*notice_rounds) {
+        Some(ms) => format!(" (in {}, about {})", rounds(left), format_duration(ms.saturating_mul(left))),
         None => String::new(),
     };
-    let why = match scheduled.get("kind").and_then(Value::as_str) {
+    let why = match kind.as_deref() {
         Some("returned") => ", because the active policy failed too often",
         Some("emergency") => ", in an emergency",
         _ => "",
     };
-    format!("from round {} on{when}{why}: {}", field(scheduled, "round"), policy_text(Some(scheduled)))
+    format!("from round {round} on{when}{why}: {}", policy_text([name, version, digest].map(Option::as_ref)))
 }
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use api::problem::{Code, Problem};
+    use serde_json::{Value, json};
 
     use super::*;
     use crate::text::testing::{KEY, check};
+
+    /// The text of a follower's status with these fields.
+    fn status_text(fields: &Value) -> String {
+        let mut status = json!(view::Status { own: Some(OwnStatus::default()), ..view::Status::default() });
+        status.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
+        super::status_text(&decode(&status).unwrap())
+    }
 
     #[test]
     fn a_followers_status_shows_standing_and_points() {
@@ -257,7 +251,7 @@ signing policy  -",
 
     #[test]
     fn a_rejected_follower_shows_the_reason_and_the_next_retry() {
-        let refused = json!({ "code": "banned", "detail": "banned until round 11", "hint": "wait" });
+        let refused = Problem::new(Code::Banned, "banned until round 11").hint("wait").view(None);
         let status = json!({ "role": "follower", "refused": refused, "retry_ms": 1_764_064_502_123_u64 });
         let text = status_text(&status);
         assert!(text.contains("refused         banned until round 11 [banned]\nhint            wait\n"), "{text}");

@@ -3,25 +3,28 @@
 use std::io::Read as _;
 use std::path::PathBuf;
 
-use api::envelope::{Envelope, from_base64 as decode};
+use api::envelope::{Envelope, from_base64};
+use api::events::RecordsLaggedEvent;
 use api::header::{Header, random_nonce};
+use api::request::RetryBody;
+use api::view::{CertificateView, RecordView, RecordsPage, Submitted};
 use clap::{Args, Subcommand, ValueEnum};
 use http::Method;
 use kernel::base::envelope::RECORD_TYPE;
 use kernel::base::id::IdPrefix;
 use kernel::base::limits::RECORD_BODY;
 use net::keys::NodeKey;
-use serde_json::Value;
+use serde::de::IgnoredAny;
 
 use crate::block_on;
-use crate::client::SigningContext;
+use crate::client::{SigningContext, decode};
 use crate::failure::Failure;
 use crate::options::admin::AdminOptions;
 use crate::options::output::Format;
 use crate::options::resolve;
 use crate::options::source::{ApiOptions, PageOptions, ReadOptions};
 use crate::read::events::{Event, EventReader};
-use crate::text::{Columns, field, list, note, pairs, pluralize, print_bytes, time};
+use crate::text::{Columns, field, note, pairs, pluralize, print_bytes, time};
 
 /// How long a submitted record may wait until it is ordered.
 const EXPIRES_MS: u64 = 10 * 60 * 1_000;
@@ -96,13 +99,11 @@ impl Submit {
                     .map_err(|error| Failure::new(error.to_string(), "create a key with `pingward key new FILE`"))?;
                 let api = self.admin.anonymous_client()?;
                 let envelope = sign_record(&key, &SigningContext::fetch(&api).await?, &body)?;
-                let envelope = serde_json::to_value(envelope)
-                    .map_err(|error| Failure::new(error.to_string(), "please report this"))?;
                 api.send(Method::POST, &route, &envelope).await?
             }
             None => self.admin.client_or_anonymous()?.send_bytes(&route, body).await?,
         };
-        self.admin.output.print(&answer, receipt_text)
+        self.admin.output.show(&answer, receipt_text)
     }
 }
 
@@ -136,27 +137,27 @@ fn sign_record(key: &NodeKey, signing: &SigningContext, body: &[u8]) -> Result<E
 }
 
 /// The decoded body of a record; `None` if the answer has none.
-fn body_of(record: &Value) -> Option<Vec<u8>> {
-    record.get("body").and_then(Value::as_str).and_then(decode)
+fn body_of(record: &RecordView) -> Option<Vec<u8>> {
+    record.body.as_deref().and_then(from_base64)
 }
 
 /// Why a record was refused; empty if it was signed.
-fn reason_of(certificate: Option<&Value>) -> &str {
-    certificate.and_then(|certificate| certificate.get("reason")).and_then(Value::as_str).unwrap_or_default()
+fn reason_of(certificate: Option<&CertificateView>) -> &str {
+    certificate.map_or("", |certificate| &certificate.reason)
 }
 
-fn signers(certificate: &Value) -> String {
-    pluralize(&list(certificate, "signatures").len(), "validator", "validators")
+fn signers(certificate: &CertificateView) -> String {
+    pluralize(&certificate.signatures.len(), "validator", "validators")
 }
 
-fn receipt_text(answer: &Value) -> String {
+fn receipt_text(answer: &Submitted) -> String {
     let mut rows = vec![
-        ("digest", field(answer, "digest")),
-        ("sequence", field(answer, "sequence")),
-        ("batch", field(answer, "batch")),
-        ("state", field(answer, "state")),
+        ("digest", field(&answer.digest)),
+        ("sequence", field(&answer.sequence)),
+        ("batch", field(&answer.batch)),
+        ("state", field(&answer.state)),
     ];
-    if let Some(certificate) = answer.get("certificate").filter(|certificate| certificate.is_object()) {
+    if let Some(certificate) = &answer.certificate {
         let reason = reason_of(Some(certificate));
         if !reason.is_empty() {
             rows.push(("reason", reason.to_owned()));
@@ -187,35 +188,32 @@ impl Get {
     async fn run(self) -> Result<(), Failure> {
         let answer = self.source.api()?.get(&format!("/v1/records/{}", resolve::record(&self.digest)?)).await?;
         if !self.body {
-            return self.source.output.print(&answer, record_text);
+            return self.source.output.show(&answer, record_text);
         }
-        let body = body_of(&answer)
+        let body = body_of(&decode(&answer)?)
             .ok_or_else(|| Failure::new("this node does not have the body", "ask a follower or a validator"))?;
         print_bytes(&body)
     }
 }
 
-fn record_text(record: &Value) -> String {
+fn record_text(record: &RecordView) -> String {
     let mut rows = vec![
-        ("digest", field(record, "digest")),
-        ("author", field(record, "author")),
-        ("sequence", field(record, "sequence")),
-        ("state", field(record, "state")),
-        ("ordered", time(record, "ordered_ms")),
+        ("digest", field(&record.digest)),
+        ("author", field(&record.author)),
+        ("sequence", field(&record.sequence)),
+        ("state", field(&record.state)),
+        ("ordered", time(record.ordered_ms)),
     ];
-    for (name, key) in [("batch", "batch"), ("not sealed", "unsealed_reason")] {
-        if record.get(key).is_some_and(|value| !value.is_null()) {
-            rows.push((name, field(record, key)));
-        }
-    }
-    if let Some(certificate) = record.get("certificate").filter(|certificate| certificate.is_object()) {
+    rows.extend(record.batch.map(|batch| ("batch", batch.to_string())));
+    rows.extend(record.unsealed_reason.clone().map(|reason| ("not sealed", reason)));
+    if let Some(certificate) = &record.certificate {
         let reason = reason_of(Some(certificate));
         if !reason.is_empty() {
             rows.push(("reason", reason.to_owned()));
         }
-        rows.push(("batch", field(certificate, "batch")));
+        rows.push(("batch", field(&certificate.batch)));
         rows.push(("signed by", signers(certificate)));
-        rows.push(("policy", field(certificate, "policy")));
+        rows.push(("policy", field(&certificate.policy)));
     }
     match body_of(record) {
         Some(body) => match std::str::from_utf8(&body) {
@@ -253,18 +251,18 @@ impl List {
             route = format!("{route}{and}cluster={}", cluster.replace('#', "%23"));
         }
         self.source
-            .show(&route, |answer| {
+            .show(&route, |answer: &RecordsPage| {
                 let mut columns = Columns::new(&["sequence", "digest", "author", "state", "bytes", "reason"]);
-                for record in list(answer, "records") {
-                    let digest = field(record, "digest");
+                for record in &answer.records {
+                    let digest = field(&record.digest);
                     let bytes = body_of(record).map(|body| body.len().to_string());
                     columns.row([
-                        field(record, "sequence"),
+                        field(&record.sequence),
                         digest,
-                        crate::text::short(record, "author"),
-                        field(record, "state"),
+                        crate::text::short(&record.author),
+                        field(&record.state),
                         bytes.unwrap_or_else(|| crate::text::NONE.into()),
-                        reason_of(record.get("certificate")).to_owned(),
+                        reason_of(record.certificate.as_ref()).to_owned(),
                     ]);
                 }
                 columns.text("no sealed records")
@@ -307,21 +305,23 @@ impl Watch {
         let mut events = EventReader::new(api.stream(&format!("/v1/records/watch?{}", query.join("&"))).await?);
         while let Some(Event { id, kind, data }) = events.next().await? {
             if kind == "lagged" {
-                note(&match data.get("ends_at") {
-                    Some(_) => format!(
-                        "--after is beyond the last record, at {}: the cluster was restored, or this node is behind",
-                        field(&data, "ends_at")
+                let RecordsLaggedEvent { ends_at, hint } = decode(&data)?;
+                note(&match ends_at {
+                    Some(end) => format!(
+                        "--after is beyond the last record, at {end}: the cluster was restored, or this node is behind"
                     ),
-                    None => format!("records are missing here: {}", field(&data, "hint")),
+                    None => format!("records are missing here: {}", field(&hint)),
                 });
                 continue;
             }
-            if self.author.as_ref().is_some_and(|author| !field(&data, "author").starts_with(author.digits())) {
+            if let Some(author) = &self.author
+                && !decode::<RecordView>(&data)?.author.starts_with(author.digits())
+            {
                 continue;
             }
             crate::text::print(&match self.source.output.output {
                 Format::Json => format!("{}\n", serde_json::json!({ "place": id, "record": data })),
-                Format::Table => record_line(&data),
+                Format::Table => record_line(&decode(&data)?),
             })?;
         }
         if self.no_follow {
@@ -337,8 +337,8 @@ fn author(text: &str) -> Result<IdPrefix, String> {
 }
 
 /// A sealed record as a line of text.
-fn record_line(record: &Value) -> String {
-    let reason = reason_of(record.get("certificate"));
+fn record_line(record: &RecordView) -> String {
+    let reason = reason_of(record.certificate.as_ref());
     let description = match body_of(record) {
         _ if !reason.is_empty() => crate::client::printable(reason),
         Some(body) => match std::str::from_utf8(&body) {
@@ -347,12 +347,12 @@ fn record_line(record: &Value) -> String {
         },
         None => "not stored by this node".into(),
     };
-    let (digest, author) = (field(record, "digest"), crate::text::short(record, "author"));
-    let state = field(record, "state");
+    let (digest, author) = (field(&record.digest), crate::text::short(&record.author));
+    let state = field(&record.state);
     format!(
         "{}  {:>8}  {digest}  {author}  {state:7}  {description}\n",
-        time(record, "ordered_ms"),
-        field(record, "sequence")
+        time(record.ordered_ms),
+        field(&record.sequence)
     )
 }
 
@@ -373,8 +373,8 @@ pub struct Retry {
 
 impl Retry {
     async fn run(self) -> Result<(), Failure> {
-        let body = serde_json::json!({ "batch": self.batch, "reason": self.reason });
+        let body = RetryBody { batch: self.batch, reason: self.reason };
         let answer = self.admin.client()?.send(Method::POST, "/v1/records/retry", &body).await?;
-        self.admin.output.print(&answer, |_| format!("retrying batch {}\n", self.batch))
+        self.admin.output.show(&answer, |_: &IgnoredAny| format!("retrying batch {}\n", self.batch))
     }
 }

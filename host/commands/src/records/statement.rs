@@ -1,7 +1,7 @@
 //! Reads statements from a super.
 
+use api::view::{HoldingView, StatementView, StatementsView};
 use clap::{Args, Subcommand};
-use serde_json::Value;
 
 use super::verify::Verify;
 use crate::block_on;
@@ -9,7 +9,7 @@ use crate::client::printable;
 use crate::failure::Failure;
 use crate::options::resolve;
 use crate::options::source::ReadOptions;
-use crate::text::{Columns, field, list, pairs, pluralize, short, time};
+use crate::text::{Columns, field, pairs, pluralize, short, time};
 
 /// Get balances and standings that the validators have derived and signed
 #[derive(Debug, Subcommand)]
@@ -68,46 +68,45 @@ pub struct StatementStatus {
     reading: ReadOptions,
 }
 
-/// A field, unless it is null or missing.
-fn known<'a>(value: &'a Value, name: &str) -> Option<&'a Value> {
-    value.get(name).filter(|value| !value.is_null())
-}
-
-fn statement_text(statement: &Value) -> String {
-    let signers = pluralize(&list(statement, "signatures").len(), "validator", "validators");
-    format!("after round {}, {}, signed by {signers}", field(statement, "round"), time(statement, "time_ms"))
+fn statement_text(statement: &StatementView) -> String {
+    let signers = pluralize(&statement.signatures.len(), "validator", "validators");
+    format!("after round {}, {}, signed by {signers}", field(&statement.round), time(statement.time_ms))
 }
 
 /// The values of one key in a statement.
-pub fn holding_text(holding: &Value) -> String {
-    let statement = holding.get("statement").unwrap_or(&Value::Null);
-    let until = known(holding, "until_round").map(|round| format!(" through round {round}")).unwrap_or_default();
-    let mut rows = vec![
-        ("node", field(holding, "node")),
-        ("cluster", field(statement, "cluster")),
+pub fn holding_text(holding: &HoldingView) -> String {
+    let statement = &holding.statement;
+    let until = holding.until_round.map(|round| format!(" through round {round}")).unwrap_or_default();
+    let rows = [
+        ("node", field(&holding.node)),
+        ("cluster", field(&statement.cluster)),
         ("statement", statement_text(statement)),
-        ("root", field(statement, "root")),
-        ("standing", field(holding, "standing") + &until),
+        ("root", field(&statement.root)),
+        ("standing", field(&holding.standing) + &until),
+        ("strikes", field(&holding.strikes)),
+        ("earned", field(&holding.earned)),
+        ("claimed", field(&holding.claimed)),
+        ("penalties", field(&holding.penalties)),
+        ("wallet", field(&holding.wallet)),
     ];
-    rows.extend(["strikes", "earned", "claimed", "penalties", "wallet"].map(|name| (name, field(holding, name))));
     pairs(&rows)
 }
 
-fn status_text(status: &Value) -> String {
-    let mut rows = vec![("latest", known(status, "latest").map_or_else(|| "none".into(), statement_text))];
-    let Some(next) = known(status, "next_round") else {
-        rows.push(("next", format!("this cluster makes no statements: {}", field(status, "off_reason"))));
+fn status_text(status: &StatementsView) -> String {
+    let mut rows = vec![("latest", status.latest.as_ref().map_or_else(|| "none".into(), statement_text))];
+    let Some(next) = status.next_round else {
+        rows.push(("next", format!("this cluster makes no statements: {}", field(&status.off_reason))));
         return pairs(&rows);
     };
-    rows.push(("next", format!("after round {next}; round {} is settled", field(status, "round"))));
-    rows.push(("quorum", field(status, "quorum")));
+    rows.push(("next", format!("after round {next}; round {} is settled", field(&status.round))));
+    rows.push(("quorum", field(&status.quorum)));
     let mut columns = Columns::new(&["name", "key", "checked round", "problem"]);
-    for validator in list(status, "validators") {
-        let problem = match known(validator, "problem").or(known(validator, "checked_round")) {
-            Some(_) => printable(&field(validator, "problem")),
-            None => "no result yet: it is starting, offline, or older than release 0.4.0".into(),
+    for validator in status.validators.iter().flatten() {
+        let problem = match (&validator.problem, validator.checked_round) {
+            (None, None) => "no result yet: it is starting, offline, or older than release 0.4.0".into(),
+            (problem, _) => printable(&field(problem)),
         };
-        columns.row([field(validator, "name"), short(validator, "node"), field(validator, "checked_round"), problem]);
+        columns.row([field(&validator.name), short(&validator.node), field(&validator.checked_round), problem]);
     }
     format!("{}\n{}", pairs(&rows), columns.text("only the leader knows the progress of the validators"))
 }

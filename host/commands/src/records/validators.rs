@@ -1,8 +1,10 @@
 //! Commands for the set of validators.
 
+use api::request::{self, Reason};
+use api::view::{Changed, ValidatorsView};
 use clap::{Args, Subcommand};
 use http::Method;
-use serde_json::{Value, json};
+use serde::de::IgnoredAny;
 
 use crate::block_on;
 use crate::failure::Failure;
@@ -10,7 +12,7 @@ use crate::options::admin::AdminOptions;
 use crate::options::resolve;
 use crate::options::source::ReadOptions;
 use crate::options::values::{KeyedAddress, parse_keyed_address};
-use crate::text::{Columns, field, list, pairs, pluralize, short};
+use crate::text::{Columns, field, pairs, pluralize, short};
 
 const ROUTE: &str = "/v1/validators";
 
@@ -50,41 +52,41 @@ pub struct ListValidators {
 impl ListValidators {
     async fn run(self) -> Result<(), Failure> {
         let answer = self.reading.api()?.get(ROUTE).await?;
-        self.reading.output().print(&answer, validators_text)
+        self.reading.output().show(&answer, validators_text)
     }
 }
 
-fn validators_text(answer: &Value) -> String {
+fn validators_text(answer: &ValidatorsView) -> String {
     let mut columns = Columns::new(&["name", "key", "address", "connected"]);
-    for validator in list(answer, "validators") {
+    for validator in &answer.validators {
         columns.row([
-            field(validator, "name"),
-            short(validator, "node"),
-            field(validator, "address"),
-            field(validator, "connected"),
+            field(&validator.name),
+            short(&validator.node),
+            field(&validator.address),
+            field(&validator.connected),
         ]);
     }
     let mut rows = vec![
-        ("set version", field(answer, "version")),
-        ("quorum", field(answer, "quorum")),
+        ("set version", field(&answer.version)),
+        ("quorum", field(&answer.quorum)),
         (
             "tolerates",
-            match answer.get("tolerates").and_then(Value::as_u64) {
-                Some(0) => "no failures: with 4 validators, one may fail".into(),
-                _ => pluralize(&field(answer, "tolerates"), "failure", "failures"),
+            match answer.tolerates {
+                0 => "no failures: with 4 validators, one may fail".into(),
+                _ => pluralize(&answer.tolerates, "failure", "failures"),
             },
         ),
-        ("records ordered", field(answer, "last_sequence")),
-        ("records signed", field(answer, "signed")),
-        ("records refused", field(answer, "refused")),
-        ("batches waiting", field(answer, "pending_batches")),
+        ("records ordered", field(&answer.last_sequence)),
+        ("records signed", field(&answer.signed)),
+        ("records refused", field(&answer.refused)),
+        ("batches waiting", field(&answer.pending_batches)),
     ];
-    let stuck = list(answer, "stuck").iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
+    let stuck = answer.stuck.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
     if !stuck.is_empty() {
         rows.push(("batches stuck", stuck));
     }
-    for unsealed in list(answer, "unsealed") {
-        rows.push(("not sealed", format!("batch {}: {}", field(unsealed, "batch"), field(unsealed, "reason"))));
+    for unsealed in &answer.unsealed {
+        rows.push(("not sealed", format!("batch {}: {}", field(&unsealed.batch), field(&unsealed.reason))));
     }
     format!("{}\n{}", pairs(&rows), columns.text("there are no validators: pingward validators add KEY@HOST:PORT"))
 }
@@ -133,10 +135,15 @@ pub struct AddValidator {
 impl AddValidator {
     async fn run(self) -> Result<(), Failure> {
         let KeyedAddress { key, address } = &self.node;
-        let body = json!({ "node": key.to_string(), "address": address, "name": self.name, "reason": self.reason });
+        let body = request::AddValidator {
+            node: key.to_string(),
+            address: address.clone(),
+            name: self.name,
+            reason: self.reason,
+        };
         let answer = self.admin.client()?.send(Method::POST, ROUTE, &body).await?;
-        self.admin.output.print(&answer, |answer| match answer.get("changed").and_then(Value::as_u64) {
-            Some(0) => format!("{key} is in the set of validators already\n"),
+        self.admin.output.show(&answer, |answer: &Changed| match answer.changed {
+            0 => format!("{key} is in the set of validators already\n"),
             _ => format!("added {key} to the set of validators\n"),
         })
     }
@@ -160,8 +167,8 @@ impl RemoveValidator {
     async fn run(self) -> Result<(), Failure> {
         let api = self.admin.client()?;
         let key = resolve::validator(&api, &self.node).await?;
-        let body = json!({ "reason": self.reason });
+        let body = Reason { reason: self.reason };
         let answer = api.send(Method::DELETE, &format!("{ROUTE}/{key}"), &body).await?;
-        self.admin.output.print(&answer, |_| format!("removed {key} from the set of validators\n"))
+        self.admin.output.show(&answer, |_: &IgnoredAny| format!("removed {key} from the set of validators\n"))
     }
 }

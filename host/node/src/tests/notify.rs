@@ -4,7 +4,7 @@ use std::time::Duration;
 use api::events::{EventKind, Events};
 use api::notify::condition::{Condition, is_new_warning};
 use api::notify::*;
-use api::view::Alert;
+use api::view::{Alert, MoveView, NodeDetail, NodeView, RoundSummary};
 use follower::role::messages::explain_rejection;
 use follower::role::{FollowerView, RejectionInfo};
 use kernel::base::id::NodeId;
@@ -30,11 +30,15 @@ fn kinds(receiver: &mut mpsc::Receiver<Notification>) -> Vec<Kind> {
 #[test]
 fn only_the_leader_reports_events_and_a_series_of_suspect_rounds_is_one_alert() {
     let events = Events::new(1);
-    events.publish(EventKind::Standing, 5, json!({ "node": node().to_string(), "to": "banned" }));
+    events.publish(
+        EventKind::Standing,
+        5,
+        MoveView { node: node().to_string(), to: "banned".into(), ..MoveView::default() },
+    );
     events.publish(EventKind::Suspect, 6, json!({}));
-    events.publish(EventKind::Round, 7, json!({ "suspect": true }));
+    events.publish(EventKind::Round, 7, RoundSummary { suspect: true, ..RoundSummary::default() });
     events.publish(EventKind::Suspect, 8, json!({}));
-    events.publish(EventKind::Round, 9, json!({ "suspect": false }));
+    events.publish(EventKind::Round, 9, RoundSummary::default());
     let (sink, mut received) = sink();
     for leads in [false, true, false] {
         let mut reporter = Reporter::new("super".into(), Arc::clone(&sink));
@@ -61,15 +65,16 @@ fn a_lost_majority_is_reported_without_a_leader() {
 fn a_silent_node_is_reported_once_unless_it_is_in_maintenance_or_retired() {
     let mut condition = Condition::default();
     let mut update = |name: &str, value: Value| {
-        let mut detail = json!({ "standing": "good", "last_answer_ago_ms": 90_000 });
+        let view = NodeView { standing: Some("good".into()), last_answer_ago_ms: Some(90_000), ..NodeView::default() };
+        let mut detail = json!(NodeDetail { node: view, ..NodeDetail::default() });
         detail[name] = value;
-        let next = condition.updated(&detail, Duration::from_secs(60)).unwrap();
+        let next = condition.updated(&serde_json::from_value(detail).unwrap(), Duration::from_secs(60)).unwrap();
         let changes = next.changes_since(&condition, Subject { node: node(), name: None, time_ms: 1 });
         condition = next;
         changes.iter().map(|notification| notification.kind).collect::<Vec<_>>()
     };
     assert_eq!(update("last_answer_ago_ms", json!(59_000)), []);
-    assert_eq!(update("maintenance", json!({ "status": "active" })), []);
+    assert_eq!(update("maintenance", json!({ "start_ms": 0, "end_ms": 9, "status": "active" })), []);
     assert_eq!(update("maintenance", Value::Null), [Kind::Offline]);
     assert_eq!(update("last_answer_ago_ms", json!(120_000)), []);
     assert_eq!(update("standing", json!("banned")), [Kind::Banned]);

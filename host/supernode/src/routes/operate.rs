@@ -340,7 +340,7 @@ pub async fn set(
         schedule_change(&app, by, body.reason, Operation::ChangeSettings(changes)).await?;
     let (now_ms, freshness) = (app.part.group.now_ms(), app.await_linearizable().await.unwrap_or(Freshness::LOCAL));
     let applies_in_ms = app.read(freshness, move |state| state.applies_in_ms(RoundId(round), now_ms)).await?.body;
-    Ok(ChangeResponse(status, SettingsChanged { round, memory_empty, applies_in_ms, warnings }))
+    Ok(ChangeResponse(status, SettingsChanged { round, memory_empty, applies_in_ms: Some(applies_in_ms), warnings }))
 }
 
 /// Returns the effects that a change of settings would have on members, without changing anything.

@@ -55,9 +55,9 @@ pub(super) async fn status(app: &App, common: Status) -> Result<Response, Proble
                 validators: state.validators.set.len(),
                 quorum: state.quorum(),
                 records: records_state(state, &health.stuck_batches),
-                voters,
+                voters: Some(voters),
                 voters_answering,
-                validators_connected: health.validators.iter().filter(|(_, connected)| *connected).count(),
+                validators_connected: Some(health.validators.iter().filter(|(_, connected)| *connected).count()),
                 alerts,
             }),
             ..common

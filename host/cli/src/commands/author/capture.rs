@@ -91,8 +91,8 @@ impl Capture {
         }
         let mut cases = Vec::new();
         for round in self.round..self.round.saturating_add(self.rounds) {
-            match api.get(&format!("/v1/rounds/{round}/inputs?{query}")).await {
-                Ok(answer) => cases.push(CapturedCase::of(read_view(round, answer)?)?),
+            match api.read(&format!("/v1/rounds/{round}/inputs?{query}")).await {
+                Ok(view) => cases.push(CapturedCase::of(view)?),
                 Err(failure) if self.rounds > 1 && failure.code.as_deref() == Some("not_called") => {
                     note(&format!("skipping round {round}: {}", failure.message));
                 }
@@ -339,14 +339,6 @@ fn case_toml(view: &InputsView, inputs: &Inputs, names: &[String]) -> Result<Str
         }
         Slot::Signing => Err("a signing policy decides no rounds".into()),
     }
-}
-
-/// Reads a super's answer with the call of a round.
-pub fn read_view(round: u64, answer: serde_json::Value) -> Result<InputsView, Failure> {
-    serde_json::from_value(answer).map_err(|error| {
-        let message = format!("round {round}: this release cannot read the answer: {error}");
-        Failure::new(message, "use the same release as the node that you ask")
-    })
 }
 
 /// The inputs of a recorded call, as the policy got them.

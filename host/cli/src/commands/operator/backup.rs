@@ -79,13 +79,11 @@ impl Backup {
             "file": location, "bytes": backup.len(), "cluster": backup.cluster().to_string(), "applied": applied,
             "release": backup.release(),
         });
-        self.admin.output.print(&summary, |summary| {
+        self.admin.output.print(&summary, |_| {
+            let (bytes, cluster, applied) = (backup.len(), backup.cluster(), field(&applied));
             format!(
-                "wrote {}: {} bytes, cluster {}, up to log index {}\n",
-                field(summary, "file"),
-                field(summary, "bytes"),
-                field(summary, "cluster"),
-                field(summary, "applied")
+                "wrote {location}: {bytes} bytes, cluster {cluster}, up to log index {applied}
+"
             )
         })
     }
@@ -122,13 +120,13 @@ impl Restore {
             "cluster": restored.cluster.to_string(), "from": restored.from.to_string(), "round": restored.round.0,
             "node": restored.node.to_string(), "data_dir": config.data_dir.display().to_string(),
         });
-        self.output.print(&summary, |summary| {
+        self.output.print(&summary, |_| {
             format!(
                 "restored {}, as it was after round {}, as the new cluster {}; start this super: pingward run --config \
                  {}\n",
-                field(summary, "from"),
-                field(summary, "round"),
-                field(summary, "cluster"),
+                restored.from,
+                restored.round.0,
+                restored.cluster,
                 path_text(&self.config)
             )
         })

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use api::request::{BanBody, LiftBody};
+use api::view::{self, BanView, Banned, Changed};
 use clap::{Args, Subcommand};
 use commands::client::ApiClient;
 use commands::failure::Failure;
@@ -9,10 +11,9 @@ use commands::options::admin::AdminOptions;
 use commands::options::resolve;
 use commands::options::source::{PageOptions, ReadOptions};
 use commands::options::values::reason;
-use commands::text::{Columns, field, list, pluralize, short};
+use commands::text::{Columns, field, pluralize, short};
 use http::Method;
 use kernel::base::id::{Digest, IdPrefix};
-use serde_json::{Value, json};
 
 use super::stage::find_policy;
 
@@ -51,18 +52,18 @@ enum BansChange {
     Lift(BanLift),
 }
 
-fn bans_text(answer: &Value) -> String {
+fn bans_text(answer: &view::Bans) -> String {
     let mut columns = Columns::new(&["round", "name", "key", "until round", "active", "by", "policy", "reason"]);
-    for ban in list(answer, "bans") {
+    for BanView { began: ban, active, .. } in &answer.bans {
         columns.row([
-            field(ban, "round"),
-            field(ban, "name"),
-            short(ban, "node"),
-            field(ban, "until_round"),
-            field(ban, "active"),
-            field(ban, "by"),
-            short(ban, "policy"),
-            field(ban, "reason"),
+            field(&ban.round),
+            field(&ban.name),
+            short(&ban.node),
+            field(&ban.until_round),
+            field(active),
+            field(&ban.by),
+            short(&ban.policy),
+            field(&ban.reason),
         ]);
     }
     columns.text("no node was banned")
@@ -89,8 +90,8 @@ impl BanAdd {
     pub async fn run(self) -> Result<(), Failure> {
         let api = self.admin.client()?;
         let node = resolve::node(&api, &self.node).await?;
-        let body = json!({ "node": node.to_string(), "rounds": self.rounds, "reason": self.reason });
-        let message = |answer: &Value| format!("banned {node} through round {}", field(answer, "until_round"));
+        let body = BanBody { node: node.to_string(), rounds: self.rounds, reason: self.reason };
+        let message = |answer: &Banned| format!("banned {node} through round {}", field(&answer.until_round));
         self.admin.send_change(&api, (Method::POST, "/v1/bans"), &body, message).await
     }
 }
@@ -123,18 +124,14 @@ pub struct BanLift {
 impl BanLift {
     pub async fn run(self) -> Result<(), Failure> {
         let api = self.admin.client()?;
-        let body = match (&self.node, &self.policy) {
-            (Some(node), _) => {
-                let node = resolve::node(&api, node).await?;
-                json!({ "node": node.to_string(), "reason": self.reason })
-            }
-            (None, policy) => {
-                let policy = resolve_policy(&api, policy.as_deref().unwrap_or_default()).await?;
-                json!({ "policy": policy, "since": self.since, "reason": self.reason })
-            }
+        let (node, policy) = match (&self.node, &self.policy) {
+            (Some(node), _) => (Some(resolve::node(&api, node).await?.to_string()), None),
+            (None, policy) => (None, Some(resolve_policy(&api, policy.as_deref().unwrap_or_default()).await?)),
         };
-        let message = |answer: &Value| {
-            let members = pluralize(&field(answer, "changed"), "member", "members");
+        let since = self.since.filter(|_| policy.is_some());
+        let body = LiftBody { node, nodes: None, policy, since, reason: self.reason };
+        let message = |answer: &Changed| {
+            let members = pluralize(&answer.changed, "member", "members");
             // If a guardrail only held a policy's ban, lifting the ban does not change the member's standing.
             match &self.policy {
                 Some(_) => format!("lifted this policy's suspensions and bans: {members}"),
@@ -152,7 +149,7 @@ async fn resolve_policy(api: &ApiClient, text: &str) -> Result<String, Failure> 
         return Ok(digest.to_string());
     }
     let matches = match IdPrefix::parse(text) {
-        Some(prefix) => policies_of_bans(&api.get("/v1/bans?limit=1000").await?, &prefix),
+        Some(prefix) => policies_of_bans(&api.read("/v1/bans?limit=1000").await?, &prefix),
         None => BTreeSet::new(),
     };
     let all: Vec<String> = matches.into_iter().collect();
@@ -166,13 +163,17 @@ async fn resolve_policy(api: &ApiClient, text: &str) -> Result<String, Failure> 
     }
 }
 
-fn policies_of_bans(bans: &Value, prefix: &IdPrefix) -> BTreeSet<String> {
-    let policies = list(bans, "bans").iter().map(|ban| field(ban, "policy"));
+fn policies_of_bans(bans: &view::Bans, prefix: &IdPrefix) -> BTreeSet<String> {
+    let policies = bans.bans.iter().filter_map(|ban| ban.began.policy.clone());
     policies.filter(|digest| digest.starts_with(&format!("sha256:{}", prefix.digits()))).collect()
 }
 
 #[cfg(test)]
 mod tests {
+    use api::view::{HistoryLinks, MoveView};
+    use commands::client::decode;
+    use serde_json::json;
+
     use crate::testing::{KEY, check};
 
     use super::*;
@@ -183,7 +184,7 @@ mod tests {
         "strikes": 4, "until_round": 17, "until_ms": 2, "reason": "4 misses", "by": "policy",
         "policy": "sha256:ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad", "active": true, "over": false }] });
         check(
-            &bans_text(&answer),
+            &bans_text(&decode(&answer).unwrap()),
             "
 round  name  key       until round  active  by      policy    reason
 12     f     8a88e3dd  17           yes     policy  ba7816bf  4 misses
@@ -195,7 +196,8 @@ round  name  key       until round  active  by      policy    reason
     fn a_policy_is_found_by_the_digits_in_the_table_of_bans() {
         let digest = |digits: &str| format!("sha256:{digits:0<64}");
         let policies = [Some(digest("4c297141")), Some(digest("4c297141")), Some(digest("4c2971415")), None];
-        let bans = json!({ "bans": policies.map(|policy| json!({ "policy": policy })) });
+        let ban = |policy| BanView { began: MoveView { policy, ..MoveView::default() }, active: false, over: None };
+        let bans = view::Bans { bans: policies.map(ban).into(), links: HistoryLinks::default() };
         let find = |digits: &str| policies_of_bans(&bans, &IdPrefix::parse(digits).unwrap());
         assert_eq!(find("4c2971410"), BTreeSet::from([digest("4c297141")]));
         assert_eq!(find("SHA256:4C297141…").len(), 2);

@@ -1,14 +1,16 @@
 //! Commands for the group of supers and for the whole cluster.
 
+use api::request::{AddBody, RemoveBody};
+use api::view::{self, MemberChanged};
 use clap::{Args, Subcommand};
 use commands::failure::Failure;
 use commands::options::admin::AdminOptions;
 use commands::options::resolve;
 use commands::options::source::ReadLevel;
 use commands::options::values::{KeyedAddress, parse_keyed_address, reason};
-use commands::text::{Columns, field, list, short};
+use commands::text::{Columns, field, short};
 use http::Method;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::backup::{Backup, Restore};
 use super::set::Set;
@@ -61,30 +63,30 @@ impl Members {
     async fn run(self) -> Result<(), Failure> {
         let api = self.admin.client()?.with_read_level(self.read.map(ReadLevel::name));
         let answer = api.get(MEMBERS).await?;
-        self.admin.output.print(&answer, members_text)
+        self.admin.output.show(&answer, members_text)
     }
 }
 
-fn members_text(answer: &Value) -> String {
+fn members_text(answer: &view::Members) -> String {
     let mut columns =
         Columns::new(&["name", "key", "seat", "state", "leader", "lag", "reachable", "replica", "address"]);
-    for member in list(answer, "members") {
+    for member in &answer.members {
         columns.row([
-            field(member, "name"),
-            short(member, "node"),
-            field(member, "seat"),
-            field(member, "state"),
-            field(member, "leader"),
-            field(member, "lag"),
-            field(member, "reachable"),
-            field(member, "replica"),
-            field(member, "address"),
+            field(&member.name),
+            short(&member.node),
+            field(&member.seat),
+            field(&member.state),
+            field(&member.leader),
+            field(&member.lag),
+            field(&member.reachable),
+            field(&member.replica),
+            field(&member.address),
         ]);
     }
     let mut text = columns.text("the group has no members");
-    for member in list(answer, "members") {
-        if let Some(problem) = member.get("problem").and_then(Value::as_str) {
-            text.push_str(&format!("\n{} cannot participate: {problem}\n", field(member, "name")));
+    for member in &answer.members {
+        if let Some(problem) = &member.problem {
+            text.push_str(&format!("\n{} cannot participate: {problem}\n", field(&member.name)));
         }
     }
     text
@@ -108,9 +110,9 @@ pub struct Add {
 impl Add {
     async fn run(self) -> Result<(), Failure> {
         let KeyedAddress { key, address } = &self.node;
-        let body = json!({ "node": key.to_string(), "address": address });
-        let message = |answer: &Value| {
-            let replica = field(answer, "replica");
+        let body = AddBody { node: key.to_string(), address: address.clone() };
+        let message = |answer: &MemberChanged| {
+            let replica = field(&answer.replica);
             format!(
                 "added {key} as replica {replica}, a learner; when it has caught up, run `pingward cluster promote \
                  {key}`"
@@ -138,8 +140,8 @@ impl Promote {
     async fn run(self) -> Result<(), Failure> {
         let api = self.admin.client()?;
         let node = resolve::member(&api, &self.node).await?;
-        let message = |answer: &Value| {
-            format!("promoted {node}: replica {} votes{}", field(answer, "replica"), tolerance(answer))
+        let message = |answer: &MemberChanged| {
+            format!("promoted {node}: replica {} votes{}", field(&answer.replica), tolerance(answer))
         };
         let route = format!("{MEMBERS}/{node}/promote");
         self.admin.send_change(&api, (Method::POST, &route), &json!({}), message).await
@@ -147,8 +149,8 @@ impl Promote {
 }
 
 /// A sentence with the number of supers that may fail; empty if the answer does not contain the number.
-fn tolerance(answer: &Value) -> String {
-    match answer.get("failure_tolerance").and_then(Value::as_u64) {
+fn tolerance(answer: &MemberChanged) -> String {
+    match answer.failure_tolerance {
         Some(0) => "\nthe group does not survive the loss of any super: it needs three voters to survive one".into(),
         Some(1) => "\nthe group survives the loss of one super".into(),
         Some(count) => format!("\nthe group survives the loss of {count} supers"),
@@ -178,8 +180,8 @@ impl Remove {
         let api = self.admin.client()?;
         let node = resolve::member(&api, &self.node).await?;
         let message =
-            |answer: &Value| format!("removed {node}, replica {}{}", field(answer, "replica"), tolerance(answer));
-        let body = json!({ "reason": self.reason.as_deref().unwrap_or_default() });
+            |answer: &MemberChanged| format!("removed {node}, replica {}{}", field(&answer.replica), tolerance(answer));
+        let body = RemoveBody { reason: self.reason.unwrap_or_default() };
         self.admin.send_change(&api, (Method::DELETE, &format!("{MEMBERS}/{node}")), &body, message).await
     }
 }

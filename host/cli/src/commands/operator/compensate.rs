@@ -4,13 +4,15 @@ mod file;
 
 use std::path::PathBuf;
 
+use api::request::{CompensateBody, CompensateLine};
+use api::view::{Compensated, CompensationDryRun, DryRunLine, to_json};
 use clap::Args;
-use commands::client::ApiClient;
+use commands::client::{ApiClient, decode};
 use commands::failure::Failure;
 use commands::options::admin::AdminOptions;
 use commands::options::resolve;
 use commands::options::values::reason;
-use commands::text::{Columns, field, list, pluralize};
+use commands::text::{Columns, NONE, field, pluralize, short};
 use file::Line;
 use http::Method;
 use kernel::base::id::Digest;
@@ -62,9 +64,9 @@ impl Compensate {
         for line in &lines {
             payments.push(payment(&api, line).await.map_err(|failure| failure.at(self.location(line)))?);
         }
-        let message = |answer: &Value| {
-            let points = pluralize(&field(answer, "points"), "point", "points");
-            format!("paid {points} in {}", pluralize(&field(answer, "lines"), "line", "lines"))
+        let message = |answer: &Compensated| {
+            let points = pluralize(&answer.points, "point", "points");
+            format!("paid {points} in {}", pluralize(&answer.lines, "line", "lines"))
         };
         let paid = self.admin.send_change(&api, (Method::POST, ROUTE), &self.body(payments), message).await;
         paid.map_err(|failure| {
@@ -92,49 +94,73 @@ impl Compensate {
             }
         }
         let mut answer = if payments.is_empty() {
-            json!({ "points": 0, "refused": null, "lines": [] })
+            to_json(&CompensationDryRun::default())
         } else {
-            let mut body = self.body(payments);
-            if let Some(body) = body.as_object_mut() {
-                body.insert("dry_run".into(), true.into());
-            }
-            api.send(Method::POST, ROUTE, &body).await?
+            api.send(Method::POST, ROUTE, &CompensateBody { dry_run: true, ..self.body(payments) }).await?
         };
-        let checked = list(&answer, "lines").iter().cloned().zip(&shown);
-        let mut rows: Vec<Value> = checked.map(|(row, line)| with_place(row, line, &self.location(line))).collect();
-        rows.extend(refused.into_iter().map(|(line, why)| {
-            let row =
-                json!({ "node": null, "name": line.node, "points": line.points, "round": line.round, "refused": why });
-            with_place(row, line, &self.location(line))
-        }));
-        rows.sort_by_key(|row| row.get("line").and_then(Value::as_u64));
-        let accepted = answer.get("refused").is_none_or(Value::is_null)
-            && rows.iter().all(|row| row.get("refused").is_none_or(Value::is_null));
+        let CompensationDryRun { points, refused: all_refused, lines: checked, .. } = decode(&answer)?;
+        let sent = answer.get("lines").and_then(Value::as_array).into_iter().flatten().cloned();
+        let mut rows: Vec<Row> = shown
+            .into_iter()
+            .zip(checked)
+            .zip(sent)
+            .map(|((line, checked), json)| Row { line, checked, json })
+            .collect();
+        rows.extend(refused.into_iter().map(|(line, why)| Row::unknown_node(line, why)));
+        rows.sort_by_key(|row| row.line.number);
+        let accepted = all_refused.is_none() && rows.iter().all(|row| row.checked.refused.is_none());
+        let text = dry_run_text(&rows, points, all_refused.as_deref());
         if let Some(answer) = answer.as_object_mut() {
+            let lines = rows.into_iter().map(|row| with_place(row.json, row.line, &self.location(row.line)));
             answer.insert("accepted".into(), accepted.into());
-            answer.insert("lines".into(), rows.into());
+            answer.insert("lines".into(), lines.collect());
         }
-        self.admin.output.print(&answer, dry_run_text)
+        self.admin.output.print(&answer, |_| text)
     }
 
     fn location(&self, line: &Line) -> String {
         format!("{}:{}", self.file.display(), line.number)
     }
 
-    fn body(&self, payments: Vec<Value>) -> Value {
-        let key = (!self.again).then(|| compensation_key(&payments));
-        let mut body = json!({ "lines": payments, "reason": self.reason });
-        if let (Some(key), Some(body)) = (key, body.as_object_mut()) {
-            body.insert("key".into(), key.into());
-        }
-        body
+    fn body(&self, lines: Vec<CompensateLine>) -> CompensateBody {
+        let key = (!self.again).then(|| compensation_key(&lines));
+        CompensateBody { lines, reason: self.reason.clone(), key, dry_run: false }
+    }
+}
+
+/// A line of the file, with the result of the dry run.
+struct Row<'a> {
+    line: &'a Line,
+    checked: DryRunLine,
+    /// The result as the super sent it.
+    json: Value,
+}
+
+impl<'a> Row<'a> {
+    /// A line that was not sent, because it names no node.
+    fn unknown_node(line: &'a Line, why: String) -> Self {
+        let Line { node: name, points, round, .. } = line;
+        let json = json!({ "node": null, "name": name, "points": points, "round": round, "refused": why });
+        let checked = DryRunLine {
+            node: NONE.into(),
+            name: Some(name.clone()),
+            points: *points,
+            round: *round,
+            refused: Some(why),
+        };
+        Self { line, checked, json }
     }
 }
 
 /// A line for the API, with the key of its node.
-async fn payment(api: &ApiClient, line: &Line) -> Result<Value, Failure> {
+async fn payment(api: &ApiClient, line: &Line) -> Result<CompensateLine, Failure> {
     let node = resolve::node(api, &line.node).await?;
-    Ok(json!({ "node": node.to_string(), "points": line.points, "round": line.round, "reason": line.reason }))
+    Ok(CompensateLine {
+        node: node.to_string(),
+        points: line.points,
+        round: line.round,
+        reason: Some(line.reason.clone()),
+    })
 }
 
 /// Adds a line's place in the file to a row of the answer.
@@ -147,34 +173,27 @@ fn with_place(mut row: Value, line: &Line, location: &str) -> Value {
 }
 
 /// What a compensation would pay, as text.
-fn dry_run_text(answer: &Value) -> String {
-    let rows = list(answer, "lines");
+fn dry_run_text(rows: &[Row], points: i64, all_refused: Option<&str>) -> String {
     let mut columns = Columns::new(&["line", "name", "key", "points", "round", "refused"]);
-    for row in rows {
-        let key = field(row, "node").chars().take(8).collect();
-        let [line, name, points, round, refused] =
-            ["line", "name", "points", "round", "refused"].map(|column| field(row, column));
-        columns.row([line, name, key, points, round, refused]);
+    for Row { line, checked: DryRunLine { node, name, points, round, refused }, .. } in rows {
+        columns.row([field(&line.number), field(name), short(node), field(points), field(round), field(refused)]);
     }
-    let refused = rows.iter().filter(|row| row.get("refused").is_some_and(|why| !why.is_null())).count();
-    let whole = answer.get("refused").and_then(Value::as_str);
-    let summary = match (refused, whole) {
+    let refused = rows.iter().filter(|row| row.checked.refused.is_some()).count();
+    let summary = match (refused, all_refused) {
         (0, None) => {
-            let points = pluralize(&field(answer, "points"), "point", "points");
+            let points = pluralize(&points, "point", "points");
             format!("would pay {points} in {}", pluralize(&rows.len(), "line", "lines"))
         }
         (0, Some(why)) => format!("would pay nothing: {why}"),
-        (count, _) => {
-            format!("would pay nothing: {} would be refused", pluralize(&count, "line", "lines"))
-        }
+        (count, _) => format!("would pay nothing: {} would be refused", pluralize(&count, "line", "lines")),
     };
     format!("{}{summary}\n", columns.text("no lines"))
 }
 
 /// The key that prevents a double payment. It depends on the nodes, points, rounds and reasons, not on the file's name
 /// or the order of its lines.
-fn compensation_key(lines: &[Value]) -> String {
-    let mut lines: Vec<String> = lines.iter().map(Value::to_string).collect();
+fn compensation_key(lines: &[CompensateLine]) -> String {
+    let mut lines: Vec<String> = lines.iter().map(|line| to_json(line).to_string()).collect();
     lines.sort();
     Digest::of(lines.join("\n").as_bytes()).to_string()
 }
@@ -185,7 +204,15 @@ mod tests {
 
     #[test]
     fn the_order_of_lines_does_not_change_the_compensation_key() {
-        let line = |node: &str, points: i64| json!({ "node": node, "points": points, "round": 1, "reason": "ours" });
+        let line = |node: &str, points: i64| CompensateLine {
+            node: node.into(),
+            points,
+            round: 1,
+            reason: Some("ours".into()),
+        };
+        // The cluster stores the keys of earlier releases, so the hashed text must stay the same.
+        let hashed = br#"{"node":"a","points":1,"reason":"ours","round":1}"#;
+        assert_eq!(compensation_key(&[line("a", 1)]), Digest::of(hashed).to_string());
         let key = compensation_key(&[line("a", 1), line("b", 2)]);
         assert_eq!(compensation_key(&[line("b", 2), line("a", 1)]), key);
         assert_ne!(compensation_key(&[line("a", 1), line("b", 3)]), key);
@@ -194,14 +221,12 @@ mod tests {
 
     #[test]
     fn a_dry_run_shows_the_total_or_why_nothing_would_be_paid() {
-        let row = |line: u64, refused: Value| json!({ "line": line, "name": "a", "node": "8a88e3dd00", "points": 5, "round": 1, "refused": refused });
-        let text = |rows: Vec<Value>, refused: Value| {
-            let text = dry_run_text(&json!({ "points": 10, "lines": rows, "refused": refused }));
-            text.lines().last().unwrap().to_string()
-        };
-        let (fine, bad) = (row(1, Value::Null), row(2, "no such node".into()));
-        assert_eq!(text(vec![fine.clone(), fine.clone()], Value::Null), "would pay 10 points in 2 lines");
-        assert_eq!(text(vec![fine.clone(), bad], Value::Null), "would pay nothing: 1 line would be refused");
-        assert_eq!(text(vec![fine], "paid before".into()), "would pay nothing: paid before");
+        let line = Line { number: 1, node: "a".into(), points: 5, round: 1, reason: String::new() };
+        let bad = || Row::unknown_node(&line, "no such node".into());
+        let fine = || Row { checked: DryRunLine { refused: None, ..bad().checked }, ..bad() };
+        let text = |rows: &[Row], refused| dry_run_text(rows, 10, refused).lines().last().unwrap().to_string();
+        assert_eq!(text(&[fine(), fine()], None), "would pay 10 points in 2 lines");
+        assert_eq!(text(&[fine(), bad()], None), "would pay nothing: 1 line would be refused");
+        assert_eq!(text(&[fine()], Some("paid before")), "would pay nothing: paid before");
     }
 }

@@ -1,17 +1,19 @@
 //! The `pingward policy` commands. Commands for authors are in `author`, commands for operators in `operate` and
 //! `stage`.
 
+use api::request::Reason;
+use api::view::{EffectiveFrom, PoliciesView};
 use clap::{Args, Subcommand};
 use commands::block_on;
 use commands::failure::Failure;
 use commands::options::admin::AdminOptions;
 use commands::options::source::ReadOptions;
 use commands::options::values::{reason, slot};
-use commands::text::{Columns, NONE, capture_hint, field, list, pluralize};
+use commands::text::{Columns, NONE, capture_hint, field, pluralize};
 use http::Method;
 use kernel::base::id::RoundId;
 use kernel::policies::decide::Slot;
-use serde_json::{Value, json};
+use serde::de::IgnoredAny;
 
 use super::stage::{Activate, ShadowPolicy, Stage, Status};
 use crate::commands::author::backtest::Backtest;
@@ -77,57 +79,46 @@ pub struct List {
 impl List {
     async fn run(self) -> Result<(), Failure> {
         let answer = self.source.api()?.get("/v1/policies").await?;
-        self.source.output().print(&answer, list_text)
+        self.source.output().show(&answer, list_text)
     }
 }
 
-fn list_text(answer: &Value) -> String {
+fn list_text(answer: &PoliciesView) -> String {
     let mut columns = Columns::new(&["slot", "place", "name", "version", "digest", "config"]);
-    let none = Value::Null;
-    let slots = answer.get("slots").unwrap_or(&none);
     let mut remarks = String::new();
     for slot in Slot::ALL {
-        let row = slots.get(slot.name()).unwrap_or(&none);
-        let mut add = |place: &str, policy: &Value| {
-            if policy.is_object() {
-                columns.row([
-                    slot.name().into(),
-                    place.into(),
-                    field(policy, "name"),
-                    field(policy, "version"),
-                    field(policy, "digest"),
-                    field(policy, "config"),
-                ]);
-            }
-        };
-        add("active", row.get("active").unwrap_or(&none));
-        add("previous", row.get("previous").unwrap_or(&none));
-        add("shadow", row.get("shadow").unwrap_or(&none));
-        for staged in list(row, "staged") {
-            add("staged", staged);
+        let row = answer.slots.get(slot);
+        let single = [("active", &row.active), ("previous", &row.previous), ("shadow", &row.shadow)];
+        let single = single.into_iter().filter_map(|(place, policy)| Some((place, policy.as_ref()?)));
+        for (place, policy) in single.chain(row.staged.iter().map(|policy| ("staged", policy))) {
+            columns.row([
+                slot.name().into(),
+                place.into(),
+                field(&policy.name),
+                field(&policy.version),
+                field(&policy.digest),
+                field(&policy.config),
+            ]);
         }
-        if let Some(scheduled) = row.get("scheduled").filter(|scheduled| scheduled.is_object()) {
-            let digest = scheduled.get("policy").map_or_else(|| NONE.into(), |policy| field(policy, "digest"));
-            let from = field(scheduled, "round");
-            let cause = match (field(scheduled, "returned").as_str(), field(scheduled, "emergency").as_str()) {
-                ("yes", _) => ": the active policy failed too often",
-                (_, "yes") => ": in an emergency, without notice",
-                _ => "",
+        if let Some(scheduled) = &row.scheduled {
+            let digest = scheduled.policy.as_ref().map_or(NONE, |policy| &policy.digest);
+            let cause = match (scheduled.returned, scheduled.emergency) {
+                (true, _) => ": the active policy failed too often",
+                (false, true) => ": in an emergency, without notice",
+                (false, false) => "",
             };
-            remarks.push_str(&format!("{slot}: {digest} decides from round {from} on{cause}\n"));
+            remarks.push_str(&format!("{slot}: {digest} decides from round {} on{cause}\n", scheduled.round));
         }
-        if row.get("faults_total").and_then(Value::as_u64).is_some_and(|faults| faults > 0) {
-            let faults = pluralize(&field(row, "faults_total"), "fault", "faults");
+        if row.faults_total > 0 {
+            let faults = pluralize(&row.faults_total, "fault", "faults");
             remarks.push_str(&format!("{slot}: {faults} since the cluster was created\n"));
         }
-        for fault in list(row, "faults") {
-            let (round, kind, message) = (field(fault, "round"), field(fault, "kind"), field(fault, "message"));
+        for fault in &row.faults {
+            let (round, kind, message) = (fault.round, field(&fault.kind), field(&fault.message));
             remarks.push_str(&format!("{slot}: fault in round {round}, {kind}: {message}\n"));
-            if let Some(round) = fault.get("round").and_then(Value::as_u64) {
-                remarks.push_str(&format!("  {}\n", capture_hint(slot, RoundId(round))));
-            }
+            remarks.push_str(&format!("  {}\n", capture_hint(slot, RoundId(round))));
         }
-        if field(row, "held") == "yes" {
+        if row.held {
             remarks.push_str(&format!(
                 "{slot}: decisions are paused; `pingward policy accept {slot}` applies them, `pingward policy rollback \
                  {slot}` returns to the previous policy\n"
@@ -157,10 +148,10 @@ pub struct AcceptPolicy {
 
 impl AcceptPolicy {
     pub async fn run(self) -> Result<(), Failure> {
-        let body = json!({ "reason": self.reason });
+        let body = Reason { reason: self.reason };
         let route = format!("/v1/policies/{}/accept", self.slot);
         let message =
-            |_: &Value| format!("accepted: the {} policy's decisions apply from the next settlement", self.slot);
+            |_: &IgnoredAny| format!("accepted: the {} policy's decisions apply from the next settlement", self.slot);
         self.admin.send_change(&self.admin.client()?, (Method::POST, &route), &body, message).await
     }
 }
@@ -182,13 +173,13 @@ pub struct Rollback {
 
 impl Rollback {
     pub async fn run(self) -> Result<(), Failure> {
-        let body = json!({ "reason": self.reason });
+        let body = Reason { reason: self.reason };
         let route = format!("/v1/policies/{}/rollback", self.slot);
-        let message = |answer: &Value| {
-            let empty = answer.get("memory_empty").and_then(Value::as_u64).unwrap_or_default();
+        let message = |answer: &EffectiveFrom| {
+            let empty = answer.memory_empty;
             let members = pluralize(&empty, "member", "members");
             let memory = if empty == 0 { String::new() } else { format!("; its memory starts empty for {members}") };
-            format!("the previous {} policy decides from round {} on{memory}", self.slot, field(answer, "round"))
+            format!("the previous {} policy decides from round {} on{memory}", self.slot, field(&answer.round))
         };
         self.admin.send_change(&self.admin.client()?, (Method::POST, &route), &body, message).await
     }
@@ -196,17 +187,36 @@ impl Rollback {
 
 #[cfg(test)]
 mod tests {
+    use api::view::{PolicyView, ScheduledView, SlotFault, SlotView};
     use serde_json::json;
 
     use super::*;
 
     #[test]
     fn the_list_has_a_row_for_each_policy() {
-        let policy = json!({ "digest": "sha256:aa", "name": "ban-strikes", "version": "0.1.0", "config": {} });
-        let answer = json!({ "slots": {
-            "reward": { "active": null, "previous": null, "staged": [], "scheduled": null, "faults": [], "faults_total": 0 },
-            "ban": { "active": policy, "previous": null, "staged": [policy], "scheduled": { "policy": { "digest": "sha256:bb" }, "round": 9 }, "faults": [{ "round": 8, "kind": "trap", "message": "it fell" }], "faults_total": 2, "held": true },
-        } });
+        let policy = |digest: &str| PolicyView {
+            digest: digest.into(),
+            name: Some("ban-strikes".into()),
+            version: Some("0.1.0".into()),
+            config: json!({}),
+            ..PolicyView::default()
+        };
+        let mut answer = PoliciesView::default();
+        answer.slots.ban = SlotView {
+            active: Some(policy("sha256:aa")),
+            staged: vec![policy("sha256:aa")],
+            scheduled: Some(ScheduledView {
+                digest: Some("sha256:bb".into()),
+                policy: Some(policy("sha256:bb")),
+                round: 9,
+                returned: false,
+                emergency: false,
+            }),
+            faults: vec![SlotFault { round: 8, kind: Some("trap".into()), message: Some("it fell".into()) }],
+            faults_total: 2,
+            held: true,
+            ..SlotView::default()
+        };
         assert_eq!(
             list_text(&answer),
             "slot  place   name         version  digest     config\n\

@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use api::view::Status;
 use clap::{Args, ValueEnum};
 use commands::client::{ApiClient, printable};
 use commands::failure::Failure;
@@ -59,7 +60,7 @@ impl Profile {
         writable.map_err(|error| not_writable(&pprof_file, &error))?;
 
         let api = self.admin.client()?;
-        let node = field(&api.get("/v1/status").await?, "name");
+        let node = field(&api.read::<Status>("/v1/status").await?.name);
         note(&format!("recording {node} for {} s", self.seconds));
         let profile = download(&api, &format!("/v1/profile?kind={kind}&seconds={}", self.seconds)).await?;
         write(&pprof_file, &pprof::encode(&profile))?;

@@ -2,15 +2,16 @@
 
 use std::io::IsTerminal as _;
 
+use api::request::SetBody;
+use api::view::{SettingsChanged, SettingsPreview, Warning};
 use clap::Args;
-use commands::client::ApiClient;
+use commands::client::{ApiClient, decode};
 use commands::failure::Failure;
 use commands::options::admin::AdminOptions;
 use commands::options::values::reason;
-use commands::text::{field, format_duration, is_yes, list, note};
+use commands::text::{field, format_duration, is_yes, note};
 use http::Method;
 use kernel::machine::settings::Settings;
-use serde_json::{Value, json};
 
 /// Change a cluster setting
 ///
@@ -49,7 +50,7 @@ impl Set {
         })?;
         let key = Settings::full_name(&self.key);
         let api = self.admin.client()?;
-        let body = json!({ "settings": { key: self.value }, "reason": self.reason });
+        let body = SetBody { settings: [(key.into(), self.value.as_str().into())].into(), reason: self.reason };
         let warnings = warnings(&api, &body).await;
         warnings.iter().for_each(|warning| note(warning));
         let is_interactive = std::io::stdin().is_terminal() && std::io::stdout().is_terminal();
@@ -59,26 +60,27 @@ impl Set {
                 return Err(Failure::new("nothing was changed", "answer `y`, or use --yes"));
             }
         }
-        let message = |answer: &Value| change_text(key, &self.value, answer);
+        let message = |answer: &SettingsChanged| change_text(key, &self.value, answer);
         self.admin.send_change(&api, (Method::PUT, "/v1/settings"), &body, message).await
     }
 }
 
 /// Warnings about the change's effects on members, one line each. Empty if the request fails: an older super does not
 /// have this route, and any other problem will also fail the change itself.
-async fn warnings(api: &ApiClient, body: &Value) -> Vec<String> {
-    let Ok(answer) = api.send(Method::POST, "/v1/settings/preview", body).await else { return Vec::new() };
-    let warning = |warning: &Value| format!("warning: {}: {}", field(warning, "setting"), field(warning, "text"));
-    list(&answer, "warnings").iter().map(warning).collect()
+async fn warnings(api: &ApiClient, body: &SetBody) -> Vec<String> {
+    let answer = api.send(Method::POST, "/v1/settings/preview", body).await;
+    let Ok(answer) = answer.and_then(|answer| decode::<SettingsPreview>(&answer)) else { return Vec::new() };
+    let warning = |warning: &Warning| format!("warning: {}: {}", field(&warning.setting), field(&warning.text));
+    answer.warnings.iter().map(warning).collect()
 }
 
-fn change_text(key: &str, value: &str, answer: &Value) -> String {
-    let when = match answer.get("applies_in_ms").and_then(Value::as_u64) {
+fn change_text(key: &str, value: &str, answer: &SettingsChanged) -> String {
+    let when = match answer.applies_in_ms {
         None => String::new(),
         Some(0) => ", which is the next one".into(),
         Some(ms) => format!(", in about {}", format_duration(ms)),
     };
-    format!("{key} = {value} from round {} on{when}", field(answer, "round"))
+    format!("{key} = {value} from round {} on{when}", field(&answer.round))
 }
 
 #[cfg(test)]
@@ -87,11 +89,12 @@ mod tests {
 
     #[test]
     fn a_change_is_shown_with_its_round_and_delay() {
-        for (answer, text) in [
-            (json!({ "round": 9, "applies_in_ms": 3_600_000 }), "a.b = 1 from round 9 on, in about 1 h 0 min"),
-            (json!({ "round": 9, "applies_in_ms": 0 }), "a.b = 1 from round 9 on, which is the next one"),
-            (json!({ "round": 9 }), "a.b = 1 from round 9 on"),
+        for (applies_in_ms, text) in [
+            (Some(3_600_000), "a.b = 1 from round 9 on, in about 1 h 0 min"),
+            (Some(0), "a.b = 1 from round 9 on, which is the next one"),
+            (None, "a.b = 1 from round 9 on"),
         ] {
+            let answer = SettingsChanged { round: 9, memory_empty: 0, applies_in_ms, warnings: Vec::new() };
             assert_eq!(change_text("a.b", "1", &answer), text);
         }
     }

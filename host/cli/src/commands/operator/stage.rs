@@ -3,20 +3,24 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use api::request::{ActivateBody, ShadowBody};
+use api::view::{
+    DryRunView, EffectiveFrom, PoliciesView, PolicyView, ReplicaView, ShadowOf, ShadowView, StagedView, to_json,
+};
 use clap::Args;
-use commands::client::ApiClient;
+use commands::client::{ApiClient, decode};
 use commands::failure::Failure;
 use commands::options::admin::AdminOptions;
 use commands::options::output::OutputOptions;
 use commands::options::source::ReadOptions;
 use commands::options::values::{reason, require_round_slot, slot};
-use commands::text::{Columns, field, list, note, pairs, pluralize, short};
+use commands::text::{Columns, field, note, pairs, pluralize, short};
 use http::Method;
 use kernel::base::id::IdPrefix;
 use kernel::base::limits::CANDIDATES;
 use kernel::base::text::trim_copied;
 use kernel::policies::decide::Slot;
-use serde_json::{Value, json};
+use serde::de::IgnoredAny;
 use supernode::policy_manager::describe_memory_reset;
 
 use crate::commands::author::backtest::{DryRun, PeriodOptions, dry_run};
@@ -76,7 +80,9 @@ impl Stage {
             let (api, component, config) = (api.clone(), component.clone(), config.clone());
             let run = tokio::task::spawn_blocking(move || dry_run(&api, self.slot, (&component, &config), self.period));
             match run.await.map_err(|error| Failure::plain(format!("the dry run failed: {error}")))?? {
-                DryRun::Rounds(answer) => return self.output.print(&answer, |answer| dry_run_text(self.slot, answer)),
+                DryRun::Rounds(answer) => {
+                    return self.output.print(&to_json(&answer), |_| dry_run_text(self.slot, &answer));
+                }
                 DryRun::Records(answer, text) => return self.output.print(&answer, |_| text + "nothing was staged\n"),
                 DryRun::AskSuper => {}
             }
@@ -85,41 +91,40 @@ impl Stage {
         note(&format!("sending {} KiB to {}", component.len().div_ceil(1_024), api.address()));
         let answer = api.upload(&route, &[("component", &component), ("config", config.as_bytes())]).await?;
         if self.dry_run {
-            return self.output.print(&answer, |answer| dry_run_text(self.slot, answer));
+            return self.output.show(&answer, |answer| dry_run_text(self.slot, answer));
         }
-        self.output.print(&answer, staged_text)?;
-        if self.wait { wait_until_ready(&api, self.slot, &field(&answer, "digest")).await } else { Ok(()) }
+        self.output.show(&answer, staged_text)?;
+        if self.wait { wait_until_ready(&api, self.slot, &decode::<StagedView>(&answer)?.digest).await } else { Ok(()) }
     }
 }
 
 /// How an activation affects memory and strikes, from the counts in an answer.
-fn memory_text(answer: &Value) -> String {
-    let count = |name: &str| answer.get(name).and_then(Value::as_u64).unwrap_or_default();
-    describe_memory_reset(count("memory_empty"), count("strikes_reset"))
+fn memory_text(answer: &EffectiveFrom) -> String {
+    describe_memory_reset(answer.memory_empty, answer.strikes_reset)
 }
 
-fn staged_text(answer: &Value) -> String {
-    let replicas = list(answer, "replicas");
-    let ready = replicas.iter().filter(|replica| field(replica, "state") == "ready").count();
+fn staged_text(answer: &StagedView) -> String {
+    let replicas = &answer.replicas;
+    let ready = replicas.iter().filter(|replica| replica.state == "ready").count();
     let supers = pluralize(&replicas.len(), "super", "supers");
-    let digest = field(answer, "digest");
+    let digest = field(&answer.digest);
     let rows = [
-        (
-            "staged",
-            format!("{} {} for the {} slot", field(answer, "name"), field(answer, "version"), field(answer, "slot")),
-        ),
+        ("staged", format!("{} {} for the {} slot", field(&answer.name), field(&answer.version), field(&answer.slot))),
         ("digest", digest.clone()),
-        ("memory", format!("{} if it is activated now", memory_text(answer))),
+        (
+            "memory",
+            format!("{} if it is activated now", describe_memory_reset(answer.memory_empty, answer.strikes_reset)),
+        ),
         ("ready", format!("{ready} of {supers}; see the others with `pingward policy status`")),
     ];
-    let removed = answer.get("removed").filter(|removed| removed.is_object()).map(|removed| {
+    let removed = answer.removed.as_ref().map(|removed| {
         format!(
             "removed: {} ({}), the oldest candidate; a slot has at most {CANDIDATES}\n",
-            field(removed, "name"),
-            field(removed, "digest")
+            field(&removed.name),
+            field(&removed.digest)
         )
     });
-    let shadow = match field(answer, "slot").parse::<Slot>().map(require_round_slot) {
+    let shadow = match answer.slot.parse::<Slot>().map(require_round_slot) {
         Ok(Ok(())) => format!("pingward policy shadow {digest}, or "),
         Ok(Err(_)) | Err(_) => String::new(),
     };
@@ -128,23 +133,22 @@ fn staged_text(answer: &Value) -> String {
 }
 
 /// Every super and validator, with its state for a policy.
-fn nodes(policy: &Value) -> Vec<&Value> {
-    list(policy, "replicas").iter().chain(list(policy, "validators")).collect()
+fn nodes(policy: &PolicyView) -> Vec<&ReplicaView> {
+    policy.replicas.iter().chain(&policy.validators).collect()
 }
 
 /// Waits until every super, and for a signing policy every validator, is ready or has failed.
 async fn wait_until_ready(api: &ApiClient, slot: Slot, digest: &str) -> Result<(), Failure> {
     let mut last_note = String::new();
     loop {
-        let answer = api.get("/v1/policies").await?;
-        let policy =
-            policies_of_slot(&answer, slot).into_iter().find(|policy| field(policy, "digest") == digest).cloned();
+        let answer = api.read("/v1/policies").await?;
+        let policy = policies_of_slot(&answer, slot).into_iter().find(|policy| policy.digest == digest);
         let policy = policy.ok_or_else(|| {
             Failure::new("the policy is no longer staged", "newer policies replaced it; stage it again")
         })?;
-        let nodes = nodes(&policy);
-        let count = |state: &str| nodes.iter().filter(|node| field(node, "state") == state).count();
-        let all = if list(&policy, "validators").is_empty() {
+        let nodes = nodes(policy);
+        let count = |state: &str| nodes.iter().filter(|node| node.state == state).count();
+        let all = if policy.validators.is_empty() {
             pluralize(&nodes.len(), "super", "supers")
         } else {
             format!("{} supers and validators", nodes.len())
@@ -156,7 +160,7 @@ async fn wait_until_ready(api: &ApiClient, slot: Slot, digest: &str) -> Result<(
         }
         if count("waiting") == 0 {
             let failed: Vec<String> =
-                nodes.iter().filter(|node| field(node, "state") == "failed").map(|node| node_text(node)).collect();
+                nodes.iter().filter(|node| node.state == "failed").map(|node| node_text(node)).collect();
             return if failed.is_empty() {
                 Ok(())
             } else {
@@ -169,47 +173,46 @@ async fn wait_until_ready(api: &ApiClient, slot: Slot, digest: &str) -> Result<(
     }
 }
 
-fn node_text(node: &Value) -> String {
-    let name = match node.get("name").and_then(Value::as_str) {
-        Some(name) => name.to_string(),
-        None => short(node, "node"),
-    };
-    match node.get("why").and_then(Value::as_str) {
-        Some(why) => format!("{name}: {why}"),
-        None => name,
+fn node_text(node: &ReplicaView) -> String {
+    match &node.why {
+        Some(why) => format!("{}: {why}", node_name(node)),
+        None => node_name(node),
     }
 }
 
+fn node_name(node: &ReplicaView) -> String {
+    node.name.clone().unwrap_or_else(|| short(&node.node))
+}
+
 /// All policies of a slot in an answer of `/v1/policies`. The same policy may occur twice, such as staged and shadow.
-fn policies_of_slot(answer: &Value, slot: Slot) -> Vec<&Value> {
-    let Some(row) = answer.get("slots").and_then(|slots| slots.get(slot.name())) else { return Vec::new() };
-    let scheduled = row.get("scheduled").and_then(|scheduled| scheduled.get("policy"));
-    let single = ["active", "previous", "shadow"].iter().filter_map(|state| row.get(*state)).chain(scheduled);
-    single.filter(|policy| policy.is_object()).chain(list(row, "staged")).collect()
+fn policies_of_slot(answer: &PoliciesView, slot: Slot) -> Vec<&PolicyView> {
+    let row = answer.slots.get(slot);
+    let scheduled = row.scheduled.iter().flat_map(|scheduled| &scheduled.policy);
+    [&row.active, &row.previous, &row.shadow].into_iter().flatten().chain(scheduled).chain(&row.staged).collect()
 }
 
 /// Finds a policy's slot and complete digest by the digest, by at least 8 digits of it, or by its name.
 pub async fn find_policy(api: &ApiClient, text: &str) -> Result<(Slot, String), Failure> {
-    single_match(&api.get("/v1/policies").await?, text)
+    single_match(&api.read("/v1/policies").await?, text)
 }
 
-fn single_match(answer: &Value, text: &str) -> Result<(Slot, String), Failure> {
+fn single_match(answer: &PoliciesView, text: &str) -> Result<(Slot, String), Failure> {
     let prefix = IdPrefix::parse(text);
-    let by_digits = |policy: &Value| {
-        let digest = field(policy, "digest");
+    let by_digits = |policy: &PolicyView| {
+        let digest = field(&policy.digest);
         let digits = digest.strip_prefix("sha256:").unwrap_or(&digest);
         prefix.as_ref().is_some_and(|prefix| digits.starts_with(prefix.digits()))
     };
     let name = trim_copied(text);
     // Several policies may have the same name, with different configs. A name refers only to a staged or shadow policy.
-    let by_name = |policy: &Value| {
-        field(policy, "name") == name && ["staged", "shadow"].contains(&field(policy, "state").as_str())
+    let by_name = |policy: &PolicyView| {
+        policy.name.as_deref() == Some(name) && (policy.state == "staged" || policy.state == "shadow")
     };
-    let find_all = |fits: &dyn Fn(&Value) -> bool| {
+    let find_all = |fits: &dyn Fn(&PolicyView) -> bool| {
         let mut matches: Vec<(Slot, String)> = Vec::new();
         for slot in Slot::ALL {
             for policy in policies_of_slot(answer, slot).into_iter().filter(|policy| fits(policy)) {
-                let matching = (slot, field(policy, "digest"));
+                let matching = (slot, field(&policy.digest));
                 if !matches.contains(&matching) {
                     matches.push(matching);
                 }
@@ -269,12 +272,10 @@ impl Activate {
     pub async fn run(self) -> Result<(), Failure> {
         let api = self.admin.client()?;
         let (slot, digest) = find_policy(&api, &self.digest).await?;
-        let mut body = json!({ "digest": digest, "emergency": self.emergency, "reason": self.reason });
-        if let (Some(round), Some(body)) = (self.round, body.as_object_mut()) {
-            body.insert("round".into(), round.into());
-        }
-        let message = |answer: &Value| {
-            let round = field(answer, "round");
+        let body =
+            ActivateBody { digest: digest.clone(), round: self.round, emergency: self.emergency, reason: self.reason };
+        let message = |answer: &EffectiveFrom| {
+            let round = field(&answer.round);
             format!("{digest} decides the {slot} slot from round {round} on; {}", memory_text(answer))
         };
         self.admin.send_change(&api, (Method::POST, &format!("/v1/policies/{slot}/activate")), &body, message).await
@@ -313,15 +314,15 @@ impl ShadowPolicy {
         let api = self.admin.client()?;
         match (named_slot, self.end) {
             (Ok(slot), true) => {
-                let body = json!({ "digest": null, "reason": self.reason });
-                let message = |_: &Value| format!("the {slot} slot has no shadow policy any more");
+                let body = ShadowBody { digest: None, reason: self.reason };
+                let message = |_: &IgnoredAny| format!("the {slot} slot has no shadow policy any more");
                 self.admin
                     .send_change(&api, (Method::POST, &format!("/v1/policies/{slot}/shadow")), &body, message)
                     .await
             }
             (Ok(slot), false) => {
                 let answer = api.get(&format!("/v1/policies/{slot}/shadow")).await?;
-                self.admin.output.print(&answer, |answer| shadow_text(slot, answer.get("shadow")))
+                self.admin.output.show(&answer, |answer: &ShadowOf| shadow_text(slot, answer.shadow.as_ref()))
             }
             (Err(_), true) => Err(Failure::usage(
                 "--end takes a slot",
@@ -330,9 +331,9 @@ impl ShadowPolicy {
             (Err(_), false) => {
                 let (slot, digest) = find_policy(&api, &self.what).await?;
                 require_round_slot(slot)?;
-                let body = json!({ "digest": digest, "reason": self.reason });
-                let message = |answer: &Value| {
-                    let from = field(answer, "round");
+                let body = ShadowBody { digest: Some(digest.clone()), reason: self.reason };
+                let message = |answer: &EffectiveFrom| {
+                    let from = field(&answer.round);
                     format!(
                         "{digest} runs beside the active {slot} policy from round {from} on, without effect; {}\n\
                          `pingward policy shadow {slot}` shows where its decisions differ",
@@ -347,9 +348,9 @@ impl ShadowPolicy {
     }
 }
 
-fn dry_run_text(slot: Slot, answer: &Value) -> String {
-    let policy = format!("{} {} ({})\n", field(answer, "name"), field(answer, "version"), field(answer, "digest"));
-    let differences = answer.get("differences").filter(|differences| differences.is_object());
+fn dry_run_text(slot: Slot, answer: &DryRunView) -> String {
+    let policy = format!("{} {} ({})\n", field(&answer.name), field(&answer.version), field(&answer.digest));
+    let differences = answer.differences.as_ref();
     match differences {
         Some(_) => format!("{policy}{}nothing was staged\n", shadow_text(slot, differences)),
         None => {
@@ -358,43 +359,41 @@ fn dry_run_text(slot: Slot, answer: &Value) -> String {
     }
 }
 
-fn shadow_text(slot: Slot, shadow: Option<&Value>) -> String {
-    let Some(shadow) = shadow.filter(|shadow| shadow.is_object()) else {
+fn shadow_text(slot: Slot, shadow: Option<&ShadowView>) -> String {
+    let Some(shadow) = shadow else {
         return format!("the {slot} slot has no shadow policy; start one with `pingward policy shadow DIGEST`\n");
     };
-    let none = Value::Null;
-    let sums = |policy: &str, name: &str| field(shadow.get(policy).unwrap_or(&none), name);
     let mut columns = Columns::new(&["", "points", "warned", "suspended", "banned", "paused", "clamped", "faults"]);
-    for name in ["active", "shadow"] {
-        let fields = ["points", "warned", "suspended", "banned", "held", "clamped", "faults"];
-        columns.row([name.to_string()].into_iter().chain(fields.iter().map(|field| sums(name, field))));
+    for (name, sums) in [("active", &shadow.active), ("shadow", &shadow.shadow)] {
+        let counts = [sums.warned, sums.suspended, sums.banned, sums.held, sums.clamped, sums.faults];
+        columns.row([name.into(), field(&sums.points)].into_iter().chain(counts.iter().map(field)));
     }
     let mut text = format!(
         "{} ({} to {}): {} with different decisions, first in round {}\n{}",
-        pluralize(&field(shadow, "rounds"), "round", "rounds"),
-        shadow.get("since_round").and_then(Value::as_u64).map_or(0, |round| round + 1),
-        field(shadow, "round"),
-        field(shadow, "rounds_otherwise"),
-        field(shadow, "first_difference"),
+        pluralize(&shadow.rounds, "round", "rounds"),
+        shadow.since_round + 1,
+        field(&shadow.round),
+        field(&shadow.rounds_otherwise),
+        field(&shadow.first_difference),
         columns.text("")
     );
-    if let Some(fault) = shadow.get("fault").filter(|fault| fault.is_object()) {
-        let (round, kind, message) = (field(fault, "round"), field(fault, "kind"), field(fault, "message"));
+    if let Some(fault) = &shadow.fault {
+        let (round, kind, message) = (field(&fault.round), field(&fault.kind), field(&fault.message));
         text.push_str(&format!("last fault of the shadow, in round {round}: {kind}: {message}\n"));
     }
-    if let Some(round) = shadow.get("returned").and_then(Value::as_u64) {
+    if let Some(round) = shadow.returned {
         text.push_str(&format!(
             "the shadow failed too often: the cluster would have returned to the previous policy in round {round}; \
              the comparison ends there\n"
         ));
     }
-    if field(shadow, "late") == "yes" {
+    if shadow.late {
         text.push_str("the first rounds of the shadow are missing: this super's history does not go back that far\n");
     }
-    if field(shadow, "waits") == "yes" {
+    if shadow.waits {
         text.push_str("the shadow waits for a policy that is not compiled on this super; see its log\n");
     }
-    let members = list(shadow, "members");
+    let members = &shadow.members;
     if members.is_empty() {
         text.push_str("no node would get other points or another standing\n");
         return text;
@@ -411,29 +410,28 @@ fn shadow_text(slot: Slot, shadow: Option<&Value>) -> String {
     ]);
     for member in members {
         columns.row([
-            short(member, "node"),
-            field(member, "name"),
-            field(member, "first_difference"),
-            field(member, "standing"),
-            field(member, "shadow_standing"),
-            field(member, "points"),
-            field(member, "shadow_points")
-                + if member.get("unseen_rounds").and_then(Value::as_u64) > Some(0) { " + unknown" } else { "" },
-            field(member, "shadow_reason"),
+            short(&member.node),
+            field(&member.name),
+            field(&member.first_difference),
+            field(&member.standing),
+            field(&member.shadow_standing),
+            field(&member.points),
+            field(&member.shadow_points) + if member.unseen_rounds > 0 { " + unknown" } else { "" },
+            field(&member.shadow_reason),
         ]);
     }
     text.push_str(&columns.text(""));
     for member in members {
-        let unseen = member.get("unseen_rounds").and_then(Value::as_u64).unwrap_or_default();
+        let unseen = member.unseen_rounds;
         if unseen > 0 {
             text.push_str(&format!(
                 "{} {} was banned and so not pinged in {unseen} of these rounds: its shadow points are unknown\n",
-                short(member, "node"),
-                field(member, "name"),
+                short(&member.node),
+                field(&member.name),
             ));
         }
     }
-    let all = shadow.get("members_otherwise").and_then(Value::as_u64).unwrap_or_default();
+    let all = shadow.members_otherwise;
     if all > members.len() as u64 {
         text.push_str(&format!("and {} more\n", all - members.len() as u64));
     }
@@ -452,25 +450,24 @@ pub struct Status {
 impl Status {
     pub async fn run(self) -> Result<(), Failure> {
         let answer = self.source.api()?.get("/v1/policies").await?;
-        self.source.output().print(&answer, status_text)
+        self.source.output().show(&answer, status_text)
     }
 }
 
-fn status_text(answer: &Value) -> String {
+fn status_text(answer: &PoliciesView) -> String {
     let mut columns = Columns::new(&["slot", "place", "name", "version", "digest", "node", "state", "why"]);
     for slot in Slot::ALL {
         for policy in policies_of_slot(answer, slot) {
             for node in nodes(policy) {
-                let name = node.get("name").and_then(Value::as_str);
                 columns.row([
                     slot.name().into(),
-                    field(policy, "state"),
-                    field(policy, "name"),
-                    field(policy, "version"),
-                    short(policy, "digest"),
-                    name.map_or_else(|| short(node, "node"), Into::into),
-                    field(node, "state"),
-                    field(node, "why"),
+                    field(&policy.state),
+                    field(&policy.name),
+                    field(&policy.version),
+                    short(&policy.digest),
+                    node_name(node),
+                    field(&node.state),
+                    field(&node.why),
                 ]);
             }
         }

@@ -5,19 +5,23 @@ use std::sync::Once;
 use std::time::Duration;
 
 use api::directory::Directory;
+use api::request::{IssuePermit, PermitRole, RevokePermit};
+use api::view::{PermitView, Permits, Status};
 use clap::{Args, Subcommand};
 use commands::client::ApiClient;
 use commands::failure::Failure;
 use commands::options::admin::AdminOptions;
 use commands::options::duration::duration_ms;
 use commands::options::values::role;
-use commands::text::{Columns, field, list, note, short, time};
+use commands::text::{Columns, field, note, short, time};
 use config::text::format_utc;
 use config::{PeerAddress, Role};
 use http::Method;
 use kernel::base::id::Digest;
 use kernel::base::text::trim_copied;
+use kernel::supers::permits::TrustedRole;
 use net::joining::token::{JoinToken, new_secret};
+use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 
 const DEFAULT_VALID_MS: u64 = 24 * 3_600_000;
@@ -73,15 +77,10 @@ impl Token {
         match self {
             Self::Create(create) => create.run().await,
             Self::Revoke(revoke) => revoke.run().await,
-            Self::List(admin) => admin.output.print(&admin.client()?.get("/v1/permits").await?, |answer| {
+            Self::List(admin) => admin.output.show(&admin.client()?.get("/v1/permits").await?, |answer: &Permits| {
                 let mut columns = Columns::new(&["id", "role", "expires", "used by"]);
-                for row in list(answer, "permits") {
-                    columns.row([
-                        id_of(&field(row, "digest")),
-                        field(row, "role"),
-                        time(row, "expires_ms"),
-                        short(row, "used_by"),
-                    ]);
+                for row in &answer.permits {
+                    columns.row([id_of(&row.digest), field(&row.role), time(row.expires_ms), short(&row.used_by)]);
                 }
                 columns.text("no tokens; `pingward token create ROLE` creates one")
             }),
@@ -101,13 +100,17 @@ impl Create {
         let api = if needs_permit { self.admin.client()? } else { self.admin.client_or_anonymous()? };
         let mut token = public_token(&api, role).await?;
         let mut id = None;
-        if needs_permit {
+        if let Some(trusted) = role.trusted() {
             token.secret = new_secret().map_err(|error| Failure::plain(format!("cannot get random bytes: {error}")))?;
             let (digest, valid_ms) =
                 (Digest::of(&token.secret).to_string(), self.valid_for.unwrap_or(DEFAULT_VALID_MS));
-            let body = json!({ "digest": digest, "role": role.name(), "valid_ms": valid_ms, "reason": self.reason });
+            let permit_role = match trusted {
+                TrustedRole::Super => PermitRole::Super,
+                TrustedRole::Validator => PermitRole::Validator,
+            };
+            let body = IssuePermit { digest: digest.clone(), role: permit_role, valid_ms, reason: self.reason };
             issue_permit(&api, &body).await?;
-            let expires_ms = find_permit(&api, &digest).await?.get("expires_ms").and_then(Value::as_u64).unwrap_or(0);
+            let expires_ms = find_permit(&api, &digest).await?.expires_ms;
             note(&format!("this token admits one {role} until {}; keep it secret", format_utc(expires_ms)));
             (token.expires_ms, id) = (Some(expires_ms), Some(id_of(&digest)));
         }
@@ -127,9 +130,9 @@ impl Revoke {
     async fn run(self) -> Result<(), Failure> {
         let api = self.admin.client()?;
         let named = self.token.parse::<JoinToken>().map_or(self.token, |token| Digest::of(&token.secret).to_string());
-        let digest = field(&find_permit(&api, &named).await?, "digest");
-        let body = json!({ "digest": digest, "reason": self.reason });
-        let message = |_: &Value| format!("revoked the token {}", id_of(&digest));
+        let digest = find_permit(&api, &named).await?.digest;
+        let body = RevokePermit { digest: digest.clone(), reason: self.reason };
+        let message = |_: &IgnoredAny| format!("revoked the token {}", id_of(&digest));
         self.admin.send_change(&api, (Method::POST, "/v1/permits/revoke"), &body, message).await
     }
 }
@@ -147,10 +150,10 @@ async fn public_token(api: &ApiClient, role: Role) -> Result<JoinToken, Failure>
 }
 
 /// A new cluster learns in its first round that its supers support permits.
-async fn issue_permit(api: &ApiClient, body: &Value) -> Result<Value, Failure> {
+async fn issue_permit(api: &ApiClient, body: &IssuePermit) -> Result<Value, Failure> {
     let notice = Once::new();
     loop {
-        let is_new = api.get("/v1/status").await?.get("round").and_then(Value::as_u64) < Some(2);
+        let is_new = api.read::<Status>("/v1/status").await?.round < Some(2);
         match api.send(Method::POST, "/v1/permits", body).await {
             Err(failure) if is_new && failure.code.as_deref() == Some("unsupported") => {
                 notice.call_once(|| note("waiting for the end of the cluster's first round"));
@@ -161,10 +164,10 @@ async fn issue_permit(api: &ApiClient, body: &Value) -> Result<Value, Failure> {
     }
 }
 
-async fn find_permit(api: &ApiClient, digest: &str) -> Result<Value, Failure> {
-    let answer = api.get("/v1/permits").await?;
-    let permit = list(&answer, "permits").iter().find(|permit| id_of(&field(permit, "digest")) == id_of(digest));
-    permit.cloned().ok_or_else(|| {
+async fn find_permit(api: &ApiClient, digest: &str) -> Result<PermitView, Failure> {
+    let answer: Permits = api.read("/v1/permits").await?;
+    let permit = answer.permits.into_iter().find(|permit| id_of(&permit.digest) == id_of(digest));
+    permit.ok_or_else(|| {
         Failure::new("there is no such token, or it has expired", "`pingward token list` shows the valid ones")
     })
 }

@@ -2,10 +2,11 @@
 
 use std::path::PathBuf;
 
+use api::view::explanation::Explanation;
 use clap::Args;
+use commands::client::decode;
 use commands::failure::Failure;
 use commands::read::explain::{ABOUT, Question, Source, long_about};
-use serde_json::Value;
 
 use super::reproduce;
 
@@ -42,10 +43,8 @@ impl Explain {
         let api = self.source.client()?;
         let explanation = self.question.answer(&api, output).await?;
         let Some(file) = self.reproduce else { return Ok(()) };
-        let file = file.unwrap_or_else(|| {
-            let round = explanation.get("round").and_then(Value::as_u64).unwrap_or_default();
-            format!("decision-round-{round}.json").into()
-        });
+        let explanation: Explanation = decode(&explanation)?;
+        let file = file.unwrap_or_else(|| format!("decision-round-{}.json", explanation.round).into());
         reproduce::write(&api, &explanation, &file).await?;
         let file = file.display();
         output.explain(&format!("\nwrote {file}\nanyone can check it offline: pingward explain --replay {file}\n"))

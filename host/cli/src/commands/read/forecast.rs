@@ -1,12 +1,14 @@
 //! `pingward forecast`: shows which nodes are likely to go down, and learns the constants of the forecast.
 
+use api::view::{ForecastFit, NetworkForecast, NodeForecast, NodeView, Nodes, ScoredConstants};
 use clap::{Args, Subcommand};
+use commands::client::decode;
 use commands::failure::Failure;
 use commands::options::admin::AdminOptions;
 use commands::options::resolve;
 use commands::options::source::ReadOptions;
-use commands::read::figures::{figure_text, known_figures, number};
-use commands::text::{Columns, NONE, field, list, pluralize, short};
+use commands::read::figures::known_figures;
+use commands::text::{Columns, field, pluralize, short};
 use serde_json::Value;
 
 /// Rank the nodes by their chance of going down, or show one node's uptime and forecast
@@ -53,86 +55,93 @@ enum ForecastCommand {
 impl Forecast {
     pub async fn run(self) -> Result<(), Failure> {
         if let Some(ForecastCommand::Learn(admin)) = self.command {
-            return admin.output.print(&admin.client()?.get("/v1/forecast/fit").await?, fit_text);
+            return admin.output.show(&admin.client()?.get("/v1/forecast/fit").await?, fit_text);
         }
         let api = self.source.api()?;
         if let Some(node) = &self.node {
             let node = resolve::node(&api, node).await?;
             return self.source.show(&format!("/v1/nodes/{node}/forecast"), owner_text).await;
         }
-        let mut network = api.get("/v1/forecast").await?;
-        let is_first_week = list(&network, "horizons").is_empty();
+        let mut answer = api.get("/v1/forecast").await?;
+        let network: NetworkForecast = decode(&answer)?;
+        let is_first_week = network.horizons.is_empty();
         let sort = if is_first_week { "failures_7d".into() } else { format!("down_{}h_percent", self.hours) };
         let page = api.get(&format!("/v1/nodes?sort=-{sort}&limit={}", self.limit)).await?;
-        let ranked = list(&page, "nodes").iter().filter(|node| number(node, &sort).is_some());
-        if let Some(network) = network.as_object_mut() {
-            network.insert("nodes".into(), ranked.cloned().collect());
+        let sent = page.get("nodes").and_then(Value::as_array).into_iter().flatten().cloned();
+        let is_ranked = |node: &NodeView| !known_figures(std::slice::from_ref(node), |name| name == sort).is_empty();
+        let (nodes, sent): (Vec<_>, Vec<_>) =
+            decode::<Nodes>(&page)?.nodes.into_iter().zip(sent).filter(|(node, _)| is_ranked(node)).unzip();
+        if let Some(answer) = answer.as_object_mut() {
+            answer.insert("nodes".into(), sent.into());
         }
-        self.source.output().print(&network, |network| ranking_text(network, &self.hours))
+        self.source.output().print(&answer, |_| ranking_text(&network, &nodes, &self.hours))
     }
 }
 
-fn owner_text(answer: &Value) -> String {
-    let missing = match field(answer, "no_forecast").as_str() {
+fn owner_text(answer: &NodeForecast) -> String {
+    let missing = match answer.figures.no_forecast.as_deref().unwrap_or_default() {
         "first_week" => Some("Forecasts begin when the cluster has observed its nodes for a week."),
         "not_up" => Some("The node has no forecast, because it is not up."),
         "new" => Some("The node gets a forecast once it has been up at the end of an hour."),
         _ => None,
     };
-    list(answer, "sentences").iter().filter_map(Value::as_str).chain(missing).map(|line| format!("{line}\n")).collect()
+    answer.sentences.iter().map(String::as_str).chain(missing).map(|line| format!("{line}\n")).collect()
 }
 
-fn ranking_text(network: &Value, hours: &str) -> String {
-    let summary = match list(network, "horizons").iter().find(|horizon| field(horizon, "hours") == hours) {
+fn ranking_text(network: &NetworkForecast, nodes: &[NodeView], hours: &str) -> String {
+    let summary = match network.horizons.iter().find(|horizon| horizon.hours.to_string() == hours) {
         Some(horizon) => format!(
             "Expected to go down within {}: {:.1} of {}.",
             pluralize(&hours, "hour", "hours"),
-            number(horizon, "expected_failures").unwrap_or_default(),
-            pluralize(&field(network, "forecasts"), "node", "nodes"),
+            horizon.expected_failures,
+            pluralize(&network.forecasts, "node", "nodes"),
         ),
         None => format!(
             "Forecasts begin in {}, when the cluster has observed its nodes for a week.",
-            pluralize(&field(network, "hours_until_forecasts"), "hour", "hours"),
+            pluralize(&network.hours_until_forecasts, "hour", "hours"),
         ),
     };
-    let nodes = list(network, "nodes");
     if nodes.is_empty() {
         return format!("{summary}\n");
     }
     let figures = known_figures(nodes, |name| name != "uptime_hour_percent");
-    let headings: Vec<_> = ["name", "key"].into_iter().chain(figures.iter().map(|(_, heading)| *heading)).collect();
+    let headings: Vec<_> = ["name", "key"].into_iter().chain(figures.iter().map(|figure| figure.heading)).collect();
     let mut columns = Columns::new(&headings);
     for node in nodes {
-        let figures = figures.iter().map(|(name, _)| figure_text(node, name));
-        columns.row([field(node, "name"), short(node, "node")].into_iter().chain(figures));
+        let figures = figures.iter().map(|figure| field(&figure.text(node)));
+        columns.row([field(&node.name), short(&node.node)].into_iter().chain(figures));
     }
     format!("{summary}\n\n{}", columns.text("no nodes"))
 }
 
-fn fit_text(fit: &Value) -> String {
+fn fit_text(fit: &ForecastFit) -> String {
     const KEYS: [&str; 2] = ["prior_failures_milli", "prior_hours_milli"];
-    const SCORES: [(&str, usize); 5] =
-        [("forecast", 2), ("observed", 2), ("skill", 1), ("top_right", 1), ("top_caught", 1)];
-    let pair = |name| fit.get(name).unwrap_or(&Value::Null);
+    let values = |scored: &ScoredConstants| {
+        [scored.prior_failures_milli, scored.prior_hours_milli].map(|value| value.to_string())
+    };
+    let percent = |percent: Option<f64>, digits: usize| field(&percent.map(|percent| format!("{percent:.digits$} %")));
     let mut constants = Columns::new(&["constants", KEYS[0], KEYS[1], "log loss"]);
     let mut scores =
         Columns::new(&["constants", "within", "forecast", "observed", "skill", "top 1 % right", "top 1 % caught"]);
-    for name in ["current", "learned"] {
-        let [failures, hours] = KEYS.map(|key| field(pair(name), key));
-        let loss = number(pair(name), "log_loss").unwrap_or_default();
-        constants.row([name.into(), failures, hours, format!("{loss:.4}")]);
-        for horizon in list(pair(name), "horizons") {
-            let cells = SCORES.map(|(score, digits)| {
-                let percent = number(horizon, &format!("{score}_percent"));
-                percent.map_or_else(|| NONE.into(), |percent| format!("{percent:.digits$} %"))
-            });
-            scores.row([name.into(), format!("{} h", field(horizon, "hours"))].into_iter().chain(cells));
+    for (name, scored) in [("current", &fit.current), ("learned", &fit.learned)] {
+        let [failures, hours] = values(scored);
+        constants.row([name.into(), failures, hours, format!("{:.4}", scored.log_loss)]);
+        for horizon in &scored.horizons {
+            scores.row([
+                name.into(),
+                format!("{} h", horizon.hours),
+                percent(horizon.forecast_percent, 2),
+                percent(horizon.observed_percent, 2),
+                percent(horizon.skill_percent, 1),
+                percent(horizon.top_right_percent, 1),
+                percent(horizon.top_caught_percent, 1),
+            ]);
         }
     }
-    let advice = if fit.get("recommended") == Some(&Value::Bool(true)) {
-        let commands =
-            KEYS.map(|key| format!("\n  pingward cluster set forecast.{key} {}", field(pair("learned"), key)));
-        format!("The learned constants are better. To use them:{}", commands.concat())
+    let advice = if fit.recommended {
+        let command = |(key, value)| format!("\n  pingward cluster set forecast.{key} {value}");
+        let commands: String = KEYS.into_iter().zip(values(&fit.learned)).map(command).collect();
+        format!("The learned constants are better. To use them:{commands}")
     } else {
         "Keep the current constants: the learned ones do not lower the log loss by 1 % or more.".into()
     };
@@ -141,9 +150,9 @@ fn fit_text(fit: &Value) -> String {
          skill: 100 % is perfect; 0 % is no better than the same forecast for all nodes\n\
          top 1 %: the nodes with the highest forecast; how many went down, and their share of all failures\n\n\
          {advice}\n",
-        field(fit, "fitted_hours"),
-        pluralize(&field(fit, "members"), "node", "nodes"),
-        field(fit, "scored_hours"),
+        field(&fit.fitted_hours),
+        pluralize(&fit.members, "node", "nodes"),
+        field(&fit.scored_hours),
         constants.text(""),
         scores.text(""),
     )
@@ -157,8 +166,11 @@ mod tests {
 
     #[test]
     fn the_ranking_has_only_columns_with_values() {
-        let node = json!({ "name": "a", "node": "8a88e3dd74", "uptime_day_percent": 99.999, "failures_7d": 3 });
-        let text = ranking_text(&json!({ "hours_until_forecasts": 1, "nodes": [node] }), "6");
+        let reliability = decode(&json!({ "uptime_day_percent": 99.999, "failures_7d": 3 })).unwrap();
+        let node = NodeView { name: Some("a".into()), node: "8a88e3dd74".into(), reliability, ..NodeView::default() };
+        let network =
+            NetworkForecast { hours_until_forecasts: 1, forecasts: 0, horizons: Vec::new(), uptime: Vec::new() };
+        let text = ranking_text(&network, &[node], "6");
         assert!(text.starts_with("Forecasts begin in 1 hour,"), "{text}");
         assert!(
             text.ends_with("name  key       uptime 24 h  failures 7 d\na     8a88e3dd  99.99 %      3\n"),
@@ -168,13 +180,15 @@ mod tests {
 
     #[test]
     fn recommended_constants_come_with_commands_that_set_them() {
-        let learned = json!({ "prior_failures_milli": 20, "prior_hours_milli": 900 });
-        let text = fit_text(&json!({ "learned": learned, "recommended": true }));
+        let learned =
+            ScoredConstants { prior_failures_milli: 20, prior_hours_milli: 900, ..ScoredConstants::default() };
+        let fit = ForecastFit { learned, recommended: true, ..ForecastFit::default() };
+        let text = fit_text(&fit);
         let mut settings = kernel::machine::settings::Settings::default();
         for (key, value) in text.lines().filter_map(|line| line.split_once("cluster set ")?.1.split_once(' ')) {
             settings.set(key, value).unwrap();
         }
         assert_eq!((settings.prior_failures_milli, settings.prior_hours_milli), (20, 900));
-        assert!(!fit_text(&json!({ "learned": learned, "recommended": false })).contains("cluster set"));
+        assert!(!fit_text(&ForecastFit { recommended: false, ..fit }).contains("cluster set"));
     }
 }

@@ -1,10 +1,10 @@
 //! `queue`: shows the order in which the last settled round pinged the followers.
 
+use api::view;
 use clap::Args;
 use commands::failure::Failure;
 use commands::options::source::{PageOptions, ReadOptions};
-use commands::text::{Columns, field, list, pluralize, short};
-use serde_json::Value;
+use commands::text::{Columns, field, pluralize, short};
 
 /// Show the queue of followers in the order in which the last settled round pinged them
 ///
@@ -25,21 +25,21 @@ impl Queue {
     }
 }
 
-fn queue_text(answer: &Value) -> String {
+fn queue_text(answer: &view::Queue) -> String {
     let mut columns = Columns::new(&["turn", "name", "key", "standing", "address"]);
-    for entry in list(answer, "queue") {
+    for entry in &answer.queue {
         columns.row([
-            field(entry, "position"),
-            field(entry, "name"),
-            short(entry, "node"),
-            field(entry, "standing"),
-            field(entry, "address"),
+            field(&entry.position),
+            field(&entry.name),
+            short(&entry.node),
+            field(&entry.standing),
+            field(&entry.address),
         ]);
     }
-    let empty = match answer.get("outdated").filter(|outdated| outdated.is_object()) {
+    let empty = match &answer.outdated {
         Some(outdated) => {
-            let members = pluralize(&field(outdated, "members"), "member", "members");
-            let range = field(outdated, "accept_versions");
+            let members = pluralize(&outdated.members, "member", "members");
+            let range = field(&outdated.accept_versions);
             format!("the queue is empty: the cluster accepts only versions {range}, which excludes {members}")
         }
         None => "the queue is empty: no follower has joined yet".into(),
@@ -50,6 +50,7 @@ fn queue_text(answer: &Value) -> String {
 #[cfg(test)]
 mod tests {
     use crate::testing::{KEY, check};
+    use commands::client::decode;
     use serde_json::json;
 
     use super::*;
@@ -61,17 +62,21 @@ mod tests {
         { "position": 2, "node": KEY, "name": null, "address": null, "standing": "probation" },
     ] });
         check(
-            &queue_text(&answer),
+            &queue_text(&decode(&answer).unwrap()),
             "
 turn  name        key       standing   address
 1     follower-2  8a88e3dd  good       127.0.0.1:8081
 2     -           8a88e3dd  probation  -
 ",
         );
-        check(&queue_text(&json!({ "queue": [] })), "the queue is empty: no follower has joined yet\n");
-        let outdated = json!({ "queue": [], "outdated": { "members": 5, "accept_versions": ">=0.2, <0.3" } });
         check(
-            &queue_text(&outdated),
+            &queue_text(&decode(&json!({ "round": 3, "queue": [] })).unwrap()),
+            "the queue is empty: no follower has joined yet\n",
+        );
+        let outdated =
+            json!({ "round": 3, "queue": [], "outdated": { "members": 5, "accept_versions": ">=0.2, <0.3" } });
+        check(
+            &queue_text(&decode(&outdated).unwrap()),
             "the queue is empty: the cluster accepts only versions >=0.2, <0.3, which excludes 5 members\n",
         );
     }

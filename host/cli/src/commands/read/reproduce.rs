@@ -4,6 +4,7 @@
 use std::io::Write as _;
 use std::path::Path;
 
+use api::view::explanation::Explanation;
 use api::view::{InputsView, JudgedView, PaidView, RowAnswer, TariffView, hex};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -11,14 +12,14 @@ use commands::client::{ApiClient, printable};
 use commands::failure::Failure;
 use commands::files::read_text;
 use commands::options::output::OutputOptions;
-use commands::text::{field, list, pluralize};
+use commands::text::pluralize;
 use kernel::base::id::Digest;
 use kernel::base::standing::Standing;
 use kernel::policies::columns::Inputs;
 use kernel::policies::decide::{Fault, FaultKind, LimitSettings, Policy, Slot};
 use net::files;
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::commands::author::capture;
 use crate::commands::author::component::create_engine;
@@ -44,8 +45,8 @@ struct RecordedCall {
 }
 
 /// Fetches the calls of an explained round, and writes them to a new file.
-pub async fn write(api: &ApiClient, explanation: &Value, file: &Path) -> Result<(), Failure> {
-    let round = explanation.get("round").and_then(Value::as_u64).unwrap_or_default();
+pub async fn write(api: &ApiClient, explanation: &Explanation, file: &Path) -> Result<(), Failure> {
+    let round = explanation.round;
     let failed =
         |message: String| Failure::new(message, "name another file after --reproduce").at(file.display().to_string());
     if file.exists() {
@@ -58,7 +59,7 @@ pub async fn write(api: &ApiClient, explanation: &Value, file: &Path) -> Result<
             call => calls.push(call?),
         }
     }
-    let node = field(explanation, "node");
+    let node = explanation.node.clone();
     if !calls.iter().flat_map(|call| &call.inputs.members).any(|row| row.node == node) {
         let message = format!("no policy decided about this node in round {round}");
         return Err(Failure::new(message, "choose another round with --round"));
@@ -74,9 +75,8 @@ pub async fn write(api: &ApiClient, explanation: &Value, file: &Path) -> Result<
 }
 
 async fn fetch(api: &ApiClient, round: u64, slot: Slot) -> Result<RecordedCall, Failure> {
-    let page = async |skip: usize| {
-        capture::read_view(round, api.get(&format!("/v1/rounds/{round}/inputs?slot={slot}&skip={skip}")).await?)
-    };
+    let page =
+        async |skip: usize| api.read::<InputsView>(&format!("/v1/rounds/{round}/inputs?slot={slot}&skip={skip}")).await;
     let mut inputs = page(0).await?;
     while inputs.members.len() < inputs.population {
         let members = page(inputs.members.len()).await?.members;
@@ -112,12 +112,11 @@ pub fn replay(file: &Path, output: OutputOptions) -> Result<(), Failure> {
             Failure::new(printable(&message), hint).at(&location)
         })?);
     }
-    output.print(&json!({ "node": recorded.node, "calls": results }), |answer| {
-        let call = |call: &Value| {
-            let [slot, name, round, members, decision, policy, input] =
-                ["slot", "name", "round", "members", "decision", "policy", "input"].map(|name| field(call, name));
-            let members = pluralize(&members, "member", "members");
-            let result = if call.get("repeated") == Some(&Value::Bool(true)) {
+    output.print(&json!({ "node": recorded.node, "calls": results }), |_| {
+        let call = |call: &ReplayedCall| {
+            let ReplayedCall { slot, name, round, members, decision, policy, input, .. } = call;
+            let members = pluralize(members, "member", "members");
+            let result = if call.repeated {
                 format!("the same answer for {members}, byte for byte")
             } else {
                 "there is no answer to compare".into()
@@ -127,10 +126,25 @@ pub fn replay(file: &Path, output: OutputOptions) -> Result<(), Failure> {
                  decision  {decision}\n  policy    {policy}\n  input     {input}\n"
             )
         };
-        let calls: String = list(answer, "calls").iter().map(call).collect();
+        let calls: String = results.iter().map(call).collect();
         let round = recorded.calls.first().map_or(0, |call| call.inputs.round);
-        format!("node {}\n{calls}Any super shows these digests at /v1/rounds/{round}.\n", field(answer, "node"))
+        format!("node {}\n{calls}Any super shows these digests at /v1/rounds/{round}.\n", recorded.node)
     })
+}
+
+/// The result of a call that was run again.
+#[derive(Serialize)]
+struct ReplayedCall {
+    slot: String,
+    round: u64,
+    name: String,
+    members: usize,
+    /// Whether there was an answer to compare.
+    repeated: bool,
+    decision: String,
+    answer: Option<RowAnswer>,
+    policy: String,
+    input: String,
 }
 
 /// A policy's answer in the form of the file.
@@ -141,8 +155,8 @@ struct DerivedAnswer {
 }
 
 impl RecordedCall {
-    /// Returns the result as JSON, or the first difference.
-    fn replay(&self, engine: &policy::Engine, node: &str) -> Result<Value, String> {
+    /// Returns the result, or the first difference.
+    fn replay(&self, engine: &policy::Engine, node: &str) -> Result<ReplayedCall, String> {
         let view = &self.inputs;
         let inputs = capture::inputs(view)?;
         let component =
@@ -171,11 +185,17 @@ impl RecordedCall {
                 describe(own.answer, &policy)
             }
         };
-        Ok(json!({
-            "slot": view.slot, "round": view.round, "name": policy.description().name, "members": view.members.len(),
-            "repeated": !timed_out,
-            "decision": decision, "answer": own.answer, "policy": view.policy, "input": view.input,
-        }))
+        Ok(ReplayedCall {
+            slot: view.slot.clone(),
+            round: view.round,
+            name: policy.description().name.clone(),
+            members: view.members.len(),
+            repeated: !timed_out,
+            decision,
+            answer: own.answer,
+            policy: view.policy.clone(),
+            input: view.input.clone(),
+        })
     }
 }
 

@@ -1,10 +1,10 @@
 //! `rewards`: shows the points of all nodes.
 
+use api::view;
 use clap::Args;
 use commands::failure::Failure;
 use commands::options::source::{PageOptions, ReadOptions};
-use commands::text::{Columns, field, list, short};
-use serde_json::Value;
+use commands::text::{Columns, field, short};
 
 /// Show what each node has earned, claimed and lost to penalties
 #[derive(Debug, Args)]
@@ -23,24 +23,25 @@ impl Rewards {
     }
 }
 
-fn rewards_text(answer: &Value) -> String {
+fn rewards_text(answer: &view::Rewards) -> String {
     let mut columns = Columns::new(&["name", "key", "earned", "claimed", "penalties", "address"]);
-    for row in list(answer, "rewards") {
+    for row in &answer.rewards {
         columns.row([
-            field(row, "name"),
-            short(row, "node"),
-            field(row, "earned"),
-            field(row, "claimed"),
-            field(row, "penalties"),
-            field(row, "address"),
+            field(&row.name),
+            short(&row.node),
+            field(&row.earned),
+            field(&row.claimed),
+            field(&row.penalties),
+            field(&row.address),
         ]);
     }
-    format!("{}total issued: {}\n", columns.text("no node has earned points"), field(answer, "total_issued"))
+    format!("{}total issued: {}\n", columns.text("no node has earned points"), field(&answer.total_issued))
 }
 
 #[cfg(test)]
 mod tests {
     use crate::testing::{KEY, check};
+    use commands::client::decode;
     use serde_json::json;
 
     use super::*;
@@ -49,7 +50,7 @@ mod tests {
     fn rewards_end_with_the_total() {
         let answer = json!({ "rewards": [{ "node": KEY, "name": "a", "address": null, "earned": 30, "claimed": 5, "penalties": 1 }], "total_issued": 36 });
         check(
-            &rewards_text(&answer),
+            &rewards_text(&decode(&answer).unwrap()),
             "
 name  key       earned  claimed  penalties  address
 a     8a88e3dd  30      5        1          -

@@ -1,13 +1,14 @@
 //! `rounds`: shows settled rounds, and accepts the loss of nodes.
 
+use api::request::Reason;
+use api::view::{self, Accepted, RoundView};
 use clap::{Args, Subcommand};
 use commands::failure::Failure;
 use commands::options::admin::AdminOptions;
 use commands::options::source::{PageOptions, ReadOptions};
 use commands::options::values::reason;
-use commands::text::{Columns, NONE, field, list, pairs, pluralize, short, time};
+use commands::text::{Columns, NONE, field, pairs, pluralize, short, time};
 use http::Method;
-use serde_json::{Value, json};
 
 /// Show settled rounds, or one of them; accept the loss of nodes
 #[derive(Debug, Args)]
@@ -56,60 +57,55 @@ enum RoundsChange {
     Accept(AcceptRound),
 }
 
-fn rounds_text(answer: &Value) -> String {
+fn rounds_text(answer: &view::Rounds) -> String {
     let mut columns =
         Columns::new(&["round", "time", "up", "down", "unknown", "issued", "moves", "suspect", "reward", "ban"]);
-    for round in list(answer, "rounds") {
-        let none = Value::Null;
-        let policies = round.get("policies").unwrap_or(&none);
+    for round in &answer.rounds {
         columns.row([
-            field(round, "round"),
-            time(round, "time_ms"),
-            field(round, "up"),
-            field(round, "down"),
-            field(round, "unknown"),
-            field(round, "issued"),
-            field(round, "moves"),
-            if field(round, "suspect") == "yes" { field(round, "causes") } else { "no".into() },
-            short(policies, "reward"),
-            short(policies, "ban"),
+            field(&round.round),
+            time(round.time_ms),
+            field(&round.up),
+            field(&round.down),
+            field(&round.unknown),
+            field(&round.issued),
+            field(&round.moves),
+            if round.suspect { field(&round.causes) } else { "no".into() },
+            short(&round.policies.reward),
+            short(&round.policies.ban),
         ]);
     }
-    let beyond = field(answer, "ends_at");
-    let none =
-        if beyond == NONE { "no round is settled yet".into() } else { format!("the last settled round is {beyond}") };
-    columns.text(&none)
+    match &answer.links.ends_at {
+        Some(end) => columns.text(&format!("the last settled round is {end}")),
+        None => columns.text("no round is settled yet"),
+    }
 }
 
-fn round_text(round: &Value) -> String {
+fn round_text(RoundView { summary: round, slots, .. }: &RoundView) -> String {
     let mut text = pairs(&[
-        ("round", field(round, "round")),
-        ("term", field(round, "term")),
-        ("settled", time(round, "time_ms")),
-        ("suspect", field(round, "suspect")),
-        ("causes", field(round, "causes")),
-        (
-            "up / down / unknown",
-            format!("{} / {} / {}", field(round, "up"), field(round, "down"), field(round, "unknown")),
-        ),
-        ("points issued", field(round, "issued")),
-        ("changes of standing", field(round, "moves")),
+        ("round", field(&round.round)),
+        ("term", field(&round.term)),
+        ("settled", time(round.time_ms)),
+        ("suspect", field(&round.suspect)),
+        ("causes", field(&round.causes)),
+        ("up / down / unknown", format!("{} / {} / {}", field(&round.up), field(&round.down), field(&round.unknown))),
+        ("points issued", field(&round.issued)),
+        ("changes of standing", field(&round.moves)),
         (
             "deferred / paused / clamped",
-            format!("{} / {} / {}", field(round, "deferred"), field(round, "held"), field(round, "clamped")),
+            format!("{} / {} / {}", field(&round.deferred), field(&round.held), field(&round.clamped)),
         ),
-        ("settings version", field(round, "settings_version")),
-        ("digest", field(round, "digest")),
+        ("settings version", field(&round.settings_version)),
+        ("digest", field(&round.digest)),
     ]);
     let mut columns = Columns::new(&["slot", "policy", "called", "fuel", "fault"]);
-    for part in list(round, "slots") {
-        let fault = part.get("fault").filter(|fault| fault.is_object());
+    for part in slots {
+        let fault = part.fault.as_ref();
         columns.row([
-            field(part, "slot"),
-            field(part, "policy"),
-            field(part, "called"),
-            field(part, "fuel"),
-            fault.map_or_else(|| NONE.into(), |fault| format!("{}: {}", field(fault, "kind"), field(fault, "message"))),
+            field(&part.slot),
+            field(&part.policy),
+            field(&part.called),
+            field(&part.fuel),
+            fault.map_or_else(|| NONE.into(), |fault| format!("{}: {}", field(&fault.kind), field(&fault.message))),
         ]);
     }
     text.push('\n');
@@ -135,10 +131,10 @@ pub struct AcceptRound {
 
 impl AcceptRound {
     pub async fn run(self) -> Result<(), Failure> {
-        let body = json!({ "reason": self.reason });
-        let message = |answer: &Value| {
-            let up = pluralize(&field(answer, "up"), "member", "members");
-            format!("accepted: the new baseline is the {up} that answered in round {}", field(answer, "round"))
+        let body = Reason { reason: self.reason };
+        let message = |answer: &Accepted| {
+            let up = pluralize(&answer.up, "member", "members");
+            format!("accepted: the new baseline is the {up} that answered in round {}", field(&answer.round))
         };
         self.admin.send_change(&self.admin.client()?, (Method::POST, "/v1/rounds/accept"), &body, message).await
     }
@@ -146,6 +142,9 @@ impl AcceptRound {
 
 #[cfg(test)]
 mod tests {
+    use commands::client::decode;
+    use serde_json::json;
+
     use crate::testing::check;
 
     use super::*;
@@ -157,17 +156,19 @@ mod tests {
             "round": 9, "term": 1, "time_ms": 1_764_064_502_123_u64, "suspect": true, "causes": ["lag"], "up": 3, "down": 1,
             "unknown": 0, "issued": 30, "moves": 0, "deferred": 0, "held": 0, "clamped": 0,
             "policies": { "reward": digest, "ban": null }, "settings_version": 1, "digest": digest,
+            "members": 4, "marks": { "missing": 1, "trusted_up": 4, "partials": 1, "lagging": 1, "asked_twice": 0,
+                                     "disputed": 0, "term_before": 1 },
             "slots": [{ "slot": "reward", "policy": digest, "called": true, "input": digest, "fuel": 12_000,
                         "fault": { "kind": "trap", "message": "my own words" } }],
         });
         check(
-            &rounds_text(&json!({ "rounds": [round] })),
+            &rounds_text(&decode(&json!({ "rounds": [round] })).unwrap()),
             "
 round  time                  up  down  unknown  issued  moves  suspect  reward    ban
 9      2025-11-25 09:55:02Z  3   1     0        30      0      lag      ba7816bf  -
 ",
         );
-        let text = round_text(&round);
+        let text = round_text(&decode(&round).unwrap());
         assert!(text.contains("up / down / unknown          3 / 1 / 0\n"), "{text}");
         assert!(text.contains(&format!("reward  {digest}  yes     12000  trap: my own words\n")), "{text}");
     }

@@ -7,28 +7,30 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::time::Duration;
 
+use api::events::WarningEvent;
 use api::notify::condition::Condition;
 use api::notify::{Kind, Notification, Sink, Subject};
+use api::view::{MoveView, NodeDetail, OwnerEvent};
 use clap::Args;
 use clap::builder::PossibleValuesParser;
 use config::NotifyConfig;
 use kernel::base::id::NodeId;
 use net::cluster_time::system_time_ms;
 use net::retry::RetryDelay;
-use serde_json::{Value, json};
+use serde_json::json;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::HookOptions;
-use crate::client::{ApiClient, DEFAULT_URL};
+use crate::client::{ApiClient, DEFAULT_URL, decode};
 use crate::failure::Failure;
 use crate::hooks::Notifier;
 use crate::options::duration::duration_ms;
 use crate::options::logs::Logs;
 use crate::options::output::{Format, OutputOptions};
 use crate::options::resolve;
-use crate::read::events::EventReader;
-use crate::text::{field, format_utc, print};
+use crate::read::events::{Event, EventReader};
+use crate::text::{format_utc, print};
 
 const EVENTS: &str = "/v1/events?kinds=standing,warning,owner";
 /// Shortest and longest time between two readings of all nodes, and between two attempts to connect.
@@ -105,12 +107,23 @@ async fn find_nodes(
     let mut nodes = BTreeMap::new();
     for name in names {
         let node = resolve::node(api, name).await?;
-        let condition = Condition::default().updated(&api.get(&format!("/v1/nodes/{node}")).await?, offline_after);
+        let condition = Condition::default().updated(&api.read(&format!("/v1/nodes/{node}")).await?, offline_after);
         let hint = "`pingward nodes --role follower` lists the followers";
         let condition = condition.ok_or_else(|| Failure::new(format!("`{name}` is not a follower"), hint))?;
         nodes.insert(node, Some(condition.without_problems()));
     }
     Ok(nodes)
+}
+
+/// The node that an event is about. The next reading of all nodes covers an event that cannot be read.
+fn node_of(event: &Event) -> Option<NodeId> {
+    let node = match event.kind.as_str() {
+        "standing" => decode::<MoveView>(&event.data).ok()?.node,
+        "warning" => decode::<WarningEvent>(&event.data).ok()?.node,
+        "owner" => decode::<OwnerEvent>(&event.data).ok()?.node,
+        _ => return None,
+    };
+    NodeId::parse(&node).ok()
 }
 
 struct Watcher {
@@ -161,7 +174,7 @@ impl Watcher {
             let next_reading = Instant::now() + (self.offline_after / 2).clamp(MIN_PAUSE, MAX_PAUSE);
             while let Ok(event) = timeout_at(next_reading, events.next()).await {
                 let event = event?.ok_or_else(|| Failure::plain("the super closed the stream"))?;
-                let node = NodeId::parse(&field(&event.data, "node")).ok();
+                let node = node_of(&event);
                 if let Some(node) = node.filter(|node| self.nodes.contains_key(node)) {
                     self.read_node(api, node).await?;
                 }
@@ -170,14 +183,15 @@ impl Watcher {
     }
 
     async fn read_node(&mut self, api: &ApiClient, node: NodeId) -> Result<(), Failure> {
-        let detail = match api.get(&format!("/v1/nodes/{node}")).await {
-            Err(failure) if failure.code.as_deref() == Some("unknown_node") => Value::Null,
-            answer => answer?,
+        let detail: Option<NodeDetail> = match api.read(&format!("/v1/nodes/{node}")).await {
+            Err(failure) if failure.code.as_deref() == Some("unknown_node") => None,
+            answer => Some(answer?),
         };
         let before = self.nodes.remove(&node).flatten();
         let (was_known, before) = (before.is_some(), before.unwrap_or_default());
-        let condition = before.updated(&detail, self.offline_after);
-        let subject = Subject { node, name: detail.get("name").and_then(Value::as_str), time_ms: system_time_ms() };
+        let condition = detail.as_ref().and_then(|detail| before.updated(detail, self.offline_after));
+        let name = detail.as_ref().and_then(|detail| detail.node.name.as_deref());
+        let subject = Subject { node, name, time_ms: system_time_ms() };
         if let Some(condition) = &condition {
             condition.changes_since(&before, subject).into_iter().for_each(|notification| self.report(notification));
         } else if was_known && !before.is_retired {

@@ -1,7 +1,7 @@
 //! Checks the output of `statement get` offline.
 
 use api::directory::Directory;
-use api::view::{HoldingView, to_json};
+use api::view::HoldingView;
 use kernel::base::id::{LogIndex, RoundId};
 use kernel::base::standing::Standing;
 use kernel::base::units::Points;
@@ -19,12 +19,12 @@ pub(super) fn is_statement(text: &str) -> bool {
 }
 
 /// Checks one or more statements, and returns their verified fields. Without keys, checks only that they are consistent.
-pub(super) fn verify(text: &str, keys: Option<&Directory>) -> Result<Vec<Value>, Failure> {
+pub(super) fn verify(text: &str, keys: Option<&Directory>) -> Result<Vec<HoldingView>, Failure> {
     let views = serde_json::Deserializer::from_str(text).into_iter::<HoldingView>();
     let verified = views.map(|view| {
         let hint = "use the output of `pingward statement get NODE --output json`";
         let view = view.map_err(|error| Failure::new(format!("the statement cannot be read: {error}"), hint))?;
-        verify_one(&view, keys).map(|()| to_json(&view))
+        verify_one(&view, keys).map(|()| view)
     });
     verified.collect()
 }
@@ -79,6 +79,7 @@ fn parse(view: &HoldingView) -> Result<(HoldingProof, SignedStatement), String> 
 
 #[cfg(test)]
 mod tests {
+    use api::view::to_json;
     use kernel::base::envelope::STATEMENT_TYPE;
     use kernel::base::id::{ClusterId, Genesis};
     use kernel::machine::state::State;
@@ -122,14 +123,14 @@ mod tests {
     #[test]
     fn no_changed_byte_gives_other_verified_values() {
         let (text, keys) = signed_by(&[1, 2, 4]);
-        let verified = verify(&text, Some(&keys)).unwrap();
+        let verified = to_json(&verify(&text, Some(&keys)).unwrap());
         assert!(is_statement(&text) && verified[0]["wallet"] == 70);
         for at in 0..text.len() {
             let mut changed = text.clone().into_bytes();
             changed[at] ^= 1;
             // A field that is null may be missing, so a change of its name has no effect.
             if let Ok(values) = verify(&String::from_utf8(changed).unwrap(), Some(&keys)) {
-                assert_eq!(values, verified, "byte {at}");
+                assert_eq!(to_json(&values), verified, "byte {at}");
             }
         }
     }

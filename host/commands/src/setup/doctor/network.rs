@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 
 use api::directory::Directory;
+use api::view::Status;
 use config::{Config, PeerAddress, Role};
 use futures_util::future::join_all;
 use kernel::base::id::{NodeId, ProtocolVersion};
@@ -14,9 +15,9 @@ use tokio::net::TcpListener;
 
 use super::super::health::local_api;
 use super::{Finding, Verdict};
-use crate::client::ApiClient;
+use crate::client::{ApiClient, decode};
 use crate::failure::Failure;
-use crate::text::{field, format_duration, list};
+use crate::text::format_duration;
 
 const RELEASE: &str = env!("CARGO_PKG_VERSION");
 /// Above the delay of an answer on any usable network.
@@ -60,17 +61,20 @@ async fn check_running(api: &ApiClient, node: Option<NodeId>) -> Option<Vec<Find
     {
         return Some(vec![Finding::problem("node", format!("it is starting: {}", failure.message), "see its log")]);
     }
-    let status = api.get("/v1/status").await.ok()?;
-    if node.is_some_and(|node| field(&status, "node") != node.to_string()) {
+    let status: Status = match decode(&api.get("/v1/status").await.ok()?) {
+        Ok(status) => status,
+        Err(failure) => return Some(vec![Finding::problem("node", failure.message, failure.hint.unwrap_or_default())]),
+    };
+    if node.is_some_and(|node| status.node != node.to_string()) {
         return None;
     }
     let mut findings = vec![match api.get("/readyz").await {
         Ok(_) => Finding::ok("node", "it is running and ready"),
         Err(failure) => Finding::problem("node", format!("it is not ready: {}", failure.message), "see its log"),
     }];
-    let alerts = list(&status, "alerts").iter();
-    findings.extend(alerts.map(|alert| Finding::warning("node", field(alert, "summary"), field(alert, "hint"))));
-    let running = field(&status, "version");
+    let alerts = status.group.into_iter().flat_map(|group| group.alerts);
+    findings.extend(alerts.map(|alert| Finding::warning("node", alert.summary, alert.hint)));
+    let running = status.version;
     if running != RELEASE {
         let detail = format!("the node runs {running}, but this program is {RELEASE}");
         findings.push(Finding::warning("version", detail, "restart the node to complete its upgrade"));
@@ -80,7 +84,7 @@ async fn check_running(api: &ApiClient, node: Option<NodeId>) -> Option<Vec<Find
 
 async fn current_supers(api: &ApiClient) -> Option<Vec<PeerAddress>> {
     api.download("/startupz", &mut |_| Ok(())).await.ok()?;
-    Some(serde_json::from_value::<Directory>(api.get("/v1/validators/keys").await.ok()?).ok()?.super_addresses())
+    Some(api.read::<Directory>("/v1/validators/keys").await.ok()?.super_addresses())
 }
 
 async fn listen(key: &str, address: SocketAddr, findings: &mut Vec<Finding>) -> Option<TcpListener> {

@@ -1,12 +1,12 @@
 //! `pingward policy stage --dry-run`: a backtest of one policy, with the answer of a shadow.
 
-use api::view::ShadowView;
+use api::view::{DryRunView, ShadowView, non_empty};
 use commands::client::ApiClient;
 use commands::failure::Failure;
 use kernel::policies::decide::Slot;
 use kernel::replay::backtest::{Score, Trial};
 use kernel::replay::simulation::Rules;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::candidates::Library;
 use super::history::{History, no_rounds};
@@ -16,7 +16,7 @@ use super::{HOUR_MS, PeriodOptions, Results as _, signing};
 /// The result of a dry run.
 pub enum DryRun {
     /// An answer with the fields of the API's dry run.
-    Rounds(Value),
+    Rounds(Box<DryRunView>),
     /// The result of a signing policy, as JSON and as text.
     Records(Value, String),
     /// The super has no history yet, or is too old to send it. Its own dry run still works.
@@ -49,9 +49,6 @@ pub fn dry_run(
     let trials = plan.run(vec![trial], &mut history, &library)?;
     let differences = trials.first().and_then(|pair| pair.guarded.shadow()).map(ShadowView::from_dry_run);
     let description = &candidate.row.description;
-    let [name, version] =
-        [&description.name, &description.version].map(|text| Some(text).filter(|text| !text.is_empty()));
-    Ok(DryRun::Rounds(
-        json!({ "digest": candidate.digest.to_string(), "name": name, "version": version, "differences": differences }),
-    ))
+    let (name, version) = (non_empty(&description.name), non_empty(&description.version));
+    Ok(DryRun::Rounds(Box::new(DryRunView { digest: candidate.digest.to_string(), name, version, differences })))
 }

@@ -1,3 +1,5 @@
+use commands::client::decode;
+
 use super::*;
 
 const KEY: &str = "8a88e3dd7409f195fd52db2d3cba5d72ca6709bf1d94121bf3748801b40f6f5c";
@@ -11,7 +13,7 @@ fn unknown_values_of_members_are_shown_as_a_dash() {
           "leader": false, "lag": null, "reachable": null },
     ] });
     assert_eq!(
-        members_text(&answer),
+        members_text(&decode(&answer).unwrap()),
         "\
 name     key       seat  state    leader  lag  reachable  replica  address
 super-1  8a88e3dd  0     voter    yes     0    yes        0        10.0.0.1:7001

@@ -1,17 +1,26 @@
+use api::view::RemovedView;
+use serde_json::json;
+
 use super::*;
 
-fn policies() -> Value {
-    let replicas = json!([
-        { "node": "8a88e3dd00", "name": "super-1", "state": "ready", "why": null },
-        { "node": "9b99e3dd00", "name": null, "state": "failed", "why": "compile: no memory" },
-    ]);
-    let policy = |digest: &str, state: &str| json!({ "digest": digest, "name": "strict", "version": "0.2.0", "state": state, "replicas": replicas });
-    json!({ "slots": {
-        "reward": { "active": null, "previous": null, "shadow": null, "staged": [], "scheduled": null },
-        "signing": { "active": null, "previous": null, "shadow": null, "staged": [], "scheduled": null },
-        "ban": { "active": policy("sha256:aaaaaaaa11", "active"), "previous": null, "shadow": null,
-            "staged": [policy("sha256:bbbbbbbb22", "staged")], "scheduled": null },
-    } })
+fn node(key: &str, name: Option<&str>, state: &'static str, why: Option<&str>) -> ReplicaView {
+    ReplicaView { node: key.into(), name: name.map(Into::into), state: state.into(), why: why.map(Into::into) }
+}
+
+fn policy(digest: &str, state: &'static str) -> PolicyView {
+    let replicas = vec![
+        node("8a88e3dd00", Some("super-1"), "ready", None),
+        node("9b99e3dd00", None, "failed", Some("compile: no memory")),
+    ];
+    let (name, version) = (Some("strict".into()), Some("0.2.0".into()));
+    PolicyView { digest: digest.into(), name, version, state: state.into(), replicas, ..PolicyView::default() }
+}
+
+fn policies() -> PoliciesView {
+    let mut policies = PoliciesView::default();
+    policies.slots.ban.active = Some(policy("sha256:aaaaaaaa11", "active"));
+    policies.slots.ban.staged.push(policy("sha256:bbbbbbbb22", "staged"));
+    policies
 }
 
 #[test]
@@ -39,20 +48,21 @@ fn a_policy_is_found_by_eight_digits_or_by_the_name_of_a_staged_one() {
             "{nothing}"
         );
     }
-    let another = policies["slots"]["ban"]["staged"][0].clone();
-    let staged = policies["slots"]["ban"]["staged"].as_array_mut().unwrap();
-    staged.push(another);
-    staged[1]["digest"] = json!("sha256:cccccccc33");
+    policies.slots.ban.staged.push(policy("sha256:cccccccc33", "staged"));
     let two = single_match(&policies, "strict").unwrap_err();
     assert!(two.message.contains("bbbbbbbb22") && two.message.contains("cccccccc33"), "{two}");
 }
 
 #[test]
 fn the_status_of_a_signing_policy_includes_validators() {
-    let node = |name: &str, state: &str| json!({ "node": "8a88e3dd00", "name": name, "state": state, "why": null });
-    let policy = json!({ "digest": "sha256:aaaaaaaa11", "name": "basic", "version": "0.1.0", "state": "active",
-        "replicas": [node("super-1", "ready")], "validators": [node("validator-1", "waiting")] });
-    let answer = json!({ "slots": { "signing": { "active": policy, "staged": [] } } });
+    let mut answer = PoliciesView::default();
+    answer.slots.signing.active = Some(PolicyView {
+        name: Some("basic".into()),
+        version: Some("0.1.0".into()),
+        replicas: vec![node("8a88e3dd00", Some("super-1"), "ready", None)],
+        validators: vec![node("8a88e3dd00", Some("validator-1"), "waiting", None)],
+        ..policy("sha256:aaaaaaaa11", "active")
+    });
     assert_eq!(
         status_text(&answer),
         "slot     place   name   version  digest    node         state    why\n\
@@ -65,13 +75,14 @@ fn the_status_of_a_signing_policy_includes_validators() {
 fn a_shadows_differences_are_shown() {
     let sums = |points: i64, banned: u64| json!({ "points": points, "warned": 1, "suspended": 0, "banned": banned, "held": 0, "clamped": 0, "faults": 0 });
     let mut shadow = json!({
+        "policy": "sha256:aa", "suspect_rounds": 0, "recent": [],
         "since_round": 9, "round": 12, "rounds": 3, "rounds_otherwise": 1, "first_difference": 11, "members_otherwise": 2,
         "active": sums(90, 0), "shadow": sums(60, 1), "fault": null, "returned": null, "late": false, "waits": false,
         "members": [{ "node": "8a88e3dd7409", "name": "follower-1", "first_difference": 11, "standing": "warned",
             "shadow_standing": "banned", "points": 20, "shadow_points": 0, "shadow_reason": "too many misses" }],
     });
     assert_eq!(
-        shadow_text(Slot::Ban, Some(&shadow)),
+        shadow_text(Slot::Ban, Some(&decode(&shadow).unwrap())),
         "3 rounds (10 to 12): 1 with different decisions, first in round 11\n\
          \x20       points  warned  suspended  banned  paused  clamped  faults\n\
          active  90      1       0          0       0       0        0\n\
@@ -81,24 +92,23 @@ fn a_shadows_differences_are_shown() {
          and 1 more\n"
     );
     shadow["members"][0]["unseen_rounds"] = json!(40);
-    let text = shadow_text(Slot::Ban, Some(&shadow));
+    let text = shadow_text(Slot::Ban, Some(&decode(&shadow).unwrap()));
     assert!(text.contains("8a88e3dd follower-1 was banned and so not pinged in 40 of these rounds"), "{text}");
     shadow["members"] = json!([]);
     shadow["waits"] = json!(true);
-    let text = shadow_text(Slot::Ban, Some(&shadow));
+    let text = shadow_text(Slot::Ban, Some(&decode(&shadow).unwrap()));
     assert!(
         text.contains("the shadow waits for") && text.ends_with("no node would get other points or another standing\n"),
         "{text}"
     );
-    assert!(shadow_text(Slot::Ban, Some(&Value::Null)).starts_with("the ban slot has no shadow policy"));
+    assert!(shadow_text(Slot::Ban, None).starts_with("the ban slot has no shadow policy"));
 }
 
 #[test]
 fn staging_shows_which_candidate_was_removed() {
-    let mut answer = json!({ "slot": "ban", "digest": "sha256:aaaaaaaa11", "name": "strict", "version": "0.2.0",
-        "memory_empty": 0, "strikes_reset": 0, "removed": null, "replicas": [] });
+    let mut answer = StagedView { slot: "ban".into(), ..StagedView::default() };
     assert!(!staged_text(&answer).contains("removed"));
-    answer["removed"] = json!({ "digest": "sha256:bbbbbbbb22", "name": "mild" });
+    answer.removed = Some(RemovedView { digest: "sha256:bbbbbbbb22".into(), name: Some("mild".into()) });
     let text = staged_text(&answer);
     assert!(text.contains("removed: mild (sha256:bbbbbbbb22), the oldest candidate; a slot has at most 4\n"), "{text}");
 }

@@ -11,7 +11,7 @@ async fn wait_for_alerts(node: &Node, wanted: &[&str]) {
     let mut codes = Vec::new();
     let expected = timeout(HANG, async {
         loop {
-            codes = alerts.firing().iter().map(|alert| alert.code).collect::<Vec<_>>();
+            codes = alerts.firing().iter().map(|alert| alert.code.clone()).collect::<Vec<_>>();
             if codes == wanted {
                 return;
             }
