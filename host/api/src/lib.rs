@@ -1,6 +1,7 @@
 //! The JSON that clients see. Nodes write these types, and the command line reads them.
 //!
 //! - [`view`] has the bodies of responses, converted from the types of the kernel.
+//! - [`request`] has the bodies of an operator's requests, and [`payload`] the requests that owners sign.
 //! - [`problem`] has the errors, with one table of all codes.
 //! - [`events`] has the event stream and its buffer.
 //! - [`notify`] has the notifications that hooks receive.
@@ -8,6 +9,9 @@
 //!
 //! This crate opens no socket and has no route. Field names are released: they may be added, but never renamed. Doc
 //! comments of these types are published in `openapi.json`, so every public item needs one.
+//!
+//! The command line also reads the answers of older nodes. A new field is therefore an `Option`, or has
+//! `#[serde(default)]`. With `#[schema(required = true)]`, the description still says that this release sends it.
 #![cfg_attr(
     test,
     allow(
@@ -27,6 +31,8 @@ pub mod envelope;
 pub mod events;
 pub mod header;
 pub mod notify;
+pub mod payload;
 pub mod period;
 pub mod problem;
+pub mod request;
 pub mod view;
