@@ -1,8 +1,8 @@
 //! Reads tables that people type or export from a spreadsheet program.
 //!
 //! Depending on the region, such programs separate columns with commas, semicolons or tabs, and group the digits of
-//! numbers with commas, points, spaces or apostrophes. A table is read if it has only one meaning. Otherwise the problem
-//! names the line, and how to write it.
+//! numbers with commas, points, spaces or apostrophes. A table is read if it has only one meaning. Otherwise the
+//! problem names the line, and how to write it.
 
 use std::cmp::Reverse;
 

@@ -18,7 +18,8 @@
 //!
 //! Two rules keep the small program small and the builds short:
 //!
-//! - This crate needs neither wasmtime nor openraft, so it starts no node. The program passes in the function that does.
+//! - This crate needs neither wasmtime nor openraft, so it starts no node. The program passes in the function that
+//!   does.
 //! - Commands are blocking functions, and other public functions return boxed futures. The body of a public `async fn`
 //!   would be compiled again in each crate that polls it. Only thin generic wrappers are exempt.
 #![cfg_attr(

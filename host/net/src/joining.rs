@@ -1,4 +1,5 @@
-//! How a new node finds its cluster, and how it becomes a super or a validator. `kernel::supers::permits` has the rules.
+//! How a new node finds its cluster, and how it becomes a super or a validator. `kernel::supers::permits` has the
+//! rules.
 
 pub mod applicant;
 pub mod client;

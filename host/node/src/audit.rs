@@ -1,5 +1,5 @@
-//! Audits a store: passes its history to [`kernel::replay::audit`], together with the stored rows and states that must follow
-//! from it.
+//! Audits a store: passes its history to [`kernel::replay::audit`], together with the stored rows and states that must
+//! follow from it.
 
 use std::collections::VecDeque;
 
@@ -15,7 +15,6 @@ use compiler::replay::ReplayPolicies;
 /// Bytes of commands that are read at a time.
 const READ_BYTES: usize = 1 << 20;
 
-/// The result of an audit.
 #[derive(Clone, Debug)]
 pub struct AuditResult {
     /// The cluster of the store.

@@ -1,8 +1,8 @@
 //! Idempotency keys of records whose author is this node.
 //!
-//! The cluster orders each record once, by its digest. A repeated request must therefore create the same record: its nonce
-//! is the key, and its expiry is the end of the current hour. A repetition in the next hour first looks for the record
-//! with the earlier expiry. This needs no stored keys, so it also works after a restart of this node.
+//! The cluster orders each record once, by its digest. A repeated request must therefore create the same record: its
+//! nonce is the key, and its expiry is the end of the current hour. A repetition in the next hour first looks for the
+//! record with the earlier expiry. This needs no stored keys, so it also works after a restart of this node.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Mutex, PoisonError};

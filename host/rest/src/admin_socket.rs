@@ -31,27 +31,19 @@ pub enum SocketError {
         "the path of the admin socket {path} has {bytes} bytes, but the limit is {PATH_BYTES}; use a shorter node.data_dir"
     )]
     TooLong {
-        /// The socket's path.
         path: PathBuf,
         /// Its length.
         bytes: usize,
     },
     /// Another kind of file has the socket's name.
     #[error("{path} is not a socket; move it away")]
-    NotASocket {
-        /// The socket's path.
-        path: PathBuf,
-    },
+    NotASocket { path: PathBuf },
     /// Another process serves the socket.
     #[error("another process serves {path}; stop it, or use another node.data_dir")]
-    InUse {
-        /// The socket's path.
-        path: PathBuf,
-    },
+    InUse { path: PathBuf },
     /// The socket cannot be created.
     #[error("the admin socket {path} cannot be created")]
     Io {
-        /// The socket's path.
         path: PathBuf,
         /// The error of the system.
         #[source]
@@ -100,7 +92,6 @@ pub struct AdminSocket {
 }
 
 impl AdminSocket {
-    /// Path of the socket.
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.path

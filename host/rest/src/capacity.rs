@@ -29,13 +29,11 @@ pub struct Capacity {
     pub requests: Arc<Semaphore>,
     /// Large responses that clients have not read yet.
     pub unsent: UnsentResponses,
-    /// Event streams.
     pub event_streams: Arc<Semaphore>,
     /// Streams of sealed records.
     pub record_streams: Arc<Semaphore>,
     /// Lists from the state.
     pub lists: ReadLimiter,
-    /// Reads of history.
     pub history: ReadLimiter,
     /// Explanations, one at a time: each runs the ban policy, and rounds must not wait for the engine.
     pub explanations: ReadLimiter,

@@ -1,8 +1,8 @@
 //! The header `Idempotency-Key`. A client that got no answer repeats its request with the same key: it gets the first
 //! answer, and the request has no second effect.
 //!
-//! The answers to operators' requests are in the replicated state (`kernel::operator::idempotency`), so the client can ask another
-//! super. Keys of records are in `records::record_keys`. Other signed requests have a sequence, which has
+//! The answers to operators' requests are in the replicated state (`kernel::operator::idempotency`), so the client can
+//! ask another super. Keys of records are in `records::record_keys`. Other signed requests have a sequence, which has
 //! the same purpose, so the header has no further effect on them.
 
 use api::problem::{Code, Problem};

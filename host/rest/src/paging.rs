@@ -1,8 +1,8 @@
 //! Pages of lists. Every list has the same parameters, and the same links to the neighbouring pages.
 //!
 //! A client reads a list to its end with `after` and `next`, and to its start with `before` and `previous`. Without a
-//! position, a list of the past returns its newest page, and every other list its first one. Within a page, the order is
-//! always that of the list.
+//! position, a list of the past returns its newest page, and every other list its first one. Within a page, the order
+//! is always that of the list.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -93,7 +93,6 @@ pub fn seek<T: Cursor>(after: Option<&str>, before: Option<&str>) -> Result<Opti
     }
 }
 
-/// The links of a page.
 pub fn page_links<T, K: Cursor>(page: &Page<T, K>) -> PageLinks {
     PageLinks { next: page.next.as_ref().map(Cursor::write), previous: page.previous.as_ref().map(Cursor::write) }
 }

@@ -50,7 +50,6 @@ pub struct UnverifiedPayload {
     pub signer: NodeId,
     /// The payload as received.
     pub payload: Vec<u8>,
-    /// The signature of the payload.
     pub signature: Signature,
 }
 

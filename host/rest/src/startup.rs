@@ -45,7 +45,6 @@ impl StartupRouter {
         self.router(|routes| &routes.tcp)
     }
 
-    /// The router for gRPC.
     pub fn grpc(&self) -> Router {
         self.router(|routes| &routes.grpc)
     }

@@ -2,8 +2,8 @@
 //! current.
 //!
 //! The tag is part of the command and is checked when the command is applied, so no other change can happen in between.
-//! A tag covers values that operators change, but not values that change in every round: see `kernel::operator::tags`. So a read
-//! returns 304 (not modified) only if the tag covers the complete response.
+//! A tag covers values that operators change, but not values that change in every round: see `kernel::operator::tags`.
+//! So a read returns 304 (not modified) only if the tag covers the complete response.
 
 use api::problem::{Code, Problem};
 use axum::extract::{FromRequestParts, MatchedPath, Request};

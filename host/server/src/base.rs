@@ -38,7 +38,8 @@ pub struct Options {
     pub restart: Option<CancellationToken>,
     /// Receives the notifications of a super or follower.
     pub notifications: Option<Sink>,
-    /// Whether [`run`](crate::run) reloads the config file when it changes, and applies its edits also in a group of supers.
+    /// Whether [`run`](crate::run) reloads the config file when it changes, and applies its edits also in a group of
+    /// supers.
     pub watches_config: bool,
     /// The admin token of a node without a data folder.
     pub admin_token: Option<String>,

@@ -1,6 +1,7 @@
 //! Notices changes of the config file and of the components that it names.
 //!
-//! This polls, because Kubernetes replaces a mounted file by changing a link above it. That causes no event for the file.
+//! This polls, because Kubernetes replaces a mounted file by changing a link above it. That causes no event for the
+//! file.
 
 use std::os::unix::fs::MetadataExt as _;
 use std::path::PathBuf;

@@ -1,7 +1,7 @@
 //! Results of log entries that are applied, but not stored yet.
 //!
-//! The log is durable before an entry is applied, so its result can wait: after a crash, the replica applies the entries
-//! after the last checkpoint again. Rows that change several times in between are encoded and written once.
+//! The log is durable before an entry is applied, so its result can wait: after a crash, the replica applies the
+//! entries after the last checkpoint again. Rows that change several times in between are encoded and written once.
 //!
 //! Invariants: a read sees every result that was queued before it began. The file always has the state after a whole
 //! entry, together with the position of that entry. After a failed write, the store accepts no more results.

@@ -1,8 +1,8 @@
 //! Shadow policies: they run beside the active ones, without effect. See `protocol.md#policy-changes`.
 //!
 //! The state names the shadow policy of each slot. Each super computes the shadow's decisions from the stored history:
-//! [`kernel::replay::shadow`] applies the commands since the shadow's start a second time. This happens after the settlement,
-//! so it does not delay the round and cannot influence its decisions.
+//! [`kernel::replay::shadow`] applies the commands since the shadow's start a second time. This happens after the
+//! settlement, so it does not delay the round and cannot influence its decisions.
 //!
 //! Every super computes the same results, so each one can serve them, and a change of leader loses nothing. If the
 //! history of a super does not reach back to the shadow's start, its shadow starts later, and the API shows that.

@@ -1,4 +1,5 @@
-//! Compares the peak memory of a real super with its documented ceiling, while clients of its API and other nodes misbehave.
+//! Compares the peak memory of a real super with its documented ceiling, while clients of its API and other nodes
+//! misbehave.
 
 use std::convert::Infallible;
 use std::net::{IpAddr, SocketAddr};

@@ -171,7 +171,6 @@ impl Cluster {
         Some((member.name().to_owned(), node::records_of(member.context.as_ref()?)?.clone()))
     }
 
-    /// Starts the followers.
     pub async fn start_followers(&mut self, options: &Options) -> Result<(), Failure> {
         for number in 1..=options.followers {
             let mut member =
@@ -289,7 +288,6 @@ impl Cluster {
         Failure::new(format!("there is no node `{name}`"), near.unwrap_or(all))
     }
 
-    /// The key of a follower.
     pub fn follower_key(&self, name: &str) -> Option<NodeId> {
         self.followers.iter().find(|member| member.name() == name).map(|member| member.key.id())
     }

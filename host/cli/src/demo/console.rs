@@ -44,7 +44,6 @@ const COMMANDS: [&str; 12] = [
     "quit",
 ];
 
-/// A command of the console.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ConsoleCommand {
     /// Kill a node.

@@ -16,10 +16,8 @@ const SILENT_ROUNDS: u32 = 30;
 /// Rounds of good behaviour before the script repeats.
 const GOOD_ROUNDS: u32 = 12;
 
-/// A step of the script.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ScriptStep {
-    /// Stops answering.
     StopAnswering,
     /// Answers again, or tries to return after a ban.
     Return {
@@ -64,7 +62,6 @@ impl FlakyFollower {
         Self { name, phase: Phase::Earning { rounds: at.saturating_mul(STAGGER_ROUNDS) } }
     }
 
-    /// The follower's name.
     pub fn name(&self) -> &str {
         &self.name
     }

@@ -64,7 +64,6 @@ impl ReadOptions {
         self.read.map(|level| format!("&read={}", level.name())).unwrap_or_default()
     }
 
-    /// The output options.
     pub const fn output(&self) -> OutputOptions {
         self.from.output
     }

@@ -3,7 +3,8 @@
 //! All replicas must derive the same state from the same log. This includes supers of two releases that run together,
 //! and old entries that are replayed from history. So a release that changes `apply` keeps the old behaviour for lower
 //! levels. Every super reports the highest level that it supports; the leader raises the cluster's level with
-//! [`Command::RaiseLevel`](crate::machine::command::Command::RaiseLevel) once all supers support it. A level never falls.
+//! [`Command::RaiseLevel`](crate::machine::command::Command::RaiseLevel) once all supers support it. A level never
+//! falls.
 //!
 //! | level | what changed |
 //! |---|---|
@@ -13,9 +14,9 @@
 //! | 3 | release 0.4.0, see below |
 //! | 4 | release 0.5.0, see below |
 //!
-//! To add a level: add its constant and make it [`FeatureLevel::NEWEST`], test for it with [`State::has_level`] wherever
-//! `apply` changes its behaviour, and describe it here. The stored state then gets a new format automatically, which
-//! `host/docs/storage.md` must list.
+//! To add a level: add its constant and make it [`FeatureLevel::NEWEST`], test for it with [`State::has_level`]
+//! wherever `apply` changes its behaviour, and describe it here. The stored state then gets a new format automatically,
+//! which `host/docs/storage.md` must list.
 //!
 //! From level 1 on:
 //!
@@ -33,8 +34,8 @@
 //!
 //! From level 2 on:
 //!
-//! - The answers to operators' requests with an idempotency key are stored. See [`idempotency`](crate::operator::idempotency). A
-//!   restore from a backup drops those about changes that it undoes.
+//! - The answers to operators' requests with an idempotency key are stored. See
+//!   [`idempotency`](crate::operator::idempotency). A restore from a backup drops those about changes that it undoes.
 //! - Operators can remove members that left and have no points. See [`remove`](crate::members::remove).
 //! - A member is not forgotten before all its claims have expired. Below level 2, only the last claim counted.
 //! - The change log has singular nouns for a compensation of one line or one point.

@@ -148,7 +148,8 @@ pub struct Meta {
     /// Resources that the policies last needed.
     #[n(34)]
     pub policy_usage: Option<PolicyUsage>,
-    /// Digest of points, standings and wallets after the last settlement. See [`divergence`](crate::machine::divergence).
+    /// Digest of points, standings and wallets after the last settlement. See
+    /// [`divergence`](crate::machine::divergence).
     #[n(35)]
     pub holdings_digest: Option<Digest>,
     /// The latest sealed statement. Not used below [`FeatureLevel::THREE`].

@@ -24,7 +24,8 @@ pub mod objection;
 use maintenance::Window;
 use objection::Objection;
 
-/// See [`Command::Owner`](crate::machine::command::Command::Owner). The signature was verified before the command was proposed.
+/// See [`Command::Owner`](crate::machine::command::Command::Owner). The signature was verified before the command was
+/// proposed.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct OwnerRequest {
     /// The member that signed it.

@@ -1,11 +1,11 @@
 //! Idempotency keys of operators' requests.
 //!
-//! A client that gets no answer does not know whether its request was applied. It repeats the request with the same key,
-//! perhaps to another super. The repetition gets the first answer and has no second effect. The answers are part of the
-//! replicated state, so this also holds after a change of the leader or a restart.
+//! A client that gets no answer does not know whether its request was applied. It repeats the request with the same
+//! key, perhaps to another super. The repetition gets the first answer and has no second effect. The answers are part
+//! of the replicated state, so this also holds after a change of the leader or a restart.
 //!
-//! Only answers to accepted requests are stored. A rejected request has changed nothing and can be repeated with the same
-//! key, for example when a policy is ready.
+//! Only answers to accepted requests are stored. A rejected request has changed nothing and can be repeated with the
+//! same key, for example when a policy is ready.
 
 use minicbor::{Decode, Encode};
 

@@ -21,8 +21,8 @@ use crate::machine::state::{Effects, State};
 use crate::points::ledger::Account;
 use crate::policies::decide::{Slot, Tariff};
 
-/// Orders records: [`Command::Order`](crate::machine::command::Command::Order). Every signature was checked before the command
-/// was proposed.
+/// Orders records: [`Command::Order`](crate::machine::command::Command::Order). Every signature was checked before the
+/// command was proposed.
 #[derive(Clone, Debug, PartialEq, Eq, Default, Encode, Decode)]
 pub struct Order {
     /// Time set by the leader, ms since 1970.

@@ -3,9 +3,9 @@
 //! Replicas apply a settlement as the leader proposed it. An [`Auditor`] first derives the settlement itself: it
 //! verifies the signed partial reports, merges them, evaluates the guard and runs the policies.
 //!
-//! The leader builds a settlement from the state at [`Settle::state_index`], and other commands can enter the log before
-//! the settlement does. The caller therefore announces each settlement before the commands that precede it. The auditor
-//! checks it when its own state passes that index, and needs neither a second state nor a buffer of commands.
+//! The leader builds a settlement from the state at [`Settle::state_index`], and other commands can enter the log
+//! before the settlement does. The caller therefore announces each settlement before the commands that precede it. The
+//! auditor checks it when its own state passes that index, and needs neither a second state nor a buffer of commands.
 //!
 //! Invariant: the log of honest supers gives no [`Stop::Difference`], whichever release wrote it.
 

@@ -1,7 +1,7 @@
 //! Backtests: what a policy would have done over a cluster's history or an uptime trace.
 //!
-//! A [`Trial`] is one policy in a [simulated](crate::replay::simulation) cluster of its own, and its [`Score`] is the result.
-//! Trials share nothing, so they can run in parallel. [`signing`] compares verdicts on stored records instead.
+//! A [`Trial`] is one policy in a [simulated](crate::replay::simulation) cluster of its own, and its [`Score`] is the
+//! result. Trials share nothing, so they can run in parallel. [`signing`] compares verdicts on stored records instead.
 //!
 //! Invariant: the same steps and policies give the same score on any machine.
 

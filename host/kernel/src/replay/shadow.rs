@@ -7,8 +7,8 @@
 //!
 //! The shadow has less data where the two states diverge. A member that is banned in reality is not pinged, so the
 //! shadow sees it as unknown, and as down if it stays away after the ban. A member that is banned only in the shadow
-//! returns in the first round in which it is up after the ban. A claim that was paid in reality takes at most the points
-//! that the member has earned in the shadow, and is never an over-claim there.
+//! returns in the first round in which it is up after the ban. A claim that was paid in reality takes at most the
+//! points that the member has earned in the shadow, and is never an over-claim there.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;

@@ -1,4 +1,5 @@
-//! Settles rounds in states that are never stored: those of [shadows](crate::replay::shadow) and [backtests](crate::replay::backtest).
+//! Settles rounds in states that are never stored: those of [shadows](crate::replay::shadow) and
+//! [backtests](crate::replay::backtest).
 //!
 //! Invariant: a simulation runs the code of [`State::apply`], so its guard, guardrails and probation are those of a
 //! cluster. It leaves out only the work that serves the disk, readers and other supers.

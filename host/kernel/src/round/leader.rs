@@ -93,8 +93,8 @@ pub struct LeaderRounds {
 }
 
 impl LeaderRounds {
-    /// Call this when the [`Command::StartTerm`](crate::machine::command::Command::StartTerm) of `term` is applied. The first
-    /// [`LeaderRounds::step`] opens the first round.
+    /// Call this when the [`Command::StartTerm`](crate::machine::command::Command::StartTerm) of `term` is applied. The
+    /// first [`LeaderRounds::step`] opens the first round.
     #[must_use]
     pub const fn new(term: Term, now_us: u64) -> Self {
         Self { opening: RoundOpener::new(term, now_us), rounds: VecDeque::new() }

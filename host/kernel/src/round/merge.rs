@@ -22,8 +22,8 @@
 //!
 //! Invariant: `unknown` is caused by the cluster and `down` by the member. No failure of a super makes a member down.
 //!
-//! [`audit`](crate::replay::audit) repeats the merge and the guard of old rounds. A change of their results therefore needs a new
-//! feature level.
+//! [`audit`](crate::replay::audit) repeats the merge and the guard of old rounds. A change of their results therefore
+//! needs a new feature level.
 
 use alloc::string::{String, ToString};
 use alloc::vec;

@@ -1,15 +1,15 @@
 //! The life cycle of a ban. See `protocol.md#standing`.
 //!
-//! 1. **Begin.** The ban policy asks for a ban, and [`judge`](crate::settlement::judge) applies it within the guardrails. Or an
-//!    operator bans the member.
+//! 1. **Begin.** The ban policy asks for a ban, and [`judge`](crate::settlement::judge) applies it within the
+//!    guardrails. Or an operator bans the member.
 //! 2. **While it lasts**, the member is out of the queue, and every hello is rejected: [`Member::ban`].
 //! 3. **Change.** New settings shorten bans that are longer than they allow. An operator can lift a ban.
 //! 4. **End.** No timer ends a ban. After its last round the member may join again, and then it is on probation:
 //!    [`Member::end_ban`], which [`join`](crate::members::join) calls.
 //!
-//! Two more modules depend on how a ban ends. [`queue`](crate::members::queue) forgets members some time after their ban:
-//! [`Member::rounds_absent`]. [`shadow`](crate::replay::shadow) lets members join again that are banned only in the simulated
-//! state.
+//! Two more modules depend on how a ban ends. [`queue`](crate::members::queue) forgets members some time after their
+//! ban: [`Member::rounds_absent`]. [`shadow`](crate::replay::shadow) lets members join again that are banned only in
+//! the simulated state.
 
 use alloc::collections::BTreeSet;
 use alloc::format;

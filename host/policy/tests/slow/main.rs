@@ -1,4 +1,5 @@
-//! Tests that need clang, or compile the interpreter of JavaScript. `cargo test` does not run them; `.ci/run slow` does.
+//! Tests that need clang, or compile the interpreter of JavaScript. `cargo test` does not run them; `.ci/run slow`
+//! does.
 #![allow(
     missing_docs,
     clippy::unwrap_used,

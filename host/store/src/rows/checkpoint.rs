@@ -1,5 +1,5 @@
-//! The file with a validator's checkpoint: SHA-256 of the rest, then CBOR. Without the checksum, a validator would blame
-//! the supers for a fault of its own disk.
+//! The file with a validator's checkpoint: SHA-256 of the rest, then CBOR. Without the checksum, a validator would
+//! blame the supers for a fault of its own disk.
 
 use kernel::base::id::Digest;
 use kernel::replay::audit::Checkpoint;

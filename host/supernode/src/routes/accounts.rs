@@ -11,7 +11,6 @@ use super::response::ReadResponse;
 use super::short_ids::find_node;
 use crate::routes::path::{PathParam, PathValue};
 
-/// The owner of an account.
 #[derive(Clone, Copy, Debug)]
 pub enum AccountOwner {
     /// The treasury, which issues points.

@@ -1,7 +1,7 @@
 //! Determines the address of a super, the other supers, and whether an empty super may create a cluster.
 //!
-//! An empty super that creates a second cluster splits the network. It may create one only if no other super of its config
-//! can have a cluster, and no file beside its key names a cluster.
+//! An empty super that creates a second cluster splits the network. It may create one only if no other super of its
+//! config can have a cluster, and no file beside its key names a cluster.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};

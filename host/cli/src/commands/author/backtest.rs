@@ -1,6 +1,7 @@
 //! `pingward policy backtest`: what policies would have done over a cluster's history or an uptime trace.
 //!
-//! The policies run in this process. [`kernel::replay::backtest`] simulates and counts; these modules read, schedule and print.
+//! The policies run in this process. [`kernel::replay::backtest`] simulates and counts; these modules read, schedule
+//! and print.
 
 mod candidates;
 mod document;

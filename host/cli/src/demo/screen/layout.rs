@@ -1,7 +1,7 @@
 //! Turns a view and the window's size into lines, without any I/O.
 //!
-//! From top to bottom, the areas are: address and token, status, events, answer, prompt. The prompt, the address and the
-//! token get their lines first, and then the answer. The status and the events share the rest.
+//! From top to bottom, the areas are: address and token, status, events, answer, prompt. The prompt, the address and
+//! the token get their lines first, and then the answer. The status and the events share the rest.
 
 use std::ops::Range;
 

@@ -65,8 +65,8 @@ pub struct OperateOnce {
     /// Digest of the idempotency key that the client has chosen.
     #[n(0)]
     pub key: Digest,
-    /// Digest of the request's content, see [`request_digest`](crate::operator::idempotency::request_digest). The super that
-    /// proposes the command computes it, so that all replicas compare the same value.
+    /// Digest of the request's content, see [`request_digest`](crate::operator::idempotency::request_digest). The super
+    /// that proposes the command computes it, so that all replicas compare the same value.
     #[n(1)]
     pub request: Digest,
     /// As in [`OperateIf`]; `None` = no condition.

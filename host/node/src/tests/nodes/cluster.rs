@@ -151,7 +151,6 @@ impl TestCluster {
         self.supers.iter().map(Super::at).collect()
     }
 
-    /// A folder of this test.
     pub(super) fn folder(&self, name: &str) -> std::path::PathBuf {
         self.dir.path().join(name)
     }

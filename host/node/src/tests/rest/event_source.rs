@@ -12,7 +12,6 @@ pub struct EventSource {
 pub struct Message {
     /// Its type, `message` if the server sent none.
     pub kind: String,
-    /// Its data.
     pub data: String,
     /// Its `lastEventId`.
     pub id: String,

@@ -1,6 +1,7 @@
 //! Runs trials on several threads.
 //!
-//! All trials take one batch of steps before the next batch is read, so history is read once and never fills the memory.
+//! All trials take one batch of steps before the next batch is read, so history is read once and never fills the
+//! memory.
 
 use std::cmp::Reverse;
 use std::num::NonZeroUsize;
