@@ -206,10 +206,12 @@ impl Child {
 }
 
 fn answer_error(kind: AnswerKind, why: &str, limits: &CompileLimits) -> CompileError {
+    // Some allocations of the compiler panic instead of aborting: mappings, and its own collections.
+    const OUT_OF_MEMORY: [&str; 2] = ["Cannot allocate memory", "out-of-memory error"];
     match kind {
         AnswerKind::Refused => CompileError::Refused(why.into()),
         AnswerKind::Host => CompileError::Host(why.into()),
-        AnswerKind::Artefact | AnswerKind::Panicked => match why.contains("Cannot allocate memory") {
+        AnswerKind::Artefact | AnswerKind::Panicked => match OUT_OF_MEMORY.iter().any(|text| why.contains(text)) {
             true => CompileError::Memory { bytes: limits.memory_bytes },
             false => CompileError::Panicked(why.into()),
         },
@@ -400,7 +402,8 @@ mod tests {
             );
             assert!(crate::CHECKS.contains(&check));
         }
-        let panicked = answer_error(AnswerKind::Panicked, "mmap: Cannot allocate memory (os error 12)", &limits);
-        assert_eq!(panicked, CompileError::Memory { bytes: 1 << 30 });
+        for why in ["mmap: Cannot allocate memory (os error 12)", "unhandled out-of-memory error: out of memory"] {
+            assert_eq!(answer_error(AnswerKind::Panicked, why, &limits), CompileError::Memory { bytes: 1 << 30 });
+        }
     }
 }
