@@ -1,6 +1,6 @@
 //! The role of a follower: the node of an owner, which supers ping and pay.
 //!
-//! [`start`] connects the parts. [`role`] keeps a stream to each observing super, answers its pings, and publishes what
+//! [`start()`] connects the parts. [`role`] keeps a stream to each observing super, answers its pings, and publishes what
 //! the supers report as a [`role::FollowerView`]. The API ([`FollowerPart`]), the [`metrics`] and the notifications
 //! ([`notify`]) only read that view.
 //!

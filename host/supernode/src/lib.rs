@@ -1,6 +1,6 @@
 //! The role of a super: it pings the followers, runs the policies, and replicates the cluster's state.
 //!
-//! [`start`] connects the parts:
+//! [`start()`] connects the parts:
 //!
 //! - The [`group`] is the replicated state, and the only way to change it.
 //! - [`grpc`] receives the followers' streams, and passes their messages through the [`mailbox`] to the [`rounds`].

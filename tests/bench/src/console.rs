@@ -47,7 +47,8 @@ pub(crate) struct Options {
 /// Runs the benchmark. Returns whether all targets were met.
 pub(crate) fn run(options: &Options) -> Result<bool> {
     let Some(chromium) = find_chromium() else {
-        test_support::skip("the console was not measured: run apt-get install chromium");
+        anyhow::ensure!(std::env::var_os("CI").is_none(), "chromium is missing, and CI is set");
+        eprintln!("SKIPPED: the console was not measured: run apt-get install chromium");
         return Ok(true);
     };
     let dir = tempfile::tempdir()?;
