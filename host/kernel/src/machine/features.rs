@@ -13,6 +13,7 @@
 //! | 2 | release 0.3.0, see below |
 //! | 3 | release 0.4.0, see below |
 //! | 4 | release 0.5.0, see below |
+//! | 5 | release 0.6.0, see below |
 //!
 //! To add a level: add its constant and make it [`FeatureLevel::NEWEST`], test for it with [`State::has_level`]
 //! wherever `apply` changes its behaviour, and describe it here. The stored state then gets a new format automatically,
@@ -52,6 +53,9 @@
 //!
 //! - Operators can issue permits, with which supers and validators join. See [`permits`](crate::supers::permits).
 //! - The values of members that change in each round are stored as columns.
+//!
+//! From level 5 on:
+//!
 
 use core::fmt;
 
@@ -74,8 +78,10 @@ impl FeatureLevel {
     pub const THREE: Self = Self(3);
     /// The first level after release 0.4.0.
     pub const FOUR: Self = Self(4);
+    /// The first level after release 0.5.0.
+    pub const FIVE: Self = Self(5);
     /// The highest level that this release supports.
-    pub const NEWEST: Self = Self::FOUR;
+    pub const NEWEST: Self = Self::FIVE;
 }
 
 impl fmt::Display for FeatureLevel {
