@@ -7,22 +7,27 @@
 //! period ends. If a super is gone, the link dials the next one. Each problem is logged with a remedy.
 //!
 //! A follower cannot prefer a super, on purpose: the order follows from the keys (`super_selector`).
+//!
+//! Invariant: the simulation runs this code, and a seed must repeat. So the role is one future that spawns no task, each
+//! `select!` is `biased`, and timers are those of tokio. Wall clock, random numbers and connections come from the
+//! [`Platform`].
 
 use std::net::IpAddr;
 use std::sync::atomic::AtomicU32;
 use std::sync::{Arc, Mutex};
-use std::time::Instant;
 
 use api::events::Events;
 use config::PeerAddress;
+use futures_util::future::try_join_all;
 use kernel::base::id::{ClusterId, NodeId, ProtocolVersion};
+use kernel::base::random::Random;
 use kernel::members::HelloRejection;
-use net::cluster_time::system_time_ms;
 use net::keys::NodeKey;
 use net::known_peers::{KnownPeers, KnownPeersError};
 use net::network_faults::NetworkFaults;
+use net::platform::Platform;
 use tokio::sync::{Semaphore, watch};
-use tokio::task::JoinSet;
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use wire::message::{FollowerStatus, SUPERS};
 
@@ -33,6 +38,7 @@ mod backoff;
 mod discovery;
 mod link;
 pub mod messages;
+mod startup;
 mod super_selector;
 mod super_stream;
 mod transport;
@@ -41,6 +47,7 @@ use api::announced_policies::KnownPolicies;
 pub use discovery::discover_supers;
 use net::dial;
 pub use net::dial::DialError;
+pub use startup::PreparedFollower;
 use super_selector::SuperSelector;
 
 /// Supers that a follower attaches to at once, until a welcome contains the cluster's setting.
@@ -72,6 +79,8 @@ pub struct FollowerSettings {
     pub stop_at_first_failure: bool,
     /// Simulated network faults, for the demo and for tests.
     pub network_faults: NetworkFaults,
+    /// The clocks and the network of the machine.
+    pub platform: Arc<dyn Platform>,
     /// Receives events about policies.
     pub events: Events,
     /// Counts pings and refusals.
@@ -231,18 +240,24 @@ pub async fn run(
         return Err(FollowerError::NoSupers);
     }
     let port = match settings.connect_port {
-        0 => dial::free_port().map_err(FollowerError::System)?,
+        0 => settings.platform.free_port().map_err(FollowerError::System)?,
         port => port,
     };
-    let rng = backoff::seeded_random().map_err(|error| FollowerError::System(std::io::Error::other(error)))?;
+    let rng = Random::new(settings.platform.random_seed().map_err(FollowerError::System)?);
     let selector = SuperSelector::new(settings.key.id(), &settings.supers, &settings.known, rng);
     view.send_modify(|view| {
         view.cluster = settings.known.cluster();
         view.supers = selector.links();
     });
     let mut directory_supers = settings.directory_supers.clone();
+    let dialer = dial::Dialer {
+        key: settings.key.clone(),
+        known: settings.known.clone(),
+        network_faults: settings.network_faults.clone(),
+    };
     let shared = Arc::new(link::SharedState {
         settings,
+        dialer,
         view,
         stop,
         started: Instant::now(),
@@ -254,30 +269,17 @@ pub async fn run(
         absence: Mutex::default(),
         missed_pings: AtomicU32::new(0),
     });
-    let mut links = JoinSet::new();
-    // One link for each possible super. The selector limits how many of them dial.
-    for _ in 0..SUPERS {
-        links.spawn(link::run(Arc::clone(&shared)));
-    }
-    // If one link fails, this function returns and drops the set, which ends the other links.
+    // One link for each possible super. The selector limits how many of them dial. If one link fails, this function
+    // returns and drops the others.
+    let mut links = try_join_all((0..SUPERS).map(|_| link::run(Arc::clone(&shared))));
     loop {
-        let ended = tokio::select! {
+        tokio::select! {
+            biased;
             Ok(()) = directory_supers.changed() => {
                 let supers = directory_supers.borrow_and_update().clone();
                 shared.update_selector(|selector| selector.add_from_directory(&supers));
-                continue;
             }
-            ended = links.join_next() => ended,
-        };
-        let Some(ended) = ended else { break };
-        match ended {
-            Ok(ended) => ended?,
-            Err(error) => {
-                if let Ok(panic) = error.try_into_panic() {
-                    std::panic::resume_unwind(panic);
-                }
-            }
+            ended = &mut links => return ended.map(drop),
         }
     }
-    Ok(())
 }

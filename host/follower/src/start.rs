@@ -6,11 +6,11 @@ use std::sync::Arc;
 
 use anyhow::{bail, ensure};
 use api::events::Events;
-use config::{PeerAddress, Role, Storage};
+use config::{Role, Storage};
 use net::cluster_time::system_time_ms;
 use net::dial::Dialer;
-use net::directory_cache::DirectoryCache;
 use net::known_peers::KnownPeers;
+use net::platform;
 use net::tasks::{infallible, run_until};
 use server::{Base, Node, Starting};
 use store::Disk;
@@ -18,9 +18,8 @@ use storing::start_records;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use crate::metrics::FollowerMetrics;
-use crate::role::{FollowerFaults, FollowerView};
-use crate::{FollowerPart, notify, role};
+use crate::role::{FollowerFaults, FollowerView, PreparedFollower};
+use crate::{FollowerPart, notify};
 
 /// What the demo and tests change on a follower.
 #[derive(Clone, Default)]
@@ -54,77 +53,36 @@ async fn start_follower(base: Base, options: FollowerOptions) -> anyhow::Result<
     let known = known.with_restart(base.options.restart.clone());
     let (node, rest_address) = (base.key.id(), base.rest_address);
     let rest = rest_address.to_string();
-    let events = Events::new(system_time_ms());
     let tasks = base.tasks.clone();
     let draining = tasks.draining();
     let dialer =
         Dialer { key: base.key.clone(), known: known.clone(), network_faults: base.options.network_faults.clone() };
-    let directory_cache = DirectoryCache::open(dialer.clone(), &config.cluster_id, folder);
     base.startup_router.set_waiting_for("no bootstrap node has answered yet; is one of cluster.bootstrap running?");
-    let supers = initial_supers(&config.supers, &config.bootstrap, &directory_cache, &draining).await?;
-    let (directory_supers_tx, directory_supers) = watch::channel(Vec::new());
-    let metrics = FollowerMetrics::default();
-    let settings = role::FollowerSettings {
-        key: base.key.clone(),
-        known,
-        cluster: config.cluster_id.clone(),
-        name: config.name.clone(),
-        supers,
-        directory_supers,
-        connect_port: config.connect_port,
-        connect_from: None,
-        address: if config.address.is_empty() { rest.clone() } else { config.address.clone() },
-        rest: Some(rest),
-        stop_at_first_failure: base.options.stop_at_first_failure,
-        network_faults: base.options.network_faults.clone(),
-        events: events.clone(),
-        metrics: metrics.clone(),
-        faults: options.faults,
-    };
+    let mut follower = PreparedFollower::open(config, folder, dialer.clone(), platform::system(), &draining).await?;
+    let settings = &mut follower.settings;
+    if settings.address.is_empty() {
+        settings.address.clone_from(&rest);
+    }
+    settings.rest = Some(rest);
+    settings.stop_at_first_failure = base.options.stop_at_first_failure;
+    settings.faults = options.faults;
+    let (events, metrics) = (settings.events.clone(), settings.metrics.clone());
     let (view_tx, follower_view) = watch::channel(FollowerView::default());
-    let records = start_records(&base, options.records, dialer, &directory_cache, folder, follower_view.clone());
+    let records =
+        start_records(&base, options.records, dialer, &follower.directory_cache, folder, follower_view.clone());
     records.publish_events(events.clone(), &tasks);
     let context =
         base.context(events.clone(), Arc::new(FollowerPart { view: follower_view.clone(), records, metrics }));
     tracing::info!(%node, name = config.name, cluster = config.cluster_id, rest = %rest_address, "starting follower");
-    let sources = [&config.supers[..], &config.bootstrap].concat();
     let notifications = base.options.notifications.clone();
     let running = base.finish(&context, None)?;
-    let discovery = role::discover_supers(follower_view.clone(), directory_cache, sources, directory_supers_tx);
-    tasks.spawn("looking for supers", infallible(run_until(draining.clone(), discovery)));
     if let Some(sink) = notifications {
         let notifying = notify::run(node, context.name.clone(), follower_view.clone(), sink);
         tasks.spawn("notifications", infallible(run_until(draining.clone(), notifying)));
     }
     tasks.spawn("events", infallible(publish_status_changes(follower_view, events, draining.clone())));
-    tasks.spawn("the follower", Box::pin(role::run(settings, view_tx, draining)));
+    tasks.spawn("the follower", follower.run(view_tx, draining));
     Ok(running)
-}
-
-/// The first supers to dial: those of the config, or of a stored directory. A new node without either gets a directory
-/// from a bootstrap node.
-async fn initial_supers(
-    supers: &[PeerAddress],
-    bootstrap: &[PeerAddress],
-    directory_cache: &DirectoryCache,
-    draining: &CancellationToken,
-) -> anyhow::Result<Vec<PeerAddress>> {
-    if !supers.is_empty() {
-        return Ok(supers.to_vec());
-    }
-    if !directory_cache.hints().is_empty() {
-        return Ok(directory_cache.hints().to_vec());
-    }
-    let directory = tokio::select! {
-        directory = directory_cache.fetch_first(bootstrap) => directory,
-        () = draining.cancelled() => bail!("stopped before a bootstrap node answered"),
-    };
-    tracing::info!(
-        supers = directory.supers.len(),
-        cluster = directory.cluster,
-        "received the addresses of the supers"
-    );
-    Ok(directory.super_addresses())
 }
 
 /// Publishes this node's own status as an event, once for each settled round.

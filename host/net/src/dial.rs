@@ -136,12 +136,12 @@ pub fn dial<'a>(
 }
 
 /// A TLS connection to another node.
-pub type TlsConnection = TlsStream<Box<dyn Io>>;
+type TlsConnection = TlsStream<Box<dyn Io>>;
 
 /// The connection for a follower's stream.
 pub enum SuperConnection {
     /// A [direct connection](crate::frames).
-    Direct(Box<TlsConnection>),
+    Direct(Box<dyn Io>),
     /// The peer offers only gRPC: it runs an earlier release, or is no super.
     Grpc(Channel),
 }
@@ -186,22 +186,30 @@ async fn open_tls(
     let stream = match handshake.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())) {
         Ok(stream) => stream,
         Err(source) => {
-            return Err(match (client_tls.presented_key(), to.key, known_key) {
-                (Some(presented), Some(expected), _) if presented != expected => {
-                    DialError::OtherKey { address, expected, presented }
-                }
-                (Some(presented), None, Some(remembered)) if presented != remembered => {
-                    DialError::Known(KnownPeersError::OtherKey { address, presented, remembered, file: known.file() })
-                }
-                _ => unreachable(source),
-            });
+            let expected = to.key.or(known_key);
+            if let Some(presented) = client_tls.presented_key().filter(|key| expected.is_some_and(|ours| ours != *key))
+            {
+                check_key(known, to, presented)?;
+            }
+            return Err(unreachable(source));
         }
     };
     let presented = tls::peer(stream.get_ref().1).map_err(|error| unreachable(io::Error::other(error)))?;
-    if to.key.is_none() {
-        known.pin_key(&address, presented)?;
-    }
+    check_key(known, to, presented)?;
     Ok((Box::new(stream), presented))
+}
+
+/// Compares the key that a node presented with the key in its address, or else with the stored key. Stores the first
+/// key that is seen at an address.
+///
+/// # Errors
+/// [`DialError::OtherKey`] or [`DialError::Known`].
+pub fn check_key(known: &KnownPeers, to: &PeerAddress, presented: NodeId) -> Result<(), DialError> {
+    match to.key {
+        Some(expected) if expected == presented => Ok(()),
+        Some(expected) => Err(DialError::OtherKey { address: host_port(to), expected, presented }),
+        None => Ok(known.pin_key(&host_port(to), presented)?),
+    }
 }
 
 async fn open_channel(stream: Box<TlsConnection>, to: &PeerAddress) -> Result<Channel, DialError> {

@@ -13,12 +13,10 @@ use kernel::base::id::{ClusterId, Genesis, NodeId};
 use tokio::sync::{Notify, watch};
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
-use wire::pb::intake_client::IntakeClient;
-use wire::{pb, records};
 
-use crate::call::{CallError, answer_within};
-use crate::cluster_time::system_time_ms;
+use crate::call::CallError;
 use crate::dial::Dialer;
+use crate::platform::{self, Platform};
 use crate::retry::RetryDelay;
 
 /// The supers to forward to. If the leader is known, it is the first.
@@ -26,8 +24,6 @@ pub type Supers = watch::Receiver<Vec<PeerAddress>>;
 
 /// The file in the data folder with the last directory.
 pub const FILE: &str = "directory.json";
-/// Timeout for a node's answer.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 /// Interval between refreshes. A directory expires after 7 days, even if it did not change.
 pub const REFRESH_INTERVAL: Duration = Duration::from_secs(600);
 /// The first wait between two attempts; it doubles up to `MAX_RETRY_DELAY`.
@@ -52,6 +48,7 @@ pub struct DirectoryCache {
 }
 
 struct Inner {
+    platform: Arc<dyn Platform>,
     dialer: Dialer,
     cluster_id: String,
     file: Option<PathBuf>,
@@ -68,6 +65,12 @@ impl DirectoryCache {
     /// Opens the cache. It begins with the copy in the data folder, if that copy is for this cluster.
     #[must_use]
     pub fn open(dialer: Dialer, cluster_id: &str, data_dir: Option<&Path>) -> Self {
+        Self::open_on(platform::system(), dialer, cluster_id, data_dir)
+    }
+
+    /// Like [`Self::open`], with the clock and the network of `platform`.
+    #[must_use]
+    pub fn open_on(platform: Arc<dyn Platform>, dialer: Dialer, cluster_id: &str, data_dir: Option<&Path>) -> Self {
         let file = data_dir.map(|folder| folder.join(FILE));
         let stored = file.as_ref().and_then(|file| std::fs::read(file).ok()).unwrap_or_default();
         let (mut current, mut hints) = (None, Vec::new());
@@ -81,6 +84,7 @@ impl DirectoryCache {
         }
         let envelope = if current.is_some() { stored } else { Vec::new() };
         let inner = Inner {
+            platform,
             dialer,
             cluster_id: cluster_id.into(),
             file,
@@ -90,6 +94,11 @@ impl DirectoryCache {
             stale: Arc::new(Notify::new()),
         };
         Self { inner: Arc::new(inner) }
+    }
+
+    #[must_use]
+    pub fn platform(&self) -> &dyn Platform {
+        &*self.inner.platform
     }
 
     /// The addresses of the supers in the stored directory, even if it is from an earlier cluster incarnation.
@@ -125,12 +134,9 @@ impl DirectoryCache {
             // Read the known keys before the connection adds one: a key that is new in this call must not be trusted to
             // announce a restored cluster.
             let known_keys: BTreeSet<NodeId> = self.inner.dialer.known.keys().into_iter().chain(to.key).collect();
-            let (channel, key) = self.inner.dialer.connect(to).await?;
             let known = self.inner.dialer.known.cluster().map(|cluster| cluster.to_string());
             let cluster = known.unwrap_or_else(|| self.inner.cluster_id.clone());
-            let mut client = IntakeClient::new(channel).max_decoding_message_size(records::MESSAGE_BYTES);
-            let call = client.directory(pb::DirectoryRequest { cluster: cluster.clone(), about: None });
-            let envelope = answer_within(ANSWER_TIMEOUT, call).await?.into_inner().envelope;
+            let (envelope, key) = self.platform().request_directory(&self.inner.dialer, to, &cluster).await?;
             Ok(self.accept(envelope, key, &cluster, &known_keys)?)
         })
     }
@@ -149,7 +155,7 @@ impl DirectoryCache {
         let before = self.inner.current.borrow().clone();
         if directory.is_restored_from(cluster) {
             // Only a super whose key was known before may announce that the cluster was restored from a backup.
-            directory.check_trust(signer, known_keys, &directory.cluster, system_time_ms())?;
+            directory.check_trust(signer, known_keys, &directory.cluster, self.platform().time_ms())?;
             self.follow_restored(&directory)?;
         } else if before.as_ref().is_some_and(|before| before.is_restored_from(&directory.cluster)) {
             // The sender belongs to an earlier incarnation that still runs.
@@ -161,7 +167,7 @@ impl DirectoryCache {
             Some(before) => trusted.extend(before.super_keys()),
             None => trusted.extend(directory.super_keys()),
         }
-        directory.check_trust(signer, &trusted, cluster, system_time_ms())?;
+        directory.check_trust(signer, &trusted, cluster, self.platform().time_ms())?;
         let directory = Arc::new(directory);
         if before.is_some_and(|before| before.version > directory.version && before.cluster == directory.cluster) {
             // The node already has a newer directory, so there is nothing to update.
@@ -261,6 +267,7 @@ mod tests {
     use api::directory::{SuperEntry, ValidatorSet};
 
     use super::*;
+    use crate::cluster_time::system_time_ms;
     use crate::keys::NodeKey;
     use crate::known_peers::KnownPeers;
     use crate::network_faults::NetworkFaults;

@@ -37,6 +37,7 @@ pub mod keys;
 pub mod known_peers;
 pub mod listen;
 pub mod network_faults;
+pub mod platform;
 pub mod retry;
 pub mod tasks;
 pub mod tls;

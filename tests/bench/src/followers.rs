@@ -267,6 +267,7 @@ fn follower(cluster: &str, supers: &[PeerAddress], events: &Events) -> Result<Fo
         rest: None,
         stop_at_first_failure: false,
         network_faults: NetworkFaults::default(),
+        platform: net::platform::system(),
         events: events.clone(),
         metrics: FollowerMetrics::default(),
         faults: Arc::new(FollowerFaults::default()),

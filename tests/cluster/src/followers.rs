@@ -57,6 +57,7 @@ impl Followers {
                 rest: None,
                 stop_at_first_failure: false,
                 network_faults: dialer.network_faults.clone(),
+                platform: net::platform::system(),
                 faults: Arc::new(FollowerFaults::default()),
                 events: events.clone(),
                 metrics: FollowerMetrics::default(),

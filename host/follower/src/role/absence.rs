@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use net::platform::Platform;
 use net::retry::RetryDelay;
 use tokio::time::Instant;
 
@@ -79,30 +80,23 @@ impl Absence {
 
 /// Detects that the process was paused: the machine slept, or somebody stopped it.
 #[derive(Debug)]
-pub struct PauseDetector {
+pub struct PauseDetector<'a> {
+    platform: &'a dyn Platform,
     expected_wake: Duration,
 }
 
-impl PauseDetector {
+impl<'a> PauseDetector<'a> {
     /// Call this before a wait that takes at most `within`.
     #[must_use]
-    pub fn before(within: Duration) -> Self {
-        Self { expected_wake: since_boot() + within }
+    pub fn before(platform: &'a dyn Platform, within: Duration) -> Self {
+        Self { platform, expected_wake: platform.since_boot() + within }
     }
 
     /// How much later than expected the process woke up.
     #[must_use]
     pub fn delay(&self) -> Duration {
-        since_boot().saturating_sub(self.expected_wake)
+        self.platform.since_boot().saturating_sub(self.expected_wake)
     }
-}
-
-/// Time since the machine started, including sleep; zero if the system does not provide it.
-fn since_boot() -> Duration {
-    #[cfg(target_os = "linux")]
-    return rustix::time::clock_gettime(rustix::time::ClockId::Boottime).try_into().unwrap_or_default();
-    #[cfg(not(target_os = "linux"))]
-    Duration::ZERO
 }
 
 #[cfg(test)]
@@ -146,8 +140,10 @@ mod tests {
 
     #[test]
     fn a_process_that_wakes_in_time_has_not_slept() {
-        assert_eq!(PauseDetector::before(Duration::from_secs(60)).delay(), Duration::ZERO);
-        let stopped = PauseDetector { expected_wake: since_boot().saturating_sub(Duration::from_secs(7)) };
+        let platform = &*net::platform::system();
+        assert_eq!(PauseDetector::before(platform, Duration::from_secs(60)).delay(), Duration::ZERO);
+        let expected_wake = platform.since_boot().saturating_sub(Duration::from_secs(7));
+        let stopped = PauseDetector { platform, expected_wake };
         assert!(stopped.delay() >= Duration::from_secs(7));
     }
 }

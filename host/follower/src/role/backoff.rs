@@ -18,14 +18,6 @@ const OPERATOR_WAIT_MS: u64 = 5_000;
 /// Upper limit of that wait, ms: a ban may be lifted at any time, and a retry costs little.
 const MAX_OPERATOR_WAIT_MS: u64 = 60_000;
 
-/// Starts a generator for random waits with a random seed from the system.
-///
-/// # Errors
-/// When the system provides no random bytes.
-pub fn seeded_random() -> Result<Random, getrandom::Error> {
-    getrandom::u64().map(Random::new)
-}
-
 /// The waits that a super requested, and the failures since its last welcome.
 #[derive(Clone, Copy, Debug)]
 pub struct Backoff {

@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use config::{self, PeerAddress};
+use kernel::base::random::Random;
 use net::directory_cache::DirectoryCache;
 use net::retry::RetryDelay;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
 use super::FollowerView;
-use super::backoff::seeded_random;
 
 /// If a super cannot be reached for this time, the follower fetches a newer directory. Each further wait is twice as
 /// long.
@@ -24,8 +24,11 @@ pub async fn discover_supers(
     sources: Vec<PeerAddress>,
     directory_supers: watch::Sender<Vec<PeerAddress>>,
 ) {
-    let (mut directory, mut retry, mut rng) =
-        (directory_cache.directory(), RetryDelay::new(FIRST_SEARCH_DELAY, MAX_SEARCH_DELAY), seeded_random().ok());
+    let (mut directory, mut retry, mut rng) = (
+        directory_cache.directory(),
+        RetryDelay::new(FIRST_SEARCH_DELAY, MAX_SEARCH_DELAY),
+        directory_cache.platform().random_seed().ok().map(Random::new),
+    );
     let lacks_super = |view: &FollowerView| view.refused.is_none() && view.failed.is_some();
     loop {
         let named = directory.borrow_and_update().as_ref().map(|directory| directory.super_addresses());
@@ -37,6 +40,7 @@ pub async fn discover_supers(
             });
         }
         tokio::select! {
+            biased;
             changed = directory.changed() => if changed.is_err() {
                 return;
             },

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use api::announced_policies::KnownPolicies;
 use config::PeerAddress;
@@ -12,14 +12,14 @@ use kernel::base::id::{ClusterId, NodeId};
 use kernel::members::HelloRejection;
 use net::dial;
 use tokio::sync::{Semaphore, SemaphorePermit, watch};
-use tokio::time::sleep_until;
+use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
 use wire::message::{Policies, RefusalMessage};
 
 use super::absence::Absence;
 use super::super_selector::SuperSelector;
 use super::super_stream::{self, StreamEnd};
-use super::{FollowerError, FollowerSettings, FollowerView, RejectionInfo, messages, system_time_ms};
+use super::{FollowerError, FollowerSettings, FollowerView, RejectionInfo, messages};
 
 /// Upper limit of the timeout for a dial, which is half a round.
 const MAX_DIAL_TIMEOUT: Duration = Duration::from_secs(5);
@@ -29,6 +29,7 @@ const MIN_DIAL_TIMEOUT: Duration = Duration::from_secs(1);
 /// The state that all links of a follower share.
 pub struct SharedState {
     pub settings: FollowerSettings,
+    pub dialer: dial::Dialer,
     pub view: watch::Sender<FollowerView>,
     pub stop: CancellationToken,
     pub started: Instant,
@@ -69,7 +70,7 @@ impl SharedState {
         let changes = policies.update(received, interval_ms);
         self.view.send_modify(|view| view.policies = Some(policies.clone()));
         for change in changes {
-            self.settings.events.publish_policy_change(system_time_ms(), &change);
+            self.settings.events.publish_policy_change(self.time_ms(), &change);
             let (slot, round) = (change.slot.name(), change.round.map(|round| round.0));
             tracing::info!(slot, round, what = change.name(), "{}", messages::describe_policy_change(&change));
         }
@@ -106,8 +107,13 @@ impl SharedState {
     pub fn record_ping(&self) {
         self.missed_pings.store(0, Ordering::Relaxed);
         if let Some(interval) = *self.interval.borrow() {
-            self.settings.metrics.record_ping(Instant::now(), interval);
+            self.settings.metrics.record_ping(Instant::now().into_std(), interval);
         }
+    }
+
+    /// This machine's wall clock, ms since 1970.
+    pub fn time_ms(&self) -> u64 {
+        self.settings.platform.time_ms()
     }
 
     /// How long the follower has been running, s: the `data` of its pongs.
@@ -137,7 +143,7 @@ impl SharedState {
             }
             let Ok(permit) = self.dialing.acquire().await else { return std::future::pending().await };
             view.mark_unchanged();
-            if self.update_selector(|selector| selector.due()) > tokio::time::Instant::now() {
+            if self.update_selector(|selector| selector.due()) > Instant::now() {
                 continue;
             }
             if let Some(to) = self.update_selector(SuperSelector::take_next) {
@@ -157,16 +163,19 @@ pub async fn run(shared: Arc<SharedState>) -> Result<(), FollowerError> {
     loop {
         let faults = &shared.settings.faults;
         tokio::select! {
+            biased;
             () = shared.stop.cancelled() => return Ok(()),
             () = faults.until_offline(false) => {}
         }
         let (to, dialing) = tokio::select! {
+            biased;
             () = shared.stop.cancelled() => return Ok(()),
             () = faults.until_offline(true) => continue,
             next = shared.next_super() => next,
         };
         let address = dial::host_port(&to);
         let ended = tokio::select! {
+            biased;
             // `attempt` handles the stop itself, because an attached follower says goodbye first.
             ended = attempt(&shared, &to, dialing) => ended,
             () = faults.until_offline(true) => StreamEnd::Offline,
@@ -202,7 +211,7 @@ pub async fn run(shared: Arc<SharedState>) -> Result<(), FollowerError> {
                     return Err(FollowerError::Unreachable(Box::new(error)));
                 }
                 if needs_new_port {
-                    shared.port.send_replace(dial::free_port().map_err(FollowerError::System)?);
+                    shared.port.send_replace(shared.settings.platform.free_port().map_err(FollowerError::System)?);
                 }
                 report_failure(&shared, &address, why, wait);
             }
@@ -239,10 +248,10 @@ async fn attempt(shared: &SharedState, to: &PeerAddress, dialing: SemaphorePermi
     // can prove that the cluster was restored.
     let known_keys: BTreeSet<NodeId> = settings.known.keys().into_iter().chain(to.key).collect();
     let from = dial::LocalEndpoint { address: settings.connect_from, port };
-    let (FollowerSettings { key, known, network_faults, .. }, within) = (settings, shared.dial_timeout());
     let dialled = tokio::select! {
-        dialled = dial::dial_for_stream(key, known, network_faults, to, from, within) => dialled,
+        biased;
         () = shared.stop.cancelled() => return StreamEnd::Stopped,
+        dialled = settings.platform.dial_for_stream(&shared.dialer, to, from, shared.dial_timeout()) => dialled,
     };
     match dialled {
         Ok((connection, key)) => {
@@ -299,7 +308,7 @@ fn report_rejection(shared: &SharedState, refusal: &HelloRejection, wait: Durati
     } else {
         tracing::debug!(code, why = explanation.what, retry_in_s = whole_seconds(wait), "refused again");
     }
-    let retry_ms = system_time_ms().saturating_add(millis(wait));
+    let retry_ms = shared.time_ms().saturating_add(millis(wait));
     shared.view.send_modify(|view| {
         view.refused = Some(RejectionInfo { refusal: refusal.clone(), explanation, retry_ms });
         view.failed = None;

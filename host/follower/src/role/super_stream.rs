@@ -17,8 +17,8 @@ use wire::{convert, pb, version};
 
 use super::absence::PauseDetector;
 use super::link::SharedState;
+use super::messages;
 use super::transport::{Transport, TransportError};
-use super::{messages, system_time_ms};
 
 /// Capacity of the channel for messages to the super.
 const OUTBOUND_CAPACITY: usize = 16;
@@ -87,6 +87,7 @@ pub async fn run(
     let has_others = shared.update_selector(|selector| selector.has_others());
     let within = if has_others { shared.dial_timeout().max(MIN_WELCOME_TIMEOUT) } else { WELCOME_TIMEOUT };
     let opened = tokio::select! {
+        biased;
         opened = timeout(within, opening) => opened,
         () = shared.stop.cancelled() => return StreamEnd::Stopped,
     };
@@ -153,7 +154,7 @@ impl SuperStream<'_> {
         shared.interval.send_replace(Some(Duration::from_millis(welcome.interval_ms)));
         let off_ms = welcome
             .time_ms
-            .and_then(|theirs_ms| shared.update_absence(|absence| absence.compare_clocks(system_time_ms(), theirs_ms)));
+            .and_then(|theirs_ms| shared.update_absence(|absence| absence.compare_clocks(shared.time_ms(), theirs_ms)));
         if let Some(off_ms) = off_ms {
             tracing::warn!("{}", messages::describe_clock(off_ms));
         }
@@ -198,7 +199,8 @@ impl SuperStream<'_> {
             let due = checked_at
                 .map_or(last_message + interval / 2, |checked_at| checked_at + interval / 4 * 3)
                 .min(unpinged_deadline);
-            let pause = PauseDetector::before(due.saturating_duration_since(Instant::now()));
+            let pause =
+                PauseDetector::before(&*self.shared.settings.platform, due.saturating_duration_since(Instant::now()));
             let next = tokio::select! {
                 biased;
                 () = self.shared.stop.cancelled() => return self.leave(inbound).await,

@@ -5,7 +5,7 @@ use std::error::Error;
 use futures_util::StreamExt as _;
 use futures_util::future::{BoxFuture, Fuse, FutureExt as _};
 use net::cluster_time::ClusterTime;
-use net::dial::{SuperConnection, TlsConnection};
+use net::dial::SuperConnection;
 use net::frames;
 use net::frames::FrameReader;
 use tokio::io::ReadHalf;
@@ -13,8 +13,8 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Status, Streaming};
 use wire::codec::MESSAGE_BYTES;
-use wire::pb;
 use wire::pb::node_client::NodeClient;
+use wire::{Io, pb};
 
 /// Why a stream failed. The causes are boxed, so that they do not enlarge the futures of the stream.
 #[derive(Debug, thiserror::Error)]
@@ -42,7 +42,7 @@ impl TransportError {
 /// An open stream.
 pub enum Transport {
     Direct {
-        reader: FrameReader<ReadHalf<Box<TlsConnection>>, pb::SuperFrame>,
+        reader: FrameReader<ReadHalf<Box<dyn Io>>, pb::SuperFrame>,
         /// Runs only while the follower waits for a message. So dropping the stream frees its port at once.
         writing: Fuse<BoxFuture<'static, std::io::Result<()>>>,
         time: ClusterTime,
@@ -59,8 +59,8 @@ impl Transport {
     ) -> Result<Self, TransportError> {
         let outbound = ReceiverStream::new(outbound);
         match connection {
-            SuperConnection::Direct(tls) => {
-                let (reads, writes) = tokio::io::split(tls);
+            SuperConnection::Direct(io) => {
+                let (reads, writes) = tokio::io::split(io);
                 let outbound = outbound.map(|message| pb::FollowerFrame { message: Some(message) });
                 let writing = frames::write_all(writes, outbound).boxed().fuse();
                 Ok(Self::Direct { reader: FrameReader::new(reads), writing, time: time.clone() })

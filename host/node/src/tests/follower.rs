@@ -54,6 +54,7 @@ fn settings(seed: u8, to: PeerAddress) -> FollowerSettings {
         rest: Some("127.0.0.1:8081".into()),
         stop_at_first_failure: false,
         network_faults: NetworkFaults::default(),
+        platform: net::platform::system(),
         events: Events::new(1),
         metrics: FollowerMetrics::default(),
         faults: Arc::default(),
