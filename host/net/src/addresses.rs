@@ -14,9 +14,9 @@ pub async fn is_own_address(address: &PeerAddress, node: NodeId, grpc: SocketAdd
         return false;
     }
     // A name that cannot be resolved does not belong to this super.
-    let Ok(mut resolved) = tokio::net::lookup_host((address.host.as_str(), address.port)).await else { return false };
+    let Ok(resolved) = crate::connect::resolve(&address.host, address.port).await else { return false };
     if !grpc.ip().is_unspecified() {
-        return resolved.any(|to| to.ip() == grpc.ip());
+        return resolved.iter().any(|to| to.ip() == grpc.ip());
     }
     let interfaces: Vec<IpAddr> = match if_addrs::get_if_addrs() {
         Ok(interfaces) => interfaces.iter().map(if_addrs::Interface::ip).collect(),
@@ -28,7 +28,7 @@ pub async fn is_own_address(address: &PeerAddress, node: NodeId, grpc: SocketAdd
             Vec::new()
         }
     };
-    resolved.any(|to| is_local_ip(to.ip(), &interfaces))
+    resolved.iter().any(|to| is_local_ip(to.ip(), &interfaces))
 }
 
 /// The IPv4 address of this machine, if it has exactly one that other machines can use.

@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use config::{PeerAddress, Role};
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, join_all};
 use kernel::base::id::{NodeId, ProtocolVersion};
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
@@ -94,8 +94,9 @@ pub fn run(
         let announcing = async {
             loop {
                 let (targets, mut all_answered) = (supers(), true);
-                for to in &targets {
-                    if let Err(why) = announce(&dialer, &cluster_id, to, &info).await {
+                let answers = join_all(targets.iter().map(|to| announce(&dialer, &cluster_id, to, &info))).await;
+                for (to, answer) in targets.iter().zip(answers) {
+                    if let Err(why) = answer {
                         tracing::debug!(%to, why = why.to_string(), "cannot announce this node");
                         all_answered = false;
                     }

@@ -2,7 +2,7 @@
 //! declares in its hello.
 
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::Ipv4Addr;
 use std::time::Duration;
 
 use config::PeerAddress;
@@ -10,7 +10,7 @@ use futures_util::future::BoxFuture;
 use http::Uri;
 use hyper_util::rt::TokioIo;
 use kernel::base::id::NodeId;
-use tokio::net::{TcpSocket, TcpStream, lookup_host};
+use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
@@ -19,13 +19,13 @@ use tower::service_fn;
 use wire::Io;
 
 use crate::call::CallError;
+pub use crate::connect::LocalEndpoint;
+use crate::connect::{CONNECT_TIMEOUT, ConnectError, connect};
 use crate::keys::NodeKey;
 use crate::known_peers::{KnownPeers, KnownPeersError};
 use crate::network_faults::NetworkFaults;
 use crate::tls::{self, ClientTls, TlsError};
 
-/// Timeout for each step of a connection.
-pub const DIAL_TIMEOUT: Duration = Duration::from_secs(5);
 // The server uses the same values, see `listen::http`.
 const KEEP_ALIVE: Duration = Duration::from_secs(20);
 const KEEP_ALIVE_ANSWER: Duration = Duration::from_secs(10);
@@ -102,20 +102,6 @@ impl DialError {
     }
 }
 
-/// The address and port from which to connect.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct LocalEndpoint {
-    /// The address; `None` = the system chooses.
-    pub address: Option<IpAddr>,
-    /// The port; 0 = any free one.
-    pub port: u16,
-}
-
-impl LocalEndpoint {
-    /// Any address and port.
-    pub const ANY: Self = Self { address: None, port: 0 };
-}
-
 /// Connects to a super and returns the connection and the super's key. `within` is the timeout for each attempt to
 /// connect, and for the handshake.
 ///
@@ -175,7 +161,7 @@ async fn open_tls(
     adjust: fn(&mut ClientTls),
 ) -> Result<(Box<TlsConnection>, NodeId), DialError> {
     let address = host_port(to);
-    let socket = connect(to, &address, from, within).await?;
+    let socket = open_tcp(to, from, within).await?;
     let known_key = known.key(&address);
     let socket = network_faults.wrap(socket, key.id(), to.key.or(known_key));
     let mut client_tls = ClientTls::new(key, to.key.or(known_key))?;
@@ -249,46 +235,12 @@ pub fn host_port(of: &PeerAddress) -> String {
     PeerAddress { key: None, ..of.clone() }.to_string()
 }
 
-async fn connect(
-    to: &PeerAddress,
-    address: &str,
-    from: LocalEndpoint,
-    within: Duration,
-) -> Result<TcpStream, DialError> {
-    let resolved = lookup_host((to.host.as_str(), to.port)).await;
-    let resolved = resolved.map_err(|source| DialError::Resolve { address: address.to_owned(), source })?;
-    let mut last = io::Error::from(io::ErrorKind::NotFound);
-    for target in resolved {
-        let socket = bind(target, from).map_err(|source| DialError::Port { port: from.port, source })?;
-        match timeout(within, socket.connect(target)).await {
-            Ok(Ok(stream)) => {
-                let _best_effort = stream.set_nodelay(true);
-                return Ok(stream);
-            }
-            // This port already has a connection to the same super.
-            Ok(Err(source)) if source.kind() == io::ErrorKind::AddrNotAvailable => {
-                return Err(DialError::Port { port: from.port, source });
-            }
-            Ok(Err(error)) => last = error,
-            Err(_) => last = io::ErrorKind::TimedOut.into(),
-        }
-    }
-    Err(DialError::Connect { address: address.to_owned(), source: last })
-}
-
-/// Creates a socket at the port from which to connect. Several connections to different supers can share one port.
-fn bind(target: SocketAddr, from: LocalEndpoint) -> io::Result<TcpSocket> {
-    let (socket, any) = if target.is_ipv4() {
-        (TcpSocket::new_v4()?, IpAddr::V4(Ipv4Addr::UNSPECIFIED))
-    } else {
-        (TcpSocket::new_v6()?, IpAddr::V6(Ipv6Addr::UNSPECIFIED))
-    };
-    socket.set_reuseaddr(true)?;
-    // Otherwise the system would keep a closed connection for a while, and this port could not connect to the same
-    // super again until then.
-    socket.set_zero_linger()?;
-    socket.bind((from.address.unwrap_or(any), from.port).into())?;
-    Ok(socket)
+async fn open_tcp(to: &PeerAddress, from: LocalEndpoint, within: Duration) -> Result<TcpStream, DialError> {
+    connect(&to.host, to.port, from, within).await.map_err(|error| match error {
+        ConnectError::Resolve(source) => DialError::Resolve { address: host_port(to), source },
+        ConnectError::LocalPort(source) => DialError::Port { port: from.port, source },
+        ConnectError::Unreachable(source) => DialError::Connect { address: host_port(to), source },
+    })
 }
 
 /// Connects to other nodes.
@@ -307,6 +259,6 @@ impl Dialer {
     /// # Errors
     /// [`CallError::Dial`].
     pub async fn connect(&self, to: &PeerAddress) -> Result<(Channel, NodeId), CallError> {
-        Ok(dial(&self.key, &self.known, &self.network_faults, to, LocalEndpoint::ANY, DIAL_TIMEOUT).await?)
+        Ok(dial(&self.key, &self.known, &self.network_faults, to, LocalEndpoint::ANY, CONNECT_TIMEOUT).await?)
     }
 }

@@ -1,7 +1,7 @@
 //! Who a node is, and how it reaches other nodes. Every role uses this crate.
 //!
 //! A node is its key ([`keys`]). Connections between nodes use [`tls`], in which both sides prove their keys. A node
-//! opens them with [`dial`], remembers the keys that it has met in [`known_peers`], and accepts connections within the
+//! opens them with [`dial`] on top of [`connect`], remembers the keys that it has met in [`known_peers`], and accepts connections within the
 //! limits of [`listen`], for the services of [`grpc`].
 //! It learns the addresses of supers and validators from the [`directory_cache`], and enters a
 //! cluster through [`joining`].
@@ -26,6 +26,7 @@ pub mod announce;
 pub mod batching;
 pub mod call;
 pub mod cluster_time;
+pub mod connect;
 pub mod dial;
 pub mod directory_cache;
 pub mod disk_space;

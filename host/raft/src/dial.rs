@@ -4,18 +4,12 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
 
-use futures_util::StreamExt as _;
-use futures_util::stream::FuturesUnordered;
 use kernel::base::id::NodeId;
 use store::Replica;
-use tokio::time::sleep;
+use wire::stagger::first_success;
 
 use crate::network::{Connector, Io, Lane};
-
-/// Time without an answer after which the next address is tried in parallel.
-const NEXT_ADDRESS_AFTER: Duration = Duration::from_millis(200);
 
 /// Connects to replicas. Clones share the known addresses.
 #[derive(Clone, Debug)]
@@ -68,28 +62,14 @@ impl Dialer {
                 addresses.push(address);
             }
         }
-        let mut remaining = addresses.into_iter();
-        let mut attempts = FuturesUnordered::new();
-        let mut first_error = None;
-        loop {
-            if let Some(address) = remaining.next() {
-                let connecting = self.connector.connect(&Replica { address: address.clone(), ..to.clone() }, lane);
-                attempts.push(async move { (address, connecting.await) });
-            }
-            tokio::select! {
-                biased;
-                done = attempts.next() => match done {
-                    Some((address, Ok(io))) => {
-                        self.lock_addresses().reached.insert(to.key, address);
-                        return Ok(io);
-                    }
-                    Some((_, Err(error))) => {
-                        first_error.get_or_insert(error);
-                    }
-                    None => return Err(first_error.unwrap_or_else(|| io::ErrorKind::NotConnected.into())),
-                },
-                () = sleep(NEXT_ADDRESS_AFTER), if remaining.len() > 0 => {}
-            }
-        }
+        let attempt = |address: String| async move {
+            let io = self.connector.connect(&Replica { address: address.clone(), ..to.clone() }, lane).await?;
+            Ok::<_, io::Error>((address, io))
+        };
+        let (address, io) = first_success(addresses.into_iter().map(attempt).collect())
+            .await
+            .map_err(|errors| errors.into_iter().next().unwrap_or_else(|| io::ErrorKind::NotConnected.into()))?;
+        self.lock_addresses().reached.insert(to.key, address);
+        Ok(io)
     }
 }

@@ -28,6 +28,7 @@ use wire::pb;
 use wire::pb::intake_client::IntakeClient;
 use wire::records::{self, ForwardedRecords};
 use wire::rejection::{RecordRejection, RejectionCode};
+use wire::stagger::first_success;
 
 /// Records that may wait to be forwarded. When the queue is full, a submitter waits and then gets the error `busy`.
 const QUEUE_CAPACITY: usize = 2_048;
@@ -235,15 +236,17 @@ impl SuperLink {
             return Ok(Arc::clone(open));
         }
         *current = None;
-        let supers = self.supers.borrow().clone();
+        let mut supers = self.supers.borrow().clone();
         let next = {
             let mut next_super = self.next_super.lock().unwrap_or_else(PoisonError::into_inner);
             let next = *next_super;
             *next_super = next_super.wrapping_add(1);
             next
         };
-        let to = supers.get(next.checked_rem(supers.len()).unwrap_or(0)).ok_or(OpenError::NoSuper)?;
-        let open = Arc::new(self.connect(to).await?);
+        let first = next.checked_rem(supers.len()).unwrap_or(0);
+        supers.rotate_left(first);
+        let opened = first_success(supers.iter().map(|to| self.connect(to)).collect()).await;
+        let open = Arc::new(opened.map_err(|mut errors| errors.pop().unwrap_or(OpenError::NoSuper))?);
         *current = Some(Arc::clone(&open));
         Ok(open)
     }

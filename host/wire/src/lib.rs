@@ -34,6 +34,7 @@ pub mod rejection;
 pub mod rounds;
 pub mod service;
 pub mod setup;
+pub mod stagger;
 pub mod statements;
 pub mod version;
 

@@ -1,8 +1,13 @@
-use api::view::GroupStatus;
+use api::view::{GroupStatus, Status};
+use kernel::base::id::ClusterId;
+use kernel::machine::command::Amount;
+use net::keys::NodeKey;
 use serde_json::json;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpListener;
 
+use super::connection::is_same_machine;
+use super::signed::{SIGNED_VALIDITY_MS, claim_payload};
 use super::*;
 
 #[test]

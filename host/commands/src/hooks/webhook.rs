@@ -9,9 +9,9 @@ use http::{Request, Response};
 use http_body_util::Full;
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
+use net::connect::{CONNECT_TIMEOUT, LocalEndpoint, connect};
 use serde_json::json;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 
 use super::{DeliveryError, Message};
@@ -49,7 +49,8 @@ impl Webhook {
         let url = self.url.expose();
         let (host, is_tls) =
             (url.host().unwrap_or_default().trim_matches(['[', ']']), url.scheme_str() == Some("https"));
-        let stream = TcpStream::connect((host, url.port_u16().unwrap_or(if is_tls { 443 } else { 80 }))).await;
+        let port = url.port_u16().unwrap_or(if is_tls { 443 } else { 80 });
+        let stream = connect(host, port, LocalEndpoint::ANY, CONNECT_TIMEOUT).await;
         let stream = stream.map_err(|error| DeliveryError::temporary(format!("cannot connect: {error}")))?;
         let response = if is_tls {
             let stream = self.tls.connect(host, stream).await.map_err(|failure| {

@@ -10,6 +10,7 @@ use kernel::base::id::NodeId;
 use kernel::supers::permits::{Applicant, TrustedRole};
 use tokio::time::sleep;
 use wire::pb;
+use wire::stagger::first_success;
 
 use super::client::{SetupClient, SetupError, admit_request};
 use super::token::JoinToken;
@@ -66,14 +67,29 @@ impl Application {
         Box::pin(async move {
             let candidacy = candidacy.as_deref();
             let (mut delay, mut log) = (RetryDelay::new(FIRST_DELAY, MAX_DELAY), ErrorLog::default());
-            for to in supers.iter().cycle() {
+            let (key, known) = (&self.key, &known);
+            for first in (0..supers.len()).cycle() {
                 if candidacy.is_some_and(Candidacy::is_decided) {
                     break;
                 }
                 let request =
                     pb::AdmitRequest { replica: candidacy.and_then(Candidacy::replica), ..self.request.clone() };
+                let mut attempts = Vec::new();
+                for to in supers.iter().cycle().skip(first).take(supers.len()) {
+                    attempts.push(async move {
+                        let connected = SetupClient::connect(key, known, to, 0).await;
+                        connected.map(|client| (to, client)).map_err(|error| (to, error))
+                    });
+                }
+                let (to, mut client) = match first_success(attempts).await {
+                    Ok(connected) => connected,
+                    Err(errors) => {
+                        errors.iter().for_each(|(to, error)| log.report(to, error, "not admitted yet; retrying"));
+                        sleep(delay.after_failure()).await;
+                        continue;
+                    }
+                };
                 let ask = async {
-                    let mut client = SetupClient::connect(&self.key, &known, to, 0).await?;
                     // The invitation comes from the leader, which may have joined after this node's config was written.
                     if let Some(candidacy) = candidacy.filter(|_| to.key.is_some()) {
                         for address in client.describe(None).await?.supers {

@@ -7,19 +7,17 @@ use std::{fmt, io};
 
 use config::PeerAddress;
 use kernel::base::id::NodeId;
-use net::dial::{LocalEndpoint, dial};
+use net::connect::{CONNECT_TIMEOUT, LocalEndpoint, connect};
+use net::dial::dial;
 use net::keys::NodeKey;
 use net::known_peers::KnownPeers;
 use net::network_faults::NetworkFaults;
 use net::tls::ClientTls;
 use raft::{Connecting, Connector, Io, Lane, Roster};
 use store::Replica;
-use tokio::net::TcpStream;
 use tokio::time::sleep;
 use tokio_rustls::TlsConnector;
 
-/// Timeout for each step of an attempt to learn a key.
-const STEP_TIMEOUT: Duration = Duration::from_secs(5);
 /// Wait between two attempts to learn a key.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -74,7 +72,7 @@ impl SuperConnector {
         while !remaining.is_empty() {
             let mut unanswered = Vec::new();
             for to in remaining {
-                match dial(&key, &known, &self.network_faults, &to, LocalEndpoint::ANY, STEP_TIMEOUT).await {
+                match dial(&key, &known, &self.network_faults, &to, LocalEndpoint::ANY, CONNECT_TIMEOUT).await {
                     Ok((_, presented)) => {
                         tracing::info!(address = %to, key = %presented, "learned the key of a super");
                         self.add_address(presented, &to);
@@ -101,8 +99,8 @@ impl Connector for SuperConnector {
         let (key, network_faults, to) = (self.key.clone(), self.network_faults.clone(), to.clone());
         Box::pin(async move {
             let key = key.ok_or(io::ErrorKind::NotConnected)?;
-            let socket = TcpStream::connect(to.address.as_str()).await?;
-            socket.set_nodelay(true)?;
+            let at = config::parse_address(&to.address).map_err(io::Error::other)?;
+            let socket = connect(&at.host, at.port, LocalEndpoint::ANY, CONNECT_TIMEOUT).await?;
             let socket = network_faults.wrap(socket, key.id(), Some(to.key));
             let tls = ClientTls::new(&key, Some(to.key)).map_err(io::Error::other)?;
             let handshake = TlsConnector::from(tls.config.clone()).connect(tls.name.clone(), socket).await;

@@ -1,0 +1,165 @@
+//! Connects to a node's API, and sends one request on that connection.
+
+use std::net::IpAddr;
+use std::sync::Once;
+
+use bytes::Bytes;
+use http::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HOST, LOCATION};
+use http::{Method, Request, Response};
+use http_body_util::Full;
+use hyper::body::Incoming;
+use hyper::client::conn::http1;
+use hyper_util::rt::TokioIo;
+use net::connect::{CONNECT_TIMEOUT, LocalEndpoint, connect};
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::{TcpStream, UnixStream};
+use tokio::time::timeout;
+
+use super::body::RequestBody;
+use super::change::no_answer;
+use super::{ApiClient, Target, printable};
+use crate::failure::Failure;
+use crate::text::note;
+
+impl ApiClient {
+    pub(super) async fn send_request(
+        &self,
+        method: Method,
+        route: &str,
+        body: Option<RequestBody>,
+        accept: &str,
+    ) -> Result<Response<Incoming>, Failure> {
+        let path = match &self.target {
+            Target::Tcp { prefix, .. } => format!("{prefix}{route}"),
+            Target::Unix(_) => route.to_string(),
+        };
+        let host = self.target.authority();
+        let mut request = Request::builder().method(method).uri(path).header(HOST, host).header(ACCEPT, accept);
+        if let Some(token) = &self.token {
+            request = request.header(AUTHORIZATION, format!("Bearer {token}"));
+        }
+        let bytes = match body {
+            Some(body) => {
+                request = request.header(CONTENT_TYPE, body.kind);
+                if let Some(key) = body.idempotency_key {
+                    request = request.header("idempotency-key", key);
+                }
+                body.bytes
+            }
+            None => Bytes::new(),
+        };
+        let request = request
+            .body(Full::new(bytes))
+            .map_err(|error| Failure::usage(format!("invalid request: {error}"), "check the name and the token"))?;
+        let response = match &self.target {
+            Target::Tcp { is_tls, host, port, .. } => {
+                let connected = connect(host, *port, LocalEndpoint::ANY, CONNECT_TIMEOUT).await;
+                let stream = connected.map_err(|error| self.unreachable(&error.into()))?;
+                if *is_tls {
+                    Box::pin(self.exchange_over_tls(host, stream, request)).await?
+                } else {
+                    if self.token.is_some() {
+                        self.warn_of_readable_token(&stream);
+                    }
+                    exchange(stream, request).await?
+                }
+            }
+            Target::Unix(path) => {
+                let connected = timeout(CONNECT_TIMEOUT, UnixStream::connect(path)).await;
+                let connected = connected.unwrap_or_else(|_| Err(std::io::ErrorKind::TimedOut.into()));
+                let stream = connected.map_err(|error| self.unreachable(&error))?;
+                exchange(stream, request).await?
+            }
+        };
+        match response.headers().get(LOCATION).filter(|_| response.status().is_redirection()) {
+            Some(target) => Err(redirected(&String::from_utf8_lossy(target.as_bytes()), route)),
+            None => Ok(response),
+        }
+    }
+
+    async fn exchange_over_tls(
+        &self,
+        host: &str,
+        stream: TcpStream,
+        request: Request<Full<Bytes>>,
+    ) -> Result<Response<Incoming>, Failure> {
+        let stream = timeout(CONNECT_TIMEOUT, self.tls.connect(host, stream)).await.map_err(|_| {
+            Failure::new(
+                format!("no TLS handshake with {host} within {} s", CONNECT_TIMEOUT.as_secs()),
+                "if the server has no TLS, write http:// instead of https://",
+            )
+        })??;
+        exchange(stream, request).await
+    }
+
+    /// Warns once per process if other machines can read the token on its way.
+    fn warn_of_readable_token(&self, stream: &TcpStream) {
+        static WARNING: Once = Once::new();
+        let is_local = stream.local_addr().and_then(|local| Ok(is_same_machine(local.ip(), stream.peer_addr()?.ip())));
+        if !is_local.unwrap_or(false) {
+            WARNING.call_once(|| {
+                note(&format!(
+                    "warning: the admin token goes to {} without encryption; use https://, or an SSH tunnel",
+                    self.address()
+                ));
+            });
+        }
+    }
+
+    fn unreachable(&self, error: &std::io::Error) -> Failure {
+        let hint = match &self.target {
+            Target::Tcp { .. } => {
+                "start a node there (`pingward run --config FILE`, or `pingward demo`), or name another with --api URL"
+            }
+            Target::Unix(_) => {
+                "is the node of this config running, and may you read its data_dir? Over TCP, use --api URL with --token-file FILE"
+            }
+        };
+        Failure::new(format!("cannot reach {}: {error}", self.address()), hint)
+    }
+}
+
+/// Whether a connection between these addresses stays on this machine.
+pub(super) fn is_same_machine(local: IpAddr, peer: IpAddr) -> bool {
+    peer.to_canonical().is_loopback() || peer == local
+}
+
+/// A proxy sends clients to another address, mostly from http to https. The client does not follow: it would send the
+/// token to a server that the user has not named.
+fn redirected(target: &str, route: &str) -> Failure {
+    let target = printable(target);
+    let hint = match target.strip_suffix(route).filter(|base| base.contains("://")) {
+        Some(base) => format!("use that address: --api {base}"),
+        None => "use the address of the API itself in --api".into(),
+    };
+    Failure::new(format!("the server redirects to {target}"), hint)
+}
+
+async fn exchange<S>(stream: S, request: Request<Full<Bytes>>) -> Result<Response<Incoming>, Failure>
+where
+    S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
+{
+    let broken = |error: hyper::Error| {
+        Failure::new(
+            format!("this is not the API of a node: {error}"),
+            "check the address: the API is the node's `listen.rest`; if the server uses TLS, write https://",
+        )
+    };
+    let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(broken)?;
+    // The connection's task ends after the last byte of the answer, or with this process.
+    drop(tokio::spawn(connection));
+    sender.send_request(request).await.map_err(|error| {
+        if is_connection_lost(&error) {
+            let hint = "is it the API of a node, and is the node running? Its log may show why it stopped";
+            no_answer("the server closed the connection before it answered", hint)
+        } else {
+            broken(error)
+        }
+    })
+}
+
+/// Whether the server closed the connection after the request was sent. It may have carried out the request.
+fn is_connection_lost(error: &hyper::Error) -> bool {
+    let is_io_error = std::error::Error::source(error).is_some_and(|source| source.is::<std::io::Error>());
+    error.is_incomplete_message() || error.is_canceled() || is_io_error
+}

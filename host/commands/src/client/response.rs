@@ -1,0 +1,73 @@
+//! Reads the answers of the API, and turns its problems into failures.
+
+use bytes::Bytes;
+use http::Response;
+use http_body_util::{BodyExt as _, LengthLimitError, Limited};
+use hyper::body::Incoming;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+
+use super::change::no_answer;
+use super::printable;
+use crate::failure::Failure;
+
+/// Largest answer. A page of 1,000 nodes has less than half a MiB.
+const MAX_RESPONSE_BYTES: usize = 16 << 20;
+
+/// Converts a successful answer to its type of the API.
+pub fn decode<T: DeserializeOwned>(answer: &Value) -> Result<T, Failure> {
+    T::deserialize(answer).map_err(|error| unreadable(&error))
+}
+
+/// The request may have been a change, so the message must not suggest that it failed.
+fn unreadable(error: &serde_json::Error) -> Failure {
+    let message = format!("the request succeeded, but this release cannot read the answer: {error}");
+    Failure::new(printable(&message), "use the same release as the node that you ask")
+}
+
+pub(super) async fn collect(response: Response<Incoming>) -> Result<Bytes, Failure> {
+    let collected = Limited::new(response.into_body(), MAX_RESPONSE_BYTES).collect().await;
+    collected.map(http_body_util::Collected::to_bytes).map_err(|error| {
+        if error.is::<LengthLimitError>() {
+            Failure::new(format!("the answer is longer than {MAX_RESPONSE_BYTES} bytes"), "ask for less with --limit N")
+        } else {
+            no_answer(format!("the answer is incomplete: {error}"), "retry; the node's log may show the cause")
+        }
+    })
+}
+
+/// The body of a successful answer, or the failure that an RFC 9457 problem describes.
+pub(super) fn parse_response(status: u16, bytes: &[u8]) -> Result<Value, Failure> {
+    let success = (200..300).contains(&status);
+    let body: Result<Value, _> = if bytes.is_empty() { Ok(Value::Null) } else { serde_json::from_slice(bytes) };
+    let text = |value: &Value, name: &str| value.get(name).and_then(Value::as_str).map(printable);
+    match body {
+        Ok(body) if success => Ok(body),
+        Ok(body) => {
+            let message = text(&body, "detail").or_else(|| text(&body, "title"));
+            Err(Failure {
+                hint: text(&body, "hint"),
+                code: Some(text(&body, "code").unwrap_or_else(|| status.to_string())),
+                more: body.as_object().cloned().map(Box::new),
+                ..Failure::plain(message.unwrap_or_else(|| format!("rejected with status {status}")))
+            })
+        }
+        // Web servers answer a request without TLS on a TLS port with such a page.
+        Err(_) if status == 400 && String::from_utf8_lossy(bytes).contains("HTTPS") => {
+            Err(Failure::new("the server expects TLS on this port", "write https:// instead of http://"))
+        }
+        Err(_) => {
+            let message = format!("the answer is not JSON (status {status})");
+            let proxy_hint = "a proxy answered: check that the node behind it runs";
+            Err(match status {
+                // The node may have received the request before the proxy lost the connection.
+                502 | 504 => no_answer(message, proxy_hint),
+                503 => Failure::new(message, proxy_hint),
+                _ => Failure::new(
+                    message,
+                    "check the address: the API is the node's `listen.rest`, or a proxy's URL with its path",
+                ),
+            })
+        }
+    }
+}

@@ -1,0 +1,201 @@
+//! Opens a TCP connection to a host. Nodes, webhooks and commands all connect through [`connect`].
+//!
+//! A name may have addresses that drop packets, most often those of IPv6. So the next address starts after 250 ms,
+//! while the earlier ones continue.
+
+use std::io;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+use tokio::net::{TcpSocket, TcpStream, lookup_host};
+use tokio::time::timeout;
+use wire::stagger::first_success;
+
+/// The usual time for one address to answer: long enough to resend a lost first packet.
+pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+/// Time to resolve a name. The system asks its second name server only after 5 s, so a caller's shorter timeout would
+/// never let that one answer.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(15);
+/// Maximum number of addresses of one name that are tried.
+const MAX_ADDRESSES: usize = 16;
+
+/// The address and port from which to connect.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct LocalEndpoint {
+    /// The address; `None` = the system chooses.
+    pub address: Option<IpAddr>,
+    /// The port; 0 = any free one.
+    pub port: u16,
+}
+
+impl LocalEndpoint {
+    /// Any address and port.
+    pub const ANY: Self = Self { address: None, port: 0 };
+}
+
+/// The step at which a connection failed, with the system's error.
+#[derive(Debug, thiserror::Error)]
+pub enum ConnectError {
+    /// The name has no address.
+    #[error(transparent)]
+    Resolve(io::Error),
+    /// The port from which to connect is not free.
+    #[error(transparent)]
+    LocalPort(io::Error),
+    /// No address accepted the connection.
+    #[error(transparent)]
+    Unreachable(io::Error),
+}
+
+impl From<ConnectError> for io::Error {
+    fn from(error: ConnectError) -> Self {
+        let (ConnectError::Resolve(source) | ConnectError::LocalPort(source) | ConnectError::Unreachable(source)) =
+            error;
+        source
+    }
+}
+
+/// Connects to the first address of `host` that answers. Each address has the time `within` to do so.
+///
+/// # Errors
+/// [`ConnectError`] with the step that failed.
+pub fn connect(
+    host: &str,
+    port: u16,
+    from: LocalEndpoint,
+    within: Duration,
+) -> BoxFuture<'_, Result<TcpStream, ConnectError>> {
+    Box::pin(async move {
+        let addresses = resolve(host, port).await.map_err(ConnectError::Resolve)?;
+        connect_to_first(&addresses, from, within).await
+    })
+}
+
+/// The addresses of a host, in the order in which they are tried.
+///
+/// # Errors
+/// The name is unknown, or the name service does not answer.
+pub async fn resolve(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
+    let resolved = timeout(LOOKUP_TIMEOUT, lookup_host((host, port))).await;
+    let resolved = resolved.map_err(|_| timed_out("the name service gave no answer", LOOKUP_TIMEOUT))??;
+    Ok(alternate_families(resolved.collect()))
+}
+
+/// Lets IPv6 and IPv4 alternate, because all addresses of a family tend to fail together. The system's first choice
+/// stays first.
+fn alternate_families(addresses: Vec<SocketAddr>) -> Vec<SocketAddr> {
+    let prefers_ipv4 = addresses.first().is_some_and(SocketAddr::is_ipv4);
+    let (preferred, others): (Vec<_>, Vec<_>) = addresses.into_iter().partition(|to| to.is_ipv4() == prefers_ipv4);
+    let pairs = (0..MAX_ADDRESSES).flat_map(|at| [preferred.get(at), others.get(at)]);
+    pairs.flatten().copied().take(MAX_ADDRESSES).collect()
+}
+
+async fn connect_to_first(
+    addresses: &[SocketAddr],
+    from: LocalEndpoint,
+    within: Duration,
+) -> Result<TcpStream, ConnectError> {
+    let has_ipv4 = addresses.iter().any(SocketAddr::is_ipv4);
+    let attempt = |to: SocketAddr| async move {
+        let connected = timeout(within, open_socket(to, from)?.connect(to)).await;
+        connected.unwrap_or_else(|_| Err(timed_out("no answer", within))).map_err(|error| {
+            // This port has a connection to the same address already. A machine without an IPv6 address reports the
+            // same error, so IPv4 decides if the name has both.
+            let is_taken = error.kind() == io::ErrorKind::AddrNotAvailable && (to.is_ipv4() || !has_ipv4);
+            if is_taken && from.port != 0 { ConnectError::LocalPort(error) } else { ConnectError::Unreachable(error) }
+        })
+    };
+    let stream = first_success(addresses.iter().copied().map(attempt).collect()).await.map_err(|errors| {
+        // An address without a route fails first, and its error says least.
+        let most_useful = errors.into_iter().max_by_key(|error| matches!(error, ConnectError::LocalPort(_)));
+        most_useful.unwrap_or_else(|| ConnectError::Resolve(io::ErrorKind::NotFound.into()))
+    })?;
+    // Small messages must not wait for more data.
+    let _best_effort = stream.set_nodelay(true);
+    Ok(stream)
+}
+
+/// Creates a socket at the port from which to connect. Several connections to different addresses can share one port.
+fn open_socket(to: SocketAddr, from: LocalEndpoint) -> Result<TcpSocket, ConnectError> {
+    let (socket, any) = if to.is_ipv4() {
+        (TcpSocket::new_v4(), IpAddr::V4(Ipv4Addr::UNSPECIFIED))
+    } else {
+        (TcpSocket::new_v6(), IpAddr::V6(Ipv6Addr::UNSPECIFIED))
+    };
+    let socket = socket.map_err(ConnectError::Unreachable)?;
+    socket.set_reuseaddr(true).map_err(ConnectError::Unreachable)?;
+    let local = SocketAddr::new(from.address.unwrap_or(any), from.port);
+    if from.port != 0 {
+        // Otherwise the system would keep a closed connection for a while, and this port could not connect to the same
+        // address again until then.
+        socket.set_zero_linger().and_then(|()| socket.bind(local)).map_err(ConnectError::LocalPort)?;
+    } else if from.address.is_some() {
+        socket.bind(local).map_err(ConnectError::Unreachable)?;
+    }
+    Ok(socket)
+}
+
+fn timed_out(what: &str, limit: Duration) -> io::Error {
+    io::Error::new(io::ErrorKind::TimedOut, format!("{what} within {} s", limit.as_secs_f32()))
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::net::TcpListener;
+    use tokio::time::{Instant, sleep};
+
+    use super::*;
+
+    const HOUR: Duration = Duration::from_secs(3_600);
+
+    /// A listener whose backlog is full, so that the system drops the packets of further connections.
+    async fn dropping_listener() -> (TcpListener, TcpStream) {
+        let socket = TcpSocket::new_v4().unwrap();
+        socket.bind((Ipv4Addr::LOCALHOST, 0).into()).unwrap();
+        let listener = socket.listen(0).unwrap();
+        let waiting = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        (listener, waiting)
+    }
+
+    #[tokio::test]
+    async fn an_address_that_drops_packets_does_not_keep_the_next_one_waiting() {
+        let (dropping, _waiting) = dropping_listener().await;
+        let open = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let addresses = [dropping.local_addr().unwrap(), open.local_addr().unwrap()];
+        for port in [0, crate::dial::free_port().unwrap()] {
+            let connecting = connect_to_first(&addresses, LocalEndpoint { address: None, port }, HOUR);
+            let stream = timeout(Duration::from_secs(60), connecting).await.unwrap().unwrap();
+            assert_eq!(stream.peer_addr().unwrap(), addresses[1]);
+            assert!(port == 0 || stream.local_addr().unwrap().port() == port);
+        }
+        let error = connect_to_first(&addresses[..1], LocalEndpoint::ANY, Duration::from_millis(50)).await.unwrap_err();
+        assert_eq!(error.to_string(), "no answer within 0.05 s");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_next_attempt_starts_after_250_ms_or_after_a_failure() {
+        let race = async |attempts: &[(u64, Result<char, char>)]| {
+            let attempt = |(ms, result)| async move {
+                sleep(Duration::from_millis(ms)).await;
+                result
+            };
+            let began = Instant::now();
+            (first_success(attempts.iter().copied().map(attempt).collect()).await, began.elapsed().as_millis())
+        };
+        assert_eq!(race(&[(9_000, Err('a')), (9_000, Err('b')), (10, Ok('c'))]).await, (Ok('c'), 510));
+        assert_eq!(race(&[(20, Err('a')), (10, Ok('b'))]).await, (Ok('b'), 30));
+        assert_eq!(race(&[(400, Ok('a')), (400, Ok('b'))]).await, (Ok('a'), 400), "a slow attempt continues");
+        assert_eq!(race(&[(900, Err('a')), (10, Err('b'))]).await, (Err(vec!['b', 'a']), 900));
+        assert_eq!(race(&[]).await, (Err(Vec::new()), 0));
+    }
+
+    #[test]
+    fn the_families_alternate_and_the_number_of_addresses_is_limited() {
+        let v6 = |port| SocketAddr::from((Ipv6Addr::LOCALHOST, port));
+        let v4 = |port| SocketAddr::from((Ipv4Addr::LOCALHOST, port));
+        assert_eq!(alternate_families(vec![v6(1), v6(2), v6(3), v4(4)]), [v6(1), v4(4), v6(2), v6(3)]);
+        let many = alternate_families((1..100).map(v4).chain([v6(1)]).collect());
+        assert_eq!((many.len(), many[1]), (MAX_ADDRESSES, v6(1)));
+    }
+}
