@@ -108,6 +108,9 @@ pub enum DirectoryError {
         "the directory is signed by {0}, a super that this node does not know; pin its key in the config to trust it"
     )]
     UnknownSigner(NodeId),
+    /// A super that the cluster has removed signed it.
+    #[error("the directory is signed by {0}, a super that the cluster has removed")]
+    RemovedSigner(NodeId),
     /// It is for another cluster.
     #[error("the directory is for cluster {found}, but this node belongs to {expected}")]
     OtherCluster {

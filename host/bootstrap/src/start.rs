@@ -37,12 +37,13 @@ async fn start_bootstrap(base: Base) -> anyhow::Result<Node> {
     let grpc_address = listener.local_addr()?;
     let is_persistent = config.storage == Storage::Disk;
     let known = if is_persistent { KnownPeers::open(&config.data_dir)? } else { KnownPeers::in_memory() };
+    known.set_configured(&config.supers);
     let dialer = Dialer { key: base.key.clone(), known, network_faults: base.options.network_faults.clone() };
     let announcing_dialer = dialer.clone();
     let directory_cache =
         DirectoryCache::open(dialer, &config.cluster_id, is_persistent.then_some(config.data_dir.as_path()));
     let (tasks, draining) = (base.tasks.clone(), base.tasks.draining());
-    let supers = server::watch_supers::<()>(&config.supers, directory_cache.directory(), None, &tasks);
+    let supers = server::watch_supers::<()>(directory_cache.known(), None, &tasks);
     let info = announce::own_info(config.role, &config.name, base.rest_address);
     let announced_to = supers.clone();
     let announcing = announce::run(

@@ -1,7 +1,7 @@
 //! The part of `main` that all programs share: parsing, failures and exit codes.
 //!
-//! Exit code 0 = done, 1 = rejected or failed, 2 = wrong command line. A failure shows what happened and, if known,
-//! where it happened and how to fix it. With `--output json`, it is one line of JSON.
+//! Exit code 0 = done, 1 = rejected or failed, 2 = wrong command line, 78 = the node is retired. A failure shows what
+//! happened and, if known, where it happened and how to fix it. With `--output json`, it is one line of JSON.
 
 use std::ffi::OsString;
 use std::pin::Pin;
@@ -46,7 +46,12 @@ pub fn main<C: Parser>(program: &Program, run: fn(C) -> Result<ExitCode, Failure
         Err(failure) if failure.output_closed => ExitCode::SUCCESS,
         Err(failure) => {
             failure.print(format == Format::Json);
-            ExitCode::from(if failure.is_usage_error { 2 } else { 1 })
+            match failure {
+                Failure { is_usage_error: true, .. } => ExitCode::from(2),
+                // `EX_CONFIG` of sysexits.h, after which the systemd unit does not restart the node.
+                Failure { is_permanent: true, .. } => ExitCode::from(78),
+                Failure { .. } => ExitCode::FAILURE,
+            }
         }
     }
 }

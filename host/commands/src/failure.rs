@@ -26,6 +26,8 @@ pub struct Failure {
     pub more: Option<Box<Map<String, Value>>>,
     /// The command line was wrong: exit code 2.
     pub is_usage_error: bool,
+    /// The node must not be started again: exit code 78.
+    pub is_permanent: bool,
     /// The reader of standard output has closed it, as `| head` does. Exit code 0, and no message.
     pub output_closed: bool,
 }
@@ -40,6 +42,7 @@ impl Failure {
             code: None,
             more: None,
             is_usage_error: false,
+            is_permanent: false,
             output_closed: false,
         }
     }
@@ -58,6 +61,7 @@ impl Failure {
             code: None,
             more: None,
             is_usage_error: false,
+            is_permanent: false,
             output_closed: false,
         }
     }

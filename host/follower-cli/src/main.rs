@@ -42,7 +42,8 @@ const PROGRAM: Program = Program {
   pingward-follower doctor                          check the node and its machine
   pingward-follower status --api 127.0.0.1:8081     show its standing and points
 
-Commands read from http://127.0.0.1:8080 unless you set --api. Exit codes: 0 done, 1 rejected or failed, 2 wrong usage."
+Commands read from http://127.0.0.1:8080 unless you set --api. Exit codes: 0 done, 1 rejected or failed, 2 wrong usage,
+78 the node is retired."
 )]
 struct Cli {
     #[command(subcommand)]

@@ -4,7 +4,7 @@
 //! A follower attaches to several supers at once: to [`OBSERVERS`] of them, until a welcome contains the cluster's
 //! setting. Each attached super has its own link. A link dials, sends hello, answers pings, and waits before it
 //! retries. The wait is long enough not to overload the super, and short enough to reconnect before the super's grace
-//! period ends. If a super is gone, the link dials the next one. Each problem is logged with a remedy.
+//! period ends. If a super is gone or slow, another link dials the next one. Each problem is logged with a remedy.
 //!
 //! A follower cannot prefer a super, on purpose: the order follows from the keys (`super_selector`).
 //!
@@ -26,7 +26,7 @@ use net::keys::NodeKey;
 use net::known_peers::{KnownPeers, KnownPeersError};
 use net::network_faults::NetworkFaults;
 use net::platform::Platform;
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use wire::message::{FollowerStatus, SUPERS};
@@ -42,6 +42,7 @@ mod startup;
 mod super_selector;
 mod super_stream;
 mod transport;
+mod waits;
 
 use api::announced_policies::KnownPolicies;
 pub use discovery::discover_supers;
@@ -57,7 +58,7 @@ pub const OBSERVERS: usize = 2;
 #[derive(Debug)]
 pub struct FollowerSettings {
     pub key: NodeKey,
-    /// The keys and the cluster that the node remembers.
+    /// What the node remembers: keys, its cluster, the newest list of supers, and the timing of rounds.
     pub known: KnownPeers,
     /// The cluster's name, without a genesis.
     pub cluster: String,
@@ -65,8 +66,6 @@ pub struct FollowerSettings {
     pub name: String,
     /// The supers of the config.
     pub supers: Vec<PeerAddress>,
-    /// The supers of the newest directory, updated with each new directory.
-    pub directory_supers: watch::Receiver<Vec<PeerAddress>>,
     /// The port from which the follower connects; 0 = the follower chooses a free one.
     pub connect_port: u16,
     /// The address from which the follower connects; `None` = the system chooses.
@@ -114,12 +113,6 @@ pub struct FollowerView {
 }
 
 impl server::SuperLinks for FollowerView {
-    fn addresses(&self) -> Vec<PeerAddress> {
-        let address =
-            |link: &KnownSuper| Some(PeerAddress { key: link.key, ..config::parse_address(&link.address).ok()? });
-        self.supers.iter().filter_map(address).collect()
-    }
-
     fn leader(&self) -> Option<NodeId> {
         self.leader
     }
@@ -201,7 +194,10 @@ pub enum FollowerError {
     /// The system has no free port or no random bytes.
     #[error("cannot start: {0}")]
     System(std::io::Error),
-    /// A super refused the node, and the node is retired or `stop_at_first_failure` is set.
+    /// The owner has retired the node, so it must not start again.
+    #[error("{}; {}", messages::RETIRED, messages::RETIRED_REMEDY)]
+    Retired,
+    /// A super refused the node, and `stop_at_first_failure` is set.
     #[error("refused ({code}): {what}; {cure}")]
     Refused {
         /// The refusal's code.
@@ -236,7 +232,9 @@ pub async fn run(
     view: watch::Sender<FollowerView>,
     stop: CancellationToken,
 ) -> Result<(), FollowerError> {
-    if settings.supers.is_empty() {
+    settings.known.set_configured(&settings.supers);
+    let mut changes = settings.known.changes();
+    if settings.known.supers().is_empty() {
         return Err(FollowerError::NoSupers);
     }
     let port = match settings.connect_port {
@@ -244,12 +242,11 @@ pub async fn run(
         port => port,
     };
     let rng = Random::new(settings.platform.random_seed().map_err(FollowerError::System)?);
-    let selector = SuperSelector::new(settings.key.id(), &settings.supers, &settings.known, rng);
+    let selector = SuperSelector::new(settings.key.id(), &settings.known, rng);
     view.send_modify(|view| {
         view.cluster = settings.known.cluster();
         view.supers = selector.links();
     });
-    let mut directory_supers = settings.directory_supers.clone();
     let dialer = dial::Dialer {
         key: settings.key.clone(),
         known: settings.known.clone(),
@@ -263,9 +260,8 @@ pub async fn run(
         started: Instant::now(),
         selector: Mutex::new(selector),
         policies: Mutex::default(),
-        dialing: Semaphore::new(1),
+        selector_changes: watch::Sender::new(()),
         port: watch::Sender::new(port),
-        interval: watch::Sender::new(None),
         absence: Mutex::default(),
         missed_pings: AtomicU32::new(0),
     });
@@ -275,9 +271,8 @@ pub async fn run(
     loop {
         tokio::select! {
             biased;
-            Ok(()) = directory_supers.changed() => {
-                let supers = directory_supers.borrow_and_update().clone();
-                shared.update_selector(|selector| selector.add_from_directory(&supers));
+            Ok(()) = changes.changed() => {
+                shared.update_selector(|selector| selector.update_addresses(&shared.settings.known));
             }
             ended = &mut links => return ended.map(drop),
         }

@@ -18,7 +18,7 @@ use storing::start_records;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use crate::role::{FollowerFaults, FollowerView, PreparedFollower};
+use crate::role::{FollowerError, FollowerFaults, FollowerView, PreparedFollower};
 use crate::{FollowerPart, notify};
 
 /// What the demo and tests change on a follower.
@@ -81,7 +81,16 @@ async fn start_follower(base: Base, options: FollowerOptions) -> anyhow::Result<
         tasks.spawn("notifications", infallible(run_until(draining.clone(), notifying)));
     }
     tasks.spawn("events", infallible(publish_status_changes(follower_view, events, draining.clone())));
-    tasks.spawn("the follower", follower.run(view_tx, draining));
+    let (following, node_tasks) = (follower.run(view_tx, draining), tasks.clone());
+    tasks.spawn("the follower", async move {
+        match following.await {
+            Err(retired @ FollowerError::Retired) => {
+                node_tasks.fail_permanently(retired.to_string());
+                Ok(())
+            }
+            ended => ended,
+        }
+    });
     Ok(running)
 }
 

@@ -26,6 +26,8 @@ use crate::known_peers::{KnownPeers, KnownPeersError};
 use crate::network_faults::NetworkFaults;
 use crate::tls::{self, ClientTls, TlsError};
 
+/// Timeout for each step of a connection.
+pub const DIAL_TIMEOUT: Duration = CONNECT_TIMEOUT;
 // The server uses the same values, see `listen::http`.
 const KEEP_ALIVE: Duration = Duration::from_secs(20);
 const KEEP_ALIVE_ANSWER: Duration = Duration::from_secs(10);
@@ -89,17 +91,6 @@ pub enum DialError {
         /// The transport's error.
         source: tonic::transport::Error,
     },
-}
-
-impl DialError {
-    /// Whether only an operator can fix the problem.
-    #[must_use]
-    pub const fn needs_operator(&self) -> bool {
-        match self {
-            Self::Port { .. } | Self::OtherKey { .. } | Self::Known(_) | Self::Tls(_) => true,
-            Self::Resolve { .. } | Self::Connect { .. } | Self::Grpc { .. } => false,
-        }
-    }
 }
 
 /// Connects to a super and returns the connection and the super's key. `within` is the timeout for each attempt to
@@ -259,6 +250,6 @@ impl Dialer {
     /// # Errors
     /// [`CallError::Dial`].
     pub async fn connect(&self, to: &PeerAddress) -> Result<(Channel, NodeId), CallError> {
-        Ok(dial(&self.key, &self.known, &self.network_faults, to, LocalEndpoint::ANY, CONNECT_TIMEOUT).await?)
+        Ok(dial(&self.key, &self.known, &self.network_faults, to, LocalEndpoint::ANY, DIAL_TIMEOUT).await?)
     }
 }

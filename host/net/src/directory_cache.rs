@@ -8,14 +8,17 @@ use std::time::Duration;
 
 use api::directory::{Directory, DirectoryError, parse_genesis, same_cluster_id};
 use config::PeerAddress;
-use futures_util::future::BoxFuture;
+use futures_util::TryFutureExt as _;
+use futures_util::future::{BoxFuture, join_all};
 use kernel::base::id::{ClusterId, Genesis, NodeId};
 use tokio::sync::{Notify, watch};
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
+use wire::stagger::first_success;
 
 use crate::call::CallError;
 use crate::dial::Dialer;
+use crate::known_peers::{KnownPeers, SuperList};
 use crate::platform::{self, Platform};
 use crate::retry::RetryDelay;
 
@@ -33,8 +36,6 @@ const MAX_RETRY_DELAY: Duration = Duration::from_secs(15);
 /// Why a node got no new directory.
 #[derive(Debug, thiserror::Error)]
 pub enum FetchError {
-    #[error("this node knows no super yet")]
-    NoSuper,
     #[error(transparent)]
     Call(#[from] CallError),
     #[error(transparent)]
@@ -52,8 +53,6 @@ struct Inner {
     dialer: Dialer,
     cluster_id: String,
     file: Option<PathBuf>,
-    /// The supers in the stored directory, even if it is from an earlier cluster incarnation.
-    hints: Vec<PeerAddress>,
     current: watch::Sender<Option<Arc<Directory>>>,
     /// The signed bytes, which bootstrap nodes forward.
     envelope: watch::Sender<Vec<u8>>,
@@ -73,12 +72,12 @@ impl DirectoryCache {
     pub fn open_on(platform: Arc<dyn Platform>, dialer: Dialer, cluster_id: &str, data_dir: Option<&Path>) -> Self {
         let file = data_dir.map(|folder| folder.join(FILE));
         let stored = file.as_ref().and_then(|file| std::fs::read(file).ok()).unwrap_or_default();
-        let (mut current, mut hints) = (None, Vec::new());
+        let mut current = None;
         if let Ok((directory, _)) = Directory::open(&stored)
             && same_cluster_id(&directory.cluster, cluster_id)
         {
-            dialer.known.set_supers(directory.super_keys());
-            hints = directory.super_addresses();
+            // The addresses help even if the directory is from an earlier cluster incarnation.
+            dialer.known.set_directory_supers(directory.super_addresses());
             let ours = dialer.known.cluster().map(|cluster| cluster.to_string());
             current = Some(directory).filter(|directory| ours.is_none_or(|ours| ours == directory.cluster));
         }
@@ -88,7 +87,6 @@ impl DirectoryCache {
             dialer,
             cluster_id: cluster_id.into(),
             file,
-            hints,
             current: watch::Sender::new(current.map(Arc::new)),
             envelope: watch::Sender::new(envelope),
             stale: Arc::new(Notify::new()),
@@ -101,10 +99,10 @@ impl DirectoryCache {
         &*self.inner.platform
     }
 
-    /// The addresses of the supers in the stored directory, even if it is from an earlier cluster incarnation.
+    /// The node's knowledge of its cluster, which each new directory updates.
     #[must_use]
-    pub fn hints(&self) -> &[PeerAddress] {
-        &self.inner.hints
+    pub fn known(&self) -> &KnownPeers {
+        &self.inner.dialer.known
     }
 
     /// The current directory and its updates; `None` until the first one arrives.
@@ -131,41 +129,81 @@ impl DirectoryCache {
     /// [`FetchError`].
     pub fn fetch_from<'a>(&'a self, to: &'a PeerAddress) -> BoxFuture<'a, Result<Arc<Directory>, FetchError>> {
         Box::pin(async move {
-            // Read the known keys before the connection adds one: a key that is new in this call must not be trusted to
-            // announce a restored cluster.
-            let known_keys: BTreeSet<NodeId> = self.inner.dialer.known.keys().into_iter().chain(to.key).collect();
-            let known = self.inner.dialer.known.cluster().map(|cluster| cluster.to_string());
+            let signers = self.known().restore_signers();
+            let known = self.known().cluster().map(|cluster| cluster.to_string());
             let cluster = known.unwrap_or_else(|| self.inner.cluster_id.clone());
-            let (envelope, key) = self.platform().request_directory(&self.inner.dialer, to, &cluster).await?;
-            Ok(self.accept(envelope, key, &cluster, &known_keys)?)
+            let (envelope, sender) = self.request(to, &cluster).await?;
+            match self.accept(envelope.clone(), sender, &cluster, &BTreeSet::new()) {
+                Err(DirectoryError::UnknownSigner(signer)) if signers.contains(&signer) => {
+                    // The directory announces a restore. Its signer may have been removed while this node was away.
+                    self.refresh_from_others(signer, &cluster).await;
+                    let signers = &signers & &self.known().restore_signers();
+                    Ok(self.accept(envelope, sender, &cluster, &signers)?)
+                }
+                accepted => Ok(accepted?),
+            }
         })
     }
 
-    /// Checks and stores a directory that the node `sender` sent. The signer must be that node or a super in the
-    /// previous directory. If there is no previous directory, the signer may be any super that the new one lists,
-    /// because the sender's address comes from the config.
+    /// Fetches the directory from the first node that has a valid one. The next node is asked after 250 ms.
+    ///
+    /// # Errors
+    /// Each node with its error.
+    pub fn fetch_from_any<'a>(
+        &'a self,
+        nodes: &'a [PeerAddress],
+    ) -> BoxFuture<'a, Result<Arc<Directory>, Vec<(&'a PeerAddress, FetchError)>>> {
+        let fetches = nodes.iter().map(|to| self.fetch_from(to).map_err(move |error| (to, error)));
+        Box::pin(first_success(fetches.collect()))
+    }
+
+    /// Returns a node's directory, unchecked, and that node's key.
+    async fn request(&self, to: &PeerAddress, cluster: &str) -> Result<(Vec<u8>, NodeId), CallError> {
+        self.platform().request_directory(&self.inner.dialer, to, cluster).await
+    }
+
+    /// Asks all supers but one for the directory of this node's cluster incarnation.
+    async fn refresh_from_others(&self, except: NodeId, cluster: &str) {
+        let mut others = self.known().supers();
+        others.retain(|to| self.known().expected_key(to) != Some(except));
+        for (envelope, sender) in
+            join_all(others.iter().map(|to| self.request(to, cluster))).await.into_iter().flatten()
+        {
+            let _rejected = self.accept(envelope, sender, cluster, &BTreeSet::new());
+        }
+    }
+
+    /// Checks and stores a directory that the node `sender` sent. The signer must be that node or a super in the newest
+    /// list. If there is no previous directory, the signer may be any super that the new one lists, because the
+    /// sender's address comes from the config. A removed super may sign nothing.
     fn accept(
         &self,
         envelope: Vec<u8>,
         sender: NodeId,
         cluster: &str,
-        known_keys: &BTreeSet<NodeId>,
+        restore_signers: &BTreeSet<NodeId>,
     ) -> Result<Arc<Directory>, DirectoryError> {
         let (directory, signer) = Directory::open(&envelope)?;
         let before = self.inner.current.borrow().clone();
-        if directory.is_restored_from(cluster) {
-            // Only a super whose key was known before may announce that the cluster was restored from a backup.
-            directory.check_trust(signer, known_keys, &directory.cluster, self.platform().time_ms())?;
+        if self.known().is_removed(signer) {
+            return Err(DirectoryError::RemovedSigner(signer));
+        }
+        // A bootstrap node may have no stored cluster. Its incarnation is then that of its directory.
+        let is_restored = directory.is_restored_from(cluster)
+            || self.known().cluster().is_none()
+                && before.as_ref().is_some_and(|before| directory.is_restored_from(&before.cluster));
+        if is_restored {
+            directory.check_trust(signer, restore_signers, &directory.cluster, self.platform().time_ms())?;
             self.follow_restored(&directory)?;
         } else if before.as_ref().is_some_and(|before| before.is_restored_from(&directory.cluster)) {
             // The sender belongs to an earlier incarnation that still runs.
             return Err(DirectoryError::OtherCluster { found: directory.cluster, expected: cluster.to_owned() });
         }
         let cluster = if directory.is_restored_from(cluster) { directory.cluster.as_str() } else { cluster };
-        let mut trusted: BTreeSet<NodeId> = [sender].into();
-        match &before {
-            Some(before) => trusted.extend(before.super_keys()),
-            None => trusted.extend(directory.super_keys()),
+        let mut trusted = self.known().listed_keys();
+        trusted.insert(sender);
+        if before.is_none() || is_restored {
+            trusted.extend(directory.super_keys());
         }
         directory.check_trust(signer, &trusted, cluster, self.platform().time_ms())?;
         let directory = Arc::new(directory);
@@ -173,7 +211,12 @@ impl DirectoryCache {
             // The node already has a newer directory, so there is nothing to update.
             return Ok(directory);
         }
-        self.inner.dialer.known.set_supers(directory.super_keys());
+        self.known().learn_supers(&SuperList {
+            cluster: directory.cluster.clone(),
+            index: Some(directory.version),
+            supers: directory.super_addresses(),
+            is_live: false,
+        });
         if let Some(file) = &self.inner.file
             && let Err(error) = crate::files::replace_file(file, &envelope)
         {
@@ -193,20 +236,19 @@ impl DirectoryCache {
         self.inner.dialer.known.follow_restored(&restored, &ancestors).map(drop).map_err(|error| malformed(&error))
     }
 
-    /// Asks the bootstrap nodes in turn until one sends a valid directory.
+    /// Asks the bootstrap nodes until one sends a valid directory.
     pub fn fetch_first<'a>(&'a self, bootstrap: &'a [PeerAddress]) -> BoxFuture<'a, Arc<Directory>> {
         Box::pin(async move {
             let (mut retry, mut logged) = (RetryDelay::new(FIRST_RETRY_DELAY, MAX_RETRY_DELAY), BTreeSet::new());
             loop {
-                for to in bootstrap {
-                    match self.fetch_from(to).await {
-                        Ok(directory) => return directory,
-                        Err(error) => {
-                            let why = error.to_string();
-                            if logged.insert((to.to_string(), why.clone())) {
-                                tracing::warn!(bootstrap = %to, why, "no directory from this bootstrap node; retrying");
-                            }
-                        }
+                let errors = match self.fetch_from_any(bootstrap).await {
+                    Ok(directory) => return directory,
+                    Err(errors) => errors,
+                };
+                for (to, error) in errors {
+                    let why = error.to_string();
+                    if logged.insert((to.to_string(), why.clone())) {
+                        tracing::warn!(bootstrap = %to, why, "no directory from this bootstrap node; retrying");
                     }
                 }
                 sleep(retry.after_failure()).await;
@@ -229,13 +271,13 @@ impl DirectoryCache {
                 if is_needed.wait_for(|is_needed| *is_needed).await.is_err() {
                     std::future::pending::<()>().await;
                 }
-                let (mut retry, mut attempt) = (RetryDelay::new(FIRST_RETRY_DELAY, MAX_RETRY_DELAY), 0_usize);
+                let mut retry = RetryDelay::new(FIRST_RETRY_DELAY, MAX_RETRY_DELAY);
                 loop {
-                    let all: Vec<PeerAddress> = supers.borrow().iter().chain(&bootstrap).cloned().collect();
-                    let result = match all.get(attempt.checked_rem(all.len()).unwrap_or(0)) {
-                        Some(to) => self.fetch_from(to).await,
-                        None => Err(FetchError::NoSuper),
-                    };
+                    let current = supers.borrow().clone();
+                    let mut result = self.fetch_from_any(&current).await;
+                    if result.is_err() && !bootstrap.is_empty() {
+                        result = self.fetch_from_any(&bootstrap).await;
+                    }
                     match result {
                         Ok(_) => {
                             retry.reset();
@@ -244,12 +286,11 @@ impl DirectoryCache {
                             sleep(FIRST_RETRY_DELAY).await;
                             let _in_time = timeout(refresh, self.inner.stale.notified()).await;
                         }
-                        Err(why) => {
-                            tracing::debug!(why = why.to_string(), "no directory from a super");
-                            attempt = attempt.wrapping_add(1);
-                            if attempt.is_multiple_of(all.len().max(1)) {
-                                sleep(retry.after_failure()).await;
+                        Err(errors) => {
+                            for (to, why) in errors {
+                                tracing::debug!(%to, why = why.to_string(), "cannot fetch the directory");
                             }
+                            sleep(retry.after_failure()).await;
                         }
                     }
                 }
@@ -269,7 +310,6 @@ mod tests {
     use super::*;
     use crate::cluster_time::system_time_ms;
     use crate::keys::NodeKey;
-    use crate::known_peers::KnownPeers;
     use crate::network_faults::NetworkFaults;
 
     fn cluster(genesis: u8) -> ClusterId {
@@ -322,9 +362,25 @@ mod tests {
     fn a_bootstrap_node_rejects_an_earlier_incarnation() {
         let cache = cache(&KnownPeers::in_memory());
         cache.accept(signed(1, &[]), key().id(), "lab", &BTreeSet::new()).unwrap();
-        cache.accept(signed(2, &[1]), key().id(), "lab", &BTreeSet::new()).unwrap();
+        assert!(cache.accept(signed(2, &[1]), key().id(), "lab", &BTreeSet::new()).is_err());
+        cache.accept(signed(2, &[1]), key().id(), "lab", &[key().id()].into()).unwrap();
         let earlier = cache.accept(signed(1, &[]), key().id(), "lab", &BTreeSet::new());
         assert!(matches!(earlier, Err(DirectoryError::OtherCluster { .. })), "{earlier:?}");
         assert_eq!(cache.directory().borrow().as_ref().unwrap().cluster, cluster(2).to_string());
+    }
+
+    #[test]
+    fn a_removed_super_signs_no_directory() {
+        let known = KnownPeers::in_memory();
+        known.pin_cluster(&cluster(1)).unwrap();
+        let (cache, ours) = (cache(&known), cluster(1).to_string());
+        cache.accept(signed(1, &[]), key().id(), &ours, &BTreeSet::new()).unwrap();
+        let other = PeerAddress { key: Some(NodeKey::from_seed(&[3; 32]).id()), host: "10.0.0.3".into(), port: 7001 };
+        known.learn_supers(&SuperList { cluster: ours.clone(), index: Some(2), supers: vec![other], is_live: true });
+        for envelope in [signed(1, &[]), signed(2, &[1])] {
+            let refused = cache.accept(envelope, key().id(), &ours, &[key().id()].into());
+            assert!(matches!(refused, Err(DirectoryError::RemovedSigner(_))), "{refused:?}");
+        }
+        assert_eq!(known.cluster(), Some(cluster(1)));
     }
 }

@@ -1,17 +1,23 @@
-//! Stores the keys of other nodes that the config does not pin, and the cluster incarnation to which this node belongs.
-//! The file `data_dir/known.json` preserves them between starts.
+//! Stores what a node has learned: the keys that the config does not pin, its cluster incarnation, the supers, the
+//! timing of rounds, and its retirement. The file `data_dir/known.json` preserves them between starts.
 //!
-//! Invariant: no message from an unknown node replaces a stored value. A key changes only when the operator edits the
-//! file. The cluster changes only to an incarnation that was restored from its backup, and only if a super with a known
-//! key announces it.
+//! Invariant: no message from an unknown node replaces a stored value. A pinned key changes only when the operator edits
+//! the file. The cluster changes only to an incarnation that was restored from its backup, and only if one of
+//! [`KnownPeers::restore_signers`] announces it.
 
-use std::collections::{BTreeMap, BTreeSet};
+mod supers;
+
+use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use config::PeerAddress;
 use kernel::base::id::{ClusterId, Genesis, NodeId, ParseIdError};
 use serde::{Deserialize, Serialize};
+use supers::StoredSupers;
+pub use supers::SuperList;
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use crate::cluster_time::ClusterTime;
@@ -28,8 +34,7 @@ pub struct KnownPeers {
     path: Option<PathBuf>,
     data: Arc<Mutex<KnownData>>,
     time: ClusterTime,
-    /// Keys of the supers in the last trusted directory.
-    supers: Arc<Mutex<BTreeSet<NodeId>>>,
+    changes: watch::Sender<()>,
     restart: Option<CancellationToken>,
 }
 
@@ -41,6 +46,31 @@ struct KnownData {
     /// The key of each address, by `host:port`.
     #[serde(default)]
     keys: BTreeMap<String, String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    supers: Option<StoredSupers>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    timing: Option<RoundTiming>,
+    /// This node's key, if its owner has retired it. A node with another key may use the same data folder.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    retired: Option<String>,
+    /// The supers of the config.
+    #[serde(skip)]
+    configured: Vec<PeerAddress>,
+    /// The supers of the directory in the data folder.
+    #[serde(skip)]
+    directory_supers: Vec<PeerAddress>,
+    /// Whether the file lacks a change, because writing it failed.
+    #[serde(skip)]
+    is_unsaved: bool,
+}
+
+/// The times from which a follower derives its waits, as of its last welcome.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RoundTiming {
+    /// Length of a round, ms.
+    pub interval_ms: u64,
+    /// Longest wait between two attempts to connect, ms: half a grace period.
+    pub backoff_cap_ms: u64,
 }
 
 /// Why the content of the file is invalid.
@@ -56,12 +86,16 @@ enum InvalidFile {
 
 impl KnownData {
     fn parse(bytes: &[u8]) -> Result<Self, InvalidFile> {
-        let data: Self = serde_json::from_slice(bytes)?;
+        let mut data: Self = serde_json::from_slice(bytes)?;
         for (address, key) in &data.keys {
             NodeId::parse(key).map_err(|source| InvalidFile::Key { address: address.clone(), source })?;
         }
         if let Some(cluster) = &data.cluster {
             cluster.parse::<ClusterId>().map_err(InvalidFile::Cluster)?;
+        }
+        // An owner removes `cluster` to join another one, which has other supers.
+        if data.cluster.is_none() {
+            data.supers = None;
         }
         Ok(data)
     }
@@ -112,7 +146,13 @@ impl KnownPeers {
     /// An empty store that is never written to disk.
     #[must_use]
     pub fn in_memory() -> Self {
-        Self { path: None, data: Arc::default(), time: ClusterTime::default(), supers: Arc::default(), restart: None }
+        Self {
+            path: None,
+            data: Arc::default(),
+            time: ClusterTime::default(),
+            changes: watch::Sender::new(()),
+            restart: None,
+        }
     }
 
     /// Opens the file in a data folder. An invalid file is renamed, and the node starts with an empty one.
@@ -160,22 +200,37 @@ impl KnownPeers {
         self.restart.as_ref().is_some_and(CancellationToken::is_cancelled)
     }
 
-    /// All known keys: those seen at any address, and those of the supers in the directory.
+    /// Notifies of each change of the stored data.
     #[must_use]
-    pub fn keys(&self) -> BTreeSet<NodeId> {
-        let pinned: Vec<NodeId> =
-            self.read_data(|data| data.keys.values().filter_map(|key| NodeId::parse(key).ok()).collect());
-        let supers = self.supers.lock().unwrap_or_else(PoisonError::into_inner);
-        pinned.into_iter().chain(supers.iter().copied()).collect()
+    pub fn changes(&self) -> watch::Receiver<()> {
+        self.changes.subscribe()
     }
 
-    /// Replaces the keys of the supers with those of a trusted directory.
-    pub fn set_supers(&self, keys: BTreeSet<NodeId>) {
-        *self.supers.lock().unwrap_or_else(PoisonError::into_inner) = keys;
+    /// The timing of the last welcome; `None` if this node never got one.
+    #[must_use]
+    pub fn timing(&self) -> Option<RoundTiming> {
+        self.lock().timing
+    }
+
+    /// Stores the timing of a welcome.
+    pub fn learn_timing(&self, timing: RoundTiming) {
+        self.remember(|data| data.timing.replace(timing) != Some(timing));
+    }
+
+    /// Whether a super has reported that the owner retired the node with this key.
+    #[must_use]
+    pub fn is_retired(&self, node: NodeId) -> bool {
+        self.lock().retired == Some(node.to_string())
+    }
+
+    /// Stores that the owner has retired this node. The cluster forgets that after a while, and would accept the key as
+    /// a new member.
+    pub fn set_retired(&self, node: NodeId) {
+        self.remember(|data| data.retired.replace(node.to_string()) != Some(node.to_string()));
     }
 
     /// Switches to a cluster incarnation that was restored from a backup. `ancestors` are its earlier incarnations, as
-    /// sent by a super with a known key. The node switches only if its own incarnation is one of them. Returns whether
+    /// sent by one of [`Self::restore_signers`]. The node switches only if its own incarnation is one of them. Returns whether
     /// the node then belongs to the restored incarnation.
     ///
     /// # Errors
@@ -205,13 +260,13 @@ impl KnownPeers {
     /// The key that was first seen at an address.
     #[must_use]
     pub fn key(&self, address: &str) -> Option<NodeId> {
-        self.read_data(|data| data.keys.get(address).and_then(|key| NodeId::parse(key).ok()))
+        self.lock().keys.get(address).and_then(|key| NodeId::parse(key).ok())
     }
 
     /// The cluster that this node belongs to; `None` until it has joined one.
     #[must_use]
     pub fn cluster(&self) -> Option<ClusterId> {
-        self.read_data(|data| data.cluster.as_ref().and_then(|cluster| cluster.parse().ok()))
+        self.lock().cluster.as_ref().and_then(|cluster| cluster.parse().ok())
     }
 
     /// Stores the first key seen at an address, and compares later ones with it.
@@ -250,21 +305,45 @@ impl KnownPeers {
         self.path.as_ref().map_or_else(|| "memory".to_owned(), |path| path.display().to_string())
     }
 
-    fn read_data<T>(&self, read: impl FnOnce(&KnownData) -> T) -> T {
-        read(&self.data.lock().unwrap_or_else(PoisonError::into_inner))
+    fn lock(&self) -> MutexGuard<'_, KnownData> {
+        self.data.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Makes a change that applies only once it is on disk.
     fn change(&self, change: impl FnOnce(&mut KnownData)) -> Result<(), KnownPeersError> {
-        let mut data = self.data.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut data = self.lock();
         let mut next = data.clone();
         change(&mut next);
-        if let Some(path) = &self.path {
-            let disk = |source| KnownPeersError::Disk { path: path.display().to_string(), source };
-            let text = serde_json::to_vec_pretty(&next).map_err(|error| disk(io::Error::other(error)))?;
-            files::replace_file(path, &text).map_err(disk)?;
-        }
+        self.write(&next)?;
         *data = next;
+        drop(data);
+        self.changes.send_replace(());
         Ok(())
+    }
+
+    /// Makes a change that applies even if the disk is full. `change` returns whether it has changed anything.
+    fn remember(&self, change: impl FnOnce(&mut KnownData) -> bool) {
+        let mut data = self.lock();
+        if !change(&mut data) && !data.is_unsaved {
+            return;
+        }
+        let written = self.write(&data);
+        let was_unsaved = std::mem::replace(&mut data.is_unsaved, written.is_err());
+        drop(data);
+        if let Err(error) = written
+            && !was_unsaved
+        {
+            let error = &error as &dyn std::error::Error;
+            tracing::warn!(error, "cannot store what this node has learned; a restart would lose it");
+        }
+        self.changes.send_replace(());
+    }
+
+    fn write(&self, data: &KnownData) -> Result<(), KnownPeersError> {
+        let Some(path) = &self.path else { return Ok(()) };
+        let disk = |source| KnownPeersError::Disk { path: path.display().to_string(), source };
+        let text = serde_json::to_vec_pretty(data).map_err(|error| disk(io::Error::other(error)))?;
+        files::replace_file(path, &text).map_err(disk)
     }
 }
 
@@ -329,5 +408,16 @@ mod tests {
             "a node never returns to an old incarnation"
         );
         assert_eq!(KnownPeers::open(dir.path()).unwrap().cluster(), Some(of("lab", 3)));
+    }
+
+    #[test]
+    fn the_timing_and_a_retirement_are_kept_across_starts() {
+        let dir = tempfile::tempdir().unwrap();
+        let (known, timing) =
+            (KnownPeers::open(dir.path()).unwrap(), RoundTiming { interval_ms: 500, backoff_cap_ms: 1_000 });
+        known.learn_timing(timing);
+        known.set_retired(id(1));
+        let known = KnownPeers::open(dir.path()).unwrap();
+        assert_eq!((known.timing(), known.is_retired(id(1)), known.is_retired(id(2))), (Some(timing), true, false));
     }
 }

@@ -11,6 +11,7 @@ use std::future::{Future, poll_fn};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::Poll;
 use std::time::Duration;
 
@@ -35,6 +36,7 @@ struct Inner {
     drained: CancellationToken,
     killed: CancellationToken,
     failure: watch::Sender<Option<String>>,
+    is_permanent: AtomicBool,
 }
 
 /// Gives all tasks one type, because tokio's code is compiled again for each type of future.
@@ -61,6 +63,7 @@ impl Tasks {
             drained: CancellationToken::new(),
             killed: CancellationToken::new(),
             failure: watch::Sender::new(None),
+            is_permanent: AtomicBool::new(false),
         };
         Self { inner: Arc::new(inner) }
     }
@@ -148,6 +151,18 @@ impl Tasks {
             first
         });
         tracing::error!(why, "stopping the node");
+    }
+
+    /// Like [`Self::fail`], for a node that must not be started again.
+    pub fn fail_permanently(&self, why: String) {
+        self.inner.is_permanent.store(true, Ordering::SeqCst);
+        self.fail(why);
+    }
+
+    /// Whether the node has failed and must not be started again.
+    #[must_use]
+    pub fn has_failed_permanently(&self) -> bool {
+        self.inner.is_permanent.load(Ordering::SeqCst)
     }
 
     /// The reason why the node cannot continue, if there is one.

@@ -7,13 +7,13 @@ use std::time::Instant;
 use anyhow::Context as _;
 use api::events::Events;
 use api::notify::Sink;
-use config::{Config, Storage};
+use config::{Config, Role, Storage};
 use net::keys::{self, NodeKey};
 use net::listen::http::serve_http;
 use net::listen::{Gate, Limits};
 use net::network_faults::NetworkFaults;
 use net::tasks::{Tasks, infallible};
-use rest::access::AdminAuth;
+use rest::access::{AdminAuth, TokenError};
 use rest::metrics::Metrics;
 use rest::startup::StartupRouter;
 use rest::{Context, Part};
@@ -132,7 +132,14 @@ impl Base {
     pub fn finish(self, context: &Arc<Context>, grpc: Option<SocketAddr>) -> anyhow::Result<Node> {
         let folder = Some(&self.config.data_dir).filter(|_| self.has_folder);
         let given = self.options.admin_token.as_deref().map_or(AdminAuth::none(), AdminAuth::with_token);
-        let admin = folder.map_or(Ok(given), |folder| AdminAuth::load_or_create(folder))?;
+        let admin = match folder.map_or(Ok(given), |folder| AdminAuth::load_or_create(folder)) {
+            // Only a super is operated through its token. Any other node does its work without one.
+            Err(error @ TokenError::Malformed { .. }) if self.config.role != Role::Super => {
+                tracing::warn!(%error, "running without an admin token");
+                AdminAuth::none()
+            }
+            admin => admin?,
+        };
         let routes = rest::create_routers(Arc::clone(context), admin).allow_origins(&self.config.allowed_origins);
         let socket = folder.map(|folder| rest::admin_socket::bind_socket(folder)).transpose()?;
         if let Some(socket) = socket {

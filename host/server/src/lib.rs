@@ -26,6 +26,6 @@ mod supers;
 mod systemd;
 
 pub use base::{Base, Options, bind};
-pub use node::{Node, Reloaded, Replica, StartRole, Starting};
+pub use node::{Node, PermanentFailure, Reloaded, Replica, StartRole, Starting};
 pub use process::run;
 pub use supers::{SuperLinks, watch_supers};

@@ -24,6 +24,18 @@ pub type Starting = BoxFuture<'static, anyhow::Result<Node>>;
 /// Starts the role of a node. A process calls it again when its node restarts.
 pub type StartRole = Arc<dyn Fn(Base) -> Starting + Send + Sync>;
 
+/// The error of a node that must not be started again. Its process exits with a code that tells a service manager so.
+#[derive(Debug)]
+pub struct PermanentFailure(pub String);
+
+impl std::fmt::Display for PermanentFailure {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+impl std::error::Error for PermanentFailure {}
+
 /// What the process must know of a role that has a replica of the cluster's state, which is a super.
 pub trait Replica: Send + Sync {
     /// Cancelled when the replica no longer uses its disk.

@@ -15,7 +15,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::config_watch::ConfigWatch;
 use super::{Node, systemd};
-use crate::{Options, Reloaded, StartRole};
+use crate::{Options, PermanentFailure, Reloaded, StartRole};
 
 /// How long a node that restarts at once waits for work in progress.
 const RESTART_DRAIN_TIMEOUT: Duration = Duration::from_secs(3);
@@ -64,7 +64,11 @@ async fn run_until_signal(config: Config, options: Options, start_role: StartRol
             _ = terminate.recv() => break,
             _ = interrupt.recv() => break,
             why = node.wait_until_failed() => {
+                let is_permanent = node.tasks().has_failed_permanently();
                 node.kill().await;
+                if is_permanent {
+                    bail!(PermanentFailure(why));
+                }
                 bail!("the node stopped: {why}");
             }
             // Compiling the policies of the file may take a minute; stopping a node must not wait for that.

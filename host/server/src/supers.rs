@@ -1,19 +1,13 @@
 //! The supers that a node of another role knows.
 
-use std::sync::Arc;
-
-use api::directory::Directory;
 use config::PeerAddress;
 use kernel::base::id::NodeId;
+use net::known_peers::KnownPeers;
 use net::tasks::{Tasks, infallible};
 use tokio::sync::watch;
 
 /// What a node has learned from its own connections to supers.
 pub trait SuperLinks: Default + Send + Sync + 'static {
-    fn addresses(&self) -> Vec<PeerAddress> {
-        Vec::new()
-    }
-
     fn leader(&self) -> Option<NodeId> {
         None
     }
@@ -21,16 +15,14 @@ pub trait SuperLinks: Default + Send + Sync + 'static {
 
 impl SuperLinks for () {}
 
-/// Maintains a list of the known supers, the leader first. They come from the directory, from a follower's
-/// `links` and from the config.
+/// Maintains the list of [`KnownPeers::supers`], with the leader first.
 pub fn watch_supers<L: SuperLinks>(
-    config: &[PeerAddress],
-    mut directory: watch::Receiver<Option<Arc<Directory>>>,
+    known: &KnownPeers,
     links: Option<watch::Receiver<L>>,
     tasks: &Tasks,
 ) -> watch::Receiver<Vec<PeerAddress>> {
-    let config = config.to_vec();
-    let (supers_tx, supers) = watch::channel(config.clone());
+    let (known, mut changes) = (known.clone(), known.changes());
+    let (supers_tx, supers) = watch::channel(known.supers());
     let draining = tasks.draining();
     tasks.spawn(
         "list of supers",
@@ -40,29 +32,18 @@ pub fn watch_supers<L: SuperLinks>(
             let (_sender, no_links) = watch::channel(L::default());
             let mut links = links.unwrap_or(no_links);
             loop {
-                let listed = directory.borrow_and_update().as_ref().map(|directory| directory.super_addresses());
-                let (linked, leader) = {
-                    let links = links.borrow_and_update();
-                    (links.addresses(), links.leader())
-                };
-                let mut all: Vec<PeerAddress> = Vec::new();
-                for address in listed.into_iter().flatten().chain(linked).chain(config.iter().cloned()) {
-                    if !all.iter().any(|known| (&known.host, known.port) == (&address.host, address.port)) {
-                        all.push(address);
-                    }
-                }
-                all.sort_by_key(|address| address.key.is_none() || address.key != leader);
-                supers_tx.send_if_modified(|known| {
-                    let has_changed = *known != all;
-                    *known = all;
+                let leader = links.borrow_and_update().leader();
+                let mut all = known.supers();
+                all.sort_by_cached_key(|to| leader.is_some() && known.expected_key(to) != leader);
+                supers_tx.send_if_modified(|last| {
+                    let has_changed = *last != all;
+                    *last = all;
                     has_changed
                 });
                 tokio::select! {
                     () = draining.cancelled() => return,
-                    changed = directory.changed() => if changed.is_err() {
-                        return;
-                    },
-                    changed = links.changed() => if changed.is_err() {
+                    Ok(()) = changes.changed() => {}
+                    is_open = async { links.wait_for(|links| links.leader() != leader).await.is_ok() } => if !is_open {
                         return;
                     },
                 }

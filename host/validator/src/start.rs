@@ -60,6 +60,7 @@ async fn start_validator(base: Base, options: ValidatorOptions) -> anyhow::Resul
     let is_persistent = options.records.is_none() && config.storage == Storage::Disk;
     let known = if is_persistent { KnownPeers::open(&config.data_dir)? } else { KnownPeers::in_memory() };
     let known = known.with_restart(base.options.restart.clone());
+    known.set_configured(&config.supers);
     let dialer =
         Dialer { key: base.key.clone(), known: known.clone(), network_faults: base.options.network_faults.clone() };
     let directory_cache =
@@ -112,7 +113,8 @@ async fn start_validator(base: Base, options: ValidatorOptions) -> anyhow::Resul
     signer.abstain_to(store.abstain_to()?);
     tasks.spawn_dependency("persisting batches", infallible(persisting));
 
-    let supers = server::watch_supers::<()>(&config.supers, directory_cache.directory(), None, &tasks);
+    let view = watch::Sender::new(ValidatorView::default());
+    let supers = server::watch_supers(&known, Some(view.subscribe()), &tasks);
     let (ingress, forwarding) = Ingress::new(dialer.clone(), supers.clone(), draining.clone());
     tasks.spawn("forwarding records", infallible(forwarding));
     let sync = RecordSync {
@@ -148,10 +150,14 @@ async fn start_validator(base: Base, options: ValidatorOptions) -> anyhow::Resul
     );
     tasks.spawn("announcing this node", infallible(announcing));
     let (_, is_needed) = watch::channel(true);
-    let refreshing =
-        directory_cache.clone().run(supers, config.bootstrap.clone(), REFRESH_INTERVAL, is_needed, draining.clone());
+    let refreshing = directory_cache.clone().run(
+        supers.clone(),
+        config.bootstrap.clone(),
+        REFRESH_INTERVAL,
+        is_needed,
+        draining.clone(),
+    );
     tasks.spawn("the directory", infallible(refreshing));
-    let view = watch::Sender::new(ValidatorView::default());
     let statement_signer = StatementSigner {
         dialer: dialer.clone(),
         cluster: cluster.clone(),
@@ -167,8 +173,7 @@ async fn start_validator(base: Base, options: ValidatorOptions) -> anyhow::Resul
         cluster: cluster.clone(),
         signer: signer.clone(),
         store: Arc::clone(&store),
-        directory: directory_cache.directory(),
-        supers: config.supers.clone(),
+        supers,
         stale: directory_cache.stale(),
         missing_records,
         view: view.clone(),
@@ -186,8 +191,7 @@ async fn start_validator(base: Base, options: ValidatorOptions) -> anyhow::Resul
     tasks.spawn("gRPC", infallible(served));
     let address = config.advertise.as_ref().map_or_else(|| grpc_address.to_string(), ToString::to_string);
     if let Some(application) = Application::of(config, &base.key, TrustedRole::Validator, address) {
-        let in_directory = directory_cache.directory().borrow().as_ref().map(|directory| directory.super_addresses());
-        let supers = config.supers.iter().cloned().chain(in_directory.unwrap_or_default()).collect();
+        let supers = known.supers();
         tasks.spawn_connection("asking to join", run_until(draining.clone(), application.run(known, supers, None)));
     }
 

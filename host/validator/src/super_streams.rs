@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use api::directory::Directory;
 use config::PeerAddress;
 use futures_util::future::BoxFuture;
 use kernel::base::id::{ClusterId, NodeId, Signature};
 use net::call::CallError;
-use net::dial::Dialer;
+use net::dial::{Dialer, host_port};
+use net::directory_cache::Supers;
 use net::retry::RetryDelay;
 use store::{Records, StoreError};
 use tokio::sync::{Notify, mpsc, watch};
@@ -42,6 +42,8 @@ const LEADER_SEARCH_INTERVAL: Duration = Duration::from_secs(2);
 enum StreamError {
     #[error(transparent)]
     Call(#[from] CallError),
+    #[error("the cluster has removed this super")]
+    Removed,
     #[error("the super does not answer")]
     NoAnswer,
     #[error("this super belongs to {theirs}, this validator to {ours}")]
@@ -139,6 +141,24 @@ impl ValidatorView {
     }
 }
 
+impl server::SuperLinks for ValidatorView {
+    fn leader(&self) -> Option<NodeId> {
+        self.leader
+    }
+}
+
+/// Removes a super from the view when its stream ends, also if the stream's task is aborted.
+struct ViewEntry<'a> {
+    view: &'a watch::Sender<ValidatorView>,
+    address: &'a str,
+}
+
+impl Drop for ViewEntry<'_> {
+    fn drop(&mut self) {
+        self.view.send_modify(|view| view.disconnect(self.address));
+    }
+}
+
 /// One lock for each super, held by the stream to it. A super can be known under two addresses, and two streams to it
 /// would replace each other for ever.
 #[derive(Clone, Default)]
@@ -165,10 +185,8 @@ pub struct SuperStreams {
     pub signer: Signer,
     /// Stores sealed batches, and the signature table: the roots that this validator has signed.
     pub store: Arc<Records>,
-    /// The directory with the addresses of the supers.
-    pub directory: watch::Receiver<Option<Arc<Directory>>>,
-    /// The supers in the config.
-    pub supers: Vec<PeerAddress>,
+    /// The supers to connect to.
+    pub supers: Supers,
     /// Notified if the directory may be outdated.
     pub stale: Arc<Notify>,
     /// Notified if records must be fetched from another validator.
@@ -185,31 +203,19 @@ impl SuperStreams {
     pub async fn run(self, stop: CancellationToken) {
         let mut streams: BTreeMap<String, tokio::task::AbortHandle> = BTreeMap::new();
         let (mut tasks, locks) = (JoinSet::new(), StreamLocks::default());
-        let mut directory = self.directory.clone();
+        let mut supers = self.supers.clone();
         loop {
-            let mut wanted: BTreeMap<String, PeerAddress> = BTreeMap::new();
-            for to in &self.supers {
-                wanted.insert(PeerAddress { key: None, ..to.clone() }.to_string(), to.clone());
-            }
-            let current = directory.borrow_and_update().clone();
-            if let Some(current) = current {
-                let listed = current.super_addresses();
-                // The supers of the config stay in the list too. One of them may have been removed from the cluster; it
-                // refuses the stream.
-                wanted.extend(listed.into_iter().map(|to| (PeerAddress { key: None, ..to.clone() }.to_string(), to)));
-            }
-            streams.retain(|address, task| {
-                let is_needed = wanted.contains_key(address) && !task.is_finished();
+            let wanted: BTreeMap<String, PeerAddress> =
+                supers.borrow_and_update().iter().map(|to| (to.to_string(), to.clone())).collect();
+            streams.retain(|entry, task| {
+                let is_needed = wanted.contains_key(entry) && !task.is_finished();
                 if !is_needed {
                     task.abort();
-                    self.view.send_modify(|view| view.disconnect(address));
                 }
                 is_needed
             });
-            for (address, to) in wanted {
-                streams.entry(address).or_insert_with_key(|address| {
-                    tasks.spawn(self.clone().maintain(address.clone(), to, locks.clone()))
-                });
+            for (entry, to) in wanted {
+                streams.entry(entry).or_insert_with(|| tasks.spawn(self.clone().maintain(to, locks.clone())));
             }
             tokio::select! {
                 () = stop.cancelled() => return,
@@ -217,7 +223,7 @@ impl SuperStreams {
                 () = sleep(LEADER_SEARCH_INTERVAL) => if self.view.borrow().leader.is_none() {
                     self.stale.notify_one();
                 },
-                changed = directory.changed() => if changed.is_err() {
+                changed = supers.changed() => if changed.is_err() {
                     stop.cancelled().await;
                     return;
                 },
@@ -226,11 +232,13 @@ impl SuperStreams {
     }
 
     /// Maintains a stream to one super, and reconnects after errors.
-    async fn maintain(self, address: String, to: PeerAddress, locks: StreamLocks) {
+    async fn maintain(self, to: PeerAddress, locks: StreamLocks) {
+        let address = host_port(&to);
         let mut retry = RetryDelay::new(FIRST_RETRY_DELAY, MAX_RETRY_DELAY);
         let mut last_error = None;
         loop {
             let result = match self.dialer.connect(&to).await {
+                Ok((_, key)) if self.dialer.known.is_removed(key) => Err(StreamError::Removed),
                 Ok((channel, key)) => match locks.of(key).try_lock_owned() {
                     Ok(_guard) => self.stream(&address, channel, key).await,
                     Err(_) => {
@@ -241,7 +249,6 @@ impl SuperStreams {
                 },
                 Err(error) => Err(error.into()),
             };
-            self.view.send_modify(|view| view.disconnect(&address));
             match result {
                 Ok(()) => retry.reset(),
                 Err(error) => {
@@ -259,6 +266,7 @@ impl SuperStreams {
     /// Runs one stream from its hello to its end. Returns an error if the super refuses the stream, does not answer, or
     /// sends an invalid message.
     async fn stream(&self, address: &str, channel: Channel, key: NodeId) -> Result<(), StreamError> {
+        let _entry = ViewEntry { view: &self.view, address };
         let mut client = IntakeClient::new(channel)
             .max_decoding_message_size(records::MESSAGE_BYTES)
             .max_encoding_message_size(records::MESSAGE_BYTES);
@@ -337,10 +345,8 @@ impl SuperStreams {
                     });
                 }
                 ToValidator::SigningSetup(set) => {
-                    let known = self.directory.borrow().as_ref().map(|directory| directory.validators.version);
-                    if known != Some(set.validators.version) {
-                        self.stale.notify_one();
-                    }
+                    // The leader sends the setup again when the validators or the supers have changed.
+                    self.stale.notify_one();
                     self.signer.apply_setup(*set);
                 }
                 ToValidator::Policy { digest, component, config } => {

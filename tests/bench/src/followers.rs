@@ -260,7 +260,6 @@ fn follower(cluster: &str, supers: &[PeerAddress], events: &Events) -> Result<Fo
         cluster: cluster.into(),
         name: String::new(),
         supers: supers.to_vec(),
-        directory_supers: watch::channel(Vec::new()).1,
         connect_port: 0,
         connect_from: None,
         address: String::new(),

@@ -126,6 +126,8 @@ fn node_without_its_key_refuses_to_start() {
     std::fs::rename(&backup, &key).unwrap();
     // Other files can be replaced: an invalid `known.json` is renamed, and a new one is written.
     std::fs::write(follower.folder.join("data/known.json"), "").unwrap();
+    // A follower needs no admin token.
+    std::fs::write(follower.folder.join("data/admin.token"), "damaged").unwrap();
     let process = follower.start();
     process.wait_for_line("that the file was set aside", |line| {
         line.contains("known.json") && line.contains("invalid file renamed")

@@ -43,8 +43,10 @@ fn each_role_joins_with_a_token_and_a_permit_works_once() {
     assert!(refusal(&revoked).contains("was revoked"));
     assert!(!folder.join("refused").exists(), "a refused token leaves no files");
 
-    // The same command starts the node again.
+    // The same command starts the node again, also after its token was deleted.
     validator.kill();
+    run_ok(folder, &["join", "--from-file", "deleted.txt", "--dir", "val", "--no-run"]);
+    assert_eq!(run_err(folder, &["join", "--dir", "refused"]).0, 2);
     let _validator = join(folder, "val", &for_validator, &[]);
     until("the validator", || run(&folder.join("val"), &["health"]).status.success().then_some(()));
     until("points", || find_member(&site.api, "anna").filter(|member| member["earned"].as_i64() > Some(0)));

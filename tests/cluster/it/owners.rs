@@ -70,7 +70,12 @@ fn maintenance_spares_a_dead_node_and_its_later_ban_reaches_owner_and_operator()
 
     assert_eq!(run_err(&mine.folder, &["retire", "--key", "node.key", "--api", api]).0, 2);
     as_owner(&["retire", "--yes"]);
-    assert!(run_err(&mine.folder, &["run"]).1.contains("the owner has retired this node"));
+    // The first start learns it from the super, and the second from the data folder.
+    for asks_a_super in [true, false] {
+        let (code, stderr) = run_err(&mine.folder, &["run"]);
+        assert!(code == 78 && stderr.contains("the owner has retired this node"), "{code}: {stderr}");
+        assert_eq!(stderr.contains("starting follower"), asks_a_super, "{stderr}");
+    }
     for kind in kinds {
         assert_eq!(received.recv_timeout(TIMEOUT).unwrap()["kind"], kind);
     }

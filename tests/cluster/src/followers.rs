@@ -43,14 +43,12 @@ impl Followers {
         for (number, key) in keys.iter().enumerate() {
             let dialer =
                 Dialer { key: key.clone(), known: KnownPeers::in_memory(), network_faults: NetworkFaults::default() };
-            let (discovered_tx, discovered) = watch::channel(Vec::new());
             let settings = FollowerSettings {
                 key: key.clone(),
                 known: dialer.known.clone(),
                 cluster: cluster.into(),
                 name: format!("follower-{}", number + 1),
                 supers: supers.to_vec(),
-                directory_supers: discovered,
                 connect_port: 0,
                 connect_from: from.get(number % from.len().max(1)).copied(),
                 address: String::new(),
@@ -63,12 +61,8 @@ impl Followers {
                 metrics: FollowerMetrics::default(),
             };
             let (view, stop) = (watch::Sender::new(FollowerView::default()), stop.clone());
-            let discovery = discover_supers(
-                view.subscribe(),
-                DirectoryCache::open(dialer, cluster, None),
-                supers.to_vec(),
-                discovered_tx,
-            );
+            let discovery =
+                discover_supers(view.subscribe(), DirectoryCache::open(dialer, cluster, None), supers.to_vec());
             tasks.spawn(async move {
                 tokio::select! {
                     ended = run(settings, view, stop) => ended.context("a follower failed"),

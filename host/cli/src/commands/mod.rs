@@ -45,7 +45,8 @@ const PROGRAM: Program = Program {
   pingward run --config super-1/node.toml        start that node
   pingward join TOKEN                            run a node in somebody else's cluster
 
-Commands read from http://127.0.0.1:8080 unless you set --api. Exit codes: 0 done, 1 rejected or failed, 2 wrong usage."
+Commands read from http://127.0.0.1:8080 unless you set --api. Exit codes: 0 done, 1 rejected or failed, 2 wrong usage,
+78 the node is retired."
 )]
 struct Cli {
     #[command(subcommand)]

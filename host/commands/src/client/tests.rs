@@ -1,4 +1,4 @@
-use api::view::{GroupStatus, Status};
+use api::view::{AccountView, GroupStatus, Status};
 use kernel::base::id::ClusterId;
 use kernel::machine::command::Amount;
 use net::keys::NodeKey;

@@ -36,14 +36,15 @@ const TOKEN_HINT: &str = "ask the cluster's operator for a token from `pingward 
 /// DIR/node.toml and DIR/node.key, and runs the node. A super or a validator is added to the cluster as soon as the
 /// supers can reach it.
 ///
-/// If the folder has a config already, that node runs with its config. So a container can use this command at each start.
+/// If the folder has a config already, that node runs with its config. It needs the token only the first time. So a
+/// container can use this command at each start.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward join TOKEN --dir my-node
   pingward join --from-file token.txt --advertise ward.example.org:7201 --no-run")]
 pub struct Join {
     /// The token; other users of this machine can see it in the list of processes
-    #[arg(env = "PINGWARD_JOIN_TOKEN", hide_env_values = true, required_unless_present = "from_file")]
+    #[arg(env = "PINGWARD_JOIN_TOKEN", hide_env_values = true)]
     token: Option<String>,
     /// Read the token from a file
     #[arg(long, value_name = "FILE")]
@@ -61,22 +62,36 @@ pub struct Join {
 
 impl Join {
     pub fn run(self, program: &Program) -> Result<(), Failure> {
-        let text = match &self.from_file {
-            Some(file) => read_text(file, "the token", TOKEN_BYTES, TOKEN_HINT)?,
-            None => self.token.clone().unwrap_or_default(),
-        };
-        let token: JoinToken = text.parse().map_err(|error| {
-            Failure::usage(format!("{error}"), "copy the whole line that `pingward token create` has printed")
-        })?;
-        program.require_role(token.role)?;
         let file = self.node.dir.join("node.toml");
-        let config =
-            if file.exists() { continue_node(&file, &token)? } else { block_on(create_node(self.node, &token))? };
+        let config = match self.read_token() {
+            Ok(token) => {
+                program.require_role(token.role)?;
+                if file.exists() { continue_node(&file, &token)? } else { block_on(create_node(self.node, &token))? }
+            }
+            Err(failure) => {
+                let config = continue_without_token(&file, failure)?;
+                program.require_role(config.role)?;
+                config
+            }
+        };
         if !self.no_run {
             return run::run_node(program, config, &self.logs, Options::default());
         }
         note(&format!("start it: {}", super::init::start_command(&file)));
         print_files(&config, self.output)
+    }
+
+    fn read_token(&self) -> Result<JoinToken, Failure> {
+        let text = match (&self.from_file, &self.token) {
+            (Some(file), _) => read_text(file, "the token", TOKEN_BYTES, TOKEN_HINT)?,
+            (None, Some(text)) => text.clone(),
+            (None, None) => {
+                return Err(Failure::usage("give the TOKEN, or name its file with --from-file", TOKEN_HINT));
+            }
+        };
+        text.parse().map_err(|error| {
+            Failure::usage(format!("{error}"), "copy the whole line that `pingward token create` has printed")
+        })
     }
 }
 
@@ -184,6 +199,20 @@ fn continue_node(file: &Path, token: &JoinToken) -> Result<Config, Failure> {
     NodeKey::load_or_create_for(&config.key_file, &config.data_dir).map_err(anyhow::Error::new)?;
     store_token(&config, token)?;
     note(&format!("using the existing {}; to change the node, edit that file", file.display()));
+    Ok(config)
+}
+
+/// The config of a node that got its token earlier. Its owner may have deleted the token since, as one should with a used
+/// secret. For any other folder, the result is the token's `failure`.
+fn continue_without_token(file: &Path, failure: Failure) -> Result<Config, Failure> {
+    if !file.exists() {
+        return Err(failure);
+    }
+    let config = config::load(file, &config::environment())?;
+    if !keys::has_node_data(&config.data_dir) && !token_file(&config.data_dir).exists() {
+        return Err(failure);
+    }
+    note(&format!("note: no usable token; using the existing {}, which needs none", file.display()));
     Ok(config)
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::Args;
 use config::{self, Config};
-use server::Options;
+use server::{Options, PermanentFailure};
 
 use crate::failure::Failure;
 use crate::hooks::Notifier;
@@ -18,7 +18,7 @@ const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
 /// Run one node
 ///
 /// SIGTERM and Ctrl-C drain and stop the node: a follower says goodbye, a super finishes its current work. A second
-/// signal stops it at once.
+/// signal stops it at once. A retired node exits with code 78, and does not start again.
 ///
 /// SIGHUP reloads the config file. If a super is the only one of its cluster, it applies changed policies and cluster
 /// settings at a round boundary. Otherwise it only logs how the file differs from the cluster. The log also names
@@ -67,5 +67,5 @@ pub(super) fn run_node(program: &Program, config: Config, logs: &Logs, options: 
         ended
     });
     runtime.shutdown_timeout(SHUTDOWN_TIMEOUT);
-    ended.map_err(|error| Failure::plain(format!("{error:#}")).at(file))
+    ended.map_err(|error| Failure { is_permanent: error.is::<PermanentFailure>(), ..Failure::from(error).at(file) })
 }

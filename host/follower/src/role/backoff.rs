@@ -6,6 +6,7 @@ use std::time::Duration;
 use kernel::base::limits::{BACKOFF_MS, REFUSED_WAIT_MS};
 use kernel::base::random::Random;
 use kernel::members::HelloRejection;
+use net::known_peers::RoundTiming;
 use net::retry::doubled;
 use wire::message::{RefusalMessage, Welcome};
 
@@ -33,6 +34,13 @@ impl Default for Backoff {
 }
 
 impl Backoff {
+    /// Starts with the limit of the last welcome before a restart, if there was one.
+    #[must_use]
+    pub fn new(timing: Option<RoundTiming>) -> Self {
+        let cap_ms = timing.map_or(CAP_MS, |timing| timing.backoff_cap_ms.clamp(BACKOFF_MS, REFUSED_WAIT_MS));
+        Self { cap_ms, ..Self::default() }
+    }
+
     /// Stores the limits from a super's welcome, and resets the failures.
     pub fn reset(&mut self, welcome: &Welcome) {
         self.spread_ms = welcome.reconnect_spread_ms.clamp(1, MAX_SPREAD_MS);
@@ -78,13 +86,6 @@ impl Backoff {
             return Duration::from_millis(wait);
         }
         Duration::from_millis(REFUSED_WAIT_MS - rng.below(REFUSED_WAIT_MS / 10))
-    }
-
-    /// The wait after a failure that only an operator can fix, such as a super's key that differs from the pinned one.
-    pub fn after_error(&mut self, rng: &mut Random) -> Duration {
-        let whole = doubled_ms(OPERATOR_WAIT_MS, self.failures, REFUSED_WAIT_MS);
-        self.failures = self.failures.saturating_add(1);
-        Duration::from_millis(whole - rng.below(whole / 4 + 1))
     }
 }
 

@@ -1,30 +1,25 @@
 //! One link of a follower: dials a super, attaches, and waits after the stream has ended before it dials again.
 
-use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use api::announced_policies::KnownPolicies;
 use config::PeerAddress;
 use config::text::format_duration;
-use kernel::base::id::{ClusterId, NodeId};
+use kernel::base::id::{ClusterId, Genesis};
 use kernel::members::HelloRejection;
 use net::dial;
-use tokio::sync::{Semaphore, SemaphorePermit, watch};
-use tokio::time::{Instant, sleep_until};
+use tokio::sync::watch;
+use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 use wire::message::{Policies, RefusalMessage};
 
 use super::absence::Absence;
-use super::super_selector::SuperSelector;
+use super::super_selector::{Next, SuperSelector};
 use super::super_stream::{self, StreamEnd};
+use super::waits::Waits;
 use super::{FollowerError, FollowerSettings, FollowerView, RejectionInfo, messages};
-
-/// Upper limit of the timeout for a dial, which is half a round.
-const MAX_DIAL_TIMEOUT: Duration = Duration::from_secs(5);
-/// Lower limit of that timeout, for short rounds.
-const MIN_DIAL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The state that all links of a follower share.
 pub struct SharedState {
@@ -36,12 +31,10 @@ pub struct SharedState {
     pub selector: Mutex<SuperSelector>,
     /// The policies that supers have sent.
     pub policies: Mutex<KnownPolicies>,
-    /// Allows one attempt at a time, so that supers are dialled in their order.
-    pub dialing: Semaphore,
+    /// Wakes the links after each change of the selector.
+    pub selector_changes: watch::Sender<()>,
     /// The port from which the follower connects.
     pub port: watch::Sender<u16>,
-    /// Round interval of the last welcome; `None` before the first.
-    pub interval: watch::Sender<Option<Duration>>,
     /// Since when no super pings this node, and which reasons were logged.
     pub absence: Mutex<Absence>,
     /// How often in a row the follower reconnected because no ping arrived.
@@ -49,12 +42,18 @@ pub struct SharedState {
 }
 
 impl SharedState {
+    /// For reading the selector. Changes go through [`Self::update_selector`].
+    pub fn lock_selector(&self) -> MutexGuard<'_, SuperSelector> {
+        self.selector.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// Changes the selector, and publishes its supers.
     pub fn update_selector<T>(&self, change: impl FnOnce(&mut SuperSelector) -> T) -> T {
-        let mut selector = self.selector.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut selector = self.lock_selector();
         let changed = change(&mut selector);
         let links = selector.links();
         drop(selector);
+        self.selector_changes.send_replace(());
         self.view.send_if_modified(|view| {
             let has_changed = view.supers != links;
             view.supers = links;
@@ -106,9 +105,7 @@ impl SharedState {
     /// Records that a ping arrived.
     pub fn record_ping(&self) {
         self.missed_pings.store(0, Ordering::Relaxed);
-        if let Some(interval) = *self.interval.borrow() {
-            self.settings.metrics.record_ping(Instant::now().into_std(), interval);
-        }
+        self.settings.metrics.record_ping(Instant::now().into_std(), self.waits().interval);
     }
 
     /// This machine's wall clock, ms since 1970.
@@ -121,40 +118,28 @@ impl SharedState {
         self.started.elapsed().as_secs()
     }
 
-    pub fn dial_timeout(&self) -> Duration {
-        self.interval
-            .borrow()
-            .map_or(MAX_DIAL_TIMEOUT, |interval| (interval / 2).clamp(MIN_DIAL_TIMEOUT, MAX_DIAL_TIMEOUT))
+    pub fn waits(&self) -> Waits {
+        Waits::of(self.settings.known.timing())
     }
 
     /// Waits until an attempt may begin, and takes the next super.
-    async fn next_super(&self) -> (PeerAddress, SemaphorePermit<'_>) {
-        let mut view = self.view.subscribe();
+    async fn next_super(&self) -> PeerAddress {
         loop {
-            let due = self.update_selector(|selector| selector.due());
-            // Another link may have failed meanwhile, or a newer directory may name other supers.
-            tokio::select! {
-                biased;
-                () = sleep_until(due) => {}
-                changed = view.changed() => match changed {
-                    Ok(()) => continue,
-                    Err(_) => return std::future::pending().await,
-                },
-            }
-            let Ok(permit) = self.dialing.acquire().await else { return std::future::pending().await };
-            view.mark_unchanged();
-            if self.update_selector(|selector| selector.due()) > Instant::now() {
-                continue;
-            }
-            if let Some(to) = self.update_selector(SuperSelector::take_next) {
-                return (to, permit);
-            }
-            drop(permit);
-            // Enough supers are in use. Wait until a welcome names another one, or a stream is lost.
-            if view.changed().await.is_err() {
-                return std::future::pending().await;
+            let mut changes = self.selector_changes.subscribe();
+            let next = self.lock_selector().take_next();
+            // `self` owns the sender, so waiting cannot fail.
+            match next {
+                Next::Dial(to) => return to,
+                Next::WaitUntil(due) => drop(timeout_at(due, changes.changed()).await),
+                Next::WaitForChange => drop(changes.changed().await),
             }
         }
+    }
+
+    /// Waits until other attempts have made a dial needless.
+    async fn until_needless(&self, to: &PeerAddress) {
+        let _needless =
+            self.selector_changes.subscribe().wait_for(|()| !self.lock_selector().is_dial_needed(to)).await.is_ok();
     }
 }
 
@@ -167,7 +152,7 @@ pub async fn run(shared: Arc<SharedState>) -> Result<(), FollowerError> {
             () = shared.stop.cancelled() => return Ok(()),
             () = faults.until_offline(false) => {}
         }
-        let (to, dialing) = tokio::select! {
+        let to = tokio::select! {
             biased;
             () = shared.stop.cancelled() => return Ok(()),
             () = faults.until_offline(true) => continue,
@@ -177,7 +162,7 @@ pub async fn run(shared: Arc<SharedState>) -> Result<(), FollowerError> {
         let ended = tokio::select! {
             biased;
             // `attempt` handles the stop itself, because an attached follower says goodbye first.
-            ended = attempt(&shared, &to, dialing) => ended,
+            ended = attempt(&shared, &to) => ended,
             () = faults.until_offline(true) => StreamEnd::Offline,
         };
         match ended {
@@ -185,11 +170,17 @@ pub async fn run(shared: Arc<SharedState>) -> Result<(), FollowerError> {
                 shared.update_selector(|selector| selector.release(&to));
                 return Ok(());
             }
+            StreamEnd::Needless => shared.update_selector(|selector| selector.release(&to)),
             StreamEnd::Offline => {
                 shared.update_selector(|selector| selector.release(&to));
                 tracing::info!(%address, "disconnected: the `offline` fault is set");
             }
-            StreamEnd::Refused(answer) if join_restored(&shared, &answer.refusal) => {
+            StreamEnd::Restored(restored, ancestors) => {
+                if let Err(why) = follow_restored(&shared, &to, &restored, &ancestors) {
+                    let wait = shared.update_selector(|selector| selector.handle_failure(&to));
+                    report_failure(&shared, &address, why, wait);
+                    continue;
+                }
                 shared.update_selector(|selector| selector.release(&to));
                 if shared.settings.known.is_restarting() {
                     // The node restarts: its state belongs to the earlier cluster incarnation.
@@ -202,10 +193,14 @@ pub async fn run(shared: Arc<SharedState>) -> Result<(), FollowerError> {
                 report_rejection(&shared, &answer.refusal, wait)?;
             }
             StreamEnd::Unreachable(error) => {
-                // If the port was chosen automatically, another one may replace it, and no operator is needed.
-                let needs_new_port = shared.settings.connect_port == 0 && matches!(error, dial::DialError::Port { .. });
-                let needs_operator = error.needs_operator() && !needs_new_port;
-                let wait = shared.update_selector(|selector| selector.handle_failure(&to, needs_operator));
+                let is_port_taken = matches!(error, dial::DialError::Port { .. });
+                let is_own_connection = is_port_taken && shared.lock_selector().may_have_alias_in_use(&to);
+                let wait = shared.update_selector(|selector| selector.handle_failure(&to));
+                if is_own_connection {
+                    continue;
+                }
+                // If the port was chosen automatically, another one may replace it.
+                let needs_new_port = is_port_taken && shared.settings.connect_port == 0;
                 let why = with_source(&error);
                 if shared.settings.stop_at_first_failure {
                     return Err(FollowerError::Unreachable(Box::new(error)));
@@ -216,7 +211,7 @@ pub async fn run(shared: Arc<SharedState>) -> Result<(), FollowerError> {
                 report_failure(&shared, &address, why, wait);
             }
             StreamEnd::OtherCluster(error) => {
-                let wait = shared.update_selector(|selector| selector.handle_failure(&to, true));
+                let wait = shared.update_selector(|selector| selector.handle_failure(&to));
                 if shared.settings.stop_at_first_failure {
                     return Err(FollowerError::OtherCluster(Box::new(error)));
                 }
@@ -230,7 +225,7 @@ pub async fn run(shared: Arc<SharedState>) -> Result<(), FollowerError> {
             }
             StreamEnd::Lost { why, welcomed } => {
                 let wait = shared.update_selector(|selector| {
-                    if welcomed { selector.handle_loss(&to) } else { selector.handle_failure(&to, false) }
+                    if welcomed { selector.handle_loss(&to) } else { selector.handle_failure(&to) }
                 });
                 if shared.settings.stop_at_first_failure {
                     return Err(FollowerError::Lost { address, why });
@@ -241,45 +236,56 @@ pub async fn run(shared: Arc<SharedState>) -> Result<(), FollowerError> {
     }
 }
 
-async fn attempt(shared: &SharedState, to: &PeerAddress, dialing: SemaphorePermit<'_>) -> StreamEnd {
-    let settings = &shared.settings;
+async fn attempt(shared: &SharedState, to: &PeerAddress) -> StreamEnd {
+    let FollowerSettings { known, platform, connect_from, .. } = &shared.settings;
     let port = *shared.port.borrow();
-    // Read the known keys before dialling, because dialling adds the super's key. Only a super that was known before
-    // can prove that the cluster was restored.
-    let known_keys: BTreeSet<NodeId> = settings.known.keys().into_iter().chain(to.key).collect();
-    let from = dial::LocalEndpoint { address: settings.connect_from, port };
+    let restore_signers = known.restore_signers();
+    let from = dial::LocalEndpoint { address: *connect_from, port };
     let dialled = tokio::select! {
         biased;
         () = shared.stop.cancelled() => return StreamEnd::Stopped,
-        dialled = settings.platform.dial_for_stream(&shared.dialer, to, from, shared.dial_timeout()) => dialled,
+        () = shared.until_needless(to) => return StreamEnd::Needless,
+        dialled = platform.dial_for_stream(&shared.dialer, to, from, shared.waits().dial()) => dialled,
     };
-    match dialled {
-        Ok((connection, key)) => {
-            shared.update_selector(|selector| selector.record_key(to, key));
-            let mut ended = super_stream::run(shared, to, connection, port, dialing).await;
-            if let StreamEnd::Refused(RefusalMessage {
-                refusal: HelloRejection::WrongCluster { ancestors, .. }, ..
-            }) = &mut ended
-                && !known_keys.contains(&key)
-            {
-                // A super that this node has never seen could claim anything.
-                ancestors.clear();
-            }
-            ended
-        }
-        Err(error) => StreamEnd::Unreachable(error),
+    let (connection, key) = match dialled {
+        Ok(dialled) => dialled,
+        Err(error) => return StreamEnd::Unreachable(error),
+    };
+    // The dial may have pinned a new key, which can be that of an attached super or of a removed one.
+    let may_send_hello = shared.update_selector(|selector| {
+        selector.update_addresses(known);
+        selector.begin_hello(to)
+    });
+    if !may_send_hello {
+        return StreamEnd::Needless;
     }
+    let ended = super_stream::run(shared, to, key, connection, port).await;
+    if let StreamEnd::Refused(RefusalMessage { refusal: HelloRejection::WrongCluster { ours, ancestors }, .. }) = &ended
+        && known.cluster().is_some_and(|own| ancestors.contains(&own.genesis))
+        && restore_signers.contains(&key)
+        && known.restore_signers().contains(&key)
+        && let Ok(restored) = ours.parse()
+    {
+        return StreamEnd::Restored(restored, ancestors.clone());
+    }
+    ended
 }
 
-/// Whether the super's cluster was restored from this node's cluster. If so, this node belongs to the restored cluster
-/// from then on.
-fn join_restored(shared: &SharedState, refusal: &HelloRejection) -> bool {
-    let HelloRejection::WrongCluster { ours, ancestors } = refusal else { return false };
-    let Ok(ours) = ours.parse::<ClusterId>() else { return false };
-    shared.settings.known.follow_restored(&ours, ancestors).unwrap_or_else(|error| {
-        tracing::error!(%error, "this node cannot follow the restored cluster");
-        false
-    })
+/// Makes this node part of a cluster that was restored from its own. The error says why it stays.
+fn follow_restored(
+    shared: &SharedState,
+    to: &PeerAddress,
+    restored: &ClusterId,
+    ancestors: &[Genesis],
+) -> Result<(), String> {
+    if !shared.update_selector(|selector| selector.handle_restore_offer(to)) {
+        return Err("the super has restored a backup; this node follows it once the other supers are stopped".into());
+    }
+    match shared.settings.known.follow_restored(restored, ancestors) {
+        Ok(true) => Ok(()),
+        Ok(false) => Err(format!("the super has restored {restored}, which is not this node's cluster")),
+        Err(error) => Err(format!("this node cannot follow the restored cluster: {}", with_source(&error))),
+    }
 }
 
 fn report_rejection(shared: &SharedState, refusal: &HelloRejection, wait: Duration) -> Result<(), FollowerError> {
@@ -287,7 +293,11 @@ fn report_rejection(shared: &SharedState, refusal: &HelloRejection, wait: Durati
     let code = refusal.code();
     shared.settings.metrics.count_refusal(code);
     // A retired node that kept retrying would join as a new member once the cluster has forgotten it.
-    if shared.settings.stop_at_first_failure || *refusal == HelloRejection::Retired {
+    if *refusal == HelloRejection::Retired {
+        shared.settings.known.set_retired(shared.settings.key.id());
+        return Err(FollowerError::Retired);
+    }
+    if shared.settings.stop_at_first_failure {
         return Err(FollowerError::Refused { code, what: explanation.what, cure: explanation.remedy });
     }
     // A node that is attached elsewhere is still pinged, so an overloaded super is not worth a warning.

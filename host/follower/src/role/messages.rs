@@ -8,6 +8,10 @@ use kernel::members::HelloRejection;
 use wire::message::{FollowerStatus, PolicyName, ScheduledKind};
 use wire::version::OURS;
 
+pub const RETIRED: &str = "the owner has retired this node";
+pub const RETIRED_REMEDY: &str =
+    "disable its service, and keep its key for the wallet; a new node needs another node.key_file";
+
 /// An explanation in two sentences.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Explanation {
@@ -21,6 +25,13 @@ pub struct Explanation {
 #[must_use]
 pub fn explain_rejection(refusal: &HelloRejection, known_file: &str) -> Explanation {
     let (what, remedy) = match refusal {
+        HelloRejection::WrongCluster { ours, ancestors } if !ancestors.is_empty() => (
+            format!("the super has restored a backup as {ours}, but it is not a current super of this node's cluster"),
+            format!(
+                "if the operator confirms the restore, write the super into cluster.supers as KEY@HOST:PORT, delete \
+                 its key from `unlisted` in {known_file}, and start again"
+            ),
+        ),
         HelloRejection::WrongCluster { ours, .. } => (
             format!("the super belongs to the cluster {ours}, which is not this node's"),
             format!(
@@ -64,10 +75,7 @@ pub fn explain_rejection(refusal: &HelloRejection, known_file: &str) -> Explanat
             "this node's key belongs to a super or a validator".into(),
             "a key has one role: name another file in node.key_file; the next start creates it".into(),
         ),
-        HelloRejection::Retired => (
-            "the owner has retired this node".into(),
-            "disable its service, and keep its key for the wallet; a new node needs another node.key_file".into(),
-        ),
+        HelloRejection::Retired => (RETIRED.into(), RETIRED_REMEDY.into()),
         HelloRejection::SameKey { from } => (
             format!("the same key also connects from {from}: two machines use it, and the other one connected first"),
             "stop one of the two; a second node needs a key of its own: start it with an empty data folder, without a \

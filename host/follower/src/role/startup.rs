@@ -10,6 +10,7 @@ use futures_util::future::BoxFuture;
 use net::dial::Dialer;
 use net::directory_cache::DirectoryCache;
 use net::platform::Platform;
+use server::PermanentFailure;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -23,14 +24,13 @@ pub struct PreparedFollower {
     pub directory_cache: DirectoryCache,
     /// The nodes to ask for a newer directory.
     sources: Vec<PeerAddress>,
-    directory_supers: watch::Sender<Vec<PeerAddress>>,
 }
 
 impl PreparedFollower {
     /// Reads the files in `folder`. A follower that knows no super waits for a bootstrap node.
     ///
     /// # Errors
-    /// When `stop` is cancelled before a bootstrap node has answered.
+    /// When the node is retired, or `stop` is cancelled before a bootstrap node has answered.
     pub fn open<'a>(
         config: &'a Config,
         folder: Option<&'a Path>,
@@ -39,17 +39,21 @@ impl PreparedFollower {
         stop: &'a CancellationToken,
     ) -> BoxFuture<'a, anyhow::Result<Self>> {
         Box::pin(async move {
+            if dialer.known.is_retired(dialer.key.id()) {
+                bail!(PermanentFailure(FollowerError::Retired.to_string()));
+            }
+            dialer.known.set_configured(&config.supers);
             let directory_cache =
                 DirectoryCache::open_on(Arc::clone(&platform), dialer.clone(), &config.cluster_id, folder);
-            let supers = initial_supers(&config.supers, &config.bootstrap, &directory_cache, stop).await?;
-            let (directory_supers_tx, directory_supers) = watch::channel(Vec::new());
+            if dialer.known.supers().is_empty() && !config.bootstrap.is_empty() {
+                ask_bootstrap_nodes(&config.bootstrap, &directory_cache, stop).await?;
+            }
             let settings = FollowerSettings {
                 key: dialer.key,
                 known: dialer.known,
                 cluster: config.cluster_id.clone(),
                 name: config.name.clone(),
-                supers,
-                directory_supers,
+                supers: config.supers.clone(),
                 connect_port: config.connect_port,
                 connect_from: None,
                 address: config.address.clone(),
@@ -62,7 +66,7 @@ impl PreparedFollower {
                 faults: Arc::default(),
             };
             let sources = [&config.supers[..], &config.bootstrap].concat();
-            Ok(Self { settings, directory_cache, sources, directory_supers: directory_supers_tx })
+            Ok(Self { settings, directory_cache, sources })
         })
     }
 
@@ -73,8 +77,7 @@ impl PreparedFollower {
         stop: CancellationToken,
     ) -> BoxFuture<'static, Result<(), FollowerError>> {
         Box::pin(async move {
-            let discovery =
-                discover_supers(view.subscribe(), self.directory_cache, self.sources, self.directory_supers);
+            let discovery = discover_supers(view.subscribe(), self.directory_cache, self.sources);
             let mut running = Box::pin(super::run(self.settings, view, stop));
             tokio::select! {
                 biased;
@@ -85,20 +88,12 @@ impl PreparedFollower {
     }
 }
 
-/// The first supers to dial: those of the config, or of a stored directory. A new node without either gets a directory
-/// from a bootstrap node.
-async fn initial_supers(
-    supers: &[PeerAddress],
+/// Gets the first addresses of supers, for a new node whose config names only bootstrap nodes.
+async fn ask_bootstrap_nodes(
     bootstrap: &[PeerAddress],
     directory_cache: &DirectoryCache,
     stop: &CancellationToken,
-) -> anyhow::Result<Vec<PeerAddress>> {
-    if !supers.is_empty() {
-        return Ok(supers.to_vec());
-    }
-    if !directory_cache.hints().is_empty() {
-        return Ok(directory_cache.hints().to_vec());
-    }
+) -> anyhow::Result<()> {
     let Some(directory) = stop.run_until_cancelled(directory_cache.fetch_first(bootstrap)).await else {
         bail!("stopped before a bootstrap node answered");
     };
@@ -107,5 +102,5 @@ async fn initial_supers(
         cluster = directory.cluster,
         "received the addresses of the supers"
     );
-    Ok(directory.super_addresses())
+    Ok(())
 }

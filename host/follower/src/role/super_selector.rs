@@ -1,56 +1,72 @@
-//! Chooses which super to dial next, and when. Supers are dialled in rendezvous order, one attempt at a time. After a
-//! failure the next one is dialled at once; after all have failed, the follower waits.
+//! Chooses which super to dial next, and when. Supers are dialled in rendezvous order. The next attempt starts when the
+//! last one has ended, or after 250 ms. Each address has its own backoff, so a dead one delays no other.
 //!
-//! A follower cannot prefer a super: the order follows from the keys. The follower knows the supers of its config and
-//! those that a welcome or a directory named. See `protocol.md#joining`.
+//! A follower cannot prefer a super: the order follows from the keys. See `protocol.md#joining`.
 
 use std::cmp::Reverse;
 use std::time::Duration;
 
-use config::{self, PeerAddress};
+use config::PeerAddress;
 use kernel::base::id::{Digest, NodeId};
 use kernel::base::random::Random;
 use kernel::members::HelloRejection;
 use net::dial;
 use net::known_peers::KnownPeers;
 use tokio::time::Instant;
-use wire::message::{RefusalMessage, SuperAddress, Welcome};
+use wire::message::{RefusalMessage, Welcome};
+use wire::stagger::NEXT_ATTEMPT_AFTER;
 
 use super::backoff::Backoff;
 use super::{KnownSuper, OBSERVERS};
 
-/// Maximum number of supers that a follower knows: those of its config, and those that a welcome or a directory names.
-const MAX_KNOWN_SUPERS: usize = 32;
+/// Maximum number of addresses that a follower dials: those of its config, and those of the newest list.
+const MAX_ADDRESSES: usize = 40;
 
 /// Minimum wait after a lost stream. After a connection is closed, its port stays blocked for a moment.
 const PORT_RELEASE_DELAY: Duration = Duration::from_millis(250);
 
-/// A super that a follower knows.
+/// How far a link has got with an address.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Stage {
+    Idle,
+    Dialing,
+    HelloSent,
+    Attached,
+}
+
+/// One address of a super.
 #[derive(Clone, Debug)]
 struct DialTarget {
     to: PeerAddress,
-    /// Another address of the same super, dialled after this one fails.
-    fallback: Option<PeerAddress>,
-    /// Whether the last attempt failed.
-    has_failed: bool,
-    /// The key of this super, once known.
+    /// The key of the super, once known.
     key: Option<NodeId>,
-    /// Whether this super is in the config. It then stays known whatever a welcome contains.
-    configured: bool,
-    /// Whether a link is attached to it or dials it.
-    in_use: bool,
-    attached: bool,
-    /// Whether this super was tried since the last wait.
-    tried: bool,
+    stage: Stage,
+    /// Whether the node still knows this address. Otherwise it stays only until its link releases it.
+    is_current: bool,
+    /// When the last attempt began.
+    began: Instant,
+    /// When the next attempt may begin.
+    due: Instant,
+    backoff: Backoff,
+    /// When the last attempt failed; `None` if none has failed since the last welcome of any super.
+    failed_at: Option<Instant>,
+    /// Whether the last attempt found no super of this node's cluster there.
+    is_gone: bool,
 }
 
 impl DialTarget {
-    /// Swaps the two addresses, if there are two.
-    fn swap_addresses(&mut self) {
-        if let Some(other) = &mut self.fallback {
-            std::mem::swap(&mut self.to, other);
-        }
+    fn is_same_super(&self, other: &Self) -> bool {
+        self.to == other.to || self.key.is_some() && self.key == other.key
     }
+}
+
+/// The result of [`SuperSelector::take_next`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Next {
+    Dial(PeerAddress),
+    WaitUntil(Instant),
+    /// Enough supers, or all of them, are in use.
+    WaitForChange,
 }
 
 /// The known supers, and when to dial the next one.
@@ -58,75 +74,121 @@ impl DialTarget {
 pub struct SuperSelector {
     me: NodeId,
     rows: Vec<DialTarget>,
+    /// The waits that apply to all supers: after a lost stream, and after a refusal that each of them would repeat.
     backoff: Backoff,
-    rng: Random,
     due: Instant,
+    rng: Random,
     /// Number of supers to attach to at once.
     observers: usize,
+    /// Whether a super has announced a restored cluster since the last welcome.
+    has_restore_offer: bool,
 }
 
 impl SuperSelector {
-    /// Starts with the supers of the config; the first attempt is due at once.
+    /// Starts with the supers that the node knows; the first attempt is due at once.
     #[must_use]
-    pub fn new(me: NodeId, supers: &[PeerAddress], known: &KnownPeers, rng: Random) -> Self {
-        let row = |to: &PeerAddress| DialTarget {
-            key: to.key.or_else(|| known.key(&dial::host_port(to))),
-            to: to.clone(),
-            fallback: None,
-            has_failed: false,
-            configured: true,
-            in_use: false,
-            attached: false,
-            tried: false,
-        };
-        let rows = supers.iter().take(MAX_KNOWN_SUPERS).map(row).collect();
+    pub fn new(me: NodeId, known: &KnownPeers, rng: Random) -> Self {
+        let (backoff, due) = (Backoff::new(known.timing()), Instant::now());
         let mut selector =
-            Self { me, rows, backoff: Backoff::default(), rng, due: Instant::now(), observers: OBSERVERS };
-        selector.sort();
+            Self { me, rows: Vec::new(), backoff, due, rng, observers: OBSERVERS, has_restore_offer: false };
+        selector.update_addresses(known);
         selector
     }
 
-    /// When the next attempt may begin.
-    #[must_use]
-    pub const fn due(&self) -> Instant {
-        self.due
+    /// Takes over the addresses that the node knows now. A new one is due at once.
+    pub fn update_addresses(&mut self, known: &KnownPeers) {
+        let (mut supers, now) = (known.supers(), Instant::now());
+        // The cluster's own list comes last, and a long config must not displace it.
+        supers.drain(..supers.len().saturating_sub(MAX_ADDRESSES));
+        for to in &supers {
+            if self.row(to).is_none() {
+                self.rows.push(DialTarget {
+                    to: to.clone(),
+                    key: None,
+                    stage: Stage::Idle,
+                    is_current: true,
+                    began: now,
+                    due: now,
+                    backoff: self.backoff,
+                    failed_at: None,
+                    is_gone: false,
+                });
+            }
+        }
+        for row in &mut self.rows {
+            row.key = known.expected_key(&row.to);
+            row.is_current = supers.contains(&row.to);
+        }
+        self.rows.retain(|row| row.is_current || row.stage != Stage::Idle);
+        let me = self.me;
+        self.rows.sort_by_cached_key(|row| Reverse(rank(me, row.key, &row.to)));
     }
 
-    /// Whether there is a known super that no link uses.
+    /// Whether there is a known super to which no link has sent a hello.
     #[must_use]
     pub fn has_others(&self) -> bool {
-        self.rows.iter().any(|row| !row.in_use)
+        self.rows.iter().any(|row| !self.has_reached(row, Stage::HelloSent))
     }
 
-    /// Takes the next super to dial; `None` if enough supers, or all of them, are in use.
-    pub fn take_next(&mut self) -> Option<PeerAddress> {
-        if self.rows.iter().filter(|row| row.in_use).count() >= self.observers {
-            return None;
+    /// Takes the next super to dial, if one is needed and due.
+    pub fn take_next(&mut self) -> Next {
+        let candidates = || {
+            let idle = self.rows.iter().filter(|row| row.stage == Stage::Idle);
+            idle.filter(|row| self.is_wanted(row, Stage::HelloSent))
+        };
+        let Some(first_due) = candidates().map(|row| row.due).min() else { return Next::WaitForChange };
+        let in_progress = self.rows.iter().filter(|row| matches!(row.stage, Stage::Dialing | Stage::HelloSent));
+        let due = in_progress.map(|row| row.began + NEXT_ATTEMPT_AFTER).fold(first_due.max(self.due), Instant::max);
+        let now = Instant::now();
+        if due > now {
+            return Next::WaitUntil(due);
         }
-        let row = self.rows.iter_mut().filter(|row| !row.in_use).min_by_key(|row| row.tried)?;
-        row.in_use = true;
-        Some(row.to.clone())
+        // The address whose failure is longest ago comes first, so that several dead ones cannot starve a live one.
+        let next = candidates().filter(|row| row.due <= now).min_by_key(|row| row.failed_at).map(|row| row.to.clone());
+        let Some(row) = next.and_then(|to| self.row(&to)) else { return Next::WaitForChange };
+        (row.stage, row.began) = (Stage::Dialing, now);
+        Next::Dial(row.to.clone())
     }
 
-    /// Records the key that a super presented.
-    pub fn record_key(&mut self, to: &PeerAddress, key: NodeId) {
-        if let Some(row) = self.row(to) {
-            row.key = Some(key);
+    /// Whether a dial should go on. Other attempts may have attached the follower meanwhile.
+    #[must_use]
+    pub fn is_dial_needed(&self, to: &PeerAddress) -> bool {
+        self.rows.iter().any(|row| row.to == *to && self.is_wanted(row, Stage::Attached))
+    }
+
+    /// Handles a connection that is open. Returns whether the link may send its hello, which it may not if faster
+    /// attempts have taken all places.
+    pub fn begin_hello(&mut self, to: &PeerAddress) -> bool {
+        let is_wanted = self.rows.iter().any(|row| row.to == *to && self.is_wanted(row, Stage::HelloSent));
+        if let Some(row) = self.row(to).filter(|_| is_wanted) {
+            (row.stage, row.is_gone) = (Stage::HelloSent, false);
         }
+        is_wanted
     }
 
-    /// Handles a super's welcome: stores the waits that it requests, and merges its list of supers.
+    /// Whether another link may use the same connection, under another name of the same super. The system then refuses
+    /// this one's port.
+    #[must_use]
+    pub fn may_have_alias_in_use(&self, to: &PeerAddress) -> bool {
+        let key = self.rows.iter().find(|row| row.to == *to).and_then(|row| row.key);
+        let in_use = self.rows.iter().filter(|row| row.to != *to && row.stage != Stage::Idle);
+        in_use.filter(|row| row.to.port == to.port).any(|row| row.key.zip(key).is_none_or(|(one, other)| one == other))
+    }
+
+    /// Handles a super's welcome, and stores the waits that it requests.
     pub fn handle_welcome(&mut self, to: &PeerAddress, welcome: &Welcome) {
         self.backoff.reset(welcome);
         // Supers of an earlier release do not send the number.
         if welcome.observers > 0 {
             self.observers = usize::try_from(welcome.observers).unwrap_or(usize::MAX);
         }
-        self.rows.iter_mut().for_each(|row| row.tried = false);
-        if let Some(row) = self.row(to) {
-            (row.attached, row.has_failed) = (true, false);
+        self.has_restore_offer = false;
+        for row in &mut self.rows {
+            (row.backoff, row.failed_at) = (self.backoff, None);
+            if row.to == *to {
+                row.stage = Stage::Attached;
+            }
         }
-        self.merge(&welcome.supers);
     }
 
     /// Handles a lost stream. The next attempt is at a random time, so that a super's followers do not all reconnect at
@@ -134,149 +196,97 @@ impl SuperSelector {
     pub fn handle_loss(&mut self, to: &PeerAddress) -> Duration {
         self.release(to);
         let wait = self.backoff.after_loss(&mut self.rng).max(PORT_RELEASE_DELAY);
-        self.schedule_next(wait)
-    }
-
-    /// Handles a failed attempt. `needs_operator`: only an operator can fix it.
-    pub fn handle_failure(&mut self, to: &PeerAddress, needs_operator: bool) -> Duration {
-        let has_untried = self.release_failed(to);
-        if let Some(row) = self.row(to) {
-            row.has_failed = true;
-            row.swap_addresses();
-        }
-        if has_untried {
-            return self.schedule_next(Duration::ZERO);
-        }
-        let wait = if needs_operator {
-            self.backoff.after_error(&mut self.rng)
-        } else {
-            self.backoff.after_failure(&mut self.rng)
-        };
-        self.schedule_next(wait)
-    }
-
-    /// Handles a refusal. If it concerns only this super, the next one is dialled at once.
-    pub fn handle_rejection(&mut self, to: &PeerAddress, refused: &RefusalMessage) -> Duration {
-        let can_try_others = matches!(
-            refused.refusal,
-            HelloRejection::Busy { .. }
-                | HelloRejection::PortTaken
-                | HelloRejection::WrongCluster { .. }
-                | HelloRejection::SameKey { .. }
-        );
-        if can_try_others && self.release_failed(to) {
-            return self.schedule_next(Duration::ZERO);
-        }
-        if !can_try_others {
-            self.release(to);
-            self.rows.iter_mut().for_each(|row| row.tried = false);
-        }
-        let wait = self.backoff.after_refusal(refused, &mut self.rng);
-        self.schedule_next(wait)
-    }
-
-    /// Marks a super as unused, so that a link may dial it again.
-    pub fn release(&mut self, to: &PeerAddress) {
-        if let Some(row) = self.row(to) {
-            row.in_use = false;
-            row.attached = false;
-        }
-    }
-
-    /// All known supers, in the order in which they are dialled.
-    #[must_use]
-    pub fn links(&self) -> Vec<KnownSuper> {
-        let link =
-            |row: &DialTarget| KnownSuper { address: dial::host_port(&row.to), key: row.key, attached: row.attached };
-        self.rows.iter().map(link).collect()
-    }
-
-    /// Adds the supers of a newer directory. If no super is attached, they are dialled at once.
-    pub fn add_from_directory(&mut self, supers: &[PeerAddress]) {
-        let mut has_new = false;
-        for to in supers.iter().filter(|to| !is_listen_only(to)) {
-            has_new |= self.add_address(to);
-        }
-        self.sort();
-        if has_new && !self.rows.iter().any(|row| row.attached) {
-            self.due = Instant::now();
-        }
-    }
-
-    /// Adds the address of a super; returns whether it is new.
-    fn add_address(&mut self, to: &PeerAddress) -> bool {
-        let is_at = |at: &PeerAddress| (&at.host, at.port) == (&to.host, to.port);
-        if let Some(row) = self.rows.iter_mut().find(|row| row.key.is_some() && row.key == to.key) {
-            if is_at(&row.to) || row.fallback.as_ref().is_some_and(is_at) {
-                return false;
-            }
-            row.fallback = Some(to.clone());
-            // The configured address may be the only one that works from here, so it is replaced only after a failure.
-            if row.has_failed && !row.in_use {
-                row.swap_addresses();
-            }
-            return true;
-        }
-        if let Some(row) = self.rows.iter_mut().find(|row| row.key.is_none() && is_at(&row.to)) {
-            row.key = to.key;
-            return false;
-        }
-        if self.rows.len() >= MAX_KNOWN_SUPERS {
-            return false;
-        }
-        self.rows.push(DialTarget {
-            to: to.clone(),
-            fallback: None,
-            has_failed: false,
-            key: to.key,
-            configured: false,
-            in_use: false,
-            attached: false,
-            tried: false,
-        });
-        true
-    }
-
-    /// Releases a super after a failed attempt. Returns whether there is another super to try before the next wait.
-    fn release_failed(&mut self, to: &PeerAddress) -> bool {
-        self.release(to);
-        if let Some(row) = self.row(to) {
-            row.tried = true;
-        }
-        let has_untried = self.rows.iter().any(|row| !row.in_use && !row.tried);
-        if !has_untried {
-            self.rows.iter_mut().for_each(|row| row.tried = false);
-        }
-        has_untried
-    }
-
-    fn schedule_next(&mut self, wait: Duration) -> Duration {
         self.due = Instant::now() + wait;
         wait
     }
 
-    fn row(&mut self, to: &PeerAddress) -> Option<&mut DialTarget> {
-        self.rows.iter_mut().find(|row| row.to == *to)
+    /// Handles a failed attempt, and returns the wait for this address. The time of the attempt is part of the backoff,
+    /// because a timeout and a backoff together could outlast the grace period.
+    pub fn handle_failure(&mut self, to: &PeerAddress) -> Duration {
+        self.release_failed(to, true, |row, rng| row.began + row.backoff.after_failure(rng))
     }
 
-    /// Adds the supers that a welcome names, and removes the others unless they are configured or in use.
-    fn merge(&mut self, supers: &[SuperAddress]) {
-        if supers.is_empty() {
-            return;
+    /// Handles a refusal. If it concerns only this super, the next one is dialled at once.
+    pub fn handle_rejection(&mut self, to: &PeerAddress, refused: &RefusalMessage) -> Duration {
+        let is_gone = matches!(refused.refusal, HelloRejection::WrongCluster { .. });
+        let can_try_others = matches!(
+            refused.refusal,
+            HelloRejection::Busy { .. } | HelloRejection::PortTaken | HelloRejection::SameKey { .. }
+        );
+        if is_gone || can_try_others {
+            return self
+                .release_failed(to, is_gone, |row, rng| Instant::now() + row.backoff.after_refusal(refused, rng));
         }
-        self.rows.retain(|row| row.configured || row.in_use || supers.iter().any(|at| Some(at.key) == row.key));
-        for at in supers {
-            let Ok(to) = config::parse_address(&at.address) else { continue };
-            if !is_listen_only(&to) {
-                self.add_address(&PeerAddress { key: Some(at.key), ..to });
+        self.release(to);
+        let wait = self.backoff.after_refusal(refused, &mut self.rng);
+        self.due = Instant::now() + wait;
+        wait
+    }
+
+    /// Handles a super that announces a restored cluster. Returns whether the node may follow it: only after all other
+    /// supers were tried again in vain. One of them may know that this super was removed while the node was away.
+    pub fn handle_restore_offer(&mut self, to: &PeerAddress) -> bool {
+        if !std::mem::replace(&mut self.has_restore_offer, true) {
+            self.rows.iter_mut().for_each(|row| (row.is_gone, row.due) = (false, Instant::now()));
+        }
+        let Some(offering) = self.rows.iter().find(|row| row.to == *to) else { return false };
+        self.rows.iter().all(|row| row.is_gone || row.is_same_super(offering))
+    }
+
+    /// Marks an address as unused, so that a link may dial it again.
+    pub fn release(&mut self, to: &PeerAddress) {
+        if let Some(row) = self.row(to) {
+            (row.stage, row.due) = (Stage::Idle, Instant::now() + PORT_RELEASE_DELAY);
+        }
+        self.rows.retain(|row| row.is_current || row.stage != Stage::Idle);
+    }
+
+    /// All known supers, in the order in which they are dialled. Of a super's addresses, this shows the attached one.
+    #[must_use]
+    pub fn links(&self) -> Vec<KnownSuper> {
+        let mut shown: Vec<&DialTarget> = Vec::new();
+        for row in &self.rows {
+            match shown.iter_mut().find(|other| other.is_same_super(row)) {
+                Some(other) if row.stage == Stage::Attached => *other = row,
+                Some(_) => {}
+                None => shown.push(row),
             }
         }
-        self.sort();
+        let link = |row: &DialTarget| KnownSuper {
+            address: dial::host_port(&row.to),
+            key: row.key,
+            attached: row.stage == Stage::Attached,
+        };
+        shown.into_iter().map(link).collect()
     }
 
-    fn sort(&mut self) {
-        let me = self.me;
-        self.rows.sort_by_cached_key(|row| Reverse(rank(me, row.key, &row.to)));
+    /// Whether the follower needs this address, if every link that has reached `stage` stays.
+    fn is_wanted(&self, row: &DialTarget, stage: Stage) -> bool {
+        let taken = self.rows.iter().filter(|other| other.is_current && other.stage >= stage).count();
+        row.is_current && taken < self.observers && !self.has_reached(row, stage)
+    }
+
+    /// Whether a link has reached `stage` with this super, at any of its addresses.
+    fn has_reached(&self, row: &DialTarget, stage: Stage) -> bool {
+        self.rows.iter().any(|other| other.stage >= stage && other.is_same_super(row))
+    }
+
+    fn release_failed(
+        &mut self,
+        to: &PeerAddress,
+        is_gone: bool,
+        next_attempt: impl FnOnce(&mut DialTarget, &mut Random) -> Instant,
+    ) -> Duration {
+        self.release(to);
+        let Some(row) = self.rows.iter_mut().find(|row| row.to == *to) else { return Duration::ZERO };
+        let now = Instant::now();
+        row.due = next_attempt(row, &mut self.rng);
+        (row.failed_at, row.is_gone) = (Some(now), is_gone);
+        row.due.saturating_duration_since(now)
+    }
+
+    fn row(&mut self, to: &PeerAddress) -> Option<&mut DialTarget> {
+        self.rows.iter_mut().find(|row| row.to == *to)
     }
 }
 
@@ -289,156 +299,5 @@ fn rank(me: NodeId, key: Option<NodeId>, to: &PeerAddress) -> Digest {
     }
 }
 
-/// Whether an address is only for listening and cannot be dialled.
-fn is_listen_only(to: &PeerAddress) -> bool {
-    to.port == 0 || to.host.parse::<std::net::IpAddr>().is_ok_and(|ip| ip.is_unspecified())
-}
-
 #[cfg(test)]
-mod tests {
-    use kernel::base::id::{ClusterId, RoundId};
-    use net::keys::NodeKey;
-
-    use super::*;
-
-    fn id(seed: u8) -> NodeId {
-        NodeKey::from_seed(&[seed; 32]).id()
-    }
-
-    fn at(seed: u8) -> PeerAddress {
-        PeerAddress { key: Some(id(seed)), host: format!("10.0.0.{seed}"), port: 7001 }
-    }
-
-    fn selector(supers: &[PeerAddress]) -> SuperSelector {
-        SuperSelector::new(id(99), supers, &KnownPeers::in_memory(), Random::new(1))
-    }
-
-    fn welcome(seeds: &[u8]) -> Welcome {
-        let supers = seeds.iter().map(|seed| SuperAddress { key: id(*seed), address: format!("10.0.0.{seed}:7001") });
-        Welcome {
-            cluster: ClusterId::default(),
-            leader: None,
-            interval_ms: 1_000,
-            timeout_ms: 250,
-            settings_version: 1,
-            reconnect_spread_ms: 1_000,
-            backoff_cap_ms: 1_500,
-            supers: supers.collect(),
-            observers: 2,
-            validator_set_version: 0,
-            policies: None,
-            time_ms: None,
-        }
-    }
-
-    #[test]
-    fn the_order_follows_from_the_keys_and_not_from_the_config() {
-        let orders = [[1, 2, 3, 4], [4, 3, 2, 1], [2, 4, 1, 3]].map(|seeds| {
-            let mut selector = selector(&seeds.map(at));
-            [selector.take_next().unwrap(), selector.take_next().unwrap()]
-        });
-        assert!(orders.iter().all(|order| *order == orders[0]));
-        let firsts: std::collections::BTreeSet<String> = (100..120)
-            .map(|me| {
-                let mut own = SuperSelector::new(id(me), &[1, 2, 3].map(at), &KnownPeers::in_memory(), Random::new(1));
-                own.take_next().unwrap().host
-            })
-            .collect();
-        assert_eq!(firsts.len(), 3, "followers spread over the supers");
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn after_a_failure_the_next_super_is_due_at_once_and_all_of_them_after_a_wait() {
-        let mut selector = selector(&[1, 2, 3].map(at));
-        let first = selector.take_next().unwrap();
-        selector.handle_welcome(&first, &welcome(&[1, 2, 3]));
-        let second = selector.take_next().unwrap();
-        assert_eq!(selector.handle_failure(&second, false), Duration::ZERO);
-        let third = selector.take_next().unwrap();
-        assert!(third != second && third != first);
-        let wait = selector.handle_failure(&third, false);
-        assert!(wait >= Duration::from_millis(250), "{wait:?}");
-        assert_eq!(selector.take_next().unwrap(), second, "starts again from the first");
-        assert!(selector.take_next().is_none(), "two are in use");
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn a_refusal_of_the_follower_causes_a_wait_and_one_that_concerns_the_super_does_not() {
-        let mut selector = selector(&[1, 2].map(at));
-        let first = selector.take_next().unwrap();
-        let busy = HelloRejection::Busy { retry_ms: 5_000 }.into();
-        assert_eq!(selector.handle_rejection(&first, &busy), Duration::ZERO);
-        let second = selector.take_next().unwrap();
-        assert_ne!(first, second);
-        assert!(selector.handle_rejection(&second, &busy) >= Duration::from_secs(5));
-        let first = selector.take_next().unwrap();
-        let why = HelloRejection::Banned { until: RoundId(9), until_ms: 7_000, reason: String::new() };
-        let banned = RefusalMessage { refusal: why, retry_ms: Some(14_000) };
-        assert!(
-            selector.handle_rejection(&first, &banned) >= Duration::from_secs(7),
-            "every super would answer the same"
-        );
-    }
-
-    #[test]
-    fn the_welcome_sets_the_number_of_supers_to_attach_to() {
-        let mut selector = selector(&[1, 2, 3, 4].map(at));
-        let first = selector.take_next().unwrap();
-        assert!(
-            selector.take_next().is_some() && selector.take_next().is_none(),
-            "two until a welcome contains another number"
-        );
-        selector.handle_welcome(&first, &Welcome { observers: 3, ..welcome(&[1, 2, 3, 4]) });
-        assert!(selector.take_next().is_some() && selector.take_next().is_none());
-        selector.release(&first);
-        selector.handle_welcome(&first, &Welcome { observers: 0, ..welcome(&[]) });
-        assert!(selector.take_next().is_some(), "a missing number changes nothing");
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn a_super_that_moved_is_dialled_at_the_address_in_the_directory() {
-        let mut selector = selector(&[at(1)]);
-        let old = selector.take_next().unwrap();
-        assert!(selector.handle_failure(&old, false) > Duration::ZERO);
-        let moved = PeerAddress { port: 7011, ..at(1) };
-        selector.add_from_directory(std::slice::from_ref(&moved));
-        assert!(selector.due() <= Instant::now(), "at once");
-        assert_eq!(selector.take_next().unwrap(), moved);
-        assert!(selector.take_next().is_none(), "both addresses belong to one super");
-        selector.handle_failure(&moved, false);
-        assert_eq!(selector.take_next().unwrap(), old, "the super may have moved back");
-        selector.handle_failure(&old, false);
-        assert_eq!(selector.take_next().unwrap(), moved);
-        selector.handle_welcome(&moved, &welcome(&[1]));
-        selector.release(&moved);
-        selector.add_from_directory(&[PeerAddress { port: 7021, ..at(1) }]);
-        assert_eq!(selector.take_next().unwrap(), moved, "a working address stays");
-        assert_eq!(selector.links().len(), 1);
-    }
-
-    #[test]
-    fn a_welcome_adds_new_supers_and_removes_old_ones() {
-        let unpinned = PeerAddress { key: None, ..at(1) };
-        let mut selector = selector(&[unpinned]);
-        let first = selector.take_next().unwrap();
-        selector.record_key(&first, id(1));
-        selector.handle_welcome(&first, &welcome(&[1, 2, 3]));
-        let keys = |selector: &SuperSelector| {
-            let mut keys: Vec<_> = selector.links().iter().filter_map(|link| link.key).collect();
-            keys.sort_unstable();
-            keys
-        };
-        let all = |seeds: &[u8]| {
-            let mut keys: Vec<_> = seeds.iter().map(|seed| id(*seed)).collect();
-            keys.sort_unstable();
-            keys
-        };
-        assert_eq!(keys(&selector), all(&[1, 2, 3]), "the configured super is not listed twice");
-        selector.handle_welcome(&first, &welcome(&[2, 4]));
-        assert_eq!(keys(&selector), all(&[1, 2, 4]), "the configured super stays");
-        assert!(selector.links().iter().filter(|link| link.attached).count() == 1);
-        let nowhere = SuperAddress { key: id(5), address: "0.0.0.0:7001".into() };
-        selector.handle_welcome(&first, &Welcome { supers: vec![nowhere], ..welcome(&[]) });
-        assert_eq!(keys(&selector), all(&[1]), "an unspecified address cannot be dialled");
-    }
-}
+mod tests;

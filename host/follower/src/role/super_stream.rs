@@ -4,15 +4,17 @@ use std::time::Duration;
 
 use config::PeerAddress;
 use config::text::format_duration;
-use kernel::base::id::RoundId;
+use kernel::base::id::{ClusterId, Genesis, NodeId, RoundId};
 use kernel::base::standing::Standing;
 use kernel::round::Presence;
 use net::dial;
 use net::dial::{DialError, SuperConnection};
-use net::known_peers::KnownPeersError;
-use tokio::sync::{SemaphorePermit, mpsc};
+use net::known_peers::{KnownPeersError, RoundTiming, SuperList};
+use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until, timeout};
-use wire::message::{FollowerStatus, FromFollower, Hello, Ping, Pong, RefusalMessage, Role, ToFollower, Welcome};
+use wire::message::{
+    FollowerStatus, FromFollower, Hello, Ping, Pong, RefusalMessage, Role, SuperAddress, ToFollower, Welcome,
+};
 use wire::{convert, pb, version};
 
 use super::absence::PauseDetector;
@@ -22,16 +24,11 @@ use super::transport::{Transport, TransportError};
 
 /// Capacity of the channel for messages to the super.
 const OUTBOUND_CAPACITY: usize = 16;
-/// Timeout for the answer to the hello. It is long, because the super may have to commit a join on slow disks.
-const WELCOME_TIMEOUT: Duration = Duration::from_secs(15);
-/// If the follower can dial another super instead, the timeout is shorter, but not shorter than this. It leaves time
-/// for a change of leader.
-const MIN_WELCOME_TIMEOUT: Duration = Duration::from_secs(2);
-/// Assumed round interval until a welcome contains the real one.
-const DEFAULT_INTERVAL: Duration = Duration::from_secs(3_600);
 /// Time for the super to read a goodbye.
 const GOODBYE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Rounds without a ping after which a follower reconnects. A new follower waits longer, until it is in the queue.
+/// This wait need not be shorter than the grace period. A super that answers heartbeats but pings nobody is in its grace
+/// period all that time, and two pings can be two rounds apart.
 const UNPINGED_ROUNDS: u32 = 3;
 const UNPINGED_ROUNDS_AT_START: u32 = 5;
 /// Lower limit of that wait for short rounds.
@@ -51,6 +48,10 @@ pub enum StreamEnd {
     Offline,
     /// The super refused this node, at the hello or later.
     Refused(RefusalMessage),
+    /// A trusted super announces this cluster, which was restored from one of these incarnations.
+    Restored(ClusterId, Vec<Genesis>),
+    /// Other attempts were faster, so this one sent no hello.
+    Needless,
     /// No connection was possible.
     Unreachable(DialError),
     /// The super belongs to another cluster than this node.
@@ -66,26 +67,25 @@ pub enum StreamEnd {
     },
 }
 
-/// Sends hello on a connection and answers pings until the stream ends. `dialing` is released when the hello is
-/// answered.
+/// Sends hello on a connection and answers pings until the stream ends. `key` is the key that the super has proved.
 pub async fn run(
     shared: &SharedState,
     to: &PeerAddress,
+    key: NodeId,
     connection: SuperConnection,
     port: u16,
-    dialing: SemaphorePermit<'_>,
 ) -> StreamEnd {
     let lost = |why: String| StreamEnd::Lost { why, welcomed: false };
     let (out, outbound) = mpsc::channel(OUTBOUND_CAPACITY);
-    let mut stream = SuperStream { shared, to, is_welcomed: false, out };
+    let mut stream = SuperStream { shared, to, key, is_welcomed: false, out };
     stream.send(FromFollower::Hello(hello(shared, port)));
     let opening = async {
         let mut inbound = Transport::open(connection, outbound, shared.settings.known.time()).await?;
         let first = inbound.message().await?;
         Ok::<_, TransportError>((inbound, first))
     };
-    let has_others = shared.update_selector(|selector| selector.has_others());
-    let within = if has_others { shared.dial_timeout().max(MIN_WELCOME_TIMEOUT) } else { WELCOME_TIMEOUT };
+    let has_others = shared.lock_selector().has_others();
+    let within = shared.waits().welcome(has_others);
     let opened = tokio::select! {
         biased;
         opened = timeout(within, opening) => opened,
@@ -97,6 +97,9 @@ pub async fn run(
         Ok(Err(why)) => return lost(why.to_string()),
         Err(_) => return lost(format!("no answer to the hello within {} ms", within.as_millis())),
     };
+    if shared.settings.known.is_removed(key) {
+        return StreamEnd::Needless;
+    }
     match convert::read_super_message(first, shared.settings.key.id()) {
         Ok(ToFollower::Welcome(welcome)) => {
             if let Err(error) = stream.handle_welcome(welcome) {
@@ -109,7 +112,6 @@ pub async fn run(
         }
         Err(malformed) => return lost(format!("the super sent an invalid message: {malformed}")),
     }
-    drop(dialing);
     stream.serve(&mut inbound).await
 }
 
@@ -129,10 +131,30 @@ fn hello(shared: &SharedState, port: u16) -> Hello {
     }
 }
 
+fn super_list(welcome: &Welcome) -> SuperList {
+    let address =
+        |at: &SuperAddress| Some(PeerAddress { key: Some(at.key), ..config::parse_address(&at.address).ok()? });
+    SuperList {
+        cluster: welcome.cluster.to_string(),
+        index: welcome.policies.as_ref().map(|policies| policies.as_of.0),
+        supers: welcome.supers.iter().filter_map(address).collect(),
+        is_live: true,
+    }
+}
+
+/// The heartbeat with which a follower checks a silent super, and the time of the last check.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Probe {
+    NotSent,
+    Sent(Instant),
+    Unanswered(Instant),
+}
+
 /// A stream on which the hello was sent.
 struct SuperStream<'a> {
     shared: &'a SharedState,
     to: &'a PeerAddress,
+    key: NodeId,
     is_welcomed: bool,
     out: mpsc::Sender<pb::FromFollower>,
 }
@@ -150,8 +172,10 @@ impl SuperStream<'_> {
 
     fn handle_welcome(&mut self, welcome: Welcome) -> Result<(), KnownPeersError> {
         let shared = self.shared;
-        shared.settings.known.pin_cluster(&welcome.cluster)?;
-        shared.interval.send_replace(Some(Duration::from_millis(welcome.interval_ms)));
+        let known = &shared.settings.known;
+        known.pin_cluster(&welcome.cluster)?;
+        known.learn_supers(&super_list(&welcome));
+        known.learn_timing(RoundTiming { interval_ms: welcome.interval_ms, backoff_cap_ms: welcome.backoff_cap_ms });
         let off_ms = welcome
             .time_ms
             .and_then(|theirs_ms| shared.update_absence(|absence| absence.compare_clocks(shared.time_ms(), theirs_ms)));
@@ -159,7 +183,10 @@ impl SuperStream<'_> {
             tracing::warn!("{}", messages::describe_clock(off_ms));
         }
         let was_refused = shared.view.borrow().refused.is_some();
-        shared.update_selector(|selector| selector.handle_welcome(self.to, &welcome));
+        shared.update_selector(|selector| {
+            selector.update_addresses(known);
+            selector.handle_welcome(self.to, &welcome);
+        });
         let (address, interval_ms) = (dial::host_port(self.to), welcome.interval_ms);
         if std::mem::replace(&mut self.is_welcomed, true) {
             tracing::debug!(address, interval_ms, "the super sent an update");
@@ -189,16 +216,18 @@ impl SuperStream<'_> {
 
     async fn serve(mut self, inbound: &mut Transport) -> StreamEnd {
         let lost = |why: String| StreamEnd::Lost { why, welcomed: true };
-        let (mut last_message, mut checked_at) = (Instant::now(), None::<Instant>);
+        let (mut last_message, mut probe) = (Instant::now(), Probe::NotSent);
         let (mut last_ping, mut max_unpinged_rounds) = (Instant::now(), UNPINGED_ROUNDS_AT_START);
         loop {
-            let interval = self.shared.interval.borrow().unwrap_or(DEFAULT_INTERVAL);
-            let unpinged_deadline = last_ping + self.shared.ping_timeout(interval * max_unpinged_rounds);
-            // After half a round without a message, the follower checks whether the super is alive. The super then has
-            // three quarters of a round to answer.
-            let due = checked_at
-                .map_or(last_message + interval / 2, |checked_at| checked_at + interval / 4 * 3)
-                .min(unpinged_deadline);
+            let waits = self.shared.waits();
+            let unpinged_deadline = last_ping + self.shared.ping_timeout(waits.interval * max_unpinged_rounds);
+            let silence_deadline = last_message + waits.max_silence();
+            let due = match probe {
+                Probe::NotSent => last_message + waits.before_heartbeat(),
+                Probe::Sent(at) => at + waits.heartbeat(),
+                Probe::Unanswered(at) => (at + waits.heartbeat()).min(silence_deadline),
+            };
+            let due = due.min(unpinged_deadline);
             let pause =
                 PauseDetector::before(&*self.shared.settings.platform, due.saturating_duration_since(Instant::now()));
             let next = tokio::select! {
@@ -217,16 +246,19 @@ impl SuperStream<'_> {
                     self.shared.record_missed_ping();
                     return lost(format!("no ping for {}", format_duration(super::link::millis(last_ping.elapsed()))));
                 }
-                if checked_at.is_none() {
+                let now = Instant::now();
+                probe = if probe == Probe::NotSent {
                     self.send(FromFollower::Alive);
-                } else if self.shared.update_selector(|selector| selector.has_others()) {
+                    Probe::Sent(now)
+                } else if now >= silence_deadline || self.shared.lock_selector().has_others() {
                     return lost("the super stopped answering".into());
-                }
-                // If there is no other super to dial, check this one again.
-                checked_at = Some(Instant::now());
+                } else {
+                    // There is no other super to dial, so this one gets more time.
+                    Probe::Unanswered(now)
+                };
                 continue;
             };
-            (last_message, checked_at) = (Instant::now(), None);
+            (last_message, probe) = (Instant::now(), Probe::NotSent);
             let message = match next {
                 Ok(Some(message)) => message,
                 Ok(None) => return lost("the super closed it".into()),
@@ -241,6 +273,9 @@ impl SuperStream<'_> {
                 Ok(ToFollower::Status(report)) => self.handle_status(report),
                 // These only answer a message of this node. Their arrival shows that the super is alive.
                 Ok(ToFollower::Pong { .. } | ToFollower::Alive) => {}
+                // A removed super may finish its round, but it decides nothing about this node.
+                Ok(ToFollower::Welcome(_) | ToFollower::Refused(_))
+                    if self.shared.settings.known.is_removed(self.key) => {}
                 // The settings, the supers, the leader or the policies changed.
                 Ok(ToFollower::Welcome(welcome)) => {
                     if let Err(error) = self.handle_welcome(welcome) {

@@ -35,7 +35,7 @@ pub(super) fn start_records(
 ) -> RecordsPart {
     let (config, tasks) = (&base.config, &base.tasks);
     let draining = tasks.draining();
-    let supers = watch_supers(&config.supers, directory_cache.directory(), Some(follower_view.clone()), tasks);
+    let supers = watch_supers(directory_cache.known(), Some(follower_view.clone()), tasks);
     let (ingress, forwarding) = Ingress::new(dialer.clone(), supers.clone(), draining.clone());
     tasks.spawn("forwarding records", infallible(forwarding));
     // Without validators there are no records, and no directory is needed.

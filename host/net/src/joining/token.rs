@@ -7,7 +7,6 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use config::{PeerAddress, Role, parse_address};
 use kernel::base::id::{ClusterId, Digest};
-use kernel::base::text::trim_copied;
 use wire::setup::TokenContent;
 
 use crate::dial::host_port;
@@ -67,9 +66,10 @@ impl FromStr for JoinToken {
     type Err = TokenError;
 
     fn from_str(text: &str) -> Result<Self, TokenError> {
-        // Mail programs and terminals break long lines.
-        let text: String = trim_copied(text).split_whitespace().collect();
-        let parts = text.strip_prefix("pingward-").and_then(|rest| rest.split_once('.'));
+        // Mail programs and chats break long lines, and add quote marks, brackets and invisible characters. None of
+        // those can be part of a token, and the checksum detects any real change.
+        let text: String = text.chars().filter(|c| c.is_ascii_alphanumeric() || "-_.".contains(*c)).collect();
+        let parts = text.trim_end_matches('.').strip_prefix("pingward-").and_then(|rest| rest.split_once('.'));
         let (name, encoded) = parts.ok_or(TokenError::NotAToken)?;
         let role = Role::ALL.into_iter().find(|role| role.name() == name).ok_or(TokenError::NotAToken)?;
         let decode = || {
@@ -103,7 +103,17 @@ mod tests {
             expires_ms: Some(5),
         };
         let text = token.to_string();
-        assert!(format!("\u{201c}{}\r\n  {}\u{201d}\n", &text[..70], &text[70..]).parse() == Ok(token));
+        let (start, end) = text.split_at(70);
+        for copied in [
+            format!("\u{201c}{start}\r\n  {end}\u{201d}\n"),
+            format!("> {start}\n> {end}\n"),
+            format!("<{text}>"),
+            format!("[`{text}`]."),
+            format!("{text}.\n"),
+            format!("{start}\u{200b}\n\u{ad}{end}"),
+        ] {
+            assert!(copied.parse::<JoinToken>().as_ref() == Ok(&token), "{copied}");
+        }
         assert!((0..text.len()).all(|end| text[..end].parse::<JoinToken>().is_err()));
         assert_eq!(text.replace("validator", "super").parse::<JoinToken>().err(), Some(TokenError::Damaged));
         assert_eq!("ab".repeat(32).parse::<JoinToken>().err(), Some(TokenError::NotAToken));

@@ -26,7 +26,7 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use wire::message::{
     FollowerStatus, FromFollower, Policies, PolicyName, RefusalMessage, Role, ScheduledKind, ScheduledPolicy,
-    SlotPolicies, ToFollower, Welcome,
+    SlotPolicies, SuperAddress, ToFollower, Welcome,
 };
 use wire::version;
 
@@ -47,7 +47,6 @@ fn settings(seed: u8, to: PeerAddress) -> FollowerSettings {
         cluster: "lab".into(),
         name: "f-1".into(),
         supers: vec![to],
-        directory_supers: watch::channel(Vec::new()).1,
         connect_port: 0,
         connect_from: None,
         address: "here:1".into(),
@@ -232,6 +231,64 @@ async fn a_follower_joins_a_restored_cluster_if_a_known_super_names_it() {
         follower.wait_for_view(FollowerView::is_attached).await;
         assert_eq!(known.cluster(), Some(of(9)));
     }
+}
+
+fn welcome_with_supers(stubs: &[&StubSuper]) -> Welcome {
+    let supers = stubs.iter().map(|stub| SuperAddress { key: stub.key.id(), address: stub.address.to_string() });
+    Welcome { supers: supers.collect(), observers: 1, ..welcome() }
+}
+
+/// Runs a follower until `stub` has sent it a welcome, and kills it.
+async fn run_until_welcome(settings: FollowerSettings, stub: &mut StubSuper, welcome: Welcome) {
+    let mut follower = start(settings);
+    let attach = stub.hello().await;
+    attach.answer.send(Ok(welcome)).unwrap();
+    follower.wait_for_view(FollowerView::is_attached).await;
+    follower.task.abort();
+    stub.detached().await;
+}
+
+#[tokio::test]
+async fn a_restarted_follower_dials_the_supers_that_it_has_learned() {
+    let (mut first, mut added) = (start_stub().await, StubSuper::start(3, Limits::GRPC).await);
+    let (dir, peer) = (tempfile::tempdir().unwrap(), first.peer(Some(first.key.id())));
+    let from_disk = || FollowerSettings { known: KnownPeers::open(dir.path()).unwrap(), ..settings(2, peer.clone()) };
+    let both = welcome_with_supers(&[&first, &added]);
+    run_until_welcome(from_disk(), &mut first, both).await;
+    first.stop_without_events().await;
+    let _follower = start(from_disk());
+    assert_eq!(added.hello().await.hello.cluster, welcome().cluster.to_string());
+}
+
+#[tokio::test]
+async fn a_super_that_was_removed_while_the_follower_was_away_cannot_take_it_to_a_restored_cluster() {
+    let (mut removed, mut live) = (start_stub().await, StubSuper::start(3, Limits::GRPC).await);
+    let (dir, peer) = (tempfile::tempdir().unwrap(), removed.peer(Some(removed.key.id())));
+    let from_disk = || FollowerSettings { known: KnownPeers::open(dir.path()).unwrap(), ..settings(2, peer.clone()) };
+    let both = welcome_with_supers(&[&removed, &live]);
+    run_until_welcome(from_disk(), &mut removed, both).await;
+
+    let mut follower = start(from_disk());
+    let (ours, restored) = (welcome().cluster, ClusterId { id: "lab".into(), genesis: Genesis([9; 16]) });
+    removed.refuse(HelloRejection::WrongCluster { ours: restored.to_string(), ancestors: vec![ours.genesis] }).await;
+    follower.wait_for_view(|view| view.failed.as_ref().is_some_and(|why| why.contains("restored a backup"))).await;
+    let attach = live.hello().await;
+    attach.answer.send(Ok(welcome_with_supers(&[&live]))).unwrap();
+    follower.wait_for_view(FollowerView::is_attached).await;
+    let known = KnownPeers::read_only(dir.path());
+    known.set_configured(std::slice::from_ref(&peer));
+    assert_eq!((known.cluster(), known.supers()), (Some(ours), vec![live.peer(Some(live.key.id()))]));
+}
+
+#[tokio::test]
+async fn a_follower_gives_up_a_silent_stream_to_its_only_super() {
+    let mut stub = start_stub().await;
+    let mut follower = start(settings(2, stub.peer(None)));
+    let attach = stub.hello().await;
+    // The wait for a ping would take hours.
+    attach.answer.send(Ok(Welcome { interval_ms: 3_600_000, ..welcome() })).unwrap();
+    let why = follower.wait_for_view(|view| view.failed.is_some()).await.failed.unwrap();
+    assert!(why.contains("stopped answering"), "{why}");
 }
 
 #[tokio::test]

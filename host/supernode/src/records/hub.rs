@@ -78,9 +78,9 @@ struct ValidatorStream {
 #[derive(Default)]
 struct SentState {
     leading: bool,
-    /// Identifies the last signing setup by the tag of the validator set, the version of the settings, and the signing
-    /// policies.
-    setup: Option<(Digest, u64, BTreeSet<Digest>)>,
+    /// Identifies the last signing setup by the tag of the validator set, the version of the settings, the signing
+    /// policies, and the index of the group's membership. A new setup makes the validator fetch the list of supers.
+    setup: Option<(Digest, u64, BTreeSet<Digest>, LogIndex)>,
     policies: BTreeSet<Digest>,
     /// The unsealed batches that were sent, each with its attempt.
     batches: BTreeSet<(u64, u32)>,
@@ -382,7 +382,8 @@ impl ValidatorStream {
     fn send_setup(&mut self, state: &State) -> bool {
         let settings = &state.meta.settings;
         let policies = signing_policies(state);
-        let setup = Some((state.validators_tag(), state.meta.settings_version, policies.clone()));
+        let setup =
+            Some((state.validators_tag(), state.meta.settings_version, policies.clone(), state.meta.membership_index));
         if self.sent.setup == setup {
             return true;
         }

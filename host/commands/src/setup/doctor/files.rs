@@ -3,18 +3,30 @@
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
-use config::Config;
+use config::{Config, Role};
 use net::files::TOKEN_FILE;
 use net::keys;
 use net::keys::{KeyError, NodeKey};
+use rest::access::{AdminAuth, TokenError};
 use rustix::fs::{Access, access};
 
-use super::Finding;
+use super::{Finding, Verdict};
 
 pub(super) fn check(config: &Config) -> Vec<Finding> {
     let token = config.data_dir.join(TOKEN_FILE);
-    let token = open_mode(&token).map(|mode| not_private("token", &token, mode, 0o600));
+    let token = match open_mode(&token) {
+        Some(mode) => Some(not_private("token", &token, mode, 0o600)),
+        None if token.exists() => check_token(config),
+        None => None,
+    };
     [check_key(config), check_data(&config.data_dir)].into_iter().chain(token).collect()
+}
+
+fn check_token(config: &Config) -> Option<Finding> {
+    let error = AdminAuth::load_or_create(&config.data_dir).err()?;
+    let is_optional = matches!(error, TokenError::Malformed { .. }) && config.role != Role::Super;
+    let verdict = if is_optional { Verdict::Warning } else { Verdict::Problem };
+    Some(Finding { verdict, ..Finding::ok("token", error.to_string()) })
 }
 
 fn check_key(config: &Config) -> Finding {

@@ -1,17 +1,20 @@
 //! Checks the running node, its ports, and what the supers see: their cluster, version and time, and this node.
 
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use api::directory::Directory;
 use api::view::Status;
 use config::{Config, PeerAddress, Role};
 use futures_util::future::join_all;
 use kernel::base::id::{NodeId, ProtocolVersion};
+use net::connect::resolve;
 use net::dial::{free_port, host_port};
 use net::joining::client::{Description, SetupClient, SetupError, answer_calls_back};
 use net::keys::NodeKey;
-use net::known_peers::KnownPeers;
+use net::known_peers::{self, KnownPeers};
 use tokio::net::TcpListener;
+use tokio::time::timeout;
 
 use super::super::health::local_api;
 use super::{Finding, Verdict};
@@ -22,18 +25,36 @@ use crate::text::format_duration;
 const RELEASE: &str = env!("CARGO_PKG_VERSION");
 /// Above the delay of an answer on any usable network.
 const CLOCK_TOLERANCE_MS: u64 = 2_000;
+/// Time for the node on this machine to answer. It is shorter than the client's time to connect, which also runs out if
+/// the node hangs.
+const NODE_TIMEOUT: Duration = Duration::from_secs(4);
 
 pub(super) async fn check(config: &Config) -> Result<Vec<Finding>, Failure> {
     let own_key = NodeKey::load(&config.key_file).ok();
     let key = own_key.clone().map_or_else(NodeKey::generate, Ok).map_err(anyhow::Error::new)?;
-    let (mut findings, mut supers) = (Vec::new(), config.supers.clone());
+    let known = KnownPeers::read_only(&config.data_dir);
+    known.set_configured(&config.supers);
+    if known.is_retired(key.id()) {
+        let hint = "disable its service, and keep its key for the wallet; a new node needs another node.key_file";
+        return Ok(vec![Finding::problem("node", "the owner has retired this node, so it does not start", hint)]);
+    }
+    let (mut findings, mut supers) = (removed_supers(config, &known), known.supers());
     let api = local_api(config)?;
     // A running node answers a call back with its own key, so the check needs that key.
-    let can_answer = if let Some(found) = check_running(&api, own_key.as_ref().map(NodeKey::id)).await {
+    let running = timeout(NODE_TIMEOUT, check_running(&api, own_key.as_ref().map(NodeKey::id))).await;
+    let can_answer = if running.is_err() {
+        findings.push(Finding::problem(
+            "node",
+            format!("{} is in use, but gives no answer within {} s", api.address(), NODE_TIMEOUT.as_secs()),
+            "the node hangs, or was paused with SIGSTOP: see its log, then restart it",
+        ));
+        false
+    } else if let Ok(Some(found)) = running {
         findings.extend(found);
-        let current = current_supers(&api).await.unwrap_or_default();
-        let is_new = |found: &PeerAddress| config.supers.iter().all(|named| host_port(named) != host_port(found));
-        supers.extend(current.into_iter().filter(is_new));
+        let current = timeout(NODE_TIMEOUT, current_supers(&api)).await.ok().flatten().unwrap_or_default();
+        let is_new = |found: &PeerAddress| supers.iter().all(|named| host_port(named) != host_port(found));
+        let added: Vec<PeerAddress> = current.into_iter().filter(is_new).collect();
+        supers.extend(added);
         own_key.is_some()
     } else {
         findings.push(Finding::warning(
@@ -50,8 +71,21 @@ pub(super) async fn check(config: &Config) -> Result<Vec<Finding>, Failure> {
     };
     let port = config.advertise.as_ref().map_or(config.grpc.port(), |address| address.port);
     let call_back = Some(port).filter(|_| can_answer && config.role != Role::Follower);
-    findings.extend(check_supers(config, &key, &supers, call_back).await);
+    findings.extend(check_supers(config, &key, &known, &supers, call_back).await);
     Ok(findings)
+}
+
+fn removed_supers(config: &Config, known: &KnownPeers) -> Vec<Finding> {
+    let removed = config.supers.iter().filter(|to| known.expected_key(to).is_some_and(|key| known.is_removed(key)));
+    let finding = |to| {
+        let detail = format!("the cluster has removed the super at {}, so this node ignores it", host_port(to));
+        let hint = format!(
+            "delete it from cluster.supers; to trust it again, delete its key from `removed` in {}",
+            config.data_dir.join(known_peers::FILE).display()
+        );
+        Finding::warning("super", detail, hint)
+    };
+    removed.map(finding).collect()
 }
 
 /// `None` if the node does not run. Another node may answer on its port.
@@ -96,23 +130,34 @@ async fn listen(key: &str, address: SocketAddr, findings: &mut Vec<Finding>) -> 
     listener.ok()
 }
 
-async fn check_supers(config: &Config, key: &NodeKey, supers: &[PeerAddress], call_back: Option<u16>) -> Vec<Finding> {
-    let known = KnownPeers::read_only(&config.data_dir);
+async fn check_supers(
+    config: &Config,
+    key: &NodeKey,
+    known: &KnownPeers,
+    supers: &[PeerAddress],
+    call_back: Option<u16>,
+) -> Vec<Finding> {
     let ask = async |to: &PeerAddress| {
         let port = free_port().unwrap_or(0);
-        let mut client = SetupClient::connect(key, &known, to, port).await?;
+        let mut client = SetupClient::connect(key, known, to, port).await?;
         if client.key == key.id() { Ok(None) } else { Ok(Some((client.describe(call_back).await?, port))) }
     };
     let answers: Vec<Result<_, SetupError>> = join_all(supers.iter().map(ask)).await;
     let has_contact = answers.iter().any(|answer| matches!(answer, Ok(Some(_)) | Err(SetupError::Unsupported)));
     let (mut findings, mut clock) = (Vec::new(), None);
+    let advertised = match config.advertise.as_ref().filter(|_| call_back.is_some()) {
+        Some(address) => Some(Advertised::resolve(address, config.role, key.id()).await),
+        None => None,
+    };
     for (to, answer) in supers.iter().map(host_port).zip(answers) {
         match answer {
             Ok(None) => {}
             Ok(Some((description, port))) => {
                 clock.get_or_insert(description.clock_ahead_ms);
                 findings.push(judge_super(&to, &config.cluster_id, &description));
-                findings.extend(judge_reach(&to, &description, Some(port).filter(|_| config.role == Role::Follower)));
+                let follower_port = Some(port).filter(|_| config.role == Role::Follower);
+                let mismatch = advertised.as_ref().and_then(|advertised| advertised.judge(&to, &description));
+                findings.extend(mismatch.or_else(|| judge_reach(&to, &description, follower_port)));
             }
             Err(error) => {
                 let verdict = if has_contact { Verdict::Warning } else { Verdict::Problem };
@@ -158,6 +203,45 @@ fn judge_super(address: &str, cluster_id: &str, description: &Description) -> Fi
     }
 }
 
+/// The address in `listen.advertise`.
+struct Advertised {
+    address: String,
+    resolved: Vec<SocketAddr>,
+    /// How to make this address and the one that the supers use agree.
+    hint: String,
+}
+
+impl Advertised {
+    async fn resolve(at: &PeerAddress, role: Role, node: NodeId) -> Self {
+        let address = host_port(at);
+        let if_right = match role {
+            Role::Validator => {
+                format!(
+                    "; if this validator has moved, ask the operator to run: pingward validators add {node}@{address}"
+                )
+            }
+            Role::Super => "; if this super has moved, restart it, and correct cluster.supers of all supers".into(),
+            Role::Follower | Role::Bootstrap => String::new(),
+        };
+        let hint = format!("correct listen.advertise, unless other machines reach this node there{if_right}");
+        Self { resolved: resolve(&at.host, at.port).await.unwrap_or_default(), address, hint }
+    }
+
+    /// A super calls back the address that the cluster has stored, or else the one from which the node has called. If
+    /// that is another one, the call says nothing about this address.
+    fn judge(&self, super_address: &str, description: &Description) -> Option<Finding> {
+        let (called, has_answered) = description.call_back.as_ref()?;
+        if *called == self.address || called.parse::<SocketAddr>().is_ok_and(|called| self.resolved.contains(&called)) {
+            return None;
+        }
+        let (verdict, result) =
+            if *has_answered { (Verdict::Warning, "reaches") } else { (Verdict::Problem, "cannot reach") };
+        let detail =
+            format!("{super_address} {result} this node at {called}, but listen.advertise is {}", self.address);
+        Some(Finding { verdict, ..Finding::warning("port", detail, &self.hint) })
+    }
+}
+
 /// `follower_port` is the port from which a follower has connected.
 fn judge_reach(address: &str, description: &Description, follower_port: Option<u16>) -> Option<Finding> {
     let seen = description.seen_as;
@@ -195,9 +279,8 @@ mod tests {
 
     use super::*;
 
-    #[test]
-    fn differences_from_a_super_are_reported() {
-        let same = Description {
+    fn description() -> Description {
+        Description {
             cluster: Some(ClusterId { id: "lab".into(), ..ClusterId::default() }),
             time_ms: 0,
             clock_ahead_ms: 0,
@@ -207,7 +290,46 @@ mod tests {
             seen_as: "192.0.2.1:4000".parse().unwrap(),
             supers: Vec::new(),
             call_back: None,
+        }
+    }
+
+    #[tokio::test]
+    async fn a_call_back_to_another_address_than_the_advertised_one_is_reported() {
+        let node = NodeKey::from_seed(&[1; 32]).id();
+        let judge = async |advertise: &str, has_answered| {
+            let advertised =
+                Advertised::resolve(&config::parse_address(advertise).unwrap(), Role::Validator, node).await;
+            advertised
+                .judge("a:1", &Description { call_back: Some(("127.0.0.1:7".into(), has_answered)), ..description() })
         };
+        assert!(judge("127.0.0.1:7", true).await.is_none() && judge("localhost:7", true).await.is_none());
+        let unchecked = judge("127.0.0.9:7", true).await.unwrap();
+        assert_eq!(unchecked.verdict, Verdict::Warning);
+        assert_eq!(unchecked.detail, "a:1 reaches this node at 127.0.0.1:7, but listen.advertise is 127.0.0.9:7");
+        let moved = judge("127.0.0.1:8", false).await.unwrap();
+        assert_eq!(moved.verdict, Verdict::Problem);
+        assert!(moved.hint.unwrap().ends_with(&format!("validators add {node}@127.0.0.1:8")));
+    }
+
+    #[tokio::test]
+    async fn a_node_that_hangs_and_a_retired_node_are_named() {
+        let dir = tempfile::tempdir().unwrap();
+        // The system accepts connections for this listener, and nothing reads them.
+        let hanging = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let mut config = Config::in_memory(Role::Follower, "follower-1", dir.path());
+        config.rest = hanging.local_addr().unwrap();
+        let first = check(&config).await.unwrap().remove(0);
+        assert!(first.verdict == Verdict::Problem && first.detail.contains("gives no answer"), "{first:?}");
+
+        let (key, _) = NodeKey::load_or_create_for(&config.key_file, &config.data_dir).unwrap();
+        KnownPeers::open(&config.data_dir).unwrap().set_retired(key.id());
+        let first = check(&config).await.unwrap().remove(0);
+        assert!(first.verdict == Verdict::Problem && first.detail.contains("retired"), "{first:?}");
+    }
+
+    #[test]
+    fn differences_from_a_super_are_reported() {
+        let same = description();
         let newer = Description { release: "9.0.0".into(), ..same.clone() };
         let strict = Description { accept_versions: Some(">=9.0".parse().unwrap()), ..newer.clone() };
         let verdicts = [&same, &newer, &strict].map(|description| judge_super("a:1", "lab", description).verdict);

@@ -1,0 +1,304 @@
+//! Decides which supers a node dials, and which of them may announce a restored cluster.
+//!
+//! The config names the supers of the day on which it was written. The cluster's own list is newer, so it overrides the
+//! config: see `protocol.md#identity`. An entry that the owner adds to the config afterwards applies until the list
+//! changes again. That is how a node finds supers that have all moved, or a restored super with a new key.
+
+use std::collections::BTreeSet;
+
+use config::{PeerAddress, parse_address};
+use kernel::base::id::NodeId;
+use serde::{Deserialize, Serialize};
+
+use super::{KnownData, KnownPeers};
+use crate::dial::host_port;
+
+/// Maximum number of removed keys that a node stores. It forgets the oldest one first.
+const MAX_REMOVED: usize = 64;
+
+/// The supers of a cluster, as a welcome or a directory lists them.
+#[derive(Clone, Debug)]
+pub struct SuperList {
+    /// The cluster, as `id#genesis`.
+    pub cluster: String,
+    /// The log index that the list reflects; `None` from a super that does not send it.
+    pub index: Option<u64>,
+    /// The supers, each with its key.
+    pub supers: Vec<PeerAddress>,
+    /// Whether the list is from a super that takes part in rounds. A directory may be days old.
+    pub is_live: bool,
+}
+
+/// The newest list, and the keys that it overrides. Entries are text, so that a damaged one spoils no other.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct StoredSupers {
+    cluster: String,
+    index: u64,
+    /// `KEY@HOST:PORT`.
+    listed: Vec<String>,
+    /// Keys that the cluster has removed, the oldest first. The node does not dial them.
+    removed: Vec<String>,
+    /// Keys of the config that the list lacks. The node dials them, because they may still join the group. They cannot
+    /// announce a restore, because they may have been removed before this node saw a list.
+    unlisted: Vec<String>,
+    /// Whether a live list has confirmed `index` since the start. An index that is too high would otherwise block all
+    /// lists for good, for example after a super's old data was put back.
+    #[serde(skip)]
+    is_confirmed: bool,
+}
+
+impl KnownData {
+    fn listed(&self) -> Vec<PeerAddress> {
+        match &self.supers {
+            Some(stored) => stored.listed.iter().filter_map(|entry| parse_address(entry).ok()).collect(),
+            None => self.directory_supers.clone(),
+        }
+    }
+
+    /// The key that a node must prove at an address: the one in the entry, or the first one seen there.
+    fn pinned_key(&self, to: &PeerAddress) -> Option<NodeId> {
+        to.key.or_else(|| NodeId::parse(self.keys.get(&host_port(to))?).ok())
+    }
+
+    fn is_removed(&self, key: NodeId) -> bool {
+        self.supers.as_ref().is_some_and(|stored| stored.removed.contains(&key.to_string()))
+    }
+
+    /// Takes over a list unless it is outdated. Returns whether anything but the index has changed.
+    fn learn(&mut self, list: &SuperList) -> bool {
+        if list.supers.is_empty() || self.cluster.as_ref().is_some_and(|ours| *ours != list.cluster) {
+            return false;
+        }
+        let listed: Vec<String> = list.supers.iter().map(ToString::to_string).collect();
+        let mut next = self.supers.clone().unwrap_or_default();
+        let is_same_cluster = next.cluster == list.cluster;
+        let index = list.index.unwrap_or(next.index);
+        if is_same_cluster && index < next.index && (next.is_confirmed || !list.is_live) {
+            return false;
+        }
+        (next.index, next.is_confirmed) = (index, next.is_confirmed || list.is_live);
+        let has_changed = !is_same_cluster || next.listed != listed;
+        if has_changed {
+            let keys: Vec<String> = list.supers.iter().filter_map(|to| Some(to.key?.to_string())).collect();
+            // A restored cluster begins with one super. The others usually return with their keys.
+            if is_same_cluster {
+                next.removed.extend(self.listed().iter().filter_map(|to| Some(to.key?.to_string())));
+            }
+            next.removed.retain(|key| !keys.contains(key));
+            next.removed.drain(..next.removed.len().saturating_sub(MAX_REMOVED));
+            let configured = self.configured.iter().filter_map(|to| Some(to.key?.to_string()));
+            next.unlisted = configured.filter(|key| !keys.contains(key) && !next.removed.contains(key)).collect();
+            (next.cluster, next.listed) = (list.cluster.clone(), listed);
+        }
+        self.supers = Some(next);
+        has_changed
+    }
+}
+
+impl KnownPeers {
+    /// Sets the supers of the config.
+    pub fn set_configured(&self, supers: &[PeerAddress]) {
+        self.lock().configured = supers.to_vec();
+        self.changes.send_replace(());
+    }
+
+    /// Sets the supers of the directory in the data folder. They apply as long as no list is stored.
+    pub fn set_directory_supers(&self, supers: Vec<PeerAddress>) {
+        self.lock().directory_supers = supers;
+        self.changes.send_replace(());
+    }
+
+    /// Stores a list of supers, unless the node has a newer one.
+    pub fn learn_supers(&self, list: &SuperList) {
+        self.remember(|data| data.learn(list));
+    }
+
+    /// The addresses to dial: those of the config that belong to no removed super, then those of the newest list. A
+    /// super can have several, because an address of the config may be the only one that works from this machine.
+    #[must_use]
+    pub fn supers(&self) -> Vec<PeerAddress> {
+        let data = self.lock();
+        let is_current = |to: &&PeerAddress| !data.pinned_key(to).is_some_and(|key| data.is_removed(key));
+        let mut supers: Vec<PeerAddress> = Vec::new();
+        for to in data.configured.iter().filter(is_current).chain(&data.listed()) {
+            let covers = |other: &PeerAddress| {
+                (&other.host, other.port) == (&to.host, to.port)
+                    && data.pinned_key(other).is_none_or(|key| Some(key) == data.pinned_key(to))
+            };
+            if !is_listen_only(to) && !supers.iter().any(covers) {
+                supers.push(to.clone());
+            }
+        }
+        supers
+    }
+
+    /// The key of the super at an address, as far as this node knows it.
+    #[must_use]
+    pub fn expected_key(&self, to: &PeerAddress) -> Option<NodeId> {
+        let data = self.lock();
+        let is_at = |listed: &PeerAddress| (&listed.host, listed.port) == (&to.host, to.port);
+        data.pinned_key(to).or_else(|| data.listed().into_iter().find(is_at)?.key)
+    }
+
+    /// The keys in the newest list.
+    #[must_use]
+    pub fn listed_keys(&self) -> BTreeSet<NodeId> {
+        self.lock().listed().iter().filter_map(|to| to.key).collect()
+    }
+
+    /// Whether the cluster has removed the super with this key.
+    #[must_use]
+    pub fn is_removed(&self, key: NodeId) -> bool {
+        self.lock().is_removed(key)
+    }
+
+    /// The keys that may announce that the cluster was restored from a backup. Callers read them before they dial,
+    /// because dialling pins a new key, and any stranger could claim a restore.
+    #[must_use]
+    pub fn restore_signers(&self) -> BTreeSet<NodeId> {
+        let data = self.lock();
+        let configured = data.configured.iter().filter_map(|to| match &data.supers {
+            Some(stored) => to.key.filter(|key| !data.is_removed(*key) && !stored.unlisted.contains(&key.to_string())),
+            None => data.pinned_key(to),
+        });
+        configured.chain(data.listed().iter().filter_map(|to| to.key)).collect()
+    }
+}
+
+/// Whether an address is only for listening and cannot be dialled.
+fn is_listen_only(to: &PeerAddress) -> bool {
+    to.host.parse::<std::net::IpAddr>().is_ok_and(|ip| ip.is_unspecified())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use kernel::base::id::{ClusterId, Genesis};
+
+    use super::*;
+    use crate::keys::NodeKey;
+    use crate::known_peers::FILE;
+
+    fn id(seed: u8) -> NodeId {
+        NodeKey::from_seed(&[seed; 32]).id()
+    }
+
+    fn at(seed: u8) -> PeerAddress {
+        PeerAddress { key: Some(id(seed)), host: format!("10.0.0.{seed}"), port: 7001 }
+    }
+
+    fn cluster(genesis: u8) -> ClusterId {
+        ClusterId { id: "lab".into(), genesis: Genesis([genesis; 16]) }
+    }
+
+    fn list(index: u64, seeds: &[u8]) -> SuperList {
+        let supers = seeds.iter().copied().map(at).collect();
+        SuperList { cluster: cluster(1).to_string(), index: Some(index), supers, is_live: true }
+    }
+
+    fn start(dir: &Path, configured: &[PeerAddress]) -> KnownPeers {
+        let known = KnownPeers::open(dir).unwrap();
+        known.set_configured(configured);
+        if known.cluster().is_none() {
+            known.pin_cluster(&cluster(1)).unwrap();
+        }
+        known
+    }
+
+    #[test]
+    fn learned_supers_are_dialled_after_a_restart() {
+        let dir = tempfile::tempdir().unwrap();
+        let known = start(dir.path(), &[at(1)]);
+        let mut welcome = list(5, &[1, 2, 3]);
+        welcome.supers.push(PeerAddress { host: "0.0.0.0".into(), ..at(4) });
+        known.learn_supers(&welcome);
+        assert_eq!(start(dir.path(), &[at(1)]).supers(), [1, 2, 3].map(at));
+    }
+
+    #[test]
+    fn a_removed_super_is_neither_dialled_nor_trusted_until_it_is_added_again() {
+        let dir = tempfile::tempdir().unwrap();
+        let by_name = PeerAddress { key: None, host: "three.test".into(), port: 7001 };
+        let config = [at(1), at(3), by_name];
+        let known = start(dir.path(), &config);
+        known.pin_key("three.test:7001", id(3)).unwrap();
+        known.learn_supers(&list(5, &[1, 2, 3]));
+        known.learn_supers(&list(9, &[1, 2, 4]));
+        known.learn_supers(&list(8, &[1, 2, 3]));
+
+        let known = start(dir.path(), &config);
+        known.learn_supers(&SuperList { is_live: false, ..list(8, &[1, 2, 3]) });
+        assert_eq!(known.supers(), [1, 2, 4].map(at), "neither a lagging super nor an old directory brings it back");
+        assert_eq!(known.restore_signers(), [1, 2, 4].map(id).into());
+        known.learn_supers(&list(12, &[1, 2, 3]));
+        assert_eq!(known.restore_signers(), [1, 2, 3].map(id).into());
+    }
+
+    #[test]
+    fn a_configured_super_that_no_list_has_named_is_dialled_but_cannot_announce_a_restore() {
+        let dir = tempfile::tempdir().unwrap();
+        let config = [at(1), at(2), PeerAddress { key: None, ..at(3) }];
+        let known = start(dir.path(), &config);
+        known.learn_supers(&list(5, &[1]));
+        known.pin_key("10.0.0.3:7001", id(3)).unwrap();
+        assert_eq!((known.supers(), known.restore_signers()), (config.to_vec(), [id(1)].into()));
+    }
+
+    #[test]
+    fn an_edit_of_the_config_after_the_last_list_applies() {
+        let dir = tempfile::tempdir().unwrap();
+        start(dir.path(), &[at(1)]).learn_supers(&list(5, &[1, 2]));
+        let (moved, new_key) = (PeerAddress { port: 7011, ..at(2) }, PeerAddress { key: Some(id(9)), ..at(1) });
+        let known = start(dir.path(), &[moved.clone(), new_key.clone()]);
+        // A bootstrap node still has the directory from before the restore.
+        known.learn_supers(&SuperList { is_live: false, ..list(7, &[1, 2]) });
+        assert_eq!(known.supers(), [moved, new_key, at(1), at(2)]);
+        assert_eq!(known.restore_signers(), [1, 2, 9].map(id).into());
+    }
+
+    #[test]
+    fn a_restore_removes_no_super_and_starts_the_index_again() {
+        let dir = tempfile::tempdir().unwrap();
+        let known = start(dir.path(), &[at(1), at(2)]);
+        known.learn_supers(&list(500, &[1, 2]));
+        assert!(known.follow_restored(&cluster(2), &[cluster(1).genesis]).unwrap());
+        known.learn_supers(&SuperList { cluster: cluster(2).to_string(), ..list(3, &[1]) });
+        known.learn_supers(&list(600, &[1, 2, 3]));
+        assert_eq!((known.supers(), known.listed_keys()), (vec![at(1), at(2)], [id(1)].into()));
+    }
+
+    #[test]
+    fn a_stored_index_that_is_too_high_does_not_block_a_live_list() {
+        let dir = tempfile::tempdir().unwrap();
+        start(dir.path(), &[]).learn_supers(&list(9_000, &[1]));
+        let known = start(dir.path(), &[]);
+        known.learn_supers(&list(7, &[1, 2]));
+        assert_eq!(known.supers(), [1, 2].map(at));
+    }
+
+    #[test]
+    fn the_list_is_forgotten_with_its_cluster() {
+        let dir = tempfile::tempdir().unwrap();
+        start(dir.path(), &[]).learn_supers(&list(5, &[1, 2]));
+        let file = dir.path().join(FILE);
+        let mut json: serde_json::Value = serde_json::from_slice(&std::fs::read(&file).unwrap()).unwrap();
+        json.as_object_mut().unwrap().remove("cluster");
+        std::fs::write(&file, json.to_string()).unwrap();
+        assert_eq!(start(dir.path(), &[at(7)]).supers(), [at(7)]);
+    }
+
+    #[test]
+    fn a_list_that_cannot_be_written_applies_and_is_written_later() {
+        let dir = tempfile::tempdir().unwrap();
+        let (known, file) = (start(dir.path(), &[]), dir.path().join(FILE));
+        std::fs::remove_file(&file).unwrap();
+        std::fs::create_dir(&file).unwrap();
+        known.learn_supers(&list(5, &[1]));
+        assert_eq!(known.supers(), [at(1)]);
+        std::fs::remove_dir(&file).unwrap();
+        known.learn_supers(&list(6, &[1]));
+        assert_eq!(start(dir.path(), &[]).supers(), [at(1)]);
+    }
+}
