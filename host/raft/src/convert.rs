@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use kernel::machine::command::Command;
 use kernel::machine::outcome::{Rejection, Reply};
-use openraft::raft::{TransferLeaderError, TransferLeaderResponse};
+use openraft::raft::{AppendEntriesRequest, TransferLeaderError, TransferLeaderResponse};
 use store::LogEntry;
 use wire::raft::{COMMAND_BYTES, CommandResult, ENTRY_BYTES, LeadershipTransferAnswer, LogPosition, Vote};
 
@@ -77,6 +77,21 @@ pub(crate) fn encode_entry(from: &RaftEntry) -> Result<Vec<u8>, InvalidEntry> {
 pub(crate) fn decode_entry(bytes: &[u8]) -> Result<RaftEntry, InvalidEntry> {
     let logged = LogEntry::from_bytes(bytes).map_err(InvalidEntry::new)?;
     types::raft_entry(logged).map_err(InvalidEntry::new)
+}
+
+/// Checks that the entries of an append follow its previous entry, and each other, without a gap. openraft relies on
+/// this, but a leader that reads its log during a purge can get later entries than it asked for.
+pub(crate) fn check_consecutive(append: &AppendEntriesRequest<Types>) -> Result<(), InvalidEntry> {
+    let mut expected = append.prev_log_id.as_ref().map_or(0, |previous| previous.index.saturating_add(1));
+    for index in append.entries.iter().map(|entry| entry.log_id.index) {
+        if index != expected {
+            return Err(InvalidEntry::new(format_args!(
+                "the append has entry {index} in the place of entry {expected}"
+            )));
+        }
+        expected = index.saturating_add(1);
+    }
+    Ok(())
 }
 
 pub(crate) fn encode_command(from: &Command) -> Result<Vec<u8>, InvalidEntry> {

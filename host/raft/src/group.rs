@@ -24,7 +24,7 @@ use tokio::sync::{OnceCell, SetOnce, broadcast, watch};
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
 pub use wire::GroupError;
-use wire::raft::{AcceptedInvitation, Invitation, Route};
+use wire::raft::{AcceptedInvitation, Invitation, MembershipChange, Route};
 
 use crate::blocking::BlockingMode;
 use crate::introduce::Introducer;
@@ -89,6 +89,8 @@ pub(crate) struct Inner {
     pub(crate) create_cluster: Option<CreateCluster>,
     /// Held during a membership change: only one runs at a time.
     pub(crate) change_lock: tokio::sync::Mutex<()>,
+    /// The change that took `change_lock` last, with its target.
+    pub(crate) latest_change: Mutex<Option<(MembershipChange, Option<u64>)>>,
     /// Whether the disk of this replica has stopped answering.
     pub(crate) is_disk_stalled: AtomicBool,
     /// The operator's reason for the latest membership change, until the state contains it; empty if there is none.

@@ -9,13 +9,16 @@ use std::time::Duration;
 use kernel::base::id::NodeId;
 use store::{Exclusion, LogPosition, Progress};
 use tokio::time::Instant;
-use tonic::Status;
+use tonic::{Code, Status};
 use wire::pb;
 use wire::raft::{self as messages, Introduction, MemberHealth, convert};
 
 use crate::dial::Dialer;
 use crate::log::LogView;
 use crate::progress::ProgressTable;
+
+/// The details of the status with which a replica refuses calls after [`Exclusion::WrongState`].
+pub(crate) const WRONG_STATE: &[u8] = b"wrong state";
 
 /// Builds this replica's introductions, and handles those of the other replicas.
 #[derive(Debug)]
@@ -46,6 +49,8 @@ pub(crate) struct Contact {
     pub(crate) last_message: Option<Instant>,
     /// Why the other replica refuses to take part, or is rejected; `None` if it takes part.
     pub(crate) refusal: Option<String>,
+    /// Whether it refuses because its state differs from that of the majority.
+    pub(crate) diverged: bool,
 }
 
 impl Introducer {
@@ -99,7 +104,7 @@ impl Introducer {
         key: NodeId,
         introduction: Option<pb::Introduction>,
     ) -> Result<Option<u64>, ExchangeError> {
-        self.contacts().others.insert(from, Contact { last_message: Some(Instant::now()), refusal: None });
+        self.contacts().others.insert(from, Contact { last_message: Some(Instant::now()), ..Contact::default() });
         let Some(introduction) = introduction else { return Ok(None) };
         let introduction =
             convert::read_introduction(introduction).map_err(|error| ExchangeError::Malformed(error.to_string()))?;
@@ -120,7 +125,7 @@ impl Introducer {
             return Err(ExchangeError::SelfExcluded(why));
         }
         if let Err(why) = progress_check {
-            self.record_refusal(from, &why.to_string());
+            self.record_refusal(from, &why.to_string(), false);
             return Err(ExchangeError::PeerExcluded(why));
         }
         if !introduction.health.is_empty() {
@@ -130,10 +135,12 @@ impl Introducer {
     }
 
     /// Records that another replica refuses to take part, or is rejected.
-    pub(crate) fn record_refusal(&self, replica: u64, why: &str) {
+    pub(crate) fn record_refusal(&self, replica: u64, why: &str, diverged: bool) {
         let before = {
             let mut contacts = self.contacts();
-            contacts.others.entry(replica).or_default().refusal.replace(why.to_owned())
+            let contact = contacts.others.entry(replica).or_default();
+            contact.diverged = diverged;
+            contact.refusal.replace(why.to_owned())
         };
         if before.as_deref() != Some(why) {
             tracing::error!(replica, why, "a super of the group cannot take part");
@@ -179,6 +186,9 @@ pub(crate) enum ExchangeError {
 impl From<ExchangeError> for Status {
     fn from(refused: ExchangeError) -> Self {
         match refused {
+            ExchangeError::SelfExcluded(why @ Exclusion::WrongState { .. }) => {
+                Self::with_details(Code::FailedPrecondition, why.to_string(), WRONG_STATE.into())
+            }
             ExchangeError::SelfExcluded(why) => Self::failed_precondition(why.to_string()),
             ExchangeError::PeerExcluded(why) => {
                 Self::permission_denied(format!("the sender must not take part: {why}"))

@@ -23,6 +23,7 @@
 mod blocking;
 mod convert;
 mod dial;
+mod divergence;
 mod group;
 mod introduce;
 mod invitation;

@@ -17,16 +17,17 @@ use std::time::{Duration, Instant};
 
 use kernel::base::id::{LogIndex, RoundId};
 use kernel::machine::command::Command;
-use kernel::machine::outcome::{ClusterEvent, Rejection, Reply, RowWrite};
+use kernel::machine::outcome::{ClusterEvent, Outcome, Rejection, Reply, RowWrite};
 use kernel::machine::state::State;
 use openraft::storage::{ApplyResponder, EntryResponder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend};
 pub use snapshots::SnapshotBuilder;
-use store::{Identity, LastApplied, LogPosition, Spool, SpoolLocation, Store};
+use store::{Exclusion, Identity, LastApplied, LogPosition, Spool, SpoolLocation, Store};
 use tokio::sync::Notify;
 use tokio_stream::{Stream, StreamExt};
 
 use crate::blocking::BlockingMode;
+use crate::divergence::SharedCheck;
 use crate::keyframes::KeyframeWriter;
 use crate::log::{LogView, error_chain};
 use crate::state_lock::{StateLock, StateUpdate};
@@ -100,6 +101,7 @@ struct Shared {
     log: LogView,
     keyframes: KeyframeWriter,
     state: StateLock,
+    state_check: Arc<SharedCheck>,
     last_applied: RwLock<LastApplied>,
     /// Log index and result of entries that were applied before openraft passed them. At most [`MAX_BATCH`].
     early_replies: Mutex<VecDeque<(u64, Result<Reply, Rejection>)>>,
@@ -162,6 +164,7 @@ impl Machine {
         log: LogView,
     ) -> Result<Self, store::StoreError> {
         let (last_applied, early_replies) = (RwLock::new(store.last_applied()?), Mutex::default());
+        let state_check = Arc::new(SharedCheck::new(&state));
         let (keyframes, state) = (KeyframeWriter::new(state.meta.settled), StateLock::new(state));
         log.set_applied(store.last_applied()?.applied);
         let writes = Default::default();
@@ -174,6 +177,7 @@ impl Machine {
             log,
             keyframes,
             state,
+            state_check,
             last_applied,
             early_replies,
             writes,
@@ -236,6 +240,17 @@ impl Machine {
         let (begun, ended) = &self.shared.writes;
         let ended = ended.load(Ordering::Acquire);
         (ended, begun.load(Ordering::Acquire).saturating_sub(ended))
+    }
+
+    pub(crate) fn state_check(&self) -> &Arc<SharedCheck> {
+        &self.shared.state_check
+    }
+
+    #[cfg(any(test, feature = "testing"))]
+    pub(crate) fn damage_state(&self, damage: impl FnOnce(&mut State)) {
+        let mut update = self.shared.state.update();
+        damage(update.state());
+        update.finish(|_| ());
     }
 
     /// The state machine's view of the log.
@@ -315,6 +330,18 @@ impl Shared {
         Ok(())
     }
 
+    /// Applies one command. The reports in a settlement show whether a majority has another state than this replica.
+    fn apply_command(&self, state: &mut State, index: LogIndex, command: &Command) -> Outcome {
+        let Command::Settle(settle) = command else { return state.apply_without_meta_row(index, command) };
+        let outvoted_after = self.state_check.lock().outvoted_after(state, &settle.partials);
+        if let Some(round) = outvoted_after {
+            self.log.exclude_replica(Exclusion::WrongState { round: round.0 });
+        }
+        let outcome = state.apply_without_meta_row(index, command);
+        self.state_check.lock().note_settlement(state);
+        outcome
+    }
+
     /// Applies entries, and answers their proposers.
     fn apply(&self, batch: EntryBatch, mut update: StateUpdate<'_>) -> io::Result<()> {
         let began = Instant::now();
@@ -334,7 +361,7 @@ impl Shared {
                     Ok(Reply::Done)
                 }
                 EntryPayload::Normal(Proposal(command)) => {
-                    let outcome = update.state().apply_without_meta_row(LogIndex(at.index), &command);
+                    let outcome = self.apply_command(update.state(), LogIndex(at.index), &command);
                     writes.extend(outcome.writes);
                     if !outcome.events.is_empty() && self.log.is_live(at) {
                         events.extend(outcome.events);
@@ -420,6 +447,13 @@ impl RaftStateMachine<Types> for Machine {
                 return Ok(());
             }
             self.shared.answer_applied(&mut batch)?;
+            if let (Some(applied), Some((next, _))) = (self.last_applied().applied, batch.front())
+                && next.log_id.index > applied.index.saturating_add(1)
+            {
+                // Skipping entries would give this replica another state than the others.
+                let (next, applied) = (next.log_id.index, applied.index);
+                return Err(io::Error::other(format!("entry {next} cannot be applied after entry {applied}")));
+            }
             let Some(last) = batch.back().map(|(entry, _)| place(&entry.log_id)) else { continue };
             self.shared.log.wait_until_flushed(last).await?;
             if let Some(batch) = self.shared.try_apply(self.shared.complete_batch(batch))? {

@@ -29,6 +29,7 @@ use crate::status::{self, Member};
 use crate::types::Types;
 
 mod address;
+mod repeat;
 
 /// Maximum number of replicas in a group, learners included: eight seats, and a replacement for each.
 pub const REPLICAS: usize = 16;
@@ -76,12 +77,16 @@ impl Group {
     }
 
     /// Makes a learner a voter, after it has kept up with the log for an election timeout. The kernel assigns it the
-    /// lowest free seat.
+    /// lowest free seat. For a super that is a voter, this returns its replica id, so a caller can simply retry.
     ///
     /// # Errors
     /// [`ChangeError`].
     pub fn promote(&self, key: NodeId) -> BoxFuture<'_, Result<u64, ChangeError>> {
-        self.change(MembershipChange::Promote(key).into())
+        let newest = self.members().ok().and_then(|members| members.into_iter().rfind(|member| member.key == key));
+        self.change(ChangeRequest {
+            target: newest.map(|member| member.replica),
+            ..MembershipChange::Promote(key).into()
+        })
     }
 
     /// Removes a super. If two replicas have its key, removes the older one. A leader that removes itself transfers
@@ -99,7 +104,9 @@ impl Group {
     /// # Errors
     /// [`ChangeError`].
     pub fn change(&self, change: ChangeRequest) -> BoxFuture<'_, Result<u64, ChangeError>> {
-        Box::pin(Inner::change(&self.inner, change))
+        // Even one call can make several attempts, if the leader changes between the two steps of the change.
+        let target = change.target.or_else(|| self.change_target(&change.change));
+        Box::pin(Inner::change(&self.inner, ChangeRequest { target, ..change }))
     }
 }
 
@@ -166,15 +173,27 @@ impl Inner {
                 return LeaderAnswer::NotLeader(now.current_leader);
             }
         }
+        let attempt = Some((request.change.clone(), request.target));
         let Ok(_guard) = inner.change_lock.try_lock() else {
+            if *inner.latest_change.lock().unwrap_or_else(PoisonError::into_inner) == attempt {
+                // An earlier attempt is still running. The caller retries after it, and then finds its result.
+                drop(inner.change_lock.lock().await);
+                return LeaderAnswer::NotLeader(None);
+            }
             let detail = "another change of the group is under way; retry when it is done".to_owned();
             return LeaderAnswer::Answer(ChangeResult::Refused { code: "busy".into(), detail });
         };
-        let ChangeRequest { change, expected_index, reason } = request;
+        *inner.latest_change.lock().unwrap_or_else(PoisonError::into_inner) = attempt;
+        let ChangeRequest { change, expected_index, reason, target } = request;
         let set_reason = |reason| *inner.change_reason.lock().unwrap_or_else(PoisonError::into_inner) = reason;
         set_reason(reason);
         let editor = Editor { inner, core };
         let done = async {
+            if let Some(target) = target
+                && let Some(replica) = editor.earlier_answer(&change, target)?
+            {
+                return Ok(replica);
+            }
             // The lock prevents other changes by this leader. If another leader changes the group, this change fails.
             editor.check_unchanged(expected_index)?;
             match change {
@@ -425,6 +444,7 @@ mod tests {
             reachable: Some(reachable),
             since_answer: None,
             problem: None,
+            diverged: false,
         }
     }
 

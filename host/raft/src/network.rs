@@ -24,6 +24,7 @@ use wire::raft::{MESSAGE_BYTES, Route};
 
 use crate::blocking::BlockingMode;
 use crate::dial::Dialer;
+use crate::divergence::SharedCheck;
 use crate::introduce::Introducer;
 use crate::types::Types;
 
@@ -86,6 +87,7 @@ pub(crate) struct Network {
 struct Inner {
     dialer: Dialer,
     introducer: Arc<Introducer>,
+    state_check: Arc<SharedCheck>,
     blocking: BlockingMode,
     channels: Mutex<BTreeMap<(u64, Lane), (Replica, Channel)>>,
     addresses: ReplicaAddresses,
@@ -96,9 +98,14 @@ struct Inner {
 type ReplicaAddresses = Arc<Mutex<BTreeMap<u64, Replica>>>;
 
 impl Network {
-    pub(crate) fn new(introducer: Arc<Introducer>, dialer: Dialer, blocking: BlockingMode) -> Self {
+    pub(crate) fn new(
+        introducer: Arc<Introducer>,
+        state_check: Arc<SharedCheck>,
+        dialer: Dialer,
+        blocking: BlockingMode,
+    ) -> Self {
         let (channels, addresses) = (Mutex::default(), ReplicaAddresses::default());
-        Self { inner: Arc::new(Inner { dialer, introducer, blocking, channels, addresses }) }
+        Self { inner: Arc::new(Inner { dialer, introducer, state_check, blocking, channels, addresses }) }
     }
 
     /// Sets the addresses of the replicas for later connections.
@@ -126,7 +133,8 @@ impl Network {
         let client = client(self.channel(to, replica, lane));
         let introducer = Arc::clone(&self.inner.introducer);
         let route = Route { from: introducer.own_id(), to };
-        Peer { route, key: replica.key, client, blocking: self.inner.blocking, introducer }
+        let state_check = Arc::clone(&self.inner.state_check);
+        Peer { route, key: replica.key, client, blocking: self.inner.blocking, introducer, state_check }
     }
 }
 
@@ -168,6 +176,7 @@ pub(crate) struct Peer {
     client: RaftClient<Channel>,
     blocking: BlockingMode,
     introducer: Arc<Introducer>,
+    state_check: Arc<SharedCheck>,
 }
 
 impl RaftNetworkFactory<Types> for Network {

@@ -2,8 +2,8 @@
 //!
 //! The leader accepts commands; the others forward theirs to it. A leader rejects them while no majority answers it,
 //! which happens at every start and on an overloaded machine. Such a rejection is not final: the command is retried
-//! until the deadline. A command that may have entered the log but got no answer is [`GroupError::Unknown`], never a
-//! failure.
+//! until the deadline. In a dispute about the state, the leader rejects claims and transfers in the same way.
+//! A command that may have entered the log but got no answer is [`GroupError::Unknown`], never a failure.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, PoisonError};
@@ -16,6 +16,7 @@ use kernel::machine::outcome::{Rejection, Reply};
 use openraft::ReadPolicy;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::errors::{ClientWriteError, Fatal, ForwardToLeader, LinearizableReadError, RaftError};
+use store::Exclusion;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep_until, timeout_at};
 use wire::raft::{CommandResult, FORWARD_BYTES, FORWARD_COMMANDS, LeaderAnswer, LogPosition};
@@ -261,7 +262,11 @@ impl Inner {
             };
             match read_index {
                 LeaderAnswer::Answer(None) => return Ok(LogIndex(0)),
-                LeaderAnswer::Answer(Some(place)) => return self.wait_until_applied(core, place, deadline).await,
+                LeaderAnswer::Answer(Some(place)) => {
+                    let applied = self.wait_until_applied(core, place, deadline).await;
+                    // The entries that were applied meanwhile may have shown that the state is wrong.
+                    return self.core().and(applied);
+                }
                 LeaderAnswer::NotLeader(leader) => known_leader = leader.filter(|leader| *leader != core.id),
             }
             if known_leader.is_none() {
@@ -325,6 +330,30 @@ impl Inner {
 
 /// Proposes commands here, as long as this replica leads.
 async fn write_commands(core: &Core, commands: &[Arc<Command>], deadline: Instant) -> Vec<Attempt<ProposeResult>> {
+    let allowed: Vec<bool> = {
+        let check = core.machine.state_check().lock();
+        commands.iter().map(|command| check.allows(command)).collect()
+    };
+    // A replica that does not lead has to learn from openraft where to forward the commands.
+    if !allowed.contains(&false) || !core.raft.server_metrics().borrow_watched().state.is_leader() {
+        return append_commands(core, commands, deadline).await;
+    }
+    let rest: Vec<_> = commands
+        .iter()
+        .zip(&allowed)
+        .filter(|(_, allowed)| **allowed)
+        .map(|(command, _)| Arc::clone(command))
+        .collect();
+    let mut attempts =
+        if rest.is_empty() { Vec::new() } else { append_commands(core, &rest, deadline).await }.into_iter();
+    allowed
+        .iter()
+        .map(|allowed| allowed.then(|| attempts.next()).flatten().unwrap_or(Attempt::NotLeader(None)))
+        .collect()
+}
+
+/// Appends commands to the log, and waits for their results.
+async fn append_commands(core: &Core, commands: &[Arc<Command>], deadline: Instant) -> Vec<Attempt<ProposeResult>> {
     let unknown = || Attempt::Done(Err(GroupError::Unknown));
     let written = core.raft.client_write_many(commands.iter().map(conversion::proposal)).await;
     let mut written = match written {
@@ -335,6 +364,8 @@ async fn write_commands(core: &Core, commands: &[Arc<Command>], deadline: Instan
     let mut attempts = Vec::with_capacity(commands.len());
     while attempts.len() < commands.len() {
         attempts.push(match timeout_at(deadline, written.next()).await {
+            // The command is committed, but the others may derive another result from it.
+            Ok(Some(Ok(Ok(_)))) if has_wrong_state(core) => unknown(),
             Ok(Some(Ok(Ok(answer)))) => Attempt::Done(Ok(answer.response)),
             Ok(Some(Ok(Err(ClientWriteError::ForwardToLeader(ForwardToLeader { leader_id, .. }))))) => {
                 Attempt::NotLeader(leader_id)
@@ -349,6 +380,10 @@ async fn write_commands(core: &Core, commands: &[Arc<Command>], deadline: Instan
         });
     }
     attempts
+}
+
+fn has_wrong_state(core: &Core) -> bool {
+    matches!(core.introducer.progress.exclusion(), Some(Exclusion::WrongState { .. }))
 }
 
 fn decode_answer(answer: &CommandResult) -> ProposeResult {

@@ -86,7 +86,7 @@ impl RaftService {
             None => self.inner.roster.admits(&caller.0),
         };
         if let Some(why) = core.introducer.progress.exclusion() {
-            return Err(Status::failed_precondition(why.to_string()));
+            return Err(ExchangeError::SelfExcluded(why).into());
         }
         if admitted { Ok(core) } else { Err(not_a_member(caller)) }
     }
@@ -281,6 +281,9 @@ impl RaftService {
         let snapshot = Snapshot { meta, snapshot: spool };
         let answer = core.raft.install_full_snapshot(conversion::raft_vote(head.vote), snapshot).await;
         let answer = answer.map_err(|error| stopping(&error))?;
+        // openraft answers at once if the log already has the snapshot's entries, even if they are not on disk yet. The
+        // leader counts them as stored.
+        core.machine.log().wait_until_all_flushed().await.map_err(|error| stopping(&error))?;
         Ok(Response::new(convert::write_snapshot_answer(conversion::wire_vote(&answer.vote))))
     }
 
@@ -357,12 +360,14 @@ fn write_vote_answer(core: &Core, answer: &openraft::raft::VoteResponse<Types>) 
 }
 
 fn raft_append_request(append: wire::raft::AppendRequest) -> Result<AppendEntriesRequest<Types>, InvalidEntry> {
-    Ok(AppendEntriesRequest {
+    let request = AppendEntriesRequest {
         vote: conversion::raft_vote(append.vote),
         prev_log_id: append.previous.map(conversion::raft_place),
         entries: append.entries.iter().map(|bytes| conversion::decode_entry(bytes)).collect::<Result<_, _>>()?,
         leader_commit: append.committed.map(conversion::raft_place),
-    })
+    };
+    conversion::check_consecutive(&request)?;
+    Ok(request)
 }
 
 /// Reads the appends of one stream.

@@ -244,6 +244,7 @@ impl Group {
             log_end: Mutex::new(None),
             create_cluster,
             change_lock: tokio::sync::Mutex::new(()),
+            latest_change: Mutex::default(),
             is_disk_stalled: AtomicBool::new(false),
             change_reason: Mutex::default(),
             stopping: CancellationToken::new(),
@@ -254,7 +255,7 @@ impl Group {
         tokio::spawn(Inner::watch_answers(Arc::clone(&group.inner)));
         tokio::spawn(Inner::watch_joint(Arc::clone(&group.inner)));
         tokio::spawn(Inner::watch_members(Arc::clone(&group.inner)));
-        tokio::spawn(Inner::watch_log(Arc::clone(&group.inner), options.log_retention.max_bytes));
+        tokio::spawn(Inner::watch_log(Arc::clone(&group.inner), options.log_retention));
         tokio::spawn(Inner::write_checkpoints(Arc::clone(&group.inner)));
         tokio::spawn(Inner::watch_exclusion(Arc::clone(&group.inner)));
         tokio::spawn(Inner::watch_disk(Arc::clone(&group.inner), log_disk));
@@ -353,7 +354,8 @@ impl UnstartedReplica {
         self.view.set_machine(machine.clone());
         let introducer = Introducer::new(identity.replica, self.address, log.view(), self.dialer.clone(), progress);
         let introducer = Arc::new(introducer);
-        let network = Network::new(Arc::clone(&introducer), self.dialer, self.blocking);
+        let network =
+            Network::new(Arc::clone(&introducer), Arc::clone(machine.state_check()), self.dialer, self.blocking);
         let config = config(timing, self.log_retention)?;
         let raft =
             Raft::new(identity.replica, config, network.clone(), log, machine.clone()).await.map_err(core_error)?;

@@ -36,6 +36,8 @@ pub struct Member {
     pub since_answer: Option<Duration>,
     /// Why it cannot take part in the group; `None` if this replica knows of no problem.
     pub problem: Option<String>,
+    /// Whether it is known to be excluded, because its state differs from that of the majority.
+    pub diverged: bool,
 }
 
 impl Group {
@@ -79,6 +81,7 @@ impl Inner {
             let since_contact = core.introducer.contact(member.replica).last_message.map(|at| at.elapsed());
             if let Some(report) = &report {
                 let Some(health) = report.iter().find(|health| health.replica == member.replica) else { continue };
+                member.diverged |= health.diverged;
                 let since_answer = health.since_answer_ms.map(Duration::from_millis);
                 (member.lag, member.reachable, member.since_answer) =
                     (Some(health.lag), Some(health.reachable), since_answer);
@@ -116,6 +119,7 @@ pub(crate) fn members(inner: &Inner, core: &Core, metrics: &RaftMetrics<Types>) 
         let last_answer = metrics.heartbeat.as_ref().and_then(|all| all.get(id).copied().flatten());
         let since_answer = if is_self { Some(Duration::ZERO) } else { last_answer.map(|at| at.elapsed()) };
         let reachable = since_answer.is_some_and(|since_answer| since_answer < election_timeout);
+        let contact = core.introducer.contact(*id);
         Member {
             replica: *id,
             key: replica.key,
@@ -127,7 +131,8 @@ pub(crate) fn members(inner: &Inner, core: &Core, metrics: &RaftMetrics<Types>) 
             lag: lag.filter(|_| leads),
             reachable: leads.then_some(reachable),
             since_answer: since_answer.filter(|_| leads),
-            problem: core.introducer.contact(*id).refusal,
+            problem: contact.refusal,
+            diverged: contact.diverged,
         }
     };
     config.nodes().map(member).collect()

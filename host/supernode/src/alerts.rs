@@ -4,6 +4,8 @@
 //! cluster with its expected state. It logs each problem when it begins and when it ends, and lists the open ones in
 //! `/v1/status`.
 
+pub(crate) mod divergence;
+
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -73,8 +75,12 @@ pub struct Health {
     pub clock_off_ms: Option<i64>,
     /// Slots whose changes of standing are paused until an operator approves them.
     pub held_slots: Vec<Slot>,
-    /// Number of supers whose state differs from that of the others.
+    /// Number of supers whose state differed from that of the others in the last reports; only the leader knows it.
     pub diverged: i64,
+    /// Whether this super has found that the states differ, and that none has a majority.
+    pub is_disputed: bool,
+    /// Whether this super is excluded, because its state differs from that of the majority.
+    pub has_wrong_state: bool,
 }
 
 impl Alerts {
@@ -123,6 +129,8 @@ impl Alerts {
             stuck_batches: self.hub.stuck(),
             clock_off_ms: self.group.stamp().off_ms,
             diverged: self.diverged.get(),
+            is_disputed: self.group.is_disputed(),
+            has_wrong_state: self.group.divergence().is_some(),
             members,
             ..health
         }
@@ -182,7 +190,7 @@ impl Health {
     /// All problems that exist now.
     pub fn alerts(&self) -> Vec<Alert> {
         let mut all = Vec::new();
-        for member in self.members.iter().filter(|member| member.reachable == Some(false)) {
+        for member in self.members.iter().filter(|member| member.reachable == Some(false) && !member.diverged) {
             let name = if member.name.is_empty() { member.key.to_string() } else { member.name.clone() };
             let hint = format!(
                 "start it again; if it is lost for good, `pingward cluster remove {name}`. `pingward cluster members` \
@@ -208,13 +216,7 @@ impl Health {
             };
             all.push(Alert::new("no_rounds", "rounds are not being settled", hint));
         }
-        if self.diverged > 0 {
-            all.push(Alert::new(
-                "state_diverged",
-                format!("the state of {} supers differs from that of the others; the log names them", self.diverged),
-                "`pingward cluster remove NAME`, empty its data folder, and add it again",
-            ));
-        }
+        all.extend(self.divergence_alerts());
         // Validators connect to all supers, but only the leader needs them.
         let missing: Vec<&str> =
             self.validators.iter().filter(|(_, connected)| !connected).map(|(name, _)| name.as_str()).collect();
@@ -325,6 +327,7 @@ mod tests {
             reachable,
             since_answer: None,
             problem: None,
+            diverged: false,
         }
     }
 

@@ -14,6 +14,7 @@ use kernel::machine::outcome::ClusterEvent;
 use net::disk_space;
 use net::files::{LOG_FILE, STATE_FILE};
 use net::tasks::Tasks;
+pub use new_supers::learn_new_supers;
 pub use raft::{Applied, Group, GroupError, Leadership, StartError};
 use raft::{Batch, BlockingMode, GroupOptions, LogRetention, Timing, Watcher};
 use store::{Disk, SpoolLocation, Store, StoreError};
@@ -21,6 +22,7 @@ use store::{Disk, SpoolLocation, Store, StoreError};
 use crate::metrics::SuperMetrics;
 
 mod connector;
+mod new_supers;
 
 #[cfg(test)]
 mod tests;

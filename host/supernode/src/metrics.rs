@@ -389,7 +389,7 @@ impl Health {
         series.add_gauge("records_stuck_batches", help, Some(self.stuck_batches.len()).filter(|_| self.leads));
         let help = "Supers whose state differs from that of the majority, as seen by the leader; needs an operator if \
                     above 0";
-        series.add_gauge("diverged_supers", help, Some(self.diverged).filter(|_| self.leads));
+        series.add_gauge("diverged_supers", help, Some(self.diverged_supers()).filter(|_| self.leads));
         let age = ConstGauge::new(self.settled_ago.as_secs_f64());
         series.add_seconds("settled_age", "Time since this super last received a settled round", age);
         let help = "Difference between this clock and the cluster's time; 0 within the tolerance";

@@ -210,6 +210,8 @@ async fn start_super(base: Base, options: SuperOptions) -> anyhow::Result<Node> 
             run_until(draining.clone(), connector.clone().learn_keys(Arc::new(known), without_key)),
         );
     }
+    let learning = group::learn_new_supers(group.clone(), connector.clone(), base.key.clone());
+    base.tasks.spawn_connection("learning of new supers", run_until(draining.clone(), learning));
     let application = Application::of(config, &base.key, TrustedRole::Super, addresses.address.clone());
     let waits_for_operator = application.is_none();
     if let Some(application) = application {

@@ -216,12 +216,15 @@ pub struct ChangeRequest {
     pub expected_index: Option<u64>,
     /// The operator's reason; may be empty.
     pub reason: String,
+    /// The replica that the first attempt found to promote or remove, or the lowest id that an added replica can have.
+    /// If the change has been made for it, the answer is that of the first attempt. `None` = this is the first attempt.
+    pub target: Option<u64>,
 }
 
 impl From<MembershipChange> for ChangeRequest {
     /// A request without a condition or a reason.
     fn from(change: MembershipChange) -> Self {
-        Self { change, expected_index: None, reason: String::new() }
+        Self { change, expected_index: None, reason: String::new(), target: None }
     }
 }
 
@@ -287,6 +290,8 @@ pub struct MemberHealth {
     pub lag: u64,
     /// Time since its last answer, ms; `None` before the first one in this term.
     pub since_answer_ms: Option<u64>,
+    /// Whether it has reported that it is excluded, because its state differs from that of the majority.
+    pub diverged: bool,
 }
 
 /// How far a replica has stored the log on its disk. Both positions consist of the term of its vote and the index of

@@ -20,7 +20,6 @@ use kernel::records::validators::Validator;
 use member::DemoNode;
 use net::network_faults::NetworkFaults;
 use node::StartOptions;
-use raft::ChangeError;
 use records::RecordsPart;
 use supernode::SuperPart;
 use supernode::group::Group;
@@ -96,9 +95,6 @@ impl Cluster {
             let joining = tokio::time::timeout(JOIN_TIMEOUT, async {
                 // The super must catch up first.
                 while let Err(error) = group.promote(key).await {
-                    if matches!(&error, ChangeError::Refused { code, .. } if code == "already_member") {
-                        break;
-                    }
                     tracing::debug!(%error, "super is not a voter yet");
                     tokio::time::sleep(JOIN_RETRY).await;
                 }

@@ -2,24 +2,173 @@
 //!
 //! Replicas that apply the same log have the same state, unless a disk error, a bug or an old copy of a data folder
 //! changes one of them. Each settlement therefore stores a digest of the members' and wallets' holdings. Every super
-//! sends this digest with its next partial report. If the digests differ, a leader settles the round only if most
-//! supers have the same state as the leader. Otherwise it could pay points from a wrong state.
+//! signs this digest in its next partial report.
+//!
+//! Each super judges only itself, by the signed reports: the leader before it settles a round, and every replica when
+//! it applies the settlement. A super is excluded if a majority of the seats has signed one digest and its own differs.
+//! No single super can therefore exclude another one.
+//!
+//! Digests that differ without such a majority are a *dispute*. It excludes nobody. The leader settles no round, spends
+//! no points and hands out no copy of its state, because that state may be the wrong one.
 
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
 
-use crate::base::hasher::Hasher;
-use crate::base::id::{Digest, Seat};
-use crate::machine::state::State;
-use crate::round::leader::MergeInput;
+use minicbor::Decode;
 
-/// The result of comparing the supers' digests of one settlement.
+use crate::base::hasher::Hasher;
+use crate::base::id::{Digest, NodeId, RoundId};
+use crate::machine::command::Command;
+use crate::machine::state::State;
+use crate::round::{OpenRound, SignedPartialReport, merge};
+
+/// A report refers to one of the last two settlements, because at most two rounds are open.
+const STORED_DIGESTS: usize = 2;
+
+/// The result of comparing one super's state with the reports of a round.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Divergence {
-    /// Supers whose digest differs from the majority's; all supers that sent one if there is no majority.
-    pub seats: Vec<Seat>,
-    /// The digest that most supers have; `None` if there is no majority.
-    pub majority: Option<Digest>,
+pub enum Comparison {
+    /// No report differs from this super's state, or a majority confirms it.
+    Confirmed {
+        /// The supers that signed another digest.
+        differing: Vec<NodeId>,
+    },
+    /// A majority has another state. This super must be excluded.
+    Outvoted {
+        /// The settlement after which the states differ.
+        round: RoundId,
+    },
+    /// The states differ, and none has a majority.
+    Disputed {
+        /// The supers that signed another digest.
+        differing: Vec<NodeId>,
+        /// The supers whose digest is missing. Their reports could end the dispute.
+        missing: Vec<NodeId>,
+    },
+}
+
+/// The digests of one super's latest settlements, and the dispute that it has found as leader.
+#[derive(Clone, Debug, Default)]
+pub struct StateCheck {
+    digests: VecDeque<(RoundId, Digest)>,
+    /// The supers that differ from this one in an open dispute; empty without a dispute.
+    opponents: BTreeSet<NodeId>,
+}
+
+/// The fields of a [`PartialReport`](crate::round::PartialReport) that name a state. Decoding skips the large columns.
+#[derive(Decode)]
+struct ReportedState {
+    #[n(1)]
+    open: OpenRound,
+    #[n(18)]
+    holdings_digest: Option<Digest>,
+}
+
+impl StateCheck {
+    /// Starts with a state that was loaded, or received as a snapshot.
+    #[must_use]
+    pub fn new(state: &State) -> Self {
+        let mut check = Self::default();
+        check.note_settlement(state);
+        check
+    }
+
+    /// Stores the digest of the last settlement. A new settlement ends a dispute.
+    pub fn note_settlement(&mut self, state: &State) {
+        let settled = state.meta.settled;
+        let Some(digest) = state.meta.holdings_digest.filter(|_| self.digest_after(settled).is_none()) else { return };
+        self.opponents.clear();
+        self.digests.push_back((settled, digest));
+        if self.digests.len() > STORED_DIGESTS {
+            self.digests.pop_front();
+        }
+    }
+
+    /// The settlement after which a majority has another state than this super; `None` if the reports prove no such
+    /// difference. Call this with the reports of a committed settlement, before it is applied.
+    #[must_use]
+    pub fn outvoted_after(&self, state: &State, reports: &[SignedPartialReport]) -> Option<RoundId> {
+        match self.compare(state, reports) {
+            Comparison::Outvoted { round } => Some(round),
+            Comparison::Confirmed { .. } | Comparison::Disputed { .. } => None,
+        }
+    }
+
+    /// Compares the reports of the next round to settle, and begins or ends a dispute.
+    pub fn compare_as_leader(&mut self, state: &State, reports: &[SignedPartialReport]) -> Comparison {
+        let comparison = self.compare(state, reports);
+        match &comparison {
+            Comparison::Confirmed { .. } => self.opponents.clear(),
+            Comparison::Disputed { differing, .. } => self.opponents.extend(differing),
+            Comparison::Outvoted { .. } => {}
+        }
+        comparison
+    }
+
+    /// Whether a dispute is open.
+    #[must_use]
+    pub fn is_disputed(&self) -> bool {
+        !self.opponents.is_empty()
+    }
+
+    /// Whether a leader may put a command into the log. The answer to a claim or transfer depends on balances: a wrong
+    /// state would acknowledge one that the majority refuses.
+    #[must_use]
+    pub fn allows(&self, command: &Command) -> bool {
+        !(self.is_disputed() && matches!(command, Command::Claim(_) | Command::Transfer(_)))
+    }
+
+    /// Whether a leader may send its state to another super. In a dispute, the copy would count as a second witness and
+    /// could outvote the right state. An operator who removes the opponents from the `voters` has decided the dispute.
+    #[must_use]
+    pub fn allows_snapshot(&self, voters: &BTreeSet<NodeId>) -> bool {
+        self.opponents.is_disjoint(voters)
+    }
+
+    fn digest_after(&self, round: RoundId) -> Option<Digest> {
+        self.digests.iter().find(|(settled, _)| *settled == round).map(|(_, digest)| *digest)
+    }
+
+    /// Whether a digest of the settlement of `base` contradicts this super's state.
+    fn differs(&self, state: &State, base: RoundId, digest: Digest) -> bool {
+        // A state that is behind at this log index has rejected a settlement that the signer has applied.
+        base > state.meta.settled || self.digest_after(base).is_some_and(|own| own != digest)
+    }
+
+    fn compare(&self, state: &State, reports: &[SignedPartialReport]) -> Comparison {
+        // This runs for every round on every replica, so signatures are checked only after a difference.
+        let mut unchecked = reports.iter().filter_map(|signed| minicbor::decode::<ReportedState>(&signed.payload).ok());
+        let differs = |report: ReportedState| {
+            report.holdings_digest.is_some_and(|digest| self.differs(state, report.open.base, digest))
+        };
+        if !self.is_disputed() && !unchecked.any(differs) {
+            return Comparison::Confirmed { differing: Vec::new() };
+        }
+        let (mut open, mut digests) = (None, BTreeMap::new());
+        for signed in reports {
+            if let Ok(partial) = merge::check(signed, state)
+                && *open.get_or_insert(partial.open) == partial.open
+            {
+                digests.extend(partial.holdings_digest.map(|digest| (signed.signer, digest)));
+            }
+        }
+        let seats = state.meta.seats.iter().filter(|row| open.is_none_or(|open| row.takes_part(&open)));
+        let seats: Vec<NodeId> = seats.map(|row| row.holder.node).collect();
+        let base = open.map_or(state.meta.settled, |open| open.base);
+        let differing = digests.iter().filter(|(_, digest)| self.differs(state, base, **digest));
+        let differing: Vec<NodeId> = differing.map(|(node, _)| *node).collect();
+        let signers = |digest: &Digest| digests.values().filter(|other| *other == digest).count();
+        match digests.values().find(|digest| 2 * signers(digest) > seats.len()) {
+            Some(majority) if !self.differs(state, base, *majority) => Comparison::Confirmed { differing },
+            // The only voter of a group is a majority, but it is no better witness than a learner.
+            Some(majority) if signers(majority) > 1 => Comparison::Outvoted { round: base },
+            None if differing.is_empty() && !self.is_disputed() => Comparison::Confirmed { differing },
+            Some(_) | None => {
+                let missing = seats.into_iter().filter(|node| !digests.contains_key(node)).collect();
+                Comparison::Disputed { differing, missing }
+            }
+        }
+    }
 }
 
 impl State {
@@ -53,54 +202,5 @@ impl State {
     }
 }
 
-impl MergeInput {
-    /// Compares the digests in the partial reports; `None` if they are all equal.
-    #[must_use]
-    pub fn divergence(&self) -> Option<Divergence> {
-        let reported = || self.partials.iter().filter_map(|partial| Some((partial.seat, partial.holdings_digest?)));
-        let mut counts: BTreeMap<Digest, usize> = BTreeMap::new();
-        reported().for_each(|(_, digest)| *counts.entry(digest).or_default() += 1);
-        if counts.len() < 2 {
-            return None;
-        }
-        let all: usize = counts.values().sum();
-        let majority = counts.into_iter().find(|(_, count)| 2 * count > all).map(|(digest, _)| digest);
-        let seats = reported().filter(|(_, digest)| Some(*digest) != majority).map(|(seat, _)| seat).collect();
-        Some(Divergence { seats, majority })
-    }
-}
-
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::round::fixture::{OPEN, partial_from};
-    use crate::round::{OpenRound, PartialReport};
-
-    fn merge_input(states: &[Option<u8>]) -> MergeInput {
-        let partial = |(seat, state): (usize, &Option<u8>)| PartialReport {
-            holdings_digest: state.map(|byte| Digest([byte; 32])),
-            ..partial_from(seat as u8, "s")
-        };
-        let partials = states.iter().enumerate().map(partial).collect();
-        MergeInput { open: OpenRound { ..OPEN }, queue: Vec::new().into(), partials, signed: Vec::new() }
-    }
-
-    #[test]
-    fn supers_diverge_if_they_differ_from_the_majority_or_if_there_is_none() {
-        let seats = |seats: &[u8]| seats.iter().map(|seat| Seat(*seat)).collect::<Vec<_>>();
-        for (states, expected) in [
-            (&[Some(1), Some(1), None][..], None),
-            (&[Some(1)], None),
-            (&[None, None], None),
-            (&[Some(1), Some(2), Some(1)], Some((&[1][..], Some(1)))),
-            (&[Some(2), Some(1), Some(1), None], Some((&[0], Some(1)))),
-            (&[Some(1), Some(2)], Some((&[0, 1], None))),
-        ] {
-            let expected = expected.map(|(diverging, majority): (&[u8], Option<u8>)| Divergence {
-                seats: seats(diverging),
-                majority: majority.map(|byte| Digest([byte; 32])),
-            });
-            assert_eq!(merge_input(states).divergence(), expected, "{states:?}");
-        }
-    }
-}
+mod tests;

@@ -63,6 +63,7 @@ fn health(member: &Member) -> MemberHealth {
         reachable: member.reachable == Some(true),
         lag: member.lag.unwrap_or(u64::MAX),
         since_answer_ms: member.since_answer.map(|elapsed| u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX)),
+        diverged: member.diverged,
     }
 }
 

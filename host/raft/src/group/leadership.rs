@@ -118,6 +118,9 @@ impl Inner {
                 }
                 core.network
                     .set_addresses(members.membership().nodes().map(|(id, replica)| (*id, replica.clone())).collect());
+                let voters = members.get_joint_config().last().into_iter().flatten();
+                let voters = voters.filter_map(|id| members.get_node(id)).map(|replica| replica.key);
+                core.machine.state_check().set_voters(voters.collect());
                 if let Some(at) = members.log_id() {
                     core.introducer.set_membership_index(at.index);
                     core.introducer.progress.retain(|id| members.get_node(&id).is_some());

@@ -1,18 +1,29 @@
-//! Limits the log in bytes. openraft limits the number of entries, but a few thousand large ones would fill a disk.
+//! Limits the log where openraft does not: in bytes, because a few thousand large entries would fill a disk, and across
+//! restarts.
 
 use std::sync::Arc;
 
 use openraft::async_runtime::WatchReceiver as _;
 
 use super::Inner;
+use crate::start::LogRetention;
 
 impl Inner {
-    /// Purges the older half of the log when it has more than `max_bytes` bytes. Only entries that a snapshot covers
-    /// are purged. Taking a snapshot costs almost nothing, because it is a view of the store. Runs until the group
-    /// stops.
-    pub(crate) async fn watch_log(inner: Arc<Self>, max_bytes: u64) {
+    /// Purges old entries at the start, and the older half of the log whenever it has too many bytes. Only entries that
+    /// a snapshot covers are purged. Taking a snapshot costs almost nothing, because it is a view of the store. Runs
+    /// until the group stops.
+    pub(crate) async fn watch_log(inner: Arc<Self>, retention: LogRetention) {
+        let max_bytes = retention.max_bytes;
         let run = async {
             let Some(core) = inner.running().await else { return };
+            // openraft purges only after a number of entries since the last snapshot, and each start takes a snapshot.
+            // A super that restarts often would never reach that number.
+            let applied = core.machine.last_applied().applied;
+            if let Some(last) = applied.and_then(|applied| applied.index.checked_sub(retention.kept_entries))
+                && core.raft.trigger().purge_log(last).await.is_err()
+            {
+                return;
+            }
             let mut metrics = core.raft.data_metrics();
             // The last requests to openraft, which carries them out when it can.
             let (mut snapshot_requested, mut purge_requested) = (None, None);

@@ -284,8 +284,15 @@ impl LogView {
         })
     }
 
+    /// Excludes this replica from the group, at once.
+    pub(crate) fn exclude_replica(&self, why: Exclusion) {
+        if let Some(shared) = self.0.upgrade() {
+            shared.progress.exclude(why);
+        }
+    }
+
     /// Stores in the file that this replica is excluded from the group.
-    pub(crate) async fn exclude(&self, why: Exclusion) -> io::Result<()> {
+    pub(crate) async fn store_exclusion(&self, why: Exclusion) -> io::Result<()> {
         let Some(shared) = self.0.upgrade() else { return Ok(()) };
         let blocking = shared.blocking;
         blocking.run(move || shared.file.exclude(&why).map_err(|error| io::Error::other(error_chain(&error)))).await

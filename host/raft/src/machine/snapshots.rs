@@ -4,6 +4,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Instant;
 
+use kernel::machine::divergence::StateCheck;
 use openraft::RaftSnapshotBuilder;
 use store::Spool;
 
@@ -36,6 +37,7 @@ impl Shared {
         let last = meta.last_log_id.as_ref().map(place);
         let last_applied = self.store.install(spool, &self.identity.cluster, last).map_err(failed)?;
         *update.state() = self.store.load().map_err(failed)?;
+        *self.state_check.lock() = StateCheck::new(update.state());
         self.early_replies().clear();
         let applied = update.finish(|state| self.applied_batch(state, last_applied, 0, began, true));
         self.publish(&applied);

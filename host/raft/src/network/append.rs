@@ -23,7 +23,7 @@ use wire::raft::{self as messages, AppendAnswer, AppendRequest, Route, convert};
 
 use super::{Peer, snapshot};
 use crate::convert::{self as conversion, InvalidEntry};
-use crate::introduce::{ExchangeError, Introducer};
+use crate::introduce::{ExchangeError, Introducer, WRONG_STATE};
 use crate::types::{RaftVote, Snapshot, Types};
 
 /// An append without an answer for this time is considered lost. The time allows for a slow disk on the other side.
@@ -93,7 +93,7 @@ impl Peer {
     /// The error for a failed call. Records the reason if the other side refuses to take part.
     fn call_error(&self, status: &Status) -> RPCError<Types> {
         if status.code() == Code::FailedPrecondition {
-            self.introducer.record_refusal(self.route.to, status.message());
+            self.introducer.record_refusal(self.route.to, status.message(), status.details() == WRONG_STATE);
         }
         unreachable_error(status)
     }
@@ -263,6 +263,8 @@ impl<S: Stream<Item = AppendEntriesRequest<Types>> + Unpin> Stream for Requests<
 }
 
 fn write_append(route: Route, request: AppendEntriesRequest<Types>) -> Result<pb::Append, InvalidEntry> {
+    // An older release would stop at a gap instead of refusing it.
+    conversion::check_consecutive(&request)?;
     Ok(convert::write_append_request(AppendRequest {
         route,
         vote: conversion::wire_vote(&request.vote),

@@ -26,6 +26,10 @@ pub(super) async fn send(
     cancel: impl Future<Output = ReplicationClosed> + Send + 'static,
     within: Duration,
 ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
+    if peer.introducer.progress.exclusion().is_some() || !peer.state_check.allows_snapshot() {
+        let error = NetworkError::<Types>::from_string("no majority confirms the state of this super");
+        return Err(StreamingError::Unreachable(Unreachable::new(&error)));
+    }
     let last_applied = types::last_applied(snapshot.meta.last_log_id.as_ref(), &snapshot.meta.last_membership);
     let last_applied = last_applied.to_bytes().map_err(|error| StreamingError::Network(NetworkError::new(&error)))?;
     let head = SnapshotHead { route: peer.route, vote: conversion::wire_vote(&vote), last_applied };

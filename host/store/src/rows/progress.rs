@@ -61,6 +61,13 @@ pub enum Exclusion {
         #[n(1)]
         committed: u64,
     },
+    /// Its points or standings differ from those of a majority of the supers.
+    #[n(3)]
+    WrongState {
+        /// The round after whose settlement the states differ.
+        #[n(0)]
+        round: u64,
+    },
 }
 
 impl fmt::Display for Exclusion {
@@ -87,6 +94,11 @@ impl fmt::Display for Exclusion {
                 "the leader has other entries after {common} than this replica, which has committed entries up to \
                  {committed}: a super of the group lost data. Save this state with `pingward cluster backup --read \
                  local`, compare the supers, then empty the data_dir of those that are wrong and add them again"
+            ),
+            Self::WrongState { round } => write!(
+                f,
+                "the state of this super differs from that of the majority after round {round}: run `pingward cluster \
+                 remove` for it on another super, empty its data_dir and add it again"
             ),
         }
     }
@@ -116,6 +128,7 @@ mod tests {
             (Exclusion::Incomplete { acknowledged: 7, last: 3 }, &[0x82, 0, 0x82, 7, 3][..]),
             (removed, &[0x82, 1, 0x82, 9, 0x61, b'x']),
             (Exclusion::Diverged { common: 4, committed: 5 }, &[0x82, 2, 0x82, 4, 5]),
+            (Exclusion::WrongState { round: 6 }, &[0x82, 3, 0x81, 6]),
         ] {
             assert_eq!(encode("log meta", &exclusion).unwrap(), bytes);
             assert_eq!(decode::<Exclusion>("log meta", 0, bytes).unwrap(), exclusion);

@@ -118,10 +118,10 @@ impl Supernode {
         self.open_pending();
     }
 
-    /// This super's seat, while it is a voter. The replica's own log is checked first: it shows a removal before the
-    /// state does.
+    /// This super's seat, while it is a voter and not excluded. The replica's own log is checked first: it shows a
+    /// removal before the state does.
     pub(super) fn seat_row(&self) -> Option<SeatRow> {
-        if !self.group.is_voter() {
+        if !self.group.is_voter() || self.group.exclusion().is_some() {
             return None;
         }
         self.group.read(|state| state.meta.seats.iter().find(|row| row.holder.node == self.node).cloned())

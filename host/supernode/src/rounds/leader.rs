@@ -12,9 +12,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
 use api::events::Events;
-use kernel::base::id::{Digest, RoundId};
+use kernel::base::id::{Digest, NodeId, RoundId};
 use kernel::machine::command::{Command, RaiseLevel, Settle};
-use kernel::machine::divergence::Divergence;
+use kernel::machine::divergence::Comparison;
 use kernel::machine::outcome::{Rejection, Reply};
 use kernel::policies::columns::DecisionInputs;
 use kernel::policies::decide::{
@@ -27,6 +27,7 @@ use kernel::round::opening::needed_policies;
 use policy::PreparedPolicy;
 use tokio::sync::oneshot;
 
+use crate::alerts::divergence::{DISPUTE_HINT, DISPUTE_SUMMARY};
 use crate::group::{Group, GroupError};
 use crate::metrics::SuperMetrics;
 use crate::policy_manager::PolicyManager;
@@ -94,16 +95,16 @@ impl Supernode {
         let since_us = *self.unprepared_us.get_or_insert(now_us);
         if first {
             tracing::warn!("an active policy is not compiled here; transferring leadership to another super");
-            self.transfer_leadership();
+            self.transfer_leadership(None);
         }
         now_us.saturating_sub(since_us) >= self.timing.interval_us.saturating_mul(UNPREPARED_INTERVALS)
     }
 
-    /// Transfers leadership to another super, in a separate task.
-    fn transfer_leadership(&self) {
+    /// Transfers leadership to a given super or to any other, in a separate task.
+    fn transfer_leadership(&self, to: Option<NodeId>) {
         let group = self.group.clone();
         self.tasks.spawn_connection("transferring leadership", async move {
-            match group.transfer_leadership(None).await {
+            match group.transfer_leadership(to).await {
                 Ok(leader) => tracing::info!(%leader, "leadership transferred"),
                 Err(error) => tracing::warn!(%error, "leadership transfer failed"),
             }
@@ -122,54 +123,58 @@ impl Supernode {
                 "the policy reached its wall-clock limit several times in a row; transferring leadership to check \
                  whether it is slow elsewhere"
             );
-            self.transfer_leadership();
+            self.transfer_leadership(None);
         }
     }
 
-    /// Whether this leader may settle a round, because its state does not differ from that of most supers. If it may
-    /// not, it retries after an interval. If most supers agree on another state, it also transfers leadership.
+    /// Whether this leader may settle a round, because the reports confirm its state. An outvoted leader is
+    /// excluded, and the others elect a new one. In a dispute, the leader retries after an interval.
     fn prepare_to_settle(&mut self, gathered: &MergeInput) -> bool {
-        let divergence = gathered.divergence();
-        let count = divergence.as_ref().map_or(0, |divergence| divergence.seats.len());
-        let before = self.metrics.diverged.set(i64::try_from(count).unwrap_or(i64::MAX));
-        let Some(Divergence { seats, majority }) = divergence else { return true };
-        let own_seat = self.seat_row().map(|row| row.seat);
-        let own_digest = gathered
-            .partials
-            .iter()
-            .find(|partial| Some(partial.seat) == own_seat)
-            .and_then(|partial| partial.holdings_digest);
-        let agrees = majority.is_some() && own_digest == majority;
-        if before == 0 {
-            let names = self.group.read(|state| {
-                let rows = state.meta.seats.iter().filter(|row| seats.contains(&row.seat));
-                rows.map(|row| row.holder.display_name()).collect::<Vec<_>>().join(", ")
-            });
-            if majority.is_some() {
-                tracing::error!(
-                    supers = names,
-                    "the state of a super differs from that of the others; remove it with `pingward cluster remove`, \
-                     empty its data folder and add it again"
-                );
-            } else {
-                tracing::error!(
-                    supers = names,
-                    "the supers have different states, and none has a majority: no round is settled; keep the super \
-                     whose points are right (`pingward rewards --read local` on each) and remove the others"
-                );
+        let (differing, missing) = match self.group.compare_states(&gathered.signed) {
+            Ok(Comparison::Confirmed { differing }) => {
+                if self.count_diverged(differing.len()) {
+                    tracing::error!(
+                        supers = self.super_names(&differing),
+                        "the state of a super differs from that of the majority; remove it with `pingward cluster \
+                         remove`, empty its data folder and add it again"
+                    );
+                }
+                return true;
             }
+            Ok(Comparison::Disputed { differing, missing }) => (differing, missing),
+            Ok(Comparison::Outvoted { .. }) | Err(_) => return false,
+        };
+        // The state of this leader is in doubt too.
+        if self.count_diverged(differing.len() + 1) {
+            tracing::error!(supers = self.super_names(&differing), hint = DISPUTE_HINT, "{DISPUTE_SUMMARY}");
         }
-        if !agrees {
-            let retry_us = self.now_us().saturating_add(self.timing.interval_us);
-            if let Some(leader_rounds) = &mut self.leader_rounds {
-                leader_rounds.retry_settlement(gathered.open.round, retry_us);
-                self.leader_due_us = Some(retry_us);
-            }
-            if majority.is_some() {
-                self.transfer_leadership();
-            }
+        let retry_us = self.now_us().saturating_add(self.timing.interval_us);
+        if let Some(leader_rounds) = &mut self.leader_rounds {
+            leader_rounds.retry_settlement(gathered.open.round, retry_us);
+            self.leader_due_us = Some(retry_us);
         }
-        agrees
+        // A super that has returned never reports a round that it has missed. As the leader, it opens the round again,
+        // and all supers report.
+        let members = self.group.members().unwrap_or_default();
+        let returned = members.iter().find(|member| {
+            member.key != self.node && member.voter && member.reachable == Some(true) && missing.contains(&member.key)
+        });
+        if let Some(member) = returned {
+            self.transfer_leadership(Some(member.key));
+        }
+        false
+    }
+
+    /// Sets the number of supers whose state is wrong or in doubt. Returns whether they are the first ones.
+    fn count_diverged(&self, count: usize) -> bool {
+        self.metrics.diverged.set(i64::try_from(count).unwrap_or(i64::MAX)) == 0 && count > 0
+    }
+
+    fn super_names(&self, keys: &[NodeId]) -> String {
+        self.group.read(|state| {
+            let rows = state.meta.seats.iter().filter(|row| keys.contains(&row.holder.node));
+            rows.map(|row| row.holder.display_name()).collect::<Vec<_>>().join(", ")
+        })
     }
 
     /// Runs the policies and proposes the settlement, in a separate task.

@@ -524,6 +524,7 @@ impl Supernode {
             }
             _ => {
                 self.leader_rounds = None;
+                self.metrics.diverged.set(0);
                 self.unprepared_us = None;
                 self.leader_due_us = None;
             }

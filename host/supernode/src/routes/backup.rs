@@ -41,6 +41,10 @@ pub async fn backup(
     let busy = |_| Problem::new(Code::Busy, "another backup is being read");
     let permit = backups.try_acquire_owned().map_err(busy)?;
     let freshness = app.await_freshness(query.level()).await?;
+    // Other excluded supers have an old state, which is worth saving. A wrong one must not become a cluster.
+    if let Some(why) = part.group.divergence() {
+        return Err(Problem::new(Code::NotInGroup, why.to_string()).hint("take the backup on another super"));
+    }
     let (group, store) = (part.group.clone(), part.store.clone());
     let packed = blocking(move || {
         let (mark, spool) = store.snapshot(group.spool_location()).map_err(store_failed)?;

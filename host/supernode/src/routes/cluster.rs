@@ -155,29 +155,44 @@ async fn change_group(
 
 /// Changes the group, unless a request with the same key has changed it already. Returns the replica number.
 ///
-/// The group stores its members outside of the replicated state, so the answer is stored after the change. If this super
-/// fails in between, a repetition gets an error such as `already_member`.
+/// The group stores its members outside of the replicated state, so the answer is stored after the change. Its target
+/// is stored before the change. With the target, the leader recognises a repetition whose first answer was lost.
 async fn change_once(app: &App, key: Digest, by: &ChangeAuthor, change: ChangeRequest) -> Result<u64, Problem> {
     require_key_support(app).await?;
     let request = Digest::of(describe_change(&change).as_bytes());
-    let answered = app.read(app.await_linearizable().await?, move |state| state.answered_request(&key).cloned());
-    if let Some(answered) = answered.await?.body {
+    let target_key = Digest::of(&[b"target".as_slice(), &key.0, &request.0].concat());
+    let read_stored = move |state: &kernel::machine::state::State| {
+        (state.answered_request(&key).cloned(), state.answered_request(&target_key).cloned())
+    };
+    let (answered, begun) = app.read(app.await_linearizable().await?, read_stored).await?.body;
+    if let Some(answered) = answered {
         if answered.request != request {
             return Err(Rejection::KeyUsed { now_ms: answered.now_ms }.into());
         }
-        let Reply::Changed { count: replica } = answered.reply else { return Err(unexpected_reply(&answered.reply)) };
-        return Ok(replica);
+        return stored_replica(&answered.reply);
     }
-    let replica = change_now(app, by, change).await?;
     let group = &app.part.group;
-    let operation = Operation::StoreGroupChange { replica };
-    let operate = Operate { by: by.operator.0, reason: String::new(), now_ms: group.now_ms(), operation };
-    let store_answer = Command::OperateOnce(Box::new(OperateOnce { key, request, tag: None, operate }));
+    let store = |key, replica| {
+        let operation = Operation::StoreGroupChange { replica };
+        let operate = Operate { by: by.operator.0, reason: String::new(), now_ms: group.now_ms(), operation };
+        group.propose(Command::OperateOnce(Box::new(OperateOnce { key, request, tag: None, operate })))
+    };
+    let target = match (begun, group.change_target(&change.change)) {
+        (Some(begun), _) => Some(stored_replica(&begun.reply)?),
+        (None, Some(target)) => Some(stored_replica(&store(target_key, target).await??)?),
+        (None, None) => None,
+    };
+    let replica = change_now(app, by, ChangeRequest { target, ..change }).await?;
     // The change was made. A super that has removed itself can no longer store the answer.
-    if let Err(error) = group.propose(store_answer).await {
+    if let Err(error) = store(key, replica).await {
         tracing::debug!(%error, "the answer to a change of the group is not stored");
     }
     Ok(replica)
+}
+
+fn stored_replica(reply: &Reply) -> Result<u64, Problem> {
+    let Reply::Changed { count: replica } = reply else { return Err(unexpected_reply(reply)) };
+    Ok(*replica)
 }
 
 /// The content of a request, by which a repetition is recognised.

@@ -352,7 +352,12 @@ pub fn read_change_request(from: pb::ChangeRequest) -> Result<(Route, ChangeRequ
     };
     Ok((
         read_route(from.route)?,
-        ChangeRequest { change, expected_index: from.only_at, reason: check_printable(from.reason, REASON_BYTES)? },
+        ChangeRequest {
+            change,
+            expected_index: from.only_at,
+            reason: check_printable(from.reason, REASON_BYTES)?,
+            target: from.target,
+        },
     ))
 }
 
@@ -360,13 +365,13 @@ pub fn read_change_request(from: pb::ChangeRequest) -> Result<(Route, ChangeRequ
 #[must_use]
 pub fn write_change_request(by: Route, from: ChangeRequest) -> pb::ChangeRequest {
     use pb::change_request::{Add, What};
-    let ChangeRequest { change, expected_index: only_at, reason } = from;
+    let ChangeRequest { change, expected_index: only_at, reason, target } = from;
     let what = match change {
         MembershipChange::Add { key, address } => What::Add(Add { key: key.0.to_vec(), address }),
         MembershipChange::Promote(key) => What::Promote(key.0.to_vec()),
         MembershipChange::Remove(key) => What::Remove(key.0.to_vec()),
     };
-    pb::ChangeRequest { route: Some(write_route(by)), what: Some(what), only_at, reason }
+    pb::ChangeRequest { route: Some(write_route(by)), what: Some(what), only_at, reason, target }
 }
 
 /// Reads the result of a membership change.

@@ -97,7 +97,7 @@ fn check_report(state: &State, base: &Base, settle: &Settle) -> Compared {
 }
 
 /// The supers sign a digest of their balances and standings, so a later change of history needs their keys. A minority
-/// with another digest is no difference: the cluster tolerates it, and raises an alert.
+/// with another digest is no difference: the cluster continues without it.
 fn check_holdings(base: &Base, partials: &[PartialReport]) -> Compared {
     let Some(derived) = base.holdings_digest else { return Ok(()) };
     let signed = partials.iter().filter_map(|partial| partial.holdings_digest);

@@ -10,6 +10,7 @@ use kernel::round::Presence;
 use super::*;
 
 mod alerts;
+mod divergence;
 mod policies;
 
 /// Supers that were started one after the other and added to the group of the first.
@@ -85,10 +86,6 @@ impl TestCluster {
         let promoted = timeout(HANG, async {
             // The super has to catch up first.
             while let Err(error) = leader.promote(key).await {
-                // An attempt that got no answer may have succeeded.
-                if error.to_string().contains("a voter already") {
-                    break;
-                }
                 // On a busy machine, a super that has just answered may seem unreachable.
                 let temporary = ["later", "answer", "bring one back first"];
                 assert!(temporary.iter().any(|words| error.to_string().contains(words)), "{error}");
@@ -275,4 +272,24 @@ async fn a_leader_that_stops_transfers_leadership_even_if_a_super_is_dead() {
     assert_ne!(next, at);
     let settled = group.read(|state| state.meta.settled.0);
     until(&group, |state| state.meta.settled.0 > settled + 1).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_super_follows_a_leader_that_joined_while_it_was_down() {
+    let mut cluster = TestCluster::of(3, 500).await;
+    let away = (cluster.leading().await.0 + 1) % 3;
+    cluster.kill(away).await;
+    cluster.start_new().await;
+    cluster.add(3).await;
+    let newest = cluster.supers[3].key.id();
+    let transferred = timeout(HANG, async {
+        while cluster.leading().await.0 != 3 {
+            let _may_fail_under_load = cluster.leader().await.transfer_leadership(Some(newest)).await;
+            tokio::task::yield_now().await;
+        }
+    });
+    transferred.await.unwrap();
+    cluster.start(away).await;
+    until(&group(cluster.supers[away].node()), |state| state.meta.seats.len() == 4).await;
+    cluster.stop().await;
 }

@@ -1,5 +1,7 @@
 //! Requests that are repeated with the same `Idempotency-Key`.
 
+use std::task::Poll;
+
 use axum::Router;
 use axum::body::Body;
 use axum::http::{Request, StatusCode};
@@ -121,5 +123,40 @@ async fn another_super_gives_the_first_answer_after_a_change_of_the_leader() {
         assert_eq!(latest["next"]["settings"]["round.interval_ms"], 6_000, "no second effect: {latest}");
         let again = send(&member.router, "add", ("POST", MEMBERS), &body).await;
         assert_eq!((again.status, &again.json()["replica"]), (StatusCode::CREATED, &added.json()["replica"]));
+    }
+}
+
+#[tokio::test]
+async fn a_change_of_the_group_whose_answer_was_not_stored_is_recognised() {
+    let [first, second] = pair().await;
+    let raise = RaiseLevel { level: FeatureLevel::NEWEST, now_ms: first.group.now_ms() };
+    first.group.propose(Command::RaiseLevel(raise)).await.unwrap().unwrap();
+    let (added, member) =
+        (json!({ "node": second.key.to_string(), "address": second.address }), format!("{MEMBERS}/{}", second.key));
+    for (method, path, body, status) in [
+        ("POST", MEMBERS.to_owned(), added, StatusCode::CREATED),
+        ("POST", format!("{member}/promote"), json!({}), StatusCode::OK),
+        ("DELETE", member, json!({}), StatusCode::OK),
+    ] {
+        let index = || first.group.members_with_index().unwrap().0;
+        let before = index();
+        // The request is dropped as soon as the group has changed, as if its super had failed.
+        let mut request = Box::pin(send(&first.router, &path, (method, &path), &body));
+        std::future::poll_fn(|cx| {
+            if index() != before {
+                return Poll::Ready(());
+            }
+            request.as_mut().poll(cx).map(|answer| panic!("{path}: {}", answer.text))
+        })
+        .await;
+        drop(request);
+        let again = send(&first.router, &path, (method, &path), &body).await;
+        with_timeout(second.group.wait_until_joined()).await.unwrap();
+        assert_eq!(
+            (again.status, again.json()["replica"].as_u64()),
+            (status, second.group.replica()),
+            "{}",
+            again.text
+        );
     }
 }

@@ -65,3 +65,20 @@ async fn a_few_large_entries_do_not_fill_the_disk() {
     let (_, head) = store::LogFile::open(&setup.log).unwrap();
     assert_eq!(head.sizes.iter().map(|size| u64::from(*size)).sum::<u64>(), bytes);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_super_that_restarts_more_often_than_it_takes_snapshots_cleans_up() {
+    let (network, setup) = (Arc::new(TestNetwork::default()), SuperSetup::new(0));
+    let retention = LogRetention { snapshot_entries: 100, kept_entries: 20, ..LogRetention::default() };
+    for run in 0..10 {
+        let node = Node::start_with(&network, &setup, true, |options| options.log_retention = retention).await;
+        for n in 0..30 {
+            in_time(node.group.propose(join(run * 30 + n))).await.unwrap().unwrap();
+        }
+        node.kill().await;
+    }
+    let entries = store::LogFile::open(&setup.log).unwrap().1.sizes.len();
+    assert!((20..60).contains(&entries), "the log has {entries} entries");
+    let stored = store::Store::open(&setup.state, 64 << 20).unwrap().load().unwrap().members.len();
+    assert!(stored >= 260, "no run lasted until a checkpoint was due, and the state has {stored} members");
+}

@@ -38,6 +38,7 @@ pub fn write_introduction(from: Introduction) -> pb::Introduction {
         reachable: member.reachable,
         lag: member.lag,
         silent_ms: member.since_answer_ms,
+        diverged: member.diverged,
     });
     pb::Introduction {
         address: from.address,
@@ -49,7 +50,13 @@ pub fn write_introduction(from: Introduction) -> pb::Introduction {
 }
 
 const fn read_health(from: pb::MemberHealth) -> MemberHealth {
-    MemberHealth { replica: from.replica, reachable: from.reachable, lag: from.lag, since_answer_ms: from.silent_ms }
+    MemberHealth {
+        replica: from.replica,
+        reachable: from.reachable,
+        lag: from.lag,
+        since_answer_ms: from.silent_ms,
+        diverged: from.diverged,
+    }
 }
 
 fn read_progress(from: pb::Progress) -> Result<Progress, Malformed> {
@@ -88,7 +95,8 @@ mod tests {
     fn introductions_and_removals_round_trip_within_their_limits() {
         let place = |index| LogPosition { term: 3, index };
         let progress = vec![Progress { replica: 4, starts: 2, run: u64::MAX, at_start: place(5), last: place(9) }];
-        let health = vec![MemberHealth { replica: 4, reachable: true, lag: 3, since_answer_ms: Some(20) }];
+        let health =
+            vec![MemberHealth { replica: 4, reachable: true, lag: 3, since_answer_ms: Some(20), diverged: true }];
         let address = "10.0.0.1:7001".into();
         let ours = Introduction { address, membership_index: 7, progress, removed_at: Some(8), health };
         let bytes = write_introduction(ours.clone()).encode_to_vec();

@@ -72,7 +72,8 @@ proptest! {
         let add = MembershipChange::Add { key: a_key(), address: text.clone() };
         for ours in [add, MembershipChange::Promote(a_key()), MembershipChange::Remove(a_key())] {
             for expected_index in [None, Some(number)] {
-                let ours = ChangeRequest { change: ours.clone(), expected_index, reason: "why".into() };
+                let target = expected_index.map(|_| 3);
+                let ours = ChangeRequest { change: ours.clone(), expected_index, reason: "why".into(), target };
                 prop_assert_eq!(read_change_request(round_trip(&write_change_request(route, ours.clone()))), Ok((route, ours)));
             }
         }

@@ -5,7 +5,7 @@ use supernode::SuperPart;
 use super::*;
 
 /// Waits until a super has exactly these alerts.
-async fn wait_for_alerts(node: &Node, wanted: &[&str]) {
+pub(super) async fn wait_for_alerts(node: &Node, wanted: &[&str]) {
     let context = node.context();
     let alerts = &context.part::<SuperPart>().unwrap().alerts;
     let mut codes = Vec::new();

@@ -1,0 +1,156 @@
+//! Tests a group in which the state of one super is wrong.
+
+use ::http::{Request, StatusCode};
+use axum::body::Body;
+use kernel::machine::command::Transfer;
+use kernel::machine::features::FeatureLevel;
+use kernel::points::ledger::Wallet;
+use raft::{Exclusion, GroupError};
+use rest::access::AdminAuth;
+use tower::ServiceExt as _;
+
+use super::alerts::wait_for_alerts;
+use super::*;
+
+const TOKEN: &str = "00000000000000000000000000000000000000000000000000000000000000aa";
+const RICH: NodeId = NodeId([9; 32]);
+
+/// Three supers that compare their states.
+async fn three_supers() -> TestCluster {
+    let cluster = TestCluster::of(3, 500).await;
+    until(&cluster.leader().await, |state| state.has_level(FeatureLevel::ONE)).await;
+    cluster.rounds(2).await;
+    cluster
+}
+
+/// Gives a super a wallet that the others lack.
+fn damage(cluster: &TestCluster, at: usize) -> Group {
+    let wrong = group(cluster.supers[at].node());
+    let wallet = Wallet { balance: kernel::base::units::Points(20_000), empty_since_ms: None, transfer: None };
+    wrong.damage_state(|state| {
+        state.wallets.insert(RICH, wallet);
+    });
+    wrong
+}
+
+/// A transfer that only the wrong state accepts.
+fn transfer(group: &Group) -> Command {
+    let (now_ms, to, digest) = (group.now_ms(), NodeId([8; 32]), Digest([1; 32]));
+    Command::Transfer(Transfer {
+        from: RICH,
+        sequence: 1,
+        expires_ms: now_ms + 60_000,
+        to,
+        amount: 500,
+        digest,
+        now_ms,
+    })
+}
+
+async fn get(node: &Node, route: &str) -> (StatusCode, String) {
+    let router = rest::App::new(node.context(), AdminAuth::with_token(TOKEN)).router();
+    let request = Request::get(route).header("authorization", format!("Bearer {TOKEN}"));
+    let response = router.oneshot(request.body(Body::empty()).unwrap()).await.unwrap();
+    let status = response.status();
+    let bytes = axum::body::to_bytes(response.into_body(), 64 << 20).await.unwrap();
+    (status, String::from_utf8_lossy(&bytes).into_owned())
+}
+
+async fn assert_excluded(node: &Node) {
+    let wrong = group(node);
+    let why = timeout(HANG, wrong.wait_until_excluded()).await.unwrap();
+    assert!(matches!(why, Exclusion::WrongState { .. }), "{why}");
+    assert_eq!(wrong.propose(transfer(&wrong)).await, Err(GroupError::Excluded));
+    for route in ["/readyz", "/v1/nodes", "/v1/cluster/backup", "/v1/cluster/backup?read=local"] {
+        assert_eq!(get(node, route).await.0, StatusCode::SERVICE_UNAVAILABLE, "{route}");
+    }
+    wait_for_alerts(node, &["state_diverged"]).await;
+    for route in ["/readyz", "/v1/status"] {
+        let (_, text) = get(node, route).await;
+        assert!(text.contains("pingward cluster remove"), "{route}: {text}");
+    }
+    assert!(!wrong.leadership().borrow().ready);
+}
+
+/// Checks that the other supers settle rounds, and name the wrong one.
+async fn assert_others_continue(cluster: &TestCluster, wrong: usize) {
+    for (_, right) in cluster.supers.iter().enumerate().filter(|(at, _)| *at != wrong) {
+        let group = group(right.node());
+        let settled = group.read(|state| state.meta.settled.0);
+        until(&group, |state| state.meta.settled.0 >= settled + 2).await;
+        wait_for_alerts(right.node(), &["state_diverged"]).await;
+        let (_, status) = get(right.node(), "/v1/status").await;
+        assert!(status.contains(&format!("pingward cluster remove super-{}", wrong + 1)), "{status}");
+        assert_eq!(group.exclusion(), None);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_wrong_super_stays_excluded_until_it_is_replaced() {
+    let mut cluster = three_supers().await;
+    let wrong = if cluster.leading().await.0 == 2 { 1 } else { 2 };
+    damage(&cluster, wrong);
+    assert_excluded(cluster.supers[wrong].node()).await;
+    assert_others_continue(&cluster, wrong).await;
+
+    cluster.kill(wrong).await;
+    cluster.start(wrong).await;
+    assert_excluded(cluster.supers[wrong].node()).await;
+
+    let key = cluster.supers[wrong].key.id();
+    let removed = timeout(HANG, async {
+        while cluster.leader().await.has_member(&key) {
+            let _may_fail_under_load = cluster.leader().await.remove(key).await;
+            tokio::task::yield_now().await;
+        }
+    });
+    removed.await.unwrap();
+    cluster.kill(wrong).await;
+    cluster.supers[wrong].disks = Disks::memory();
+    cluster.supers[wrong].config.supers = cluster.addresses();
+    cluster.start(wrong).await;
+    cluster.add(wrong).await;
+    cluster.rounds(4).await;
+    for node in cluster.supers() {
+        wait_for_alerts(node, &[]).await;
+    }
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn rounds_resume_if_the_wrong_super_is_the_leader() {
+    let cluster = three_supers().await;
+    let (wrong, _) = cluster.leading().await;
+    damage(&cluster, wrong);
+    assert_excluded(cluster.supers[wrong].node()).await;
+    assert_others_continue(&cluster, wrong).await;
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn two_supers_that_differ_exclude_nobody_until_the_third_returns() {
+    let mut cluster = three_supers().await;
+    let (wrong, _) = cluster.leading().await;
+    let (away, right) = ((wrong + 1) % 3, (wrong + 2) % 3);
+    cluster.kill(away).await;
+    damage(&cluster, wrong);
+    let disputed = timeout(HANG, async {
+        loop {
+            let leader = cluster.leader().await;
+            if leader.is_disputed() {
+                return leader;
+            }
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+    });
+    let leader = disputed.await.unwrap();
+    let answer = leader.propose(transfer(&leader)).await;
+    assert!(!matches!(answer, Ok(Ok(_))), "the transfer was acknowledged: {answer:?}");
+    for at in [wrong, right] {
+        assert_eq!(group(cluster.supers[at].node()).exclusion(), None);
+    }
+    cluster.start(away).await;
+    assert_excluded(cluster.supers[wrong].node()).await;
+    assert_others_continue(&cluster, wrong).await;
+    cluster.stop().await;
+}

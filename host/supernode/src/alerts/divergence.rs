@@ -1,0 +1,67 @@
+//! The alert `state_diverged`, as the wrong super, the other supers and the leader of a dispute report it.
+
+use api::view::Alert;
+
+use super::Health;
+
+const CODE: &str = "state_diverged";
+pub(crate) const DISPUTE_SUMMARY: &str =
+    "the supers have different states, and none has a majority: no round is settled, and no points are spent";
+pub(crate) const DISPUTE_HINT: &str = "start the supers that are down. If that does not end it, compare `pingward rewards \
+                                       --read local` on each super, and `pingward cluster remove` the wrong ones";
+
+impl Health {
+    /// The number of supers whose state is known to be wrong or in doubt.
+    #[must_use]
+    pub fn diverged_supers(&self) -> i64 {
+        self.diverged.max(self.excluded_supers())
+    }
+
+    fn excluded_supers(&self) -> i64 {
+        self.members.iter().map(|member| i64::from(member.diverged)).sum()
+    }
+
+    pub(super) fn divergence_alerts(&self) -> Vec<Alert> {
+        let cure = |name: &str| format!("`pingward cluster remove {name}`, empty its data folder, and add it again");
+        if self.has_wrong_state {
+            let summary = "this super is excluded, because its state differs from that of the majority";
+            return vec![Alert::new(CODE, summary, format!("on another super: {}", cure("NAME")))];
+        }
+        let mut all = Vec::new();
+        for member in self.members.iter().filter(|member| member.diverged) {
+            let name = if member.name.is_empty() { member.key.to_string() } else { member.name.clone() };
+            let summary = format!("the super {name} is excluded, because its state differs from that of the majority");
+            all.push(Alert::new(CODE, summary, cure(&name)).about(member.replica));
+        }
+        if self.leads && self.is_disputed {
+            all.push(Alert::new(CODE, DISPUTE_SUMMARY, DISPUTE_HINT));
+        } else if self.diverged > self.excluded_supers() {
+            // A super of an older release does not exclude itself.
+            let summary = match self.diverged {
+                1 => "the state of one super differs from that of the majority; the log names it".to_owned(),
+                count => format!("the states of {count} supers differ from that of the majority; the log names them"),
+            };
+            all.push(Alert::new(CODE, summary, cure("NAME")));
+        }
+        all
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_kind_of_divergence_has_its_own_sentence() {
+        for (health, start) in [
+            (Health { diverged: 1, ..Health::default() }, "the state of one super differs"),
+            (Health { diverged: 2, ..Health::default() }, "the states of 2 supers differ"),
+            (Health { diverged: 2, leads: true, is_disputed: true, ..Health::default() }, DISPUTE_SUMMARY),
+            (Health { has_wrong_state: true, ..Health::default() }, "this super is excluded"),
+        ] {
+            let alerts = health.alerts();
+            assert!(alerts.len() == 1 && alerts[0].summary.starts_with(start), "{alerts:?}");
+            assert!(alerts[0].hint.contains("pingward cluster remove"), "{alerts:?}");
+        }
+    }
+}
