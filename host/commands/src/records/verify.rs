@@ -18,6 +18,8 @@ use crate::failure::Failure;
 use crate::files::read_text;
 use crate::text::pluralize;
 
+#[cfg(test)]
+mod protocol_tests;
 mod statements;
 
 /// Maximum size of a file, which may contain many records in base64 with their certificates.
@@ -274,6 +276,10 @@ mod tests {
 
     /// A record in a batch of three, signed by validators 1 to 3 of 4, and the directory.
     fn sample(verdict: Verdict) -> (RecordView, Directory) {
+        sample_at(verdict, 1, 11)
+    }
+
+    pub(super) fn sample_at(verdict: Verdict, index: u32, first_sequence: u64) -> (RecordView, Directory) {
         let author = key(9);
         let signed_record = |body: &str| {
             let header = Header { cluster: cluster().to_string(), nonce: body.into(), expires_ms: 5 };
@@ -283,14 +289,14 @@ mod tests {
         };
         let records: Vec<Record> = ["a", "hello", "c"].map(signed_record).into();
         let verdicts = vec![Verdict::Signed, verdict, Verdict::Signed];
-        let root = tree::root(leaves(11, records.iter().map(Record::digest).zip(&verdicts)));
+        let root = tree::root(leaves(first_sequence, records.iter().map(Record::digest).zip(&verdicts)));
         let attestation = Attestation {
             cluster: cluster(),
             batch: 4,
             attempt: 0,
             set_version: 2,
             policy: Digest::of(b"policy"),
-            first_sequence: 11,
+            first_sequence,
             count: 3,
             root,
         };
@@ -317,7 +323,7 @@ mod tests {
             validators,
             ancestors: Vec::new(),
         };
-        (RecordView::of(&record_with_proof(&batch, 1).unwrap()), directory)
+        (RecordView::of(&record_with_proof(&batch, index).unwrap()), directory)
     }
 
     #[test]

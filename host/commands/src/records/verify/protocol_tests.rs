@@ -1,0 +1,163 @@
+//! Verifies records by following `protocol.md#verify-a-record`, as a program in another language would.
+//!
+//! The verifier sees only the page and the API's JSON. It takes the order of fields and the types from the page, and
+//! has its own CBOR, Merkle path and DSSE. Signatures are checked by ring, which nodes do not use for records.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use kernel::base::id::Digest;
+use kernel::records::certificate::Verdict;
+use rustls::SignatureScheme;
+use serde_json::{Value, json};
+
+use super::tests::sample_at;
+
+fn page() -> String {
+    let page = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/protocol.md")).unwrap();
+    page.split("### Verify a record").nth(1).unwrap().split("\n#").next().unwrap().into()
+}
+
+/// The code span that follows these words on the page.
+fn code_after<'a>(page: &'a str, words: &str) -> &'a str {
+    page.split_once(words).unwrap().1.split('`').nth(1).unwrap()
+}
+
+fn sha256(parts: &[&[u8]]) -> Vec<u8> {
+    Digest::of(&parts.concat()).0.into()
+}
+
+fn hex(text: &str) -> Vec<u8> {
+    let digits = text.trim_start_matches("sha256:");
+    (0..digits.len()).step_by(2).map(|at| u8::from_str_radix(&digits[at..at + 2], 16).unwrap()).collect()
+}
+
+fn text(value: &Value) -> &str {
+    value.as_str().unwrap()
+}
+
+fn number(value: &Value) -> u64 {
+    value.as_u64().unwrap()
+}
+
+fn cbor_head(major: u8, value: u64) -> Vec<u8> {
+    let (extra, bytes) = match value {
+        0..24 => (value as u8, 0),
+        24..0x100 => (24, 1),
+        0x100..0x1_0000 => (25, 2),
+        0x1_0000..0x1_0000_0000 => (26, 4),
+        _ => (27, 8),
+    };
+    [&[major << 5 | extra], &value.to_be_bytes()[8 - bytes..]].concat()
+}
+
+fn cbor_string(major: u8, bytes: &[u8]) -> Vec<u8> {
+    [&cbor_head(major, bytes.len() as u64), bytes].concat()
+}
+
+fn attestation(page: &str, certificate: &Value) -> Vec<u8> {
+    let fields = code_after(page, "the CBOR array").strip_prefix("[[id, genesis], ").unwrap().trim_end_matches(']');
+    let (id, genesis) = text(&certificate["cluster"]).split_once('#').unwrap();
+    let mut items = vec![[cbor_head(4, 2), cbor_string(3, id.as_bytes()), cbor_string(2, &hex(genesis))].concat()];
+    items.extend(fields.split(", ").map(|name| match certificate[name].as_u64() {
+        Some(number) => cbor_head(0, number),
+        None => cbor_string(2, &hex(text(&certificate[name]))),
+    }));
+    [cbor_head(4, items.len() as u64), items.concat()].concat()
+}
+
+fn is_signed(key: &Value, signature: &Value, kind: &str, payload: &[u8]) -> bool {
+    let message = [format!("DSSEv1 {} {kind} {} ", kind.len(), payload.len()).as_bytes(), payload].concat();
+    let schemes = rustls::crypto::ring::default_provider().signature_verification_algorithms.mapping;
+    let ed25519 = schemes.iter().find(|(scheme, _)| *scheme == SignatureScheme::ED25519).unwrap().1[0];
+    ed25519.verify_signature(&hex(text(key)), &message, &STANDARD.decode(text(signature)).unwrap()).is_ok()
+}
+
+fn root(leaf: &[u8], certificate: &Value) -> Option<Vec<u8>> {
+    let (mut index, mut last) = (number(&certificate["index"]), number(&certificate["count"]) - 1);
+    let mut path = certificate["path"].as_array().unwrap().iter().map(|hash| hex(text(hash)));
+    let mut hash = sha256(&[&[0], leaf]);
+    while last > 0 {
+        if index % 2 == 1 {
+            hash = sha256(&[&[1], &path.next()?, &hash]);
+        } else if index < last {
+            hash = sha256(&[&[1], &hash, &path.next()?]);
+        }
+        (index, last) = (index / 2, last / 2);
+    }
+    path.next().is_none().then_some(hash)
+}
+
+/// The number of the first step on the page that fails.
+fn failed_step(record: &Value, keys: &Value) -> Option<u8> {
+    let (page, certificate) = (page(), &record["certificate"]);
+    let payload =
+        [text(&record["header"]).as_bytes(), b"\n", &STANDARD.decode(text(&record["body"])).unwrap()].concat();
+    let digest = sha256(&[&hex(text(&record["author"])), &payload]);
+    let header: Value = serde_json::from_str(text(&record["header"])).unwrap();
+    let is_authentic = record["signature"].is_null()
+        || is_signed(&record["author"], &record["signature"], code_after(&page, "payload with the type"), &payload);
+
+    let (sequence, index) = (number(&record["sequence"]), number(&certificate["index"]));
+    let leaf: Vec<u8> = code_after(&page, "The leaf is")
+        .split(", ")
+        .flat_map(|name| match name {
+            "sequence" => sequence.to_be_bytes().to_vec(),
+            "digest" => digest.clone(),
+            "verdict" => vec![u8::from(certificate["verdict"] == "refused")],
+            other => text(&certificate[other]).as_bytes().to_vec(),
+        })
+        .collect();
+
+    let (kind, signed) = (code_after(&page, "attestation with the type"), attestation(&page, certificate));
+    let signatures = certificate["signatures"].as_array().unwrap();
+    let sets = keys["validators"]["sets"].as_array().unwrap();
+    let set = sets.iter().find(|set| set["version"] == certificate["set_version"]).unwrap()["keys"].as_array().unwrap();
+    let signers = set.iter().filter(|key| signatures.iter().any(|signature| signature["validator"] == **key)).count();
+    let steps = [
+        digest == hex(text(&record["digest"])) && header["cluster"] == certificate["cluster"],
+        is_authentic,
+        index < number(&certificate["count"]) && sequence == number(&certificate["first_sequence"]) + index,
+        root(&leaf, certificate) == Some(hex(text(&certificate["root"]))),
+        signatures.iter().all(|one| is_signed(&one["validator"], &one["signature"], kind, &signed)),
+        keys["cluster"] == certificate["cluster"] && signers == signatures.len() && signers * 3 > set.len() * 2,
+    ];
+    (1..).zip(steps).find(|(_, holds)| !holds).map(|(step, _)| step)
+}
+
+fn sample(verdict: Verdict, index: u32, first_sequence: u64) -> (Value, Value) {
+    let (record, keys) = sample_at(verdict, index, first_sequence);
+    (json!(record), json!(keys))
+}
+
+#[test]
+fn the_page_suffices_to_verify_a_record() {
+    for verdict in [Verdict::Signed, Verdict::Refused("zu groß".into())] {
+        // CBOR has five lengths of numbers.
+        for first_sequence in [1, 24, 300, 70_000, 1 << 40] {
+            for index in 0..3 {
+                let (record, keys) = sample(verdict.clone(), index, first_sequence);
+                assert_eq!(failed_step(&record, &keys), None, "{record}");
+            }
+        }
+    }
+}
+
+#[test]
+fn each_step_of_the_page_rejects_a_change() {
+    let (record, keys) = sample(Verdict::Refused("too long".into()), 1, 11);
+    let signatures = &record["certificate"]["signatures"];
+    for (field, value, step) in [
+        ("/body", json!("b3RoZXI="), 1),
+        ("/signature", signatures[0]["signature"].clone(), 2),
+        ("/sequence", json!(13), 3),
+        ("/certificate/verdict", json!("signed"), 4),
+        ("/certificate/reason", json!("too short"), 4),
+        ("/certificate/attempt", json!(1), 5),
+        ("/certificate/signatures", json!([signatures[0], signatures[1]]), 6),
+        ("/certificate/signatures", json!([signatures[0], signatures[1], signatures[1]]), 6),
+    ] {
+        let mut changed = record.clone();
+        *changed.pointer_mut(field).unwrap() = value;
+        assert_eq!(failed_step(&changed, &keys), Some(step), "{field}");
+    }
+}
