@@ -18,7 +18,7 @@ use futures_util::future::{BoxFuture, LocalBoxFuture};
 use http::{Method, Uri};
 use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
-use kernel::base::limits::REASON_BYTES;
+use kernel::base::limits::{REASON_BYTES, STAGE_S};
 pub use response::decode;
 use response::{collect, parse_response};
 use serde::Serialize;
@@ -37,9 +37,10 @@ pub const DEFAULT_URL: &str = "http://127.0.0.1:8080";
 const HTTPS_PORT: u16 = 443;
 /// Deadline for an answer: long enough for a claim that waits for a slow disk.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
-/// Deadline for an upload: long enough to compile a component, or for a dry run over a hundred rounds of a large
-/// cluster.
+/// Deadline for an upload over a slow connection.
 const UPLOAD_TIMEOUT: Duration = Duration::from_secs(90);
+/// Deadline for uploading and compiling a component. It is longer than the node's own, whose error has more details.
+const STAGE_TIMEOUT: Duration = UPLOAD_TIMEOUT.saturating_add(Duration::from_secs(STAGE_S));
 
 /// A client for one node's API.
 #[derive(Clone, Debug)]
@@ -155,7 +156,7 @@ impl ApiClient {
         Box::pin(async move { self.change(method, route, RequestBody::json(&body), RESPONSE_TIMEOUT).await })
     }
 
-    /// Uploads files to a route as a multipart form. Each part is a name with its bytes.
+    /// Uploads a policy as a multipart form, and waits while the node compiles it. Each part is a name with its bytes.
     pub fn upload<'a>(
         &'a self,
         route: &'a str,
@@ -163,7 +164,7 @@ impl ApiClient {
     ) -> BoxFuture<'a, Result<Value, Failure>> {
         Box::pin(async move {
             let body = form(parts);
-            self.request_json(Method::POST, route, Some(body), UPLOAD_TIMEOUT).await
+            self.request_json(Method::POST, route, Some(body), STAGE_TIMEOUT).await
         })
     }
 

@@ -20,6 +20,7 @@ use std::thread::{self, Scope, ScopedJoinHandle};
 use std::time::{Duration, Instant};
 
 use kernel::base::id::Digest;
+use kernel::base::limits::COMPILE_S;
 use rustix::process::{Pid, Signal, kill_process_group};
 
 use crate::finding::Findings;
@@ -79,7 +80,7 @@ impl Default for CompileLimits {
     fn default() -> Self {
         // The largest legitimate policy that was tested, JavaScript with its interpreter (1.7 MB), takes 5 s and 256
         // MiB.
-        Self { memory_bytes: 1 << 30, cpu_s: 20, wall: Duration::from_secs(300), threads: 1 }
+        Self { memory_bytes: 1 << 30, cpu_s: 20, wall: Duration::from_secs(COMPILE_S), threads: 1 }
     }
 }
 

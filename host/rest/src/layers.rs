@@ -12,6 +12,7 @@ use axum::extract::{ConnectInfo, MatchedPath, Request, State};
 use axum::http::{HeaderName, HeaderValue, Method, header};
 use axum::middleware::{Next, from_fn, from_fn_with_state};
 use axum::response::{IntoResponse as _, Response};
+use kernel::base::limits::STAGE_S;
 use net::tasks::panic_text;
 use tower_http::catch_panic::CatchPanicLayer;
 
@@ -23,6 +24,8 @@ use super::unsent::Client;
 
 /// Timeout for the start of a response: longer than any commit, shorter than the timeouts of clients.
 pub const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
+/// The route that stages a policy. Its response waits for the compiler.
+pub const STAGE_ROUTE: &str = "/v1/policies/{slot}";
 /// Response header with the id of the request, which is also in the log.
 pub const REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
 
@@ -108,6 +111,7 @@ async fn limit_request(State(app): State<App>, mut request: Request, next: Next)
     let permit = RequestPermit::new(&app.capacity.requests);
     let is_limited = !route.is_some_and(|route| super::health::UNLIMITED_ROUTES.contains(&route));
     let (is_read, client) = (request.method().is_safe(), Client::of(&request));
+    let compile_time = Duration::from_secs(if route == Some(STAGE_ROUTE) && !is_read { STAGE_S } else { 0 });
     if is_limited {
         // Requests with a body acquire the permit in `input::body`, when the body is complete.
         if is_read && let Err(busy) = permit.acquire() {
@@ -115,7 +119,7 @@ async fn limit_request(State(app): State<App>, mut request: Request, next: Next)
         }
         request.extensions_mut().insert(permit.clone());
     }
-    match tokio::time::timeout(app.response_timeout, next.run(request)).await {
+    match tokio::time::timeout(app.response_timeout + compile_time, next.run(request)).await {
         // The response to a change is always sent, because the change has happened.
         Ok(response) if is_limited && is_read => app.capacity.unsent.admit(client, response).await.into_response(),
         Ok(response) => response,

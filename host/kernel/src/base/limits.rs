@@ -49,6 +49,12 @@ pub const HELLOS_ROUND: u32 = 10;
 pub const NOTICE_ROUNDS: u64 = 2;
 /// Largest component of a policy, bytes. Limits the compile time and the size of a snapshot.
 pub const COMPONENT_BYTES: usize = 4 << 20;
+/// Longest time for compiling a component, s. The compiler has low priority, so a busy machine needs many times its
+/// processor time.
+pub const COMPILE_S: u64 = 300;
+/// Longest time until a node has compiled a staged component, s. A node compiles one at a time, and may have just begun
+/// another one.
+pub const STAGE_S: u64 = 2 * COMPILE_S;
 /// A component goes through the log in pieces of at most this size, so that no log entry delays heartbeats.
 pub const CHUNK_BYTES: usize = 256 << 10;
 /// Most candidates per slot. A candidate is a policy that is staged and not in use.

@@ -20,6 +20,7 @@ use kernel::policies::decide::Slot;
 use policy::{Admitted, Findings};
 use rest::access::OperatorAuth;
 use rest::input::{JsonBody, QueryParams, body};
+use rest::layers::STAGE_ROUTE;
 use rest::store_failed;
 use serde::Deserialize;
 use serde_json::json;
@@ -63,7 +64,7 @@ pub struct StageQuery {
 /// Stages a component with a config as a candidate for the slot.
 ///
 /// Every super then compiles and tests it; `GET /v1/policies` shows the progress.
-#[utoipa::path(post, path = "/v1/policies/{slot}", tag = "operator",
+#[utoipa::path(post, path = STAGE_ROUTE, tag = "operator",
     params(("slot" = String, Path, description = "`reward`, `ban` or `signing`"), StageQuery),
     request_body(content = StageBody, content_type = "multipart/form-data"),
     responses((status = 201, body = StagedView), (status = 200, description = "`dry_run`: nothing was staged", body = DryRunView),

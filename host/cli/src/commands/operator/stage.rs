@@ -1,7 +1,7 @@
 //! Commands to change a policy on a live network: stage it, check the supers, run it as a shadow, activate it.
 
 use std::path::PathBuf;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use api::request::{ActivateBody, ShadowBody};
 use api::view::{
@@ -17,7 +17,7 @@ use commands::options::values::{reason, require_round_slot, slot};
 use commands::text::{Columns, field, note, pairs, pluralize, short};
 use http::Method;
 use kernel::base::id::IdPrefix;
-use kernel::base::limits::CANDIDATES;
+use kernel::base::limits::{CANDIDATES, COMPILE_S, STAGE_S};
 use kernel::base::text::trim_copied;
 use kernel::policies::decide::Slot;
 use serde::de::IgnoredAny;
@@ -32,7 +32,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Stage a policy, a component with its config: every super compiles and tests it
 ///
 /// Nothing changes until the policy is activated. The component must pass the checks of `pingward policy check`;
-/// otherwise the answer lists the problems and how to fix them.
+/// otherwise the answer lists the problems and how to fix them. The command waits while the super compiles the
+/// component, which can take up to 5 minutes on a busy machine.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward policy stage ban my-ban.wasm --config '{\"ban\":5}' --wait
@@ -89,6 +90,7 @@ impl Stage {
         }
         let route = format!("/v1/policies/{}{}", self.slot, if self.dry_run { "?dry_run=true" } else { "" });
         note(&format!("sending {} KiB to {}", component.len().div_ceil(1_024), api.address()));
+        note(&format!("waiting while the super compiles it; on a busy machine, that can take {} min", COMPILE_S / 60));
         let answer = api.upload(&route, &[("component", &component), ("config", config.as_bytes())]).await?;
         if self.dry_run {
             return self.output.show(&answer, |answer| dry_run_text(self.slot, answer));
@@ -139,7 +141,7 @@ fn nodes(policy: &PolicyView) -> Vec<&ReplicaView> {
 
 /// Waits until every super, and for a signing policy every validator, is ready or has failed.
 async fn wait_until_ready(api: &ApiClient, slot: Slot, digest: &str) -> Result<(), Failure> {
-    let mut last_note = String::new();
+    let (mut last_note, deadline) = (String::new(), Instant::now() + Duration::from_secs(STAGE_S));
     loop {
         let answer = api.read("/v1/policies").await?;
         let policy = policies_of_slot(&answer, slot).into_iter().find(|policy| policy.digest == digest);
@@ -168,6 +170,18 @@ async fn wait_until_ready(api: &ApiClient, slot: Slot, digest: &str) -> Result<(
                             these nodes";
                 Err(Failure::new(format!("the policy cannot run on: {}", failed.join("; ")), hint))
             };
+        }
+        if Instant::now() >= deadline {
+            let waiting: Vec<String> =
+                nodes.iter().filter(|node| node.state == "waiting").map(|node| node_name(node)).collect();
+            return Err(Failure::new(
+                format!(
+                    "the policy is staged, but after {} min it is not compiled on: {}",
+                    STAGE_S / 60,
+                    waiting.join(", ")
+                ),
+                "a majority is enough to activate the policy; check that these nodes are running",
+            ));
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }

@@ -150,6 +150,26 @@ async fn panics_and_timeouts_give_problems() {
 }
 
 #[tokio::test]
+async fn staging_outlasts_the_timeout_of_other_requests() {
+    let rig = Rig::new().await;
+    let compiled = Arc::new(tokio::sync::Notify::new());
+    let compiler = Arc::clone(&compiled);
+    let routes = axum::Router::new()
+        .route(rest::layers::STAGE_ROUTE, axum::routing::post(move || async move { compiler.notified().await }))
+        .route("/never", get(std::future::pending::<&'static str>));
+    let router = rest::layers::add_middleware(routes, &rig.app);
+    let stage = ask(&router, Request::post("/v1/policies/ban").body(Body::empty()).unwrap());
+    let (staged, ()) = tokio::join!(stage, async {
+        for _ in 0..2 {
+            let never = ask(&router, Request::get("/never").body(Body::empty()).unwrap()).await;
+            assert_eq!(never.code(), "outcome_unknown");
+        }
+        compiled.notify_one();
+    });
+    assert_eq!(staged.status, StatusCode::OK);
+}
+
+#[tokio::test]
 async fn requests_over_capacity_are_rejected_as_busy() {
     let rig = Rig::new().await;
     let app = rig.app.clone();

@@ -9,6 +9,8 @@ import { Differences } from "./differences.js";
 import { Table } from "./table.js";
 
 const MAX_COMPONENT_BYTES = 4 << 20;
+/** Longer than the node waits for its compiler. */
+const COMPILE_TIMEOUT_MS = 660_000;
 const SIGNING_EFFECT =
   "A signing policy judges new records only. `pingward policy stage signing FILE --dry-run` tries it on stored ones.";
 
@@ -18,7 +20,7 @@ async function upload(path, component, config) {
   const body = new FormData();
   body.set("component", component);
   body.set("config", config);
-  return (await request(path, { method: "POST", body })).json();
+  return (await request(path, { method: "POST", body, timeoutMs: COMPILE_TIMEOUT_MS })).json();
 }
 
 async function dryRun(slot, component, config) {
