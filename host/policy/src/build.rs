@@ -66,7 +66,8 @@ impl Language {
 
 #[derive(Clone, Debug, Default)]
 pub struct BuildOptions {
-    /// Folder for intermediate files; by default `policies` in the package's own target folder.
+    /// Folder for intermediate files, which are written to `policies` in it. The default is `target` in the package's
+    /// folder; for Rust, it is the folder that cargo would use.
     pub target_dir: Option<PathBuf>,
     /// Fail instead of changing the lock file, for reproducible builds. Affects only Rust: builds in the other
     /// languages never change a lock file.
@@ -217,7 +218,7 @@ fn write(path: &Path, bytes: &[u8]) -> io::Result<()> {
 
 /// Creates an empty folder for intermediate files and returns its absolute path.
 fn create_build_dir(dir: &Path, options: &BuildOptions, language: &str) -> Result<PathBuf, BuildError> {
-    let folder = options.target_dir.clone().unwrap_or_else(|| dir.join("target/policies")).join(language);
+    let folder = options.target_dir.clone().unwrap_or_else(|| dir.join("target")).join("policies").join(language);
     let created = match fs::remove_dir_all(&folder) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
         _ => fs::create_dir_all(&folder).and_then(|()| folder.canonicalize()),
@@ -228,15 +229,15 @@ fn create_build_dir(dir: &Path, options: &BuildOptions, language: &str) -> Resul
 /// Largest source file. A larger file is not source code.
 const SOURCE_BYTES: u64 = 4 << 20;
 
-/// Reads a text file of the package.
+/// Reads a text file of the package. Pipes and devices are rejected, so the size is known before reading.
 fn read(path: &Path) -> Result<String, BuildError> {
-    let read = fs::metadata(path).and_then(|metadata| match metadata.len() <= SOURCE_BYTES {
-        true => {
-            let bytes = fs::read(path)?;
-            let text = decode(&bytes).map_err(|error| io::Error::other(format!("{error}; {}", error.hint())))?;
-            Ok(text.into_owned())
+    let read = fs::metadata(path).and_then(|metadata| {
+        if !metadata.is_file() || metadata.len() > SOURCE_BYTES {
+            return Err(io::Error::other(format!("this is not a file of at most {SOURCE_BYTES} bytes")));
         }
-        false => Err(io::Error::other(format!("the file has more than {SOURCE_BYTES} bytes"))),
+        let bytes = fs::read(path)?;
+        let text = decode(&bytes).map_err(|error| io::Error::other(format!("{error}; {}", error.hint())))?;
+        Ok(text.into_owned())
     });
     read.map_err(|source| BuildError::File { path: path.to_path_buf(), source })
 }
@@ -258,6 +259,12 @@ fn world_name(slot: Slot) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_device_is_not_read_as_source() {
+        let error = read(Path::new("/dev/zero")).unwrap_err();
+        assert_eq!(error.to_string(), "/dev/zero: this is not a file of at most 4194304 bytes");
+    }
 
     #[test]
     fn manifest_determines_the_language() {

@@ -28,14 +28,12 @@ const PROFILE: &[&str] = &[
     "profile.component.incremental=false",
 ];
 
-/// Environment variables that would change the component's bytes or cargo's target folder.
+/// Environment variables that would change the component's bytes.
 const REMOVED_VARIABLES: &[&str] = &[
     "RUSTFLAGS",
     "CARGO_ENCODED_RUSTFLAGS",
     "CARGO_BUILD_RUSTFLAGS",
     "CARGO_BUILD_TARGET",
-    "CARGO_TARGET_DIR",
-    "CARGO_BUILD_TARGET_DIR",
     "CARGO_INCREMENTAL",
     "RUSTC_WRAPPER",
     "RUSTC_WORKSPACE_WRAPPER",
@@ -52,7 +50,9 @@ pub fn build(dir: &Path, options: &BuildOptions) -> Result<CompilerOutput, Build
     let manifest = dir.join("Cargo.toml");
     let toolchain = Toolchain::detect(dir)?;
     let package = Package::read(dir, &manifest)?;
-    let target_dir = options.target_dir.clone().unwrap_or_else(|| package.target_dir.join("policies"));
+    let target_dir = options.target_dir.as_ref().unwrap_or(&package.target_dir).join("policies");
+    let target_dir =
+        std::path::absolute(&target_dir).map_err(|source| BuildError::File { path: target_dir, source })?;
     compile(dir, &manifest, &toolchain, &package, &target_dir, options)?;
 
     let module = target_dir.join(TARGET).join("component").join(format!("{}.wasm", package.library));
@@ -153,7 +153,7 @@ fn compile(
     if options.locked {
         command.arg("--locked");
     }
-    command.env("CARGO_ENCODED_RUSTFLAGS", flags(toolchain, package));
+    command.env("CARGO_ENCODED_RUSTFLAGS", flags(toolchain, package, target_dir));
     let status = command.stdout(Stdio::null()).stderr(Stdio::inherit()).status();
     match status.map_err(|source| BuildError::NoRust { program: "cargo".into(), source })?.success() {
         true => Ok(()),
@@ -162,13 +162,16 @@ fn compile(
 }
 
 /// Sets the stack size, and removes local paths from panic messages, so that two machines build the same bytes.
-fn flags(toolchain: &Toolchain, package: &Package) -> OsString {
+fn flags(toolchain: &Toolchain, package: &Package, target_dir: &Path) -> OsString {
     let cargo_home = env::var_os("CARGO_HOME").map(PathBuf::from);
     let home = env::var_os("HOME").or_else(|| env::var_os("USERPROFILE")).map(PathBuf::from);
     let cargo_home = cargo_home.or_else(|| home.map(|home| home.join(".cargo")));
     let sources = toolchain.sysroot.join("lib/rustlib/src/rust");
     let remapped = [
         Some((package.workspace.clone(), "/src".to_string())),
+        // Generated code has the same path as in the default folder.
+        (target_dir != package.workspace.join("target/policies"))
+            .then(|| (target_dir.to_path_buf(), "/src/target/policies".to_string())),
         cargo_home.map(|path| (path, "/cargo".to_string())),
         Some((sources, format!("/rustc/{}", toolchain.commit))),
     ];

@@ -22,6 +22,10 @@ pub struct Build {
     /// The file to write the component to
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
+    /// The folder for intermediate files, which Rust policies can share; the default is `target`, or for Rust
+    /// CARGO_TARGET_DIR
+    #[arg(long, value_name = "DIR")]
+    target_dir: Option<PathBuf>,
     /// Fail if the build of a Rust policy would change its Cargo.lock; this keeps builds reproducible
     #[arg(long)]
     locked: bool,
@@ -32,7 +36,7 @@ pub struct Build {
 impl Build {
     pub fn run(self) -> Result<(), Failure> {
         note(&format!("building {}", self.dir.display()));
-        let options = policy::BuildOptions { locked: self.locked, ..policy::BuildOptions::default() };
+        let options = policy::BuildOptions { locked: self.locked, target_dir: self.target_dir };
         let built = policy::build(&self.dir, self.out.as_deref(), &options)
             .map_err(|error| Failure::plain(error.to_string()))?;
         let (file, digest) = (built.path.display().to_string(), built.digest.to_string());
