@@ -43,7 +43,7 @@ impl Period {
 /// Parses a time. For a date, returns the start of the day, or the start of the next one.
 fn parse_time(parameter: &str, text: &str, is_end: bool) -> Result<u64, Problem> {
     let text = text.trim();
-    let time = text.parse::<Timestamp>().ok().or_else(|| {
+    let time = config::text::parse_time(text).or_else(|| {
         // In a URL, a `+` that is not escaped means a space.
         let (time, offset) = text.rsplit_once(' ')?;
         format!("{time}+{offset}").parse().ok()

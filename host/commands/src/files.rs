@@ -1,27 +1,24 @@
 //! Reads the text files that people name on the command line.
 
-use std::fs::File;
-use std::io::Read as _;
+use std::io;
 use std::path::Path;
 
-use kernel::base::text::decode;
+use config::input;
 
 use crate::failure::Failure;
 
 /// Reads a text file of at most `max_bytes`, which may have a byte-order mark or be UTF-16. `name` is the subject of the
 /// error message, such as `the cases`; `hint` says which file is expected.
 pub fn read_text(path: &Path, name: &str, max_bytes: u64, hint: &str) -> Result<String, Failure> {
-    let failed = |message: String, hint: &str| Failure::new(message, hint).at(path.display().to_string());
-    let mut bytes = Vec::new();
-    // The limit applies to what is read, because the size of a pipe is unknown.
-    File::open(path)
-        .and_then(|file| file.take(max_bytes.saturating_add(1)).read_to_end(&mut bytes))
-        .map_err(|error| failed(format!("{name} cannot be read: {error}"), hint))?;
-    if bytes.len() as u64 > max_bytes {
-        return Err(failed(format!("the file has more than {max_bytes} bytes"), hint));
+    input::read_text(path, max_bytes).map_err(|error| read_failure(&error, name, hint).at(path.display().to_string()))
+}
+
+/// Explains an error of [`input`]. `name` and `hint` are those of [`read_text`].
+pub fn read_failure(error: &io::Error, name: &str, hint: &str) -> Failure {
+    if input::is_too_large(error) {
+        return Failure::new(error.to_string(), hint);
     }
-    let text = decode(&bytes).map_err(|error| failed(format!("{name} cannot be read: {error}"), error.hint()))?;
-    Ok(text.into_owned())
+    Failure::new(format!("{name} cannot be read: {error}"), input::text_hint(error).unwrap_or(hint))
 }
 
 #[cfg(test)]

@@ -161,8 +161,7 @@ pub fn rtt(us: Option<u32>) -> String {
 
 /// Reads the answer to a question.
 pub fn is_yes(input: &mut impl std::io::BufRead) -> bool {
-    let mut line = String::new();
-    input.read_line(&mut line).is_ok() && matches!(line.trim().to_lowercase().as_str(), "y" | "yes")
+    config::input::read_line(input, 1_024).is_ok_and(|line| matches!(line.trim().to_lowercase().as_str(), "y" | "yes"))
 }
 
 #[cfg(test)]

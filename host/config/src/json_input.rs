@@ -40,10 +40,29 @@ impl JsonInputError {
         }
         let line_start: usize = text.split_inclusive('\n').take(error.line().saturating_sub(1)).map(str::len).sum();
         let hint = match lookalike_in_line(text, line_start) {
-            Some(found) => format!("the text has {found}: {}", found.hint()),
-            None => QUOTES_CHANGED.into(),
+            Some(found) => Some(format!("the text has {found}: {}", found.hint())),
+            None => syntax_hint(text, line_start + error.column().saturating_sub(1), error).map(Into::into),
         };
-        Self { message: format!("{error}; the text begins with `{}`", beginning(text)), hint: Some(hint) }
+        Self { message: format!("{error}; the text begins with `{}`", beginning(text)), hint }
+    }
+}
+
+/// The likely cause of a syntax error at this byte.
+fn syntax_hint(text: &str, position: usize, error: &serde_json::Error) -> Option<&'static str> {
+    let (before, rest) = text.split_at_checked(position).unwrap_or((text, ""));
+    // A shell removes quotes, escapes or doubles them, or ends an argument at a space. Arguments have one line.
+    let may_be_from_shell = !text.contains('\n')
+        && (!text.contains(['"', '\'']) || rest.starts_with('\\') || before.ends_with("\"\"") || error.is_eof());
+    if rest.starts_with(['}', ']']) && before.trim_end().ends_with(',') {
+        Some("JSON has no comma after the last item: delete it")
+    } else if ["//", "/*", "#"].iter().any(|mark| rest.starts_with(mark)) {
+        Some("JSON has no comments: delete this one")
+    } else if may_be_from_shell {
+        Some(QUOTES_CHANGED)
+    } else if rest.starts_with(|first: char| first == '\'' || first.is_alphabetic()) {
+        Some("JSON has straight double quotes around names and text")
+    } else {
+        None
     }
 }
 
@@ -103,6 +122,20 @@ mod tests {
     }
 
     #[test]
+    fn a_mistake_in_a_file_is_not_blamed_on_a_shell() {
+        for (text, hint) in [
+            ("{\"reason\": \"x\",}", Some("JSON has no comma after the last item: delete it")),
+            ("{\n  \"reason\": \"x\",\n}\n", Some("JSON has no comma after the last item: delete it")),
+            ("{\n  // why\n  \"reason\": \"x\"\n}\n", Some("JSON has no comments: delete this one")),
+            ("{\"reason\": \"x\" # why\n}", Some("JSON has no comments: delete this one")),
+            ("{reason: \"x\"}\n", Some("JSON has straight double quotes around names and text")),
+            ("{\"reason\" \"x\"}", None),
+        ] {
+            assert_eq!(parse_object::<Body>(text.as_bytes()).unwrap_err().hint.as_deref(), hint, "{text}");
+        }
+    }
+
+    #[test]
     fn a_body_that_a_shell_changed_is_shown_with_the_fix() {
         for (body, message, hint) in [
             ("'{reason:they", "expected a JSON object, got `'{reason:they`", "cmd.exe"),
@@ -129,7 +162,7 @@ mod tests {
             assert!(error.hint.as_ref().unwrap().contains(hint), "{error}");
         }
         let gzip = parse_object::<Body>(b"\x1f\x8b\x08").unwrap_err();
-        assert_eq!(gzip.to_string(), "this is compressed, not text; decompress it first");
+        assert_eq!(gzip.to_string(), "this is compressed with gzip, not text; decompress it first");
         let unknown = parse_object::<Body>(b"{\"reasons\":1}").unwrap_err();
         assert!(unknown.message.starts_with("unknown field `reasons`") && unknown.hint.is_none(), "{unknown}");
         let list = parse_object::<Body>(format!("[{}]", "1,".repeat(40)).as_bytes()).unwrap_err();

@@ -7,7 +7,7 @@
 //! double underscore are ignored, because container platforms set such variables automatically.
 //!
 //! The crate also has what a config refers to and what its messages need: the [`builtin`] policies, JSON as people
-//! write it ([`json_input`]), and times and amounts as [`text`].
+//! write it ([`json_input`]), times and amounts as [`text`], and the limited reading of users' files ([`input`]).
 //!
 //! Invariant: no TOML type leaves this crate.
 #![cfg_attr(
@@ -23,6 +23,7 @@
 #![forbid(unsafe_code)]
 
 pub mod builtin;
+pub mod input;
 pub mod json;
 pub mod json_input;
 pub mod problem;
@@ -43,7 +44,6 @@ use std::path::{Path, PathBuf};
 
 use ipnet::IpNet;
 use kernel::base::id::NodeId;
-use kernel::base::text::decode;
 use kernel::machine::settings::Settings;
 use kernel::policies::decide::Slot;
 use kernel::supers::permits::TrustedRole;
@@ -346,13 +346,20 @@ pub fn load(path: &Path, env: &[(String, String)]) -> Result<Config, ConfigError
     parse(path, &read_source(path)?, env)
 }
 
+/// Maximum size of a config file: several times the largest configs of all its policies.
+const FILE_BYTES: u64 = 4 << 20;
+
 fn read_source(path: &Path) -> Result<String, ConfigError> {
     let problem = |message: String, hint: String| {
         ConfigError::new(vec![ConfigProblem { location: SourceLocation::File(path.into()), message, hint }])
     };
-    let bytes = std::fs::read(path).map_err(|error| {
+    input::read_text(path, FILE_BYTES).map_err(|error| {
         let kind = error.kind();
-        let hint = if kind == std::io::ErrorKind::IsADirectory {
+        let hint = if let Some(hint) = input::text_hint(&error) {
+            hint.into()
+        } else if input::is_too_large(&error) {
+            "name the node's config file, such as node.toml".into()
+        } else if kind == std::io::ErrorKind::IsADirectory {
             format!("name the file: {}", path.join("node.toml").display())
         } else if kind == std::io::ErrorKind::NotFound {
             "write one with `pingward init --role super`, or name it with --config FILE".into()
@@ -360,9 +367,7 @@ fn read_source(path: &Path) -> Result<String, ConfigError> {
             "check the path and its permissions".into()
         };
         problem(format!("cannot be read: {error}"), hint)
-    })?;
-    let text = decode(&bytes).map_err(|error| problem(format!("cannot be read: {error}"), error.hint().into()))?;
-    Ok(text.into_owned())
+    })
 }
 
 /// Like [`load`], for text that was already read.

@@ -1,4 +1,4 @@
-//! Formats counts, durations and times in messages.
+//! Formats counts, durations and times in messages, and reads times that people type.
 
 use std::fmt::Display;
 
@@ -42,6 +42,19 @@ pub fn format_utc(ms: u64) -> String {
     time.map_or_else(|| "-".into(), |time| time.to_zoned(TimeZone::UTC).strftime("%Y-%m-%d %H:%M:%SZ").to_string())
 }
 
+/// Reads a time with its offset: RFC 3339, or with a space before the offset, or with `UTC` or `GMT` as the offset.
+#[must_use]
+pub fn parse_time(text: &str) -> Option<Timestamp> {
+    text.parse().ok().or_else(|| {
+        let in_utc = ["UTC", "utc", "GMT", "Z"].into_iter().find_map(|name| text.strip_suffix(name));
+        let (time, offset) = match in_utc {
+            Some(time) => (time, "Z"),
+            None => text.rsplit_once(' ').filter(|(_, offset)| offset.starts_with(['+', '-']))?,
+        };
+        format!("{}{offset}", time.trim_end()).parse().ok()
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -57,6 +70,18 @@ mod tests {
             (90_000_000, "1 d 1 h"),
         ] {
             assert_eq!(format_duration(ms), text);
+        }
+    }
+
+    #[test]
+    fn a_time_is_read_if_it_has_one_meaning() {
+        for text in
+            ["1970-01-01T10:00Z", "1970-01-01 10:00 UTC", "1970-01-01 11:00 +01:00", "1970-01-01 05:00:00 -0500"]
+        {
+            assert_eq!(parse_time(text).map(Timestamp::as_second), Some(36_000), "{text}");
+        }
+        for text in ["1970-01-01 10:00", "1970-01-01 10:00 CST", "1970-01-01 UTC", "1970-01-01 10:00+01:00 UTC"] {
+            assert_eq!(parse_time(text), None, "{text}");
         }
     }
 

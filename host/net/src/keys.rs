@@ -17,6 +17,7 @@ use api::directory::Directory;
 use api::envelope::{Envelope, EnvelopeSignature};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
+use config::input::{Limited, is_too_large};
 use ed25519_dalek::{Signer as _, SigningKey};
 use hmac::{Hmac, KeyInit as _, Mac as _};
 use kernel::base::envelope::{DIRECTORY_TYPE, PARTIAL_TYPE, pae};
@@ -34,8 +35,8 @@ use crate::files::{LOG_FILE, STATE_FILE, create_private_dir, write_new};
 pub const PKCS8: [u8; 16] = [0x30, 0x2e, 2, 1, 0, 0x30, 5, 6, 3, 0x2b, 0x65, 0x70, 4, 0x22, 4, 0x20];
 /// The data folder of a node that has joined a cluster contains at least one of these files.
 const JOINED_NODE_FILES: [&str; 4] = [crate::known_peers::FILE, crate::files::RECORDS_FILE, STATE_FILE, LOG_FILE];
-/// Maximum number of bytes that are read from a key file. Valid files are shorter.
-const FILE_BYTES: u64 = 4 << 10;
+/// Maximum size of a key file, which may have comments or certificates after the key.
+const FILE_BYTES: u64 = 64 << 10;
 
 /// The private key of a node or a wallet. `Debug` prints the public key only.
 #[derive(Clone)]
@@ -145,9 +146,11 @@ impl NodeKey {
             return Err(KeyError::FileNotPrivate { path: path_text(path), mode });
         }
         // Allocate once: a buffer that grows would leave copies of the key in memory.
-        let mut pem = Zeroizing::new(Vec::with_capacity(FILE_BYTES as usize));
-        file.take(FILE_BYTES).read_to_end(&mut pem).map_err(disk)?;
-        Self::from_pem(&pem).ok_or_else(|| KeyError::NotAKey { path: path_text(path) })
+        let mut pem = Zeroizing::new(Vec::with_capacity(FILE_BYTES as usize + 1));
+        let not_a_key = || KeyError::NotAKey { path: path_text(path) };
+        let read = Limited::new(file, "the file", FILE_BYTES).read_to_end(&mut pem);
+        read.map_err(|error| if is_too_large(&error) { not_a_key() } else { disk(error) })?;
+        Self::from_pem(&pem).ok_or_else(not_a_key)
     }
 
     /// Reads a key file, or creates it if it does not exist. The flag is `true` if it was created.

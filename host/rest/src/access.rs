@@ -5,7 +5,7 @@
 //! token.
 
 use std::fs::File;
-use std::io::{self, Read as _};
+use std::io;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
@@ -16,6 +16,7 @@ use axum::http::uri::Authority;
 use axum::http::{HeaderMap, Method, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse as _, Response};
+use config::input::{Limited, is_too_large};
 use kernel::base::id::Digest;
 use kernel::base::text::decode;
 use kernel::machine::command::AuthMethod;
@@ -87,8 +88,10 @@ impl AdminAuth {
                 if mode & 0o077 != 0 {
                     return Err(TokenError::Open { path, mode });
                 }
-                let mut bytes = Vec::new();
-                file.take(1_024).read_to_end(&mut bytes).map_err(failed)?;
+                let bytes = match Limited::new(file, "the file", 1_024).into_bytes() {
+                    Err(error) if is_too_large(&error) => return Err(TokenError::Malformed { path }),
+                    read => read.map_err(failed)?,
+                };
                 // An editor may have added a byte-order mark.
                 let text = decode(&bytes).unwrap_or_default();
                 let token = text.trim();

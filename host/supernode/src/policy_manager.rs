@@ -5,7 +5,6 @@
 //! policy fails admission, the active policy stays and the caller gets the findings.
 
 use std::collections::BTreeMap;
-use std::path::Path;
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
@@ -389,9 +388,13 @@ impl PolicyManager {
             },
             Component::File(path) => {
                 let path = path.clone();
-                let read = tokio::task::spawn_blocking(move || read_bounded(&path)).await;
+                let read =
+                    tokio::task::spawn_blocking(move || config::input::read_bytes(&path, COMPONENT_BYTES as u64)).await;
                 match read.map_err(|_| PolicyError::Compiler)? {
                     Ok(bytes) => Ok(Ok(bytes.into())),
+                    Err(error) if config::input::is_too_large(&error) => {
+                        refused(format!("{error}; build it with `pingward policy build`"))
+                    }
                     Err(error) => {
                         refused(format!("the file cannot be read: {error}; check the path and its permissions"))
                     }
@@ -447,12 +450,4 @@ fn unexpected_reply(step: &'static str, reply: &Reply) -> PolicyError {
 
 fn digest_of(bytes: &[u8], config: &str) -> Digest {
     Digest::of_policy(Digest::of(bytes), Digest::of(config.as_bytes()))
-}
-
-/// Reads a component, up to one byte over the limit, so that admission can report that it is too big.
-fn read_bounded(path: &Path) -> std::io::Result<Vec<u8>> {
-    use std::io::Read as _;
-    let mut bytes = Vec::new();
-    std::fs::File::open(path)?.take(COMPONENT_BYTES as u64 + 1).read_to_end(&mut bytes)?;
-    Ok(bytes)
 }

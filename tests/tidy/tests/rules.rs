@@ -355,6 +355,24 @@ fn there_are_no_unfinished_parts_or_skipped_tests() {
 }
 
 #[test]
+fn commands_read_input_with_a_limit() {
+    let unlimited = ["fs::read(", "fs::read_to_string(", ".read_to_string(", ".read_line(", ".read_until("];
+    for path in
+        ["cli", "commands", "config"].iter().flat_map(|name| files(&root().join("host").join(name).join("src"), ".rs"))
+    {
+        let name = path.strip_prefix(root()).unwrap().to_str().unwrap();
+        if name.contains("test") || name.ends_with("config/src/input.rs") {
+            continue;
+        }
+        let text = std::fs::read_to_string(&path).unwrap();
+        let code = text.split("mod tests {").next().unwrap();
+        let found =
+            code.lines().find(|line| unlimited.iter().any(|call| line.contains(call)) && !line.contains("\"/proc/"));
+        assert_eq!(found, None, "{name}: read it with `config::input`");
+    }
+}
+
+#[test]
 fn every_metric_is_updated() {
     let crates = ["rest", "server", "follower", "validator", "supernode"].map(|name| root().join("host").join(name));
     let (metrics, sources): (Vec<PathBuf>, Vec<PathBuf>) =

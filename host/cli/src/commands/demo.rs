@@ -84,12 +84,12 @@ fn policy(text: &str) -> Result<(Slot, PolicySource), String> {
     Ok((slot, demo::source(slot, component, None).map_err(|error| error.to_string())?))
 }
 
-/// Parses `SLOT=JSON` or `SLOT=@FILE`. Returns the config in its canonical form.
+/// Parses `SLOT=JSON`, `SLOT=FILE` or `SLOT=@FILE`. Returns the config in its canonical form.
 fn policy_config(text: &str) -> Result<(Slot, String), String> {
     const FORM: &str = "write SLOT=JSON, such as ban={\"warn\":2}, or SLOT=@FILE";
     let (name, config) = text.split_once('=').ok_or(FORM)?;
     let slot = slot(name)?;
-    let config = match config.strip_prefix('@') {
+    let config = match config.strip_prefix('@').or_else(|| std::path::Path::new(config).is_file().then_some(config)) {
         Some(file) => read_config(file).map_err(|failure| format!("{file}: {}", failure.message))?,
         None => json::canonical(config).map_err(|error| format!("{error}; {FORM}"))?,
     };

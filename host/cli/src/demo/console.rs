@@ -1,8 +1,8 @@
 //! The fault console: reads commands from standard input.
 
-use std::io::{BufRead as _, Read as _};
 use std::time::Duration;
 
+use config::input::{is_too_large, read_line};
 use config::nearest;
 use kernel::policies::decide::Slot;
 use tokio::sync::mpsc;
@@ -94,12 +94,14 @@ pub fn read_commands() -> Option<Commands> {
     let thread = std::thread::Builder::new().name("console".into()).spawn(move || {
         let mut input = std::io::stdin().lock();
         loop {
-            let mut line = Vec::new();
-            match input.by_ref().take(LINE_BYTES).read_until(b'\n', &mut line) {
-                Ok(0) | Err(_) => return,
-                Ok(_) => {}
-            }
-            let line = String::from_utf8_lossy(&line);
+            let line = match read_line(&mut input, LINE_BYTES) {
+                Ok(line) if !line.is_empty() => line,
+                Err(error) if is_too_large(&error) => {
+                    let _closed = commands.blocking_send(Err(format!("{error}; no more commands are read")));
+                    return;
+                }
+                Ok(_) | Err(_) => return,
+            };
             if let Some(command) = parse(&line)
                 && commands.blocking_send(command).is_err()
             {

@@ -1,10 +1,12 @@
 //! TLS for an `https://` API. The server's certificate must come from an authority that this machine trusts.
 
-use std::io;
+use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
+use std::{env, io};
 
 use rustls::crypto::ring;
-use rustls::pki_types::{ServerName, UnixTime};
+use rustls::pki_types::pem::PemObject as _;
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::{CertificateError, ClientConfig, Error, RootCertStore};
 use rustls_native_certs::CertificateResult;
 use tokio::net::TcpStream;
@@ -13,8 +15,11 @@ use tokio_rustls::client::TlsStream;
 
 use super::printable;
 use crate::failure::Failure;
+use crate::files::read_failure;
 use crate::text::format_utc;
 
+/// Maximum size of SSL_CERT_FILE. All public authorities together need less than 1 MiB.
+const AUTHORITIES_BYTES: u64 = 16 << 20;
 /// How to trust an authority that the system does not know.
 const AUTHORITY_HINT: &str =
     "for a private authority, set SSL_CERT_FILE to the file with its certificate (PEM, BEGIN CERTIFICATE)";
@@ -40,14 +45,28 @@ impl Tls {
         })?;
         let config = match self.config.get() {
             Some(config) => Arc::clone(config),
-            // This reads SSL_CERT_FILE and SSL_CERT_DIR, or else the system's authorities.
             None => {
-                let config = client_config(rustls_native_certs::load_native_certs())?;
+                let config = client_config(load_authorities()?)?;
                 Arc::clone(self.config.get_or_init(|| config))
             }
         };
         TlsConnector::from(config).connect(name, stream).await.map_err(|error| handshake_failure(host, &error))
     }
+}
+
+/// Reads SSL_CERT_FILE and SSL_CERT_DIR, or else the system's authorities.
+fn load_authorities() -> Result<CertificateResult, Failure> {
+    // The library would read SSL_CERT_FILE without a limit.
+    let file = env::var_os("SSL_CERT_FILE").map(PathBuf::from).filter(|file| file.exists());
+    let Some(file) = file else { return Ok(rustls_native_certs::load_native_certs()) };
+    let pem = config::input::read_bytes(&file, AUTHORITIES_BYTES)
+        .map_err(|error| read_failure(&error, "SSL_CERT_FILE", AUTHORITY_HINT).at(file.display().to_string()))?;
+    let mut found = CertificateResult::default();
+    found.certs.extend(CertificateDer::pem_slice_iter(&pem).flatten());
+    for folder in env::var_os("SSL_CERT_DIR").iter().flat_map(env::split_paths) {
+        found.certs.extend(rustls_native_certs::load_certs_from_paths(None, Some(&folder)).certs);
+    }
+    Ok(found)
 }
 
 fn client_config(found: CertificateResult) -> Result<Arc<ClientConfig>, Failure> {

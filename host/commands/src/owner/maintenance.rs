@@ -3,7 +3,7 @@
 use api::payload::{MaintenanceEndPayload, MaintenancePayload};
 use api::view::{MaintenanceList, MaintenanceView, NextMaintenance};
 use clap::{Args, Subcommand};
-use jiff::Timestamp;
+use config::text::parse_time;
 use kernel::base::envelope::{MAINTENANCE_END_TYPE, MAINTENANCE_TYPE};
 use kernel::base::text::trim_copied;
 
@@ -109,7 +109,7 @@ impl Maintenance {
 
 /// Parses a time. It must have an offset: a guessed time zone would leave the node unprotected.
 fn time_ms(text: &str) -> Result<u64, &'static str> {
-    let ms = trim_copied(text).parse::<Timestamp>().ok().and_then(|time| u64::try_from(time.as_millisecond()).ok());
+    let ms = parse_time(trim_copied(text)).and_then(|time| u64::try_from(time.as_millisecond()).ok());
     ms.ok_or("write date, time and offset, such as 2027-01-31T22:00Z for UTC, or 2027-01-31T23:00+01:00")
 }
 
@@ -138,7 +138,9 @@ mod tests {
             assert_eq!(duration_ms(text), Ok(5_400_000), "{text}");
         }
         assert!(["30", "-5m", "0s"].iter().all(|text| duration_ms(text).is_err()));
-        for text in ["1970-01-01 01:00:00Z", "1970-01-01T02:00+01:00"] {
+        for text in
+            ["1970-01-01 01:00:00Z", "1970-01-01T02:00+01:00", "1970-01-01 01:00 UTC", "1970-01-01 02:00 +01:00"]
+        {
             assert_eq!(time_ms(text), Ok(3_600_000), "{text}");
         }
         assert!(time_ms("2027-01-31T22:00").is_err());

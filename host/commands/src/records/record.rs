@@ -1,6 +1,5 @@
 //! Commands for users' records: submit, get, list and watch them, and retry a batch.
 
-use std::io::Read as _;
 use std::path::PathBuf;
 
 use api::envelope::{Envelope, from_base64};
@@ -9,6 +8,7 @@ use api::header::{Header, random_nonce};
 use api::request::RetryBody;
 use api::view::{CertificateView, RecordView, RecordsPage, Submitted};
 use clap::{Args, Subcommand, ValueEnum};
+use config::input;
 use http::Method;
 use kernel::base::envelope::RECORD_TYPE;
 use kernel::base::id::IdPrefix;
@@ -108,23 +108,18 @@ impl Submit {
 }
 
 fn read_body(file: &std::path::Path) -> Result<Vec<u8>, Failure> {
-    let read_failed = |error: std::io::Error| {
-        Failure::new(format!("{} cannot be read: {error}", file.display()), "name a file, or `-` for standard input")
-    };
-    let mut body = Vec::new();
-    let max_bytes = RECORD_BODY as u64 + 1;
-    if file.as_os_str() == "-" {
-        std::io::stdin().take(max_bytes).read_to_end(&mut body).map_err(read_failed)?;
+    let read = if file.as_os_str() == "-" {
+        input::Limited::new(std::io::stdin(), "the body", RECORD_BODY as u64).into_bytes()
     } else {
-        std::fs::File::open(file).map_err(read_failed)?.take(max_bytes).read_to_end(&mut body).map_err(read_failed)?;
-    }
-    if body.len() > RECORD_BODY {
-        return Err(Failure::new(
-            format!("the body has more than {RECORD_BODY} bytes"),
-            "split it into several records, or record its digest and store the data elsewhere",
-        ));
-    }
-    Ok(body)
+        input::read_bytes(file, RECORD_BODY as u64)
+    };
+    read.map_err(|error| {
+        if input::is_too_large(&error) {
+            let hint = "split it into several records, or record its digest and store the data elsewhere";
+            return Failure::new(format!("the body has more than {RECORD_BODY} bytes"), hint);
+        }
+        Failure::new(format!("{} cannot be read: {error}", file.display()), "name a file, or `-` for standard input")
+    })
 }
 
 /// A record in an envelope that the key has signed.

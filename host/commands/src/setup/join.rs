@@ -10,7 +10,7 @@ use kernel::base::id::ProtocolVersion;
 use kernel::supers::permits::Applicant;
 use net::joining::applicant::token_file;
 use net::joining::client::{Description, SetupClient, SetupError};
-use net::joining::token::JoinToken;
+use net::joining::token::{JoinToken, TOKEN_BYTES};
 use net::keys::NodeKey;
 use net::known_peers::KnownPeers;
 use net::{files, keys};
@@ -27,7 +27,6 @@ use crate::options::output::OutputOptions;
 use crate::program::Program;
 use crate::text::note;
 
-const TOKEN_BYTES: u64 = 16 << 10;
 const TOKEN_HINT: &str = "ask the cluster's operator for a token from `pingward token create`";
 
 /// Join a cluster with a token from its operator, and run the node

@@ -19,8 +19,10 @@ pub enum DecodeError {
     BrokenUtf16,
     /// The text has zero bytes, which are typical for UTF-16 without a byte-order mark.
     ZeroBytes,
-    /// The data is compressed.
-    Compressed,
+    /// The data is compressed in the format with this name.
+    Compressed(&'static str),
+    /// A database of SQLite, in which monitoring systems store their checks.
+    Database,
     /// A workbook of a spreadsheet program, or another ZIP archive.
     Workbook,
 }
@@ -31,7 +33,8 @@ impl DecodeError {
     pub const fn hint(&self) -> &'static str {
         match self {
             Self::NotUtf8 { .. } | Self::BrokenUtf16 | Self::ZeroBytes => "save it as UTF-8",
-            Self::Compressed => "decompress it first",
+            Self::Compressed(_) => "decompress it first",
+            Self::Database => "export a table as text: sqlite3 -csv -header FILE 'select * from TABLE'",
             Self::Workbook => "save it as text: in a spreadsheet program, choose `CSV UTF-8`",
         }
     }
@@ -43,7 +46,8 @@ impl fmt::Display for DecodeError {
             Self::NotUtf8 { line } => write!(f, "line {line} is not UTF-8"),
             Self::BrokenUtf16 => f.write_str("this is incomplete UTF-16"),
             Self::ZeroBytes => f.write_str("this is not UTF-8, but UTF-16 or no text"),
-            Self::Compressed => f.write_str("this is compressed, not text"),
+            Self::Compressed(format) => write!(f, "this is compressed with {format}, not text"),
+            Self::Database => f.write_str("this is an SQLite database, not text"),
             Self::Workbook => f.write_str("this is a workbook or a ZIP archive, not text"),
         }
     }
@@ -52,8 +56,13 @@ impl fmt::Display for DecodeError {
 impl core::error::Error for DecodeError {}
 
 /// The first bytes of common formats that are not text.
-const OTHER_FORMATS: [(&[u8], DecodeError); 3] = [
-    (b"\x1f\x8b", DecodeError::Compressed),
+const OTHER_FORMATS: [(&[u8], DecodeError); 8] = [
+    (b"\x1f\x8b", DecodeError::Compressed("gzip")),
+    (b"\xfd7zXZ\0", DecodeError::Compressed("xz")),
+    (b"\x28\xb5\x2f\xfd", DecodeError::Compressed("zstd")),
+    (b"\x04\x22\x4d\x18", DecodeError::Compressed("lz4")),
+    (b"7z\xbc\xaf\x27\x1c", DecodeError::Compressed("7-Zip")),
+    (b"SQLite format 3\0", DecodeError::Database),
     (b"PK\x03\x04", DecodeError::Workbook),
     // Workbooks before Excel 2007.
     (b"\xd0\xcf\x11\xe0", DecodeError::Workbook),
@@ -66,6 +75,10 @@ const OTHER_FORMATS: [(&[u8], DecodeError); 3] = [
 pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, DecodeError> {
     if let Some((_, error)) = OTHER_FORMATS.iter().find(|(start, _)| bytes.starts_with(start)) {
         return Err(*error);
+    }
+    // A text can begin with `BZh`, so the mark of the first block is compared too.
+    if matches!(bytes, [b'B', b'Z', b'h', _, block @ ..] if block.starts_with(b"1AY&SY")) {
+        return Err(DecodeError::Compressed("bzip2"));
     }
     if let Some(rest) = bytes.strip_prefix(b"\xff\xfe") {
         return decode_utf16(rest, u16::from_le_bytes).map(Cow::Owned);
@@ -230,7 +243,11 @@ mod tests {
             (b"\xff\xfea", DecodeError::BrokenUtf16, "UTF-8"),
             (b"\xff\xfe\x00\xd8", DecodeError::BrokenUtf16, "UTF-8"),
             (b"\xff\xfe\x00\x00a\x00\x00\x00", DecodeError::ZeroBytes, "UTF-8"),
-            (b"\x1f\x8b\x08", DecodeError::Compressed, "decompress"),
+            (b"\x1f\x8b\x08", DecodeError::Compressed("gzip"), "decompress"),
+            (b"\xfd7zXZ\0\0", DecodeError::Compressed("xz"), "decompress"),
+            (b"\x28\xb5\x2f\xfd\x04", DecodeError::Compressed("zstd"), "decompress"),
+            (b"BZh91AY&SY\xc1", DecodeError::Compressed("bzip2"), "decompress"),
+            (b"SQLite format 3\0\x10", DecodeError::Database, "sqlite3 -csv"),
             (b"PK\x03\x04xl/workbook.xml", DecodeError::Workbook, "CSV"),
         ] {
             assert_eq!(decode(bytes), Err(error), "{bytes:?}");

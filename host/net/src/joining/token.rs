@@ -11,6 +11,8 @@ use wire::setup::TokenContent;
 
 use crate::dial::host_port;
 
+/// Maximum size of a file with a token.
+pub const TOKEN_BYTES: u64 = 16 << 10;
 /// The checksum detects a token that was cut or changed while it was copied.
 const CHECKSUM_BYTES: usize = 4;
 

@@ -1,10 +1,11 @@
 //! Reads the component and the config that a command names, and starts the engine that runs them.
 
+use std::io::ErrorKind;
 use std::path::Path;
 
 use commands::failure::Failure;
-use commands::files::read_text;
-use config::json;
+use commands::files::{read_failure, read_text};
+use config::{input, json};
 use kernel::base::limits::COMPONENT_BYTES;
 use kernel::machine::settings::Settings;
 use kernel::policies::decide::Slot;
@@ -36,32 +37,30 @@ pub fn slot_of(engine: &policy::Engine, bytes: &[u8], file: &Path) -> Result<Slo
 }
 
 pub fn read_component(file: &Path) -> Result<Vec<u8>, Failure> {
-    let failed = |message: String, hint: &str| Failure::new(message, hint).at(file.display().to_string());
-    let size = std::fs::metadata(file)
-        .map_err(|error| {
-            failed(format!("the component cannot be read: {error}"), "`pingward policy build DIR` creates one")
-        })?
-        .len();
-    if size > COMPONENT_BYTES as u64 {
-        return Err(failed(
-            format!("the component has {size} bytes; the limit is {COMPONENT_BYTES}"),
+    input::read_bytes(file, COMPONENT_BYTES as u64).map_err(|error| {
+        let hint = if input::is_too_large(&error) {
             "build it in release mode without debug information, as `pingward policy build` does; Python interpreters \
-             and SpiderMonkey are too large: for JavaScript, use `pingward policy new NAME --lang js`",
-        ));
-    }
-    std::fs::read(file)
-        .map_err(|error| failed(format!("the component cannot be read: {error}"), "check the path and its permissions"))
+             and SpiderMonkey are too large: for JavaScript, use `pingward policy new NAME --lang js`"
+        } else if error.kind() == ErrorKind::NotFound {
+            "`pingward policy build DIR` creates one"
+        } else {
+            "check the path and its permissions"
+        };
+        read_failure(&error, "the component", hint).at(file.display().to_string())
+    })
 }
 
 /// Maximum size of a file with a policy's config. Spaces and line ends do not count towards the config's own limit.
 const CONFIG_FILE_BYTES: u64 = 1 << 20;
 
+/// Reads a config that is given as JSON, as `FILE` or as `@FILE`, and returns its canonical form.
 pub fn read_config(text: &str) -> Result<String, Failure> {
     let (json, location) = if text.trim_start().starts_with('{') {
         (text.to_string(), "--config".to_string())
     } else {
         let hint = "--config takes JSON that begins with { or the path of a file";
-        (read_text(Path::new(text), "the config", CONFIG_FILE_BYTES, hint)?, text.to_string())
+        let file = text.strip_prefix('@').filter(|_| !Path::new(text).exists()).unwrap_or(text);
+        (read_text(Path::new(file), "the config", CONFIG_FILE_BYTES, hint)?, file.to_string())
     };
     json::canonical(&json)
         .map_err(|error| Failure::new(error.to_string(), "write it as JSON, such as {\"warn\":2}").at(location))
@@ -72,12 +71,18 @@ mod tests {
     use super::*;
 
     #[test]
+    fn an_endless_component_is_rejected() {
+        assert_eq!(read_component(Path::new("/dev/zero")).unwrap_err().message, "the file has more than 4194304 bytes");
+    }
+
+    #[test]
     fn a_config_is_json_or_a_file_with_json() {
         assert_eq!(read_config(" { \"b\": 1, \"a\": 2 }").unwrap(), r#"{"a":2,"b":1}"#);
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("c.json");
         std::fs::write(&file, "{ \"a\": 2 }").unwrap();
         assert_eq!(read_config(file.to_str().unwrap()).unwrap(), r#"{"a":2}"#);
+        assert_eq!(read_config(&format!("@{}", file.display())).unwrap(), r#"{"a":2}"#);
         std::fs::write(&file, "\u{feff}{ \"a\": 2 }\r\n").unwrap();
         assert_eq!(read_config(file.to_str().unwrap()).unwrap(), r#"{"a":2}"#);
         assert!(read_config("{\"a\":1.5}").unwrap_err().message.contains("a fraction"));

@@ -92,7 +92,8 @@ pub fn write_new_file(folder: &Path, stem: &str, text: &str) -> std::io::Result<
         match OpenOptions::new().write(true).create_new(true).open(&path) {
             Ok(mut file) => return file.write_all(text.as_bytes()).map(|()| path),
             Err(error) if error.kind() == ErrorKind::AlreadyExists => {
-                if std::fs::read_to_string(&path).is_ok_and(|existing| existing == text) {
+                if config::input::read_bytes(&path, text.len() as u64).is_ok_and(|existing| existing == text.as_bytes())
+                {
                     return Ok(path);
                 }
             }
