@@ -1,33 +1,46 @@
-//! Reads uptime traces from CSV files, as monitoring systems and spreadsheet programs export them.
+//! Reads uptime traces, as monitoring systems and spreadsheet programs export them.
 //!
-//! The header decides what the rows mean ([`header`]). The rows become marks on a time line, and [`timeline`] cuts that
-//! line into rounds. A file with two possible meanings is rejected, and the error says how to choose one.
+//! [`layout`] decides what the columns of a CSV file mean. Its rows ([`table`]), or the series of a [`json`] file, become
+//! marks on a time line, and [`timeline`] cuts that line into rounds. A file with two possible meanings is rejected, and
+//! the error says how to choose one ([`doubts`]).
 
-mod cells;
+mod doubts;
+mod exports;
 mod header;
+mod json;
+mod layout;
+mod nodes;
 mod sheet;
+mod source;
+mod status;
+mod summary;
+mod table;
 mod timeline;
+mod times;
 
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use cells::Clock;
-use clap::ValueEnum;
+use clap::{Args, ValueEnum};
 use commands::failure::Failure;
-use header::{Layout, TimeColumn};
+use commands::options::duration::duration_ms;
+use doubts::Doubts;
+use exports::Program;
 use kernel::replay::backtest::Trace;
 use kernel::round::Presence;
-use sheet::{Row, Sheet};
+use nodes::Nodes;
+use sheet::Sheet;
+use source::Source;
+use status::Statuses;
 use store::RoundFilter;
+use summary::{Columns, Share, Summary};
 use timeline::{Mark, Meaning, Timeline};
+use times::{Clock, DateOrder};
 
-/// Maximum number of nodes: the largest queue of a cluster.
-const MAX_NODES: usize = 1_000_000;
-/// Maximum length of a node's name, which may be a URL or a list of labels.
-const NAME_BYTES: usize = 1_000;
 const INTERVALS_SUFFIX: &str = ".intervals.csv";
 const SNAPSHOTS_SUFFIX: &str = ".snapshots.csv";
+/// Maximum number of names or values that a message lists.
+const LISTED: usize = 15;
 
 /// What a row with a time and a status means.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -39,13 +52,32 @@ pub enum RowKind {
 }
 
 /// How to read a trace. Without a value, the file decides.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Args)]
 pub struct TraceOptions {
-    /// A file with the times at which the network was observed.
-    pub snapshots: Option<PathBuf>,
-    pub interval_ms: Option<u64>,
-    pub rows: Option<RowKind>,
-    pub filter: RoundFilter,
+    /// The times at which the network was observed; other rounds are unknown. NAME.intervals.csv uses NAME.snapshots.csv
+    #[arg(long, value_name = "CSV", help_heading = "Trace")]
+    snapshots: Option<PathBuf>,
+    /// The length of a round, such as 5m; the default is the usual time between two checks
+    #[arg(long = "interval", value_name = "DURATION", help_heading = "Trace", value_parser = duration_ms)]
+    interval_ms: Option<u64>,
+    /// What a row with a time and a status means
+    #[arg(long, value_enum, value_name = "KIND", help_heading = "Trace")]
+    rows: Option<RowKind>,
+    /// The columns that together name a node, such as host,port: names or numbers from 1; in JSON, labels
+    #[arg(long, value_name = "COLUMNS", value_delimiter = ',', help_heading = "Trace")]
+    node_column: Vec<String>,
+    /// The column with the time, or two columns with the date and the time of day
+    #[arg(long, value_name = "COLUMNS", value_delimiter = ',', help_heading = "Trace")]
+    time_column: Vec<String>,
+    /// The column with the status, or the field if InfluxDB 2 exported several
+    #[arg(long, value_name = "COLUMN", help_heading = "Trace")]
+    status_column: Option<String>,
+    /// The statuses that mean up, such as 0, OK,WARNING or 200-399; the others mean down
+    #[arg(long, value_name = "VALUES", value_delimiter = ',', help_heading = "Trace")]
+    up: Vec<String>,
+    /// The order of day, month and year in dates such as 01/02/2026
+    #[arg(long, value_enum, value_name = "ORDER", help_heading = "Trace")]
+    date_order: Option<DateOrder>,
 }
 
 /// A trace, and how its file was understood.
@@ -56,58 +88,102 @@ pub struct TraceFile {
     pub skipped_rounds: u64,
     /// Whether the times are real. Otherwise the file only counts hours or rounds.
     pub has_dates: bool,
-    /// The names of the files, without folders.
-    pub files: Vec<String>,
-    /// What the rows were taken to mean.
-    pub meaning: &'static str,
+    pub summary: Summary,
+}
+
+/// The rows of a file, before they are cut into rounds.
+struct Content {
+    marks: Vec<Mark>,
+    nodes: Nodes,
+    statuses: Statuses,
+    /// `None` if the rows have a status, and so are checks or changes.
+    meaning: Option<Meaning>,
+    columns: Columns,
+    program: Option<Program>,
+    /// Unused columns that could identify a node.
+    alternatives: Vec<String>,
+    /// A node that has two values of such a column at the same time, and the column.
+    overlap: Option<(u32, String)>,
 }
 
 /// Reads a trace from a file, or from a folder with one trace.
-pub fn read(path: &Path, options: &TraceOptions) -> Result<TraceFile, Failure> {
+pub fn read(path: &Path, options: &TraceOptions, filter: &RoundFilter) -> Result<TraceFile, Failure> {
+    if options.time_column.len() > 2 {
+        return Err(Failure::usage("--time-column has too many columns", "name one, or the date and the time of day"));
+    }
     let path = if path.is_dir() { only_trace_in(path)? } else { path.into() };
     let snapshots = options.snapshots.clone().or_else(|| {
         let name = format!("{}{SNAPSHOTS_SUFFIX}", file_name(&path).strip_suffix(INTERVALS_SUFFIX)?);
         Some(path.with_file_name(name)).filter(|path| path.exists())
     });
-    let mut clock = Clock::new(options.interval_ms);
-    let (sheet, layout) = Sheet::open(&path, Layout::of, header::TRACE_HINT)?;
-    let (mut nodes, mut marks) = (Nodes::default(), Vec::new());
-    sheet.for_each_row(|row| read_row(row, &layout, &mut clock, &mut nodes, &mut marks))?;
-    drop(sheet);
-    let observed = snapshots.as_deref().map(|path| read_snapshots(path, &mut clock)).transpose()?;
     let at_file = |failure: Failure| failure.at(path.display().to_string());
-    let timeline = Timeline::new(marks, nodes.0, observed);
-    let meaning = match (&layout, options.rows) {
-        (Layout::Periods { is_up: true, .. }, None) => Meaning::Uptimes,
-        (Layout::Periods { is_up: false, .. }, None) => Meaning::Outages,
-        (Layout::Long { status: None, .. }, None) => Meaning::Lists,
-        (Layout::Periods { .. } | Layout::Long { status: None, .. }, Some(_)) => {
-            return Err(at_file(Failure::usage("--rows is for a trace with a time and a status", "leave it out")));
-        }
-        (_, Some(RowKind::Changes)) => Meaning::Changes,
-        (_, None) if timeline.may_be_changes() => {
-            return Err(at_file(Failure::new(
-                "the rows can be single checks, or changes of a status that lasts until the next row",
-                "add --rows checks or --rows changes",
-            )));
-        }
-        (_, Some(RowKind::Checks) | None) => Meaning::Checks,
+    let (source, mut clock) = (Source::open(&path)?, Clock::new(options.interval_ms, options.date_order));
+    let content = if source.is_json() {
+        json::read(source, &mut clock, options).map_err(at_file)?
+    } else {
+        table::read(Sheet::open(source, &path)?, &mut clock, options)?
     };
-    let mut trace = timeline.into_trace(meaning, options.interval_ms, clock.unit_ms()).map_err(at_file)?;
-    trace.start_ms += clock.origin_ms();
-    let filter = &options.filter;
+    clock.reject_compact_dates().map_err(at_file)?;
+    let observed = snapshots.as_deref().map(|path| table::read_snapshots(path, &mut clock)).transpose()?;
+    let files = [Some(&path), snapshots.as_ref()].into_iter().flatten().map(|path| file_name(path)).collect();
+    let (mut trace, summary) = content.into_trace(observed, files, &clock, options).map_err(at_file)?;
     if !clock.has_dates() && filter.from_ms.or(filter.to_ms).is_some() {
         return Err(at_file(Failure::usage("the trace has no dates", "use round numbers in --since and --until")));
     }
     let skipped_rounds = timeline::select(&mut trace, filter).map_err(at_file)?;
-    let files = [Some(&path), snapshots.as_ref()].into_iter().flatten().map(|path| file_name(path)).collect();
-    Ok(TraceFile {
-        trace: Arc::new(trace),
-        skipped_rounds,
-        has_dates: clock.has_dates(),
-        files,
-        meaning: meaning.name(),
-    })
+    Ok(TraceFile { trace: Arc::new(trace), skipped_rounds, has_dates: clock.has_dates(), summary })
+}
+
+impl Content {
+    fn into_trace(
+        self,
+        observed: Option<Vec<u64>>,
+        files: Vec<String>,
+        clock: &Clock,
+        options: &TraceOptions,
+    ) -> Result<(Trace, Summary), Failure> {
+        let Self { marks, nodes, statuses, meaning, columns, program, alternatives, overlap } = self;
+        let timeline = Timeline::new(marks, nodes.0, observed);
+        let doubts = Doubts {
+            timeline: &timeline,
+            columns: &columns,
+            options,
+            alternatives: &alternatives,
+            overlap: overlap.as_ref(),
+        };
+        let meaning = match (meaning, options.rows) {
+            (Some(_), rows) if rows.is_some() || !options.up.is_empty() => {
+                return Err(Failure::usage(
+                    "--rows and --up are for a trace with a time and a status",
+                    "leave them out",
+                ));
+            }
+            (Some(meaning), _) => meaning,
+            (None, Some(RowKind::Changes)) => Meaning::Changes,
+            (None, None) if timeline.may_be_changes() => {
+                return Err(Failure::new(
+                    "the rows can be single checks, or changes of a status that lasts until the next row",
+                    "add --rows checks or --rows changes",
+                ));
+            }
+            (None, Some(RowKind::Checks) | None) => Meaning::Checks,
+        };
+        if meaning.is_sampled() {
+            doubts.reject_row_numbers()?;
+        }
+        let grid = timeline.grid(meaning, options.interval_ms, clock.unit_ms())?;
+        let mut notes = doubts.contradictions(meaning, grid, clock)?;
+        let checks = (meaning == Meaning::Checks).then(|| timeline.share());
+        let mut trace = timeline.into_trace(meaning, grid)?;
+        trace.start_ms += clock.origin_ms();
+        let share = checks.unwrap_or_else(|| Share::of_rounds(&trace));
+        let [up_values, down_values] = [Presence::Up, Presence::Down].map(|presence| statuses.values(presence));
+        notes.extend(doubts::inverted_status(share, &down_values, &columns, options)?);
+        notes.extend(nodes::similar_names(&trace.names).map(|(one, other)| {
+            format!("{} and {} count as two nodes; if they are one, use one spelling", quote(one), quote(other))
+        }));
+        Ok((trace, Summary { files, meaning, program, columns, share, up_values, down_values, notes }))
+    }
 }
 
 fn file_name(path: &Path) -> String {
@@ -126,99 +202,16 @@ fn only_trace_in(folder: &Path) -> Result<PathBuf, Failure> {
     }
 }
 
-/// The number of each node, by its name.
-#[derive(Default)]
-struct Nodes(BTreeMap<String, u32>);
-
-impl Nodes {
-    fn number(&mut self, name: &str) -> Result<u32, Failure> {
-        if let Some(number) = self.0.get(name) {
-            return Ok(*number);
-        }
-        if name.is_empty() {
-            return Err(Failure::new("the row has no node", "name the node in every row, or delete the row"));
-        }
-        if ["total", "totals", "sum", "grand total"].iter().any(|word| name.eq_ignore_ascii_case(word)) {
-            return Err(Failure::new(
-                format!("`{name}` looks like a sum of other rows or columns"),
-                "delete it, or rename the node",
-            ));
-        }
-        if name.len() > NAME_BYTES || name.contains(char::is_control) {
-            let hint = format!("use one line of at most {NAME_BYTES} bytes; is a quote not closed?");
-            return Err(Failure::new(format!("{} is not the name of a node", cells::quote(name)), hint));
-        }
-        if self.0.len() >= MAX_NODES {
-            return Err(Failure::new(format!("the trace has more than {MAX_NODES} nodes"), "export fewer nodes"));
-        }
-        let number = self.0.len() as u32;
-        self.0.insert(name.into(), number);
-        Ok(number)
-    }
+/// The beginning of a cell, for a message.
+fn quote(text: &str) -> String {
+    format!("`{}`", text.chars().take(60).map(|c| if c.is_control() { ' ' } else { c }).collect::<String>())
 }
 
-fn read_row(
-    row: &Row<'_>,
-    layout: &Layout,
-    clock: &mut Clock,
-    nodes: &mut Nodes,
-    marks: &mut Vec<Mark>,
-) -> Result<(), Failure> {
-    match layout {
-        Layout::Long { node, time, status } => {
-            let (node, time_ms) = (nodes.number(row.cell(*node))?, clock.read(row, time)?);
-            let presence = status.map_or(Ok(Presence::Up), |status| cells::presence(row.cell(status)))?;
-            marks.push(Mark { node, time_ms, presence });
-        }
-        Layout::Wide { time, nodes: columns } => {
-            let time_ms = clock.read(row, time)?;
-            for (column, name) in columns.iter().filter(|(column, _)| !row.cell(*column).is_empty()) {
-                let presence = cells::presence(row.cell(*column)).map_err(|failure| {
-                    let hint = format!(
-                        "{}; if the column {} names nodes, call it `node`",
-                        cells::STATUS_HINT,
-                        cells::quote(name)
-                    );
-                    Failure { hint: Some(hint), ..failure }
-                })?;
-                marks.push(Mark { node: nodes.number(name)?, time_ms, presence });
-            }
-        }
-        Layout::Periods { node, start, end, is_up } => {
-            let (during, after) = if *is_up { (Presence::Up, Presence::Down) } else { (Presence::Down, Presence::Up) };
-            let (node, start_ms) = (nodes.number(row.cell(*node))?, clock.read(row, start)?);
-            marks.push(Mark { node, time_ms: start_ms, presence: during });
-            if !cells::is_missing(row.cell(end.position)) {
-                let time_ms = clock.read(row, end)?;
-                if time_ms < start_ms {
-                    return Err(Failure::new("the period ends before it starts", "correct one of its times"));
-                }
-                marks.push(Mark { node, time_ms, presence: after });
-            }
-        }
-    }
-    Ok(())
-}
-
-/// Reads the times at which the network was observed. If the trace counts hours, a column with dates says when they were.
-fn read_snapshots(path: &Path, clock: &mut Clock) -> Result<Vec<u64>, Failure> {
-    let is_counted = clock.unit_ms().is_some();
-    let columns = |cells: &[String]| {
-        let (count, date) = (TimeColumn::count(cells), TimeColumn::date(cells));
-        if is_counted { Some((count?, date)) } else { Some((date.or(count)?, None)) }
-    };
-    let hint = "the snapshots need a column with the same kind of times as the trace, such as `time` or `hour`";
-    let (sheet, (time, date)) = Sheet::open(path, columns, hint)?;
-    let mut times = Vec::new();
-    sheet.for_each_row(|row| {
-        let time_ms = clock.read(row, &time)?;
-        if let Some(date) = &date {
-            clock.align(time_ms, Clock::new(None).read(row, date)?);
-        }
-        times.push(time_ms);
-        Ok(())
-    })?;
-    Ok(times)
+/// The first of several cells, for a message.
+fn quote_all<'a>(texts: impl IntoIterator<Item = &'a String>) -> String {
+    let mut texts = texts.into_iter();
+    let listed: Vec<String> = texts.by_ref().take(LISTED).map(|text| quote(text)).collect();
+    listed.join(", ") + if texts.next().is_some() { " and more" } else { "" }
 }
 
 #[cfg(test)]

@@ -1,13 +1,10 @@
-//! Recognises the layout of a trace by the names of its columns.
+//! Finds columns in a header by their names.
 //!
 //! Names are compared without case, spaces and punctuation. If several columns fit, the earlier name of a list wins.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
-pub const TRACE_HINT: &str = "name the columns `node,time,status` for checks, `node,up_from,down_at` for periods of \
-    uptime, or `node,down_from,up_at` for outages; or use `time` and one column for each node, with unique names";
-
-const NODE: &[&str] = &[
+pub const NODE: &[&str] = &[
     "node",
     "nodeid",
     "nodename",
@@ -28,12 +25,20 @@ const NODE: &[&str] = &[
     "key",
     "id",
 ];
-const STATUS: &[&str] = &["status", "up", "isup", "online", "presence", "state", "success", "result", "event", "value"];
-const TIME: &[&str] = &["timestamp", "datetime", "time", "unix", "ts", "checkedat", "createdat", "date"];
-const UP_FROM: &[&str] = &["upfrom", "upsince", "onlinefrom"];
-const UP_UNTIL: &[&str] = &["downat", "upuntil", "upto", "onlineuntil"];
-const DOWN_FROM: &[&str] = &["downfrom", "downsince", "outagestart"];
-const DOWN_UNTIL: &[&str] = &["upat", "downuntil", "downto", "outageend"];
+/// These apply only together with a status, because a node in a wide table may have such a name.
+pub const RARE_NODE: &[&str] =
+    &["service", "serviceid", "site", "siteid", "endpoint", "endpointid", "device", "deviceid", "storeid", "itemid"];
+/// Columns that name no node, but can tell two nodes apart.
+pub const NODE_PART: &[&str] = &["port", "job"];
+pub const STATUS: &[&str] =
+    &["status", "up", "isup", "online", "presence", "state", "success", "result", "event", "value"];
+/// These apply only together with a node.
+pub const RARE_STATUS: &[&str] = &["active", "probesuccess"];
+const TIME: &[&str] = &["timestamp", "datetime", "time", "unix", "ts", "checkedat", "createdat", "date", "clock"];
+pub const UP_FROM: &[&str] = &["upfrom", "upsince", "onlinefrom"];
+pub const UP_UNTIL: &[&str] = &["downat", "upuntil", "upto", "onlineuntil"];
+pub const DOWN_FROM: &[&str] = &["downfrom", "downsince", "outagestart"];
+pub const DOWN_UNTIL: &[&str] = &["upat", "downuntil", "downto", "outageend"];
 /// Endings of a column with times, and the unit that its numbers count. Without a unit, numbers are Unix times.
 const ENDINGS: &[(&str, Option<Unit>)] = &[
     ("", None),
@@ -64,70 +69,76 @@ pub struct TimeColumn {
 }
 
 impl TimeColumn {
+    pub fn positions(&self) -> Vec<usize> {
+        self.date.into_iter().chain([self.position]).collect()
+    }
+}
+
+pub struct Header<'a> {
+    pub cells: &'a [String],
+    /// The first column with each simplified name.
+    positions: BTreeMap<String, usize>,
+}
+
+impl<'a> Header<'a> {
+    pub fn new(cells: &'a [String]) -> Self {
+        // Prometheus's `__name__` is the name of the metric, and not of a node.
+        let named = cells.iter().enumerate().rev().filter(|(_, cell)| !cell.is_empty() && *cell != "__name__");
+        Self { cells, positions: named.map(|(at, cell)| (simplify(cell), at)).collect() }
+    }
+
+    pub fn find(&self, names: &[&str]) -> Option<usize> {
+        names.iter().find_map(|name| self.positions.get(*name).copied())
+    }
+
+    pub fn exact(&self, name: &str) -> Option<usize> {
+        self.cells.iter().position(|cell| cell == name)
+    }
+
+    /// The columns with these names, in the order of the lists.
+    pub fn all(&self, lists: &[&[&str]]) -> Vec<usize> {
+        lists.concat().into_iter().filter_map(|name| self.find(&[name])).collect()
+    }
+
+    /// The column that an option names. A number is always its position, from 1.
+    pub fn choose(&self, choice: &str) -> Option<usize> {
+        match choice.parse::<usize>() {
+            Ok(number) => number.checked_sub(1).filter(|at| *at < self.cells.len()),
+            Err(_) => self.exact(choice).or_else(|| self.find(&[&simplify(choice)])),
+        }
+    }
+
     /// The column with dates and times.
-    pub fn date(cells: &[String]) -> Option<Self> {
-        let time = Self::named(cells, TIME)?;
-        Some(Self { date: find(cells, &["date", "day"]).filter(|date| *date != time.position), ..time })
+    pub fn dates(&self) -> Option<TimeColumn> {
+        self.times_named(TIME).map(|time| self.with_date(time))
     }
 
     /// The column that is named after a unit, such as `hour`. Two of them, such as `day` and `hour`, are not understood.
-    pub fn count(cells: &[String]) -> Option<Self> {
+    pub fn counts(&self) -> Option<TimeColumn> {
         let units = ENDINGS.iter().filter(|(_, unit)| unit.is_some());
-        let mut found =
-            units.filter_map(|(name, unit)| Some(Self { position: find(cells, &[name])?, unit: *unit, date: None }));
+        let mut found = units
+            .filter_map(|(name, unit)| Some(TimeColumn { position: self.find(&[name])?, unit: *unit, date: None }));
         found.next().filter(|_| found.next().is_none())
     }
 
-    fn named(cells: &[String], names: &[&str]) -> Option<Self> {
+    pub fn times_named(&self, names: &[&str]) -> Option<TimeColumn> {
         let mut names =
             names.iter().flat_map(|name| ENDINGS.iter().map(move |(ending, unit)| (format!("{name}{ending}"), *unit)));
-        names.find_map(|(name, unit)| Some(Self { position: find(cells, &[&name])?, unit, date: None }))
+        names.find_map(|(name, unit)| Some(TimeColumn { position: self.find(&[&name])?, unit, date: None }))
+    }
+
+    /// The column at this position, with the unit that its name ends with.
+    pub fn times_at(&self, position: usize) -> TimeColumn {
+        let name = self.cells.get(position).map(|cell| simplify(cell)).unwrap_or_default();
+        let unit = ENDINGS.iter().filter(|(ending, _)| name.ends_with(ending)).find_map(|(_, unit)| *unit);
+        self.with_date(TimeColumn { position, unit, date: None })
+    }
+
+    fn with_date(&self, time: TimeColumn) -> TimeColumn {
+        TimeColumn { date: self.find(&["date", "day"]).filter(|date| *date != time.position), ..time }
     }
 }
 
-/// The positions of a trace's columns.
-#[derive(Debug)]
-pub enum Layout {
-    /// One row for each node and time. Without a status, the rows list the nodes that were up.
-    Long { node: usize, time: TimeColumn, status: Option<usize> },
-    /// One row for each time, and one column for each node.
-    Wide { time: TimeColumn, nodes: Vec<(usize, String)> },
-    /// One row for each period in which a node was up, or down.
-    Periods { node: usize, start: TimeColumn, end: TimeColumn, is_up: bool },
-}
-
-impl Layout {
-    /// The layout for a header; `None` if these cells are no header.
-    pub fn of(cells: &[String]) -> Option<Self> {
-        let node = find(cells, NODE);
-        for (start, end, is_up) in [(UP_FROM, UP_UNTIL, true), (DOWN_FROM, DOWN_UNTIL, false)] {
-            if let (Some(start), Some(end)) = (TimeColumn::named(cells, start), TimeColumn::named(cells, end)) {
-                return Some(Self::Periods { node: node?, start, end, is_up });
-            }
-        }
-        let time = TimeColumn::date(cells).or_else(|| TimeColumn::count(cells))?;
-        let is_other =
-            |(at, name): &(usize, String)| !name.is_empty() && *at != time.position && Some(*at) != time.date;
-        let others: Vec<(usize, String)> = cells.iter().cloned().enumerate().filter(is_other).collect();
-        if let Some(node) = node {
-            // Any further column could be a status under another name.
-            let status = find(cells, STATUS);
-            return (status.is_some() || others.len() == 1).then_some(Self::Long { node, time, status });
-        }
-        // A status without a node could be the checks of many nodes.
-        if find(cells, STATUS).is_some() {
-            return None;
-        }
-        // A line such as `Date:,2026-01-31` is a title.
-        let is_title = cells.iter().any(|cell| cell.ends_with(':'));
-        let names: BTreeSet<&String> = others.iter().map(|(_, name)| name).collect();
-        (!is_title && !others.is_empty() && names.len() == others.len()).then_some(Self::Wide { time, nodes: others })
-    }
-}
-
-fn find(cells: &[String], names: &[&str]) -> Option<usize> {
-    let is_named = |cell: &str, name: &str| {
-        cell.chars().filter(|c| c.is_alphanumeric()).map(|c| c.to_ascii_lowercase()).eq(name.chars())
-    };
-    names.iter().find_map(|name| cells.iter().position(|cell| is_named(cell, name)))
+pub fn simplify(name: &str) -> String {
+    name.chars().filter(|c| c.is_alphanumeric()).map(|c| c.to_ascii_lowercase()).collect()
 }

@@ -1,25 +1,40 @@
-//! Finds the header of a large CSV file, and passes on its rows one at a time.
+//! Splits the first lines of a large CSV file in search of its header, and passes on its rows one at a time.
 
+use std::cmp::Reverse;
+use std::io::{BufReader, Cursor, Read as _};
 use std::path::Path;
 
 use commands::failure::Failure;
-use commands::files::read_text;
+use config::input::{Limited, read_line};
 use csv::{ReaderBuilder, StringRecord};
 
+use super::nodes::MAX_NODES;
+use super::source::{self, ROW_BYTES, Source};
 use crate::spreadsheet::{SEPARATORS, split};
 
-/// Maximum size of a file: about 30 million checks.
-const FILE_BYTES: u64 = 1 << 30;
 /// The header must be among this many lines. Titles and comments may precede it.
 const HEADER_LINES: usize = 50;
+/// The rows in which InfluxDB 2 describes the columns of a table.
+const ANNOTATIONS: [&str; 3] = ["#group", "#datatype", "#default"];
 
 pub struct Sheet {
     location: String,
-    text: String,
-    separator: char,
-    header: Vec<String>,
-    /// The position in `text` after the header.
-    body: usize,
+    first_lines: Vec<String>,
+    rest: BufReader<Source>,
+}
+
+/// One of the first lines, split at one of the possible separators.
+pub struct Line {
+    /// From 1.
+    pub number: usize,
+    pub separator: char,
+    pub cells: Vec<String>,
+}
+
+impl Line {
+    pub fn is_comment(&self) -> bool {
+        self.cells.first().is_some_and(|cell| cell.starts_with('#'))
+    }
 }
 
 pub struct Row<'a>(&'a StringRecord);
@@ -34,50 +49,100 @@ impl Row<'_> {
 }
 
 impl Sheet {
-    /// Opens a file. Its header is the first line that `understand` accepts.
-    pub fn open<T>(path: &Path, understand: impl Fn(&[String]) -> Option<T>, hint: &str) -> Result<(Self, T), Failure> {
-        let mut text = read_text(path, "the trace", FILE_BYTES, "name a CSV file of at most 1 GiB")?;
-        if !text.contains('\n') {
-            text = text.replace('\r', "\n");
+    pub fn open(source: Source, path: &Path) -> Result<Self, Failure> {
+        let (location, mut rest) = (path.display().to_string(), BufReader::new(source));
+        let (mut first_lines, mut bytes) = (Vec::new(), 0);
+        while first_lines.len() < HEADER_LINES && bytes < ROW_BYTES {
+            let at_line = |failure: Failure| failure.at(format!("{location}:{}", first_lines.len() + 1));
+            let line = read_line(&mut rest, ROW_BYTES).map_err(|error| at_line(source::failure(&error)))?;
+            if separators().any(|separator| line.matches(separator).nth(MAX_NODES).is_some()) {
+                let message = format!("the line has more than {MAX_NODES} columns");
+                return Err(at_line(Failure::new(message, "put each row on a line of its own")));
+            }
+            bytes += line.len() as u64;
+            first_lines.push(line);
         }
-        let (location, mut body) = (path.display().to_string(), 0);
-        let found = text.split_inclusive('\n').take(HEADER_LINES).find_map(|line| {
-            body += line.len();
-            let splits =
-                SEPARATORS.into_iter().chain(['|']).filter_map(|mark| Some((mark, split(line.trim_end(), mark).ok()?)));
-            let headers = splits.filter_map(|(separator, cells)| Some((understand(&cells)?, separator, cells)));
-            headers.max_by_key(|(_, _, cells)| cells.len())
-        });
-        match found {
-            Some((columns, separator, header)) => Ok((Self { location, text, separator, header, body }, columns)),
-            None => Err(Failure::new("the file has no header with known columns", hint).at(location)),
-        }
+        Ok(Self { location, first_lines, rest })
+    }
+
+    pub fn location(&self) -> &str {
+        &self.location
+    }
+
+    /// The first lines with content. Each occurs once for each separator in it; the one with the most cells is first.
+    pub fn lines(&self) -> impl Iterator<Item = Line> {
+        (1..).zip(&self.first_lines).flat_map(|(number, text)| {
+            // Every line can be a single column, which is split at commas.
+            let possible = separators().filter(|separator| *separator == ',' || text.contains(*separator));
+            let mut lines: Vec<Line> = possible.filter_map(|separator| self.line(number, separator)).collect();
+            lines.sort_by_key(|line| Reverse(line.cells.len()));
+            lines
+        })
+    }
+
+    /// `None` if the line has no content.
+    pub fn line(&self, number: usize, separator: char) -> Option<Line> {
+        let cells = split(self.first_lines.get(number.checked_sub(1)?)?.trim_end(), separator).ok()?;
+        let is_annotation = cells.first().is_some_and(|cell| ANNOTATIONS.contains(&cell.as_str()));
+        (!is_annotation && cells.iter().any(|cell| !cell.is_empty())).then_some(Line { number, separator, cells })
+    }
+
+    /// The next line with content.
+    pub fn line_after(&self, line: &Line) -> Option<Line> {
+        (line.number + 1..=self.first_lines.len()).find_map(|number| self.line(number, line.separator))
     }
 
     /// Passes each row with data to `take`, and adds the line to its error. A file without such rows is an error.
-    pub fn for_each_row(&self, mut take: impl FnMut(&Row<'_>) -> Result<(), Failure>) -> Result<(), Failure> {
-        let body = self.text.as_bytes().get(self.body..).unwrap_or_default();
-        let mut reader =
-            ReaderBuilder::new().has_headers(false).flexible(true).delimiter(self.separator as u8).from_reader(body);
+    /// `first` is the header, or else the first row.
+    pub fn for_each_row(
+        self,
+        first: &Line,
+        is_header: bool,
+        mut take: impl FnMut(&Row<'_>) -> Result<(), Failure>,
+    ) -> Result<(), Failure> {
+        let skipped = first.number - usize::from(!is_header);
+        let body = Cursor::new(self.first_lines.get(skipped..).unwrap_or_default().concat()).chain(self.rest);
+        let mut reader = ReaderBuilder::new()
+            .has_headers(false)
+            .flexible(true)
+            .delimiter(first.separator as u8)
+            .from_reader(Limited::new(body, "the row", ROW_BYTES));
+        let at_line = |failure: Failure, line: u64| failure.at(format!("{}:{}", self.location, skipped as u64 + line));
         let (mut record, mut has_rows) = (StringRecord::new(), false);
         loop {
-            let start = self.body + reader.position().byte() as usize;
-            let at_line = |failure: Failure| failure.at(format!("{}:{}", self.location, self.line_at(start)));
-            if !reader.read_record(&mut record).map_err(|error| at_line(Failure::plain(error.to_string())))? {
-                break;
+            reader.get_mut().restart();
+            let start = reader.position().line();
+            match reader.read_record(&mut record) {
+                Ok(true) => {}
+                Ok(false) => break,
+                Err(error) => {
+                    let csv::ErrorKind::Io(error) = error.kind() else {
+                        return Err(at_line(Failure::plain(error.to_string()), start));
+                    };
+                    return Err(at_line(source::failure(error), start));
+                }
             }
             let row = Row(&record);
             let filled = (0..record.len()).rfind(|at| !row.cell(*at).is_empty()).map_or(0, |last| last + 1);
-            let is_comment = row.cell(0).starts_with("# ") || filled == 1 && row.cell(0).starts_with('#');
-            let is_header = self.header.iter().enumerate().all(|(at, name)| row.cell(at) == name);
-            if filled == 0 || is_comment || is_header {
+            let is_comment = row.cell(0).starts_with("# ")
+                || filled == 1 && row.cell(0).starts_with('#')
+                || ANNOTATIONS.contains(&row.cell(0));
+            let repeats_header = is_header && first.cells.iter().enumerate().all(|(at, name)| row.cell(at) == name);
+            if filled == 0 || is_comment || repeats_header {
                 continue;
             }
-            if filled > self.header.len() {
-                let message = format!("the row has {filled} cells, but the header has {}", self.header.len());
-                return Err(at_line(Failure::new(message, "put text that contains the separator in quotes")));
-            }
-            take(&row).map_err(at_line)?;
+            let taken = if filled > first.cells.len() {
+                let model = if is_header { "the header" } else { "the first row" };
+                let message = format!("the row has {filled} cells, but {model} has {}", first.cells.len());
+                Err(Failure::new(message, "put text that contains the separator in quotes"))
+            } else {
+                take(&row)
+            };
+            taken.map_err(|failure| {
+                // The reader skips empty lines before a row, so its first line is counted back from its end.
+                let lines = record.as_slice().matches('\n').count() as u64 + 1;
+                at_line(failure, start.max(reader.position().line().saturating_sub(lines)))
+            })?;
             has_rows = true;
         }
         if !has_rows {
@@ -85,10 +150,9 @@ impl Sheet {
         }
         Ok(())
     }
+}
 
-    /// The number of the first line with content from this position on.
-    fn line_at(&self, position: usize) -> usize {
-        let passed = self.text.bytes().enumerate().take_while(|(at, byte)| *at < position || b"\r\n".contains(byte));
-        passed.filter(|(_, byte)| *byte == b'\n').count() + 1
-    }
+/// The most usual separator is first.
+fn separators() -> impl Iterator<Item = char> {
+    SEPARATORS.into_iter().rev().chain(['|'])
 }

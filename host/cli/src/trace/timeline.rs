@@ -10,6 +10,8 @@ use kernel::replay::backtest::{Trace, TraceRound};
 use kernel::round::Presence;
 use store::RoundFilter;
 
+use super::Share;
+
 /// Maximum number of rounds: more than a year of 10 s each.
 const MAX_ROUNDS: u64 = 5_000_000;
 
@@ -43,7 +45,7 @@ impl Meaning {
     }
 
     /// Whether a mark applies to one round only.
-    const fn is_sampled(self) -> bool {
+    pub const fn is_sampled(self) -> bool {
         matches!(self, Self::Checks | Self::Lists)
     }
 }
@@ -58,7 +60,7 @@ pub struct Timeline {
 
 /// The times of the rounds.
 #[derive(Clone, Copy)]
-struct Grid {
+pub struct Grid {
     start_ms: u64,
     interval_ms: u64,
     /// A check that is early by less than this belongs to the round, because checks are never exactly on time.
@@ -66,7 +68,7 @@ struct Grid {
 }
 
 impl Grid {
-    fn round_of_check(self, time_ms: u64) -> Option<usize> {
+    pub fn round_of_check(self, time_ms: u64) -> Option<usize> {
         Some(((time_ms + self.tolerance_ms).checked_sub(self.start_ms)? / self.interval_ms) as usize)
     }
 
@@ -96,11 +98,47 @@ impl Timeline {
         self.marks.iter().zip(self.marks.iter().skip(1)).filter(|(a, b)| a.node == b.node && a.time_ms < b.time_ms)
     }
 
+    pub fn name(&self, node: u32) -> &str {
+        self.names.get(&node).map_or("", String::as_str)
+    }
+
     /// Whether the marks look like a log of changes: most of them change the status, and their times are irregular.
     pub fn may_be_changes(&self) -> bool {
-        let changes = self.pairs().filter(|(a, b)| a.presence != b.presence).count();
         let gaps = || self.pairs().map(|(a, b)| b.time_ms - a.time_ms);
-        changes * 2 > self.pairs().count() && gaps().min() != gaps().max()
+        let (shortest, longest) = (gaps().min().unwrap_or_default(), gaps().max().unwrap_or_default());
+        let changes = self.pairs().filter(|(a, b)| a.presence != b.presence).count();
+        // Such a log often ends with one more row for each node. These repetitions can outnumber the changes.
+        let ends_unchanged =
+            |marks: &&[Mark]| matches!(marks, [.., a, b] if a.presence == b.presence && a.time_ms < b.time_ms);
+        let (pairs, ends) =
+            (self.pairs().count(), self.marks.chunk_by(|a, b| a.node == b.node).filter(ends_unchanged).count());
+        changes * 2 > pairs && shortest != longest || changes * 4 > (pairs - ends) * 3 && longest > shortest * 3 / 2
+    }
+
+    /// Whether no node occurs twice, although the marks have different times.
+    pub fn has_one_mark_per_node(&self) -> bool {
+        let times = || self.marks.iter().map(|mark| mark.time_ms);
+        self.marks.len() == self.names.len() && times().min() != times().max()
+    }
+
+    /// One mark for each time at which a node is both up and down.
+    pub fn conflicts(&self) -> impl Iterator<Item = &Mark> {
+        let is_conflict = |(a, b): &(&Mark, &Mark)| {
+            (a.node, a.time_ms, a.presence, b.presence) == (b.node, b.time_ms, Presence::Down, Presence::Up)
+        };
+        self.marks.iter().zip(self.marks.iter().skip(1)).filter(is_conflict).map(|(mark, _)| mark)
+    }
+
+    /// The number of failed checks in a round in which their node is also up, and the number of all failed checks.
+    pub fn hidden_downs(&self, grid: Grid) -> (u64, u64) {
+        let rounds = self
+            .marks
+            .chunk_by(|a, b| a.node == b.node && grid.round_of_check(a.time_ms) == grid.round_of_check(b.time_ms));
+        (rounds.map(share).filter(|share| share.up > 0).map(|share| share.down).sum(), self.share().down)
+    }
+
+    pub fn share(&self) -> Share {
+        share(&self.marks)
     }
 
     /// The median time between two observations, in whole seconds if it is longer than one.
@@ -121,19 +159,19 @@ impl Timeline {
         marks.chain(self.observed.iter().flatten().copied())
     }
 
-    /// The grid and its rounds, still without changes.
-    fn empty_rounds(
-        &self,
-        meaning: Meaning,
-        interval_ms: Option<u64>,
-        unit_ms: Option<u64>,
-    ) -> Result<(Grid, Vec<TraceRound>), Failure> {
+    /// The times of the rounds. `unit_ms` is the length of a round if nothing else shows it.
+    pub fn grid(&self, meaning: Meaning, interval_ms: Option<u64>, unit_ms: Option<u64>) -> Result<Grid, Failure> {
         let gap_ms = self.usual_gap_ms(meaning);
         let interval_ms = interval_ms.or(gap_ms).or(unit_ms).ok_or_else(|| {
             Failure::new("the trace does not show how long a round is", "add its length, such as --interval 1m")
         })?;
-        let (start_ms, end_ms) = (self.times().min().unwrap_or_default(), self.times().max().unwrap_or_default());
-        let grid = Grid { start_ms, interval_ms, tolerance_ms: gap_ms.unwrap_or_default().min(interval_ms) / 2 };
+        let start_ms = self.times().min().unwrap_or_default();
+        Ok(Grid { start_ms, interval_ms, tolerance_ms: gap_ms.unwrap_or_default().min(interval_ms) / 2 })
+    }
+
+    /// The rounds, still without changes.
+    fn empty_rounds(&self, meaning: Meaning, grid: Grid) -> Result<Vec<TraceRound>, Failure> {
+        let (Grid { start_ms, interval_ms, .. }, end_ms) = (grid, self.times().max().unwrap_or_default());
         let is_sampled = meaning.is_sampled() || self.observed.is_some();
         let starts = self.marks.iter().filter(|mark| mark.presence == Presence::Up).count();
         let count = match meaning {
@@ -157,17 +195,11 @@ impl Timeline {
                 round.is_unknown = false;
             }
         }
-        Ok((grid, rounds))
+        Ok(rounds)
     }
 
-    /// Builds the trace. `unit_ms` is the length of a round if nothing else shows it.
-    pub fn into_trace(
-        mut self,
-        meaning: Meaning,
-        interval_ms: Option<u64>,
-        unit_ms: Option<u64>,
-    ) -> Result<Trace, Failure> {
-        let (grid, mut rounds) = self.empty_rounds(meaning, interval_ms, unit_ms)?;
+    pub fn into_trace(mut self, meaning: Meaning, grid: Grid) -> Result<Trace, Failure> {
+        let mut rounds = self.empty_rounds(meaning, grid)?;
         let mut nodes = Vec::new();
         for marks in self.marks.chunk_by(|a, b| a.node == b.node) {
             let changes = changes(marks, meaning, grid);
@@ -178,7 +210,10 @@ impl Timeline {
         // In the order of their joins, members lie next to each other in memory.
         nodes.sort_unstable_by(|a, b| (a.0, &a.1).cmp(&(b.0, &b.1)));
         if nodes.first().is_none_or(|(first_up, ..)| *first_up == usize::MAX) {
-            return Err(Failure::new("no node is up in any round of the trace", "check its times and statuses"));
+            return Err(Failure::new(
+                "no node is up in any round of the trace",
+                "check its times and statuses; --up names the values that mean up",
+            ));
         }
         let mut names = Vec::with_capacity(nodes.len());
         for (node, (_, name, changes)) in (0..).zip(nodes) {
@@ -191,6 +226,11 @@ impl Timeline {
         }
         Ok(Trace { names, start_ms: grid.start_ms, interval_ms: grid.interval_ms, rounds })
     }
+}
+
+fn share(marks: &[Mark]) -> Share {
+    let count = |presence| marks.iter().filter(|mark| mark.presence == presence).count() as u64;
+    Share { up: count(Presence::Up), down: count(Presence::Down) }
 }
 
 /// The rounds in which the presence of one node changes.

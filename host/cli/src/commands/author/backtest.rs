@@ -37,7 +37,7 @@ use report::{Report, Source};
 use serde_json::Value;
 
 use crate::commands::author::overrides::apply_settings;
-use crate::trace::{self, RowKind, TraceOptions};
+use crate::trace::{self, TraceOptions};
 
 /// The name of the baseline that consists of the cluster's real decisions.
 const ACTIVE: &str = "active";
@@ -54,7 +54,8 @@ const HOUR_MS: u64 = 3_600_000;
 #[command(after_help = "Examples:
   pingward policy backtest my-ban.wasm --config super-1/node.toml --since 7d
   pingward policy backtest 'my-ban.wasm={\"limit\":2}' my-ban.wasm=mild.json --html report.html
-  pingward policy backtest my-ban.wasm --trace uptime.csv      # columns: node,time,status")]
+  pingward policy backtest my-ban.wasm --trace uptime.csv      # columns: node,time,status
+  pingward policy backtest my-ban.wasm --trace log.csv --node-column host,port --status-column code --up 200-399")]
 pub struct Backtest {
     /// A component file or builtin:NAME; add =JSON or =FILE for its config
     #[arg(required = true, value_name = "CANDIDATE")]
@@ -82,18 +83,11 @@ pub struct Backtest {
     threads: Option<NonZeroUsize>,
     #[command(flatten)]
     admin: AdminOptions,
-    /// Use an uptime trace instead of a super's history
-    #[arg(long, value_name = "CSV", help_heading = "Trace", conflicts_with_all = ["config", "api", "token_file"])]
+    /// Use an uptime trace instead of a super's history: CSV, or the JSON of Prometheus or Gatus
+    #[arg(long, value_name = "FILE", help_heading = "Trace", conflicts_with_all = ["config", "api", "token_file"])]
     trace: Option<PathBuf>,
-    /// The times at which the network was observed; other rounds are unknown. NAME.intervals.csv uses NAME.snapshots.csv
-    #[arg(long, value_name = "CSV", help_heading = "Trace")]
-    snapshots: Option<PathBuf>,
-    /// The length of a round, such as 5m; the default is the usual time between two checks
-    #[arg(long, value_name = "DURATION", help_heading = "Trace", value_parser = duration_ms)]
-    interval: Option<u64>,
-    /// What a row with a time and a status means
-    #[arg(long, value_enum, value_name = "KIND", help_heading = "Trace")]
-    rows: Option<RowKind>,
+    #[command(flatten)]
+    trace_options: TraceOptions,
     /// Change a cluster setting from its default, such as guardrails.moves_rounds=24; repeatable
     #[arg(long, value_name = "KEY=VALUE", help_heading = "Trace", value_parser = assignment)]
     set: Vec<(String, String)>,
@@ -126,9 +120,12 @@ impl Backtest {
     }
 
     fn on_history(&self) -> Result<Box<dyn Results>, Failure> {
-        if self.snapshots.is_some() || self.interval.is_some() || self.rows.is_some() || !self.set.is_empty() {
+        if self.trace_options != TraceOptions::default() || !self.set.is_empty() {
             let hint = "add --trace CSV, or leave them out: history has its own rounds and settings";
-            return Err(Failure::usage("--snapshots, --interval, --rows and --set are for a trace", hint));
+            return Err(Failure::usage(
+                "--snapshots, --interval, --rows, --set and the options for columns are for a trace",
+                hint,
+            ));
         }
         let api = self.admin.client().map_err(|failure| Failure {
             hint: failure.hint.map(|hint| format!("{hint}; without a cluster, use --trace CSV")),
@@ -159,8 +156,8 @@ impl Backtest {
                 "use --interval, such as --interval 5m",
             ));
         }
-        let (snapshots, filter) = (self.snapshots.clone(), self.period.filter());
-        let file = trace::read(path, &TraceOptions { snapshots, interval_ms: self.interval, rows: self.rows, filter })?;
+        let file = trace::read(path, &self.trace_options, &self.period.filter())?;
+        period::check_end(&self.period.filter(), file.skipped_rounds + file.trace.rounds.len() as u64)?;
         let settings = apply_settings(file.trace.settings(), &self.set)?;
         let library = Library::new(&settings, None)?;
         let policies = self.load(&library)?;
@@ -180,7 +177,8 @@ impl Backtest {
         let plan = runner::Plan { rounds: rounds as u64, threads: self.threads, compares_guard: true };
         let mut steps = (0..rounds).map(|_| Ok(Step::TraceRound));
         let trials = plan.run(policies.iter().map(trial).collect(), &mut steps, &library)?;
-        Ok(Box::new(Report::new(Source::Trace { file, settings: self.set.clone() }, policies, &trials, self.accept)))
+        let source = Source::Trace { file: Box::new(file), settings: self.set.clone() };
+        Ok(Box::new(Report::new(source, policies, &trials, self.accept)))
     }
 
     /// Loads the baseline, followed by the candidates. `None` stands for the active policies.

@@ -54,6 +54,7 @@ impl History {
             answer => answer?,
         };
         let excerpt = Excerpt::from_bytes(&bytes).map_err(|error| unreadable(&error))?;
+        super::period::check_end(filter, excerpt.last_round.0)?;
         Ok(Some(Self { api: api.clone(), excerpt, page: ExcerptPage::default(), position: LogIndex(0) }))
     }
 

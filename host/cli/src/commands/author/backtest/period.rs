@@ -2,7 +2,9 @@
 
 use api::period::Period;
 use clap::Args;
+use commands::failure::Failure;
 use commands::options::duration::duration_ms;
+use jiff::civil::Date;
 use store::RoundFilter;
 
 /// The rounds to simulate.
@@ -24,6 +26,20 @@ impl PeriodOptions {
     pub fn filter(&self) -> RoundFilter {
         let RoundFilter { last_round, to_ms, .. } = self.until.unwrap_or_default();
         RoundFilter { last_round, to_ms, ..self.since.unwrap_or_default() }
+    }
+}
+
+/// Rejects a number in `--until` that is after the last round, and looks like a date or a Unix time.
+pub fn check_end(filter: &RoundFilter, last_round: u64) -> Result<(), Failure> {
+    let is_time = |number: &u64| {
+        *number >= 1_000_000_000 || *number >= 19_700_101 && Date::strptime("%Y%m%d", number.to_string()).is_ok()
+    };
+    match filter.last_round.filter(|number| *number > last_round).filter(is_time) {
+        Some(number) => Err(Failure::usage(
+            format!("--until {number} is the number of a round, but the last round is {last_round}"),
+            "write a date like 2026-01-31, and a time like 2026-01-31T12:00:00Z",
+        )),
+        None => Ok(()),
     }
 }
 
@@ -51,6 +67,13 @@ fn until(text: &str) -> Result<RoundFilter, &'static str> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_date_without_dashes_is_not_taken_for_a_round_after_the_end() {
+        let is_accepted = |text, last_round| check_end(&until(text).unwrap(), last_round).is_ok();
+        assert!(!is_accepted("20260303", 20) && !is_accepted("1772618700", 20));
+        assert!(is_accepted("20260303", 20_260_303) && is_accepted("1000", 20) && is_accepted("99999999", 20));
+    }
 
     #[test]
     fn a_bound_is_a_round_a_date_or_a_duration() {

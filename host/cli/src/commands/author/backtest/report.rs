@@ -15,7 +15,7 @@ use crate::trace::TraceFile;
 /// Where the rounds came from.
 pub enum Source {
     History { cluster: String, first_round: u64 },
-    Trace { file: TraceFile, settings: Vec<(String, String)> },
+    Trace { file: Box<TraceFile>, settings: Vec<(String, String)> },
 }
 
 pub struct Report {
@@ -153,10 +153,15 @@ impl Results for Report {
     fn json(&self, limit: usize) -> Value {
         let source = match &self.source {
             Source::History { cluster, .. } => json!({ "cluster": cluster }),
-            Source::Trace { file, settings } => json!({
-                "files": file.files, "rows": file.meaning, "interval_ms": file.trace.interval_ms,
-                "unknown_rounds": unknown_rounds(file), "settings": settings.iter().cloned().collect::<Value>(),
-            }),
+            Source::Trace { file, settings } => {
+                let mut source = file.summary.json();
+                source.extend([
+                    ("interval_ms".into(), file.trace.interval_ms.into()),
+                    ("unknown_rounds".into(), unknown_rounds(file).into()),
+                    ("settings".into(), settings.iter().cloned().collect()),
+                ]);
+                source.into()
+            }
         };
         let mut results = self.entries.iter().map(|entry| {
             json!({

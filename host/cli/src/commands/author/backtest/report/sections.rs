@@ -48,10 +48,11 @@ impl Report {
             }
             Source::Trace { file, settings } => {
                 let (interval, unknown) = (time(file.trace.interval_ms), unknown_rounds(file));
-                let mut facts = vec![
-                    ("trace", format!("{}, read as {}", file.files.join(" with "), file.meaning)),
-                    ("rounds", format!("{first} to {last}, {interval} each; {unknown} unknown, {suspect} suspect")),
-                ];
+                let mut facts = file.summary.facts();
+                facts.push((
+                    "rounds",
+                    format!("{first} to {last}, {interval} each; {unknown} unknown, {suspect} suspect"),
+                ));
                 facts.extend(settings.iter().map(|(key, value)| ("setting", format!("{key} = {value}"))));
                 (facts, "the policies of a new cluster")
             }
@@ -100,6 +101,7 @@ impl Report {
             notes.push("in held rounds, the guardrails stopped further exclusions; --accept simulates an operator who allows them".into());
         }
         if let Source::Trace { file, .. } = &self.source {
+            notes.splice(..0, file.summary.notes.iter().cloned());
             if !self.accepts && any(|score| score.longest_suspect_run > LASTING_LOSS_ROUNDS) {
                 notes.push("nobody was judged during a lasting loss of many nodes; --accept simulates an operator who confirms it".into());
             }
