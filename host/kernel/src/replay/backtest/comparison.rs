@@ -81,7 +81,7 @@ impl<'a> Comparison<'a> {
         for (node, _) in candidate.members().chain(only_in_baseline) {
             let [candidate, baseline] =
                 [candidate, baseline].map(|score| score.member(node).map(Cow::Borrowed).unwrap_or_default());
-            let side = match (candidate.excluded_ms > 0, baseline.excluded_ms > 0) {
+            let side = match (candidate.first_exclusion.is_some(), baseline.first_exclusion.is_some()) {
                 (true, false) => Some(Change::NewlyExcluded),
                 (false, true) => Some(Change::Spared),
                 _ => None,

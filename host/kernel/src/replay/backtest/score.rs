@@ -79,12 +79,15 @@ pub struct MemberScore {
     pub suspensions: Exclusions,
     /// Moves to banned.
     pub bans: Exclusions,
-    /// Time in a suspension or before the end of a ban.
+    /// Time before the end of a ban, or in a suspension while the member was observed.
     pub excluded_ms: u64,
     /// The part of that time in which the member was up.
     pub excluded_up_ms: u64,
     /// Time in which the member was not pinged because of a real ban. Its simulated points for it are unknown.
     pub unseen_ms: u64,
+    /// Time in a suspension while nobody observed the member. An answer might have ended the suspension, so this time is
+    /// not a part of `excluded_ms`.
+    pub unseen_suspended_ms: u64,
     /// The first round that the member ended excluded, with the reason.
     pub first_exclusion: Option<(RoundId, String)>,
     /// Exclusions without a result yet: the standing, and the last time that counts as soon.
@@ -94,6 +97,12 @@ pub struct MemberScore {
 }
 
 impl MemberScore {
+    /// Whether the member may have been excluded for longer than `excluded_ms`.
+    #[must_use]
+    pub const fn is_exclusion_partly_unknown(&self) -> bool {
+        self.unseen_ms > 0 || self.unseen_suspended_ms > 0
+    }
+
     fn note_sighting(&mut self, sighting: Sighting, now_ms: u64) {
         let Self { open, bans, suspensions, .. } = self;
         open.retain(|(standing, soon_until_ms)| {
@@ -187,7 +196,7 @@ impl Score {
     /// The number of members that were excluded at some time.
     #[must_use]
     pub fn excluded_members(&self) -> u64 {
-        self.rows.iter().filter(|row| row.excluded_ms > 0).count() as u64
+        self.rows.iter().filter(|row| row.first_exclusion.is_some()).count() as u64
     }
 
     /// The sum of all members.
@@ -202,6 +211,7 @@ impl Score {
             total.excluded_ms = total.excluded_ms.saturating_add(row.excluded_ms);
             total.excluded_up_ms = total.excluded_up_ms.saturating_add(row.excluded_up_ms);
             total.unseen_ms = total.unseen_ms.saturating_add(row.unseen_ms);
+            total.unseen_suspended_ms = total.unseen_suspended_ms.saturating_add(row.unseen_suspended_ms);
         }
         total
     }
@@ -263,6 +273,10 @@ impl Score {
             let is_suspended = hot.standing == Standing::Suspended && hot.queue_state.is_queued();
             if is_suspended || hot.standing == Standing::Banned && round <= hot.until {
                 row.first_exclusion.get_or_insert_with(|| (round, member.profile.reason.clone()));
+                if is_suspended && matches!(seen, Sighting::Unknown | Sighting::InRealBan) {
+                    row.unseen_suspended_ms += interval_ms;
+                    continue;
+                }
                 row.excluded_ms += interval_ms;
                 row.excluded_up_ms += if is_up { interval_ms } else { 0 };
                 excluded += 1;

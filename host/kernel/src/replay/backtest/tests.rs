@@ -41,6 +41,10 @@ fn run(mut trial: Trial, steps: &[Step], ban: &str) -> (Score, Score) {
 
 /// Runs a trace with one text for each node, and one letter for each round.
 fn run_trace(nodes: &[&str], rules: Rules) -> (Score, Score) {
+    run_trace_with(STRICT, nodes, rules)
+}
+
+fn run_trace_with(ban: &str, nodes: &[&str], rules: Rules) -> (Score, Score) {
     let presence = |letter| match letter {
         b'+' => Presence::Up,
         b'-' => Presence::Down,
@@ -53,8 +57,8 @@ fn run_trace(nodes: &[&str], rules: Rules) -> (Score, Score) {
     let (names, rounds) = (vec![String::new(); nodes.len()], nodes[0].len());
     let trace = Trace { names, start_ms: ROUND_MS, interval_ms: ROUND_MS, rounds: (0..rounds).map(round).collect() };
     let (settings, score) = (trace.settings(), Score::new(rounds as u64, 2 * ROUND_MS));
-    let policies = [(policy(STRICT), &row(STRICT)), (policy(REWARD), &row(REWARD))];
-    run(Trial::on_trace(trace.into(), settings, &policies, rules, score), &vec![Step::TraceRound; rounds], STRICT)
+    let policies = [(policy(ban), &row(ban)), (policy(REWARD), &row(REWARD))];
+    run(Trial::on_trace(trace.into(), settings, &policies, rules, score), &vec![Step::TraceRound; rounds], ban)
 }
 
 #[test]
@@ -123,6 +127,15 @@ fn time_in_a_real_ban_is_unknown() {
     let (start, steps) = history(STRICT);
     let total = run(on_history(start, MILD), &steps, MILD).0.total();
     assert_eq!((total.unseen_ms, total.suspensions.total, total.suspensions.unknown()), (3 * ROUND_MS, 1, 1));
+    assert_eq!((total.excluded_ms, total.unseen_suspended_ms), (ROUND_MS, 3 * ROUND_MS), "only the miss was seen");
+}
+
+#[test]
+fn a_gap_in_a_trace_does_not_prolong_a_suspension() {
+    let (score, _) = run_trace_with(MILD, &["+-???++", "+++++++", "+++++++"], Rules::default());
+    let total = score.total();
+    assert_eq!((total.excluded_ms, total.unseen_suspended_ms, total.unseen_ms), (ROUND_MS, 3 * ROUND_MS, 0));
+    assert!(total.is_exclusion_partly_unknown());
 }
 
 #[test]

@@ -110,6 +110,7 @@ impl Report {
             "suspensions": exclusions_json(&total.suspensions), "bans": exclusions_json(&total.bans),
             "excluded_nodes": score.excluded_members(), "excluded_ms": total.excluded_ms,
             "excluded_up_ms": total.excluded_up_ms, "unseen_ms": total.unseen_ms,
+            "unseen_suspended_ms": total.unseen_suspended_ms,
             "changes": self.comparison(entry, has_guard).map(|comparison| self.comparison_json(&comparison, limit)),
         })
     }
@@ -120,6 +121,7 @@ impl Report {
             json!({
                 "points": member.points.0, "warnings": member.warnings, "suspensions": member.suspensions.total,
                 "bans": member.bans.total, "excluded_ms": member.excluded_ms, "unseen_ms": member.unseen_ms,
+                "unseen_suspended_ms": member.unseen_suspended_ms,
                 "first_excluded_round": first.map(|(round, _)| self.round(*round)),
                 "reason": first.map(|(_, reason)| reason),
             })

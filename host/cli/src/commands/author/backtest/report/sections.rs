@@ -17,6 +17,19 @@ fn time(ms: u64) -> String {
     if ms == 0 { "0".into() } else { text.split(" 0 ").next().unwrap_or_default().into() }
 }
 
+/// Marks a figure that lacks the time in which nodes were not observed.
+const fn unknown_mark(is_partly_unknown: bool) -> &'static str {
+    if is_partly_unknown { " + unknown" } else { "" }
+}
+
+fn points(score: &MemberScore) -> String {
+    format!("{}{}", score.points.0, unknown_mark(score.unseen_ms > 0))
+}
+
+fn excluded(score: &MemberScore) -> String {
+    format!("{}{}", time(score.excluded_ms), unknown_mark(score.is_exclusion_partly_unknown()))
+}
+
 /// A row of a table that begins with the policy and the guard.
 fn row(entry: &Entry, has_guard: bool, cells: impl IntoIterator<Item = impl ToString>) -> Vec<String> {
     let guard = match (has_guard, &entry.unguarded) {
@@ -88,11 +101,17 @@ impl Report {
                     self.round(round)
                 ));
             }
-            let unseen_ms = score.total().unseen_ms;
+            let MemberScore { unseen_ms, unseen_suspended_ms, .. } = score.total();
             if has_guard && unseen_ms > 0 {
                 notes.push(format!(
-                    "{label}: points for {} are unknown, because nodes are not pinged in a real ban",
+                    "{label}: points and exclusions for {} are unknown, because nodes are not pinged in a real ban",
                     time(unseen_ms)
+                ));
+            }
+            if has_guard && unseen_suspended_ms > 0 {
+                notes.push(format!(
+                    "{label}: {} in suspensions do not count as excluded, because nobody observed the nodes",
+                    time(unseen_suspended_ms)
                 ));
             }
         }
@@ -132,12 +151,8 @@ impl Report {
             let score = entry.score(has_guard);
             let total = score.total();
             let counts = [total.warnings, total.suspensions.total, total.bans.total, score.excluded_members()];
-            let rest = [time(total.excluded_ms), time(total.excluded_up_ms), score.held_rounds.to_string()];
-            row(
-                entry,
-                has_guard,
-                [total.points.0.to_string()].into_iter().chain(counts.map(|count| count.to_string())).chain(rest),
-            )
+            let rest = [excluded(&total), time(total.excluded_up_ms), score.held_rounds.to_string()];
+            row(entry, has_guard, [points(&total)].into_iter().chain(counts.map(|count| count.to_string())).chain(rest))
         });
         Section {
             title: "Totals".into(),
@@ -199,8 +214,6 @@ impl Report {
 
     fn changed_nodes(&self, entry: &Entry, limit: usize) -> Option<Section> {
         let members = self.comparison(entry, true)?.members;
-        let points =
-            |side: &MemberScore| format!("{}{}", side.points.0, if side.unseen_ms > 0 { " + unknown" } else { "" });
         let cells = |member: &ChangedMember<'_>| {
             let node = match self.source {
                 Source::History { .. } => format!("{:.8} {}", self.node(&member.node), member.name()),
@@ -211,7 +224,7 @@ impl Report {
                 node,
                 member.change.name().replace('_', " "),
                 format!("{} -> {}", points(&member.baseline), points(&member.candidate)),
-                format!("{} -> {}", time(member.baseline.excluded_ms), time(member.candidate.excluded_ms)),
+                format!("{} -> {}", excluded(&member.baseline), excluded(&member.candidate)),
                 first.map_or_else(|| NONE.into(), |(round, reason)| format!("round {}: {reason}", self.round(*round))),
             ]
         };
