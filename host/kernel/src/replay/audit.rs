@@ -18,7 +18,7 @@ use core::fmt;
 use crate::base::id::{Digest, LogIndex, NodeId, RoundId};
 use crate::machine::command::{Command, Settle};
 use crate::machine::features::FeatureLevel;
-use crate::machine::outcome::Outcome;
+use crate::machine::outcome::{Outcome, RowWrite};
 use crate::machine::state::State;
 use crate::points::statement::{Statement, StatementTree};
 use crate::policies::decide::Policy;
@@ -133,8 +133,13 @@ impl core::error::Error for Stop {}
 pub struct Totals {
     /// Commands that were applied.
     pub commands: u64,
-    /// Accepted commands of operators. They have no signature, so re-execution cannot confirm their author.
+    /// Commands of operators that are in the change log. They have no signature, so re-execution cannot confirm their
+    /// author. A super that reads its unchanged config file at a start adds none.
     pub operator_commands: u64,
+    /// Claims that moved points. The log does not have their signatures, so their authors are not checked.
+    pub claims: u64,
+    /// Transfers that moved points. Their authors are not checked either.
+    pub transfers: u64,
     /// Settlements that were derived again.
     pub rounds: u64,
     /// Partial reports whose signature was verified.
@@ -149,6 +154,17 @@ pub struct Totals {
     pub skipped_rounds: u64,
     /// Sealed statements that equal the derived ones.
     pub statements: u64,
+}
+
+impl Totals {
+    fn count_command(&mut self, command: &Command, outcome: &Outcome) {
+        let is_logged = || outcome.writes.iter().any(|write| matches!(write, RowWrite::Change(_)));
+        let moves_points = || outcome.writes.iter().any(|write| matches!(write, RowWrite::Line(_)));
+        self.commands += 1;
+        self.operator_commands += u64::from(command.operation().is_some() && is_logged());
+        self.claims += u64::from(matches!(command, Command::Claim(_)) && moves_points());
+        self.transfers += u64::from(matches!(command, Command::Transfer(_)) && moves_points());
+    }
 }
 
 #[derive(Clone, Debug)]
@@ -241,9 +257,8 @@ impl Auditor {
         }
         self.check_announced(index, policies)?;
         let outcome = self.state.apply(index, command);
-        self.totals.commands += 1;
+        self.totals.count_command(command, &outcome);
         let is_accepted = outcome.reply.is_ok();
-        self.totals.operator_commands += u64::from(is_accepted && command.operation().is_some());
         if let Command::Settle(settle) = command {
             // A rejected settlement, such as the late one of a former leader, has no effect and needs no check.
             let effect = |settles: bool| if settles { "accepted" } else { "rejected" };

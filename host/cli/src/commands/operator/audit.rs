@@ -138,6 +138,7 @@ fn to_json(result: &AuditResult, verdict: &str) -> Value {
         "rounds": totals.rounds, "commands": totals.commands, "operator_commands": totals.operator_commands,
         "reports": totals.reports, "missing_reports": totals.missing_reports, "policy_calls": totals.policy_calls,
         "faults": totals.faults, "skipped_rounds": totals.skipped_rounds, "statements": totals.statements,
+        "unchecked_claims": totals.claims, "unchecked_transfers": totals.transfers,
         "members": result.members, "wallets": result.wallets,
     })
 }
@@ -148,11 +149,14 @@ fn text(result: &AuditResult, verdict: &str) -> String {
         0 => "the creation of the cluster".into(),
         round => format!("the state after round {round}, which is trusted: earlier history is deleted"),
     };
+    let (claims, transfers) =
+        (pluralize(&totals.claims, "claim", "claims"), pluralize(&totals.transfers, "transfer", "transfers"));
     let mut rows = vec![
         ("cluster", printable(&result.cluster.to_string())),
         ("start", start),
         ("rounds", format!("{} derived again; history ends with round {}", totals.rounds, result.last_round)),
-        ("commands", format!("{} applied, {} of them by operators", totals.commands, totals.operator_commands)),
+        ("commands", format!("{} applied, {} of them changes by operators", totals.commands, totals.operator_commands)),
+        ("not checked", format!("the authors of {claims} and {transfers}")),
         ("signed reports", format!("{} verified, {} missing", totals.reports, totals.missing_reports)),
         ("policy calls", format!("{} repeated, {} recorded as faults", totals.policy_calls, totals.faults)),
         ("statements", format!("{} confirmed", totals.statements)),

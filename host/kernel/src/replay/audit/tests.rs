@@ -78,6 +78,23 @@ fn an_honest_cluster_has_no_difference_from_any_starting_point() {
 }
 
 #[test]
+fn only_commands_with_an_effect_count_as_unchecked() {
+    let mut cluster = Cluster::new();
+    let before = cluster.audit().unwrap().operator_commands;
+    // Each start of a super submits the settings of its config file.
+    (0..3).for_each(|_| cluster.operate(Operation::ApplyFileSettings(Vec::new())));
+    cluster.operate(Operation::SetClass { node: node("a"), class: 7 });
+    let (from, to, digest) = (node("a"), node("b"), Digest::default());
+    let transfer = Transfer { from, sequence: 1, expires_ms: 1 << 20, to, amount: 2, digest, now_ms: 0 };
+    for _attempt in 0..2 {
+        cluster.claim("a", "a");
+        cluster.accept(Command::Transfer(transfer));
+    }
+    let totals = cluster.audit().unwrap();
+    assert_eq!((totals.operator_commands - before, totals.claims, totals.transfers), (1, 1, 1));
+}
+
+#[test]
 fn each_lie_of_a_leader_is_named() {
     type Lie = fn(&Cluster, &mut Settle);
     let lies: [(&str, Lie); 13] = [
