@@ -15,7 +15,7 @@ use crate::error::{StoreError, disk_error};
 use crate::page::{Direction, Page, Seek};
 use crate::read::{LineKey, RoundRow, direction_of};
 use crate::rows::day::{self, Day, Settled};
-use crate::rows::{each_u64_row, round};
+use crate::rows::{each_u64_row, past_member, round};
 use crate::tables::{COLUMNS, DAY_POINTS, DAYS, ROUNDS};
 
 /// Maximum number of column entries read for one page: about fifty rounds of a large cluster.
@@ -227,6 +227,35 @@ impl Store {
             Ok(())
         })?;
         Ok((start, end))
+    }
+
+    /// The first and the last round of a sum that has points of a key, and rounds on both sides of a time. `member` is the
+    /// key's member number.
+    ///
+    /// # Errors
+    /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
+    pub fn sum_across(
+        &self,
+        node: NodeId,
+        member: Option<MemberNumber>,
+        time_ms: u64,
+    ) -> Result<Option<(RoundId, RoundId)>, StoreError> {
+        let (reader, mut across) = (self.reader()?, None);
+        each_u64_row(&reader, DAYS, |key, row| {
+            let day = day::decode_row(key, row)?;
+            if day.first.now_ms < time_ms && time_ms <= day.last.now_ms {
+                across = Some(day);
+            }
+            Ok(())
+        })?;
+        let Some(day) = across else { return Ok(None) };
+        let points = reader.open_table(DAY_POINTS).map_err(disk_error)?;
+        for number in past_member::numbers(&reader, &node)?.into_iter().chain(member) {
+            if day.points(&points, number)? != (0, 0) {
+                return Ok(Some((day.first.round, day.last.round)));
+            }
+        }
+        Ok(None)
     }
 
     /// Calls `read` for a page of an account, at a position from an earlier page. Returns `None` if the rounds around the

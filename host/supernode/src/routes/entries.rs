@@ -11,7 +11,7 @@ use axum::http::{HeaderMap, HeaderValue, header};
 use axum::response::{IntoResponse as _, Response};
 use config::text::format_utc;
 use futures_util::stream::try_unfold;
-use kernel::base::id::MemberNumber;
+use kernel::base::id::{MemberNumber, RoundId};
 use rest::input::{QueryParams, ReadLevel};
 use rest::paging;
 use rest::paging::{HISTORY_PAGE, MAX_PAGE_ITEMS, history_links};
@@ -73,7 +73,8 @@ impl Format {
 /// Lists movements of a key's points, each with its round and policy.
 ///
 /// Without a position, this is the newest page; within a page, the oldest comes first. Entries are stored for
-/// `history.statements_days`; the rewards of rounds that history has deleted are one entry per day.
+/// `history.statements_days`; the rewards of rounds that history has deleted are one entry per day. A period
+/// that would divide such an entry is refused.
 ///
 /// For `treasury`, the payments of each round are omitted; their sum is `issued` of the round.
 #[utoipa::path(get, path = "/v1/accounts/{key}/entries", tag = "read",
@@ -138,7 +139,7 @@ struct Account {
 }
 
 impl Account {
-    /// Reads a page, unless the rounds around its position were added up since the client read the previous page.
+    /// Reads a page, unless its position or an edge of the period lies within rounds that were added up.
     fn read_checked(
         self,
         store: &Store,
@@ -150,6 +151,15 @@ impl Account {
             AccountOwner::Treasury => Some(self.read(store, period, seek, limit)?),
             AccountOwner::Key(_) => store.continue_account(seek, |seek| self.read(store, period, seek, limit))?,
         };
+        // The edges are checked after the reading, because history can add up more rounds at any moment.
+        for (parameter, edge_ms) in [("from", period.from_ms), ("to", period.to_ms)] {
+            if let AccountOwner::Key(key) = self.owner
+                && period != Period::ALL
+                && let Some(rounds) = store.sum_across(key, self.member, edge_ms)?
+            {
+                return Ok(Err(divided_sum(parameter, edge_ms, rounds)));
+            }
+        }
         Ok(page.ok_or_else(|| {
             Problem::new(Code::BadQuery, "the position has expired: its round is now part of the sum of a day")
                 .hint("read that day again, with `from` and `to`")
@@ -194,6 +204,18 @@ impl Account {
             }
         }
     }
+}
+
+/// The error for an edge of a period that lies within a sum. No sum goes beyond a day in UTC.
+fn divided_sum(parameter: &str, edge_ms: u64, (first, last): (RoundId, RoundId)) -> Problem {
+    const DAY_MS: u64 = 86_400_000;
+    let midnight = edge_ms - edge_ms % DAY_MS;
+    let [before, after] = [midnight, midnight.saturating_add(DAY_MS)].map(|ms| format_utc(ms).replace(' ', "T"));
+    let detail = format!(
+        "`{parameter}` lies within rounds {first} to {last}; history has only the sum of their rewards, which cannot be \
+         divided"
+    );
+    Problem::new(Code::BadQuery, detail).hint(format!("use midnight in UTC as `{parameter}`: {before} or {after}"))
 }
 
 /// The columns of a CSV file.

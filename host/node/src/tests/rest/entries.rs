@@ -1,8 +1,10 @@
 use axum::body::Body;
 use axum::http::Request;
+use config::text::format_utc;
 use serde_json::Value;
+use supernode::group::Disks;
 
-use super::rig::{Rig, key};
+use super::rig::{Rig, RigOptions, key};
 
 #[tokio::test]
 async fn an_account_is_exported_as_csv() {
@@ -54,4 +56,34 @@ async fn entries_are_limited_to_a_period() {
     assert_eq!((rounds(&before), &before["next"]), (Vec::<u64>::new(), &Value::Null));
     assert_eq!(rig.get(&format!("{path}?format=csv&to=2000-01-01")).await.text.lines().count(), 1, "only the header");
     assert_eq!(rig.get(&format!("{path}?from=soon")).await.code(), "bad_query");
+}
+
+#[tokio::test]
+async fn a_period_that_divides_the_sum_of_a_day_is_refused() {
+    const DAY_MS: u64 = 86_400_000;
+    let options = RigOptions { history_bytes: 20_000, ..RigOptions::default() };
+    let mut rig = Rig::with_options(&Disks::memory(), options).await.with_followers(1).await;
+    rig.raise_level().await;
+    let midnight = rig.group.now_ms().next_multiple_of(DAY_MS) + DAY_MS;
+    let time = |ms| format_utc(ms).replace(' ', "T");
+    let path = |query: String| format!("/v1/accounts/{}/entries?{query}", key(1).id());
+    for minute in 0..80 {
+        rig.settle_at(&[], midnight + minute * 60_000).await;
+        if minute == 2 {
+            let early = rig.read(&path(format!("to={}", time(midnight + 90_000)))).await;
+            assert_eq!(early["entries"].as_array().unwrap().len(), 2, "single rounds can be divided anywhere");
+        }
+    }
+    for query in ["from", "to", "format=csv&from", "format=csv&to"] {
+        let refused = rig.get(&path(format!("{query}={}", time(midnight + 90_000)))).await;
+        assert_eq!(refused.code(), "bad_query");
+        assert!(
+            refused.text.contains(&format!("{} or {}", time(midnight), time(midnight + DAY_MS))),
+            "{}",
+            refused.text
+        );
+    }
+    let day = rig.read(&path(format!("limit=100&from={}&to={}", time(midnight), time(midnight + DAY_MS)))).await;
+    let points = day["entries"].as_array().unwrap().iter().map(|entry| entry["points"].as_i64().unwrap());
+    assert_eq!(points.sum::<i64>(), 800);
 }
