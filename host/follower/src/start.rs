@@ -75,9 +75,10 @@ async fn start_follower(base: Base, options: FollowerOptions) -> anyhow::Result<
         base.context(events.clone(), Arc::new(FollowerPart { view: follower_view.clone(), records, metrics }));
     tracing::info!(%node, name = config.name, cluster = config.cluster_id, rest = %rest_address, "starting follower");
     let notifications = base.options.notifications.clone();
+    let notified = folder.map(|folder| folder.join(net::files::NOTIFIED_FILE));
     let running = base.finish(&context, None)?;
     if let Some(sink) = notifications {
-        let notifying = notify::run(node, context.name.clone(), follower_view.clone(), sink);
+        let notifying = notify::run(node, context.name.clone(), notified, follower_view.clone(), sink);
         tasks.spawn("notifications", infallible(run_until(draining.clone(), notifying)));
     }
     tasks.spawn("events", infallible(publish_status_changes(follower_view, events, draining.clone())));

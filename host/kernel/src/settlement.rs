@@ -1,6 +1,7 @@
 //! The end of a round. [`settle`] applies the decisions of the policies, and the [`guardrails`] limit them.
 
 pub mod ban;
+pub mod exceptions;
 pub mod grounds;
 pub mod guardrails;
 pub mod judge;

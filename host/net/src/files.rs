@@ -12,6 +12,8 @@ pub const STATE_FILE: &str = "super.redb";
 pub const LOG_FILE: &str = "raft.redb";
 /// The file in the data folder with the records of the current cluster incarnation.
 pub const RECORDS_FILE: &str = "records.redb";
+/// The file in the data folder with the problems that the node has reported to its hooks.
+pub const NOTIFIED_FILE: &str = "notified.json";
 /// Name of the token's file in the data folder.
 pub const TOKEN_FILE: &str = "admin.token";
 /// Name of the socket in the data folder.

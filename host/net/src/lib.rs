@@ -34,6 +34,7 @@ pub mod files;
 pub mod frames;
 pub mod grpc;
 pub mod joining;
+pub mod json_file;
 pub mod keys;
 pub mod known_peers;
 pub mod listen;

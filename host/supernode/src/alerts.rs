@@ -27,7 +27,7 @@ use crate::statements::AuditReports;
 /// Time between two checks.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Problems that last for less than this time cause no alert, such as a change of leader or a restart.
-const ALERT_DELAY: Duration = Duration::from_secs(4);
+pub(crate) const ALERT_DELAY: Duration = Duration::from_secs(4);
 /// Number of rounds that may pass without a settlement before this is a problem, in addition to [`ALERT_DELAY`].
 const LATE_ROUNDS: u32 = 3;
 

@@ -35,6 +35,12 @@ pub struct EarlyWarnings {
 pub type LatestWarnings = watch::Receiver<Arc<EarlyWarnings>>;
 
 impl EarlyWarnings {
+    /// The warnings after a round.
+    #[must_use]
+    pub const fn new(round: RoundId, outlooks: BTreeMap<NodeId, Outlook>) -> Self {
+        Self { round, outlooks }
+    }
+
     /// All warnings for a member in one text; `None` if there are none.
     #[must_use]
     pub fn text(&self, state: &State, node: &NodeId) -> Option<String> {
@@ -63,7 +69,7 @@ fn look_ahead(
         let policy = policies.prepared(&projection.policy)?.with_limits(limits);
         Some(projection.run(&policy, || Instant::now() < end))
     });
-    EarlyWarnings { round, outlooks: outlooks.unwrap_or_default() }
+    EarlyWarnings::new(round, outlooks.unwrap_or_default())
 }
 
 /// What happens to one member if it stays away from now on. Blocks the thread for about `time_ms`.

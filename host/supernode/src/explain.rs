@@ -1,11 +1,13 @@
 //! Explains the decisions about a member. [`stored`] reads history, this file builds the JSON, and [`sentences`] puts
 //! it into words.
 //!
-//! Invariant: no past state is rebuilt, so an old round takes no longer than a new one. The state is never locked while
+//! Invariants: every cause that is named was recorded by the settlement. No past state is rebuilt, so an old round takes no longer than a new one. The state is never locked while
 //! the disk is read.
 
 mod sentences;
 mod stored;
+#[cfg(test)]
+mod tests;
 
 use api::view::explanation::{
     Explanation, OthersHit, PolicyPart, SeenView, SightingView, Situation, ThresholdView, VerdictView,
@@ -104,6 +106,7 @@ pub fn explain(
                 strikes: verdict.strikes,
                 rounds: Some(verdict.rounds).filter(|rounds| *rounds > 0 && verdict.standing.is_excluded()),
             }),
+            exceptions: stored.exceptions.iter().map(|exception| exception.name().into()).collect(),
             reward_policy,
             points: stored.reward.map(|(points, _)| points),
             moves: views(&stored.moves),
@@ -113,13 +116,17 @@ pub fn explain(
                 banned: hits.banned,
                 moves: views(&moves),
             }),
-            now: Situation { warning: warnings.text(state, &node), ..situation(&member, settled, outlook, state) },
+            now: Situation {
+                warning: warnings.text(state, &node),
+                held: stored.last_held.filter(|_| is_still_held(&member, state)).map(|held| held.name().into()),
+                ..situation(&member, settled, outlook, state)
+            },
             reliability: ReliabilityView::of(state.members.get(&node).unwrap_or(&member), state),
             ban_rounds: stored.ban_rounds,
             text: Vec::new(),
         }
     });
-    explanation.text = sentences::paragraphs(&explanation);
+    explanation.text = sentences::paragraphs(&explanation, &stored.exceptions);
     Ok(explanation)
 }
 
@@ -162,13 +169,18 @@ fn seen(grounds: &Grounds, state: &State) -> SeenView {
     }
 }
 
+/// Whether no operator has acted on a member's held move since the last settlement.
+fn is_still_held(member: &Member, state: &State) -> bool {
+    state.slot(Slot::Ban).row.has_held_moves && !member.hot.is_overridden
+}
+
 fn situation(member: &Member, settled: RoundId, outlook: &Outlook, state: &State) -> Situation {
     let hot = &member.hot;
     let until_round = nonzero_round(hot.until).filter(|_| hot.standing.is_excluded());
     let thresholds = outlook.thresholds.iter().map(|threshold| ThresholdView {
         standing: threshold.standing.name().into(),
         misses: threshold.misses,
-        in_ms: outlook.time_ms(threshold),
+        in_ms: threshold.in_ms,
     });
     Situation {
         round: settled.0,
@@ -182,8 +194,12 @@ fn situation(member: &Member, settled: RoundId, outlook: &Outlook, state: &State
         until_round,
         until_ms: until_round.filter(|_| hot.until > settled).map(|_| state.round_end_ms(hot.until)),
         probation_left: (hot.standing == Standing::Probation).then_some(hot.probation_left),
+        suspect_rounds: state.meta.suspect_rounds,
+        held: None,
         warning: None,
         thresholds: thresholds.collect(),
         rounds_ahead: outlook.rounds,
+        held_ahead: outlook.lasting_hold().map(|held| held.name().into()),
+        suspect_ahead: outlook.ends_suspect,
     }
 }

@@ -43,6 +43,8 @@ pub mod routes;
 pub mod shadow;
 mod start;
 pub mod statements;
+#[cfg(test)]
+mod test_cluster;
 
 pub use part::SuperPart;
 pub use start::{SuperOptions, start};

@@ -1,17 +1,24 @@
 //! The notifications of a super: changes of all members, and alerts.
 //!
 //! Every super has the same events, so only the leader reports them. Nothing is replicated for this: if the leader
-//! dies, its undelivered notifications are lost.
+//! dies, its undelivered notifications are lost. Each super resolves the alerts that it has sent, see [`open_alerts`].
 
-use std::time::Duration;
+mod open_alerts;
+#[cfg(test)]
+mod tests;
+
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
 
 use api::events::{Event, EventKind, Start, Subscription, Update, WarningEvent};
 use api::notify::{Kind, Notification, Sink, Subject, parse_standing};
-use api::view::{Alert, MoveView, OwnerEvent, RoundSummary};
+use api::view::{Alert, MoveView, OwnerEvent};
 use config::text::format_utc;
 use kernel::base::id::NodeId;
 use net::cluster_time::system_time_ms;
+use net::json_file::JsonFile;
 use net::tasks::Tasks;
+use open_alerts::{Leader, OpenAlert, OpenAlerts};
 use rest::Context;
 use serde::de::DeserializeOwned;
 use tokio::time::MissedTickBehavior;
@@ -19,96 +26,80 @@ use tokio::time::MissedTickBehavior;
 use crate::SuperPart;
 
 /// The kinds of events that [`Reporter::run`] needs.
-const EVENT_KINDS: &[EventKind] =
-    &[EventKind::Standing, EventKind::Warning, EventKind::Owner, EventKind::Suspect, EventKind::Round];
+const EVENT_KINDS: &[EventKind] = &[EventKind::Standing, EventKind::Warning, EventKind::Owner, EventKind::Round];
 
 /// Time between two readings of the alerts.
 const ALERT_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Alerts that each super reports, because there is no leader or the leader cannot know of them.
-const OWN_ALERTS: [&str; 3] = ["no_majority", "no_rounds", "clock_off"];
-
-/// Starts to report for a super, until its events end.
-pub fn start(context: &Context, part: &SuperPart, sink: Sink, tasks: &Tasks) {
+/// Starts to report for a super, until its events end. The open alerts are stored in `file`.
+pub fn start(context: &Context, part: &SuperPart, file: Option<PathBuf>, sink: Sink, tasks: &Tasks) {
     let Some(events) = context.events.subscribe(Start::Now, EVENT_KINDS) else { return };
     let (node, leadership, alerts) = (context.node, part.group.leadership(), part.alerts.clone());
-    let leads = move || leadership.borrow().leader == Some(node);
-    let reporting = Reporter::new(context.name.clone(), sink).run(events, leads, move || alerts.firing());
-    tasks.spawn_connection("notifications", reporting);
+    let leader = move || match leadership.borrow().leader {
+        None => Leader::Unknown,
+        Some(leader) if leader == node => Leader::This,
+        Some(_) => Leader::Other,
+    };
+    let (file, open) = JsonFile::open(file);
+    let reporter = Reporter::new(context.name.clone(), open, sink);
+    tasks.spawn_connection("notifications", reporter.run(events, file, leader, move || alerts.firing()));
 }
 
 /// Turns the events and alerts of one super into notifications.
-pub struct Reporter {
+struct Reporter {
     name: String,
     sink: Sink,
-    /// The open alerts that this super has reported.
-    alerts: Vec<Alert>,
-    /// Whether this super has reported the current series of suspect rounds.
-    has_reported_suspect: bool,
+    alerts: OpenAlerts,
+    /// Whether events were lost since the last reading of the alerts.
+    has_lost_events: bool,
 }
 
 impl Reporter {
-    /// Creates the reporter of the super with this display name.
-    pub const fn new(name: String, sink: Sink) -> Self {
-        Self { name, sink, alerts: Vec::new(), has_reported_suspect: false }
+    /// Creates the reporter of the super with this display name. `open` are the alerts of its previous run.
+    fn new(name: String, open: Vec<OpenAlert>, sink: Sink) -> Self {
+        Self { name, sink, alerts: OpenAlerts::new(open), has_lost_events: false }
     }
 
     /// Reports until the events end.
-    async fn run(mut self, mut events: Subscription, leads: impl Fn() -> bool, alerts: impl Fn() -> Vec<Alert>) {
+    async fn run(
+        mut self,
+        mut events: Subscription,
+        mut file: JsonFile,
+        leader: impl Fn() -> Leader,
+        alerts: impl Fn() -> Vec<Alert>,
+    ) {
         let mut ticks = tokio::time::interval(ALERT_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             tokio::select! {
-                _ = ticks.tick() => self.report_alerts(alerts(), leads()),
+                _ = ticks.tick() => {
+                    self.report_alerts(alerts(), leader(), Instant::now());
+                    file.store(&self.alerts.open()).await;
+                }
                 update = events.next() => match update {
-                    Some(Update::Event(event)) => self.report_event(&event, leads()),
-                    Some(Update::Gap(_)) if leads() => self.report(
-                        Kind::Alert,
-                        "too many changes at once, so some were not reported; `pingward nodes` shows all standings",
-                    ),
-                    Some(Update::Gap(_)) => {}
+                    Some(Update::Event(event)) => self.report_event(&event, leader()),
+                    Some(Update::Gap(_)) => self.has_lost_events = true,
                     None => return,
                 },
             }
         }
     }
 
-    fn report(&self, kind: Kind, text: &str) {
-        let text = format!("{} on {}: {text}", kind.name(), self.name);
-        (self.sink)(Notification::new(kind, system_time_ms(), &text));
+    fn report_alerts(&mut self, mut firing: Vec<Alert>, leader: Leader, now: Instant) {
+        if std::mem::take(&mut self.has_lost_events) {
+            let summary = "too many changes at once, so some were not reported";
+            firing.push(Alert::new("changes_lost", summary, "`pingward nodes` shows all standings"));
+        }
+        for (kind, text) in self.alerts.update(&firing, leader, now) {
+            let text = format!("{} on {}: {text}", kind.name(), self.name);
+            (self.sink)(Notification::new(kind, system_time_ms(), &text));
+        }
     }
 
-    pub fn report_alerts(&mut self, mut firing: Vec<Alert>, leads: bool) {
-        let contains = |alerts: &[Alert], alert: &Alert| alerts.iter().any(|other| other.is_same_problem(alert));
-        for ended in self.alerts.iter().filter(|alert| !contains(&firing, alert)) {
-            // Only the leader measures some problems, so a former leader cannot tell whether they have ended.
-            if leads || OWN_ALERTS.contains(&ended.code.as_ref()) {
-                self.report(Kind::Resolved, &ended.summary);
-            }
-        }
-        firing.retain(|alert| leads || OWN_ALERTS.contains(&alert.code.as_ref()) || contains(&self.alerts, alert));
-        for begun in firing.iter().filter(|alert| !contains(&self.alerts, alert)) {
-            self.report(Kind::Alert, &format!("{}; {}", begun.summary, begun.hint));
-        }
-        self.alerts = firing;
-    }
-
-    pub fn report_event(&mut self, event: &Event, leads: bool) {
-        let is_trusted_round =
-            event.kind == EventKind::Round && data::<RoundSummary>(event).is_some_and(|round| !round.suspect);
-        if is_trusted_round && std::mem::take(&mut self.has_reported_suspect) {
-            self.report(Kind::Resolved, "rounds are trusted again");
-        }
-        if !leads {
-            return;
-        }
-        if event.kind == EventKind::Suspect && !std::mem::replace(&mut self.has_reported_suspect, true) {
-            self.report(
-                Kind::Alert,
-                "several rounds in a row were suspect, so nobody is judged; see `pingward rounds`",
-            );
-        }
-        if let Some(notification) = about_member(event) {
+    fn report_event(&mut self, event: &Event, leader: Leader) {
+        if event.kind == EventKind::Round {
+            self.alerts.note_round();
+        } else if let Some(notification) = about_member(event).filter(|_| leader == Leader::This) {
             (self.sink)(notification);
         }
     }

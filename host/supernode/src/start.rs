@@ -166,7 +166,8 @@ async fn start_super(base: Base, options: SuperOptions) -> anyhow::Result<Node> 
 
     let draining = base.tasks.draining();
     if let Some(sink) = base.options.notifications.clone() {
-        notify::start(&context, &part, sink, &base.tasks);
+        let file = has_marker.then(|| config.data_dir.join(net::files::NOTIFIED_FILE));
+        notify::start(&context, &part, file, sink, &base.tasks);
     }
     let publishing = publish_cluster_events(group.clone(), events.clone(), Arc::clone(&metrics), draining.clone());
     base.tasks.spawn("events", infallible(publishing));

@@ -5,18 +5,22 @@ use std::time::Duration;
 
 use config::text::format_duration;
 use kernel::base::standing::Standing;
+use serde::{Deserialize, Serialize};
 
 use super::{Kind, Notification, Subject, parse_standing};
 use crate::view::NodeDetail;
 
-/// The condition of a node. The default is that of a healthy node.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+/// The condition of a node. The default is that of a healthy node. Senders store it, to continue after a restart.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Condition {
     /// The node's standing.
+    #[serde(with = "standing_name")]
     pub standing: Standing,
     /// Why it has this standing.
+    #[serde(skip)]
     pub reason: Option<String>,
     /// The estimated end of a suspension or ban, ms since 1970.
+    #[serde(skip)]
     pub until_ms: Option<u64>,
     /// A problem that the owner should act on.
     pub warning: Option<String>,
@@ -26,10 +30,26 @@ pub struct Condition {
     pub answer: Option<Answer>,
     /// Whether the owner has retired the node. Nothing more is reported then.
     pub is_retired: bool,
+    /// Whether a ban explains the node's silence. After the ban, this lasts until the node is observed again.
+    is_silenced_by_ban: bool,
+}
+
+mod standing_name {
+    use kernel::base::standing::Standing;
+    use serde::de::Error as _;
+    use serde::{Deserialize as _, Deserializer, Serializer};
+
+    pub fn serialize<S: Serializer>(standing: &Standing, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(standing.name())
+    }
+
+    pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Standing, D::Error> {
+        super::parse_standing(&String::deserialize(deserializer)?).ok_or_else(|| D::Error::custom("unknown standing"))
+    }
 }
 
 /// An operator's answer to an objection.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Answer {
     time_ms: u64,
     status: String,
@@ -45,7 +65,11 @@ impl Condition {
         let presence = node.presence.as_deref();
         let is_silent = presence == Some("down") || !node.connected;
         let is_in_maintenance = detail.maintenance.as_ref().is_some_and(|window| window.status == "active");
-        let is_excused = standing == Standing::Banned || is_in_maintenance;
+        // A node that returns may connect to other supers than the one that answers here.
+        let is_returning = presence.is_none() && (node.queued || detail.place.as_deref() == Some("entering"));
+        let is_silenced_by_ban =
+            detail.ban.as_ref().map_or(self.is_silenced_by_ban && is_returning, |ban| !ban.missing);
+        let is_excused = is_silenced_by_ban || is_in_maintenance;
         let silent_ms = node.last_answer_ago_ms.filter(|ms| Duration::from_millis(*ms) >= offline_after);
         let offline = match silent_ms {
             _ if presence == Some("up") => None,
@@ -70,6 +94,7 @@ impl Condition {
             offline,
             answer,
             is_retired: node.retired,
+            is_silenced_by_ban,
         })
     }
 

@@ -30,6 +30,13 @@ pub struct Explanation {
     pub ban_policy: Option<PolicyPart>,
     /// What the ban policy asked for. Guardrails and probation may have led to another standing.
     pub verdict: Option<VerdictView>,
+    /// Why the answers of the policies did not apply as they were: `suspension_held`, `ban_held`, `ban_deferred`,
+    /// `earlier_ban` (a postponed ban replaced the verdict), `probation`, `goodbye`, `overridden` (by an operator),
+    /// `outdated`, `retired`, `points_withheld` (from an excluded member) or `points_limited`. Rounds from before release
+    /// 0.6.0 do not record them.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub exceptions: Vec<Cow<'static, str>>,
     /// The reward policy's part; null if there was none, or if `points` is null.
     pub reward_policy: Option<PolicyPart>,
     /// Points that the member gained or lost; null if it was not in the queue, or if history has deleted the round.
@@ -146,12 +153,25 @@ pub struct Situation {
     pub until_ms: Option<u64>,
     /// Remaining rounds of probation; null if it is not on probation.
     pub probation_left: Option<u32>,
+    /// Number of suspect rounds in a row up to the last settled one, since an operator last accepted a round.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub suspect_rounds: u32,
+    /// `suspended` or `banned`, if a guardrail held this move in the last settled round and it still waits for an
+    /// operator; otherwise null.
+    pub held: Option<Cow<'static, str>>,
     /// A problem that needs attention; null if there is none.
     pub warning: Option<String>,
     /// The worse standings that it reaches if it misses all rounds from now on.
     pub thresholds: Vec<ThresholdView>,
     /// Number of rounds over which the ban policy was run to find the thresholds; 0 if it was not run.
     pub rounds_ahead: u32,
+    /// `suspended` or `banned`, if a guardrail would hold this move for the rest of these rounds; otherwise null.
+    pub held_ahead: Option<Cow<'static, str>>,
+    /// Whether the round after these would be suspect.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub suspect_ahead: bool,
 }
 
 /// A standing that a member reaches if it stays away.

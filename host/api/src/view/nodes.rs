@@ -232,6 +232,10 @@ pub struct BanNow {
     pub reason: Option<String>,
     /// Whether the last round is settled: the member may return on probation, but has not connected yet.
     pub over: bool,
+    /// Whether the ban does not explain the member's silence: it was down before the ban, or has not returned in time.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub missing: bool,
 }
 
 /// Details of a node.
@@ -301,6 +305,7 @@ impl NodeDetail {
             until_ms: estimated_ms(ban.until, state),
             reason: non_empty(ban.reason),
             over: ban.is_over,
+            missing: member.is_missing_despite_ban(&state.meta),
         });
         Self {
             node: NodeView::of(node, member, observation, state),

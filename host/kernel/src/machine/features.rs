@@ -56,6 +56,7 @@
 //!
 //! From level 5 on:
 //!
+//! - The record of a round has its [`exceptions`](crate::settlement::exceptions), such as the members whose moves were held.
 
 use core::fmt;
 

@@ -1,7 +1,7 @@
-//! What the ban policy will do to members if they stay away. See `protocol.md#early-warning`.
+//! What the cluster will do to members if they stay away. See `protocol.md#early-warning`.
 //!
-//! The policy is run forward over rounds that have not happened. This works with every policy, because it needs no
-//! knowledge of its thresholds. All members are in each call, because a policy may compare them.
+//! A [simulation](crate::replay::simulation) settles rounds that have not happened. This works with every policy,
+//! because it needs no knowledge of its thresholds. Guard, guardrails, probation and maintenance apply as in a cluster.
 //!
 //! Invariant: nothing here changes the state.
 
@@ -12,13 +12,13 @@ use alloc::vec::Vec;
 
 use crate::base::id::{Digest, NodeId};
 use crate::base::standing::Standing;
+use crate::machine::outcome::RoundRecord;
 use crate::machine::state::State;
-use crate::members::owner::maintenance::{Window, covers_round};
 use crate::members::{Member, QueueState};
 use crate::operator::preview::format_duration;
-use crate::policies::columns::{DecisionInputs, Inputs};
-use crate::policies::decide::{Judgement, Policy, Slot, check_judgement, flag};
-use crate::round::{Bits, Presence, Report, SeatReport, fact, rtt_code};
+use crate::policies::decide::{Policy, Slot};
+use crate::replay::simulation::{Rules, SortedLookup, record};
+use crate::round::{Bits, Presence, Report, SeatReport, fact, guard, rtt_code};
 
 /// Maximum number of rounds that a policy is run forward.
 pub const OUTLOOK_ROUNDS: u32 = 64;
@@ -32,6 +32,8 @@ pub struct Threshold {
     pub misses: u32,
     /// The member's strikes at that point.
     pub strikes: u16,
+    /// The time that these rounds take, ms.
+    pub in_ms: u64,
 }
 
 /// What happens to a member if it misses all rounds from now on.
@@ -41,35 +43,46 @@ pub struct Outlook {
     pub strikes: u16,
     /// The standings that it reaches, each worse than the one before.
     pub thresholds: Vec<Threshold>,
-    /// Number of rounds that were tried.
+    /// The worst standing that the policy requests and a guardrail holds. It can be among the thresholds too, if the
+    /// hold ends without an operator.
+    pub held: Option<Standing>,
+    /// Number of rounds in which it was judged.
     pub rounds: u32,
-    /// Length of a round, ms.
-    pub interval_ms: u64,
+    /// Whether the round after those is suspect.
+    pub ends_suspect: bool,
 }
 
 impl Outlook {
-    /// The early warning for a member that is missing; `None` if it will be neither suspended nor banned.
+    /// The early warning for a member that is missing; `None` if the policy will neither suspend nor ban it.
     #[must_use]
     pub fn warning(&self) -> Option<String> {
         let exclusions = self.thresholds.iter().filter(|threshold| threshold.standing.is_excluded());
-        let last = exclusions.clone().next_back()?;
-        // Some policies use strikes for a score. They count misses only if each miss adds one.
-        let counts_misses = self.strikes > 0 && u32::from(self.strikes) + last.misses == u32::from(last.strikes);
-        let count = if counts_misses {
-            format!("{} of {} misses", self.strikes, last.strikes)
-        } else {
-            "the node is missing".into()
+        let last = exclusions.clone().next_back();
+        let steps: Vec<String> =
+            exclusions.map(|step| format!("{} in about {}", step.standing, format_duration(step.in_ms))).collect();
+        let steps = last.map(|_| format!("if it stays away it is {}", steps.join(" and ")));
+        let hold = match self.lasting_hold() {
+            Some(held) => Some(format!(
+                "the ban policy wants it {held} if it stays away, but a guardrail holds this for an operator"
+            )),
+            None => self.held.map(|_| "an operator can allow this earlier".into()),
         };
-        let steps: Vec<String> = exclusions
-            .map(|step| format!("{} in about {}", step.standing, format_duration(self.time_ms(step))))
-            .collect();
-        Some(format!("{count}; if it stays away it is {}", steps.join(" and ")))
+        let future = steps.into_iter().chain(hold).reduce(|steps, hold| format!("{steps}; {hold}"))?;
+        // Some policies use strikes for a score. They count misses only if each miss adds one. During a hold, the
+        // misses go beyond the policy's limit.
+        let counts_misses = |last: &&Threshold| {
+            self.held.is_none() && self.strikes > 0 && u32::from(self.strikes) + last.misses == u32::from(last.strikes)
+        };
+        Some(match last.filter(counts_misses) {
+            Some(last) => format!("{} of {} misses; {future}", self.strikes, last.strikes),
+            None => format!("the node is missing; {future}"),
+        })
     }
 
-    /// The time until a threshold, ms.
+    /// The held standing, if the member does not reach it within the outlook.
     #[must_use]
-    pub fn time_ms(&self, threshold: &Threshold) -> u64 {
-        u64::from(threshold.misses).saturating_mul(self.interval_ms)
+    pub fn lasting_hold(&self) -> Option<Standing> {
+        self.held.filter(|held| self.thresholds.last().is_none_or(|last| held.is_worse_than(last.standing)))
     }
 }
 
@@ -82,138 +95,134 @@ impl State {
     }
 }
 
-/// The ban policy's inputs for the next round, if some members miss it and all others do as in the last round.
+/// A copy of a cluster in which some members miss every round, and all others do as in the last round.
 #[derive(Clone, Debug)]
 pub struct Projection {
     /// The active ban policy.
     pub policy: Digest,
-    inputs: Inputs,
-    rows: Vec<Row>,
-}
-
-/// What the host knows about a member besides its columns.
-#[derive(Clone, Debug)]
-struct Row {
-    node: NodeId,
-    stays_away: bool,
-    standing: Standing,
-    probation_left: u32,
-    /// Whether a guardrail has postponed a ban, which the policy does not request again.
-    has_pending_ban: bool,
-    maintenance: Vec<Window>,
+    state: State,
+    /// The members that stay away and are still in the queue, with their worst standing so far.
+    away: BTreeMap<NodeId, Standing>,
 }
 
 impl Projection {
-    /// Copies the inputs. `None` if there is no ban policy, or if `stays_away` selects no member of the queue.
+    /// Copies the state. `None` if there is no ban policy, or if `stays_away` selects no member that will be judged.
     #[must_use]
     pub fn gather(state: &State, stays_away: impl Fn(&NodeId, &Member) -> bool) -> Option<Self> {
-        let row = |(node, member): (&NodeId, &Member)| Row {
-            node: *node,
-            stays_away: member.hot.standing != Standing::Banned && stays_away(node, member),
-            standing: member.hot.standing,
-            probation_left: member.hot.probation_left,
-            has_pending_ban: member.hot.pending_ban.is_some(),
-            maintenance: member.windows().to_vec(),
-        };
-        let rows: Vec<Row> = state.queued().map(row).collect();
-        if !rows.iter().any(|row| row.stays_away) {
+        let (policy, _) = state.active(Slot::Ban)?;
+        let away = state.queued().filter(|(node, member)| stays_in_queue(member) && stays_away(node, member));
+        let away: BTreeMap<_, _> = away.map(|(node, member)| (*node, member.hot.standing)).collect();
+        if away.is_empty() {
             return None;
         }
-        let now_ms = state.meta.settled_ms.saturating_add(state.meta.settings.interval_ms);
-        let decision = DecisionInputs::gather(state, next_report(state, &rows), Vec::new(), now_ms);
-        Some(Self { policy: decision.policy(Slot::Ban)?, inputs: decision.inputs(Slot::Ban)?, rows })
+        // Judging needs no wallets, records or reward policy. The large tables are shared until they change.
+        let mut copy = State {
+            meta: state.meta.clone(),
+            members: state.members.clone(),
+            numbers: state.numbers.clone(),
+            queue: state.queue.clone(),
+            policies: state.policies.clone(),
+            ..State::default()
+        };
+        *copy.slot_mut(Slot::Ban) = state.slot(Slot::Ban).clone();
+        Some(Self { policy, state: copy, away })
     }
 
-    /// Runs the policy until all members that stay away are banned, for at most [`OUTLOOK_ROUNDS`]. Stops early at a
-    /// fault, or if `has_time` returns `false` after a round.
+    /// Settles rounds until all members that stay away are banned, at most [`OUTLOOK_ROUNDS`]. Stops early at a fault,
+    /// a suspect round or a change of policy, or if `has_time` returns `false` after a round.
     pub fn run(mut self, policy: &dyn Policy, mut has_time: impl FnMut() -> bool) -> BTreeMap<NodeId, Outlook> {
-        let interval_ms = self.inputs.round.interval_ms;
-        let away = self.rows.iter().zip(&self.inputs.members.strikes).filter(|(row, _)| row.stays_away);
-        let mut outlooks: BTreeMap<_, _> = away
-            .map(|(row, strikes)| (row.node, Outlook { strikes: *strikes, interval_ms, ..Outlook::default() }))
-            .collect();
+        let strikes = |node| self.state.members.get(node).map_or(0, |member| member.hot.strikes);
+        let mut outlooks: BTreeMap<_, _> =
+            self.away.keys().map(|node| (*node, Outlook { strikes: strikes(node), ..Outlook::default() })).collect();
+        let (start_ms, mut seed) = (self.state.meta.settled_ms, self.state.meta.settled_digest);
         for misses in 1..=OUTLOOK_ROUNDS {
-            let is_valid = |answer: &Judgement| check_judgement(answer, self.rows.len(), policy.description()).is_ok();
-            let Some(judgement) = policy.judge(&self.inputs.call()).result.ok().filter(is_valid) else { break };
-            for (row, (code, strikes)) in self.rows.iter_mut().zip(judgement.standing.iter().zip(&judgement.strikes)) {
-                let before = row.standing;
-                row.judge(*code);
-                let Some(outlook) = row.stays_away.then(|| outlooks.get_mut(&row.node)).flatten() else { continue };
-                outlook.rounds = misses;
-                if row.standing.is_worse_than(outlook.thresholds.last().map_or(before, |last| last.standing)) {
-                    outlook.thresholds.push(Threshold { standing: row.standing, misses, strikes: *strikes });
-                }
+            let report = self.next_report();
+            if report.guard_result.is_suspect() {
+                let away = outlooks.iter_mut().filter(|(node, _)| self.away.contains_key(node));
+                away.for_each(|(_, outlook)| outlook.ends_suspect = true);
+                break;
             }
-            self.advance(judgement);
-            if !self.rows.iter().any(|row| row.stays_away) || !has_time() {
+            let meta = &self.state.meta;
+            let (index, now_ms) = (meta.applied, meta.settled_ms.saturating_add(meta.settings.interval_ms));
+            let outcome = self.state.simulate_round(index, report, (now_ms, seed), Rules::default(), &mut |inputs| {
+                inputs.run(Some(policy), None, "").0
+            });
+            let is_judged = |record: &&RoundRecord| record.slots.iter().all(|slot| slot.fault.is_none());
+            let Some(record) = record(&outcome).filter(is_judged) else { break };
+            self.note_round(record, (misses, now_ms.saturating_sub(start_ms)), &mut outlooks);
+            seed = Digest::of(&seed.0);
+            if self.away.is_empty() || self.state.slot(Slot::Ban).row.active != Some(self.policy) || !has_time() {
                 break;
             }
         }
         outlooks
     }
 
-    /// Turns the inputs into those of the following round.
-    fn advance(&mut self, judgement: Judgement) {
-        let Inputs { round, members, memory, settings, .. } = &mut self.inputs;
-        let settled_ms = round.now_ms;
-        round.number += 1;
-        round.now_ms = round.now_ms.saturating_add(round.interval_ms);
-        round.seed = Digest::of(&round.seed.0);
-        for (flags, row) in members.flags.iter_mut().zip(&self.rows) {
-            let is_covered = covers_round(&row.maintenance, settings, settled_ms, round.now_ms);
-            *flags = if is_covered { *flags | flag::MAINTENANCE } else { *flags & !flag::MAINTENANCE };
+    /// Adds the results of a round to the outlooks.
+    fn note_round(&mut self, record: &RoundRecord, (misses, in_ms): (u32, u64), all: &mut BTreeMap<NodeId, Outlook>) {
+        for (number, exception) in record.exceptions.iter().flatten() {
+            if let Some(held) = exception.held_standing()
+                && let Some(outlook) = self.state.numbers.get(number).and_then(|node| all.get_mut(node))
+            {
+                outlook.held = outlook.held.max(Some(held));
+            }
         }
-        members.age.iter_mut().for_each(|age| *age = age.saturating_add(1));
-        members.standing = self.rows.iter().map(|row| row.standing.code()).collect();
-        (members.strikes, *memory) = (judgement.strikes, judgement.memory);
-
-        let stays = |row: &Row| row.standing != Standing::Banned;
-        if !self.rows.iter().all(stays) {
-            let queue: Vec<usize> =
-                self.rows.iter().enumerate().filter(|(_, row)| stays(row)).map(|(at, _)| at).collect();
-            self.inputs = self.inputs.select_rows(&queue);
-            self.rows.retain(stays);
-        }
-    }
-}
-
-impl Row {
-    fn judge(&mut self, code: u8) {
-        self.probation_left = self.probation_left.saturating_sub(1);
-        let wanted = if self.has_pending_ban { Some(Standing::Banned) } else { Standing::from_policy(code) };
-        self.standing = wanted.map_or(self.standing, |wanted| self.standing.after(wanted, self.probation_left == 0));
-    }
-}
-
-/// A report in which the same supers ping each member as in the last round.
-fn next_report(state: &State, rows: &[Row]) -> Report {
-    let mut report =
-        Report { round: state.meta.settled.next(), return_requests: Bits::zeros(rows.len()), ..Report::default() };
-    let mut round_trips = Vec::with_capacity(rows.len());
-    for ((_, Member { hot, .. }), row) in state.queued().zip(rows) {
-        let presence = if row.stays_away { Presence::Down } else { hot.presence };
-        let is_up = presence == Presence::Up;
-        report.presence.push(presence.code());
-        report.facts.push(if presence == Presence::Down { fact::MISSED } else { 0 });
-        report.pinged.push(if presence == Presence::Unknown { 0 } else { hot.last_pinged_by });
-        report.answered.push(if is_up { hot.last_pinged_by } else { 0 });
-        report.data.push(if is_up { hot.data } else { 0 });
-        round_trips.push(rtt_code(hot.rtt_us));
-    }
-    for row in &state.meta.seats {
-        let measured = |(code, seats): (&u16, &u8)| if row.seat.is_in(*seats) { *code } else { 0 };
-        report.seats.push(SeatReport {
-            seat: row.seat,
-            reported: true,
-            lag_ms: 0,
-            open_since_ms: row.open_since_ms,
-            refused: 0,
-            grace_until: row.grace_until,
-            load_rounds: 0,
-            rtt: round_trips.iter().zip(&report.answered).map(measured).collect(),
+        self.away.retain(|node, worst| {
+            let (Some(member), Some(outlook)) = (self.state.members.get(node), all.get_mut(node)) else { return false };
+            let (standing, strikes) = (member.hot.standing, member.hot.strikes);
+            outlook.rounds = misses;
+            if standing.is_worse_than(*worst) {
+                *worst = standing;
+                outlook.thresholds.push(Threshold { standing, misses, strikes, in_ms });
+            }
+            stays_in_queue(member)
         });
     }
-    report
+
+    /// A report in which the same supers ping each member as in the last round.
+    fn next_report(&self) -> Report {
+        let (state, meta) = (&self.state, &self.state.meta);
+        let mut report = Report {
+            round: meta.settled.next(),
+            term: meta.settled_term,
+            return_requests: Bits::zeros(state.queue.len()),
+            ..Report::default()
+        };
+        let (mut away, mut round_trips) = (SortedLookup::new(self.away.iter()), Vec::with_capacity(state.queue.len()));
+        for (at, (node, member)) in state.queued().enumerate() {
+            let hot = &member.hot;
+            let presence = if away.get(node).is_some() { Presence::Down } else { hot.presence };
+            let is_up = presence == Presence::Up;
+            report.presence.push(presence.code());
+            report.facts.push(if presence == Presence::Down { fact::MISSED } else { 0 });
+            report.pinged.push(if presence == Presence::Unknown { 0 } else { hot.last_pinged_by });
+            report.answered.push(if is_up { hot.last_pinged_by } else { 0 });
+            report.data.push(if is_up { hot.data } else { 0 });
+            round_trips.push(rtt_code(hot.rtt_us));
+            if member.asks_to_return(meta.settled, presence) {
+                report.return_requests.set(at);
+            }
+        }
+        for row in &meta.seats {
+            let measured = |(code, seats): (&u16, &u8)| if row.seat.is_in(*seats) { *code } else { 0 };
+            report.seats.push(SeatReport {
+                seat: row.seat,
+                reported: true,
+                lag_ms: 0,
+                open_since_ms: row.open_since_ms,
+                refused: 0,
+                grace_until: row.grace_until,
+                load_rounds: 0,
+                rtt: round_trips.iter().zip(&report.answered).map(measured).collect(),
+            });
+        }
+        report.guard_result = guard::evaluate(&report, state);
+        report
+    }
+}
+
+fn stays_in_queue(member: &Member) -> bool {
+    member.hot.queue_state == QueueState::Queued && member.hot.standing != Standing::Banned
 }
 
 /// Remembers which warnings were announced, so that one outage does not cause a message in every round.
@@ -229,7 +238,8 @@ impl AnnouncedWarnings {
 
     /// Notes an outlook. Returns whether it is the first warning of this outage, or the first that foresees a ban.
     pub fn announce(&mut self, node: NodeId, outlook: &Outlook) -> bool {
-        let worst = outlook.thresholds.last().map_or(Standing::Good, |last| last.standing);
+        let reached = outlook.thresholds.last().map_or(Standing::Good, |last| last.standing);
+        let worst = outlook.lasting_hold().unwrap_or(reached);
         let is_new = worst.is_worse_than(self.0.get(&node).copied().unwrap_or(Standing::Warned));
         if is_new {
             self.0.insert(node, worst);

@@ -118,6 +118,16 @@ impl Member {
             && self.ban(meta.settled).is_some_and(|ban| meta.settled > ban.until.plus(reconnect_rounds))
     }
 
+    /// Whether a banned member is missing for another reason than its ban: it was down before, or has not returned.
+    #[must_use]
+    pub fn is_missing_despite_ban(&self, meta: &Meta) -> bool {
+        let hot = &self.hot;
+        let is_by_policy = self.profile.decided_by.is_some();
+        // An operator's ban closes the connection at once, and the member leaves the queue with the next round.
+        let was_down = if is_by_policy { hot.last_up < hot.excluded_at } else { hot.left_at.since(hot.last_up) > 1 };
+        was_down || self.stays_away_after_ban(meta)
+    }
+
     /// Whether the member's follower asks to end its suspension, in the round after `settled`.
     pub(crate) fn asks_to_return(&self, settled: RoundId, presence: Presence) -> bool {
         self.hot.standing == Standing::Suspended && self.hot.until <= settled && presence == Presence::Up

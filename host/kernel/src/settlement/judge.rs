@@ -55,6 +55,11 @@ impl<'a> Settlement<'a> {
             if let Some(decision) = self.decide_standing(at, *request, &answer, ruling) {
                 self.update_pending_ban(at, *request, &answer, ruling);
                 self.apply_decision(at, &decision, fx);
+                if let Some((_, member)) = self.rows.get(at) {
+                    self.record.note_ruling(member, request.standing, request.pending, ruling);
+                }
+            } else if let Some((_, member)) = self.rows.get(at) {
+                self.record.note_unjudged(member);
             }
         }
         let Self { rows, ban, .. } = self;

@@ -40,6 +40,7 @@ impl State {
         settlement.judge(fx);
         settlement.pay(fx);
         if fx.mode != Mode::Simulated {
+            record.exceptions.take_if(|_| !self.has_level(FeatureLevel::FIVE));
             self.record_bans(Some(settle), fx);
             self.count_uptime(&record, fx);
         }
@@ -123,6 +124,7 @@ impl State {
             presence: Vec::with_capacity(members),
             points: Vec::with_capacity(members),
             reasons: Vec::new(),
+            exceptions: None,
         }
     }
 
@@ -375,6 +377,7 @@ impl<'a> Settlement<'a> {
                 Points(1..) => self.meta.issue(&mut member.hot, requested),
                 Points(..0) => Points::ZERO.minus(self.meta.take(&mut member.hot, Points::ZERO.minus(requested))),
             };
+            self.record.note_payment(member, is_included, requested, granted);
             self.record.clamped += u32::from(granted != requested);
             self.record.issued = self.record.issued.plus(granted.max(Points::ZERO));
             self.record.points.push(granted.0);

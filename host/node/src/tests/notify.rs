@@ -1,18 +1,22 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::events::{EventKind, Events};
 use api::notify::condition::{Condition, is_new_warning};
 use api::notify::*;
-use api::view::{Alert, MoveView, NodeDetail, NodeView, RoundSummary};
+use api::view::{NodeDetail, NodeView};
 use follower::role::messages::explain_rejection;
-use follower::role::{FollowerView, RejectionInfo};
-use kernel::base::id::NodeId;
+use follower::role::{FollowerView, KnownSuper, RejectionInfo};
+use kernel::base::id::{NodeId, RoundId};
+use kernel::base::standing::Standing;
+use kernel::base::units::Points;
+use kernel::machine::outcome::MemberStatus;
 use kernel::members::HelloRejection;
+use kernel::round::Presence;
 use net::keys::NodeKey;
 use serde_json::{Value, json};
-use supernode::notify::Reporter;
 use tokio::sync::{mpsc, watch};
+use tokio::time::Instant;
+use wire::message::FollowerStatus;
 
 fn node() -> NodeId {
     NodeKey::from_seed(&[1; 32]).id()
@@ -25,40 +29,6 @@ fn sink() -> (Sink, mpsc::Receiver<Notification>) {
 
 fn kinds(receiver: &mut mpsc::Receiver<Notification>) -> Vec<Kind> {
     std::iter::from_fn(|| receiver.try_recv().ok()).map(|notification| notification.kind).collect()
-}
-
-#[test]
-fn only_the_leader_reports_events_and_a_series_of_suspect_rounds_is_one_alert() {
-    let events = Events::new(1);
-    events.publish(
-        EventKind::Standing,
-        5,
-        MoveView { node: node().to_string(), to: "banned".into(), ..MoveView::default() },
-    );
-    events.publish(EventKind::Suspect, 6, json!({}));
-    events.publish(EventKind::Round, 7, RoundSummary { suspect: true, ..RoundSummary::default() });
-    events.publish(EventKind::Suspect, 8, json!({}));
-    events.publish(EventKind::Round, 9, RoundSummary::default());
-    let (sink, mut received) = sink();
-    for leads in [false, true, false] {
-        let mut reporter = Reporter::new("super".into(), Arc::clone(&sink));
-        events.stored().iter().for_each(|event| reporter.report_event(event, leads));
-    }
-    assert_eq!(kinds(&mut received), [Kind::Banned, Kind::Alert, Kind::Resolved]);
-}
-
-#[test]
-fn a_lost_majority_is_reported_without_a_leader() {
-    let (sink, mut received) = sink();
-    let mut reporter = Reporter::new("super".into(), sink);
-    let mut report = |codes: &[&'static str], leads| {
-        reporter.report_alerts(codes.iter().map(|code| Alert::new(code, "", "")).collect(), leads);
-        kinds(&mut received)
-    };
-    assert_eq!(report(&["super_silent"], false), []);
-    assert_eq!(report(&["super_silent", "no_majority"], false), [Kind::Alert]);
-    assert_eq!(report(&["super_silent"], true), [Kind::Resolved, Kind::Alert]);
-    assert_eq!(report(&["super_silent"], true), []);
 }
 
 #[test]
@@ -91,16 +61,74 @@ fn a_countdown_is_one_warning() {
     assert!(is_new_warning(&format!("update the node; {first}"), Some("update the node")));
 }
 
-#[tokio::test(start_paused = true)]
-async fn a_follower_reports_that_it_has_no_super_and_that_it_is_banned() {
-    let (sink, mut received) = sink();
-    let (views, view) = watch::channel(FollowerView { failed: Some("no route".into()), ..FollowerView::default() });
-    let running = tokio::spawn(follower::notify::run(node(), "attic".into(), view, sink));
-    assert_eq!(received.recv().await.unwrap().text, "attic (8a88e3dd) is offline: no route");
-    let refusal = HelloRejection::Banned { until: kernel::base::id::RoundId(9), until_ms: 0, reason: "missed".into() };
+fn unreachable() -> FollowerView {
+    FollowerView { failed: Some("no route".into()), ..FollowerView::default() }
+}
+
+fn banned() -> FollowerView {
+    let refusal = HelloRejection::Banned { until: RoundId(9), until_ms: 0, reason: "missed".into() };
     let refused = RejectionInfo { explanation: explain_rejection(&refusal, ""), refusal, retry_ms: 0 };
-    views.send_modify(|view| view.refused = Some(refused));
-    drop(views);
-    running.await.unwrap();
-    assert_eq!(kinds(&mut received), [Kind::Online, Kind::Banned]);
+    FollowerView { refused: Some(refused), ..FollowerView::default() }
+}
+
+fn attached(standing: Standing, warning: Option<&str>) -> FollowerView {
+    let status = MemberStatus {
+        node: node(),
+        round: RoundId(1),
+        presence: Presence::Up,
+        standing,
+        reason: String::new(),
+        earned: Points::ZERO,
+        wallet: Points::ZERO,
+        until: None,
+    };
+    FollowerView {
+        supers: vec![KnownSuper { address: "super:1".into(), key: None, attached: true }],
+        status: Some(FollowerStatus { status, until_ms: None, warning: warning.map(Into::into) }),
+        ..FollowerView::default()
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_follower_reports_each_kind() {
+    let (sink, mut received) = sink();
+    let (views, view) = watch::channel(unreachable());
+    let (_running, start) =
+        (tokio::spawn(follower::notify::run(node(), "attic".into(), None, view, sink)), Instant::now());
+    assert_eq!(received.recv().await.unwrap().text, "attic (8a88e3dd) is offline: no route");
+    assert_eq!(start.elapsed().as_secs(), 60);
+    for (view, kind) in [
+        (attached(Standing::Good, None), Kind::Online),
+        (attached(Standing::Good, Some("1 of 5 misses")), Kind::Warning),
+        (attached(Standing::Warned, None), Kind::Warned),
+        (attached(Standing::Suspended, None), Kind::Suspended),
+        (banned(), Kind::Banned),
+        // The supers are gone when the ban ends.
+        (FollowerView { failed: Some("no route".into()), ..banned() }, Kind::Offline),
+        (banned(), Kind::Online),
+        (attached(Standing::Probation, None), Kind::Recovered),
+    ] {
+        views.send_replace(view);
+        let next = tokio::time::timeout(Duration::from_secs(61), received.recv()).await;
+        assert_eq!(next.unwrap().unwrap().kind, kind);
+    }
+    assert_eq!(kinds(&mut received), []);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_follower_that_restarts_repeats_nothing_and_reports_the_end_of_its_problems() {
+    let (folder, (sink, mut received)) = (tempfile::tempdir().unwrap(), sink());
+    let mut run_for_two_minutes = async |view| {
+        let (file, (views, view)) = (folder.path().join("notified.json"), watch::channel(view));
+        let running = tokio::spawn(follower::notify::run(node(), "attic".into(), Some(file), view, Arc::clone(&sink)));
+        tokio::time::sleep(Duration::from_secs(120)).await;
+        drop(views);
+        running.await.unwrap();
+        kinds(&mut received)
+    };
+    assert_eq!(run_for_two_minutes(banned()).await, [Kind::Banned]);
+    assert_eq!(run_for_two_minutes(banned()).await, []);
+    assert_eq!(run_for_two_minutes(unreachable()).await, [Kind::Offline]);
+    assert_eq!(run_for_two_minutes(unreachable()).await, []);
+    assert_eq!(run_for_two_minutes(attached(Standing::Good, None)).await, [Kind::Online, Kind::Recovered]);
 }

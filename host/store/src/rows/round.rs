@@ -3,6 +3,7 @@
 
 use kernel::base::id::{LogIndex, MemberNumber, RoundId};
 use kernel::machine::outcome::RoundRecord;
+use kernel::settlement::exceptions::Exception;
 use minicbor::{Decode, Encode};
 use redb::{ReadTransaction, ReadableTable, WriteTransaction};
 
@@ -26,6 +27,8 @@ pub(crate) struct Columns {
     pub(crate) points: Vec<i64>,
     #[n(3)]
     pub(crate) reasons: Vec<u16>,
+    #[n(4)]
+    pub(crate) exceptions: Option<Vec<(MemberNumber, Exception)>>,
 }
 
 /// A record without its columns.
@@ -35,6 +38,7 @@ pub(crate) fn head(record: &RoundRecord) -> RoundRecord {
         presence: Vec::new(),
         points: Vec::new(),
         reasons: Vec::new(),
+        exceptions: None,
         slots: record.slots.clone(),
         ..*record
     }
@@ -49,6 +53,7 @@ pub(crate) fn columns(record: &RoundRecord) -> Columns {
         presence: record.presence.clone(),
         points: record.points.clone(),
         reasons: record.reasons.clone(),
+        exceptions: record.exceptions.clone(),
     }
 }
 
@@ -62,6 +67,7 @@ pub(crate) fn restore_columns(record: &mut RoundRecord, columns: Columns) {
     record.presence = columns.presence;
     record.points = columns.points;
     record.reasons = columns.reasons;
+    record.exceptions = columns.exceptions;
 }
 
 /// Stores a round; returns the space that it takes.
@@ -190,8 +196,22 @@ mod tests {
             presence: members.iter().map(|_| draw.below(3) as u8).collect(),
             points: members.iter().map(|_| draw.number() as i64).collect(),
             reasons: members.iter().map(|_| draw.number() as u16).collect(),
+            exceptions: None,
             members,
         }
+    }
+
+    #[test]
+    fn exceptions_are_a_fifth_column_that_rounds_without_them_lack() {
+        let row = |exceptions| {
+            let (steps, presence, points, reasons) = Default::default();
+            encode(TABLE, &Columns { steps, presence, points, reasons, exceptions }).unwrap()
+        };
+        assert_eq!(row(None), [0x84, 0x80, 0x40, 0x80, 0x80]);
+        assert_eq!(
+            row(Some(vec![(MemberNumber(7), Exception::BanHeld)])),
+            [0x85, 0x80, 0x40, 0x80, 0x80, 0x81, 0x82, 7, 1]
+        );
     }
 
     #[test]

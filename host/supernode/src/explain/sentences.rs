@@ -4,6 +4,7 @@ use api::view::MoveView;
 use api::view::explanation::{Explanation, OthersHit, Paragraph, PolicyPart, SightingView, Situation};
 use config::text::{format_utc, pluralize, rounds};
 use kernel::operator::preview::format_duration;
+use kernel::settlement::exceptions::Exception;
 use kernel::settlement::judge::BAN_DEFERRED;
 
 /// Number of other bans that are named.
@@ -11,14 +12,15 @@ const NAMED_BANS: usize = 5;
 /// A longer config is only in the JSON, characters.
 const CONFIG_CHARS: usize = 400;
 
-pub(super) fn paragraphs(explanation: &Explanation) -> Vec<Paragraph> {
+/// `exceptions` are those that the explanation names.
+pub(super) fn paragraphs(explanation: &Explanation, exceptions: &[Exception]) -> Vec<Paragraph> {
     let time_ms = explanation.summary.as_ref().map(|summary| summary.time_ms);
     let time_ms = time_ms.or(explanation.moves.first().map(|moved| moved.time_ms));
     let time = time_ms.map(|ms| format!(" ({})", format_utc(ms))).unwrap_or_default();
     let paragraphs = [
         ("Now".into(), now(explanation)),
         (format!("What was seen in round {}{time}", explanation.round), seen(explanation)),
-        ("What was decided".into(), decided(explanation)),
+        ("What was decided".into(), decided(explanation, exceptions)),
         ("Uptime".into(), explanation.reliability.sentences()),
         ("What you can do".into(), remedies(explanation)),
     ];
@@ -72,26 +74,51 @@ fn now(explanation: &Explanation) -> Vec<String> {
         ("suspended", Some(until)) => Some(format!("It is pinged but not paid. The earliest return is {until}.")),
         ("suspended", None) => Some("It is pinged but not paid, until the ban policy ends the suspension.".into()),
         ("warned", _) => Some("It is still paid.".into()),
-        _ => now.probation_left.map(|left| format!("The probation ends after {}.", rounds(left.max(1).into()))),
+        _ => now.probation_left.map(|left| {
+            format!("The probation ends after {}.", pluralize(&left.max(1), "trusted round", "trusted rounds"))
+        }),
     });
     text.extend(now.maintenance.as_ref().map(|window| {
         let (start, end) = (format_utc(window.start_ms), format_utc(window.end_ms));
         format!("Its owner has declared maintenance from {start} to {end}.")
     }));
+    text.extend(
+        now.held
+            .as_ref()
+            .map(|held| format!("The ban policy wants it {held}, but a guardrail holds this move for an operator.")),
+    );
+    text.extend(match now.suspect_rounds {
+        0 => None,
+        1 => Some("The last round was suspect, so nobody got a strike in it.".into()),
+        count => Some(format!(
+            "The last {count} rounds were suspect, so nobody got a strike in them. If many members are gone for good, \
+             this lasts until an operator runs `pingward rounds accept`."
+        )),
+    });
     text.extend(now.warning.as_ref().map(|warning| format!("Warning: {warning}.")));
     text.extend(thresholds(now));
     text
 }
 
-fn thresholds(now: &Situation) -> Option<String> {
-    if now.thresholds.is_empty() {
-        let ahead = rounds(now.rounds_ahead.into());
-        return (now.rounds_ahead > 0).then(|| format!("It can miss at least {ahead} without a worse standing."));
-    }
+fn thresholds(now: &Situation) -> Vec<String> {
+    const IF_AWAY: &str = "If it missed every round from now on";
     let steps = now.thresholds.iter().map(|step| {
         format!("{} after {} ({})", step.standing, rounds(step.misses.into()), format_duration(step.in_ms))
     });
-    Some(format!("If it missed every round from now on, it would be {}.", enumerate(steps)))
+    let mut text = Vec::new();
+    if !now.thresholds.is_empty() {
+        text.push(format!("{IF_AWAY}, it would be {}.", enumerate(steps)));
+    } else if now.rounds_ahead > 0 && now.held_ahead.is_none() {
+        text.push(format!("It can miss at least {} without a worse standing.", rounds(now.rounds_ahead.into())));
+    }
+    if let Some(held) = now.held_ahead.as_ref().filter(|_| now.held_ahead != now.held) {
+        text.push(format!("{IF_AWAY}, the ban policy would want it {held}; that would wait for an operator."));
+    }
+    if now.suspect_ahead && now.suspect_rounds == 0 {
+        let round = now.round.saturating_add(now.rounds_ahead.into()).saturating_add(1);
+        text.push(format!("{IF_AWAY}, too many members would be missing: round {round} would be suspect."));
+    }
+    text
 }
 
 fn seen(explanation: &Explanation) -> Vec<String> {
@@ -158,40 +185,84 @@ fn sighting(sighting: &SightingView, was_absent: bool) -> String {
     }
 }
 
-fn decided(explanation: &Explanation) -> Vec<String> {
+fn decided(explanation: &Explanation, exceptions: &[Exception]) -> Vec<String> {
     let mut text = Vec::new();
     if let Some(summary) = explanation.summary.as_ref().filter(|summary| summary.suspect) {
         let causes = enumerate(summary.causes.iter().map(|cause| cause_words(cause).into()));
-        text.push(format!("Nobody was judged, because the observations could not be trusted: {causes}."));
+        text.push(format!("Nobody got a strike, because the observations could not be trusted: {causes}."));
     } else if let Some(part) = &explanation.ban_policy {
         text.extend(policy("ban", part));
         if let Some(verdict) = &explanation.verdict {
             let strikes = pluralize(&verdict.strikes, "strike", "strikes");
             let reason = because(part.reason.as_ref());
             text.push(format!("Its verdict was {}, with {strikes}{reason}", verdict.standing));
-            let may_be_held = explanation.summary.as_ref().is_some_and(|summary| summary.held > 0);
-            if may_be_held
-                && explanation.moves.is_empty()
-                && ["suspended", "banned"].contains(&verdict.standing.as_ref())
-            {
-                text.push("The standing did not change. Further suspensions and bans waited for an operator.".into());
-            }
+            text.extend(exceptions.iter().filter_map(|exception| exception_sentences(*exception).0).map(String::from));
         }
     }
     let said = explanation.ban_policy.as_ref().and_then(|part| part.reason.as_ref());
     text.extend(explanation.moves.iter().map(|moved| change(moved, said)));
     text.extend(explanation.others.as_ref().filter(|_| explanation.verdict.is_some()).map(others));
-    if let (Some(part), Some(points)) = (&explanation.reward_policy, explanation.points) {
-        text.extend(policy("reward", part));
-        let amount = pluralize(&points.unsigned_abs(), "point", "points");
-        let verb = if points < 0 { "lost" } else { "got" };
-        text.push(format!("The node {verb} {amount}{}", because(part.reason.as_ref())));
-        let was_up = explanation.seen.as_ref().is_some_and(|seen| seen.presence.as_deref() == Some("up"));
-        if points == 0 && was_up && part.fault.is_none() {
-            text.push("A node that ends a round suspended, banned, outdated or retired is never paid for it.".into());
-        }
+    text.extend(payment(explanation, exceptions));
+    text
+}
+
+fn payment(explanation: &Explanation, exceptions: &[Exception]) -> Vec<String> {
+    let (Some(part), Some(points)) = (&explanation.reward_policy, explanation.points) else { return Vec::new() };
+    let mut text = policy("reward", part);
+    let amount = pluralize(&points.unsigned_abs(), "point", "points");
+    let verb = if points < 0 { "lost" } else { "got" };
+    // The policy's reason explains the points that it asked for, not their absence.
+    let reason = part.reason.as_ref().filter(|_| !exceptions.contains(&Exception::PointsWithheld));
+    text.push(format!("The node {verb} {amount}{}", because(reason)));
+    if part.fault.is_some() {
+        return text;
+    }
+    text.extend(exceptions.iter().filter_map(|exception| exception_sentences(*exception).1).map(String::from));
+    let is_up = explanation.seen.as_ref().is_some_and(|seen| seen.presence.as_deref() == Some("up"));
+    if !is_up && explanation.summary.as_ref().is_some_and(|summary| summary.suspect) {
+        text.push("In a suspect round, only nodes that answered are paid.".into());
+    }
+    let is_return = |moved: &MoveView| is_automatic(moved) && moved.from == "suspended" && moved.to != "banned";
+    if points == 0 && explanation.moves.iter().any(is_return) {
+        text.push("The reward policy saw the standing from before this round, which was suspended.".into());
     }
     text
+}
+
+/// What an exception means for the verdict, and for the points.
+const fn exception_sentences(exception: Exception) -> (Option<&'static str>, Option<&'static str>) {
+    match exception {
+        Exception::SuspensionHeld => {
+            (Some("A guardrail held the suspension for an operator, because too many members had been excluded."), None)
+        }
+        Exception::BanHeld => {
+            (Some("A guardrail held the ban for an operator, because too many members had been excluded."), None)
+        }
+        Exception::BanDeferred => {
+            (Some("The ban was postponed, because the number of bans per round is limited."), None)
+        }
+        Exception::EarlierBan => (Some("A ban that was postponed in an earlier round replaced this verdict."), None),
+        Exception::Probation => (Some("The node stayed on probation, whose rounds were not over."), None),
+        Exception::Goodbye => (Some("The verdict had no effect, because the node had said goodbye."), None),
+        Exception::Overridden => {
+            (Some("The verdict had no effect, because an operator had decided on the node during the round."), None)
+        }
+        Exception::Outdated => (
+            Some("The verdict had no effect, because the node's protocol version was not accepted."),
+            Some("A node whose protocol version is not accepted is not paid."),
+        ),
+        Exception::Retired => (
+            Some("The verdict had no effect, because the owner had retired the node."),
+            Some("A retired node is not paid."),
+        ),
+        Exception::PointsWithheld => {
+            (None, Some("The policy's points were withheld, because the node ended the round suspended or banned."))
+        }
+        Exception::PointsLimited => (
+            None,
+            Some("The policy asked for more, but the node's balance or the limit of all points allowed no more."),
+        ),
+    }
 }
 
 fn cause_words(cause: &str) -> &str {
@@ -224,27 +295,33 @@ fn change(moved: &MoveView, said: Option<&String>) -> String {
     let from = if moved.from == moved.to { String::new() } else { format!("from {} ", moved.from) };
     let change = format!("{from}to {}{}", moved.to, until.unwrap_or_default());
     let reason = because(moved.reason.as_ref().filter(|reason| Some(*reason) != said));
-    match moved.by.as_ref() {
-        "policy" | "host" => format!("The standing changed automatically {change}{reason}"),
-        _ => format!("After this round, an operator changed the standing {change}{reason}"),
+    if is_automatic(moved) {
+        format!("The standing changed automatically {change}{reason}")
+    } else {
+        format!("After this round, an operator changed the standing {change}{reason}")
     }
+}
+
+fn is_automatic(moved: &MoveView) -> bool {
+    moved.by == "policy" || moved.by == "host"
 }
 
 fn others(others: &OthersHit) -> String {
     let counts = [(others.banned, "banned"), (others.suspended, "suspended"), (others.warned, "warned")];
-    let total: u32 = counts.iter().map(|(count, _)| count).sum();
-    if total == 0 {
+    let group = |(count, standing): (u32, &str)| {
+        let moves = others.moves.iter().filter(|moved| moved.to == standing);
+        let names = enumerate(moves.clone().map(|moved| label(moved.name.as_ref(), &moved.node)));
+        match moves.count() {
+            0 => format!("{count} {standing}"),
+            named if named < count as usize => format!("{count} {standing} (among them {names})"),
+            _ => format!("{count} {standing} ({names})"),
+        }
+    };
+    let groups = enumerate(counts.into_iter().filter(|(count, _)| *count > 0).map(group));
+    if groups.is_empty() {
         return "No other member was warned, suspended or banned in this round.".into();
     }
-    let counts =
-        enumerate(counts.iter().filter(|(count, _)| *count > 0).map(|(count, word)| format!("{count} {word}")));
-    let names = enumerate(others.moves.iter().map(|moved| label(moved.name.as_ref(), &moved.node)));
-    let names = match others.moves.len() {
-        0 => String::new(),
-        named if named < total as usize => format!(" (among them {names})"),
-        _ => format!(" ({names})"),
-    };
-    format!("Other members in this round: {counts}{names}.")
+    format!("Other members in this round: {groups}.")
 }
 
 fn remedies(explanation: &Explanation) -> Vec<String> {

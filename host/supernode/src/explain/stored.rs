@@ -7,6 +7,7 @@ use kernel::base::standing::Standing;
 use kernel::machine::outcome::{Move, MoveCause, RoundRecord};
 use kernel::members::Member;
 use kernel::round::Presence;
+use kernel::settlement::exceptions::Exception;
 use kernel::settlement::grounds::{Grounds, Hits};
 use store::{MoveKey, Seek, Store, StoreError};
 
@@ -26,6 +27,9 @@ pub(super) struct StoredRound {
     pub grounds: Option<Grounds>,
     /// The member's points and their reason code.
     pub reward: Option<(i64, u16)>,
+    pub exceptions: Vec<Exception>,
+    /// The move that a guardrail held in the last settled round.
+    pub last_held: Option<Standing>,
     pub recent: Vec<&'static str>,
     pub last_up: RoundId,
     pub moves: Vec<Move>,
@@ -73,6 +77,14 @@ impl StoredRound {
         let reward = row.map(|(record, at)| {
             (record.points.get(at).copied().unwrap_or(0), record.reasons.get(at).copied().unwrap_or(0))
         });
+        let mut exceptions = exceptions_in(record.as_ref(), &numbers);
+        // A ban outlives its round. Only a ban that was postponed takes effect against the verdict.
+        let verdict = ban.and_then(|ban| ban.grounds.as_ref()?.verdict);
+        if exceptions.is_empty() && verdict.is_some_and(|verdict| verdict.standing != Standing::Banned) {
+            exceptions.push(Exception::EarlierBan);
+        }
+        let last_exceptions =
+            if round == settled { exceptions.clone() } else { exceptions_in(store.round(settled)?.as_ref(), &numbers) };
         let recent = read_recent(store, &numbers, round)?;
         let seen_up = recent.iter().rev().position(|word| *word == "up").map(|ago| RoundId(round.0 - ago as u64));
         let last_ups = of_round().map(|ban| ban.last_up).chain(seen_up).chain([member.hot.last_up]);
@@ -86,6 +98,8 @@ impl StoredRound {
             round,
             grounds,
             reward,
+            exceptions,
+            last_held: last_exceptions.into_iter().find_map(Exception::held_standing),
             last_up: last_ups.filter(|up| *up <= round).max().unwrap_or_default(),
             recent,
             moves,
@@ -131,6 +145,14 @@ fn read_grounds(
         // The keys of members that were removed below feature level 3 are lost, and with them the position.
         _ => Grounds { presence: presence(record, at), facts: 0, sightings: Vec::new(), verdict: None },
     })
+}
+
+fn exceptions_in(record: Option<&RoundRecord>, numbers: &[MemberNumber]) -> Vec<Exception> {
+    let of = |number: &MemberNumber| record.map(|record| record.exceptions_of(*number));
+    let mut exceptions: Vec<Exception> = numbers.iter().filter_map(of).flatten().collect();
+    // A member that leaves has the same exception for both policies.
+    exceptions.dedup();
+    exceptions
 }
 
 fn row_of(record: &RoundRecord, numbers: &[MemberNumber]) -> Option<usize> {

@@ -3,20 +3,23 @@
 //! An event only says which node to read again. The notifications follow from the node's condition, so it does not
 //! matter which super answers, or whether events were missed.
 
-use std::collections::BTreeMap;
+mod reported;
+
 use std::convert::Infallible;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use api::events::WarningEvent;
-use api::notify::condition::Condition;
-use api::notify::{Kind, Notification, Sink, Subject};
+use api::notify::{Kind, Notification, Sink};
 use api::view::{MoveView, NodeDetail, OwnerEvent};
 use clap::Args;
 use clap::builder::PossibleValuesParser;
 use config::NotifyConfig;
 use kernel::base::id::NodeId;
 use net::cluster_time::system_time_ms;
+use net::json_file::JsonFile;
 use net::retry::RetryDelay;
+use reported::Reported;
 use serde_json::json;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::{Instant, sleep, timeout_at};
@@ -58,6 +61,9 @@ pub struct Watch {
     /// Report only these kinds of notifications, separated by commas
     #[arg(long, value_name = "KIND,...", value_delimiter = ',', value_parser = PossibleValuesParser::new(Kind::NAMES))]
     kinds: Vec<String>,
+    /// Store the reported problems in this file, so that a restart neither repeats them nor misses their end
+    #[arg(long, value_name = "FILE")]
+    state: Option<PathBuf>,
     #[command(flatten)]
     hooks: HookOptions,
     #[command(flatten)]
@@ -75,19 +81,20 @@ impl Watch {
         let apis = self.api.iter().map(|url| ApiClient::url(url)).collect::<Result<Vec<_>, _>>()?;
         let _flush_guard = self.logs.start("info")?;
         let offline_after = Duration::from_millis(self.offline_after);
-        let mut nodes = Ok(BTreeMap::new());
+        let (file, mut reported) = JsonFile::open::<Reported>(self.state);
+        let mut nodes = Ok(Vec::new());
         for api in &apis {
-            nodes = find_nodes(api, &self.nodes, offline_after).await;
+            nodes = find_nodes(api, &self.nodes, &reported).await;
             if nodes.is_ok() {
                 break;
             }
         }
-        let nodes = nodes?;
+        reported.watch(nodes?);
         let listen = |kind| signal(kind).map_err(|error| Failure::plain(format!("cannot handle signals: {error}")));
         let (mut terminate, mut interrupt) = (listen(SignalKind::terminate())?, listen(SignalKind::interrupt())?);
         let notifier = Notifier::start(&config);
         let (sink, format) = (notifier.sink(), self.output.output);
-        let mut watcher = Watcher { nodes, offline_after, config, sink, format, outage: None };
+        let mut watcher = Watcher { reported, file, offline_after, config, sink, format, outage: None };
         tokio::select! {
             () = Box::pin(watcher.run(&apis)) => {}
             _ = terminate.recv() => {}
@@ -98,21 +105,35 @@ impl Watch {
     }
 }
 
-/// The named followers, each with the condition that its first reading is compared with.
-async fn find_nodes(
-    api: &ApiClient,
-    names: &[String],
-    offline_after: Duration,
-) -> Result<BTreeMap<NodeId, Option<Condition>>, Failure> {
-    let mut nodes = BTreeMap::new();
+/// The key of each named follower. A name keeps the key that it had in an earlier run, and needs no super then.
+async fn find_nodes(api: &ApiClient, names: &[String], reported: &Reported) -> Result<Vec<(String, NodeId)>, Failure> {
+    let mut nodes = Vec::new();
     for name in names {
-        let node = resolve::node(api, name).await?;
-        let condition = Condition::default().updated(&api.read(&format!("/v1/nodes/{node}")).await?, offline_after);
-        let hint = "`pingward nodes --role follower` lists the followers";
-        let condition = condition.ok_or_else(|| Failure::new(format!("`{name}` is not a follower"), hint))?;
-        nodes.insert(node, Some(condition.without_problems()));
+        let node = match reported.key_of(name) {
+            Some(node) => node,
+            None => find_follower(api, name).await?,
+        };
+        nodes.push((name.clone(), node));
     }
     Ok(nodes)
+}
+
+/// A key that the cluster does not know is no error: the node may have been removed since the last run.
+async fn find_follower(api: &ApiClient, name: &str) -> Result<NodeId, Failure> {
+    let node = resolve::node(api, name).await?;
+    if read_detail(api, node).await?.is_some_and(|detail| detail.node.standing.is_none()) {
+        let hint = "`pingward nodes --role follower` lists the followers";
+        return Err(Failure::new(format!("`{name}` is not a follower"), hint));
+    }
+    Ok(node)
+}
+
+/// `None` if the cluster does not know the node.
+async fn read_detail(api: &ApiClient, node: NodeId) -> Result<Option<NodeDetail>, Failure> {
+    match api.read(&format!("/v1/nodes/{node}")).await {
+        Err(failure) if failure.code.as_deref() == Some("unknown_node") => Ok(None),
+        answer => answer.map(Some),
+    }
 }
 
 /// The node that an event is about. The next reading of all nodes covers an event that cannot be read.
@@ -127,8 +148,8 @@ fn node_of(event: &Event) -> Option<NodeId> {
 }
 
 struct Watcher {
-    /// The last condition of each node; `None` while the cluster does not know the node.
-    nodes: BTreeMap<NodeId, Option<Condition>>,
+    reported: Reported,
+    file: JsonFile,
     offline_after: Duration,
     config: NotifyConfig,
     sink: Option<Sink>,
@@ -140,7 +161,6 @@ struct Watcher {
 struct Outage {
     since: Instant,
     delay: RetryDelay,
-    is_reported: bool,
 }
 
 impl Watcher {
@@ -148,12 +168,12 @@ impl Watcher {
         for api in apis.iter().cycle() {
             let Err(failure) = Box::pin(self.follow(api)).await;
             let delay = RetryDelay::new(MIN_PAUSE, MAX_PAUSE);
-            let outage = self.outage.get_or_insert(Outage { since: Instant::now(), delay, is_reported: false });
+            let outage = self.outage.get_or_insert(Outage { since: Instant::now(), delay });
             let wait = outage.delay.after_failure();
             tracing::warn!(api = api.address(), error = failure.message, retry_in_s = wait.as_secs(), "cannot watch");
-            if outage.since.elapsed() >= self.offline_after && !std::mem::replace(&mut outage.is_reported, true) {
-                let text = format!("cannot watch your nodes: {}", failure.message);
-                self.report(Notification::new(Kind::Alert, system_time_ms(), &text));
+            if outage.since.elapsed() >= self.offline_after {
+                let alert = self.reported.begin_outage(&failure.message, system_time_ms());
+                self.report(Vec::from_iter(alert)).await;
             }
             sleep(wait).await;
         }
@@ -162,20 +182,20 @@ impl Watcher {
     /// Follows one super until it fails.
     async fn follow(&mut self, api: &ApiClient) -> Result<Infallible, Failure> {
         let mut events = EventReader::new(api.stream(EVENTS).await?);
-        tracing::info!(api = api.address(), nodes = self.nodes.len(), "watching");
+        tracing::info!(api = api.address(), nodes = self.reported.nodes().len(), "watching");
         loop {
             // A node that was shut down, or is missing in suspect rounds, causes no event.
-            for node in self.nodes.keys().copied().collect::<Vec<_>>() {
+            for node in self.reported.nodes() {
                 self.read_node(api, node).await?;
             }
-            if self.outage.take().is_some_and(|outage| outage.is_reported) {
-                self.report(Notification::new(Kind::Resolved, system_time_ms(), "your nodes are watched again"));
-            }
+            self.outage = None;
+            let resolved = self.reported.end_outage(system_time_ms());
+            self.report(Vec::from_iter(resolved)).await;
             let next_reading = Instant::now() + (self.offline_after / 2).clamp(MIN_PAUSE, MAX_PAUSE);
             while let Ok(event) = timeout_at(next_reading, events.next()).await {
                 let event = event?.ok_or_else(|| Failure::plain("the super closed the stream"))?;
                 let node = node_of(&event);
-                if let Some(node) = node.filter(|node| self.nodes.contains_key(node)) {
+                if let Some(node) = node.filter(|node| self.reported.watches(node)) {
                     self.read_node(api, node).await?;
                 }
             }
@@ -183,25 +203,18 @@ impl Watcher {
     }
 
     async fn read_node(&mut self, api: &ApiClient, node: NodeId) -> Result<(), Failure> {
-        let detail: Option<NodeDetail> = match api.read(&format!("/v1/nodes/{node}")).await {
-            Err(failure) if failure.code.as_deref() == Some("unknown_node") => None,
-            answer => Some(answer?),
-        };
-        let before = self.nodes.remove(&node).flatten();
-        let (was_known, before) = (before.is_some(), before.unwrap_or_default());
-        let condition = detail.as_ref().and_then(|detail| before.updated(detail, self.offline_after));
-        let name = detail.as_ref().and_then(|detail| detail.node.name.as_deref());
-        let subject = Subject { node, name, time_ms: system_time_ms() };
-        if let Some(condition) = &condition {
-            condition.changes_since(&before, subject).into_iter().for_each(|notification| self.report(notification));
-        } else if was_known && !before.is_retired {
-            self.report(Notification::new(Kind::Alert, subject.time_ms, &format!("{node} is no longer a member")));
-        }
-        self.nodes.insert(node, condition);
+        let detail = read_detail(api, node).await?;
+        let changes = self.reported.update(node, detail.as_ref(), self.offline_after, system_time_ms());
+        self.report(changes).await;
         Ok(())
     }
 
-    fn report(&self, notification: Notification) {
+    async fn report(&mut self, notifications: Vec<Notification>) {
+        notifications.into_iter().for_each(|notification| self.send(notification));
+        self.file.store(&self.reported).await;
+    }
+
+    fn send(&self, notification: Notification) {
         let Notification { kind, time_ms, text, .. } = &notification;
         if !self.config.wants(*kind) {
             return;

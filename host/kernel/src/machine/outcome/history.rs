@@ -12,6 +12,7 @@ use crate::machine::command::AuthMethod;
 use crate::points::ledger::Account;
 use crate::policies::decide::{Fault, Slot};
 use crate::round::GuardResult;
+use crate::settlement::exceptions::Exception;
 
 /// A settled round as stored in history.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -69,6 +70,10 @@ pub struct RoundRecord {
     /// Reason codes of the reward policy, in the order of `members`; empty when there was no decision.
     #[n(17)]
     pub reasons: Vec<u16>,
+    /// The members to which an answer of a policy did not apply as it was. A member can have several entries. `None` if
+    /// there are none, and always below [`FeatureLevel::FIVE`](crate::machine::features::FeatureLevel::FIVE).
+    #[n(18)]
+    pub exceptions: Option<Vec<(MemberNumber, Exception)>>,
 }
 
 /// A slot's part in a settled round.

@@ -1,7 +1,9 @@
 use super::*;
 use crate::machine::command::Command;
 use crate::machine::settings::Settings;
-use crate::policies::decide::{Call, Description, Evaluation, Fault, FaultKind, Reward, presence};
+use crate::members::owner::maintenance::Window;
+use crate::policies::columns::DecisionInputs;
+use crate::policies::decide::{Call, Description, Evaluation, Fault, FaultKind, Judgement, Reward, flag, presence};
 use crate::round::cause;
 use crate::scripts::world::{SimulatedRound, World, node};
 
@@ -40,7 +42,11 @@ impl Policy for Counter {
 }
 
 fn cluster(ban: u8, strikes_per_miss: u16) -> (World, Counter) {
-    let mut world = World::create(Settings::default(), &["strikes"]);
+    cluster_with(Settings::default(), ban, strikes_per_miss)
+}
+
+fn cluster_with(settings: Settings, ban: u8, strikes_per_miss: u16) -> (World, Counter) {
+    let mut world = World::create(settings, &["strikes"]);
     for name in ["A", "B", "C"] {
         world.apply(Command::Join(world.join(name)));
     }
@@ -51,6 +57,7 @@ fn cluster(ban: u8, strikes_per_miss: u16) -> (World, Counter) {
 
 fn settle(world: &mut World, policy: &Counter, down: &[&str], causes: u8) {
     let round = SimulatedRound { down: down.iter().map(|name| node(name)).collect(), causes, ..Default::default() };
+    world.now_ms += world.state.meta.settings.interval_ms;
     let inputs = DecisionInputs::gather(&world.state, world.settlement(&round).report, Vec::new(), world.now_ms);
     world.apply(Command::Settle(Box::new(inputs.run(Some(policy), None, "test").0))).reply.unwrap();
 }
@@ -107,7 +114,7 @@ fn rounds_and_time_are_limited_and_a_score_is_not_called_misses() {
     let outlook = &outlooks(&world, &policy)[&node("A")];
     assert_eq!(outlook.rounds, OUTLOOK_ROUNDS);
     assert_eq!(outlook.warning().unwrap(), "the node is missing; if it stays away it is suspended in about 20 s");
-    let hurried = Projection::gather(&world.state, |_, _| true).unwrap().run(&policy, || false);
+    let hurried = Projection::gather(&world.state, |other, _| *other == node("A")).unwrap().run(&policy, || false);
     assert_eq!((hurried[&node("A")].rounds, hurried[&node("A")].warning()), (1, None));
 }
 
@@ -116,8 +123,45 @@ fn planned_maintenance_postpones_the_thresholds_by_its_rounds() {
     let (world, policy) = cluster(5, 1);
     let mut projection = Projection::gather(&world.state, |other, _| *other == node("A")).unwrap();
     let now_ms = world.state.meta.settled_ms;
-    projection.rows[0].maintenance = vec![Window { start_ms: now_ms + 25_000, end_ms: now_ms + 45_000 }];
+    let owner = projection.state.members.get_mut(&node("A")).unwrap().profile.owner.get_or_insert_default();
+    owner.windows = vec![Window { start_ms: now_ms + 25_000, end_ms: now_ms + 45_000 }];
     let outlook = &projection.run(&policy, || true)[&node("A")];
     let misses: Vec<u32> = outlook.thresholds.iter().map(|threshold| threshold.misses).collect();
     assert_eq!(misses, [2, 6, 8], "the window covers rounds 3 to 5");
+}
+
+/// The warning of C, which fails one round after A, in a cluster with these settings.
+fn warning_of_second_failure(settings: Settings) -> String {
+    let (mut world, policy) = cluster_with(settings, 5, 1);
+    for down in [&["A"][..], &["A", "C"]] {
+        settle(&mut world, &policy, down, 0);
+    }
+    outlooks(&world, &policy)[&node("C")].warning().unwrap()
+}
+
+#[test]
+fn a_held_move_is_foreseen_and_has_no_countdown() {
+    assert_eq!(
+        warning_of_second_failure(Settings { moves_min: 1, ..Settings::default() }),
+        "the node is missing; the ban policy wants it banned if it stays away, but a guardrail holds this for an operator"
+    );
+    assert_eq!(
+        warning_of_second_failure(Settings { moves_min: 1, moves_rounds: 3, ..Settings::default() }),
+        "the node is missing; if it stays away it is banned in about 60 s; an operator can allow this earlier"
+    );
+}
+
+#[test]
+fn a_deferred_ban_is_foreseen_a_round_later() {
+    let (mut world, policy) = cluster_with(Settings { bans_round_min: 1, ..Settings::default() }, 5, 1);
+    settle(&mut world, &policy, &["A", "C"], 0);
+    let ban_after = |outlook: &Outlook| outlook.thresholds.last().unwrap().misses;
+    assert_eq!(outlooks(&world, &policy).values().map(ban_after).collect::<Vec<_>>(), [4, 5]);
+}
+
+#[test]
+fn nothing_is_foreseen_for_rounds_that_will_be_suspect() {
+    let (world, policy) = cluster(5, 1);
+    let outlook = &Projection::gather(&world.state, |_, _| true).unwrap().run(&policy, || true)[&node("A")];
+    assert_eq!(outlook, &Outlook { ends_suspect: true, ..Outlook::default() });
 }

@@ -73,7 +73,7 @@ async fn every_read_has_all_released_fields() {
     assert_fields(&one, &names);
     assert_fields(&one, &["strikes", "ban", "earned", "warning"]);
     assert_eq!((&one["standing"], &one["strikes"], &one["earned"]), (&json!("banned"), &json!(2), &json!(0)));
-    assert_fields(&one["ban"], &["until_round", "until_ms", "reason", "over"]);
+    assert_fields(&one["ban"], &["until_round", "until_ms", "reason", "over", "missing"]);
     assert_eq!((&one["ban"]["until_round"], &one["ban"]["reason"]), (&json!(8), &json!("missed")));
 
     let rewards = rig.read("/v1/rewards").await;

@@ -1,0 +1,130 @@
+//! Exceptions: the cases in which a settlement does not apply a policy's answer about a member as it is.
+//!
+//! The settlement records each one in the [`RoundRecord`], at the place where it decides. Explanations and early
+//! warnings read them there, so they need no second copy of the rules.
+
+use minicbor::{Decode, Encode};
+
+use crate::base::id::MemberNumber;
+use crate::base::standing::Standing;
+use crate::base::units::Points;
+use crate::machine::outcome::RoundRecord;
+use crate::members::{Member, QueueState};
+use crate::settlement::guardrails::Ruling;
+
+/// Why a member's standing or points differ from the answer of a policy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+#[cbor(index_only)]
+pub enum Exception {
+    /// A guardrail held the suspension.
+    #[n(0)]
+    SuspensionHeld,
+    /// A guardrail held the ban.
+    #[n(1)]
+    BanHeld,
+    /// A guardrail deferred the ban; the member is suspended instead.
+    #[n(2)]
+    BanDeferred,
+    /// A ban that a guardrail postponed in an earlier round replaced the verdict.
+    #[n(3)]
+    EarlierBan,
+    /// The member stays on probation, whose rounds are not over.
+    #[n(4)]
+    Probation,
+    /// The member was not judged, because it had said goodbye.
+    #[n(5)]
+    Goodbye,
+    /// The member was not judged, because an operator had changed its standing during the round.
+    #[n(6)]
+    Overridden,
+    /// The member was neither judged nor paid, because its protocol version is not accepted.
+    #[n(7)]
+    Outdated,
+    /// The member was neither judged nor paid, because its owner had retired it.
+    #[n(8)]
+    Retired,
+    /// The member's points were withheld, because it ended the round suspended or banned.
+    #[n(9)]
+    PointsWithheld,
+    /// The member had fewer points than the policy took, or the total of all points is at its limit.
+    #[n(10)]
+    PointsLimited,
+}
+
+impl Exception {
+    /// The name in the API.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::SuspensionHeld => "suspension_held",
+            Self::BanHeld => "ban_held",
+            Self::BanDeferred => "ban_deferred",
+            Self::EarlierBan => "earlier_ban",
+            Self::Probation => "probation",
+            Self::Goodbye => "goodbye",
+            Self::Overridden => "overridden",
+            Self::Outdated => "outdated",
+            Self::Retired => "retired",
+            Self::PointsWithheld => "points_withheld",
+            Self::PointsLimited => "points_limited",
+        }
+    }
+
+    /// The standing that waits for an operator; `None` if this is no held move.
+    #[must_use]
+    pub fn held_standing(self) -> Option<Standing> {
+        let held = [(Self::SuspensionHeld, Standing::Suspended), (Self::BanHeld, Standing::Banned)];
+        held.into_iter().find_map(|(exception, standing)| (exception == self).then_some(standing))
+    }
+
+    /// Why neither policy's answer applies to a member.
+    fn of_departure(member: &Member) -> Option<Self> {
+        let outdated = (member.hot.queue_state == QueueState::Outdated).then_some(Self::Outdated);
+        member.retirement().map(|_| Self::Retired).or(outdated)
+    }
+}
+
+impl RoundRecord {
+    /// The exceptions for one member, in the order in which they applied.
+    pub fn exceptions_of(&self, member: MemberNumber) -> impl Iterator<Item = Exception> {
+        self.exceptions.iter().flatten().filter(move |(other, _)| *other == member).map(|(_, exception)| *exception)
+    }
+
+    fn add_exception(&mut self, member: &Member, exception: Option<Exception>) {
+        if let Some(exception) = exception {
+            self.exceptions.get_or_insert_default().push((member.profile.summary().number, exception));
+        }
+    }
+
+    /// Records why the ban policy's answer does not apply to a member.
+    pub(super) fn note_unjudged(&mut self, member: &Member) {
+        let other = if member.hot.is_overridden { Exception::Overridden } else { Exception::Goodbye };
+        self.add_exception(member, Exception::of_departure(member).or(Some(other)));
+    }
+
+    /// Records what became of a request to change a standing. `member` has its new standing.
+    pub(super) fn note_ruling(&mut self, member: &Member, wanted: Option<Standing>, is_earlier: bool, ruling: Ruling) {
+        self.add_exception(member, is_earlier.then_some(Exception::EarlierBan));
+        let exception = match ruling {
+            Ruling::Held if wanted == Some(Standing::Banned) => Some(Exception::BanHeld),
+            Ruling::Held => Some(Exception::SuspensionHeld),
+            Ruling::Deferred => Some(Exception::BanDeferred),
+            Ruling::Allowed => (member.hot.standing == Standing::Probation).then_some(Exception::Probation),
+        };
+        self.add_exception(member, exception);
+    }
+
+    /// Records why a member did not get the points that the reward policy asked for.
+    pub(super) fn note_payment(&mut self, member: &Member, is_included: bool, requested: Points, granted: Points) {
+        let exception = if !is_included {
+            Exception::of_departure(member)
+        } else if granted == requested {
+            None
+        } else if requested > Points::ZERO && !member.hot.standing.is_paid() {
+            Some(Exception::PointsWithheld)
+        } else {
+            Some(Exception::PointsLimited)
+        };
+        self.add_exception(member, exception);
+    }
+}

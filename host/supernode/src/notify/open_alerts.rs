@@ -1,0 +1,152 @@
+//! The alerts that a super has sent and not yet resolved.
+//!
+//! Invariant: the super that sent an alert sends one `resolved` for it, also after a restart or a change of leader.
+
+use std::time::{Duration, Instant};
+
+use api::notify::Kind;
+use api::view::Alert;
+use serde::{Deserialize, Serialize};
+
+use crate::alerts::ALERT_DELAY;
+
+/// Alerts that each super reports, because there is no leader or the leader cannot know of them.
+const OWN_ALERTS: [&str; 3] = ["no_majority", "no_rounds", "clock_off"];
+
+/// After a start or a change of leader, a problem that still exists is an alert again within this time.
+const DETECTION_TIME: Duration = ALERT_DELAY.saturating_add(Duration::from_secs(2));
+
+/// Which super leads.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Leader {
+    This,
+    Other,
+    Unknown,
+}
+
+/// An alert that was sent.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct OpenAlert {
+    code: String,
+    about: String,
+    /// The summary when the alert began. The `resolved` repeats it.
+    summary: String,
+}
+
+impl OpenAlert {
+    fn is(&self, alert: &Alert) -> bool {
+        self.code == alert.code && self.about == alert.about
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct OpenAlerts {
+    open: Vec<OpenAlert>,
+    /// The leader at the last update, and since when it has been the same.
+    leader: Option<(Leader, Instant)>,
+    /// Whether a round was settled since this process started.
+    has_seen_round: bool,
+}
+
+impl OpenAlerts {
+    /// Continues with the alerts of the previous process run.
+    pub const fn new(open: Vec<OpenAlert>) -> Self {
+        Self { open, leader: None, has_seen_round: false }
+    }
+
+    pub fn open(&self) -> &[OpenAlert] {
+        &self.open
+    }
+
+    pub const fn note_round(&mut self) {
+        self.has_seen_round = true;
+    }
+
+    /// Compares the open alerts with those that are firing. Returns the kind and text of each notification to send.
+    pub fn update(&mut self, firing: &[Alert], leader: Leader, now: Instant) -> Vec<(Kind, String)> {
+        let since = self.leader.filter(|(before, _)| *before == leader).map_or(now, |(_, since)| since);
+        self.leader = Some((leader, since));
+        let is_up_to_date = now.duration_since(since) >= DETECTION_TIME;
+        let mut changes = Vec::new();
+        self.open.retain(|open| {
+            // A super that has just started needs several rounds to notice that they are late.
+            let is_unknown = !is_up_to_date || open.code == "no_rounds" && !self.has_seen_round;
+            if is_unknown || firing.iter().any(|alert| open.is(alert)) {
+                return true;
+            }
+            let note = match leader {
+                _ if OWN_ALERTS.contains(&open.code.as_str()) => "",
+                Leader::This => "",
+                // Only the leader measures some problems, so a former leader cannot tell whether they have ended.
+                Leader::Other => "; another super leads now, and sends its own alert if the problem lasts",
+                Leader::Unknown => return true,
+            };
+            changes.push((Kind::Resolved, format!("{}{note}", open.summary)));
+            false
+        });
+        for alert in firing.iter().filter(|alert| leader == Leader::This || OWN_ALERTS.contains(&alert.code.as_ref())) {
+            if !self.open.iter().any(|open| open.is(alert)) {
+                changes.push((Kind::Alert, format!("{}; {}", alert.summary, alert.hint)));
+                let (code, about, summary) = (alert.code.to_string(), alert.about.clone(), alert.summary.clone());
+                self.open.push(OpenAlert { code, about, summary });
+            }
+        }
+        changes
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Updates the alerts once a second for ten seconds. Returns the notifications.
+    fn run(alerts: &mut OpenAlerts, now: &mut Instant, codes: &[&'static str], leader: Leader) -> Vec<String> {
+        let firing: Vec<Alert> = codes.iter().map(|code| Alert::new(code, *code, "hint")).collect();
+        let second = |_| {
+            *now += Duration::from_secs(1);
+            alerts.update(&firing, leader, *now)
+        };
+        (0..10).flat_map(second).map(|(kind, text)| format!("{} {text}", kind.name())).collect()
+    }
+
+    fn restarted(alerts: &OpenAlerts) -> OpenAlerts {
+        OpenAlerts::new(serde_json::from_str(&serde_json::to_string(alerts.open()).unwrap()).unwrap())
+    }
+
+    #[test]
+    fn a_lost_majority_is_reported_without_a_leader() {
+        let (alerts, now) = (&mut OpenAlerts::new(Vec::new()), &mut Instant::now());
+        assert!(run(alerts, now, &["super_silent"], Leader::Other).is_empty());
+        assert_eq!(run(alerts, now, &["super_silent", "no_majority"], Leader::Unknown), ["alert no_majority; hint"]);
+        assert_eq!(
+            run(alerts, now, &["super_silent"], Leader::This),
+            ["alert super_silent; hint", "resolved no_majority"]
+        );
+        assert_eq!(run(alerts, now, &[], Leader::This), ["resolved super_silent"]);
+    }
+
+    #[test]
+    fn a_restart_neither_repeats_an_alert_nor_loses_its_end() {
+        let (mut alerts, now) = (OpenAlerts::new(Vec::new()), &mut Instant::now());
+        assert_eq!(run(&mut alerts, now, &["batch_stuck", "moves_held", "no_rounds"], Leader::This).len(), 3);
+        let alerts = &mut restarted(&alerts);
+        // No alert fires during the first seconds of a process.
+        for _ in 0..=ALERT_DELAY.as_secs() {
+            *now += Duration::from_secs(1);
+            assert!(alerts.update(&[], Leader::This, *now).is_empty());
+        }
+        assert_eq!(run(alerts, now, &["moves_held"], Leader::This), ["resolved batch_stuck"]);
+        alerts.note_round();
+        assert_eq!(run(alerts, now, &[], Leader::This), ["resolved moves_held", "resolved no_rounds"]);
+    }
+
+    #[test]
+    fn a_former_leader_resolves_its_alerts_once_another_super_leads() {
+        let (alerts, now) = (&mut OpenAlerts::new(Vec::new()), &mut Instant::now());
+        run(alerts, now, &["validators_missing"], Leader::This);
+        assert!(run(alerts, now, &[], Leader::Unknown).is_empty());
+        let expected =
+            "resolved validators_missing; another super leads now, and sends its own alert if the problem lasts";
+        assert_eq!(run(alerts, now, &[], Leader::Other), [expected]);
+    }
+}

@@ -1,0 +1,136 @@
+//! The notifications of a super and of a watcher about one member, with the default timing.
+
+use std::sync::{Arc, Mutex};
+
+use api::events::Events;
+use api::notify::condition::Condition;
+use api::view::{NodeDetail, NodeObservation};
+use kernel::machine::command::{Command, Leave, Operation};
+use kernel::machine::settings::Settings;
+use kernel::members::owner::OwnerAction;
+
+use super::*;
+use crate::test_cluster::TestCluster;
+
+fn reporter() -> (Reporter, impl Fn() -> Vec<Kind>) {
+    let sent = Arc::new(Mutex::new(Vec::new()));
+    let shared = Arc::clone(&sent);
+    let sink: Sink = Arc::new(move |notification| shared.lock().unwrap().push(notification.kind));
+    (Reporter::new("super".into(), Vec::new(), sink), move || std::mem::take(&mut *sent.lock().unwrap()))
+}
+
+/// A cluster, and a watcher of its first member.
+struct Watched {
+    cluster: TestCluster,
+    node: NodeId,
+    condition: Condition,
+}
+
+impl Watched {
+    fn new() -> Self {
+        let cluster = TestCluster::new(Settings::default(), 4);
+        Self { node: cluster.nodes[0], cluster, condition: Condition::default() }
+    }
+
+    /// What the watcher sends after it has read the member, from a super to which the member has no stream.
+    fn read(&mut self) -> Vec<Kind> {
+        let (node, state) = (self.node, &self.cluster.state);
+        let observation = NodeObservation { now_ms: state.meta.stamp_ms, ..NodeObservation::default() };
+        let warning = self.cluster.warnings(8).text(state, &node);
+        let detail = NodeDetail::of(&node, &state.members[&node], &observation, warning, state);
+        let condition = self.condition.updated(&detail, Duration::from_secs(60)).unwrap();
+        let changes = condition.changes_since(&self.condition, Subject { node, name: None, time_ms: 0 });
+        self.condition = condition;
+        changes.iter().map(|notification| notification.kind).collect()
+    }
+
+    /// Settles rounds. Returns what the watcher sends, each with the number of rounds until then.
+    fn rounds(&mut self, count: u32) -> Vec<(u32, Kind)> {
+        let round = |number| {
+            self.cluster.settle(0);
+            self.read().into_iter().map(move |kind| (number, kind))
+        };
+        (1..=count).flat_map(round).collect()
+    }
+
+    fn act(&mut self, action: OwnerAction) {
+        assert!(self.cluster.ask_as_owner(self.node, action));
+    }
+
+    /// What a super sends for all commands so far.
+    fn sent_by_super(&self, leader: Leader) -> Vec<Kind> {
+        let (events, (mut reporter, sent)) = (Events::new(1), reporter());
+        let all = self.cluster.log.iter().flat_map(|(_, outcome)| &outcome.events);
+        all.for_each(|event| events.publish_cluster_event(event, &self.cluster.state));
+        events.stored().iter().for_each(|event| reporter.report_event(event, leader));
+        sent()
+    }
+}
+
+#[test]
+fn a_crash_is_reported_as_offline_although_the_ban_comes_first() {
+    use Kind::{Banned, Offline, Online, Recovered, Suspended, Warned, Warning};
+    let mut watched = Watched::new();
+    watched.cluster.down.insert(watched.node);
+    assert_eq!(watched.rounds(70), [(1, Warning), (2, Warned), (3, Suspended), (5, Banned), (6, Offline)]);
+    let late = &mut Watched { condition: Condition::default(), cluster: watched.cluster.clone(), ..watched };
+    assert_eq!(late.read(), [Offline, Banned], "a watcher that starts later reports it too");
+    watched.cluster.down.clear();
+    assert!(watched.cluster.join(watched.node));
+    assert_eq!(watched.rounds(2), [(1, Recovered), (2, Online)]);
+    assert_eq!(watched.sent_by_super(Leader::This), [Warned, Suspended, Banned, Recovered]);
+    assert_eq!(watched.sent_by_super(Leader::Other), []);
+}
+
+#[test]
+fn a_banned_node_that_runs_is_offline_only_if_it_does_not_return() {
+    for returns in [true, false] {
+        let mut watched = Watched::new();
+        assert!(watched.cluster.operate(Operation::Ban { node: watched.node, rounds: 20 }));
+        watched.cluster.down.insert(watched.node);
+        assert_eq!(watched.rounds(21), [(1, Kind::Banned)]);
+        if returns {
+            watched.cluster.down.clear();
+            assert!(watched.cluster.join(watched.node));
+            assert_eq!(watched.read(), [Kind::Recovered]);
+        }
+        let kinds: Vec<Kind> = watched.rounds(9).into_iter().map(|(_, kind)| kind).collect();
+        assert_eq!(kinds, Vec::from_iter((!returns).then_some(Kind::Offline)));
+    }
+}
+
+#[test]
+fn a_goodbye_is_reported_as_offline_after_the_maintenance() {
+    let mut watched = Watched::new();
+    watched.act(OwnerAction::DeclareMaintenance { start_ms: None, duration_ms: 3_600_000 });
+    watched.cluster.apply(Command::Leave(Leave { node: watched.node, now_ms: 0 })).unwrap();
+    assert_eq!(watched.rounds(10), []);
+    watched.act(OwnerAction::EndMaintenance { start_ms: None });
+    assert_eq!(watched.rounds(1), [(1, Kind::Offline)]);
+    assert_eq!(watched.sent_by_super(Leader::This), [Kind::Maintenance; 2]);
+}
+
+#[test]
+fn an_objection_its_answer_and_a_retirement_are_reported() {
+    let mut watched = Watched::new();
+    let node = watched.node;
+    assert!(watched.cluster.operate(Operation::Ban { node, rounds: 20 }));
+    watched.act(OwnerAction::Object { reason: "it was up".into() });
+    assert_eq!(watched.read(), [Kind::Banned]);
+    assert!(watched.cluster.operate(Operation::AnswerObjection { node, accepted: false, reason: "no".into() }));
+    assert_eq!(watched.read(), [Kind::Answer]);
+    watched.act(OwnerAction::Retire { reason: String::new() });
+    assert_eq!(watched.rounds(30), [(1, Kind::Retired)]);
+    assert_eq!(watched.sent_by_super(Leader::This), [Kind::Banned, Kind::Objection, Kind::Answer, Kind::Retired]);
+}
+
+#[test]
+fn a_super_reports_an_early_warning_and_lost_events() {
+    let (events, (mut reporter, sent)) = (Events::new(1), reporter());
+    events.publish_warning(1, kernel::base::id::RoundId(1), &Watched::new().node, None, "1 of 5 misses");
+    events.stored().iter().for_each(|event| reporter.report_event(event, Leader::This));
+    reporter.has_lost_events = true;
+    let start = Instant::now();
+    (0..10).for_each(|second| reporter.report_alerts(Vec::new(), Leader::This, start + Duration::from_secs(second)));
+    assert_eq!(sent(), [Kind::Warning, Kind::Alert, Kind::Resolved]);
+}

@@ -1,0 +1,200 @@
+//! A cluster of one super without I/O, for tests of explanations and notifications. Its policies resemble the default
+//! ones, and its guard and guardrails are the real ones.
+
+use std::collections::BTreeSet;
+
+use kernel::base::id::{ClusterId, Digest, Genesis, LogIndex, NodeId, ProtocolVersion, RoundId, Seat, Term};
+use kernel::base::standing::Standing;
+use kernel::machine::command::{
+    AuthMethod, Chunk, Command, CreateCluster, Entry, Ip, Join, Operate, Operation, RaiseLevel, Ready, Settle, Stage,
+    StartTerm, Super,
+};
+use kernel::machine::features::FeatureLevel;
+use kernel::machine::outcome::{Outcome, Reply};
+use kernel::machine::settings::Settings;
+use kernel::machine::state::State;
+use kernel::members::owner::{OwnerAction, OwnerRequest};
+use kernel::policies::columns::DecisionInputs;
+use kernel::policies::decide::{
+    Call, Description, Evaluation, Judgement, Policy, Reward, Slot, Tariff, flag, presence,
+};
+use kernel::replay::outlook::Projection;
+use kernel::round::{Bits, Presence, Report, SeatReport, guard};
+use net::keys::NodeKey;
+
+use crate::early_warnings::EarlyWarnings;
+
+/// Warns after 2 misses in a row, suspends after 3 and bans after 5. Pays 10 points for an answer.
+#[derive(Clone)]
+pub struct TestPolicy {
+    description: Description,
+    pub ban_rounds: u32,
+    /// Clears the strikes with a ban, pays suspended members too, and takes points for a miss.
+    pub is_unusual: bool,
+}
+
+impl Policy for TestPolicy {
+    fn description(&self) -> &Description {
+        &self.description
+    }
+
+    fn reward(&self, call: &Call<'_>) -> Evaluation<Reward> {
+        let points = |(seen, standing): (&u8, &u8)| match *seen {
+            presence::UP if self.is_unusual || *standing != Standing::Suspended.code() => 10,
+            presence::DOWN if self.is_unusual => -25,
+            _ => 0,
+        };
+        let points: Vec<i64> = call.members.presence.iter().zip(&call.members.standing).map(points).collect();
+        let reasons = vec![0; points.len()];
+        Evaluation::native(Ok(Reward { points, reasons, memory: Vec::new(), tariff: Tariff::default() }))
+    }
+
+    fn judge(&self, call: &Call<'_>) -> Evaluation<Judgement> {
+        let (members, mut strikes, mut standing) = (call.members, Vec::new(), Vec::new());
+        for at in 0..members.len() {
+            let is_miss = members.presence[at] == presence::DOWN && members.flags[at] & flag::MAINTENANCE == 0;
+            let misses =
+                if members.presence[at] == presence::UP { 0 } else { members.strikes[at] + u16::from(is_miss) };
+            standing.push([2, 3, 5].iter().filter(|limit| misses >= **limit).count() as u8);
+            strikes.push(if self.is_unusual && misses >= 5 { 0 } else { misses });
+        }
+        let until = standing.iter().map(|code| if *code == Standing::Banned.code() { self.ban_rounds } else { 0 });
+        let (until, reasons) = (until.collect(), vec![0; members.len()]);
+        Evaluation::native(Ok(Judgement { strikes, standing, until, reasons, memory: Vec::new() }))
+    }
+}
+
+#[derive(Clone)]
+pub struct TestCluster {
+    pub state: State,
+    pub policy: TestPolicy,
+    /// The key of `node-0`, `node-1` and so on.
+    pub nodes: Vec<NodeId>,
+    /// The members that do not answer.
+    pub down: BTreeSet<NodeId>,
+    /// The commands and their outcomes that no test has taken yet.
+    pub log: Vec<(Entry, Outcome)>,
+}
+
+impl TestCluster {
+    /// A cluster whose members have answered in one round.
+    pub fn new(settings: Settings, members: u8) -> Self {
+        let key = |number: u8| NodeKey::from_seed(&[number; 32]).id();
+        let description = Description { name: "test".into(), version: "1".into(), ..Description::default() };
+        let mut cluster = Self {
+            state: State::default(),
+            policy: TestPolicy { description: description.clone(), ban_rounds: 60, is_unusual: false },
+            nodes: (0..members).map(key).collect(),
+            down: BTreeSet::new(),
+            log: Vec::new(),
+        };
+        let (leader, now_ms) = (key(u8::MAX), 1_000_000_000_000);
+        cluster.accept(Command::CreateCluster(Box::new(CreateCluster {
+            cluster: ClusterId { id: "lab".into(), genesis: Genesis([7; 16]) },
+            founder: Super { node: leader, name: "super-1".into(), address: "127.0.0.1:7001".into() },
+            settings,
+            now_ms,
+        })));
+        cluster.accept(Command::StartTerm(StartTerm { term: Term(1), leader, now_ms }));
+        cluster.accept(Command::RaiseLevel(RaiseLevel { level: FeatureLevel::NEWEST, now_ms }));
+        for slot in Slot::OF_ROUNDS {
+            let bytes = slot.name().as_bytes().to_vec();
+            let component = Digest::of(&bytes);
+            cluster.accept(Command::Chunk(Chunk { component, size: bytes.len() as u32, offset: 0, bytes }));
+            let (config, description, by) = ("{}".into(), description.clone(), AuthMethod::Socket);
+            let staged = cluster.accept(Command::Stage(Stage { slot, component, config, description, by, now_ms }));
+            let Reply::Staged { policy, .. } = staged else { panic!("not staged") };
+            cluster.accept(Command::Ready(Ready { seat: Seat(0), policy }));
+            assert!(cluster.operate(Operation::Activate { slot, policy, round: None }));
+        }
+        for node in cluster.nodes.clone() {
+            assert!(cluster.join(node));
+        }
+        (0..2).for_each(|_| drop(cluster.settle(0)));
+        cluster
+    }
+
+    pub fn name(&self, node: &NodeId) -> String {
+        format!("node-{}", self.nodes.iter().position(|other| other == node).unwrap())
+    }
+
+    /// Returns the reply; `None` if the command is rejected.
+    pub fn apply(&mut self, command: Command) -> Option<Reply> {
+        let index = LogIndex(self.state.meta.applied.0 + 1);
+        let outcome = self.state.apply(index, &command);
+        let reply = outcome.reply.clone().ok();
+        self.log.push((Entry { index, command }, outcome));
+        reply
+    }
+
+    fn accept(&mut self, command: Command) -> Reply {
+        self.apply(command).unwrap_or_else(|| panic!("{:?}", self.log.last()))
+    }
+
+    pub fn operate(&mut self, operation: Operation) -> bool {
+        let operate = Operate { by: AuthMethod::Socket, reason: "test".into(), now_ms: 0, operation };
+        self.apply(Command::Operate(operate)).is_some()
+    }
+
+    pub fn ask_as_owner(&mut self, node: NodeId, action: OwnerAction) -> bool {
+        let (sequence, now_ms) = (self.state.members[&node].next_owner_sequence(), self.state.meta.stamp_ms);
+        let request = OwnerRequest { node, sequence, expires_ms: now_ms + 1_000, action, now_ms };
+        self.apply(Command::Owner(Box::new(request))).is_some()
+    }
+
+    pub fn join(&mut self, node: NodeId) -> bool {
+        let (name, version, software) = (self.name(&node), ProtocolVersion::OURS, "1".into());
+        let join = Join { node, name, version, software, ip: Ip::V4([127, 0, 0, 1]), port: 1, rest: None, now_ms: 0 };
+        self.apply(Command::Join(join)).is_some()
+    }
+
+    /// Settles the next round. It is suspect if the guard says so, or if `causes` has a bit.
+    pub fn settle(&mut self, causes: u8) -> Settle {
+        let down = self.down.clone();
+        self.settle_with(causes, |node| if down.contains(node) { Presence::Down } else { Presence::Up })
+    }
+
+    pub fn settle_with(&mut self, causes: u8, seen: impl Fn(&NodeId) -> Presence) -> Settle {
+        let (meta, queue) = (&self.state.meta, &self.state.queue);
+        let column = |value: fn(Presence) -> u8| queue.iter().map(&seen).map(value).collect();
+        let mut report = Report {
+            round: meta.settled.next(),
+            term: meta.term,
+            presence: column(Presence::code),
+            facts: vec![0; queue.len()],
+            pinged: column(|seen| u8::from(seen != Presence::Unknown)),
+            answered: column(|seen| u8::from(seen == Presence::Up)),
+            data: vec![0; queue.len()],
+            return_requests: Bits::zeros(queue.len()),
+            seats: vec![SeatReport {
+                seat: Seat(0),
+                reported: true,
+                lag_ms: 0,
+                open_since_ms: 1,
+                refused: 0,
+                grace_until: RoundId(0),
+                load_rounds: 0,
+                rtt: vec![250; queue.len()],
+            }],
+            ..Report::default()
+        };
+        report.guard_result = guard::evaluate(&report, &self.state);
+        report.guard_result.causes |= causes;
+        let inputs =
+            DecisionInputs::gather(&self.state, report, Vec::new(), meta.settled_ms + meta.settings.interval_ms);
+        let (settle, _) = inputs.run(Some(&self.policy), Some(&self.policy), "native");
+        self.accept(Command::Settle(Box::new(settle.clone())));
+        settle
+    }
+
+    /// The early warnings after the last round, which look at most `rounds` ahead.
+    pub fn warnings(&self, mut rounds: u32) -> EarlyWarnings {
+        let projection = Projection::gather(&self.state, |_, member| self.state.is_missing(member));
+        let has_time = || {
+            rounds -= 1;
+            rounds > 0
+        };
+        let outlooks = projection.map(|projection| projection.run(&self.policy, has_time));
+        EarlyWarnings::new(self.state.meta.settled, outlooks.unwrap_or_default())
+    }
+}
