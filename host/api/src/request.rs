@@ -139,10 +139,13 @@ pub struct RemoveAbsentBody {
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ObjectionAnswerBody {
-    /// `true` restores the member to good standing; `false` leaves its standing as it is.
+    /// `true` ends the contested decision, and leaves later ones in force; `false` changes no standing.
     pub accept: bool,
     /// The text for the owner and the change log: one public line of at most 1,000 bytes.
     pub reason: String,
+    /// The `number` of the objection; the default is the member's oldest open one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub number: Option<u32>,
 }
 
 /// A role that needs a permit.

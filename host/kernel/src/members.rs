@@ -1,7 +1,7 @@
 //! The stored data of each member, the contents of a hello, and the reasons for rejecting one.
 //!
 //! A member's row survives disconnecting, rejoining and bans. It is forgotten when the member has been out of the queue
-//! for `forget_days` and has no earned points. See `protocol.md#joining`.
+//! for `forget_days`. See `protocol.md#joining`.
 
 use alloc::boxed::Box;
 use alloc::string::String;
@@ -16,6 +16,7 @@ use crate::machine::command::{Amount, Ip, Join};
 use crate::machine::outcome::{Claimed, Rejection};
 use crate::members::owner::OwnerData;
 use crate::members::reliability::Tally;
+use crate::points::receipts::Receipts;
 use crate::round::Presence;
 
 pub mod join;
@@ -128,6 +129,10 @@ pub struct Profile {
     /// Maintenance, retirement and objection; `None` until the owner's first request.
     #[n(17)]
     pub owner: Option<Box<OwnerData>>,
+    /// The last settled round when it last came back before its goodbye took effect. The goodbye still excuses the
+    /// rounds that were open at that time. Always `None` below feature level 5.
+    #[n(18)]
+    pub returned_at: Option<RoundId>,
 }
 
 /// The last claim of a node. Its answer is stored, so that a retry gets the same one.
@@ -157,6 +162,9 @@ pub struct LastClaim {
     /// The requested amount and the wallet; `None` in rows that are older than feature level 1.
     #[n(6)]
     pub request: Option<(Amount, NodeId)>,
+    /// The digests and answers of the latest claims.
+    #[n(7)]
+    pub receipts: Option<Receipts<(Digest, ClaimAnswer)>>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -279,6 +287,12 @@ impl Member {
     #[must_use]
     pub fn new(profile: Profile) -> Self {
         Self { profile: profile.into(), hot: Hot::default() }
+    }
+
+    /// Whether the member said goodbye and came back after the settlement of `base`, or later. A round that opened with
+    /// this base may have pinged the member in between.
+    pub(crate) fn has_returned_since(&self, base: RoundId) -> bool {
+        self.profile.returned_at.is_some_and(|returned_at| returned_at >= base)
     }
 }
 

@@ -2,4 +2,6 @@
 
 pub mod compensate;
 pub mod ledger;
+pub mod receipts;
 pub mod statement;
+mod wallets;

@@ -21,9 +21,11 @@ use crate::policies::decide::{Description, Fault, FaultKind, Slot};
 
 pub mod columns;
 pub mod decide;
+mod rollback;
 pub mod stage;
 mod switch;
 
+pub use rollback::LastRollback;
 pub(crate) use switch::STRIKES_BYTES;
 
 /// Marks an activation without a notice period in the change log and in events.
@@ -130,6 +132,13 @@ pub struct SlotRow {
     /// or failed for another reason. Only a lowered time limit can still lead to a rollback.
     #[n(14)]
     pub limiting_setting: Option<String>,
+    /// An operator's last rollback. Always `None` below feature level 5.
+    #[n(15)]
+    pub last_rollback: Option<LastRollback>,
+    /// Number of the active policy's latest calls that all failed; `None` if the last one succeeded, and below feature
+    /// level 5.
+    #[n(16)]
+    pub faults_in_a_row: Option<u32>,
 }
 
 /// The leaders during a series of consecutive faults of the time limit.
@@ -349,6 +358,15 @@ impl State {
         let is_initial = next == RoundId(1) && self.slot(slot).row.active.is_none();
         let earliest = self.earliest_activation(slot, emergency)?;
         let earliest = if is_initial { next } else { earliest };
+        // A repeated request must not start the notice period again.
+        let is_repeated = |s: &ScheduledActivation| {
+            let has_round = round.map_or(s.round <= earliest, |round| round == s.round);
+            self.has_level(FeatureLevel::FIVE) && s.policy == Some(policy) && !s.is_rollback && has_round
+        };
+        let (memory_empty, strikes_reset) = (self.memory_empty(slot, policy), self.strikes_reset(slot, policy));
+        if let Some(first) = self.slot(slot).row.scheduled.filter(is_repeated) {
+            return Ok(Reply::From { round: first.round, memory_empty, strikes_reset });
+        }
         let round = round.unwrap_or(earliest);
         if round < earliest {
             return Err(Rejection::TooEarly { earliest });
@@ -358,7 +376,6 @@ impl State {
             let what = alloc::format!("round: the automatic rollback to {} takes effect earlier", name_of(back.policy));
             return Err(Rejection::OutOfBounds { what, min: earliest.0, max: back.round.0 });
         }
-        let (memory_empty, strikes_reset) = (self.memory_empty(slot, policy), self.strikes_reset(slot, policy));
         self.schedule(
             slot,
             ScheduledActivation { emergency, ..ScheduledActivation::activation(round, policy) },
@@ -369,30 +386,6 @@ impl State {
             // This does nothing if the operator asked for a later round.
             self.activate_scheduled(slot, next, fx);
         }
-        Ok(Reply::From { round, memory_empty, strikes_reset })
-    }
-
-    /// Reactivates the previous policy. This replaces any scheduled activation, because a rollback is meant to end the
-    /// active policy. Without a previous policy, the scheduled activation is cancelled.
-    pub(crate) fn rollback(&mut self, slot: Slot, by: AuthMethod, fx: &mut Effects) -> Result<Reply, Rejection> {
-        let row = &mut self.slot_mut(slot).row;
-        let (scheduled, active, previous) = (row.scheduled, row.active, row.previous);
-        let Some(previous) = previous else {
-            let scheduled = row.scheduled.take().ok_or(Rejection::NothingToRollBack)?;
-            fx.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
-            self.log_cancelled(slot, scheduled, active, Some(by), fx);
-            self.note_unused(slot, &SlotRow { scheduled: Some(scheduled), ..SlotRow::default() }, fx);
-            return Ok(Reply::From { round: self.meta.settled.next(), memory_empty: 0, strikes_reset: 0 });
-        };
-        let round = self.meta.settled.plus(NOTICE_ROUNDS);
-        let strikes_reset = self.strikes_reset(slot, previous);
-        // A rollback is already scheduled, automatically or by an earlier request.
-        if let Some(back) = scheduled.filter(|s| s.is_rollback || s.policy == Some(previous) && s.round <= round) {
-            return Ok(Reply::From { round: back.round, memory_empty: 0, strikes_reset });
-        }
-        let memory_empty =
-            if self.slot(slot).saved_memory.blocks.is_empty() { self.memory_empty(slot, previous) } else { 0 };
-        self.schedule(slot, ScheduledActivation::activation(round, previous), Some(by), fx);
         Ok(Reply::From { round, memory_empty, strikes_reset })
     }
 
@@ -438,8 +431,10 @@ impl State {
         let max_faults = self.meta.settings.return_faults as usize;
         let leader = self.meta.leader.filter(|_| self.has_level(FeatureLevel::ONE));
         let limit = fault.and_then(|fault| self.lowered_limit(slot, fault.kind));
+        let continues_series = fault.is_some() && self.has_level(FeatureLevel::FIVE);
         let row = &mut self.slot_mut(slot).row;
         let before = row.clone();
+        row.faults_in_a_row = continues_series.then(|| before.faults_in_a_row.unwrap_or(0).saturating_add(1));
         row.limiting_setting = limit.map(String::from);
         row.faults.retain(|at| round.since(*at) < FAULT_WINDOW_ROUNDS);
         let Some(fault) = fault else {
@@ -482,7 +477,7 @@ impl State {
             row.faults.clear();
         }
         let is_other = |digest: &Digest| Some(*digest) != row.active;
-        let target = row.previous.filter(is_other).or(row.builtin.filter(is_other));
+        let target = row.rollback_target().filter(is_other).or(row.builtin.filter(is_other));
         let policy = row.active;
         fx.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
         fx.events.push(ClusterEvent::Policy { slot, policy, kind: "fault", round, detail: detail.clone() });

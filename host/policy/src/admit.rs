@@ -312,6 +312,8 @@ fn check_start(
             let is_type_mismatch = fault.kind == FaultKind::Trap && fault.message.starts_with("expected ");
             let hint = if is_type_mismatch {
                 type_hint
+            } else if fault.kind == FaultKind::NotPrepared {
+                "the cause is on this machine, not in the policy: check its memory and the limits of this process"
             } else {
                 "remove its start function: a policy may not run code before it is called"
             };

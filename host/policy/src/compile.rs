@@ -23,6 +23,8 @@ use kernel::base::id::Digest;
 use kernel::base::limits::COMPILE_S;
 use rustix::process::{Pid, Signal, kill_process_group};
 
+use crate::engine::Reservation;
+
 use crate::finding::Findings;
 use crate::text::escape;
 
@@ -32,6 +34,8 @@ pub(crate) mod child;
 pub const ARTEFACT_BYTES: usize = 64 << 20;
 /// The environment variable that sets the number of threads in a child's thread pool.
 pub(crate) const THREADS: &str = "RAYON_NUM_THREADS";
+/// The environment variable that makes the child compile for [`Reservation::Small`].
+const SMALL_RESERVATION: &str = "PINGWARD_SMALL_RESERVATION";
 /// Maximum number of bytes of a child's standard error that are kept for the error message.
 const STDERR_BYTES: u64 = 4 << 10;
 /// Maximum number of bytes of an error text that a finding contains.
@@ -166,11 +170,14 @@ pub(crate) enum AnswerKind {
 
 impl Child {
     /// Compiles in a new process. Returns after the process has ended and was reaped.
-    pub(crate) fn compile(&self, bytes: &[u8]) -> Result<Vec<u8>, CompileError> {
+    pub(crate) fn compile(&self, bytes: &[u8], reservation: Reservation) -> Result<Vec<u8>, CompileError> {
         let host = |error: io::Error| CompileError::Host(format!("cannot start {}: {error}", self.program.display()));
         let mut command = Command::new(&self.program);
         command.args(&self.arguments).env_clear().current_dir("/");
         command.env(THREADS, self.limits.threads.to_string());
+        if reservation == Reservation::Small {
+            command.env(SMALL_RESERVATION, "1");
+        }
         // By default, the allocator mimalloc reserves as much address space as the child may have in total.
         command.env("MIMALLOC_ARENA_RESERVE", "32M");
         // With a process group of its own, the child gets no Ctrl-C, and `kill` also ends processes that it started.

@@ -53,6 +53,15 @@ pub struct EngineOptions {
     pub cache: Option<Cache>,
 }
 
+/// How much address space a guest's memory reserves. Machine code is compiled for one of these.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Reservation {
+    /// All 4 GiB that a guest can address, so that its code needs no bounds checks.
+    Full,
+    /// Little more than the memory's size, for a process whose address space is limited.
+    Small,
+}
+
 /// Identifies compatible machine code: a digest of the engine's version, its settings and the processor.
 pub(crate) type Fingerprint = [u8; 32];
 
@@ -79,18 +88,18 @@ impl Engine {
     }
 
     /// Sets up the engine and its epoch timer. The memory pool reserves 64 GiB of address space and uses little of it.
-    /// If it cannot be reserved, memory is mapped for each evaluation instead, which is slower but otherwise
+    /// If it cannot be reserved, each evaluation maps only the memory that it uses, which is slower but otherwise
     /// equivalent.
     ///
     /// # Errors
     /// The machine cannot run wasmtime, or cannot start another thread.
     pub fn with(options: EngineOptions) -> Result<Self, EngineError> {
         let engine_error = |reason: String| EngineError { reason };
-        let pooled = wasmtime::Engine::new(&config(Some(pool()), true));
+        let pooled = wasmtime::Engine::new(&config(Reservation::Full, Some(pool()), true));
         let (engine, pooled) = match pooled {
             Ok(engine) => (engine, true),
             Err(_) => {
-                let engine = wasmtime::Engine::new(&config(None, true));
+                let engine = wasmtime::Engine::new(&config(Reservation::Small, None, true));
                 (engine.map_err(|error| engine_error(format!("{error:#}")))?, false)
             }
         };
@@ -151,7 +160,9 @@ impl Engine {
         let options = &self.inner.options;
         let code = match &options.compiler {
             _ if options.trusted.contains(&digest) => self.trusted_code(digest, bytes)?,
-            Compiler::Child(child) => child.compile(bytes)?,
+            Compiler::Child(child) => {
+                child.compile(bytes, if self.inner.pooled { Reservation::Full } else { Reservation::Small })?
+            }
             Compiler::InProcess => self.compile_in_process(bytes)?,
         };
         let component = self.load_machine_code(&code).map_err(|error| CompileError::Refused(format!("{error:#}")))?;
@@ -208,8 +219,8 @@ impl Drop for Inner {
 
 /// Compiles for another process of this program. The engine has no memory pool: no guest code runs in this process, and
 /// its address space is limited.
-pub(crate) fn machine_code(bytes: &[u8], parallel: bool) -> wasmtime::Result<Vec<u8>> {
-    wasmtime::Engine::new(&config(None, parallel))?.precompile_component(bytes)
+pub(crate) fn machine_code(bytes: &[u8], reservation: Reservation, parallel: bool) -> wasmtime::Result<Vec<u8>> {
+    wasmtime::Engine::new(&config(reservation, None, parallel))?.precompile_component(bytes)
 }
 
 fn fingerprint(engine: &wasmtime::Engine) -> Fingerprint {
@@ -227,8 +238,8 @@ fn fingerprint(engine: &wasmtime::Engine) -> Fingerprint {
     hasher.0.finalize().into()
 }
 
-/// The engine's settings. All engines of this program generate the same code: `pool` and `parallel` do not affect it.
-fn config(pool: Option<PoolingAllocationConfig>, parallel: bool) -> wasmtime::Config {
+/// The engine's settings. Only `reservation` affects the generated code, and none of the arguments affects results or fuel.
+fn config(reservation: Reservation, pool: Option<PoolingAllocationConfig>, parallel: bool) -> wasmtime::Config {
     let mut config = wasmtime::Config::new();
     config.consume_fuel(true);
     config.epoch_interruption(true);
@@ -259,6 +270,9 @@ fn config(pool: Option<PoolingAllocationConfig>, parallel: bool) -> wasmtime::Co
         config.wasm_features(feature, false);
     }
     // Multiple memories stay enabled: the compiler's own adapters use them, and it panics without them.
+    if reservation == Reservation::Small {
+        config.memory_reservation(0).memory_reservation_for_growth(16 << 20).memory_guard_size(64 << 10);
+    }
     if let Some(pool) = pool {
         config.allocation_strategy(InstanceAllocationStrategy::Pooling(pool));
     }
@@ -305,10 +319,12 @@ mod tests {
 
     #[test]
     fn engines_of_parent_and_child_are_compatible() {
-        let pooled = wasmtime::Engine::new(&config(Some(pool()), true)).unwrap();
-        let plain = wasmtime::Engine::new(&config(None, false)).unwrap();
+        let pooled = wasmtime::Engine::new(&config(Reservation::Full, Some(pool()), true)).unwrap();
+        let plain = wasmtime::Engine::new(&config(Reservation::Full, None, false)).unwrap();
         assert_eq!(fingerprint(&pooled), fingerprint(&plain));
-        let mut other = config(None, false);
+        let small = wasmtime::Engine::new(&config(Reservation::Small, None, false)).unwrap();
+        assert_ne!(fingerprint(&small), fingerprint(&plain), "cached code is valid for one kind of reservation");
+        let mut other = config(Reservation::Full, None, false);
         other.consume_fuel(false);
         assert_ne!(fingerprint(&wasmtime::Engine::new(&other).unwrap()), fingerprint(&plain));
     }

@@ -12,6 +12,8 @@ use std::thread;
 use std::time::Duration;
 
 use kernel::policies::decide::{Evaluation, Fault, FaultKind, LogLine, PolicyLimits};
+use rustix::io::Errno;
+use rustix::process::{Resource, getrlimit};
 use wasmtime::{ResourceLimiter, Store, Trap, WasmBacktrace};
 
 use crate::compile::child::panic_message;
@@ -237,7 +239,18 @@ fn classify_by_text(error: &wasmtime::Error, limits: &PolicyLimits) -> (FaultKin
     if text.contains("resource limit exceeded") {
         return (FaultKind::Memory, format!("it has more memories, tables or instances than allowed: {text}"));
     }
+    if text.ends_with(&format!("(os error {})", Errno::NOMEM.raw_os_error())) {
+        return (FaultKind::NotPrepared, allocation_failure(error));
+    }
     (FaultKind::Trap, text)
+}
+
+/// Describes memory that the system refused although the guest was within its limits.
+fn allocation_failure(error: &wasmtime::Error) -> String {
+    let limit = getrlimit(Resource::As).current.map_or_else(String::new, |bytes| {
+        format!(" within its limit of {} MiB of address space (`ulimit -v`, LimitAS=)", bytes >> 20)
+    });
+    format!("the host could not allocate memory for it{limit}: {}", error.root_cause())
 }
 
 /// The functions in which the error occurred, innermost first, without panic handling.
@@ -286,7 +299,7 @@ impl ResourceLimiter for Limiter {
     }
 
     fn memory_grow_failed(&mut self, error: wasmtime::Error) -> wasmtime::Result<()> {
-        self.host_error = Some(format!("the host could not allocate memory for it: {error:#}"));
+        self.host_error = Some(allocation_failure(&error));
         Err(error)
     }
 

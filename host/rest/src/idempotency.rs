@@ -2,8 +2,8 @@
 //! answer, and the request has no second effect.
 //!
 //! The answers to operators' requests are in the replicated state (`kernel::operator::idempotency`), so the client can
-//! ask another super. Keys of records are in `records::record_keys`. Other signed requests have a sequence, which has
-//! the same purpose, so the header has no further effect on them.
+//! ask another super. Keys of records are in `records::record_keys`. Those of other signed requests are in the
+//! signer's receipts (`kernel::points::receipts`).
 
 use api::problem::{Code, Problem};
 use axum::http::HeaderMap;

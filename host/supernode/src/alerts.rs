@@ -24,6 +24,10 @@ use crate::group::Group;
 use crate::records::hub::Hub;
 use crate::statements::AuditReports;
 
+mod decisions;
+
+use decisions::{FailingPolicy, UnreadyPolicy};
+
 /// Time between two checks.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Problems that last for less than this time cause no alert, such as a change of leader or a restart.
@@ -75,6 +79,12 @@ pub struct Health {
     pub clock_off_ms: Option<i64>,
     /// Slots whose changes of standing are paused until an operator approves them.
     pub held_slots: Vec<Slot>,
+    /// Number of suspect rounds in a row; `None` while they are too few to ask the operator.
+    pub suspect_rounds: Option<u32>,
+    /// Active and scheduled policies that a super or validator cannot run.
+    pub unready_policies: Vec<UnreadyPolicy>,
+    /// Active policies whose latest calls all failed.
+    pub failing_policies: Vec<FailingPolicy>,
     /// Number of supers whose state differed from that of the others in the last reports; only the leader knows it.
     pub diverged: i64,
     /// Whether this super has found that the states differ, and that none has a majority.
@@ -120,6 +130,9 @@ impl Alerts {
                 quorum: state.quorum(),
                 audit_reports: reports.collect(),
                 held_slots: Slot::ALL.into_iter().filter(|slot| state.slot(*slot).row.has_held_moves).collect(),
+                suspect_rounds: decisions::suspect_rounds(state),
+                unready_policies: decisions::unready_policies(state, self.node),
+                failing_policies: decisions::failing_policies(state),
                 ..Health::default()
             }
         });
@@ -272,6 +285,7 @@ impl Health {
             );
             all.push(alert.about(slot));
         }
+        all.extend(self.decision_alerts());
         all
     }
 }

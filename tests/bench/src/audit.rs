@@ -147,7 +147,16 @@ impl Network {
         let has_points = |node: &&NodeId| state.members.get(node).is_some_and(|member| member.hot.earned.0 > 0);
         requests.extend(claimant.filter(has_points).map(|&node| {
             let (digest, expires_ms) = (Digest::of(&round.to_be_bytes()), now_ms + 60_000);
-            Command::Claim(Claim { node, sequence: round, expires_ms, amount: Amount::All, to: node, digest, now_ms })
+            Command::Claim(Claim {
+                node,
+                sequence: round,
+                expires_ms,
+                amount: Amount::All,
+                to: node,
+                digest,
+                now_ms,
+                key: None,
+            })
         }));
         requests
     }

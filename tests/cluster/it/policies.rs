@@ -267,3 +267,21 @@ fn component_can_be_checked_and_inspected_without_a_node() {
     assert_eq!(code, 1);
     assert!(text.contains("ban"), "{text}");
 }
+
+#[test]
+fn policies_run_under_a_limit_on_the_address_space() {
+    let folder = tempfile::tempdir().unwrap();
+    // A child process compiles this component, and the super itself compiles the builtin reward policy.
+    let component = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../plugins/prebuilt/cookbook/cosmos-window.wasm");
+    let site = Site::of_super(folder.path(), "super-1", 500, &policy_config(&component.to_string_lossy(), "{}"));
+    let mut limited = std::process::Command::new("sh");
+    limited.args(["-c", "ulimit -v 4000000 && exec \"$0\" run"]).arg(crate::support::program());
+    let _process = Process::spawn(&site.name, &site.folder, &mut limited, std::process::Stdio::piped());
+    until("the super to be ready", || crate::support::try_get(&site.api, "/readyz"));
+    let followers = start_followers(&site, folder.path(), 1);
+    until("points", || {
+        find_member(&site.api, &followers[0].0.name).filter(|member| member["earned"].as_i64() > Some(0))
+    });
+    let ban = &get(&site.api, "/v1/policies")["slots"]["ban"];
+    assert_eq!((ban["active"]["name"].as_str(), ban["faults_total"].as_u64()), (Some("cosmos-window"), Some(0)));
+}

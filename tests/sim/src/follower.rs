@@ -345,7 +345,7 @@ impl World {
             let sequence = follower.sequence;
             let digest = Digest::of(&[&node.0[..], &sequence.to_le_bytes()].concat());
             let expires_ms = now_us / MS + 10 * 60 * 1_000;
-            let claim = Claim { node, sequence, expires_ms, amount, to: node, digest, now_ms: 0 };
+            let claim = Claim { node, sequence, expires_ms, amount, to: node, digest, now_ms: 0, key: None };
             PendingClaim { claim, retry_us: 0 }
         });
         pending.retry_us = now_us + ANSWER_US;

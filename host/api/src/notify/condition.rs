@@ -79,7 +79,8 @@ impl Condition {
             }
             Some(_) | None => self.offline.clone(),
         };
-        let answer = detail.objection.as_ref().and_then(|objection| {
+        let objections = detail.earlier_objections.iter().chain(&detail.objection);
+        let answer = objections.max_by_key(|objection| objection.answered_ms).and_then(|objection| {
             Some(Answer {
                 time_ms: objection.answered_ms?,
                 status: objection.status.to_string(),

@@ -116,6 +116,9 @@ codes! {
     ExpiresTooLate "expires_too_late" 400 "the signed payload expires too late",
         "a signed payload may be valid for 24 hours at most",
         "compute expires_ms from `time_ms` of GET /v1/status, not from your own clock; then sign the payload again";
+    ExpiresTooEarly "expires_too_early" 400 "the signed payload expires too early",
+        "the key had no free sequence and starts again at 1; a payload with this expiry could be from before that",
+        "sign the payload again with `earliest_ms` as expires_ms";
     Overclaim "overclaim" 409 "the claim exceeds the earned points",
         "the amount is above the earned points: nothing is paid, a penalty is taken once, the sequence is used up",
         "read GET /v1/accounts/{key} first, or claim \"all\"";
@@ -130,7 +133,7 @@ codes! {
         "a super runs an older release, or the cluster was just created: nothing was done",
         "update all supers, then retry after the next round";
     NotRemovable "not_removable" 409 "the node cannot be removed",
-        "it is in the queue, is banned, has points that it has not claimed, or has left only now: nothing was done",
+        "it is in the queue, is suspended or banned, or has left only now: nothing was done",
         "the detail names what to do first; GET /v1/nodes/{node} shows the node";
     BadWindow "bad_window" 400 "the maintenance window is not possible",
         "it starts too early or too late, is shorter than a round, or overlaps another window",

@@ -111,6 +111,10 @@ impl From<Rejection> for Problem {
                 Self::new(Code::ExpiresTooLate, format!("the latest expiry is {latest} by the cluster's time"))
                     .with("latest_ms", latest_ms)
             }
+            Rejection::ExpiresTooEarly { earliest_ms } => {
+                Self::new(Code::ExpiresTooEarly, format!("the earliest expiry is {}", format_utc(earliest_ms)))
+                    .with("earliest_ms", earliest_ms)
+            }
             Rejection::NothingToPay { least, earned } => {
                 let points = pluralize(&earned, "point", "points");
                 Self::new(Code::NothingToPay, format!("{points} earned, but a claim needs at least {least}"))

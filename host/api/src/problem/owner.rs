@@ -57,7 +57,9 @@ impl From<ObjectionError> for Problem {
                     .hint("`pingward nodes NODE` shows its standing")
             }
             ObjectionError::StillOpen => {
-                Self::new(Code::CannotObject, "the node's last objection still waits for an answer")
+                Self::new(Code::CannotObject, "an earlier objection of the node still waits for an answer").hint(
+                    "each decision can have one open objection, and a node four; `pingward objections NODE` shows them",
+                )
             }
             ObjectionError::Answered { earliest_ms } => {
                 let earliest = format_utc(earliest_ms);

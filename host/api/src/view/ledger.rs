@@ -76,7 +76,8 @@ impl AccountView {
             return None;
         }
         let next = |member: &Member| member.profile.claim.as_ref().map_or(1, |last| last.sequence.saturating_add(1));
-        let next_transfer = |wallet: &Wallet| wallet.transfer.map_or(1, |last| last.sequence.saturating_add(1));
+        let next_transfer =
+            |wallet: &Wallet| wallet.transfer.as_ref().map_or(1, |last| last.sequence.saturating_add(1));
         Some(Self {
             key: key.to_string(),
             name: name_of(state, key),

@@ -260,6 +260,9 @@ pub struct NodeDetail {
     pub maintenance: Option<MaintenanceWindow>,
     /// The owner's latest objection, with its answer; null if there is none.
     pub objection: Option<ObjectionView>,
+    /// The objections that were still open when the owner made the latest one, oldest first.
+    #[serde(default)]
+    pub earlier_objections: Vec<ObjectionView>,
     /// When and why the node was retired; null if it is not retired.
     pub retirement: Option<RetirementView>,
     /// The lowest free sequence for maintenance, an objection or a retirement; null for a super.
@@ -298,6 +301,7 @@ impl NodeDetail {
         state: &State,
     ) -> Self {
         let (profile, hot) = (&member.profile, &member.hot);
+        let earlier_objections = profile.owner.iter().flat_map(|owner| owner.earlier_objections.iter().flatten());
         let until = nonzero_round(hot.until).filter(|_| hot.standing.is_excluded());
         let until_ms = until.map(|until| estimated_ms(RoundId(until), state));
         let ban = member.ban(state.meta.settled).map(|ban| BanNow {
@@ -317,6 +321,7 @@ impl NodeDetail {
             probation_left: (hot.standing == Standing::Probation).then_some(hot.probation_left),
             maintenance: MaintenanceWindow::next(member, observation.now_ms),
             objection: member.objection().map(|objection| ObjectionView::of(node, objection, state)),
+            earlier_objections: earlier_objections.map(|objection| ObjectionView::of(node, objection, state)).collect(),
             retirement: member.retirement().map(RetirementView::of),
             next_owner_sequence: Some(member.next_owner_sequence()),
             earned: Some(hot.earned.0),
@@ -348,6 +353,7 @@ impl NodeDetail {
             probation_left: None,
             maintenance: None,
             objection: None,
+            earlier_objections: Vec::new(),
             retirement: None,
             next_owner_sequence: None,
             earned: None,

@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 
 use kernel::base::id::NodeId;
+use kernel::machine::features::FeatureLevel;
 use kernel::machine::state::State;
 use kernel::members::Member;
 use kernel::members::owner::maintenance::Window;
@@ -112,12 +113,27 @@ pub struct ObjectionView {
     pub answer: Option<String>,
     /// When the operator answered, ms since 1970; null while the objection is open.
     pub answered_ms: Option<u64>,
+    /// Its number among the member's objections, by which an answer names it; null before feature level 5.
+    pub number: Option<u32>,
+    /// The member's standing when the owner objected; null if it is not known. A member that was neither `suspended`
+    /// nor `banned` objects to a decision that was over.
+    pub contested_standing: Option<Cow<'static, str>>,
+    /// The round in which a policy made the contested decision; null if an operator made it, or if it is not known.
+    pub contested_round: Option<u64>,
+    /// Last round of the contested ban; null if the member was not banned when the owner objected.
+    pub contested_until_round: Option<u64>,
+    /// The reason for the contested decision; null if it is not known.
+    pub contested_reason: Option<String>,
+    /// Whether the member's suspension, ban or probation comes from the contested decision. If not, accepting the
+    /// objection changes no standing. Null from releases before 0.6.0.
+    pub in_force: Option<bool>,
 }
 
 impl ObjectionView {
     /// Converts an objection.
     #[must_use]
     pub fn of(node: &NodeId, objection: &Objection, state: &State) -> Self {
+        let contested = objection.contested.as_ref();
         Self {
             node: node.to_string(),
             name: name_of(state, node),
@@ -127,6 +143,12 @@ impl ObjectionView {
             status: objection.status().into(),
             answer: objection.answer.as_ref().map(|answer| answer.reason.clone()),
             answered_ms: objection.answer.as_ref().map(|answer| answer.time_ms),
+            number: state.has_level(FeatureLevel::FIVE).then(|| objection.number()),
+            contested_standing: contested.map(|contested| contested.standing.name().into()),
+            contested_round: contested.and_then(|contested| nonzero_round(contested.round?)),
+            contested_until_round: objection.ban_until.map(|until| until.0),
+            contested_reason: contested.and_then(|contested| non_empty(&contested.reason)),
+            in_force: state.members.get(node).map(|member| member.is_restricted_by(objection)),
         }
     }
 }
@@ -201,7 +223,7 @@ pub struct MaintenanceList {
 /// A page of objections.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Objections {
-    /// The objections, in ascending order of the member's key.
+    /// The objections, in ascending order of the member's key, and oldest first for each member.
     pub objections: Vec<ObjectionView>,
     /// The neighbouring pages.
     #[serde(flatten)]

@@ -79,8 +79,11 @@ impl SlotFault {
 pub struct SlotView {
     /// The policy that decides the next round; null if the slot is neutral.
     pub active: Option<PolicyView>,
-    /// The policy that a rollback activates; null if there is none.
+    /// The policy that was active before; null if there is none. A rollback activates it, unless `rolled_back` is set.
     pub previous: Option<PolicyView>,
+    /// Whether an operator has rolled back the previous policy. Only an activation brings it back.
+    #[serde(default)]
+    pub rolled_back: bool,
     /// Policies that are staged and not in use yet.
     pub staged: Vec<PolicyView>,
     /// The policy that is simulated beside the active one, without effect; null if there is none.
@@ -231,6 +234,7 @@ impl SlotView {
         Self {
             active: view(row.active, "active"),
             previous: view(row.previous, "previous"),
+            rolled_back: row.completed_rollback().is_some(),
             staged: staged.map(|(digest, policy)| PolicyView::of(digest, policy, "staged", state)).collect(),
             shadow: view(shadow, "shadow"),
             scheduled: row.scheduled.map(|scheduled| ScheduledView {

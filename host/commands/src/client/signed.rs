@@ -57,6 +57,24 @@ impl SigningContext {
     pub(crate) const fn expires_ms(&self) -> u64 {
         self.now_ms.saturating_add(SIGNED_VALIDITY_MS)
     }
+
+    /// Signs and sends the payload that `payload` builds for an expiry. If the cluster has restarted the key's
+    /// sequence, it may ask for a later expiry.
+    pub(crate) async fn send(
+        &self,
+        api: &ApiClient,
+        key: &NodeKey,
+        (route, payload_type): (&str, &str),
+        payload: impl Fn(u64) -> String,
+    ) -> Result<Value, Failure> {
+        let sign = |expires_ms| key.envelope(payload_type, payload(expires_ms).as_bytes());
+        let answer = api.send(Method::POST, route, &sign(self.expires_ms())).await;
+        let too_early = answer.as_ref().err().filter(|failure| failure.code.as_deref() == Some("expires_too_early"));
+        match too_early.and_then(|failure| failure.more.as_ref()?.get("earliest_ms")?.as_u64()) {
+            Some(earliest_ms) => api.send(Method::POST, route, &sign(earliest_ms)).await,
+            None => answer,
+        }
+    }
 }
 
 /// A key's account; `None` if the cluster does not know the key.
@@ -84,9 +102,11 @@ pub fn claim<'a>(
             Some(sequence) => sequence,
             None => signing.sequence(account(api, key.id()).await?.and_then(|account| account.next_sequence)),
         };
-        let payload = claim_payload(&signing.cluster, sequence, signing.expires_ms(), amount, to);
-        let envelope = key.envelope(CLAIM_TYPE, payload.as_bytes());
-        api.send(Method::POST, "/v1/claims", &envelope).await.map_err(|failure| with_sequence(failure, sequence))
+        let payload = |expires_ms| claim_payload(&signing.cluster, sequence, expires_ms, amount, to);
+        signing
+            .send(api, key, ("/v1/claims", CLAIM_TYPE), payload)
+            .await
+            .map_err(|failure| with_sequence(failure, sequence))
     })
 }
 
@@ -104,15 +124,14 @@ pub fn transfer<'a>(
             Some(sequence) => sequence,
             None => signing.sequence(account(api, key.id()).await?.and_then(|account| account.next_transfer_sequence)),
         };
-        let payload = to_json(&TransferPayload {
-            cluster: signing.cluster.to_string(),
-            sequence,
-            expires_ms: signing.expires_ms(),
-            to: to.to_string(),
-            amount,
-        });
-        let envelope = key.envelope(TRANSFER_TYPE, payload.to_string().as_bytes());
-        api.send(Method::POST, "/v1/transfers", &envelope).await.map_err(|failure| with_sequence(failure, sequence))
+        let payload = |expires_ms| {
+            let (cluster, to) = (signing.cluster.to_string(), to.to_string());
+            to_json(&TransferPayload { cluster, sequence, expires_ms, to, amount }).to_string()
+        };
+        signing
+            .send(api, key, ("/v1/transfers", TRANSFER_TYPE), payload)
+            .await
+            .map_err(|failure| with_sequence(failure, sequence))
     })
 }
 

@@ -4,7 +4,6 @@ use std::path::PathBuf;
 
 use api::view::{NodeDetail, to_json};
 use clap::Args;
-use http::Method;
 use net::keys::NodeKey;
 use serde::Serialize;
 use serde_json::Value;
@@ -56,13 +55,13 @@ impl Owner {
         &self,
         route: &str,
         payload_type: &str,
-        payload: impl FnOnce(Validity) -> P,
+        payload: impl Fn(Validity) -> P,
     ) -> Result<Value, Failure> {
         let signing = SigningContext::fetch(&self.api).await?;
         let sequence = signing.sequence(self.node.next_owner_sequence);
-        let payload =
-            payload(Validity { cluster: signing.cluster.to_string(), sequence, expires_ms: signing.expires_ms() });
-        let envelope = self.key.envelope(payload_type, to_json(&payload).to_string().as_bytes());
-        self.api.send(Method::POST, route, &envelope).await
+        let payload = |expires_ms| {
+            to_json(&payload(Validity { cluster: signing.cluster.to_string(), sequence, expires_ms })).to_string()
+        };
+        signing.send(&self.api, &self.key, (route, payload_type), payload).await
     }
 }

@@ -31,9 +31,12 @@ impl Object {
     }
 
     async fn execute(self) -> Result<(), Failure> {
-        let reason = one_line(&self.reason);
-        let payload =
-            |Validity { cluster, sequence, expires_ms }| ObjectionPayload { cluster, sequence, expires_ms, reason };
+        let payload = |Validity { cluster, sequence, expires_ms }| ObjectionPayload {
+            cluster,
+            sequence,
+            expires_ms,
+            reason: one_line(&self.reason),
+        };
         let answer = self.owner.connect().await?.send("/v1/objections", OBJECTION_TYPE, payload).await?;
         self.owner.source.output.show(&answer, |answer: &ObjectionView| {
             renaming::hint(&format!(

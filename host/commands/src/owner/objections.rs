@@ -24,7 +24,7 @@ use crate::text::{Columns, field, pairs, short, time};
   pingward objections accept follower-1 --reason \"our uplink was down\" --config super-1/node.toml"
 )]
 pub struct Objections {
-    /// Show this node's objection with its answer: its key, at least 8 digits of it, or its name
+    /// Show this node's objections with their answers: its key, at least 8 digits of it, or its name
     node: Option<String>,
     /// Show only objections without an answer
     #[arg(long, conflicts_with = "node")]
@@ -39,7 +39,7 @@ pub struct Objections {
 
 #[derive(Debug, Subcommand)]
 enum Decision {
-    /// Accept a node's objection, and restore the node to good standing
+    /// Accept a node's objection, and end the decision that it contests; a later ban or suspension stays
     Accept(Answer),
     /// Reject a node's objection; its standing stays
     Reject(Answer),
@@ -52,6 +52,9 @@ struct Answer {
     /// The answer for the owner, at most 1,000 bytes; anybody can read this
     #[arg(long, value_name = "TEXT")]
     reason: String,
+    /// The objection's number, if the node has several open ones; the default is the oldest
+    #[arg(long, value_name = "N")]
+    number: Option<u32>,
     #[command(flatten)]
     admin: AdminOptions,
 }
@@ -69,7 +72,9 @@ impl Objections {
                 let api = self.source.api()?;
                 let node = resolve::node(&api, &node).await?;
                 let detail = api.get(&format!("/v1/nodes/{node}")).await?;
-                let text = objection_text(decode::<NodeDetail>(&detail)?.objection.as_ref());
+                let NodeDetail { earlier_objections, objection, .. } = decode(&detail)?;
+                let texts: Vec<_> = earlier_objections.iter().chain(&objection).map(objection_text).collect();
+                let text = if texts.is_empty() { "the node has no objection\n".into() } else { texts.join("\n") };
                 self.source.output().print(detail.get("objection").unwrap_or(&Value::Null), |_| text)
             }
             (None, None) => {
@@ -84,13 +89,33 @@ impl Objections {
 impl Answer {
     async fn send(self, accept: bool) -> Result<(), Failure> {
         let api = self.admin.client()?;
-        let route = format!("/v1/objections/{}/answer", resolve::node(&api, &self.node).await?);
-        let body = ObjectionAnswerBody { accept, reason: one_line(&self.reason) };
-        let effect = if accept { "is in good standing" } else { "keeps its standing" };
-        let message =
-            |answer: &ObjectionView| format!("{} the objection: {} {effect}", field(&answer.status), self.node);
-        self.admin.send_change(&api, (Method::POST, &route), &body, message).await
+        let node = resolve::node(&api, &self.node).await?;
+        let body = ObjectionAnswerBody { accept, reason: one_line(&self.reason), number: self.number };
+        let answer = api.send(Method::POST, &format!("/v1/objections/{node}/answer"), &body).await?;
+        // The answer is given, so a failed read only shortens the message.
+        let detail = api.read::<NodeDetail>(&format!("/v1/nodes/{node}")).await.ok();
+        self.admin.output.show(&answer, |answer| answer_text(&self.node, answer, detail.as_ref()))
     }
+}
+
+/// Describes an answer and its effect. `detail` is the node after the answer.
+fn answer_text(node: &str, answered: &ObjectionView, detail: Option<&NodeDetail>) -> String {
+    let status = field(&answered.status);
+    let Some(detail) = detail else { return format!("{status} the objection\n") };
+    let effect = match detail.node.standing.as_deref() {
+        _ if answered.status != "accepted" => "keeps its standing".into(),
+        Some("good") => "is in good standing".into(),
+        standing => format!("keeps the standing `{}`, which comes from a later decision", standing.unwrap_or("-")),
+    };
+    let mut text = format!("{status} the objection: {node} {effect}\n");
+    for open in detail.earlier_objections.iter().chain(&detail.objection).filter(|other| other.status == "open") {
+        let number = field(&open.number);
+        text.push_str(&format!(
+            "the objection to {} is open; answer it with --number {number}\n",
+            contested_text(open)
+        ));
+    }
+    text
 }
 
 /// Joins the lines of a pasted text, because the cluster accepts only one.
@@ -99,19 +124,35 @@ pub(super) fn one_line(text: &str) -> String {
 }
 
 fn table(page: &view::Objections) -> Columns {
-    let mut columns = Columns::new(&["name", "key", "time", "status", "reason"]);
+    let mut columns = Columns::new(&["name", "key", "number", "time", "status", "contests", "reason"]);
     for row in &page.objections {
         let reason = printable(&field(&row.reason));
-        columns.row([field(&row.name), short(&row.node), time(row.time_ms), field(&row.status), reason]);
+        let (name, key, status) = (field(&row.name), short(&row.node), field(&row.status));
+        columns.row([name, key, field(&row.number), time(row.time_ms), status, contested_text(row), reason]);
     }
     columns
 }
 
-fn objection_text(objection: Option<&ObjectionView>) -> String {
-    let Some(objection) = objection else { return "the node has no objection\n".into() };
+/// Names the decision that an objection contests.
+fn contested_text(objection: &ObjectionView) -> String {
+    let of_round = objection.contested_round.map_or_else(String::new, |round| format!(" of round {round}"));
+    let decision = match (objection.contested_until_round, objection.contested_standing.as_deref()) {
+        (Some(until), _) => format!("the ban through round {until}"),
+        (None, Some("suspended")) => format!("the suspension{of_round}"),
+        (None, Some("probation")) => format!("the past ban{of_round}"),
+        (None, Some(_)) => format!("the past ban or suspension{of_round}"),
+        (None, None) => "a ban or suspension".into(),
+    };
+    if objection.in_force == Some(false) { format!("{decision} (not in force)") } else { decision }
+}
+
+fn objection_text(objection: &ObjectionView) -> String {
     pairs(&[
         ("node", field(&objection.node)),
         ("name", field(&objection.name)),
+        ("number", field(&objection.number)),
+        ("contests", contested_text(objection)),
+        ("decided because", printable(&field(&objection.contested_reason))),
         ("objected", time(objection.time_ms)),
         ("reason", printable(&field(&objection.reason))),
         ("status", field(&objection.status)),

@@ -43,8 +43,12 @@ impl Retire {
             return Err(Failure::usage(message, "add --yes to retire it; for a pause, use `pingward maintenance`"));
         }
         let reason = self.reason.unwrap_or_default();
-        let payload =
-            |Validity { cluster, sequence, expires_ms }| RetirementPayload { cluster, sequence, expires_ms, reason };
+        let payload = |Validity { cluster, sequence, expires_ms }| RetirementPayload {
+            cluster,
+            sequence,
+            expires_ms,
+            reason: reason.clone(),
+        };
         let answer = owner.send("/v1/retirements", RETIREMENT_TYPE, payload).await?;
         self.owner.source.output.show(&answer, |answer: &RetirementView| {
             let points = pluralize(&answer.paid, "point", "points");

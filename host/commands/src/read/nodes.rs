@@ -73,9 +73,9 @@ enum NodesChange {
 /// Remove a node that left, or all nodes that have been absent for some days
 ///
 /// The cluster removes such nodes itself after `guardrails.forget_days`. Nodes that are in the queue, suspended or
-/// banned, or have unclaimed points cannot be removed. A removed node that connects again joins as a new one.
+/// banned cannot be removed. A removed node that connects again joins as a new one, unless it was retired.
 ///
-/// Its wallet and its movements of points stay.
+/// Its unclaimed points go to its wallet. The wallet and its movements of points stay.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward nodes remove follower-3 --reason \"switched off\"
@@ -267,6 +267,7 @@ pub fn node_text(detail: &NodeDetail) -> String {
         ("standing", field(&node.standing)),
         ("reason", field(&detail.reason)),
         ("strikes", field(&detail.strikes)),
+        ("class", field(&detail.class)),
         ("earned", field(&detail.earned)),
         ("warning", field(&detail.warning)),
     ];

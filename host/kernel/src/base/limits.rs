@@ -91,6 +91,13 @@ pub const REMOVED_MEMBERS: usize = 10_000;
 /// Longest time until a signed claim, transfer or record expires. The answer to it is stored until then, so this limits
 /// the number of stored answers.
 pub const SIGNED_EXPIRY_MS: u64 = 24 * HOUR_MS;
+/// Stored answers to the latest signed requests of one kind and key. They are part of the key's row, which is written
+/// with each request.
+pub const RECEIPTS: usize = 32;
+/// A signed request may jump to any sequence up to this one, which covers nanoseconds since 1970 until the year 2262.
+pub const SEQUENCE_MAX: u64 = i64::MAX as u64;
+/// Above [`SEQUENCE_MAX`], a sequence may rise by this much with each request. The rest then lasts for 2^47 requests.
+pub const SEQUENCE_STEP: u64 = 1 << 16;
 /// Claims of one key that go through the log between two settlements. An over-claim of a key that has earned nothing
 /// costs nothing, but is still a log entry, a row of history and an event.
 pub const CLAIMS_ROUND: u32 = 8;
@@ -112,6 +119,10 @@ pub const OBJECTION_BYTES: usize = 1_000;
 
 /// Time after a rejected objection in which the owner cannot object to the same decision again.
 pub const OBJECTION_PAUSE_MS: u64 = 24 * HOUR_MS;
+/// Most objections of a member that wait for an answer. Each contests another decision.
+pub const OPEN_OBJECTIONS: usize = 4;
+/// Most retired keys that are stored only to refuse them. Keys cost nothing, so the oldest are dropped beyond this.
+pub const RETIRED_KEYS: usize = 10_000;
 /// An empty wallet is dropped after this time.
 pub const EMPTY_WALLET_MS: u64 = 24 * HOUR_MS;
 /// If a leader's clock deviates from the cluster's time by more than this, the leader ignores its clock and adds the

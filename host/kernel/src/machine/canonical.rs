@@ -23,7 +23,7 @@ impl State {
             add(&mut all, &*member.profile);
             add(&mut all, &member.hot);
         }
-        self.wallets.iter().for_each(|(node, wallet)| add(&mut all, &(*node, *wallet)));
+        self.wallets.iter().for_each(|(node, wallet)| add(&mut all, &(*node, wallet)));
         for slot in &self.slots {
             add(&mut all, &slot.row);
             for memory in [&slot.memory, &slot.saved_memory] {

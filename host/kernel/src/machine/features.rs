@@ -57,6 +57,16 @@
 //! From level 5 on:
 //!
 //! - The record of a round has its [`exceptions`](crate::settlement::exceptions), such as the members whose moves were held.
+//! - An answer can end a suspension in a suspect round.
+//! - A goodbye spares the strike even if the member returns before the settlement. A round that it excuses is not paid.
+//! - A retired member is not counted as down, and its key stays refused after its removal.
+//! - Members with earned points are removed too; the points go to their wallets. A member that has been absent for
+//!   `guardrails.forget_days` leaves the queue, even if no policy bans it.
+//! - Signed requests have [`receipts`](crate::points::receipts), idempotency keys and a limit for their sequence.
+//! - Accepting an objection ends only the contested decision, and a member can object to a later one meanwhile.
+//! - No rollback returns to a policy that was rolled back, or cancels an automatic one. Repeating an activation, a
+//!   change of settings or of a class, or the acceptance of moves has no further effect.
+//! - Each slot counts the faults of its policy in a row.
 
 use core::fmt;
 
@@ -137,6 +147,7 @@ impl State {
                 // Below level 1, the config file of a group's only super always applied.
                 self.meta.file_owner = self.only_super();
             }
+            self.restart_high_sequences(from, fx);
             let (subject, from, to) = ("feature level".into(), alloc::format!("{from}"), alloc::format!("{level}"));
             fx.add_change(ChangeLogEntry { now_ms, subject, from, to, ..ChangeLogEntry::default() });
         }

@@ -35,7 +35,7 @@ impl State {
             return Err(HelloRejection::WrongCluster { ours, ancestors: self.ancestors_for(&hello.cluster) });
         }
         let existing = self.members.get(&join.node);
-        if existing.and_then(Member::retirement).is_some() {
+        if self.is_retired(&join.node) {
             return Err(HelloRejection::Retired);
         }
         if !meta.settings.accept_versions.accepts(join.version) {
@@ -96,7 +96,7 @@ impl State {
             return Err(Rejection::OutdatedVersion { accept: settings.accept_versions.to_string() });
         }
         let existing = self.members.get(&join.node);
-        if existing.and_then(Member::retirement).is_some() {
+        if self.is_retired(&join.node) {
             return Err(Rejection::Retired);
         }
         if let Some(Ban { until, reason, .. }) = existing.and_then(|member| member.active_ban(self.meta.settled)) {
@@ -207,6 +207,7 @@ impl State {
                 claim: None,
                 hellos: (settled, 0),
                 owner: None,
+                returned_at: None,
             };
             self.members.insert(join.node, Member::new(profile));
         }
@@ -218,7 +219,10 @@ impl State {
         match member.hot.queue_state {
             QueueState::Queued | QueueState::Entering => {}
             // This join cancels a goodbye or an outdated version that has not taken effect yet.
-            QueueState::Leaving | QueueState::Outdated => member.hot.queue_state = QueueState::Queued,
+            QueueState::Leaving | QueueState::Outdated => {
+                member.hot.queue_state = QueueState::Queued;
+                member.profile.returned_at = (level >= FeatureLevel::FIVE).then_some(settled);
+            }
             QueueState::Out | QueueState::OutOutdated => member.hot.queue_state = QueueState::Entering,
         }
         let mut moved = None;

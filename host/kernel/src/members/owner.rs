@@ -11,12 +11,13 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 
 use crate::base::id::{Digest, NodeId, RoundId};
-use crate::base::limits::{OWNER_REQUESTS_ROUND, REASON_BYTES, SIGNED_EXPIRY_MS};
+use crate::base::limits::{OWNER_REQUESTS_ROUND, REASON_BYTES};
 use crate::base::units::Points;
 use crate::machine::features::FeatureLevel;
 use crate::machine::outcome::{ClusterEvent, Rejection, Reply};
 use crate::machine::state::{Effects, State};
 use crate::members::{Member, QueueState};
+use crate::points::receipts::{Receipts, SignedRequest, content_digest};
 
 pub mod maintenance;
 pub mod objection;
@@ -43,6 +44,16 @@ pub struct OwnerRequest {
     /// Time set by the leader, ms since 1970.
     #[n(4)]
     pub now_ms: u64,
+    /// Digest of the request's idempotency key; ignored below feature level 5.
+    #[n(5)]
+    pub key: Option<Digest>,
+}
+
+impl OwnerRequest {
+    fn signed(&self) -> SignedRequest {
+        let content = content_digest(&self.action);
+        SignedRequest { sequence: self.sequence, expires_ms: self.expires_ms, key: self.key, content }
+    }
 }
 
 /// What an owner can ask for.
@@ -81,13 +92,6 @@ pub enum OwnerAction {
     },
 }
 
-impl OwnerAction {
-    fn digest(&self) -> Digest {
-        // Encoding into memory does not fail.
-        Digest::of(&minicbor::to_vec(self).unwrap_or_default())
-    }
-}
-
 /// The stored results of an owner's requests.
 #[derive(Clone, Debug, PartialEq, Eq, Default, Encode, Decode)]
 pub struct OwnerData {
@@ -112,6 +116,12 @@ pub struct OwnerData {
     /// The latest objection, with its answer.
     #[n(6)]
     pub objection: Option<Objection>,
+    /// The objections that were still open when the latest one was made, oldest first.
+    #[n(7)]
+    pub earlier_objections: Option<Vec<Objection>>,
+    /// The latest requests.
+    #[n(8)]
+    pub receipts: Option<Receipts<()>>,
 }
 
 /// The retirement of a member.
@@ -166,7 +176,7 @@ impl Member {
 }
 
 impl State {
-    /// The effect that a request would have; `None` if it repeats the last one. Supers call this before they propose a
+    /// The effect that a request would have; `None` if it repeats an earlier one. Supers call this before they propose a
     /// request, so that requests without effect stay out of the log.
     ///
     /// # Errors
@@ -177,21 +187,20 @@ impl State {
         }
         let now_ms = self.meta.stamp_ms.max(request.now_ms);
         let member = self.members.get(&request.node).ok_or(Rejection::UnknownNode)?;
-        if let Some(last) = member.profile.owner.as_ref().filter(|last| request.sequence <= last.sequence) {
-            let is_retry = (last.sequence, last.action) == (request.sequence, request.action.digest());
+        let (signed, owner) = (request.signed(), member.profile.owner());
+        let receipts = owner.and_then(|owner| owner.receipts.as_ref());
+        if let Some(first) = signed.first_answer(receipts, now_ms) {
+            return first.map(|_| None);
+        }
+        if let Some(last) = owner.filter(|last| request.sequence <= last.sequence) {
+            let is_retry = (last.sequence, last.action) == (request.sequence, signed.content);
             return if is_retry {
                 Ok(None)
             } else {
                 Err(Rejection::StaleSequence { next: member.next_owner_sequence() })
             };
         }
-        if request.expires_ms <= now_ms {
-            return Err(Rejection::Expired { now_ms });
-        }
-        let latest_ms = now_ms.saturating_add(SIGNED_EXPIRY_MS);
-        if request.expires_ms > latest_ms {
-            return Err(Rejection::ExpiresTooLate { latest_ms });
-        }
+        signed.check_validity(owner.map_or(0, |owner| owner.sequence), receipts, self.meta.level, now_ms)?;
         if member.retirement().is_some() {
             return Err(Rejection::Retired);
         }
@@ -209,7 +218,7 @@ impl State {
                 OwnerChange::Retired(Retirement { time_ms: now_ms, reason: reason.clone(), paid: member.hot.earned })
             }
             OwnerAction::Object { reason } => {
-                OwnerChange::Objection(Box::new(member.new_objection(reason, self.meta.settled, now_ms)?))
+                OwnerChange::Objection(Box::new(member.new_objection(reason, &self.meta, now_ms)?))
             }
         };
         if member.requests_since(self.meta.settled) >= OWNER_REQUESTS_ROUND {
@@ -225,7 +234,9 @@ impl State {
         let member = self.members.get_mut(&node).ok_or(Rejection::UnknownNode)?;
         let requests = (settled, member.requests_since(settled) + 1);
         let owner = member.profile.owner.get_or_insert_default();
-        (owner.sequence, owner.action, owner.requests) = (request.sequence, request.action.digest(), requests);
+        let signed = request.signed();
+        (owner.sequence, owner.action, owner.requests) = (request.sequence, signed.content, requests);
+        owner.receipts = signed.add_receipt(owner.receipts.take(), (), self.meta.level, now_ms);
         owner.expires_ms = owner.expires_ms.max(request.expires_ms);
         match &change {
             OwnerChange::MaintenanceDeclared(window) => maintenance::insert(&mut owner.windows, *window, now_ms),
@@ -234,12 +245,12 @@ impl State {
                 owner.windows.retain(|window| window.end_ms <= now_ms);
                 owner.retirement = Some(retirement.clone());
             }
-            OwnerChange::Objection(objection) => owner.objection = Some((**objection).clone()),
+            OwnerChange::Objection(objection) => owner.add_objection((**objection).clone()),
         }
         fx.store_profile(node, member);
         if matches!(change, OwnerChange::Retired(_)) {
             self.dequeue_retired(node, fx);
-            self.pay_out_retired(node, now_ms, fx);
+            self.pay_out_earned(node, "the node was retired", fx);
         }
         fx.events.push(ClusterEvent::Owner { node, now_ms, change });
         Ok(Reply::Done)

@@ -1,18 +1,19 @@
 //! The queue: the members that are pinged. It changes only when a round is settled or the cluster is restored.
 //!
 //! At a settlement, members that said goodbye, were banned or became outdated leave the queue, and members that joined
-//! enter it. A member that has been out of the queue for `forget_days` and has no earned points is forgotten. Keys cost
-//! nothing, so the table of members would otherwise grow without end.
+//! enter it. A member that has been out of the queue for `forget_days` is forgotten, and its points go to its
+//! wallet. Keys cost nothing, so abandoned ones would otherwise fill the table of members and their network's quota.
 
 use alloc::vec::Vec;
 
 use crate::base::id::{MemberNumber, NodeId, RoundId};
-use crate::base::limits::BLOCK_MEMBERS;
+use crate::base::limits::{BLOCK_MEMBERS, REMOVED_MEMBERS};
 use crate::base::standing::Standing;
 use crate::base::units::Points;
+use crate::machine::features::FeatureLevel;
 use crate::machine::outcome::{ClusterEvent, MemberStatus, RowWrite};
 use crate::machine::state::{Effects, State};
-use crate::members::{Hot, QueueState, network};
+use crate::members::{ABSENCE_COUNTED, Hot, QueueState, network};
 use crate::policies::Memory;
 use crate::policies::decide::Slot;
 use crate::round::Presence;
@@ -22,13 +23,18 @@ impl State {
     pub(crate) fn update_queue(&mut self, round: RoundId, fx: &mut Effects) {
         let keep_rounds = self.meta.settings.rounds_in_days(self.meta.settings.forget_days);
         let stamp_ms = self.meta.stamp_ms;
+        let removes_abandoned = self.has_level(FeatureLevel::FIVE);
         let mut queue = Vec::with_capacity(self.queue.len() + self.meta.joins as usize);
         let mut disconnected = Vec::new();
         let mut forgotten = Vec::new();
         for (node, member) in self.members.iter_mut() {
             // Nearly all members simply stay. Their profiles need not be read.
-            let Hot { queue_state, standing, is_overridden, .. } = member.hot;
-            if queue_state == QueueState::Queued && standing != Standing::Banned && !is_overridden {
+            let Hot { queue_state, standing, is_overridden, excused_absence_rounds, last_up, age, .. } = member.hot;
+            // Not every policy bans a member that is gone.
+            let is_abandoned = removes_abandoned
+                && excused_absence_rounds == ABSENCE_COUNTED
+                && round.since(last_up).min(age.into()) > keep_rounds;
+            if queue_state == QueueState::Queued && standing != Standing::Banned && !is_overridden && !is_abandoned {
                 queue.push(*node);
                 continue;
             }
@@ -44,6 +50,7 @@ impl State {
                     (hot.last_pinged_by, hot.excused_absence_rounds) = (0, 0);
                     QueueState::Queued
                 }
+                QueueState::Queued if is_abandoned => QueueState::Out,
                 QueueState::Queued => QueueState::Queued,
                 QueueState::Leaving => QueueState::Out,
                 QueueState::Outdated => QueueState::OutOutdated,
@@ -56,7 +63,7 @@ impl State {
                 hot.trusted_up = false;
                 hot.rtt_us = 0;
                 disconnected.push(*node);
-            } else if hot.earned == Points::ZERO
+            } else if (hot.earned == Points::ZERO || removes_abandoned && forgotten.len() < REMOVED_MEMBERS)
                 && rounds_absent > keep_rounds
                 && !has_unexpired_request
                 // If rounds have become longer, the member may have left less than `forget_days` ago. It must not be
@@ -80,8 +87,11 @@ impl State {
         }
     }
 
-    /// Deletes all rows of a member.
+    /// Deletes all rows of a member, except for its wallet.
     pub(crate) fn forget_member(&mut self, node: NodeId, fx: &mut Effects) {
+        if self.has_level(FeatureLevel::FIVE) {
+            self.move_to_wallet(node, fx);
+        }
         let Some(member) = self.members.remove(&node) else { return };
         let number = member.profile.number;
         self.numbers.remove(&number);
@@ -134,6 +144,23 @@ mod tests {
     use crate::machine::command::{Command, Operation};
     use crate::machine::settings::Settings;
     use crate::scripts::world::{SimulatedRound, World, node};
+
+    #[test]
+    fn a_member_that_no_policy_bans_leaves_the_queue_after_a_long_absence() {
+        let mut world = World::create(Settings { interval_ms: 3_600_000, forget_days: 1, ..Settings::default() }, &[]);
+        world.raise_level(FeatureLevel::FIVE);
+        world.apply(Command::Join(world.join("A")));
+        (0..2).for_each(|_| drop(world.settle(&SimulatedRound::default())));
+        let mut absent_rounds = 0;
+        while !world.state.queue.is_empty() && absent_rounds < 100 {
+            let mut settle =
+                world.settlement(&SimulatedRound { down: [node("A")].into(), ..SimulatedRound::default() });
+            (settle.report.pinged, settle.report.facts) = (vec![0], vec![crate::round::fact::ABSENT]);
+            world.apply(Command::Settle(Box::new(settle))).reply.unwrap();
+            absent_rounds += 1;
+        }
+        assert_eq!(absent_rounds, 25);
+    }
 
     #[test]
     fn a_memory_block_is_deleted_with_its_last_row() {

@@ -25,7 +25,7 @@ use crate::base::standing::Standing;
 use crate::machine::features::FeatureLevel;
 use crate::machine::outcome::{RoundRecord, RowWrite};
 use crate::machine::state::{Effects, State};
-use crate::members::{Hot, QueueState, REMOVED_BY_RESTORE};
+use crate::members::{Member, QueueState, REMOVED_BY_RESTORE};
 use crate::round::Presence;
 
 /// An hour in ms. Hours are numbered from 1970, in the cluster's time.
@@ -160,14 +160,16 @@ impl Calendar {
 /// How a trusted round counts for a member.
 ///
 /// A member outside of the queue is down if it is free to connect. Otherwise a dead node would keep the uptime that it
-/// had when it was banned.
-fn counted_presence(hot: &Hot, round: RoundId, grace_rounds: u64) -> Presence {
+/// had when it was banned. A retired member is not free to connect.
+fn counted_presence(member: &Member, round: RoundId, grace_rounds: u64, level: FeatureLevel) -> Presence {
+    let hot = &member.hot;
     match hot.queue_state {
         QueueState::Queued | QueueState::Leaving | QueueState::Outdated => hot.presence,
         QueueState::Entering | QueueState::OutOutdated => Presence::Unknown,
         QueueState::Out => {
             let is_banned = hot.standing == Standing::Banned && round <= hot.until.plus(grace_rounds);
-            let is_excused = is_banned || hot.excused_absence_rounds == REMOVED_BY_RESTORE;
+            let is_retired = level >= FeatureLevel::FIVE && member.retirement().is_some();
+            let is_excused = is_banned || is_retired || hot.excused_absence_rounds == REMOVED_BY_RESTORE;
             if is_excused { Presence::Unknown } else { Presence::Down }
         }
     }
@@ -187,7 +189,7 @@ impl State {
         }
         if !record.guard_result.is_suspect() {
             for member in self.members.values_mut() {
-                let presence = counted_presence(&member.hot, record.round, self.meta.settings.grace_rounds);
+                let presence = counted_presence(member, record.round, self.meta.settings.grace_rounds, self.meta.level);
                 let tally = member.hot.tally.unwrap_or_default();
                 if tally.presence != presence {
                     let (Uptime { up, down }, last_known) = tally.total(calendar.rounds);

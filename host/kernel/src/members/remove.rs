@@ -12,6 +12,7 @@ use crate::base::id::{NodeId, RoundId};
 use crate::base::limits::{REMOVED_MEMBERS, STORED_QUEUES};
 use crate::base::standing::Standing;
 use crate::base::units::Points;
+use crate::machine::features::FeatureLevel;
 use crate::machine::outcome::{Rejection, Reply};
 use crate::machine::state::{Effects, State};
 use crate::members::Member;
@@ -38,7 +39,7 @@ impl State {
         if hot.pending_ban.is_some() {
             return Some("its ban is postponed: lift the ban first".into());
         }
-        if hot.earned != Points::ZERO {
+        if hot.earned != Points::ZERO && !self.has_level(FeatureLevel::FIVE) {
             return Some(format!("it has earned {} points and not claimed them", hot.earned));
         }
         if member.profile.claim.as_ref().is_some_and(|claim| claim.expires_ms > self.meta.stamp_ms) {

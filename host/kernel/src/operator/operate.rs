@@ -10,6 +10,7 @@ use alloc::string::{String, ToString};
 use crate::base::id::{Digest, LogIndex, NodeId, RoundId};
 use crate::base::limits::REASON_BYTES;
 use crate::machine::command::{AuthMethod, Operate, Operation};
+use crate::machine::features::FeatureLevel;
 use crate::machine::outcome::{ChangeLogEntry, ClusterEvent, Rejection, Reply, RowWrite};
 use crate::machine::state::{Effects, State};
 use crate::policies::decide::Slot;
@@ -36,8 +37,8 @@ impl State {
             Operation::AcceptMoves(slot) => self.accept_moves(*slot, decision, fx),
             Operation::Ban { node, rounds } => self.ban_node(*node, *rounds, decision, fx),
             Operation::LiftNodes(nodes) => self.lift_nodes(nodes, decision, fx),
-            Operation::AnswerObjection { node, accepted, reason } => {
-                self.answer_objection(*node, *accepted, reason, decision, fx)
+            Operation::AnswerObjection { node, accepted, reason, number } => {
+                self.answer_objection((*node, *number), *accepted, reason, decision, fx)
             }
             Operation::LiftPolicy { policy, since } => self.lift_policy(*policy, *since, decision, fx),
             Operation::Compensate(lines) => self.compensate(lines, None, decision, fx),
@@ -55,7 +56,7 @@ impl State {
             Operation::Rollback(slot) => {
                 let before = self.slot(*slot).row.clone();
                 let reply = self.rollback(*slot, decision.by, fx)?;
-                let scheduled = self.slot(*slot).row.scheduled.filter(|_| self.slot(*slot).row != before);
+                let scheduled = self.slot(*slot).row.scheduled.filter(|scheduled| Some(*scheduled) != before.scheduled);
                 let after = scheduled.map_or(before.active, |s| s.policy);
                 Ok(decision.log_schedule(*slot, (before.active, after), reply, false, fx))
             }
@@ -84,8 +85,11 @@ impl State {
         decision: Decision<'_>,
         fx: &mut Effects,
     ) -> Result<Reply, Rejection> {
-        let before = self.slot(slot).row.active;
+        let SlotRow { active: before, scheduled, .. } = self.slot(slot).row;
         let reply = self.activate(slot, policy, (round, emergency), decision.by, fx)?;
+        if self.has_level(FeatureLevel::FIVE) && scheduled.is_some() && scheduled == self.slot(slot).row.scheduled {
+            return Ok(reply);
+        }
         Ok(decision.log_schedule(slot, (before, Some(policy)), reply, emergency, fx))
     }
 
@@ -163,8 +167,14 @@ impl State {
             let what = format!("the slot: no moves of the {slot} policy are held; use `ban`");
             return Err(Rejection::Malformed { what });
         }
-        let settled = self.meta.settled;
+        let (settled, span) = (self.meta.settled, self.meta.settings.moves_rounds);
+        let ignores_repeats = self.has_level(FeatureLevel::FIVE);
         let row = &mut self.slot_mut(slot).row;
+        // A repeated request would also accept the moves since the first one, and so double the limit.
+        let was_accepted = row.moves_accepted > RoundId(0) && settled.since(row.moves_accepted) < span;
+        if ignores_repeats && was_accepted && !row.has_held_moves {
+            return Ok(Reply::Done);
+        }
         let from = if row.has_held_moves { "held".into() } else { String::new() };
         row.moves_accepted = settled;
         row.has_held_moves = false;
@@ -189,6 +199,9 @@ impl State {
         let no_member = self.no_member(&node);
         let member = self.members.get_mut(&node).ok_or(no_member)?;
         let from = member.profile.class;
+        if from == class && self.meta.level >= FeatureLevel::FIVE {
+            return Ok(Reply::Changed { count: 0 });
+        }
         member.profile.class = class;
         fx.store_profile(node, member);
         decision.log_change(format!("class of {node}"), from.to_string(), class.to_string(), fx);

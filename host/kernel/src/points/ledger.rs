@@ -4,19 +4,19 @@
 //! member's unclaimed points, and `wallet:<key>` the claimed ones.
 
 use alloc::string::String;
-use alloc::vec::Vec;
 use core::fmt;
 
 use minicbor::{Decode, Encode};
 
 use crate::base::id::{Digest, LogIndex, NodeId};
-use crate::base::limits::{CLAIMS_ROUND, EMPTY_WALLET_MS, POINTS, SIGNED_EXPIRY_MS};
+use crate::base::limits::{CLAIMS_ROUND, POINTS};
 use crate::base::units::{BasisPoints, Points};
 use crate::machine::command::{Amount, Claim, Transfer};
 use crate::machine::features::FeatureLevel;
 use crate::machine::outcome::{Claimed, ClusterEvent, LedgerLine, LineKind, Rejection, Reply, RowWrite, Transferred};
 use crate::machine::state::{Effects, Meta, State};
 use crate::members::{ClaimAnswer, Hot, LastClaim, Member};
+use crate::points::receipts::{Receipts, SignedRequest, content_digest};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 pub enum Account {
@@ -41,7 +41,7 @@ impl fmt::Display for Account {
     }
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Default, Encode, Decode)]
+#[derive(Clone, Debug, PartialEq, Eq, Default, Encode, Decode)]
 pub struct Wallet {
     /// Points in the wallet, never below zero.
     #[n(0)]
@@ -52,10 +52,13 @@ pub struct Wallet {
     #[n(2)]
     #[cbor(default)]
     pub transfer: Option<LastTransfer>,
+    /// Set if the key belonged to a retired member that is removed: the time of its retirement, ms since 1970.
+    #[n(3)]
+    pub retired_ms: Option<u64>,
 }
 
 /// The last transfer of a wallet, with its answer for retries.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct LastTransfer {
     /// Its sequence number.
     #[n(0)]
@@ -71,6 +74,23 @@ pub struct LastTransfer {
     /// The wallet that was credited; `None` in rows that are older than feature level 1.
     #[n(4)]
     pub to: Option<NodeId>,
+    /// The digests and answers of the latest transfers.
+    #[n(5)]
+    pub receipts: Option<Receipts<(Digest, Transferred)>>,
+}
+
+impl Claim {
+    fn request(&self) -> SignedRequest {
+        let content = content_digest(&(self.amount, self.to));
+        SignedRequest { sequence: self.sequence, expires_ms: self.expires_ms, key: self.key, content }
+    }
+}
+
+impl Transfer {
+    fn request(&self) -> SignedRequest {
+        let content = content_digest(&(self.amount, self.to));
+        SignedRequest { sequence: self.sequence, expires_ms: self.expires_ms, key: self.key, content }
+    }
 }
 
 impl Wallet {
@@ -80,7 +100,7 @@ impl Wallet {
         self.empty_since_ms = (self.balance == Points::ZERO).then_some(now_ms);
     }
 
-    fn credit(&mut self, points: Points) {
+    pub(super) fn credit(&mut self, points: Points) {
         self.balance = self.balance.plus(points);
         if self.balance != Points::ZERO {
             self.empty_since_ms = None;
@@ -113,7 +133,12 @@ impl State {
     pub fn answer_to_claim(&self, claim: &Claim) -> Option<Result<Reply, Rejection>> {
         let now_ms = self.meta.stamp_ms.max(claim.now_ms);
         let Some(member) = self.members.get(&claim.node) else { return Some(Err(Rejection::UnknownNode)) };
-        if let Some(last) = &member.profile.claim {
+        let (request, last) = (claim.request(), member.profile.claim.as_deref());
+        let receipts = last.and_then(|last| last.receipts.as_ref());
+        if let Some(first) = request.first_answer(receipts, now_ms) {
+            return Some(first.and_then(|(_, answer)| answer.clone().into_reply()));
+        }
+        if let Some(last) = last {
             if last.digest == claim.digest {
                 return Some(last.answer.clone().into_reply());
             }
@@ -132,12 +157,9 @@ impl State {
                 return Some(Err(Rejection::StaleSequence { next: last.sequence.saturating_add(1) }));
             }
         }
-        if claim.expires_ms <= now_ms {
-            return Some(Err(Rejection::Expired { now_ms }));
-        }
-        let latest_ms = now_ms.saturating_add(SIGNED_EXPIRY_MS);
-        if claim.expires_ms > latest_ms {
-            return Some(Err(Rejection::ExpiresTooLate { latest_ms }));
+        let last_sequence = last.map_or(0, |last| last.sequence);
+        if let Err(rejection) = request.check_validity(last_sequence, receipts, self.meta.level, now_ms) {
+            return Some(Err(rejection));
         }
         let max = self.points_max();
         if matches!(claim.amount, Amount::Exactly(amount) if amount == 0 || self.has_level(FeatureLevel::ONE) && amount > max)
@@ -156,6 +178,23 @@ impl State {
             return Some(Err(Rejection::SlowDown));
         }
         None
+    }
+
+    /// The digest of the claim that this one repeats, or else its own. They differ if the claim was signed again.
+    #[must_use]
+    pub fn first_claim_digest(&self, claim: &Claim) -> Digest {
+        let receipts =
+            self.members.get(&claim.node).and_then(|member| member.profile.claim.as_ref()?.receipts.as_ref());
+        let first = claim.request().first_answer(receipts, self.meta.stamp_ms.max(claim.now_ms));
+        first.and_then(Result::ok).map_or(claim.digest, |(digest, _)| *digest)
+    }
+
+    /// Like [`State::first_claim_digest`], for a transfer.
+    #[must_use]
+    pub fn first_transfer_digest(&self, transfer: &Transfer) -> Digest {
+        let receipts = self.wallets.get(&transfer.from).and_then(|wallet| wallet.transfer.as_ref()?.receipts.as_ref());
+        let first = transfer.request().first_answer(receipts, self.meta.stamp_ms.max(transfer.now_ms));
+        first.and_then(Result::ok).map_or(transfer.digest, |(digest, _)| *digest)
     }
 
     /// The largest amount that a claim or transfer can name.
@@ -206,8 +245,7 @@ impl State {
         self.meta.treasury = self.meta.treasury.plus(fee);
         let wallet = self.wallets.entry(claim.to).or_default();
         wallet.credit(paid);
-        let wallet = *wallet;
-        fx.writes.push(RowWrite::Wallet(claim.to, Some(wallet)));
+        fx.writes.push(RowWrite::Wallet(claim.to, Some(wallet.clone())));
         let claimed = Claimed { amount: claim.amount, paid, earned, wallet: wallet.balance };
         self.store_answer(claim, ClaimAnswer::Paid(claimed), fx);
         let from = Account::Earned(claim.node);
@@ -215,21 +253,6 @@ impl State {
         fx.add_line(self.ledger_line(LineKind::WalletFee, from, Account::Treasury, fee, now_ms));
         fx.events.push(ClusterEvent::Claimed { node: claim.node, answer: Ok(claimed) });
         Ok(Reply::Claimed(claimed))
-    }
-
-    /// Moves all earned points of a retired member to its own wallet.
-    pub(crate) fn pay_out_retired(&mut self, node: NodeId, now_ms: u64, fx: &mut Effects) {
-        let Some(member) = self.members.get_mut(&node).filter(|member| member.hot.earned > Points::ZERO) else {
-            return;
-        };
-        let points = core::mem::take(&mut member.hot.earned);
-        member.hot.claimed = member.hot.claimed.plus(points);
-        fx.store_hot(member.profile.number);
-        let wallet = self.wallets.entry(node).or_default();
-        wallet.credit(points);
-        fx.writes.push(RowWrite::Wallet(node, Some(*wallet)));
-        let line = self.ledger_line(LineKind::Claim, Account::Earned(node), Account::Wallet(node), points, now_ms);
-        fx.add_line(LedgerLine { reason: "the node was retired".into(), ..line });
     }
 
     /// Uses up the claim's sequence number and stores the answer for retries.
@@ -244,8 +267,11 @@ impl State {
         let earlier_ms = member.profile.claim.as_ref().filter(|_| keeps_latest).map_or(0, |last| last.expires_ms);
         let expires_ms = expires_ms.max(earlier_ms);
         let since_round = before.saturating_add(1);
+        let receipts = member.profile.claim.take().and_then(|last| last.receipts);
+        let receipts =
+            claim.request().add_receipt(receipts, (digest, answer.clone()), self.meta.level, self.meta.stamp_ms);
         member.profile.claim =
-            Some(LastClaim { sequence, digest, answer, round, since_round, expires_ms, request }.into());
+            Some(LastClaim { sequence, digest, answer, round, since_round, expires_ms, request, receipts }.into());
         fx.store_hot(member.profile.number);
         fx.store_profile(claim.node, member);
     }
@@ -265,11 +291,13 @@ impl State {
         let credited = amount.minus(fee);
         let wallet = if from == to { payer.balance.plus(credited) } else { payer.balance };
         let answer = Transferred { amount, credited, wallet };
-        payer.transfer = Some(LastTransfer { sequence, digest, answer, expires_ms, to: stored_to });
+        let receipts = payer.transfer.take().and_then(|last| last.receipts);
+        let receipts = transfer.request().add_receipt(receipts, (digest, answer), self.meta.level, now_ms);
+        payer.transfer = Some(LastTransfer { sequence, digest, answer, expires_ms, to: stored_to, receipts });
         self.wallets.entry(to).or_default().credit(credited);
         self.meta.treasury = self.meta.treasury.plus(fee);
         for key in if from == to { alloc::vec![from] } else { alloc::vec![from, to] } {
-            fx.writes.push(RowWrite::Wallet(key, self.wallets.get(&key).copied()));
+            fx.writes.push(RowWrite::Wallet(key, self.wallets.get(&key).cloned()));
         }
         let from = Account::Wallet(from);
         fx.add_line(self.ledger_line(LineKind::Transfer, from, Account::Wallet(to), credited, now_ms));
@@ -281,8 +309,13 @@ impl State {
     #[must_use]
     pub fn answer_to_transfer(&self, transfer: &Transfer) -> Option<Result<Reply, Rejection>> {
         let now_ms = self.meta.stamp_ms.max(transfer.now_ms);
-        let wallet = self.wallets.get(&transfer.from).copied().unwrap_or_default();
-        if let Some(last) = wallet.transfer {
+        let (request, wallet) = (transfer.request(), self.wallets.get(&transfer.from));
+        let last = wallet.and_then(|wallet| wallet.transfer.as_ref());
+        let receipts = last.and_then(|last| last.receipts.as_ref());
+        if let Some(first) = request.first_answer(receipts, now_ms) {
+            return Some(first.map(|(_, answer)| Reply::Transferred(*answer)));
+        }
+        if let Some(last) = last {
             if last.digest == transfer.digest {
                 return Some(Ok(Reply::Transferred(last.answer)));
             }
@@ -299,21 +332,18 @@ impl State {
                 return Some(Err(Rejection::StaleSequence { next: last.sequence.saturating_add(1) }));
             }
         }
-        if transfer.expires_ms <= now_ms {
-            return Some(Err(Rejection::Expired { now_ms }));
-        }
-        let latest_ms = now_ms.saturating_add(SIGNED_EXPIRY_MS);
-        if transfer.expires_ms > latest_ms {
-            return Some(Err(Rejection::ExpiresTooLate { latest_ms }));
+        let last_sequence = last.map_or(0, |last| last.sequence);
+        if let Err(rejection) = request.check_validity(last_sequence, receipts, self.meta.level, now_ms) {
+            return Some(Err(rejection));
         }
         let min = to_unsigned(self.transfer_fee(transfer.to)) + 1;
         let max = self.points_max();
         if transfer.amount < min || transfer.amount > max {
             return Some(Err(Rejection::OutOfBounds { what: "amount".into(), min, max }));
         }
-        let needed = to_points(transfer.amount);
-        if wallet.balance < needed {
-            return Some(Err(Rejection::Insufficient { needed, balance: wallet.balance }));
+        let (needed, balance) = (to_points(transfer.amount), wallet.map_or(Points::ZERO, |wallet| wallet.balance));
+        if balance < needed {
+            return Some(Err(Rejection::Insufficient { needed, balance }));
         }
         None
     }
@@ -321,21 +351,6 @@ impl State {
     /// The fee for a transfer that creates the receiving wallet; 0 if the wallet exists.
     fn transfer_fee(&self, to: NodeId) -> Points {
         if self.wallets.contains_key(&to) { Points::ZERO } else { to_points(self.meta.settings.wallet_fee) }
-    }
-
-    /// Drops wallets that have been empty for a day.
-    pub(crate) fn drop_empty_wallets(&mut self, now_ms: u64, fx: &mut Effects) {
-        let is_expired = |wallet: &Wallet| {
-            let can_be_retried = wallet.transfer.is_some_and(|last| last.expires_ms > now_ms);
-            !can_be_retried
-                && wallet.empty_since_ms.is_some_and(|since| now_ms.saturating_sub(since) >= EMPTY_WALLET_MS)
-        };
-        let keys: Vec<NodeId> =
-            self.wallets.iter().filter(|(_, wallet)| is_expired(wallet)).map(|(key, _)| *key).collect();
-        for key in keys {
-            self.wallets.remove(&key);
-            fx.writes.push(RowWrite::Wallet(key, None));
-        }
     }
 
     /// A line of the ledger at the last settled round.
@@ -415,22 +430,6 @@ fn to_unsigned(points: Points) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::machine::settings::Settings;
-    use crate::scripts::world::{START_MS, SimulatedRound, World, node};
-
-    #[test]
-    fn an_empty_wallet_is_dropped_a_day_later() {
-        let mut world = World::create(Settings::default(), &[]);
-        let wallet =
-            |balance, empty_since_ms| Some(Wallet { balance: Points(balance), empty_since_ms, transfer: None });
-        let rows =
-            [("A", wallet(0, Some(START_MS))), ("B", wallet(0, Some(START_MS + 10_000))), ("C", wallet(0, None))];
-        world.restore(rows.map(|(name, row)| RowWrite::Wallet(node(name), row)));
-        world.now_ms = START_MS + EMPTY_WALLET_MS - 10_000;
-        world.settle(&SimulatedRound::default());
-        let left: Vec<_> = world.state.wallets.keys().copied().collect();
-        assert_eq!(left, [node("B"), node("C")]);
-    }
 
     #[test]
     fn points_are_issued_and_taken_only_within_the_range_of_balances() {

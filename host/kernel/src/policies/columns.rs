@@ -100,8 +100,7 @@ impl DecisionInputs {
             let row = active.filter(|_| called).map(|(_, row)| row);
             (digest, row.map(|row| PolicySnapshot::of(state, slot, &row.config, &row.description, &report)))
         };
-        // Nobody is judged in a suspect round.
-        let (ban_policy, ban) = snapshot(Slot::Ban, !suspect);
+        let (ban_policy, ban) = snapshot(Slot::Ban, state.calls_ban_policy(&report));
         let (reward_policy, reward) = snapshot(Slot::Reward, true);
         Self {
             mode: Mode::Stored,
@@ -174,11 +173,17 @@ impl DecisionInputs {
         Some(Inputs {
             slot,
             config: snapshot.config.clone(),
-            round: self.round.clone(),
+            round: self.round_for(slot),
             members: Members { extra: snapshot.extra.clone(), ..self.members.clone() },
             memory: snapshot.memory.clone(),
             settings: self.settings.clone(),
         })
+    }
+
+    /// The round as the policy of a slot sees it. A ban policy never gets `suspect`: it sees only the answers of such a
+    /// round, and they are certain.
+    fn round_for(&self, slot: Slot) -> RoundInput {
+        RoundInput { suspect: self.round.suspect && slot != Slot::Ban, ..self.round.clone() }
     }
 
     /// Calls the policies, ban first, and builds the settlement. `ban` and `reward` are the compiled policies of
@@ -261,8 +266,8 @@ impl DecisionInputs {
             return SlotDecision { policy: None, input: None, answer: Answer::Fault(fault), fuel: 0 };
         };
         self.members.extra = core::mem::take(&mut snapshot.extra);
-        let call =
-            Call { config: &snapshot.config, round: &self.round, members: &self.members, memory: &snapshot.memory };
+        let round = self.round_for(slot);
+        let call = Call { config: &snapshot.config, round: &round, members: &self.members, memory: &snapshot.memory };
         let input = (self.mode != Mode::Simulated).then(|| call.digest(slot));
         let run = decide(policy, &call);
         log.extend(run.log.into_iter().map(|line| (slot, line)));

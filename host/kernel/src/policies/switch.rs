@@ -61,6 +61,8 @@ impl State {
         }
         state.row.active = scheduled.policy;
         state.row.scheduled = None;
+        state.row.last_rollback = state.row.completed_rollback().cloned();
+        state.row.faults_in_a_row = None;
         // A policy that becomes active needs no shadow run.
         state.row.shadow.take_if(|shadow| Some(shadow.policy) == scheduled.policy);
         state.row.faults.clear();

@@ -396,7 +396,7 @@ impl State {
             return Err(Rejection::Insufficient { needed: fee, balance });
         };
         wallet.take(fee, now_ms);
-        let wallet = *wallet;
+        let wallet = wallet.clone();
         self.meta.treasury = self.meta.treasury.plus(fee);
         fx.writes.push(RowWrite::Wallet(author, Some(wallet)));
         let policy = self.meta.tariff_policy;

@@ -91,7 +91,7 @@ fn fund(world: &mut World, key: &SigningKey, points: i64) {
     let line = Compensation { node, points: Points(points), round: RoundId(1), reason: String::new() };
     world.operate("", Operation::Compensate(vec![line])).reply.unwrap();
     let (expires_ms, amount, digest) = (now_ms + 600_000, Amount::All, Digest::of(&node.0));
-    let claim = Claim { node, sequence: 1, expires_ms, amount, to: node, digest, now_ms };
+    let claim = Claim { node, sequence: 1, expires_ms, amount, to: node, digest, now_ms, key: None };
     world.apply(Command::Claim(claim)).reply.unwrap();
 }
 

@@ -268,6 +268,12 @@ impl Shadow {
         {
             member.profile.owner.clone_from(&real.profile.owner);
         }
+        // The contested decision is a real one. If the answer ends it, the member's simulated standing ends too.
+        if let Some(Operation::AnswerObjection { node, accepted: true, .. }) = command.operation()
+            && self.real.members.get(node).is_some_and(|real| real.hot.is_overridden && real.hot.standing.is_paid())
+        {
+            self.simulated.simulate_operator(Operation::LiftNodes(Vec::from([*node])));
+        }
     }
 
     fn is_about_the_slot(&self, operation: &Operation) -> bool {

@@ -54,6 +54,7 @@ pub(crate) fn profile(number: u32) -> Profile {
         claim: None,
         hellos: (RoundId(0), 0),
         owner: None,
+        returned_at: None,
     }
 }
 

@@ -209,7 +209,7 @@ pub fn merge(state: &State, open: &OpenRound, queue: &[NodeId], partials: &[Part
         let is_unconfirmed = silent != 0 && silent & !unconfirmed.get(at).copied().unwrap_or_default() == 0;
         // Unconfirmed silence may be the fault of the supers. If the member was up before, its presence is
         // down, and the guard marks the round as suspect. If the member was not up before, its presence is unknown.
-        let presence = observed.presence(member, grace);
+        let presence = observed.presence(member, grace, open.base);
         let is_inconclusive = presence == Presence::Down && is_unconfirmed && !member.hot.trusted_up;
         let presence = if is_inconclusive { Presence::Unknown } else { presence };
         report.presence.push(presence.code());
@@ -335,13 +335,15 @@ impl MemberObservations {
         observed
     }
 
-    fn presence(self, member: &Member, grace: Grace) -> Presence {
+    fn presence(self, member: &Member, grace: Grace, base: RoundId) -> Presence {
         let down = self.pinged & !self.answered != 0 || self.absent & !grace.seats != 0 && !grace.excuses(&member.hot);
         match member.hot.queue_state {
             _ if self.answered != 0 => Presence::Up,
             _ if self.void != 0 || !down => Presence::Unknown,
             // The member said goodbye, or its version is not accepted any more. It leaves without a strike.
             QueueState::Leaving | QueueState::Outdated => Presence::Unknown,
+            // Coming back before the settlement must not be worse than staying away.
+            _ if member.has_returned_since(base) => Presence::Unknown,
             // An operator has banned the member since the previous settlement, so the supers closed its stream.
             _ if member.hot.standing == Standing::Banned => Presence::Unknown,
             QueueState::Out | QueueState::Entering | QueueState::Queued | QueueState::OutOutdated => Presence::Down,

@@ -79,6 +79,8 @@ fn the_encoding_of_rows_does_not_change() {
         deadline_leaders: None,
         raised_limits: None,
         limiting_setting: None,
+        last_rollback: None,
+        faults_in_a_row: None,
     };
     let moved = Move {
         index: LogIndex(1),
@@ -122,10 +124,15 @@ fn the_encoding_of_rows_does_not_change() {
         since_round: 3,
         expires_ms: 4,
         request: None,
+        receipts: None,
     };
     check(&[
         ("hot", hash(&vec![(MemberNumber(1), hot())]), "8dc4c73a"),
-        ("wallet", hash(&Wallet { balance: Points(1), empty_since_ms: Some(2), transfer: None }), "94f3e3eb"),
+        (
+            "wallet",
+            hash(&Wallet { balance: Points(1), empty_since_ms: Some(2), transfer: None, retired_ms: None }),
+            "94f3e3eb",
+        ),
         ("slot", hash(&slot), "b359f959"),
         ("move", hash(&moved), "96000736"),
         ("line", hash(&line), "f8460598"),
@@ -145,6 +152,7 @@ fn a_last_claim_without_a_round_can_be_read() {
         since_round: 0,
         expires_ms: 0,
         request: None,
+        receipts: None,
     };
     let mut bytes = minicbor::to_vec(&claim).unwrap();
     // A list of six fields becomes one of three.
@@ -168,11 +176,12 @@ fn fields_of_level_1_survive_encoding_and_decoding() {
     let keys = CompensationKeys(vec![PaidKey { key: policy("a"), round: RoundId(1), now_ms: 2 }]);
     check(&Meta { compensated: keys, ..Meta::default() }, &Meta::default());
     let answer = Transferred { amount: Points(1), credited: Points(2), wallet: Points(3) };
-    let last = LastTransfer { sequence: 1, digest: policy("a"), answer, expires_ms: 2, to: None };
-    check(&LastTransfer { to: Some(node("A")), ..last }, &last);
+    let last = LastTransfer { sequence: 1, digest: policy("a"), answer, expires_ms: 2, to: None, receipts: None };
+    check(&LastTransfer { to: Some(node("A")), ..last.clone() }, &last);
     let answer = ClaimAnswer::Refused(Rejection::Overclaim { penalty: Points(1), earned: Points(2) });
     let (sequence, digest, round) = (1, policy("a"), RoundId(1));
-    let last = LastClaim { sequence, digest, answer, round, since_round: 1, expires_ms: 2, request: None };
+    let last =
+        LastClaim { sequence, digest, answer, round, since_round: 1, expires_ms: 2, request: None, receipts: None };
     check(&LastClaim { request: Some((Amount::All, node("A"))), ..last.clone() }, &last);
 }
 
@@ -244,8 +253,16 @@ fn the_encoding_of_a_settled_round_does_not_change() {
 fn the_encoding_of_commands_does_not_change() {
     let node = node("A");
     let now_ms = START_MS;
-    let claim =
-        Claim { node, sequence: 1, expires_ms: 2, amount: Amount::Exactly(3), to: node, digest: policy("a"), now_ms };
+    let claim = Claim {
+        node,
+        sequence: 1,
+        expires_ms: 2,
+        amount: Amount::Exactly(3),
+        to: node,
+        digest: policy("a"),
+        now_ms,
+        key: None,
+    };
     let line = Compensation { node, points: Points(1), round: RoundId(2), reason: "why".into() };
     let change = SettingChange { key: "key".into(), value: "value".into() };
     let operations = [

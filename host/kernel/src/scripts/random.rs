@@ -371,7 +371,7 @@ impl CommandGenerator {
         let ahead = if self.one_in(10) { self.below(200_000_000) } else { 600_000 };
         let to = if self.one_in(3) { self.node() } else { node };
         let expires_ms = world.state.meta.stamp_ms.saturating_add(ahead).saturating_sub(self.choose(&[0, 0, 900_000]));
-        Claim { node, sequence, expires_ms, amount, to, digest, now_ms: world.now_ms }
+        Claim { node, sequence, expires_ms, amount, to, digest, now_ms: world.now_ms, key: None }
     }
 
     fn operation(&mut self, world: &World) -> Operation {

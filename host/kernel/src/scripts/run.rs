@@ -14,7 +14,7 @@
 //!   `compensate-once KEY A N`, `class A N`, `set K=V..`, `file K=V..` (the super reads its config file),
 //!   `stage POLICY [unready]`, `activate POLICY [round=N]`, `emergency POLICY [round=N]` (activates it without notice),
 //!   `rollback SLOT`, `builtin POLICY`, `shadow POLICY` (starts a shadow), `shadow SLOT` (ends it).
-//!   `once KEY COMMAND` runs one of these decisions with an idempotency key.
+//!   `once KEY COMMAND` runs one of these decisions, a claim or a transfer with an idempotency key.
 //! - Supers: `unready POLICY REASON` (the super reports that it cannot run the policy).
 //! - Queries: `show A..`, `queue`, `treasury`, `settings K..`, `trusted`.
 
@@ -367,7 +367,7 @@ impl ScriptRunner {
         let expires_ms = START_MS + words.named::<u64>("expires")?.unwrap_or(3_600_000);
         let digest = Digest::of(format!("{signer:?} {amount:?} {sequence} {to:?} {expires_ms}").as_bytes());
         let now_ms = self.world.now_ms;
-        let claim = Claim { node: signer, sequence, expires_ms, amount, to, digest, now_ms };
+        let claim = Claim { node: signer, sequence, expires_ms, amount, to, digest, now_ms, key: self.key };
         let outcome = self.world.apply(Command::Claim(claim));
         Ok(self.print(&outcome, false))
     }
@@ -379,7 +379,7 @@ impl ScriptRunner {
         let expires_ms = START_MS + words.named::<u64>("expires")?.unwrap_or(3_600_000);
         let digest = Digest::of(format!("{from:?} {amount} {sequence} {to:?} {expires_ms}").as_bytes());
         let now_ms = self.world.now_ms;
-        let transfer = Transfer { from, sequence, expires_ms, to, amount, digest, now_ms };
+        let transfer = Transfer { from, sequence, expires_ms, to, amount, digest, now_ms, key: self.key };
         let outcome = self.world.apply(Command::Transfer(transfer));
         Ok(self.print(&outcome, false))
     }

@@ -74,7 +74,7 @@ impl StoredRows {
             state.load(RowWrite::Pasts(*block, Some(rows.clone())));
         }
         for (key, row) in &self.wallets {
-            state.load(RowWrite::Wallet(*key, Some(*row)));
+            state.load(RowWrite::Wallet(*key, Some(row.clone())));
         }
         for (slot, row) in &self.slots {
             state.load(RowWrite::Slot(*slot, row.clone()));

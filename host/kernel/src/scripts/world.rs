@@ -6,13 +6,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::native_policies::{NativePolicy, Row};
 use super::stored_rows::{StoredRows, check_encoding, check_roundtrip};
 use crate::base::id::{ClusterId, Digest, Genesis, LogIndex, NodeId, ProtocolVersion, Seat, Term};
-use crate::base::limits::SEATS;
+use crate::base::limits::{SEATS, SEQUENCE_MAX};
 use crate::base::standing::Standing;
 use crate::base::units::Points;
 use crate::machine::command::{
-    Answer, AuthMethod, Chunk, Command, CreateCluster, Ip, Join, Operate, OperateOnce, Operation, Ready, Settle,
-    SlotDecision, Stage, StartTerm, Super,
+    Answer, AuthMethod, Chunk, Command, CreateCluster, Ip, Join, Operate, OperateOnce, Operation, RaiseLevel, Ready,
+    Settle, SlotDecision, Stage, StartTerm, Super,
 };
+use crate::machine::features::FeatureLevel;
 use crate::machine::outcome::{Outcome, RowWrite};
 use crate::machine::settings::Settings;
 use crate::machine::state::State;
@@ -155,7 +156,8 @@ impl World {
                 // A forgotten member that joins again gets a new number, and its sequences start again.
                 let number = member.profile.number.0;
                 let last = self.sequences.insert(*node, (number, claim.sequence));
-                assert!(last.is_none_or(|(old, last)| old != number || claim.sequence >= last), "a sequence decreased");
+                let is_valid = |(old, last)| old != number || claim.sequence >= last || last > SEQUENCE_MAX;
+                assert!(last.is_none_or(is_valid), "a sequence decreased");
             }
         }
         for write in &outcome.writes {
@@ -223,6 +225,10 @@ impl World {
             self.apply(Command::Ready(Ready { seat: Seat(0), policy: policy(policy_name) }));
         }
         staged
+    }
+
+    pub(crate) fn raise_level(&mut self, level: FeatureLevel) {
+        self.apply(Command::RaiseLevel(RaiseLevel { level, now_ms: self.now_ms })).reply.unwrap();
     }
 
     /// Applies an operator's decision.
@@ -302,10 +308,10 @@ impl World {
                 .map(|(_, row)| NativePolicy::parse(core::str::from_utf8(&state.components[&row.component]).unwrap()))
         };
         let fault = |kind| Fault::new(kind, "by the script");
-        let (ban_rows, reward_rows) = (rows(Slot::Ban, false), rows(Slot::Reward, suspect));
+        let (ban_rows, reward_rows) = (rows(Slot::Ban, suspect), rows(Slot::Reward, suspect));
         let ban = match (native_policy(Slot::Ban), observed.ban_fault) {
             (None, _) => Answer::NotCalled,
-            (Some(_), _) if suspect => Answer::NotCalled,
+            (Some(_), _) if !state.calls_ban_policy(&report) => Answer::NotCalled,
             (Some(_), Some(kind)) => Answer::Fault(fault(kind)),
             (Some(policy), None) => policy.judge(&self.rows(&ban_rows)),
         };

@@ -206,7 +206,7 @@ impl State {
     }
 
     /// Sets a member's standing for an operator. The queue changes only at the next settlement.
-    fn override_standing(
+    pub(crate) fn override_standing(
         &mut self,
         node: NodeId,
         to: Standing,
@@ -233,6 +233,7 @@ impl State {
         }
         fx.store_hot(member.profile.number);
         if !is_same {
+            member.override_contested();
             member.profile.reason = if to.is_excluded() { decision.reason.to_string() } else { String::new() };
             member.profile.decided_by = None;
             fx.store_profile(node, member);

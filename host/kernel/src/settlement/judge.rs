@@ -1,7 +1,7 @@
 //! Applies the ban policy's decisions, within the guardrails. See `protocol.md#guardrails`.
 //!
-//! Invariants: nobody is judged in a suspect round. A member that left, or whose standing an operator changed since the
-//! last settlement, is not judged either. Only the host begins and ends probation.
+//! Invariants: a suspect round can only end suspensions. A member that left, or whose standing an operator changed since
+//! the last settlement, is not judged. Only the host begins and ends probation.
 //!
 //! When a guardrail postpones a ban, the policy normally requests it again in the next round, because it remembers the
 //! member's misses. A policy that cleared its memory of the member with the first request cannot do so. The host then
@@ -28,16 +28,18 @@ use crate::settlement::guardrails;
 use crate::settlement::guardrails::{ExclusionRequest, Ruling};
 use crate::settlement::settle::{CheckedAnswer, Settlement, apply_memory_change};
 
+mod suspect;
+
 /// The reason of a member that is suspended because the round's limit of bans was reached.
 pub const BAN_DEFERRED: &str = "ban_deferred";
 
 const PROBATION_OVER: &str = "the probation is over";
 
 impl<'a> Settlement<'a> {
-    /// Applies the ban policy's decisions, within the guardrails. In a suspect round nobody is judged.
+    /// Applies the ban policy's decisions, within the guardrails.
     pub(crate) fn judge(&mut self, fx: &mut Effects) {
         if self.settle.report.guard_result.is_suspect() {
-            return;
+            return self.judge_suspended(fx);
         }
         self.count_probation();
         self.drop_answered_strikes(fx);
@@ -62,8 +64,9 @@ impl<'a> Settlement<'a> {
                 self.record.note_unjudged(member);
             }
         }
-        let Self { rows, ban, .. } = self;
-        apply_memory_change(Slot::Ban, &mut ban.memory, &answer.memory_change, rows, is_judged, fx);
+        let Self { rows, ban, meta, .. } = self;
+        let applies_to = |member: &Member| is_judged(member, meta.settled);
+        apply_memory_change(Slot::Ban, &mut ban.memory, &answer.memory_change, rows, applies_to, fx);
         self.note_held(fx);
     }
 
@@ -150,9 +153,11 @@ impl<'a> Settlement<'a> {
 
     /// Ends probations that are over, if the slot has no policy. Otherwise they end with a policy's decision.
     fn end_probations(&mut self, fx: &mut Effects) {
+        let settled = self.meta.settled;
         for at in 0..self.rows.len() {
-            let is_over =
-                |m: &Member| m.hot.standing == Standing::Probation && m.hot.probation_left == 0 && is_judged(m);
+            let is_over = |m: &Member| {
+                m.hot.standing == Standing::Probation && m.hot.probation_left == 0 && is_judged(m, settled)
+            };
             let Some((_, member)) = self.rows.get(at).filter(|(_, member)| is_over(member)) else { continue };
             let strikes = member.hot.strikes;
             let decision = StandingDecision {
@@ -175,7 +180,7 @@ impl<'a> Settlement<'a> {
         let exclusions = self.rows.iter().zip(requests).enumerate().filter_map(|(at, ((_, member), request))| {
             let hot = &member.hot;
             let to = hot.standing.after(request.standing?, hot.probation_left == 0);
-            (is_judged(member) && to.is_excluded() && to != hot.standing).then(|| ExclusionRequest {
+            (is_judged(member, self.meta.settled) && to.is_excluded() && to != hot.standing).then(|| ExclusionRequest {
                 last_up: hot.last_up,
                 index: at,
                 ban: to == Standing::Banned,
@@ -204,7 +209,7 @@ impl<'a> Settlement<'a> {
         answer: &CheckedAnswer<'a, BanColumns>,
         ruling: Ruling,
     ) -> Option<StandingDecision<'a>> {
-        let (_, member) = self.rows.get(at).filter(|(_, member)| is_judged(member))?;
+        let (_, member) = self.rows.get(at).filter(|(_, member)| is_judged(member, self.meta.settled))?;
         let hot = &member.hot;
         let strikes = *answer.columns.strikes.get(at)?;
         let from = hot.standing;
@@ -358,8 +363,10 @@ struct StandingDecision<'a> {
 
 /// Whether a round's judgement applies to a member of its queue. It does not if, since the last settlement, the member
 /// said goodbye or became outdated, or an operator changed its standing.
-fn is_judged(member: &Member) -> bool {
-    member.hot.queue_state == QueueState::Queued && !member.hot.is_overridden
+fn is_judged(member: &Member, settled: RoundId) -> bool {
+    // A goodbye and the return after it may both be committed after the leader merged the reports.
+    let is_excused = || member.hot.presence == Presence::Down && member.has_returned_since(settled);
+    member.hot.queue_state == QueueState::Queued && !member.hot.is_overridden && !is_excused()
 }
 
 impl Description {

@@ -101,7 +101,7 @@ impl State {
     /// The round's record. The results are still empty; the settlement fills them in.
     fn new_record(&self, settle: &Settle, now_ms: u64, fx: &Effects) -> RoundRecord {
         let members = self.queue.len();
-        let judged = !settle.report.guard_result.is_suspect();
+        let judged = !settle.report.guard_result.is_suspect() || self.has_level(FeatureLevel::FIVE);
         RoundRecord {
             round: settle.round,
             term: settle.term,
@@ -350,12 +350,22 @@ impl<'a> Settlement<'a> {
     }
 
     /// Pays the reward policy's points and applies its tariff. Outdated and retired members get nothing. In a
-    /// suspect round, only members that are up are paid.
+    /// suspect round and after a goodbye, only members that are up are paid.
     fn pay(&mut self, fx: &mut Effects) {
         let suspect = self.settle.report.guard_result.is_suspect();
+        let (level, settled) = (self.meta.level, self.meta.settled);
+        // A policy may pay for `unknown`, which normally is the fault of the supers. A round can open one settlement
+        // before the last.
+        let is_away = move |member: &Member| {
+            level >= FeatureLevel::FIVE
+                && member.hot.presence == Presence::Unknown
+                && (member.hot.queue_state == QueueState::Leaving
+                    || member.has_returned_since(RoundId(settled.0.saturating_sub(1))))
+        };
         let is_included = move |member: &Member| {
             member.hot.queue_state != QueueState::Outdated
                 && member.retirement().is_none()
+                && !is_away(member)
                 && (!suspect || member.hot.presence == Presence::Up)
         };
         let answer =

@@ -79,7 +79,9 @@ impl State {
         }
         let now_ms = self.advance_time(restore.now_ms);
         let before = core::mem::replace(&mut self.meta.cluster.genesis, restore.genesis);
-        self.meta.level = self.meta.level.max(restore.level);
+        let level_before = self.meta.level;
+        self.meta.level = level_before.max(restore.level);
+        self.restart_high_sequences(level_before, fx);
         // A log can contain a restore by release 0.1.0. It is applied as that release did, so that all replicas agree.
         let earlier_sets = if restore.level >= FeatureLevel::ONE {
             self.detach_members(fx);

@@ -232,7 +232,7 @@ async fn a_kill_during_a_burst_of_claims_loses_no_answered_claim() {
             let digest = Digest::of(&sequence.to_le_bytes());
             let expires_ms = now_ms + 60_000;
             let amount = Amount::Exactly(1);
-            let claim = Claim { node, sequence, expires_ms, amount, to: node, digest, now_ms };
+            let claim = Claim { node, sequence, expires_ms, amount, to: node, digest, now_ms, key: None };
             (sequence, digest, group.propose(Command::Claim(claim)).await)
         });
     }

@@ -9,8 +9,8 @@ use std::thread;
 use kernel::base::limits::COMPONENT_BYTES;
 use rustix::process::{Resource, Rlimit, getrlimit, nice, setrlimit};
 
-use super::{AnswerKind, CompileLimits, THREADS, write_answer};
-use crate::engine;
+use super::{AnswerKind, CompileLimits, SMALL_RESERVATION, THREADS, write_answer};
+use crate::engine::{self, Reservation};
 
 /// First bytes of a parent's request. Its header consists of magic, processor time, address space and component length.
 const REQUEST_MAGIC: [u8; 4] = *b"PWQ1";
@@ -110,7 +110,8 @@ fn compile(bytes: Vec<u8>) -> (AnswerKind, Vec<u8>) {
     // The panic message goes into the answer instead of being printed.
     std::panic::set_hook(Box::new(|_| {}));
     let parallel = std::env::var(THREADS).is_ok_and(|threads| threads != "1");
-    let work = move || engine::machine_code(&bytes, parallel);
+    let reservation = std::env::var_os(SMALL_RESERVATION).map_or(Reservation::Full, |_| Reservation::Small);
+    let work = move || engine::machine_code(&bytes, reservation, parallel);
     let compiler = thread::Builder::new().name("policy-compiler".into()).stack_size(STACK_BYTES);
     let compiler = match compiler.spawn(work) {
         Ok(compiler) => compiler,

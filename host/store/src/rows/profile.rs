@@ -86,6 +86,7 @@ mod tests {
             since_round: draw.number() as u32,
             expires_ms: draw.number(),
             request: None,
+            receipts: None,
         }
     }
 
@@ -109,6 +110,7 @@ mod tests {
             claim: draw.maybe(claim).map(Box::new),
             hellos: (RoundId(draw.number()), draw.number() as u32),
             owner: None,
+            returned_at: None,
         }
     }
 

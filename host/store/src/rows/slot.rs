@@ -75,6 +75,8 @@ mod tests {
             // keep their encoding.
             raised_limits: None,
             limiting_setting: None,
+            last_rollback: None,
+            faults_in_a_row: None,
         }
     }
 

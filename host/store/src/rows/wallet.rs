@@ -39,7 +39,12 @@ mod tests {
     use crate::tests::draw::Draw;
 
     fn without_transfer(draw: &mut Draw) -> Wallet {
-        Wallet { balance: Points(draw.number() as i64), empty_since_ms: draw.maybe(Draw::number), transfer: None }
+        Wallet {
+            balance: Points(draw.number() as i64),
+            empty_since_ms: draw.maybe(Draw::number),
+            transfer: None,
+            retired_ms: None,
+        }
     }
 
     #[test]
@@ -59,6 +64,7 @@ mod tests {
                 },
                 expires_ms: draw.number(),
                 to: None,
+                receipts: None,
             }),
             ..without_transfer(draw)
         };

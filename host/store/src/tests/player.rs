@@ -215,6 +215,7 @@ impl Player {
             amount,
             digest,
             now_ms: self.now_ms,
+            key: None,
         })
     }
 
@@ -284,7 +285,16 @@ impl Player {
         self.sequence += 1;
         let digest = Digest::of(&self.sequence.to_be_bytes());
         let expires_ms = self.now_ms + 60_000;
-        Command::Claim(Claim { node, sequence: self.sequence, expires_ms, amount, to, digest, now_ms: self.now_ms })
+        Command::Claim(Claim {
+            node,
+            sequence: self.sequence,
+            expires_ms,
+            amount,
+            to,
+            digest,
+            now_ms: self.now_ms,
+            key: None,
+        })
     }
 
     fn operate(&mut self) -> Command {

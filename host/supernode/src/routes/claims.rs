@@ -10,6 +10,7 @@ use kernel::base::envelope::CLAIM_TYPE;
 use kernel::base::id::NodeId;
 use kernel::machine::command::{Claim, Command};
 use kernel::machine::outcome::{Claimed, Rejection, Reply};
+use rest::idempotency::IdempotencyKey;
 use rest::input::{BODY_BYTES, body};
 use rest::signed::{VerifiedPayload, check_cluster, verify_envelope};
 
@@ -18,8 +19,8 @@ use super::response::ChangeResponse;
 
 /// Moves earned points to a wallet.
 ///
-/// Repeating a claim is safe: it is paid only once, and the response has the same amounts. This also applies if the
-/// claim is signed again with another `expires_ms`, because its sequence identifies it.
+/// Repeating a claim is safe: it is paid only once, and the response is the first one, even after later claims. This
+/// also applies if the claim is signed again, with the same sequence or the same `Idempotency-Key`.
 #[utoipa::path(post, path = "/v1/claims", tag = "signed", request_body(content = Envelope,
         description = "The payload is a ClaimPayload, type application/vnd.pingward.claim+json"),
     responses((status = 200, body = Paid), (status = 409, description = "overclaim, stale_sequence, nothing_to_pay"),
@@ -46,6 +47,7 @@ struct ClaimOutcome {
 
 async fn process_claim(app: &App, request: Request) -> Result<ClaimOutcome, Problem> {
     let part = &app.part;
+    let key = IdempotencyKey::read(request.headers())?.map(|key| key.digest());
     let body = body(request, BODY_BYTES).await?;
     let VerifiedPayload { signer, payload, digest } = verify_envelope::<ClaimPayload>(&body, CLAIM_TYPE)?;
     let to = payload.to.as_deref().map(NodeId::parse).transpose();
@@ -58,12 +60,15 @@ async fn process_claim(app: &App, request: Request) -> Result<ClaimOutcome, Prob
         to: to.unwrap_or(signer),
         digest,
         now_ms: part.group.now_ms(),
+        key,
     };
     // A claim that changes nothing is answered from the state, so that clients cannot fill the log.
     let read = app.read(app.await_linearizable().await?, move |state| {
-        (state.meta.cluster.clone(), state.answer_to_claim(&claim), state.meta.settings.interval_ms)
+        let (meta, has_wallet) = (&state.meta, state.wallets.contains_key(&signer));
+        let prior = (state.answer_to_claim(&claim), state.first_claim_digest(&claim));
+        (meta.cluster.clone(), prior, meta.settings.interval_ms, has_wallet)
     });
-    let (cluster, prior_reply, interval_ms) = read.await?.body;
+    let (cluster, (prior_reply, digest), interval_ms, has_wallet) = read.await?.body;
     check_cluster(&payload.cluster, &cluster)?;
     let repeated = matches!(prior_reply, Some(Ok(_) | Err(Rejection::Overclaim { .. })));
     let reply = match prior_reply {
@@ -77,6 +82,9 @@ async fn process_claim(app: &App, request: Request) -> Result<ClaimOutcome, Prob
         }
         Ok(reply) => Err(super::unexpected_reply(&reply)),
         Err(Rejection::SlowDown) => Err(Problem::from(Rejection::SlowDown).with("retry_ms", interval_ms)),
+        Err(Rejection::UnknownNode) if has_wallet => Err(Problem::from(Rejection::UnknownNode).hint(
+            "the points of a removed node are in its wallet: see `pingward accounts KEY` and `pingward transfer`",
+        )),
         Err(reject) => Ok(ClaimOutcome { result: Err(Problem::of_signed(reject, payload.expires_ms)), repeated }),
     }
 }

@@ -17,9 +17,10 @@ use super::response::ChangeResponse;
 use crate::routes::conditions::ChangeAuthor;
 use crate::routes::path::PathParam;
 
-/// Removes a member that is out of the queue, not suspended or banned, and has no unclaimed points.
+/// Removes a member that is out of the queue, and not suspended or banned.
 ///
-/// Its wallet and its movements of points stay. If the node connects again, it joins as a new member.
+/// Its unclaimed points go to its wallet. The wallet and its movements of points stay. If the node connects again, it
+/// joins as a new member, unless it was retired.
 #[utoipa::path(delete, path = "/v1/nodes/{node}", operation_id = "remove_node", tag = "operator", request_body = Reason,
     params(("node" = String, Path, description = "Public key of the node, 64 hex digits")),
     responses((status = 200, body = Changed), (status = 409, description = "not_removable")), security(("token" = [])))]
@@ -35,7 +36,7 @@ pub async fn remove(
 
 /// Removes all members that have been absent for some days.
 ///
-/// Members that are suspended or banned, or have unclaimed points, stay.
+/// Members that are suspended or banned stay. Unclaimed points go to the wallets of the removed members.
 #[utoipa::path(post, path = "/v1/nodes/remove", tag = "operator", request_body = RemoveAbsentBody,
     responses((status = 200, body = Removed)), security(("token" = [])))]
 pub async fn remove_absent(

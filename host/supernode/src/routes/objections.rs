@@ -2,13 +2,14 @@
 
 use api::envelope::Envelope;
 use api::payload::ObjectionPayload;
-use api::problem::Problem;
+use api::problem::{Code, Problem};
 use api::request::ObjectionAnswerBody;
 use api::view::{ObjectionView, Objections};
 use axum::extract::{Request, State};
 use kernel::base::envelope::OBJECTION_TYPE;
 use kernel::base::id::NodeId;
 use kernel::machine::command::Operation;
+use kernel::machine::features::FeatureLevel;
 use kernel::machine::state::State as Cluster;
 use kernel::members::owner::OwnerAction;
 use rest::input::{JsonBody, QueryParams, ReadLevel};
@@ -41,14 +42,25 @@ impl OwnerPayload for ObjectionPayload {
     responses((status = 200, body = ObjectionView), (status = 409, description = "cannot_object, retired, stale_sequence")))]
 pub async fn object(State(app): State<App>, request: Request) -> Result<ChangeResponse<ObjectionView>, Problem> {
     let node = submit::<ObjectionPayload>(&app, request).await?;
-    respond_with_objection(&app, node).await
+    respond_with_objection(&app, node, None).await
 }
 
-async fn respond_with_objection(app: &App, node: NodeId) -> Result<ChangeResponse<ObjectionView>, Problem> {
-    respond(app, node, move |member, state| Some(ObjectionView::of(&node, member.objection()?, state))).await
+/// Answers with the objection that has this number, or else with the latest one.
+async fn respond_with_objection(
+    app: &App,
+    node: NodeId,
+    number: Option<u64>,
+) -> Result<ChangeResponse<ObjectionView>, Problem> {
+    respond(app, node, move |member, state| {
+        let named = member.objections().find(|objection| Some(u64::from(objection.number())) == number);
+        Some(ObjectionView::of(&node, named.or(member.objection())?, state))
+    })
+    .await
 }
 
-/// Answers the open objection of a member.
+/// Answers an open objection of a member.
+///
+/// Accepting ends only the contested decision. A later suspension or ban stays in force.
 #[utoipa::path(post, path = "/v1/objections/{node}/answer", operation_id = "answer_objection", tag = "operator",
     request_body = ObjectionAnswerBody,
     params(("node" = String, Path, description = "Public key of the node, 64 hex digits")),
@@ -60,9 +72,13 @@ pub async fn answer(
     JsonBody(body): JsonBody<ObjectionAnswerBody>,
 ) -> Result<ChangeResponse<ObjectionView>, Problem> {
     app.read(app.await_linearizable().await?, require_support).await?.body?;
-    let operation = Operation::AnswerObjection { node, accepted: body.accept, reason: body.reason };
-    apply_change(&app, by, String::new(), operation).await?;
-    respond_with_objection(&app, node).await
+    if body.number.is_some() {
+        app.require_level(FeatureLevel::FIVE, Code::Unsupported).await?;
+    }
+    let operation =
+        Operation::AnswerObjection { node, accepted: body.accept, reason: body.reason, number: body.number };
+    let ChangeResponse(_, answered) = apply_change(&app, by, String::new(), operation).await?;
+    respond_with_objection(&app, node, Some(answered.changed)).await
 }
 
 /// Parameters of the list of objections.
@@ -72,7 +88,7 @@ pub async fn answer(
 pub struct ObjectionsQuery {
     /// `true` lists only objections without an answer, `false` only the others.
     pub open: Option<bool>,
-    /// Maximum number of items per page, 1 to 1000.
+    /// Maximum number of members per page, 1 to 1000.
     #[param(minimum = 1, maximum = 1000)]
     pub limit: Option<u16>,
     /// Continue after this position, the `next` of the previous page.
@@ -83,7 +99,7 @@ pub struct ObjectionsQuery {
     pub read: Option<ReadLevel>,
 }
 
-/// Lists the latest objection of each member that has made one.
+/// Lists the latest objection of each member, and those that were still open when it was made.
 #[utoipa::path(get, path = "/v1/objections", operation_id = "objections", tag = "read", params(ObjectionsQuery),
     responses((status = 200, body = Objections)))]
 pub async fn list(
@@ -94,11 +110,13 @@ pub async fn list(
     let seek = paging::seek::<NodeId>(query.after.as_deref(), query.before.as_deref())?;
     let read = move |state: &Cluster| {
         let (objections, links) = filtered_page_of_map(&state.members, seek, limit, |node, member| {
-            let objection = member.objection()?;
-            let is_wanted = query.open.is_none_or(|open| open == objection.answer.is_none());
-            is_wanted.then(|| ObjectionView::of(node, objection, state))
+            let wanted = member
+                .objections()
+                .filter(|objection| query.open.is_none_or(|open| open == objection.answer.is_none()));
+            let views: Vec<_> = wanted.map(|objection| ObjectionView::of(node, objection, state)).collect();
+            Some(views).filter(|views| !views.is_empty())
         });
-        Objections { objections, links }
+        Objections { objections: objections.into_iter().flatten().collect(), links }
     };
     app.read_limited(app.await_freshness(query.read.unwrap_or_default()).await?, &app.capacity.lists, read).await
 }

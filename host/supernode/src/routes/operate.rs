@@ -126,6 +126,8 @@ pub async fn accept_policy(
 }
 
 /// Reverts to the previous policy, or cancels a scheduled one.
+///
+/// A second rollback gets the answer of the first. Only an activation brings back a policy that was rolled back.
 #[utoipa::path(post, path = "/v1/policies/{slot}/rollback", tag = "operator", request_body = Reason,
     params(("slot" = String, Path, description = "`reward`, `ban` or `signing`"),
         ("If-Match" = Option<String>, Header, description = "Tag of the read that the change is based on; an outdated tag gives 412 `changed`")),

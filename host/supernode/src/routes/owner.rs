@@ -14,6 +14,7 @@ use kernel::machine::outcome::Rejection;
 use kernel::machine::state::State as Cluster;
 use kernel::members::Member;
 use kernel::members::owner::{OwnerAction, OwnerRequest};
+use rest::idempotency::IdempotencyKey;
 use rest::input::{BODY_BYTES, body};
 use rest::signed::{VerifiedPayload, check_cluster, verify_envelope};
 use serde::de::DeserializeOwned;
@@ -41,10 +42,11 @@ pub struct Content {
 /// Verifies a request and applies it. Returns the member that signed it.
 pub async fn submit<P: OwnerPayload>(app: &App, request: Request) -> Result<NodeId, Problem> {
     let group = &app.part.group;
+    let key = IdempotencyKey::read(request.headers())?.map(|key| key.digest());
     let body = body(request, BODY_BYTES).await?;
     let VerifiedPayload { signer: node, payload, .. } = verify_envelope::<P>(&body, P::TYPE)?;
     let Content { cluster, sequence, expires_ms, action } = payload.into_content()?;
-    let request = OwnerRequest { node, sequence, expires_ms, action, now_ms: group.now_ms() };
+    let request = OwnerRequest { node, sequence, expires_ms, action, now_ms: group.now_ms(), key };
     // A request that changes nothing is answered from the state, so that clients cannot fill the log.
     let check = move |state: &Cluster| {
         check_cluster(&cluster, &state.meta.cluster)?;

@@ -103,7 +103,11 @@ pub(super) async fn checks(app: &App) -> Result<Vec<Check>, Problem> {
     let slots = slots.await?.body;
     let unprepared = slots.iter().filter_map(|(slot, active, _)| {
         let digest = active.filter(|digest| part.policies.prepared(digest).is_none())?;
-        Some(format!("the {slot} policy {digest} is not compiled here yet; wait, or check the log"))
+        let failed = health.unready_policies.iter().find(|unready| unready.is_here && unready.policy == digest);
+        Some(match failed {
+            Some(unready) => format!("the {slot} policy {digest} cannot run here: {}", unready.reason),
+            None => format!("the {slot} policy {digest} is not compiled here yet; wait, or check the log"),
+        })
     });
     let held = slots.iter().filter(|(_, _, held)| *held).map(|(slot, ..)| {
         format!("moves of the {slot} policy are paused; run `pingward policy accept {slot}` or `pingward policy rollback {slot}`")

@@ -116,8 +116,8 @@ impl Run<'_> {
         .await
     }
 
-    /// Requests an activation or rollback until it succeeds. Checks the result before each retry, because a second
-    /// rollback would undo the first.
+    /// Requests an activation or rollback until it succeeds. Checks the result before each retry, because an answer
+    /// may have been lost.
     async fn request_change(&self, (slot, what): (&str, &str), digest: &str, body: &Value) -> Result<()> {
         let (mut last_error, route) = (String::new(), format!("/v1/policies/{slot}/{what}"));
         let accepted = until(&route, async || {

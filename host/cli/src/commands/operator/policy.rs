@@ -2,7 +2,7 @@
 //! `stage`.
 
 use api::request::Reason;
-use api::view::{EffectiveFrom, PoliciesView};
+use api::view::{EffectiveFrom, PoliciesView, PolicyView, SlotView};
 use clap::{Args, Subcommand};
 use commands::block_on;
 use commands::failure::Failure;
@@ -157,6 +157,8 @@ impl AcceptPolicy {
 }
 
 /// Return to the previous policy of a slot
+///
+/// A second rollback changes nothing. To bring back a policy that was rolled back, use `pingward policy activate`.
 #[derive(Debug, Args)]
 #[command(after_help = "Example:
   pingward policy rollback ban --reason \"it bans every node\"")]
@@ -175,22 +177,58 @@ impl Rollback {
     pub async fn run(self) -> Result<(), Failure> {
         let body = Reason { reason: self.reason };
         let route = format!("/v1/policies/{}/rollback", self.slot);
-        let message = |answer: &EffectiveFrom| {
+        let api = self.admin.client()?;
+        let policies: PoliciesView = api.read("/v1/policies").await?;
+        let message = |answer: &EffectiveFrom| rollback_text(self.slot, policies.slots.get(self.slot), answer);
+        self.admin.send_change(&api, (Method::POST, &route), &body, message).await
+    }
+}
+
+/// Describes the effect of a rollback. `before` is the slot before the request.
+fn rollback_text(slot: Slot, before: &SlotView, answer: &EffectiveFrom) -> String {
+    let name = |policy: Option<&PolicyView>| {
+        policy.map_or_else(|| "no policy".to_owned(), |policy| format!("{} ({})", field(&policy.name), policy.digest))
+    };
+    let (round, active, previous) = (answer.round, name(before.active.as_ref()), name(before.previous.as_ref()));
+    let has_target = before.previous.is_some() && !before.rolled_back;
+    match &before.scheduled {
+        Some(next) if next.returned => {
+            format!("an automatic rollback is scheduled: {} decides from round {round} on", name(next.policy.as_ref()))
+        }
+        _ if has_target => {
             let empty = answer.memory_empty;
             let members = pluralize(&empty, "member", "members");
             let memory = if empty == 0 { String::new() } else { format!("; its memory starts empty for {members}") };
-            format!("the previous {} policy decides from round {} on{memory}", self.slot, field(&answer.round))
-        };
-        self.admin.send_change(&self.admin.client()?, (Method::POST, &route), &body, message).await
+            format!("the previous {slot} policy decides from round {round} on: {previous}{memory}")
+        }
+        Some(next) => format!("cancelled the activation of {}; {active} stays active", name(next.policy.as_ref())),
+        None => format!(
+            "nothing changed: {previous} was rolled back already, and {active} decides from round {round} on; \
+             `pingward policy activate` brings a policy back"
+        ),
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use api::view::{PolicyView, ScheduledView, SlotFault, SlotView};
+    use api::view::{ScheduledView, SlotFault};
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn a_rollback_names_the_policy_and_a_second_one_says_that_nothing_changed() {
+        let policy =
+            |name: &str| Some(PolicyView { digest: "d".into(), name: Some(name.into()), ..PolicyView::default() });
+        let answer = EffectiveFrom { round: 9, memory_empty: 0, strikes_reset: 0 };
+        let first = SlotView { active: policy("new"), previous: policy("old"), ..SlotView::default() };
+        assert_eq!(
+            rollback_text(Slot::Ban, &first, &answer),
+            "the previous ban policy decides from round 9 on: old (d)"
+        );
+        let second = SlotView { active: policy("old"), previous: policy("new"), rolled_back: true, ..first };
+        assert!(rollback_text(Slot::Ban, &second, &answer).starts_with("nothing changed: new (d) was rolled back"));
+    }
 
     #[test]
     fn the_list_has_a_row_for_each_policy() {

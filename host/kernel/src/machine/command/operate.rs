@@ -220,7 +220,7 @@ pub enum Operation {
         #[n(1)]
         lines: Vec<Compensation>,
     },
-    /// Removes a member that is out of the queue and has no points. From feature level 2 on.
+    /// Removes a member that is out of the queue. From feature level 2 on.
     #[n(21)]
     RemoveMember(#[n(0)] NodeId),
     /// Removes the members that could have joined again for some days, but did not. From feature level 2 on.
@@ -244,12 +244,15 @@ pub enum Operation {
         /// The member.
         #[n(0)]
         node: NodeId,
-        /// Whether the operator agrees, which restores the member to good standing.
+        /// Whether the operator agrees, which ends the contested decision.
         #[n(1)]
         accepted: bool,
         /// The text for the owner. It may be longer than the reason of other decisions.
         #[n(2)]
         reason: String,
+        /// Number of the objection; `None` = the oldest open one. From feature level 5 on.
+        #[n(3)]
+        number: Option<u32>,
     },
     /// Lets one node that knows a secret join. From feature level 4 on.
     #[n(81)]

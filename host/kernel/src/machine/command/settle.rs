@@ -71,7 +71,8 @@ pub enum Answer<T> {
     /// It failed: the neutral decision applies.
     #[n(1)]
     Fault(#[n(0)] Fault),
-    /// It was not called: the slot has no policy, or it is the ban policy and the round is suspect.
+    /// It was not called: the slot has no policy, or it is the ban policy, the round is suspect, and no suspended
+    /// member has answered.
     #[n(2)]
     NotCalled,
 }

@@ -40,6 +40,9 @@ pub struct Claim {
     /// Time set by the leader, ms since 1970.
     #[n(6)]
     pub now_ms: u64,
+    /// Digest of the request's idempotency key; ignored below feature level 5.
+    #[n(7)]
+    pub key: Option<Digest>,
 }
 
 /// See [`Command::Transfer`](super::Command::Transfer). The signature was verified before the command was proposed.
@@ -67,4 +70,7 @@ pub struct Transfer {
     /// Time set by the leader, ms since 1970.
     #[n(6)]
     pub now_ms: u64,
+    /// Digest of the request's idempotency key; ignored below feature level 5.
+    #[n(7)]
+    pub key: Option<Digest>,
 }

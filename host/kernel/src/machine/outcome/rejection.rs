@@ -279,6 +279,13 @@ pub enum Rejection {
         #[n(0)]
         now_ms: u64,
     },
+    /// The key's sequence was restarted, and the signed payload could be from before the restart.
+    #[n(84)]
+    ExpiresTooEarly {
+        /// The earliest expiry that is accepted, ms since 1970.
+        #[n(0)]
+        earliest_ms: u64,
+    },
     /// The owner has retired the member.
     #[n(80)]
     Retired,

@@ -3,15 +3,17 @@
 use alloc::boxed::Box;
 use alloc::format;
 use alloc::string::String;
+use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
-use super::{OwnerChange, check_text};
+use super::{OwnerChange, OwnerData, check_text};
 use crate::base::id::{NodeId, RoundId};
-use crate::base::limits::{OBJECTION_BYTES, OBJECTION_PAUSE_MS};
+use crate::base::limits::{OBJECTION_BYTES, OBJECTION_PAUSE_MS, OPEN_OBJECTIONS};
 use crate::base::standing::Standing;
+use crate::machine::features::FeatureLevel;
 use crate::machine::outcome::{ClusterEvent, Rejection, Reply};
-use crate::machine::state::{Effects, State};
+use crate::machine::state::{Effects, Meta, State};
 use crate::members::Member;
 use crate::operator::operate::Decision;
 
@@ -33,6 +35,29 @@ pub struct Objection {
     /// The operator's answer; `None` while the objection is open.
     #[n(4)]
     pub answer: Option<ObjectionAnswer>,
+    /// The decision that the owner objects to; `None` in objections from below feature level 5.
+    #[n(5)]
+    pub contested: Option<Contested>,
+}
+
+/// The decision that an objection contests.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Contested {
+    /// Number of the objection among those of its member, from 1.
+    #[n(0)]
+    pub number: u32,
+    /// The member's standing when the owner objected.
+    #[n(1)]
+    pub standing: Standing,
+    /// The round in which a policy made the decision; `None` if an operator made it.
+    #[n(2)]
+    pub round: Option<RoundId>,
+    /// The reason for the decision; empty if it was over when the owner objected.
+    #[n(3)]
+    pub reason: String,
+    /// Whether an operator has banned the member or lifted its exclusion since the objection.
+    #[n(4)]
+    pub is_overridden: bool,
 }
 
 /// An operator's answer to an objection.
@@ -55,7 +80,7 @@ pub enum ObjectionError {
     /// The cluster knows of no ban or suspension of the member.
     #[n(0)]
     NotExcluded,
-    /// The member's last objection has no answer yet.
+    /// An objection to the same decision has no answer yet, or too many objections have none.
     #[n(1)]
     StillOpen,
     /// An objection to the same decision was answered recently.
@@ -71,6 +96,12 @@ pub enum ObjectionError {
 }
 
 impl Objection {
+    /// Its number among the objections of its member.
+    #[must_use]
+    pub fn number(&self) -> u32 {
+        self.contested.as_ref().map_or(1, |contested| contested.number)
+    }
+
     /// The name of its state in the API: `open`, `accepted` or `rejected`.
     #[must_use]
     pub const fn status(&self) -> &'static str {
@@ -82,6 +113,19 @@ impl Objection {
     }
 }
 
+impl OwnerData {
+    fn objections_mut(&mut self) -> impl Iterator<Item = &mut Objection> {
+        self.earlier_objections.iter_mut().flatten().chain(&mut self.objection)
+    }
+
+    /// Adds an objection, and drops those that have an answer.
+    pub(super) fn add_objection(&mut self, new: Objection) {
+        let before = self.earlier_objections.take().into_iter().flatten().chain(self.objection.replace(new));
+        let open: Vec<Objection> = before.filter(|objection| objection.answer.is_none()).collect();
+        self.earlier_objections = Some(open).filter(|open| !open.is_empty());
+    }
+}
+
 impl Member {
     /// The member's latest objection.
     #[must_use]
@@ -89,55 +133,140 @@ impl Member {
         self.profile.owner.as_ref()?.objection.as_ref()
     }
 
+    /// The member's stored objections, oldest first.
+    pub fn objections(&self) -> impl Iterator<Item = &Objection> {
+        let owner = self.profile.owner().into_iter();
+        owner.flat_map(|owner| owner.earlier_objections.iter().flatten().chain(&owner.objection))
+    }
+
     const fn is_restricted(&self) -> bool {
         matches!(self.hot.standing, Standing::Suspended | Standing::Banned | Standing::Probation)
     }
 
+    /// Whether a later decision has replaced the one that the objection contests.
+    fn is_superseded(&self, objection: &Objection) -> bool {
+        let is_overridden = match &objection.contested {
+            Some(contested) => contested.is_overridden,
+            None => self.hot.standing == Standing::Banned && objection.ban_until != Some(self.hot.until),
+        };
+        let has_later_objection = self.objection().is_some_and(|latest| latest.number() > objection.number());
+        is_overridden || has_later_objection || self.hot.excluded_at > objection.round
+    }
+
+    /// Whether the member's suspension, ban or probation comes from the decision that the objection contests.
+    #[must_use]
+    pub fn is_restricted_by(&self, objection: &Objection) -> bool {
+        self.is_restricted() && !self.is_superseded(objection)
+    }
+
+    /// Notes that an operator has replaced the decision that the latest objection contests.
+    pub(crate) fn override_contested(&mut self) {
+        let contested = self.profile.owner.as_mut().and_then(|owner| owner.objection.as_mut()?.contested.as_mut());
+        if let Some(contested) = contested {
+            contested.is_overridden = true;
+        }
+    }
+
     /// Checks a new objection. A ban is often over before its owner learns of it, so a past one counts too.
-    pub(super) fn new_objection(&self, reason: &str, settled: RoundId, now_ms: u64) -> Result<Objection, Rejection> {
+    pub(super) fn new_objection(&self, reason: &str, meta: &Meta, now_ms: u64) -> Result<Objection, Rejection> {
         check_reason(reason)?;
         if !self.is_restricted() && self.hot.excluded_at == RoundId(0) {
             return Err(Rejection::Objection(ObjectionError::NotExcluded));
         }
-        let ban_until = self.ban(settled).map(|ban| ban.until);
+        let (ban_until, is_numbered) = (self.ban(meta.settled).map(|ban| ban.until), meta.level >= FeatureLevel::FIVE);
         if let Some(last) = self.objection() {
-            let answer = last.answer.as_ref().ok_or(Rejection::Objection(ObjectionError::StillOpen))?;
-            let is_new_ban = ban_until.is_some() && ban_until != last.ban_until;
-            let is_new_decision = answer.accepted || is_new_ban || self.hot.excluded_at > last.round;
-            let earliest_ms = answer.time_ms.saturating_add(OBJECTION_PAUSE_MS);
-            if !is_new_decision && now_ms < earliest_ms {
+            let is_new_decision = if is_numbered {
+                self.is_superseded(last)
+            } else {
+                ban_until.is_some() && ban_until != last.ban_until || self.hot.excluded_at > last.round
+            };
+            let open = self.objections().filter(|objection| objection.answer.is_none()).count();
+            if open >= OPEN_OBJECTIONS || last.answer.is_none() && !(is_numbered && is_new_decision) {
+                return Err(Rejection::Objection(ObjectionError::StillOpen));
+            }
+            let rejection = last.answer.as_ref().filter(|answer| !answer.accepted && !is_new_decision);
+            let earliest_ms = rejection.map_or(0, |answer| answer.time_ms.saturating_add(OBJECTION_PAUSE_MS));
+            if now_ms < earliest_ms {
                 return Err(Rejection::Objection(ObjectionError::Answered { earliest_ms }));
             }
         }
-        Ok(Objection { time_ms: now_ms, round: settled, ban_until, reason: reason.into(), answer: None })
+        let is_by_operator = self.is_restricted() && self.profile.decided_by.is_none();
+        let contested = is_numbered.then(|| Contested {
+            number: self.objection().map_or(1, |last| last.number().saturating_add(1)),
+            standing: self.hot.standing,
+            round: Some(self.hot.excluded_at).filter(|_| !is_by_operator),
+            reason: if self.hot.standing.is_excluded() { self.profile.reason.clone() } else { String::new() },
+            is_overridden: false,
+        });
+        let reason = reason.into();
+        Ok(Objection { time_ms: now_ms, round: meta.settled, ban_until, reason, answer: None, contested })
+    }
+
+    /// The objection that an answer is for: the one with `number`, or else the oldest open one. It has an answer
+    /// already if the request is a repeat, which must not answer the next open objection.
+    fn objection_to_answer(&self, number: Option<u32>, answer: &ObjectionAnswer) -> Option<&Objection> {
+        let is_open = |objection: &&Objection| objection.answer.is_none();
+        let has_this_answer = |objection: &&Objection| {
+            let given = objection.answer.as_ref();
+            given.is_some_and(|given| (given.accepted, &given.reason) == (answer.accepted, &answer.reason))
+        };
+        match number {
+            Some(number) => {
+                let named = self.objections().find(|objection| objection.number() == number);
+                named.filter(|named| is_open(named) || has_this_answer(named))
+            }
+            None => {
+                let oldest = self.objections().find(is_open)?;
+                Some(self.objections().find(has_this_answer).unwrap_or(oldest))
+            }
+        }
     }
 }
 
 impl State {
-    /// Answers a member's open objection. Accepting it restores good standing.
+    /// Answers an objection of a member, and returns its number as the count. Accepting it ends the contested decision.
     pub(crate) fn answer_objection(
         &mut self,
-        node: NodeId,
+        (node, number): (NodeId, Option<u32>),
         accepted: bool,
         reason: &str,
         decision: Decision<'_>,
         fx: &mut Effects,
     ) -> Result<Reply, Rejection> {
         check_reason(reason)?;
+        let is_numbered = self.has_level(FeatureLevel::FIVE);
         let member = self.members.get_mut(&node).ok_or(Rejection::UnknownNode)?;
-        let latest = member.profile.owner.as_mut().and_then(|owner| owner.objection.as_mut());
-        let open = latest.filter(|latest| latest.answer.is_none());
-        let open = open.ok_or(Rejection::Objection(ObjectionError::NoneOpen))?;
-        open.answer = Some(ObjectionAnswer { time_ms: decision.now_ms, accepted, reason: reason.into() });
-        let answered = Box::new(open.clone());
+        let answer = ObjectionAnswer { time_ms: decision.now_ms, accepted, reason: reason.into() };
+        let objection = member.objection_to_answer(number.filter(|_| is_numbered), &answer);
+        let objection = objection.ok_or(Rejection::Objection(ObjectionError::NoneOpen))?;
+        let (number, is_superseded) = (objection.number(), member.is_superseded(objection));
+        let reply = Reply::Changed { count: number.into() };
+        if objection.answer.is_some() {
+            return Ok(reply);
+        }
+        let answered = Box::new(Objection { answer: Some(answer), ..objection.clone() });
+        let stored = member.profile.owner.iter_mut().flat_map(|owner| owner.objections_mut());
+        stored.filter(|stored| stored.number() == number).for_each(|stored| stored.clone_from(&answered));
         fx.store_profile(node, member);
         let subject = format!("objection of {node}");
         Decision { reason, ..decision }.log_change(subject, "open".into(), answered.status().into(), fx);
         fx.events.push(ClusterEvent::Owner { node, now_ms: decision.now_ms, change: OwnerChange::Objection(answered) });
-        if accepted {
-            return self.lift_nodes(&[node], Decision { reason: "the objection was accepted", ..decision }, fx);
+        let (standing, strikes) = (member.hot.standing, member.hot.strikes);
+        let decision = Decision { reason: "the objection was accepted", ..decision };
+        if !accepted || is_numbered && is_superseded {
+            return Ok(reply);
         }
-        Ok(Reply::Changed { count: 1 })
+        if !is_numbered || standing.is_excluded() {
+            self.lift_nodes(&[node], decision, fx)?;
+        } else if standing == Standing::Probation {
+            // The strikes are from after the ban, so they stay.
+            self.override_standing(node, Standing::Good, strikes, RoundId(0), decision, fx);
+        } else {
+            // The decision is over. It no longer counts against the member, and cannot be contested again.
+            member.hot.excluded_at = RoundId(0);
+            fx.store_hot(member.profile.number);
+        }
+        Ok(reply)
     }
 }
 

@@ -3,7 +3,7 @@ use proptest::prelude::*;
 use super::maintenance::MaintenanceError;
 use super::objection::ObjectionError;
 use super::*;
-use crate::base::limits::{MAINTENANCE_WINDOWS, OBJECTION_BYTES};
+use crate::base::limits::{MAINTENANCE_WINDOWS, OBJECTION_BYTES, OPEN_OBJECTIONS};
 use crate::base::standing::Standing;
 use crate::machine::command::{Command, Leave, Operation, RaiseLevel};
 use crate::machine::settings::Settings;
@@ -42,7 +42,7 @@ fn member(world: &World) -> &Member {
 
 fn request(world: &World, action: OwnerAction) -> OwnerRequest {
     let (sequence, now_ms) = (member(world).next_owner_sequence(), world.now_ms);
-    OwnerRequest { node: node("A"), sequence, expires_ms: now_ms + HOUR, action, now_ms }
+    OwnerRequest { node: node("A"), sequence, expires_ms: now_ms + HOUR, action, now_ms, key: None }
 }
 
 fn ask(world: &mut World, action: OwnerAction) -> Result<Reply, Rejection> {
@@ -58,7 +58,9 @@ fn object(world: &mut World, reason: &str) -> Result<Reply, Rejection> {
 }
 
 fn answer(world: &mut World, accepted: bool) -> Result<Reply, Rejection> {
-    world.operate("", Operation::AnswerObjection { node: node("A"), accepted, reason: "checked".into() }).reply
+    world
+        .operate("", Operation::AnswerObjection { node: node("A"), accepted, reason: "checked".into(), number: None })
+        .reply
 }
 
 #[test]
@@ -198,4 +200,122 @@ fn a_suspended_member_is_forgotten_only_after_its_suspension_and_then_starts_lik
     settle(&mut world, 1, &down());
     assert_eq!(join(&mut world), Ok(Reply::Joined { new: true }));
     assert_eq!((member(&world).hot.standing, member(&world).hot.age), (Standing::Good, 0));
+}
+
+/// Like [`cluster`], at feature level 5.
+fn newer_cluster() -> World {
+    let mut world = cluster();
+    world.raise_level(FeatureLevel::FIVE);
+    world
+}
+
+fn ban(world: &mut World, rounds: u64, reason: &str) {
+    world.operate(reason, Operation::Ban { node: node("A"), rounds }).reply.unwrap();
+}
+
+/// Lets a ban of at most five rounds end, and A return on probation.
+fn serve_ban(world: &mut World) {
+    settle(world, 5, &SimulatedRound::default());
+    join(world).unwrap();
+    world.settle(&SimulatedRound::default());
+}
+
+fn accept(world: &mut World, number: Option<u32>, reason: &str) -> Result<Reply, Rejection> {
+    world
+        .operate("", Operation::AnswerObjection { node: node("A"), accepted: true, reason: reason.into(), number })
+        .reply
+}
+
+#[test]
+fn a_retired_member_is_not_counted_as_down_and_stays_refused_after_its_removal() {
+    for by_operator in [true, false] {
+        let mut world = World::create(Settings { interval_ms: HOUR, forget_days: 1, ..Settings::default() }, &[]);
+        world.raise_level(FeatureLevel::FIVE);
+        join(&mut world).unwrap();
+        settle(&mut world, 2, &SimulatedRound::default());
+        ask(&mut world, OwnerAction::Retire { reason: String::new() }).unwrap();
+        settle(&mut world, 6, &SimulatedRound::default());
+        assert_eq!(member(&world).hot.tally.unwrap().presence, crate::round::Presence::Unknown);
+        if by_operator {
+            world.operate("", Operation::RemoveMember(node("A"))).reply.unwrap();
+        }
+        settle(&mut world, 60, &SimulatedRound::default());
+        assert!(world.state.members.is_empty());
+        assert_eq!(join(&mut world), Err(Rejection::Retired));
+    }
+}
+
+#[test]
+fn accepting_an_objection_leaves_a_later_decision_in_force() {
+    type Later = fn(&mut World);
+    let later_decisions: [(Later, Standing); 4] = [
+        (|world| ban(world, 99, "floods"), Standing::Banned),
+        (|world| settle(world, 2, &down()), Standing::Suspended),
+        (|world| settle(world, 4, &down()), Standing::Banned),
+        (
+            |world| {
+                ban(world, 2, "floods");
+                serve_ban(world);
+            },
+            Standing::Probation,
+        ),
+    ];
+    for (later, standing) in later_decisions {
+        let mut world = newer_cluster();
+        ban(&mut world, 2, "slow");
+        object(&mut world, "it was not slow").unwrap();
+        serve_ban(&mut world);
+        later(&mut world);
+        let before = member(&world).hot.clone();
+        accept(&mut world, None, "right").unwrap();
+        assert_eq!((before.standing, &before), (standing, &member(&world).hot));
+        assert_eq!(member(&world).objection().unwrap().status(), "accepted");
+    }
+}
+
+#[test]
+fn an_objection_from_below_level_5_does_not_lift_a_later_ban() {
+    let mut world = cluster();
+    ban(&mut world, 2, "slow");
+    object(&mut world, "it was not slow").unwrap();
+    ban(&mut world, 99, "floods");
+    world.raise_level(FeatureLevel::FIVE);
+    accept(&mut world, None, "right").unwrap();
+    assert_eq!(member(&world).hot.standing, Standing::Banned);
+}
+
+#[test]
+fn accepting_an_objection_after_the_ban_ends_its_probation_and_keeps_later_strikes() {
+    let mut world = newer_cluster();
+    settle(&mut world, 4, &down());
+    object(&mut world, "it was online").unwrap();
+    serve_ban(&mut world);
+    world.settle(&down());
+    accept(&mut world, None, "right").unwrap();
+    assert_eq!((member(&world).hot.standing, member(&world).hot.strikes), (Standing::Good, 1));
+    assert_eq!(object(&mut world, "again"), Err(Rejection::Objection(ObjectionError::NotExcluded)));
+}
+
+#[test]
+fn each_decision_can_have_an_open_objection_and_an_answer_is_for_one_of_them() {
+    let mut world = newer_cluster();
+    let still_open = Err(Rejection::Objection(ObjectionError::StillOpen));
+    for number in 1..=OPEN_OBJECTIONS as u64 {
+        ban(&mut world, 10 * number, &format!("ban {number}"));
+        object(&mut world, "wrong").unwrap();
+        assert_eq!(object(&mut world, "the same ban"), still_open);
+    }
+    let contested = |objection: &Objection| objection.contested.as_ref().unwrap().reason.clone();
+    assert_eq!(member(&world).objections().map(contested).collect::<Vec<_>>(), ["ban 1", "ban 2", "ban 3", "ban 4"]);
+    ban(&mut world, 99, "ban 5");
+    assert_eq!(object(&mut world, "too many"), still_open);
+    for _ in 0..2 {
+        assert_eq!(accept(&mut world, None, "right"), Ok(Reply::Changed { count: 1 }), "the oldest, also in a repeat");
+    }
+    object(&mut world, "wrong").unwrap();
+    assert_eq!(accept(&mut world, Some(9), "right"), Err(Rejection::Objection(ObjectionError::NoneOpen)));
+    assert_eq!(accept(&mut world, Some(4), "right"), Ok(Reply::Changed { count: 4 }));
+    assert_eq!(member(&world).hot.standing, Standing::Banned);
+    assert_eq!(accept(&mut world, Some(5), "right"), Ok(Reply::Changed { count: 5 }));
+    assert_eq!(member(&world).hot.standing, Standing::Good);
 }

@@ -67,7 +67,12 @@ impl State {
         }
         let round = self.meta.settled.plus(NOTICE_ROUNDS);
         if next == before {
-            return Ok(Reply::From { round: self.meta.settled.next(), memory_empty: 0, strikes_reset: 0 });
+            let scheduled = self.scheduled_round(changes).filter(|_| self.has_level(FeatureLevel::FIVE));
+            return Ok(Reply::From {
+                round: scheduled.unwrap_or(self.meta.settled.next()),
+                memory_empty: 0,
+                strikes_reset: 0,
+            });
         }
         // At feature level 0, accepted versions always change at once.
         if !self.has_level(FeatureLevel::ONE) {
@@ -84,6 +89,20 @@ impl State {
         }
         self.meta.settings_next = Some((round, next));
         Ok(Reply::From { round: versions_from.max(round), memory_empty: 0, strikes_reset: 0 })
+    }
+
+    /// The round from which all of these settings have their latest values; `None` if they have them already.
+    fn scheduled_round(&self, changes: &[SettingChange]) -> Option<RoundId> {
+        let active = &self.meta.settings;
+        let differs =
+            |next: &Settings| changes.iter().any(|change| next.value(&change.key) != active.value(&change.key));
+        let settings = self.meta.settings_next.as_ref().filter(|(_, next)| differs(next)).map(|(round, _)| *round);
+        let versions = self
+            .meta
+            .versions_next
+            .as_ref()
+            .filter(|(_, versions)| differs(&Settings { accept_versions: versions.clone(), ..active.clone() }));
+        settings.max(versions.map(|(round, _)| *round))
     }
 
     /// Changes the accepted versions: at once, or after the notice period if a version is excluded. Returns the

@@ -175,6 +175,7 @@ fn a_transfer_moves_points_once() {
         amount,
         digest: Digest::of(format!("{sequence} {amount}").as_bytes()),
         now_ms,
+        key: None,
     };
     let mut send = |transfer: Transfer| world.apply(Command::Transfer(transfer)).reply;
     let transferred = |amount, credited, wallet| {

@@ -186,6 +186,7 @@ fn a_shadow_of_the_active_policy_has_no_differences() {
                     to: node(name),
                     digest: Digest::of(&bits.to_le_bytes()),
                     now_ms,
+                    key: None,
                 };
                 cluster.apply(Command::Claim(claim));
             }
@@ -270,7 +271,8 @@ fn a_member_that_is_removed_only_in_the_shadow_returns_when_it_is_up() {
     let mut cluster = ShadowedCluster::new(&["flat:10", "lenient"], "strikes:1,2,3,4", &[]);
     let (a, now_ms) = (node("A"), cluster.world.now_ms);
     let digest = Digest::of(b"claim");
-    let claim = Claim { node: a, sequence: 1, expires_ms: now_ms + 1, amount: Amount::All, to: a, digest, now_ms };
+    let claim =
+        Claim { node: a, sequence: 1, expires_ms: now_ms + 1, amount: Amount::All, to: a, digest, now_ms, key: None };
     cluster.apply(Command::Claim(claim));
     // The shadow bans the member after 3 rounds, for 4 rounds. It can be removed 4 rounds later.
     for _ in 0..12 {
@@ -353,6 +355,7 @@ fn a_shadow_of_a_reward_policy_differs_only_in_points() {
         to: node("C"),
         digest: Digest::of(b"claim"),
         now_ms,
+        key: None,
     };
     cluster.apply(Command::Claim(claim));
     assert_eq!(cluster.shadow.simulated.members[&node("C")].hot.penalties, Points::ZERO);
@@ -367,9 +370,9 @@ fn an_accepted_objection_restores_a_member_under_a_stricter_and_a_milder_policy(
         (0..3).for_each(|_| drop(cluster.round(&["A"])));
         let (node, now_ms) = (node("A"), cluster.world.now_ms);
         let action = OwnerAction::Object { reason: "a power cut".into() };
-        let request = OwnerRequest { node, sequence: 1, expires_ms: now_ms + 60_000, action, now_ms };
+        let request = OwnerRequest { node, sequence: 1, expires_ms: now_ms + 60_000, action, now_ms, key: None };
         cluster.apply(Command::Owner(Box::new(request)));
-        cluster.operate(Operation::AnswerObjection { node, accepted: true, reason: "sorry".into() });
+        cluster.operate(Operation::AnswerObjection { node, accepted: true, reason: "sorry".into(), number: None });
         cluster.round(&[]);
         let hot = &cluster.shadow.simulated.members[&node].hot;
         assert_eq!((hot.strikes, hot.queue_state.is_queued()), (0, true), "{candidate}");

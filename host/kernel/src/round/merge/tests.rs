@@ -33,6 +33,17 @@ fn observations_are_merged_in_a_fixed_order_of_precedence() {
 }
 
 #[test]
+fn a_goodbye_excuses_the_rounds_that_were_open_when_the_member_came_back() {
+    let mut state = state(1, 4);
+    let before = RoundId(OPEN.base.0 - 1);
+    for (i, returned_at) in [(0, before), (1, OPEN.base), (2, OPEN.base.next()), (3, OPEN.base)] {
+        state.members.get_mut(&node(i)).unwrap().profile.returned_at = Some(returned_at);
+    }
+    assert_eq!(presence_letters(&merged(&state, &["---s"])), "d??u");
+    assert_eq!(presence_letters(&merged(&state, &["mmms"])), "d??u");
+}
+
+#[test]
 fn a_missing_report_counts_as_no_observation() {
     let report = merge(&state(2, 2), &OPEN, &state(2, 2).queue, &[partial_from(0, "s-")]);
     assert_eq!(presence_letters(&report), "u?", "the member may be reconnecting from the failed super");

@@ -219,8 +219,16 @@ async fn an_audit_finds_one_flipped_byte_and_accepts_trimmed_history() {
     let followers = lab.followers(1, &super_1).await;
     all_earn(&super_1, &followers, 0).await;
     let (node, now_ms, digest) = (followers[0].context().node, group(&super_1).now_ms(), Digest::default());
-    let claim =
-        Claim { node, sequence: 1, expires_ms: now_ms + 600_000, amount: Amount::All, to: node, digest, now_ms };
+    let claim = Claim {
+        node,
+        sequence: 1,
+        expires_ms: now_ms + 600_000,
+        amount: Amount::All,
+        to: node,
+        digest,
+        now_ms,
+        key: None,
+    };
     group(&super_1).propose(Command::Claim(claim)).await.unwrap().unwrap();
     all_earn(&super_1, &followers, 0).await;
     let (backup, auditing) = (backup(&super_1), Auditing::new());

@@ -79,6 +79,18 @@ async fn a_claim_with_another_expiry_is_identified_by_its_sequence() {
 }
 
 #[tokio::test]
+async fn a_claim_that_is_signed_again_after_a_later_one_gets_the_first_answer() {
+    let rig = rig_with_earnings().await;
+    rig.raise_level().await;
+    let first = send(&rig, &signed_claim(1, &payload(&rig, 7, 5))).await;
+    assert_eq!(send(&rig, &signed_claim(1, &payload(&rig, 8, 6))).await.status, StatusCode::OK);
+    let mut again = payload(&rig, 7, 5);
+    again["expires_ms"] = json!(rig.group.now_ms() + 90_000);
+    assert_eq!(send(&rig, &signed_claim(1, &again)).await.text, first.text);
+    assert_eq!(balances(&rig, 1), (19, 11));
+}
+
+#[tokio::test]
 async fn invalid_expiries_are_reported_in_hours_and_minutes() {
     let rig = rig_with_earnings().await;
     let (mut expired, mut too_late) = (payload(&rig, 1, 20), payload(&rig, 1, 20));

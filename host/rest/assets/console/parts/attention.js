@@ -25,8 +25,19 @@ export const heldNotice = (slot) => html`
     ${actionButton(acceptMoves(slot))}${actionButton(rollBack(slot))}
   <//>`;
 
+function describeContested({ contested_until_round: until, contested_reason: reason, in_force: inForce }) {
+  return [
+    until && `The ban lasts through round ${until}.`,
+    reason && `The reason for the decision: ${reason}.`,
+    inForce === false && "The decision is no longer in force, so accepting changes no standing.",
+  ]
+    .filter(Boolean)
+    .join(" ");
+}
+
 export const objectionNotice = (objection) => html`
-  <${Notice} tone="warn" title="${nodeName(objection)} objects to a ban or suspension" quote=${objection.reason}>
+  <${Notice} tone="warn" title="${nodeName(objection)} objects to a ban or suspension" quote=${objection.reason}
+    hint=${describeContested(objection)}>
     ${actionButton(answerObjection(objection, true))}${actionButton(answerObjection(objection, false))}
   <//>`;
 
@@ -56,7 +67,7 @@ export function Attention({ status }) {
   const policies = useResource("v1/policies", { gapMs: 5_000 });
   const objections = useResource("v1/objections?open=true&limit=3", { gapMs: 10_000 });
   const notices = [
-    ...status.alerts.filter(({ code }) => code !== "moves_held").map(alertNotice),
+    ...status.alerts.filter(({ code }) => !["moves_held", "rounds_suspect"].includes(code)).map(alertNotice),
     ...status.held.map(heldNotice),
     ...status.refused_by.map(limitNotice),
     ...Object.entries(policies.data?.slots ?? {}).map(faultNotice),

@@ -45,9 +45,13 @@ export const answerObjection = (node, accept) => ({
   label: accept ? "Accept" : "Reject",
   title: `${accept ? "Accept" : "Reject"} the objection of ${nodeName(node)}`,
   preview: async () => ({
-    effect: await describeNode(node.node, accept ? "It returns to good standing." : "Its standing stays."),
+    effect: await describeNode(
+      node.node,
+      accept && node.in_force !== false ? "It returns to good standing." : "Its standing stays.",
+    ),
     async apply(reason, key) {
-      const { status } = await send("POST", `v1/objections/${node.node}/answer`, { accept, reason }, { key });
+      const answer = { accept, reason, number: node.number ?? undefined };
+      const { status } = await send("POST", `v1/objections/${node.node}/answer`, answer, { key });
       return `The objection is ${status}. The owner can read your reason.`;
     },
   }),

@@ -124,9 +124,11 @@ export const rollBack = (slot) => ({
   isHarmful: true,
   async preview() {
     const { view, readTag } = await readSlot(slot);
-    const { active, previous, scheduled } = view;
+    const { active, scheduled } = view;
+    const previous = view.rolled_back ? null : view.previous;
     if (!scheduled && !previous) {
-      throw new Problem({ detail: "This slot has no previous policy", hint: "Stage and activate another one." });
+      const detail = view.rolled_back ? "The previous policy was rolled back" : "This slot has no previous policy";
+      throw new Problem({ detail, hint: "Stage and activate another one." });
     }
     return {
       effect: !previous

@@ -71,7 +71,7 @@ function Notices({ node }) {
       html`<${Notice} tone=${toneOf(standing)} title=${capitalize(standing)} quote=${node.reason}
       hint=${node.probation_left ? `${count(node.probation_left, "round")} left.` : back} />`
     }
-    ${node.objection?.status === "open" && objectionNotice(node.objection)}
+    ${[...(node.earlier_objections ?? []), node.objection].filter((one) => one?.status === "open").map(objectionNotice)}
     ${node.retired && html`<${Notice} tone="info" title="Its owner has retired this node" quote=${node.retirement?.reason} />`}
     ${
       maintenance &&

@@ -59,6 +59,7 @@ function Slot({ slot, view, status }) {
   const { active, scheduled, previous } = view;
   const decidesRounds = slot !== "signing";
   const activateButton = (policy) => actionButton(activate(slot, policy), policy.builtin ? "" : "primary");
+  const previousAction = previous && view.rolled_back ? activateButton(previous) : actionButton(rollBack(slot));
   const cause = scheduled?.returned ? ", because the active policy failed too often" : "";
   const candidate = (
     policy,
@@ -71,7 +72,7 @@ function Slot({ slot, view, status }) {
     ${
       scheduled &&
       html`<${Policy} policy=${scheduled.policy} state="scheduled"
-      actions=${!previous && actionButton(rollBack(slot))}
+      actions=${(!previous || view.rolled_back) && actionButton(rollBack(slot))}
       note="It decides from round ${scheduled.round}${cause}. The last settled round is ${status.round}." />`
     }
     ${
@@ -80,7 +81,7 @@ function Slot({ slot, view, status }) {
       actions=${[actionButton(shadow(slot)), activateButton(view.shadow)]}><${ShadowReport} slot=${slot} /><//>`
     }
     ${view.staged.toSorted((a, b) => a.builtin - b.builtin).map(candidate)}
-    ${previous && html`<${Policy} policy=${previous} state="previous" actions=${actionButton(rollBack(slot))} />`}
+    ${previous && html`<${Policy} policy=${previous} state="previous" actions=${previousAction} />`}
     <div class="columns">
       ${decidesRounds && html`<${Cost} slot=${slot} members=${status.queue} />`}
       <${Card} title="Faults">

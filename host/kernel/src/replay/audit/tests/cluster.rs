@@ -124,7 +124,16 @@ impl Cluster {
 
     pub(super) fn claim(&mut self, name: &str, to: &str) {
         let (node, to, digest, amount) = (node(name), node(to), Digest::default(), Amount::Exactly(5));
-        self.accept(Command::Claim(Claim { node, sequence: 1, expires_ms: 1 << 20, amount, to, digest, now_ms: 0 }));
+        self.accept(Command::Claim(Claim {
+            node,
+            sequence: 1,
+            expires_ms: 1 << 20,
+            amount,
+            to,
+            digest,
+            now_ms: 0,
+            key: None,
+        }));
     }
 
     pub(super) fn start_term(&mut self) {

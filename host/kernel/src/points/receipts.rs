@@ -1,0 +1,171 @@
+//! Repeats and sequences of signed requests: claims, transfers and the requests of owners. See
+//! `protocol.md#sequences`.
+//!
+//! A key has one sequence for each of these three kinds. The sequence prevents a second effect. The receipts let a
+//! client that lost an answer get it again, even after later requests.
+//!
+//! Invariants: no signed payload takes effect twice, and a key always has a free sequence.
+
+use alloc::vec::Vec;
+
+use minicbor::{Decode, Encode};
+
+use crate::base::id::Digest;
+use crate::base::limits::{IDEMPOTENCY_KEY_MS, RECEIPTS, SEQUENCE_MAX, SEQUENCE_STEP, SIGNED_EXPIRY_MS};
+use crate::machine::features::FeatureLevel;
+use crate::machine::outcome::{Rejection, RowWrite};
+use crate::machine::state::{Effects, State};
+
+/// The fields that identify a signed request and limit its validity.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct SignedRequest {
+    pub sequence: u64,
+    pub expires_ms: u64,
+    /// Digest of the idempotency key.
+    pub key: Option<Digest>,
+    /// Digest of what the request asks for. It stays the same if the request is signed again.
+    pub content: Digest,
+}
+
+/// The answers to the latest requests of one kind and key. From feature level 5 on.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Receipts<A> {
+    /// Oldest first, at most [`RECEIPTS`].
+    #[n(0)]
+    latest: Vec<Receipt<A>>,
+    /// If the sequence was restarted: the latest expiry that a request from before the restart can have, ms since 1970.
+    /// Their sequences are free again, so only the expiry distinguishes them from new requests.
+    #[n(1)]
+    fence_ms: Option<u64>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+struct Receipt<A> {
+    #[n(0)]
+    sequence: u64,
+    #[n(1)]
+    key: Option<Digest>,
+    #[n(2)]
+    content: Digest,
+    /// When the request was applied, ms since 1970.
+    #[n(3)]
+    time_ms: u64,
+    #[n(4)]
+    answer: A,
+}
+
+impl<A> Receipt<A> {
+    const fn is_recent(&self, now_ms: u64) -> bool {
+        now_ms.saturating_sub(self.time_ms) < IDEMPOTENCY_KEY_MS
+    }
+}
+
+impl<A> Receipts<A> {
+    const fn new(fence_ms: Option<u64>) -> Self {
+        Self { latest: Vec::new(), fence_ms }
+    }
+}
+
+impl SignedRequest {
+    /// The first answer to this request; `None` if no receipt has its sequence and content, or its idempotency key.
+    pub(crate) fn first_answer<'a, A>(
+        &self,
+        receipts: Option<&'a Receipts<A>>,
+        now_ms: u64,
+    ) -> Option<Result<&'a A, Rejection>> {
+        let latest = &receipts?.latest;
+        let is_same = |receipt: &&Receipt<A>| (receipt.sequence, receipt.content) == (self.sequence, self.content);
+        let has_key =
+            |receipt: &&Receipt<A>| self.key.is_some() && receipt.key == self.key && receipt.is_recent(now_ms);
+        let receipt = latest.iter().find(is_same).or_else(|| latest.iter().find(has_key))?;
+        Some(if receipt.content == self.content {
+            Ok(&receipt.answer)
+        } else {
+            Err(Rejection::KeyUsed { now_ms: receipt.time_ms })
+        })
+    }
+
+    /// Checks the expiry of a new request, and that its sequence is not too high. `last_sequence` is 0 for the first
+    /// request of a key.
+    pub(crate) fn check_validity<A>(
+        &self,
+        last_sequence: u64,
+        receipts: Option<&Receipts<A>>,
+        level: FeatureLevel,
+        now_ms: u64,
+    ) -> Result<(), Rejection> {
+        if self.expires_ms <= now_ms {
+            return Err(Rejection::Expired { now_ms });
+        }
+        let latest_ms = now_ms.saturating_add(SIGNED_EXPIRY_MS);
+        if self.expires_ms > latest_ms {
+            return Err(Rejection::ExpiresTooLate { latest_ms });
+        }
+        let max = SEQUENCE_MAX.max(last_sequence.saturating_add(SEQUENCE_STEP));
+        if level >= FeatureLevel::FIVE && self.sequence > max {
+            return Err(Rejection::OutOfBounds { what: "sequence".into(), min: last_sequence.saturating_add(1), max });
+        }
+        match receipts.and_then(|receipts| receipts.fence_ms).filter(|fence_ms| self.expires_ms <= *fence_ms) {
+            Some(fence_ms) => Err(Rejection::ExpiresTooEarly { earliest_ms: fence_ms.saturating_add(1) }),
+            None => Ok(()),
+        }
+    }
+
+    /// Returns `receipts` with the answer to this request, and without those that are too old or too many.
+    pub(crate) fn add_receipt<A>(
+        &self,
+        receipts: Option<Receipts<A>>,
+        answer: A,
+        level: FeatureLevel,
+        now_ms: u64,
+    ) -> Option<Receipts<A>> {
+        if level < FeatureLevel::FIVE {
+            return None;
+        }
+        let mut receipts = receipts.unwrap_or(Receipts::new(None));
+        let latest = &mut receipts.latest;
+        latest.retain(|receipt| receipt.is_recent(now_ms));
+        latest.drain(..(latest.len() + 1).saturating_sub(RECEIPTS));
+        latest.push(Receipt { sequence: self.sequence, key: self.key, content: self.content, time_ms: now_ms, answer });
+        Some(receipts)
+    }
+}
+
+/// The digest for [`SignedRequest::content`].
+pub(crate) fn content_digest<T: Encode<()>>(content: &T) -> Digest {
+    // Encoding into memory does not fail.
+    Digest::of(&minicbor::to_vec(content).unwrap_or_default())
+}
+
+impl State {
+    /// Restarts all sequences above [`SEQUENCE_MAX`] at 0, if the cluster has just reached feature level 5. Lower
+    /// levels accepted every sequence, so a key may have none left.
+    pub(crate) fn restart_high_sequences(&mut self, level_before: FeatureLevel, fx: &mut Effects) {
+        if level_before >= FeatureLevel::FIVE || !self.has_level(FeatureLevel::FIVE) {
+            return;
+        }
+        for (node, member) in self.members.iter_mut() {
+            let claims_are_high = member.profile.claim.as_ref().is_some_and(|last| last.sequence > SEQUENCE_MAX);
+            if claims_are_high && let Some(last) = &mut member.profile.claim {
+                (last.sequence, last.receipts) = (0, Some(Receipts::new(Some(last.expires_ms))));
+            }
+            let requests_are_high = member.profile.owner().is_some_and(|owner| owner.sequence > SEQUENCE_MAX);
+            if requests_are_high && let Some(owner) = &mut member.profile.owner {
+                (owner.sequence, owner.receipts) = (0, Some(Receipts::new(Some(owner.expires_ms))));
+            }
+            if claims_are_high || requests_are_high {
+                fx.store_profile(*node, member);
+            }
+        }
+        for (key, wallet) in &mut self.wallets {
+            let Some(last) = wallet.transfer.as_mut().filter(|last| last.sequence > SEQUENCE_MAX) else { continue };
+            // Only the expiry of the last transfer is stored. The earlier ones were applied before that time.
+            let fence_ms = last.expires_ms.min(self.meta.stamp_ms).saturating_add(SIGNED_EXPIRY_MS);
+            (last.sequence, last.receipts) = (0, Some(Receipts::new(Some(fence_ms))));
+            fx.writes.push(RowWrite::Wallet(*key, Some(wallet.clone())));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

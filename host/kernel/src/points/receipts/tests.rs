@@ -1,0 +1,130 @@
+use super::*;
+use crate::base::id::RoundId;
+use crate::base::units::Points;
+use crate::machine::command::{Amount, Claim, Command, Compensation, Operation, Transfer};
+use crate::machine::outcome::Reply;
+use crate::machine::settings::Settings;
+use crate::members::owner::{OwnerAction, OwnerRequest};
+use crate::scripts::world::{SimulatedRound, World, node};
+
+const MINUTE: u64 = 60_000;
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Kind {
+    Claim,
+    Transfer,
+    Owner,
+}
+
+const KINDS: [Kind; 3] = [Kind::Claim, Kind::Transfer, Kind::Owner];
+
+/// A cluster whose member A has earned points and points in its wallet. All its sequences from 1 on are free.
+fn cluster(level: FeatureLevel) -> World {
+    let mut world = World::create(Settings::default(), &[]);
+    world.raise_level(level);
+    for name in ["A", "B"] {
+        world.apply(Command::Join(world.join(name))).reply.unwrap();
+        let line = Compensation { node: node(name), points: Points(1_000), round: RoundId(0), reason: String::new() };
+        world.operate("", Operation::Compensate(vec![line])).reply.unwrap();
+    }
+    let Command::Claim(claim) = sign(&world, Kind::Claim, (1, 1_000), None, MINUTE) else { unreachable!() };
+    world.apply(Command::Claim(Claim { node: node("B"), ..claim })).reply.unwrap();
+    world
+}
+
+/// A request of A. Requests with different `amount`s ask for different things.
+fn sign(world: &World, kind: Kind, (sequence, amount): (u64, u64), key: Option<&str>, valid_ms: u64) -> Command {
+    let (a, now_ms) = (node("A"), world.now_ms);
+    let (key, expires_ms) = (key.map(|key| Digest::of(key.as_bytes())), now_ms + valid_ms);
+    let digest = content_digest(&(sequence, amount, expires_ms));
+    match kind {
+        Kind::Claim => {
+            let amount = Amount::Exactly(amount);
+            Command::Claim(Claim { node: a, sequence, expires_ms, amount, to: a, digest, now_ms, key })
+        }
+        Kind::Transfer => {
+            Command::Transfer(Transfer { from: a, sequence, expires_ms, to: node("C"), amount, digest, now_ms, key })
+        }
+        Kind::Owner => {
+            let start_ms = Some(crate::scripts::world::START_MS + (10_000 + amount) * MINUTE);
+            let action = OwnerAction::DeclareMaintenance { start_ms, duration_ms: MINUTE };
+            Command::Owner(Box::new(OwnerRequest { node: a, sequence, expires_ms, action, now_ms, key }))
+        }
+    }
+}
+
+/// The reply, and whether the request had an effect.
+fn apply(world: &mut World, command: Command) -> (Result<Reply, Rejection>, bool) {
+    let outcome = world.apply(command);
+    (outcome.reply, outcome.writes.len() > 1)
+}
+
+fn send(world: &mut World, kind: Kind, request: (u64, u64), key: Option<&str>) -> (Result<Reply, Rejection>, bool) {
+    world.settle(&SimulatedRound::default());
+    let command = sign(world, kind, request, key, 10 * MINUTE);
+    apply(world, command)
+}
+
+#[test]
+fn a_repeat_gets_the_first_answer_after_later_requests() {
+    for kind in KINDS {
+        let mut world = cluster(FeatureLevel::FIVE);
+        let original = sign(&world, kind, (1, 5), None, MINUTE);
+        let first = apply(&mut world, original.clone()).0.unwrap();
+        for sequence in 2..=RECEIPTS as u64 {
+            assert!(send(&mut world, kind, (sequence, 5 + sequence), None).1, "{kind:?}");
+        }
+        assert_eq!(apply(&mut world, original.clone()), (Ok(first.clone()), false), "{kind:?}");
+        assert_eq!(send(&mut world, kind, (1, 5), None), (Ok(first), false), "{kind:?}, signed again");
+        let stale = |next| (Err(Rejection::StaleSequence { next }), false);
+        assert_eq!(send(&mut world, kind, (1, 4), None), stale(RECEIPTS as u64 + 1), "{kind:?}, another request");
+        send(&mut world, kind, (99, 2), None).0.unwrap();
+        assert_eq!(apply(&mut world, original), stale(100), "{kind:?}, beyond the limit of receipts");
+    }
+}
+
+#[test]
+fn an_idempotency_key_identifies_a_request_with_a_new_sequence_for_a_day() {
+    for kind in KINDS {
+        let mut world = cluster(FeatureLevel::FIVE);
+        let first = send(&mut world, kind, (1, 5), Some("x")).0.unwrap();
+        let now_ms = world.now_ms;
+        assert!(send(&mut world, kind, (2, 6), Some("y")).1);
+        assert_eq!(send(&mut world, kind, (3, 5), Some("x")), (Ok(first), false), "{kind:?}");
+        assert_eq!(send(&mut world, kind, (3, 7), Some("x")), (Err(Rejection::KeyUsed { now_ms }), false), "{kind:?}");
+        world.now_ms += IDEMPOTENCY_KEY_MS;
+        assert!(send(&mut world, kind, (3, 7), Some("x")).1, "{kind:?}");
+    }
+}
+
+#[test]
+fn sequences_in_nanoseconds_work_and_a_higher_one_is_always_free() {
+    for kind in KINDS {
+        let mut world = cluster(FeatureLevel::FIVE);
+        let too_high = Rejection::OutOfBounds { what: "sequence".into(), min: 1, max: SEQUENCE_MAX };
+        assert_eq!(send(&mut world, kind, (u64::MAX, 2), None), (Err(too_high), false), "{kind:?}");
+        let nanoseconds = 1_800_000_000_000_000_000;
+        for (sequence, amount) in [nanoseconds, nanoseconds + 1, SEQUENCE_MAX, SEQUENCE_MAX + 1].into_iter().zip(2..) {
+            assert!(send(&mut world, kind, (sequence, amount), None).1, "{kind:?} {sequence}");
+        }
+    }
+}
+
+#[test]
+fn a_locked_key_starts_again_and_no_earlier_request_can_be_replayed() {
+    for kind in KINDS {
+        let mut world = cluster(FeatureLevel::FOUR);
+        let earlier = sign(&world, kind, (50, 2), None, SIGNED_EXPIRY_MS);
+        let locking = sign(&world, kind, (u64::MAX, 3), None, MINUTE);
+        assert!(apply(&mut world, earlier.clone()).1 && apply(&mut world, locking.clone()).1);
+        assert_eq!(send(&mut world, kind, (60, 4), None).0, Err(Rejection::StaleSequence { next: u64::MAX }));
+        world.raise_level(FeatureLevel::FIVE);
+        world.now_ms += 1;
+        let Err(Rejection::ExpiresTooEarly { earliest_ms }) = apply(&mut world, earlier.clone()).0 else {
+            panic!("{kind:?}")
+        };
+        let new = sign(&world, kind, (1, 4), None, earliest_ms - world.now_ms);
+        assert!(apply(&mut world, new).1, "{kind:?}");
+        assert!(!apply(&mut world, earlier).1 && !apply(&mut world, locking).1, "{kind:?}");
+    }
+}

@@ -1,0 +1,106 @@
+//! What stays of a member that leaves for good, and the removal of empty wallets.
+//!
+//! A wallet outlives the member with the same key. It takes over the member's points and its retirement.
+
+use alloc::vec::Vec;
+
+use crate::base::id::NodeId;
+use crate::base::limits::{EMPTY_WALLET_MS, RETIRED_KEYS};
+use crate::base::units::Points;
+use crate::machine::outcome::{LedgerLine, LineKind, RowWrite};
+use crate::machine::state::{Effects, State};
+use crate::members::Member;
+use crate::points::ledger::{Account, Wallet};
+
+impl State {
+    /// Whether the owner has retired this key, even if its member is removed.
+    #[must_use]
+    pub fn is_retired(&self, node: &NodeId) -> bool {
+        match self.members.get(node) {
+            Some(member) => member.retirement().is_some(),
+            None => self.wallets.get(node).is_some_and(|wallet| wallet.retired_ms.is_some()),
+        }
+    }
+
+    /// Moves all earned points of a member to its own wallet, without a fee.
+    pub(crate) fn pay_out_earned(&mut self, node: NodeId, reason: &str, fx: &mut Effects) {
+        let Some(member) = self.members.get_mut(&node).filter(|member| member.hot.earned > Points::ZERO) else {
+            return;
+        };
+        let points = core::mem::take(&mut member.hot.earned);
+        member.hot.claimed = member.hot.claimed.plus(points);
+        fx.store_hot(member.profile.number);
+        let wallet = self.wallets.entry(node).or_default();
+        wallet.credit(points);
+        fx.writes.push(RowWrite::Wallet(node, Some(wallet.clone())));
+        let (from, to) = (Account::Earned(node), Account::Wallet(node));
+        let line = self.ledger_line(LineKind::Claim, from, to, points, self.meta.stamp_ms);
+        fx.add_line(LedgerLine { reason: reason.into(), ..line });
+    }
+
+    /// Moves the points and the retirement of a member to its wallet, before the member is removed.
+    pub(crate) fn move_to_wallet(&mut self, node: NodeId, fx: &mut Effects) {
+        self.pay_out_earned(node, "the node was removed", fx);
+        let Some(retirement) = self.members.get(&node).and_then(Member::retirement) else { return };
+        let empty = Wallet { empty_since_ms: Some(self.meta.stamp_ms), ..Wallet::default() };
+        let wallet = self.wallets.entry(node).or_insert(empty);
+        wallet.retired_ms = Some(retirement.time_ms);
+        fx.writes.push(RowWrite::Wallet(node, Some(wallet.clone())));
+    }
+
+    /// Drops wallets that have been empty for a day, except those of the [`RETIRED_KEYS`] keys that retired last.
+    pub(crate) fn drop_empty_wallets(&mut self, now_ms: u64, fx: &mut Effects) {
+        let is_expired = |wallet: &Wallet| {
+            let can_be_retried = wallet.transfer.as_ref().is_some_and(|last| last.expires_ms > now_ms);
+            !can_be_retried
+                && wallet.empty_since_ms.is_some_and(|since| now_ms.saturating_sub(since) >= EMPTY_WALLET_MS)
+        };
+        let (mut dropped, mut retired) = (Vec::new(), Vec::new());
+        for (key, wallet) in self.wallets.iter().filter(|(_, wallet)| is_expired(wallet)) {
+            match wallet.retired_ms {
+                Some(retired_ms) => retired.push((retired_ms, *key)),
+                None => dropped.push(*key),
+            }
+        }
+        if let Some(surplus @ 1..) = retired.len().checked_sub(RETIRED_KEYS) {
+            retired.sort_unstable();
+            dropped.extend(retired.iter().take(surplus).map(|(_, key)| *key));
+        }
+        for key in dropped {
+            self.wallets.remove(&key);
+            fx.writes.push(RowWrite::Wallet(key, None));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::machine::settings::Settings;
+    use crate::scripts::world::{START_MS, SimulatedRound, World, node};
+
+    #[test]
+    fn an_empty_wallet_is_dropped_a_day_later() {
+        let mut world = World::create(Settings::default(), &[]);
+        let wallet = |empty_since_ms| Some(Wallet { empty_since_ms, ..Wallet::default() });
+        let rows = [("A", wallet(Some(START_MS))), ("B", wallet(Some(START_MS + 10_000))), ("C", wallet(None))];
+        world.restore(rows.map(|(name, row)| RowWrite::Wallet(node(name), row)));
+        world.now_ms = START_MS + EMPTY_WALLET_MS - 10_000;
+        world.settle(&SimulatedRound::default());
+        let left: Vec<_> = world.state.wallets.keys().copied().collect();
+        assert_eq!(left, [node("B"), node("C")]);
+    }
+
+    #[test]
+    fn the_oldest_retirements_are_dropped_beyond_the_limit() {
+        let mut state = State::default();
+        let key = |number: u64| node(&number.to_string());
+        for number in 0..RETIRED_KEYS as u64 + 3 {
+            let wallet = Wallet { empty_since_ms: Some(0), retired_ms: Some(number), ..Wallet::default() };
+            state.wallets.insert(key(number), wallet);
+        }
+        state.drop_empty_wallets(EMPTY_WALLET_MS, &mut Effects::default());
+        assert_eq!(state.wallets.len(), RETIRED_KEYS);
+        assert_eq!([2, 3].map(|number| state.is_retired(&key(number))), [false, true]);
+    }
+}

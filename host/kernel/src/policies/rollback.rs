@@ -1,0 +1,98 @@
+//! An operator's rollback. See `protocol.md#policy-changes`.
+//!
+//! The policy that is rolled back becomes the previous one, so that an operator can activate it again with its memory.
+//! From feature level 5 on, only an activation brings it back: neither a second rollback nor an automatic one does.
+
+use alloc::boxed::Box;
+
+use minicbor::{Decode, Encode};
+
+use super::{ScheduledActivation, SlotRow};
+use crate::base::id::Digest;
+use crate::base::limits::NOTICE_ROUNDS;
+use crate::machine::command::AuthMethod;
+use crate::machine::features::FeatureLevel;
+use crate::machine::outcome::{Rejection, Reply, RowWrite};
+use crate::machine::state::{Effects, State};
+use crate::policies::decide::Slot;
+
+/// An operator's rollback, stored until another policy becomes active.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct LastRollback {
+    /// The policy that was rolled back.
+    #[n(0)]
+    pub from: Option<Digest>,
+    /// The policy that returns.
+    #[n(1)]
+    pub to: Digest,
+    /// The answer, for a repeated request.
+    #[n(2)]
+    pub reply: Reply,
+}
+
+impl SlotRow {
+    /// The rollback that made the active policy return; `None` if it became active in another way.
+    #[must_use]
+    pub fn completed_rollback(&self) -> Option<&LastRollback> {
+        self.last_rollback.as_ref().filter(|last| (last.from, Some(last.to)) == (self.previous, self.active))
+    }
+
+    /// The policy that a rollback activates: the previous one, unless it was rolled back itself.
+    pub(super) fn rollback_target(&self) -> Option<Digest> {
+        self.previous.filter(|_| self.completed_rollback().is_none())
+    }
+}
+
+impl State {
+    /// Reactivates the previous policy. This replaces any scheduled activation, because a rollback is meant to end the
+    /// active policy. Without a policy to return to, the scheduled activation is cancelled.
+    pub(crate) fn rollback(&mut self, slot: Slot, by: AuthMethod, fx: &mut Effects) -> Result<Reply, Rejection> {
+        let row = &self.slot(slot).row;
+        let (scheduled, active) = (row.scheduled, row.active);
+        let Some(previous) = row.rollback_target() else { return self.roll_back_without_target(slot, by, fx) };
+        let round = self.meta.settled.plus(NOTICE_ROUNDS);
+        let strikes_reset = self.strikes_reset(slot, previous);
+        // A rollback is already scheduled, automatically or by an earlier request.
+        let reply = match scheduled.filter(|s| s.is_rollback || s.policy == Some(previous) && s.round <= round) {
+            Some(back) => {
+                let is_first =
+                    |reply: &&Reply| matches!(reply, Reply::From { round: first, .. } if *first == back.round);
+                if let Some(first) = row.last_rollback.as_ref().map(|last| &last.reply).filter(is_first) {
+                    return Ok(first.clone());
+                }
+                Reply::From { round: back.round, memory_empty: 0, strikes_reset }
+            }
+            None => {
+                let has_saved_memory = !self.slot(slot).saved_memory.blocks.is_empty();
+                let memory_empty = if has_saved_memory { 0 } else { self.memory_empty(slot, previous) };
+                self.schedule(slot, ScheduledActivation::activation(round, previous), Some(by), fx);
+                Reply::From { round, memory_empty, strikes_reset }
+            }
+        };
+        if self.has_level(FeatureLevel::FIVE) {
+            let row = &mut self.slot_mut(slot).row;
+            row.last_rollback = Some(LastRollback { from: active, to: previous, reply: reply.clone() });
+            fx.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
+        }
+        Ok(reply)
+    }
+
+    /// Cancels the scheduled activation. Without one, the request repeats the last rollback, or is refused.
+    fn roll_back_without_target(&mut self, slot: Slot, by: AuthMethod, fx: &mut Effects) -> Result<Reply, Rejection> {
+        let keeps_automatic = self.has_level(FeatureLevel::FIVE);
+        let row = &mut self.slot_mut(slot).row;
+        let Some(scheduled) = row.scheduled else {
+            return row.completed_rollback().map(|last| last.reply.clone()).ok_or(Rejection::NothingToRollBack);
+        };
+        // Cancelling an automatic rollback would keep the policy that the operator wants to end.
+        if scheduled.is_rollback && keeps_automatic {
+            return Ok(Reply::From { round: scheduled.round, memory_empty: 0, strikes_reset: 0 });
+        }
+        row.scheduled = None;
+        let active = row.active;
+        fx.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
+        self.log_cancelled(slot, scheduled, active, Some(by), fx);
+        self.note_unused(slot, &SlotRow { scheduled: Some(scheduled), ..SlotRow::default() }, fx);
+        Ok(Reply::From { round: self.meta.settled.next(), memory_empty: 0, strikes_reset: 0 })
+    }
+}

@@ -1,0 +1,156 @@
+//! Alerts about rounds that are settled without a decision: long series of suspect rounds, and policies that cannot run.
+//!
+//! They follow from the replicated state, so every super raises them, also after a restart.
+
+use api::view::Alert;
+use kernel::base::id::{Digest, NodeId};
+use kernel::machine::state::State;
+use kernel::policies::decide::Slot;
+
+use super::Health;
+
+/// Faults in a row from which a policy counts as failing. Fewer are often caused by a busy machine.
+const FAILING_CALLS: u32 = 3;
+
+/// The report of a super or validator that it cannot run a policy.
+#[derive(Clone, Debug)]
+pub struct UnreadyPolicy {
+    pub slot: Slot,
+    pub policy: Digest,
+    /// Display name of the node that cannot run it.
+    pub node_name: String,
+    /// Whether that node is this super.
+    pub is_here: bool,
+    pub reason: String,
+}
+
+/// An active policy whose latest calls all failed.
+#[derive(Clone, Debug)]
+pub struct FailingPolicy {
+    slot: Slot,
+    /// The setting whose lowered value makes it fail.
+    limit: Option<String>,
+}
+
+pub(super) fn suspect_rounds(state: &State) -> Option<u32> {
+    Some(state.meta.suspect_rounds).filter(|rounds| u64::from(*rounds) >= state.meta.settings.suspect_rounds)
+}
+
+pub(super) fn unready_policies(state: &State, this_super: NodeId) -> Vec<UnreadyPolicy> {
+    let mut all = Vec::new();
+    for slot in Slot::ALL {
+        let row = &state.slot(slot).row;
+        let scheduled = row.scheduled.and_then(|next| next.policy).filter(|next| Some(*next) != row.active);
+        for policy in row.active.into_iter().chain(scheduled) {
+            let Some(row) = state.policies.get(&policy) else { continue };
+            let supers = row.unready_seats.iter().filter_map(|(seat, reason)| {
+                let holder = &state.meta.seats.iter().find(|row| row.seat == *seat)?.holder;
+                Some((holder.node, &holder.name, reason))
+            });
+            let validators = row.unready_validators.iter();
+            let validators =
+                validators.filter_map(|(node, reason)| Some((*node, &state.validators.get(node)?.name, reason)));
+            all.extend(supers.chain(validators).map(|(node, name, reason)| UnreadyPolicy {
+                slot,
+                policy,
+                node_name: if name.is_empty() { node.to_string() } else { name.clone() },
+                is_here: node == this_super,
+                reason: reason.clone(),
+            }));
+        }
+    }
+    all
+}
+
+pub(super) fn failing_policies(state: &State) -> Vec<FailingPolicy> {
+    let failing = |slot| {
+        let row = &state.slot(slot).row;
+        (row.faults_in_a_row? >= FAILING_CALLS).then(|| FailingPolicy { slot, limit: row.limiting_setting.clone() })
+    };
+    Slot::ALL.into_iter().filter_map(failing).collect()
+}
+
+impl Health {
+    pub(super) fn decision_alerts(&self) -> Vec<Alert> {
+        let suspect = self.suspect_rounds.map(|rounds| {
+            Alert::new(
+                "rounds_suspect",
+                format!("the last {rounds} rounds were suspect, so nodes that are down are not judged"),
+                "`pingward rounds` shows the cause; if the missing nodes are really gone, `pingward rounds accept`",
+            )
+        });
+        let unready = self.unready_policies.iter().map(|UnreadyPolicy { slot, policy, node_name, reason, .. }| {
+            let summary = format!("the {slot} policy {policy} cannot run on {node_name}: {reason}");
+            let hint = format!("see the log of {node_name}; correct the cause there, or activate another policy");
+            Alert::new("policy_cannot_run", summary, hint).about(format!("{policy} on {node_name}"))
+        });
+        let failing = self.failing_policies.iter().map(|FailingPolicy { slot, limit }| {
+            let hint = match limit {
+                Some(limit) => format!("{limit} was lowered; raise it with `pingward cluster set`"),
+                None => format!("the leader's log has the fault; `pingward policy rollback {slot}` ends the policy"),
+            };
+            let summary = format!("the {slot} policy fails in every round, so it decides nothing");
+            Alert::new("policy_failing", summary, hint).about(slot)
+        });
+        suspect.into_iter().chain(unready).chain(failing).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kernel::base::id::{ClusterId, LogIndex, Seat};
+    use kernel::machine::command::{AuthMethod, Chunk, Command, CreateCluster, Stage, Super, Unready};
+    use kernel::machine::settings::Settings;
+    use kernel::policies::decide::Description;
+
+    use super::*;
+
+    const SUPER: NodeId = NodeId([1; 32]);
+
+    fn alerts(state: &State) -> Vec<Alert> {
+        let health = Health {
+            suspect_rounds: suspect_rounds(state),
+            unready_policies: unready_policies(state, SUPER),
+            failing_policies: failing_policies(state),
+            ..Health::default()
+        };
+        health.decision_alerts()
+    }
+
+    #[test]
+    fn a_long_series_of_suspect_rounds_is_an_alert() {
+        let mut state = State::default();
+        state.meta.suspect_rounds = 2;
+        assert_eq!(alerts(&state), []);
+        state.meta.suspect_rounds = 3;
+        assert_eq!(alerts(&state)[0].code, "rounds_suspect");
+    }
+
+    #[test]
+    fn a_policy_in_use_that_cannot_run_or_always_fails_is_an_alert() {
+        let (mut state, component) = (State::default(), Digest::of(b"c"));
+        let policy = Digest::of_policy(component, Digest::of(b"{}"));
+        let founder = Super { node: SUPER, name: "super-1".into(), address: "a:1".into() };
+        let cluster = ClusterId { id: "lab".into(), ..ClusterId::default() };
+        let (slot, config, description) = (Slot::Reward, "{}".into(), Description::default());
+        for command in [
+            Command::CreateCluster(Box::new(CreateCluster {
+                cluster,
+                founder,
+                settings: Settings::default(),
+                now_ms: 0,
+            })),
+            Command::Chunk(Chunk { component, size: 1, offset: 0, bytes: b"c".to_vec() }),
+            Command::Stage(Stage { slot, component, config, description, by: AuthMethod::Socket, now_ms: 0 }),
+            Command::Unready(Unready { seat: Seat(0), policy, reason: "no memory".into() }),
+        ] {
+            state.apply(LogIndex(1), &command).reply.unwrap();
+        }
+        assert_eq!(alerts(&state), [], "the policy is only a candidate");
+        state.slots[0].row.active = Some(policy);
+        assert!(alerts(&state)[0].summary.ends_with("cannot run on super-1: no memory"));
+        state.slots[0].row.faults_in_a_row = Some(FAILING_CALLS);
+        let codes: Vec<_> = alerts(&state).into_iter().map(|alert| alert.code).collect();
+        assert_eq!(codes, ["policy_cannot_run", "policy_failing"]);
+    }
+}
