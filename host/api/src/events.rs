@@ -369,7 +369,7 @@ impl Events {
 
     /// Publishes that this machine's clock is off by `off_ms`.
     pub fn publish_clock_offset(&self, now_ms: u64, off_ms: i64) {
-        let hint = "timestamps follow elapsed time until you set this machine's clock";
+        let hint = "timestamps do not follow this clock; the alert `clock_off` says which time is wrong";
         self.publish(EventKind::Clock, now_ms, ClockEvent { time_ms: now_ms, off_ms, hint: hint.into() });
     }
 

@@ -17,6 +17,17 @@ pub struct Reason {
     pub reason: String,
 }
 
+/// A request to set the cluster's time back.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct RewindBody {
+    /// The current time by a clock that you trust, ms since 1970. The supers' clocks must be within 5 minutes of it.
+    pub time_ms: u64,
+    /// Reason for the change log, at most 200 bytes.
+    #[serde(default)]
+    pub reason: String,
+}
+
 /// A ban by an operator.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]

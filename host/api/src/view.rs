@@ -30,7 +30,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 pub use cluster::{MemberChanged, MemberView, Members, PermitView, Permits};
 pub use decisions::{
-    Accepted, Banned, Changed, Compensated, CompensationDryRun, DryRunLine, EffectiveFrom, SettingsChanged,
+    Accepted, Banned, Changed, Compensated, CompensationDryRun, DryRunLine, EffectiveFrom, Rewound, SettingsChanged,
     SettingsPreview, Warning,
 };
 pub use forecast_fit::{ForecastFit, HorizonScore, ScoredConstants};

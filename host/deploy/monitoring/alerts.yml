@@ -131,7 +131,7 @@ groups:
           severity: warning
         annotations:
           summary: "The clock of {{ $labels.instance }} differs from the cluster's time."
-          description: "Set the clock (operations.md#correct-a-clock) and switch on NTP."
+          description: "`pingward status` shows which time is wrong; correct it (operations.md#correct-a-clock)."
   - name: pingward-policies
     rules:
       - alert: PingwardPolicyFaults

@@ -40,6 +40,7 @@ pub mod replay;
 pub mod round;
 pub mod settlement;
 pub mod supers;
+pub mod time;
 
 #[cfg(test)]
 mod scripts;

@@ -1,6 +1,6 @@
 //! The cluster's time on nodes that are not supers.
 //!
-//! Expiry times refer to the cluster's time, which follows the leader's clock. A node's own clock may be wrong. So each
+//! Expiry times refer to the cluster's time, which follows the supers' clocks. A node's own clock may be wrong. So each
 //! super sends the cluster's time with its answers. The node then adds the time that has passed since the last answer.
 
 use std::sync::{Arc, Mutex, PoisonError};

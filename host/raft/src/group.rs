@@ -16,7 +16,7 @@ use kernel::base::id::{LogIndex, NodeId, RoundId, Term};
 use kernel::machine::command::{Command, CreateCluster};
 use kernel::machine::outcome::{ClusterEvent, Rejection, Reply};
 use kernel::machine::state::State;
-use kernel::round::leader::Stamp;
+use kernel::time::clock::Stamp;
 use openraft::Raft;
 use openraft::async_runtime::WatchReceiver as _;
 use store::{Identity, Replica, SpoolLocation};
@@ -41,6 +41,7 @@ use crate::view::StateView;
 
 mod addresses;
 pub(crate) mod checkpoints;
+mod clocks;
 mod disk;
 mod exclusion;
 mod health;
@@ -222,7 +223,7 @@ impl Group {
     }
 
     /// The timestamp for a command that is proposed now, with the error of this machine's clock if it is above the
-    /// limit. See `protocol.md#settlement`.
+    /// limit. See `protocol.md#time`.
     #[must_use]
     pub fn stamp(&self) -> Stamp {
         self.inner.time.stamp()

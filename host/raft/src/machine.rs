@@ -19,6 +19,7 @@ use kernel::base::id::{LogIndex, RoundId};
 use kernel::machine::command::Command;
 use kernel::machine::outcome::{ClusterEvent, Outcome, Rejection, Reply, RowWrite};
 use kernel::machine::state::State;
+use kernel::time::clock::StateTime;
 use openraft::storage::{ApplyResponder, EntryResponder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend};
 pub use snapshots::SnapshotBuilder;
@@ -76,8 +77,8 @@ pub struct AppliedBatch {
     pub index: LogIndex,
     /// The last settled round.
     pub settled: RoundId,
-    /// The latest timestamp in the state, ms since 1970.
-    pub stamp_ms: u64,
+    /// The cluster's time in the state.
+    pub time: StateTime,
     /// Number of commands in this batch.
     pub commands: usize,
     /// How long applying took.
@@ -413,8 +414,8 @@ impl Shared {
         from_snapshot: bool,
     ) -> AppliedBatch {
         let meta = &state.meta;
-        let (index, settled, stamp_ms) = (meta.applied, meta.settled, meta.stamp_ms);
-        AppliedBatch { last_applied, index, settled, stamp_ms, commands, duration: began.elapsed(), from_snapshot }
+        let (index, settled, time) = (meta.applied, meta.settled, StateTime::of(meta));
+        AppliedBatch { last_applied, index, settled, time, commands, duration: began.elapsed(), from_snapshot }
     }
 
     fn publish(&self, applied: &AppliedBatch) {

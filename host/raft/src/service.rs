@@ -199,6 +199,7 @@ wire::service! {
         fn snapshot(Streaming<pb::SnapshotPart>) -> pb::SnapshotAnswer;
         fn forward(pb::ForwardRequest) -> pb::ForwardAnswer;
         fn read_index(pb::ReadIndexRequest) -> pb::ReadIndexAnswer;
+        fn read_clock(pb::ReadClockRequest) -> pb::ReadClockAnswer;
         fn change(pb::ChangeRequest) -> pb::ChangeAnswer;
         fn removed(pb::RemovedRequest) -> pb::RemovedAnswer;
         fn invite(pb::InviteRequest) -> pb::InviteAnswer;
@@ -310,6 +311,16 @@ impl RaftService {
         let core = self.check_caller(caller, route).await?;
         let until = self.inner.local_read_index(core).await.map_err(|error| stopping(&error))?;
         Ok(Response::new(convert::write_read_index_answer(until)))
+    }
+
+    async fn read_clock(
+        &self,
+        request: Request<pb::ReadClockRequest>,
+    ) -> Result<Response<pb::ReadClockAnswer>, Status> {
+        let caller = caller(&request)?;
+        let route = convert::read_clock_request(request.into_inner()).map_err(|error| malformed(&error))?;
+        self.check_caller(caller, route).await?;
+        Ok(Response::new(pb::ReadClockAnswer { clock_ms: self.inner.time.machine_ms() }))
     }
 
     async fn change(&self, request: Request<pb::ChangeRequest>) -> Result<Response<pb::ChangeAnswer>, Status> {

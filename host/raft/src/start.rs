@@ -207,7 +207,7 @@ impl Group {
         let creates_cluster = !state.is_created()
             && options.may_create_cluster
             && identity.as_ref().is_some_and(|identity| identity.replica == 0);
-        let time = Arc::new(ClusterClock::new(state.meta.stamp_ms, files.last_index(), wall));
+        let time = Arc::new(ClusterClock::new(&state.meta, files.last_index(), wall));
         let view = Arc::new(StateView::new(Arc::clone(&time), options.watcher));
         let create_cluster = identity
             .as_ref()
@@ -259,6 +259,7 @@ impl Group {
         tokio::spawn(Inner::write_checkpoints(Arc::clone(&group.inner)));
         tokio::spawn(Inner::watch_exclusion(Arc::clone(&group.inner)));
         tokio::spawn(Inner::watch_disk(Arc::clone(&group.inner), log_disk));
+        tokio::spawn(Inner::watch_clocks(Arc::clone(&group.inner)));
         tokio::spawn(Inner::watch_health(Arc::clone(&group.inner)));
         tokio::spawn(Inner::watch_addresses(Arc::clone(&group.inner)));
         if let Some(identity) = identity {

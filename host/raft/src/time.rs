@@ -1,12 +1,12 @@
-//! The cluster's time on this machine: timestamps never decrease, and a wrong clock is detected. See
-//! `protocol.md#settlement`.
+//! The cluster's time on this machine: connects the kernel's [`Clock`] to the machine's clocks. See `protocol.md#time`.
 
 use std::fmt;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use kernel::round::leader::{Clock, Stamp};
+use kernel::machine::state::Meta;
+use kernel::time::AdjustTime;
+use kernel::time::clock::{Clock, Reading, Stamp, StateTime};
 use tokio::time::Instant;
 
 pub trait WallClock: fmt::Debug + Send + Sync + 'static {
@@ -31,38 +31,51 @@ pub(crate) struct ClusterClock {
     wall: Arc<dyn WallClock>,
     started: Instant,
     clock: Mutex<Clock>,
-    /// The latest timestamp in the state.
-    last_ms: AtomicU64,
     /// The last log index on this machine's disks at the start.
     stored_until: u64,
 }
 
 impl ClusterClock {
-    pub(crate) fn new(last_ms: u64, stored_until: u64, wall: Arc<dyn WallClock>) -> Self {
-        Self { wall, started: Instant::now(), clock: Mutex::default(), last_ms: AtomicU64::new(last_ms), stored_until }
+    pub(crate) fn new(meta: &Meta, stored_until: u64, wall: Arc<dyn WallClock>) -> Self {
+        let this = Self { wall, started: Instant::now(), clock: Mutex::default(), stored_until };
+        this.observe(0, StateTime::of(meta));
+        this
     }
 
     fn now_us(&self) -> u64 {
         u64::try_from(self.started.elapsed().as_micros()).unwrap_or(u64::MAX)
     }
 
-    pub(crate) fn stamp(&self) -> Stamp {
-        let last_ms = self.last_ms.load(Ordering::Acquire);
-        let mut clock = self.clock.lock().unwrap_or_else(PoisonError::into_inner);
-        clock.stamp(last_ms, self.wall.now_ms(), self.now_us())
+    fn lock(&self) -> MutexGuard<'_, Clock> {
+        self.clock.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Records the latest timestamp in the state after the command at `index`. It is 0 before the cluster exists.
-    pub(crate) fn observe(&self, index: u64, stamp_ms: u64) {
-        if stamp_ms == 0 {
-            return;
-        }
-        self.last_ms.fetch_max(stamp_ms, Ordering::AcqRel);
-        // Commands from before the start do not show how long the cluster was down.
+    /// This machine's own clock, ms since 1970.
+    pub(crate) fn machine_ms(&self) -> u64 {
+        self.wall.now_ms()
+    }
+
+    pub(crate) fn stamp(&self) -> Stamp {
+        self.lock().stamp(self.machine_ms(), self.now_us())
+    }
+
+    /// See [`Clock::is_running`].
+    pub(crate) fn is_running(&self) -> bool {
+        self.lock().is_running()
+    }
+
+    /// Notes the state after the command at `index`.
+    pub(crate) fn observe(&self, index: u64, time: StateTime) {
+        let mut clock = self.lock();
+        // Commands from before the start do not show that the cluster is running.
         if index <= self.stored_until {
-            return;
+            *clock = Clock::default();
         }
-        let mut clock = self.clock.lock().unwrap_or_else(PoisonError::into_inner);
-        clock.observe(stamp_ms, self.now_us());
+        clock.observe(time, self.now_us());
+    }
+
+    /// See [`Clock::compare`].
+    pub(crate) fn compare(&self, meta: &Meta, others: &[Reading]) -> Option<AdjustTime> {
+        self.lock().compare(meta, self.machine_ms(), others, self.now_us())
     }
 }

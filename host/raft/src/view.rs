@@ -93,7 +93,7 @@ impl Watcher for ViewWatcher {
 
 impl StateView {
     fn publish_applied(&self, batch: &machine::AppliedBatch) {
-        self.time.observe(batch.index.0, batch.stamp_ms);
+        self.time.observe(batch.index.0, batch.time);
         self.applied.send_replace(Applied { index: batch.index, settled: batch.settled });
         self.watcher.on_applied(batch);
     }

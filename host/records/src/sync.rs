@@ -230,7 +230,7 @@ impl RecordSync {
                 Ok(SealedPart::TooManyStreams) => return StreamEnd::AtLimit,
                 Ok(SealedPart::SentUpTo(_)) if until_complete => return StreamEnd::NewBatches,
                 Ok(SealedPart::SentUpTo(_)) => {
-                    self.complete_until_ms.fetch_max(self.dialer.known.time().now_ms(), Ordering::Relaxed);
+                    self.complete_until_ms.store(self.dialer.known.time().now_ms(), Ordering::Relaxed);
                     continue;
                 }
                 Err(error) => return StreamEnd::NoBatches(CallError::Malformed(error).into()),

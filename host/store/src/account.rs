@@ -15,7 +15,7 @@ use crate::error::{StoreError, disk_error};
 use crate::page::{Direction, Page, Seek};
 use crate::read::{LineKey, RoundRow, direction_of};
 use crate::rows::day::{self, Day, Settled};
-use crate::rows::{each_u64_row, past_member, round};
+use crate::rows::{each_u64_row, meta, past_member, round};
 use crate::tables::{COLUMNS, DAY_POINTS, DAYS, ROUNDS};
 
 /// Maximum number of column entries read for one page: about fifty rounds of a large cluster.
@@ -211,17 +211,19 @@ impl Store {
             let row = rounds.get(round).map_err(disk_error)?;
             row.map(|row| round::decode_head(round, row.value()).map(|record| reward_key(&record))).transpose()
         };
-        let first = first_round(&rounds, |record| record.now_ms >= from_ms)?;
-        let end = first_round(&rounds, |record| record.now_ms >= to_ms)?;
+        let meta = meta::read(&reader)?.unwrap_or_default();
+        let first = first_round(&rounds, |record| meta.ordered_ms(record.index, record.now_ms) >= from_ms)?;
+        let end = first_round(&rounds, |record| meta.ordered_ms(record.index, record.now_ms) >= to_ms)?;
         let start = first.0.checked_sub(1).map(key_of).transpose()?.flatten();
         let mut start = start.unwrap_or(LineKey { index: LogIndex(0), part: 0 });
         let mut end = key_of(end.0)?.unwrap_or(LineKey { index: LogIndex(u64::MAX), part: u32::MAX });
         each_u64_row(&reader, DAYS, |key, row| {
             let last = day::decode_row(key, row)?.last;
             let key = LineKey { index: last.index, part: u32::MAX };
-            if last.now_ms < from_ms {
+            let last_ms = meta.ordered_ms(last.index, last.now_ms);
+            if last_ms < from_ms {
                 start = start.max(key);
-            } else if last.now_ms >= to_ms {
+            } else if last_ms >= to_ms {
                 end = end.min(key);
             }
             Ok(())
@@ -241,9 +243,11 @@ impl Store {
         time_ms: u64,
     ) -> Result<Option<(RoundId, RoundId)>, StoreError> {
         let (reader, mut across) = (self.reader()?, None);
+        let meta = meta::read(&reader)?.unwrap_or_default();
+        let time_of = |settled: &Settled| meta.ordered_ms(settled.index, settled.now_ms);
         each_u64_row(&reader, DAYS, |key, row| {
             let day = day::decode_row(key, row)?;
-            if day.first.now_ms < time_ms && time_ms <= day.last.now_ms {
+            if time_of(&day.first) < time_ms && time_ms <= time_of(&day.last) {
                 across = Some(day);
             }
             Ok(())
@@ -256,6 +260,18 @@ impl Store {
             }
         }
         Ok(None)
+    }
+
+    /// Dates lines that lie after a later rewind of the time at that rewind, so that dates follow the order of lines.
+    ///
+    /// # Errors
+    /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
+    pub fn correct_dates(&self, lines: &mut [AccountLine]) -> Result<(), StoreError> {
+        let meta = meta::read(&self.reader()?)?.unwrap_or_default();
+        for AccountLine { line, .. } in lines {
+            line.now_ms = meta.ordered_ms(line.index, line.now_ms);
+        }
+        Ok(())
     }
 
     /// Calls `read` for a page of an account, at a position from an earlier page. Returns `None` if the rounds around the

@@ -118,7 +118,12 @@ impl Store {
         bytes.span += entry::write_all(&transaction, packer, entries)?;
         history::trim(&transaction, packer, &mut bytes, self.history_max_bytes, entries.len() + audit_rows)?;
         if let (Some(meta), Some(space)) = (meta, &mut bytes.statements) {
-            self.statement_limits.trim(&transaction, space, meta.stamp_ms, history::max_deletions(writes.len()))?;
+            self.statement_limits.trim(
+                &transaction,
+                space,
+                meta.confirmed_ms(),
+                history::max_deletions(writes.len()),
+            )?;
         }
         file_format::set_history(&transaction, bytes)?;
         transaction.commit().map_err(disk_error)

@@ -4,6 +4,7 @@
 
 use kernel::base::id::{LogIndex, RoundId};
 use kernel::machine::command::Command;
+use kernel::machine::outcome::RoundRecord;
 use kernel::machine::settings::Settings;
 use kernel::machine::state::State;
 use minicbor::bytes::ByteVec;
@@ -124,15 +125,17 @@ impl Store {
         let head = |number: u64| {
             rounds.get(number).map_err(disk_error)?.map(|row| round::decode_head(number, row.value())).transpose()
         };
-        let end = first_round(&rounds, |record| filter.is_too_late(record.round.0, record.now_ms))?;
-        let (Some(last), Some(meta)) = (head(end.0.saturating_sub(1))?, meta::read(&reader)?) else { return Ok(None) };
+        let Some(meta) = meta::read(&reader)? else { return Ok(None) };
+        let time_of = |record: &RoundRecord| meta.ordered_ms(record.index, record.now_ms);
+        let end = first_round(&rounds, |record| filter.is_too_late(record.round.0, time_of(record)))?;
+        let Some(last) = head(end.0.saturating_sub(1))? else { return Ok(None) };
         let oldest_state = if begins_with_creation(&reader)? {
             0
         } else {
             keyframes.first().map_err(disk_error)?.map_or(u64::MAX, |(index, _)| index.value())
         };
         let first = first_round(&rounds, |record| {
-            record.index.0 > oldest_state && !filter.is_too_early(record.round.0, record.now_ms, last.now_ms)
+            record.index.0 > oldest_state && !filter.is_too_early(record.round.0, time_of(record), time_of(&last))
         })?;
         let Some(first) = head(first.max(FIRST_ROUND).0)?.filter(|first| first.round <= last.round) else {
             return Ok(None);

@@ -12,7 +12,6 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use api::view::Alert;
-use config::text::format_duration;
 use kernel::base::id::{NodeId, RoundId};
 use kernel::policies::decide::Slot;
 use prometheus_client::metrics::gauge::Gauge;
@@ -20,6 +19,7 @@ use raft::Member;
 use tokio_util::sync::CancellationToken;
 use wire::statements::AuditReport;
 
+use crate::clock_alerts::TimeHealth;
 use crate::group::Group;
 use crate::records::hub::Hub;
 use crate::statements::AuditReports;
@@ -77,6 +77,8 @@ pub struct Health {
     /// Difference between this machine's clock and the cluster's time, ms; negative = the clock is behind. `None` =
     /// within the tolerance.
     pub clock_off_ms: Option<i64>,
+    /// What the supers know about the cluster's time.
+    pub time: TimeHealth,
     /// Slots whose changes of standing are paused until an operator approves them.
     pub held_slots: Vec<Slot>,
     /// Number of suspect rounds in a row; `None` while they are too few to ask the operator.
@@ -128,6 +130,7 @@ impl Alerts {
                 interval: Duration::from_millis(state.meta.settings.interval_ms),
                 validators: set.map(|row| (name(&row.name, &row.node), streams.contains(&row.node))).collect(),
                 quorum: state.quorum(),
+                time: TimeHealth::of(&state.meta),
                 audit_reports: reports.collect(),
                 held_slots: Slot::ALL.into_iter().filter(|slot| state.slot(*slot).row.has_held_moves).collect(),
                 suspect_rounds: decisions::suspect_rounds(state),
@@ -267,12 +270,7 @@ impl Health {
                 Alert::new("batch_stuck", format!("batch {batch} of the records does not get enough signatures"), hint);
             all.push(alert.about(batch));
         }
-        if let Some(off_ms) = self.clock_off_ms {
-            let direction = if off_ms < 0 { "behind" } else { "ahead of" };
-            let off = format_duration(off_ms.unsigned_abs());
-            let summary = format!("this machine's clock is {off} {direction} the cluster's time");
-            all.push(Alert::new("clock_off", summary, "set the clock, and synchronise it with NTP"));
-        }
+        all.extend(self.time.alerts(self.clock_off_ms, self.voters().0));
         for slot in &self.held_slots {
             let hint = format!(
                 "`pingward policy accept {slot}` approves them, `pingward policy rollback {slot}` restores the \

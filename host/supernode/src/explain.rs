@@ -189,7 +189,7 @@ fn situation(member: &Member, settled: RoundId, outlook: &Outlook, state: &State
         reason: non_empty(&member.profile.reason),
         out: hot.queue_state.is_out(),
         retired: member.retirement().is_some(),
-        maintenance: MaintenanceWindow::next(member, state.meta.stamp_ms),
+        maintenance: MaintenanceWindow::next(member, state.meta.stamp_ms, state),
         objection: member.objection().map(Objection::status).map(Into::into),
         until_round,
         until_ms: until_round.filter(|_| hot.until > settled).map(|_| state.round_end_ms(hot.until)),

@@ -92,6 +92,7 @@ impl SetupService {
         Ok(Response::new(self.group.read(|state| pb::DescribeAnswer {
             cluster: if state.is_created() { state.meta.cluster.to_string() } else { String::new() },
             time_ms,
+            suspected_offset_ms: state.meta.suspected_offset_ms(),
             release: wire::version::SOFTWARE.into(),
             accept_versions: state.meta.settings.accept_versions.to_string(),
             requires_declared_port: state.meta.settings.require_declared_port != 0,

@@ -23,6 +23,7 @@
 #![forbid(unsafe_code)]
 
 pub mod alerts;
+pub mod clock_alerts;
 pub mod connected_followers;
 pub mod early_warnings;
 pub mod explain;

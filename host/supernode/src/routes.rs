@@ -44,6 +44,7 @@ mod stage;
 mod statements;
 mod status;
 mod summaries;
+mod time;
 pub mod transfers;
 mod validators;
 
@@ -122,6 +123,8 @@ pub const ROUTES: &[Route<App>] = &[
     || routes!(backup::backup),
     || routes!(cluster::remove),
     || routes!(cluster::promote),
+    || routes!(time::rewind),
+    || routes!(time::confirm),
     || routes!(permits::list_permits, permits::issue_permit),
     || routes!(permits::revoke_permit),
 ];

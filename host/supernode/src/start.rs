@@ -124,7 +124,7 @@ async fn start_super(base: Base, options: SuperOptions) -> anyhow::Result<Node> 
     let info = announce::own_info(config.role, &config.name, base.rest_address);
     let announced = AnnouncedNodes::of_super(node, info.clone());
     let (order_sender, order) = watch::channel(PingOrder::default());
-    let events = Events::new(group.now_ms());
+    let events = Events::new(net::cluster_time::system_time_ms());
     let shadows = Shadows::default();
     let (warnings_sender, warnings) = watch::channel(Arc::default());
     let hub = Hub::new(group.clone(), node);

@@ -27,6 +27,13 @@ pub struct Changed {
     pub changed: u64,
 }
 
+/// The result of setting the cluster's time back.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct Rewound {
+    /// How far the time went back, ms.
+    pub rewound_ms: u64,
+}
+
 /// The new trusted round.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Accepted {

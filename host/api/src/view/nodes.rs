@@ -319,7 +319,7 @@ impl NodeDetail {
             decided_by: profile.decided_by.map(|digest| digest.to_string()),
             earliest_return: until_ms,
             probation_left: (hot.standing == Standing::Probation).then_some(hot.probation_left),
-            maintenance: MaintenanceWindow::next(member, observation.now_ms),
+            maintenance: MaintenanceWindow::next(member, observation.now_ms, state),
             objection: member.objection().map(|objection| ObjectionView::of(node, objection, state)),
             earlier_objections: earlier_objections.map(|objection| ObjectionView::of(node, objection, state)).collect(),
             retirement: member.retirement().map(RetirementView::of),

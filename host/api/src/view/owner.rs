@@ -26,21 +26,24 @@ pub struct MaintenanceWindow {
 }
 
 impl MaintenanceWindow {
-    fn of(Window { start_ms, end_ms }: Window, now_ms: u64) -> Self {
-        let status = if now_ms < start_ms {
-            "planned"
-        } else if now_ms < end_ms {
+    fn of(window: Window, now_ms: u64, state: &State) -> Self {
+        let Window { start_ms, end_ms } = window;
+        let status = if window.is_active(&state.meta, now_ms) {
             "active"
+        } else if now_ms < start_ms {
+            "planned"
         } else {
             "over"
         };
         Self { start_ms, end_ms, status: status.into() }
     }
 
-    /// A member's first window that is not over.
+    /// A member's active window, or else its next one.
     #[must_use]
-    pub fn next(member: &Member, now_ms: u64) -> Option<Self> {
-        member.windows().iter().find(|window| window.end_ms > now_ms).map(|window| Self::of(*window, now_ms))
+    pub fn next(member: &Member, now_ms: u64, state: &State) -> Option<Self> {
+        let windows = || member.windows().iter().copied();
+        let active = windows().find(|window| window.is_active(&state.meta, now_ms));
+        active.or_else(|| windows().find(|window| window.end_ms > now_ms)).map(|window| Self::of(window, now_ms, state))
     }
 }
 
@@ -63,12 +66,12 @@ impl MaintenanceView {
     /// Describes a member's maintenance at a time.
     #[must_use]
     pub fn of(node: &NodeId, member: &Member, now_ms: u64, state: &State) -> Self {
-        let windows = maintenance::counted(member.windows(), now_ms);
+        let windows = maintenance::counted(member.windows(), maintenance::quota_time_ms(&state.meta, now_ms));
         let quota_ms = state.meta.settings.maintenance_quota_ms();
         Self {
             node: node.to_string(),
             name: non_empty(&member.profile.name),
-            windows: windows.iter().map(|window| MaintenanceWindow::of(*window, now_ms)).collect(),
+            windows: windows.iter().map(|window| MaintenanceWindow::of(*window, now_ms, state)).collect(),
             quota_ms,
             available_ms: maintenance::available_ms(windows, now_ms, quota_ms),
         }

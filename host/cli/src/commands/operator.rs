@@ -10,4 +10,5 @@ pub mod policy;
 pub mod profile;
 pub mod set;
 pub mod stage;
+pub mod time;
 pub mod token;

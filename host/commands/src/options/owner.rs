@@ -50,6 +50,11 @@ pub(crate) struct Validity {
 }
 
 impl Owner {
+    /// The cluster's time, ms since 1970.
+    pub(crate) async fn cluster_time_ms(&self) -> Result<u64, Failure> {
+        Ok(SigningContext::fetch(&self.api).await?.now_ms)
+    }
+
     /// Signs a payload and sends it. `payload` gets the fields that every payload has.
     pub(crate) async fn send<P: Serialize>(
         &self,

@@ -58,6 +58,16 @@ pub fn parse_keyed_address(text: &str) -> Result<KeyedAddress, String> {
     Ok(KeyedAddress { key, address: PeerAddress { key: None, ..address }.to_string() })
 }
 
+/// Parses a time. It must have an offset: a guessed time zone would mean another moment.
+///
+/// # Errors
+/// The text is no such time.
+pub fn time_ms(text: &str) -> Result<u64, &'static str> {
+    let time = config::text::parse_time(kernel::base::text::trim_copied(text));
+    let ms = time.and_then(|time| u64::try_from(time.as_millisecond()).ok());
+    ms.ok_or("write date, time and offset, such as 2027-01-31T22:00Z for UTC, or 2027-01-31T23:00+01:00")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

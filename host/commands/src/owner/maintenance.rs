@@ -3,9 +3,9 @@
 use api::payload::{MaintenanceEndPayload, MaintenancePayload};
 use api::view::{MaintenanceList, MaintenanceView, NextMaintenance};
 use clap::{Args, Subcommand};
-use config::text::parse_time;
 use kernel::base::envelope::{MAINTENANCE_END_TYPE, MAINTENANCE_TYPE};
-use kernel::base::text::trim_copied;
+use kernel::base::limits::CLOCK_OFF_MS;
+use net::cluster_time::system_time_ms;
 
 use crate::block_on;
 use crate::failure::Failure;
@@ -13,7 +13,8 @@ use crate::options::duration::duration_ms;
 use crate::options::owner::{OwnerOptions, Validity};
 use crate::options::resolve;
 use crate::options::source::{PageOptions, ReadOptions};
-use crate::text::{Columns, duration_text, field, short, time};
+use crate::options::values::time_ms;
+use crate::text::{Columns, duration_text, field, note, short, time};
 
 /// Show planned maintenance; declare or end it for your node
 #[derive(Debug, Args)]
@@ -82,7 +83,12 @@ impl Maintenance {
                     end_ms,
                     duration_ms,
                 };
-                let answer = owner.connect().await?.send("/v1/maintenance", MAINTENANCE_TYPE, payload).await?;
+                let connection = owner.connect().await?;
+                let cluster_ms = connection.cluster_time_ms().await?;
+                if let Some(warning) = clock_warning(system_time_ms(), cluster_ms) {
+                    note(&warning);
+                }
+                let answer = connection.send("/v1/maintenance", MAINTENANCE_TYPE, payload).await?;
                 owner.source.output.show(&answer, node_text)
             }
             (Some(Change::End { start: start_ms, owner }), _) => {
@@ -107,10 +113,15 @@ impl Maintenance {
     }
 }
 
-/// Parses a time. It must have an offset: a guessed time zone would leave the node unprotected.
-fn time_ms(text: &str) -> Result<u64, &'static str> {
-    let ms = parse_time(trim_copied(text)).and_then(|time| u64::try_from(time.as_millisecond()).ok());
-    ms.ok_or("write date, time and offset, such as 2027-01-31T22:00Z for UTC, or 2027-01-31T23:00+01:00")
+/// Warns if this machine's clock is not the cluster's, because the owner plans the work by the former.
+fn clock_warning(machine_ms: u64, cluster_ms: u64) -> Option<String> {
+    let off_ms = Some(machine_ms.abs_diff(cluster_ms)).filter(|off_ms| *off_ms > CLOCK_OFF_MS)?;
+    let (off, side) = (duration_text(off_ms), if machine_ms < cluster_ms { "behind" } else { "ahead of" });
+    Some(format!(
+        "warning: this machine's clock is {off} {side} the cluster's time, which is {}; a window counts by that time \
+         and by the supers' clocks. If this clock is right, tell the operator before you begin",
+        time(cluster_ms)
+    ))
 }
 
 fn windows_text(windows: &[NextMaintenance]) -> String {
@@ -131,6 +142,13 @@ fn node_text(answer: &MaintenanceView) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_declaration_warns_if_the_clock_differs_from_the_cluster_time() {
+        assert_eq!(clock_warning(30_000, 0), None);
+        assert!(clock_warning(3_600_000, 0).unwrap().contains("ahead of the cluster's time, which is 1970-01-01"));
+        assert!(clock_warning(0, 3_600_000).unwrap().contains("behind the cluster's time"));
+    }
 
     #[test]
     fn durations_need_a_unit_and_times_an_offset_and_both_are_read_as_they_are_shown() {

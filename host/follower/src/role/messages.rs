@@ -89,15 +89,18 @@ pub fn explain_rejection(refusal: &HelloRejection, known_file: &str) -> Explanat
     Explanation { what, remedy }
 }
 
-/// Explains that this machine's clock is off by `off_ms`; negative: it is behind.
+/// Explains that this machine's clock differs from a super's by `off_ms`, and from the cluster's time by
+/// `cluster_off_ms`; negative: it is behind.
 #[must_use]
-pub fn describe_clock(off_ms: i64) -> String {
+pub fn describe_clock(off_ms: i64, cluster_off_ms: i64) -> String {
     let side = if off_ms < 0 { "behind" } else { "ahead of" };
     let off = format_duration(off_ms.unsigned_abs());
-    format!(
-        "this machine's clock is {off} {side} the super's: switch on time synchronisation; pings and points are not \
-         affected"
-    )
+    let hint = if cluster_off_ms.unsigned_abs() < off_ms.unsigned_abs() / 2 {
+        "the super's clock is wrong, because the cluster's time agrees with this one"
+    } else {
+        "switch on time synchronisation; if it is on, the super's clock is wrong, so tell the operator"
+    };
+    format!("this machine's clock is {off} {side} the super's: {hint}; pings and points are not affected")
 }
 
 /// Describes a change of standing in one line.
@@ -192,8 +195,12 @@ mod tests {
 
     #[test]
     fn the_text_says_whose_clock_is_off_and_by_how_much() {
-        assert!(describe_clock(-3 * 3_600_000).starts_with("this machine's clock is 3 h 0 min behind the super's"));
-        assert!(describe_clock(20 * 3_600_000).starts_with("this machine's clock is 20 h 0 min ahead of the super's"));
+        assert!(describe_clock(-3 * 3_600_000, 0).starts_with("this machine's clock is 3 h 0 min behind the super's"));
+        assert!(!describe_clock(3_600_000, 20).contains("switch on"));
+        assert!(describe_clock(3_600_000, 3_600_020).contains("switch on"));
+        assert!(
+            describe_clock(20 * 3_600_000, 0).starts_with("this machine's clock is 20 h 0 min ahead of the super's")
+        );
     }
 
     #[test]

@@ -180,7 +180,8 @@ impl SuperStream<'_> {
             .time_ms
             .and_then(|theirs_ms| shared.update_absence(|absence| absence.compare_clocks(shared.time_ms(), theirs_ms)));
         if let Some(off_ms) = off_ms {
-            tracing::warn!("{}", messages::describe_clock(off_ms));
+            let cluster_off_ms = kernel::time::offset_ms(shared.settings.known.time().now_ms(), shared.time_ms());
+            tracing::warn!("{}", messages::describe_clock(off_ms, cluster_off_ms));
         }
         let was_refused = shared.view.borrow().refused.is_some();
         shared.update_selector(|selector| {

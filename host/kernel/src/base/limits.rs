@@ -125,15 +125,25 @@ pub const OPEN_OBJECTIONS: usize = 4;
 pub const RETIRED_KEYS: usize = 10_000;
 /// An empty wallet is dropped after this time.
 pub const EMPTY_WALLET_MS: u64 = 24 * HOUR_MS;
-/// If a leader's clock deviates from the cluster's time by more than this, the leader ignores its clock and adds the
-/// elapsed time to the last time stamp. Otherwise one wrong clock could stop the cluster's time.
+/// A clock within this distance of the cluster's time agrees with it, and is used for stamps.
+pub const CLOCK_AGREES_MS: u64 = 5_000;
+/// A clock beyond this distance is off. If a majority of the supers' clocks is off, following them is a jump.
 pub const CLOCK_OFF_MS: u64 = 30_000;
-/// Once a deviating clock has run for this long without being set, time stamps are slewed to it, by half a second per
-/// second. The cluster may have started with a wrong clock that was corrected later. Then the clock is right and the
-/// time stamps are wrong.
+/// Once the supers' clocks have been behind the confirmed time for this long without being set, the cluster's time runs
+/// at half speed until they catch up.
 pub const CLOCK_STEADY_MS: u64 = 10 * 60 * 1_000;
-/// A clock counts as having been set if it gains or loses more than this against the machine's monotonic clock.
-pub const CLOCK_JUMP_MS: u64 = 1_000;
+/// A jump of the cluster's time from this size on is reported to operators.
+pub const LARGE_JUMP_MS: u64 = 10 * 60 * 1_000;
+/// Running time after which a jump is confirmed. By then, all requests that were signed before it have really expired.
+pub const UNCONFIRMED_JUMP_MS: u64 = SIGNED_EXPIRY_MS;
+/// Most unconfirmed jumps that are stored separately.
+pub const UNCONFIRMED_JUMPS: usize = 8;
+/// Most rewinds of the time that searches in history take into account.
+pub const STORED_REWINDS: usize = 32;
+/// For this long after a rewind, commands with stamps from before it may still enter the log.
+pub const STALE_STAMPS_MS: u64 = 60_000;
+/// The supers' clocks must be this close to the time that an operator names for a rewind.
+pub const REWIND_TOLERANCE_MS: u64 = 5 * 60 * 1_000;
 /// Number of members in a block. The data that changes each round and the memory of policies are stored in blocks.
 pub const BLOCK_MEMBERS: u32 = 256;
 /// Upper bound of the setting `guardrails.members`. It limits the size of every column and bitmap.

@@ -15,6 +15,7 @@ use crate::points::statement::SealStatement;
 use crate::records::order::Order;
 use crate::records::seal::Seal;
 use crate::records::validators::{Evidence, PolicyReadiness, ValidatorConnected};
+use crate::time::AdjustTime;
 
 mod operate;
 mod properties;
@@ -118,6 +119,9 @@ pub enum Command {
     /// A request that the owner of a member has signed. From feature level 3 on.
     #[n(80)]
     Owner(#[n(0)] Box<OwnerRequest>),
+    /// Moves the cluster's time to the supers' clocks, or stores how they differ from it. From feature level 5 on.
+    #[n(90)]
+    AdjustTime(#[n(0)] AdjustTime),
 }
 
 /// See [`Command::CreateCluster`].

@@ -67,6 +67,8 @@
 //! - No rollback returns to a policy that was rolled back, or cancels an automatic one. Repeating an activation, a
 //!   change of settings or of a class, or the acceptance of moves has no further effect.
 //! - Each slot counts the faults of its policy in a row.
+//! - A jump of the cluster's time is stored, delays deletions, protects maintenance, and can be taken back. See
+//!   [`time`](crate::time).
 
 use core::fmt;
 

@@ -32,6 +32,7 @@ use crate::records::validators::Validators;
 use crate::round::SeatRow;
 use crate::supers::permits::Permit;
 use crate::supers::restore::RestoreHistory;
+use crate::time::TimeCorrections;
 
 mod effects;
 
@@ -52,7 +53,7 @@ pub struct Meta {
     /// The leader of that term; `None` until a new cluster or a restored one has a leader.
     #[n(3)]
     pub leader: Option<NodeId>,
-    /// The latest time set by a leader, ms since 1970; it never decreases.
+    /// The latest time set by a leader, ms since 1970. Only a rewind decreases it; see [`time`](crate::time).
     #[n(4)]
     pub stamp_ms: u64,
     /// The last settled round; 0 = none.
@@ -161,6 +162,9 @@ pub struct Meta {
     /// The permits of join tokens; `None` if there are none, as always below [`FeatureLevel::FOUR`].
     #[n(38)]
     pub permits: Option<Vec<Permit>>,
+    /// `None` until the time is first corrected, as always below [`FeatureLevel::FIVE`].
+    #[n(39)]
+    pub time: Option<TimeCorrections>,
 }
 
 /// Resources that the policies last needed. They show whether a lower limit would stop the policies.
@@ -281,6 +285,7 @@ impl State {
             Command::ValidatorConnected(connected) => self.mark_connected(*connected, &mut fx),
             Command::PolicyReadiness(readiness) => self.store_readiness(readiness, &mut fx),
             Command::RaiseLevel(raise) => self.raise_level(raise.level, raise.now_ms, &mut fx),
+            Command::AdjustTime(adjust) => self.adjust_time(adjust, &mut fx),
             Command::OperateOnce(once) => self.operate_once(once, &mut fx),
         };
         self.meta.applied = index;
@@ -406,12 +411,6 @@ impl State {
         let earned: i128 = self.members.values().map(|m| i128::from(m.hot.earned.0)).sum();
         let wallets: i128 = self.wallets.values().map(|w| i128::from(w.balance.0)).sum();
         i128::from(self.meta.treasury.0) + earned + wallets
-    }
-
-    /// Advances the cluster's time to a leader's `now_ms`, and returns it. An earlier `now_ms` changes nothing.
-    pub(crate) fn advance_time(&mut self, now_ms: u64) -> u64 {
-        self.meta.stamp_ms = self.meta.stamp_ms.max(now_ms);
-        self.meta.stamp_ms
     }
 
     fn create_cluster(&mut self, create: &CreateCluster) -> Result<Reply, Rejection> {

@@ -189,7 +189,7 @@ impl State {
         let member = self.members.get(&request.node).ok_or(Rejection::UnknownNode)?;
         let (signed, owner) = (request.signed(), member.profile.owner());
         let receipts = owner.and_then(|owner| owner.receipts.as_ref());
-        if let Some(first) = signed.first_answer(receipts, now_ms) {
+        if let Some(first) = signed.first_answer(receipts, &self.meta, now_ms) {
             return first.map(|_| None);
         }
         if let Some(last) = owner.filter(|last| request.sequence <= last.sequence) {
@@ -206,7 +206,7 @@ impl State {
         }
         let change = match &request.action {
             OwnerAction::DeclareMaintenance { start_ms, duration_ms } => {
-                let window = maintenance::plan(member.windows(), *start_ms, *duration_ms, now_ms, &self.meta.settings);
+                let window = maintenance::plan(member.windows(), *start_ms, *duration_ms, now_ms, &self.meta);
                 OwnerChange::MaintenanceDeclared(window.map_err(Rejection::Maintenance)?)
             }
             OwnerAction::EndMaintenance { start_ms } => {
@@ -231,15 +231,16 @@ impl State {
         let now_ms = self.advance_time(request.now_ms);
         let Some(change) = self.check_owner_request(request)? else { return Ok(Reply::Done) };
         let (node, settled) = (request.node, self.meta.settled);
+        let quota_time_ms = maintenance::quota_time_ms(&self.meta, now_ms);
         let member = self.members.get_mut(&node).ok_or(Rejection::UnknownNode)?;
         let requests = (settled, member.requests_since(settled) + 1);
         let owner = member.profile.owner.get_or_insert_default();
         let signed = request.signed();
         (owner.sequence, owner.action, owner.requests) = (request.sequence, signed.content, requests);
-        owner.receipts = signed.add_receipt(owner.receipts.take(), (), self.meta.level, now_ms);
+        owner.receipts = signed.add_receipt(owner.receipts.take(), (), &self.meta, now_ms);
         owner.expires_ms = owner.expires_ms.max(request.expires_ms);
         match &change {
-            OwnerChange::MaintenanceDeclared(window) => maintenance::insert(&mut owner.windows, *window, now_ms),
+            OwnerChange::MaintenanceDeclared(window) => maintenance::insert(&mut owner.windows, *window, quota_time_ms),
             OwnerChange::MaintenanceEnded(window) => maintenance::end(&mut owner.windows, *window, now_ms),
             OwnerChange::Retired(retirement) => {
                 owner.windows.retain(|window| window.end_ms <= now_ms);

@@ -22,7 +22,7 @@ impl State {
     /// Moves members in and out of the queue, and forgets members that left long ago.
     pub(crate) fn update_queue(&mut self, round: RoundId, fx: &mut Effects) {
         let keep_rounds = self.meta.settings.rounds_in_days(self.meta.settings.forget_days);
-        let stamp_ms = self.meta.stamp_ms;
+        let confirmed_ms = self.meta.confirmed_ms();
         let removes_abandoned = self.has_level(FeatureLevel::FIVE);
         let mut queue = Vec::with_capacity(self.queue.len() + self.meta.joins as usize);
         let mut disconnected = Vec::new();
@@ -39,7 +39,7 @@ impl State {
                 continue;
             }
             let rounds_absent = member.rounds_absent(round);
-            let has_unexpired_request = member.has_unexpired_request(stamp_ms);
+            let has_unexpired_request = member.has_unexpired_request(confirmed_ms);
             let hot = &mut member.hot;
             let before = hot.queue_state;
             hot.queue_state = match before {
@@ -68,7 +68,7 @@ impl State {
                 && !has_unexpired_request
                 // If rounds have become longer, the member may have left less than `forget_days` ago. It must not be
                 // forgotten while its last claim can be retried, because the retry would count as a new claim.
-                && member.profile.claim.as_ref().is_none_or(|claim| claim.expires_ms <= stamp_ms)
+                && member.profile.claim.as_ref().is_none_or(|claim| claim.expires_ms <= confirmed_ms)
             {
                 forgotten.push(*node);
                 continue;

@@ -20,13 +20,14 @@ pub use past::{KEPT_HOURS, Past};
 pub use read::NoForecast;
 
 use crate::base::id::{MemberNumber, RoundId};
-use crate::base::limits::BLOCK_MEMBERS;
+use crate::base::limits::{BLOCK_MEMBERS, CLOCK_STEADY_MS};
 use crate::base::standing::Standing;
 use crate::machine::features::FeatureLevel;
 use crate::machine::outcome::{RoundRecord, RowWrite};
 use crate::machine::state::{Effects, State};
 use crate::members::{Member, QueueState, REMOVED_BY_RESTORE};
 use crate::round::Presence;
+use crate::time::Jump;
 
 /// An hour in ms. Hours are numbered from 1970, in the cluster's time.
 pub const HOUR_MS: u64 = 3_600_000;
@@ -139,6 +140,15 @@ impl Calendar {
         (hour - self.hour - 1, (hour / DAY_HOURS - self.hour / DAY_HOURS).checked_sub(1))
     }
 
+    /// Follows a rewind of the time by whole days, so that hours stay in their days. For the rest, the current hour lasts
+    /// longer.
+    pub(crate) fn rewind(&mut self, to_ms: u64) {
+        let hours = self.hour.saturating_sub(to_ms / HOUR_MS) / DAY_HOURS * DAY_HOURS;
+        self.hour -= hours;
+        self.first_forecast_hour = self.first_forecast_hour.map(|hour| hour.min(self.hour));
+        self.start_ms = self.start_ms.min(to_ms);
+    }
+
     fn begin_hour(&mut self, hour: u64, was_observed: bool) {
         fn push(series: &mut Vec<u32>, rounds: u32, gap: u64, max_len: u64) {
             series.splice(..0, (0..gap.min(max_len)).map(|_| 0).chain([rounds]));
@@ -184,7 +194,12 @@ impl State {
         let hour = record.now_ms / HOUR_MS;
         let first = || Calendar { start_ms: self.meta.settled_ms, hour, ..Calendar::default() };
         let mut calendar = self.meta.calendar.take().unwrap_or_else(first);
-        if hour > calendar.hour {
+        // A jump of days would push real days out of the month. It counts only when it has lasted for a while.
+        let is_new_and_far = |jump: &Jump| {
+            jump.size_ms > (DAY_HOURS * HOUR_MS).cast_signed()
+                && record.now_ms < jump.at_ms.saturating_add(CLOCK_STEADY_MS)
+        };
+        if hour > calendar.hour && !self.meta.jumps().last().is_some_and(is_new_and_far) {
             self.begin_hour(&mut calendar, hour, fx);
         }
         if !record.guard_result.is_suspect() {

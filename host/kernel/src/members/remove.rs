@@ -42,10 +42,10 @@ impl State {
         if hot.earned != Points::ZERO && !self.has_level(FeatureLevel::FIVE) {
             return Some(format!("it has earned {} points and not claimed them", hot.earned));
         }
-        if member.profile.claim.as_ref().is_some_and(|claim| claim.expires_ms > self.meta.stamp_ms) {
+        if member.profile.claim.as_ref().is_some_and(|claim| claim.expires_ms > self.meta.confirmed_ms()) {
             return Some("its last claim can still be repeated: retry in a day".into());
         }
-        if member.has_unexpired_request(self.meta.stamp_ms) {
+        if member.has_unexpired_request(self.meta.confirmed_ms()) {
             return Some("a signed request of its owner has not expired yet: retry later, at most a day".into());
         }
         let rounds_absent = member.rounds_absent(settled);

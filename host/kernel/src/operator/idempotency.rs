@@ -57,7 +57,8 @@ impl State {
     /// Applies an operator's decision, unless it was applied before with the same key.
     pub(crate) fn operate_once(&mut self, once: &OperateOnce, fx: &mut Effects) -> Result<Reply, Rejection> {
         let now_ms = self.advance_time(once.operate.now_ms);
-        self.drop_answered_requests(|oldest, _| oldest.now_ms.saturating_add(IDEMPOTENCY_KEY_MS) <= now_ms, fx);
+        let confirmed_ms = self.meta.confirmed_ms();
+        self.drop_answered_requests(|oldest, _| oldest.now_ms.saturating_add(IDEMPOTENCY_KEY_MS) <= confirmed_ms, fx);
         if let Some(answered) = self.answered_request(&once.key) {
             return if answered.request == once.request {
                 Ok(answered.reply.clone())

@@ -70,6 +70,8 @@ impl State {
             Operation::IssuePermit { digest, role, valid_ms } => {
                 self.issue_permit((*digest, *role, *valid_ms), decision, fx)
             }
+            Operation::RewindTime { true_ms } => self.rewind_time(*true_ms, decision, fx),
+            Operation::ConfirmTime => self.confirm_time(decision, fx),
             Operation::RevokePermit(digest) => self.revoke_permit(*digest, decision, fx),
             Operation::UsePermit { digest, applicant } => self.use_permit(*digest, applicant, decision, fx),
             Operation::RetryBatch(batch) => self.retry_batch(*batch, (operate.by, &operate.reason), fx),

@@ -74,6 +74,8 @@ impl State {
             | Operation::StoreGroupChange { .. }
             | Operation::IssuePermit { .. }
             | Operation::RevokePermit(_)
+            | Operation::RewindTime { .. }
+            | Operation::ConfirmTime
             | Operation::UsePermit { .. }
             | Operation::RetryBatch(_) => None,
             Operation::AddValidator(_) | Operation::RemoveValidator(_) => Some(self.validators_tag()),

@@ -135,7 +135,7 @@ impl State {
         let Some(member) = self.members.get(&claim.node) else { return Some(Err(Rejection::UnknownNode)) };
         let (request, last) = (claim.request(), member.profile.claim.as_deref());
         let receipts = last.and_then(|last| last.receipts.as_ref());
-        if let Some(first) = request.first_answer(receipts, now_ms) {
+        if let Some(first) = request.first_answer(receipts, &self.meta, now_ms) {
             return Some(first.and_then(|(_, answer)| answer.clone().into_reply()));
         }
         if let Some(last) = last {
@@ -185,7 +185,7 @@ impl State {
     pub fn first_claim_digest(&self, claim: &Claim) -> Digest {
         let receipts =
             self.members.get(&claim.node).and_then(|member| member.profile.claim.as_ref()?.receipts.as_ref());
-        let first = claim.request().first_answer(receipts, self.meta.stamp_ms.max(claim.now_ms));
+        let first = claim.request().first_answer(receipts, &self.meta, self.meta.stamp_ms.max(claim.now_ms));
         first.and_then(Result::ok).map_or(claim.digest, |(digest, _)| *digest)
     }
 
@@ -193,7 +193,7 @@ impl State {
     #[must_use]
     pub fn first_transfer_digest(&self, transfer: &Transfer) -> Digest {
         let receipts = self.wallets.get(&transfer.from).and_then(|wallet| wallet.transfer.as_ref()?.receipts.as_ref());
-        let first = transfer.request().first_answer(receipts, self.meta.stamp_ms.max(transfer.now_ms));
+        let first = transfer.request().first_answer(receipts, &self.meta, self.meta.stamp_ms.max(transfer.now_ms));
         first.and_then(Result::ok).map_or(transfer.digest, |(digest, _)| *digest)
     }
 
@@ -268,8 +268,7 @@ impl State {
         let expires_ms = expires_ms.max(earlier_ms);
         let since_round = before.saturating_add(1);
         let receipts = member.profile.claim.take().and_then(|last| last.receipts);
-        let receipts =
-            claim.request().add_receipt(receipts, (digest, answer.clone()), self.meta.level, self.meta.stamp_ms);
+        let receipts = claim.request().add_receipt(receipts, (digest, answer.clone()), &self.meta, self.meta.stamp_ms);
         member.profile.claim =
             Some(LastClaim { sequence, digest, answer, round, since_round, expires_ms, request, receipts }.into());
         fx.store_hot(member.profile.number);
@@ -292,7 +291,7 @@ impl State {
         let wallet = if from == to { payer.balance.plus(credited) } else { payer.balance };
         let answer = Transferred { amount, credited, wallet };
         let receipts = payer.transfer.take().and_then(|last| last.receipts);
-        let receipts = transfer.request().add_receipt(receipts, (digest, answer), self.meta.level, now_ms);
+        let receipts = transfer.request().add_receipt(receipts, (digest, answer), &self.meta, now_ms);
         payer.transfer = Some(LastTransfer { sequence, digest, answer, expires_ms, to: stored_to, receipts });
         self.wallets.entry(to).or_default().credit(credited);
         self.meta.treasury = self.meta.treasury.plus(fee);
@@ -312,7 +311,7 @@ impl State {
         let (request, wallet) = (transfer.request(), self.wallets.get(&transfer.from));
         let last = wallet.and_then(|wallet| wallet.transfer.as_ref());
         let receipts = last.and_then(|last| last.receipts.as_ref());
-        if let Some(first) = request.first_answer(receipts, now_ms) {
+        if let Some(first) = request.first_answer(receipts, &self.meta, now_ms) {
             return Some(first.map(|(_, answer)| Reply::Transferred(*answer)));
         }
         if let Some(last) = last {

@@ -14,7 +14,7 @@ use crate::base::id::Digest;
 use crate::base::limits::{IDEMPOTENCY_KEY_MS, RECEIPTS, SEQUENCE_MAX, SEQUENCE_STEP, SIGNED_EXPIRY_MS};
 use crate::machine::features::FeatureLevel;
 use crate::machine::outcome::{Rejection, RowWrite};
-use crate::machine::state::{Effects, State};
+use crate::machine::state::{Effects, Meta, State};
 
 /// The fields that identify a signed request and limit its validity.
 #[derive(Clone, Copy, Debug)]
@@ -71,8 +71,10 @@ impl SignedRequest {
     pub(crate) fn first_answer<'a, A>(
         &self,
         receipts: Option<&'a Receipts<A>>,
+        meta: &Meta,
         now_ms: u64,
     ) -> Option<Result<&'a A, Rejection>> {
+        let now_ms = meta.confirmed_at_ms(now_ms);
         let latest = &receipts?.latest;
         let is_same = |receipt: &&Receipt<A>| (receipt.sequence, receipt.content) == (self.sequence, self.content);
         let has_key =
@@ -116,15 +118,15 @@ impl SignedRequest {
         &self,
         receipts: Option<Receipts<A>>,
         answer: A,
-        level: FeatureLevel,
+        meta: &Meta,
         now_ms: u64,
     ) -> Option<Receipts<A>> {
-        if level < FeatureLevel::FIVE {
+        if meta.level < FeatureLevel::FIVE {
             return None;
         }
         let mut receipts = receipts.unwrap_or(Receipts::new(None));
         let latest = &mut receipts.latest;
-        latest.retain(|receipt| receipt.is_recent(now_ms));
+        latest.retain(|receipt| receipt.is_recent(meta.confirmed_at_ms(now_ms)));
         latest.drain(..(latest.len() + 1).saturating_sub(RECEIPTS));
         latest.push(Receipt { sequence: self.sequence, key: self.key, content: self.content, time_ms: now_ms, answer });
         Some(receipts)

@@ -407,6 +407,9 @@ impl State {
 
     /// Drops the expired digests of sealed batches, and batches that are no longer needed.
     fn drop_batches(&mut self, now_ms: u64, fx: &mut Effects) {
+        // A digest prevents a replay if a jump of the time is taken back. It must not crowd out new records for that.
+        let has_capacity = (self.record_index.digests.len() as u64) < self.meta.settings.digests / 2;
+        let now_ms = if has_capacity { self.meta.confirmed_ms() } else { now_ms };
         for _ in 0..BATCHES_DROPPED {
             let Some((expires_ms, number)) = self.record_index.expiring.first().copied() else { break };
             if expires_ms > now_ms {

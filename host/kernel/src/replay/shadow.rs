@@ -302,6 +302,8 @@ impl Shadow {
             | Operation::StoreGroupChange { .. }
             | Operation::IssuePermit { .. }
             | Operation::RevokePermit(_)
+            | Operation::RewindTime { .. }
+            | Operation::ConfirmTime
             | Operation::UsePermit { .. }
             | Operation::RetryBatch(_) => false,
         }

@@ -1,4 +1,4 @@
-//! The leader's schedule: when to open, merge and settle a round, and which time to stamp on it.
+//! The leader's schedule: when to open, merge and settle a round.
 //!
 //! Round *n*+1 opens one interval *I* after round *n*, even if *n* is not settled. Round *n*+2 waits for the settlement
 //! of *n* ([`opening`](super::opening)). A round is merged when the partial reports of all seats have arrived. If some
@@ -19,7 +19,6 @@ use super::opening::RoundOpener;
 use super::walk::Timing;
 use super::{OpenRound, PartialReport, Report, SignedPartialReport};
 use crate::base::id::{NodeId, RoundId, Seat, Term};
-use crate::base::limits::{CLOCK_JUMP_MS, CLOCK_OFF_MS, CLOCK_STEADY_MS};
 use crate::machine::features::FeatureLevel;
 use crate::machine::state::State;
 
@@ -210,79 +209,6 @@ impl LeaderRounds {
             is_settling: false,
         });
         Some(LeaderStep::Open { open, queue: state.queue.clone(), waited_us })
-    }
-}
-
-/// The cluster time that a leader writes into a command.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Stamp {
-    /// Ms since 1970.
-    pub now_ms: u64,
-    /// Set if this machine's clock deviates too much and was not used: the deviation, ms, positive if the clock is
-    /// ahead. It is shown in the log, in an event and in `status`.
-    pub off_ms: Option<i64>,
-}
-
-/// The cluster time as one super knows it: the last stamp, and when it was seen on the monotonic clock.
-///
-/// A super cannot know whether its own clock or the stamps are right. A clock that jumps is ignored. If a clock has run
-/// evenly for long but is far from the stamps, the cluster time is slewed towards it. Otherwise a machine that started
-/// with a wrong clock would reject the right one for ever.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Clock {
-    /// The last stamp, ms since 1970, and when it was seen on the monotonic clock, µs.
-    last: Option<(u64, u64)>,
-    /// Whether this process has seen a stamp or has used its own clock. Before that, a clock that is ahead of the
-    /// latest stamp is accepted, however large the difference is.
-    anchored: bool,
-    /// While the clock is off: its offset from the monotonic clock, ms, and since when that offset is constant, µs.
-    steady: Option<(i128, u64)>,
-}
-
-impl Clock {
-    /// Notes the stamp of an applied command. Every super does this, so that a new leader knows the time.
-    pub fn observe(&mut self, stamp_ms: u64, now_us: u64) {
-        if self.last.is_none_or(|(last_ms, _)| last_ms < stamp_ms) {
-            self.last = Some((stamp_ms, now_us));
-            self.anchored = true;
-        }
-    }
-
-    /// Creates the stamp of a new command. `last_ms`: the latest stamp in the state. A machine that has seen no stamp
-    /// since its start cannot know how long the cluster was down. It uses its own clock, unless that is behind the
-    /// latest stamp. Later, a clock that differs from the elapsed time by more than [`CLOCK_OFF_MS`] is ignored. Stamps
-    /// never decrease.
-    pub fn stamp(&mut self, last_ms: u64, clock_ms: u64, now_us: u64) -> Stamp {
-        let (seen_ms, seen_us) = self.last.filter(|(seen_ms, _)| *seen_ms >= last_ms).unwrap_or((last_ms, now_us));
-        // Fractions of a ms remain in `last`, so frequent stamps lose no time.
-        let elapsed_ms = now_us.saturating_sub(seen_us) / 1_000;
-        let expected_ms = seen_ms.saturating_add(elapsed_ms);
-        let is_ahead = clock_ms > expected_ms;
-        if clock_ms.abs_diff(expected_ms) <= CLOCK_OFF_MS || is_ahead && !self.anchored {
-            let now_ms = clock_ms.max(last_ms);
-            *self = Self { last: Some((now_ms, now_us)), anchored: true, steady: None };
-            return Stamp { now_ms, off_ms: None };
-        }
-        // Towards a steady clock that is ahead, the cluster time runs at 1.5 times the normal speed. Towards one that
-        // is behind, it runs at half speed. Stamps have whole ms, so elapsed time counts in steps of 2 ms.
-        let pairs = elapsed_ms / 2;
-        let (advance_ms, counted_ms) = match (self.is_steady(clock_ms, now_us), is_ahead) {
-            (false, _) => (elapsed_ms, elapsed_ms),
-            (true, true) => (3 * pairs, 2 * pairs),
-            (true, false) => (pairs, 2 * pairs),
-        };
-        let now_ms = seen_ms.saturating_add(advance_ms);
-        self.last = Some((now_ms, seen_us.saturating_add(counted_ms.saturating_mul(1_000))));
-        let off = i64::try_from(i128::from(clock_ms) - i128::from(expected_ms)).unwrap_or(i64::MAX);
-        Stamp { now_ms, off_ms: Some(off) }
-    }
-
-    /// Whether a clock that is off has run evenly for long enough to be trusted.
-    fn is_steady(&mut self, clock_ms: u64, now_us: u64) -> bool {
-        let ahead_ms = i128::from(clock_ms) - i128::from(now_us / 1_000);
-        let is_same = |(first_ms, _): &(i128, u64)| ahead_ms.abs_diff(*first_ms) <= u128::from(CLOCK_JUMP_MS);
-        let (_, since_us) = *self.steady.insert(self.steady.filter(is_same).unwrap_or((ahead_ms, now_us)));
-        now_us.saturating_sub(since_us) >= CLOCK_STEADY_MS * 1_000
     }
 }
 

@@ -32,7 +32,7 @@ impl State {
     pub(crate) fn settle(&mut self, settle: &Settle, fx: &mut Effects) -> Result<Reply, Rejection> {
         self.check_settlement(settle)?;
         let round = settle.round;
-        let now_ms = self.advance_time(settle.now_ms);
+        let now_ms = self.advance_time_unchecked(settle.now_ms);
         let mut record = self.new_record(settle, now_ms, fx);
 
         let mut settlement = self.settlement(settle, &mut record, fx.mode);
@@ -49,7 +49,7 @@ impl State {
         self.note_guard(&record, fx);
         self.note_settled(&record);
         self.update_queue(round, fx);
-        self.drop_empty_wallets(now_ms, fx);
+        self.drop_empty_wallets(self.meta.confirmed_ms(), fx);
         self.drop_expired_permits();
         self.store_policy_usage(settle);
         for part in record.slots.iter().filter(|part| part.called) {
@@ -81,6 +81,9 @@ impl State {
         }
         if (report.round, report.term) != (settle.round, settle.term) {
             return stale(format!("its report is of round {} in term {}", report.round, report.term));
+        }
+        if self.meta.last_rewind().is_some_and(|rewind| settle.state_index < rewind.index) {
+            return stale("the time was rewound since".into());
         }
         if settle.settings_version != self.meta.settings_version {
             return stale(format!("settings version {} is active", self.meta.settings_version));

@@ -77,7 +77,7 @@ impl State {
         if self.members.get(&restore.founder.node).is_some_and(|member| !member.hot.queue_state.is_out()) {
             return Err(Rejection::WrongRole);
         }
-        let now_ms = self.advance_time(restore.now_ms);
+        let now_ms = self.resume_time(restore.now_ms, fx);
         let before = core::mem::replace(&mut self.meta.cluster.genesis, restore.genesis);
         let level_before = self.meta.level;
         self.meta.level = level_before.max(restore.level);

@@ -51,6 +51,8 @@ pub struct Description {
     pub time_ms: u64,
     /// How far this machine's clock is ahead of the cluster's time, ms.
     pub clock_ahead_ms: i64,
+    /// Set if the supers doubt the cluster's time: the offset that may correct it, ms.
+    pub suspected_offset_ms: Option<i64>,
     /// The super's release.
     pub release: String,
     /// The protocol versions that may connect.
@@ -102,6 +104,7 @@ impl SetupClient {
                 cluster: cluster.map(|cluster| cluster.parse().map_err(|_| invalid())).transpose()?,
                 time_ms: answer.time_ms,
                 clock_ahead_ms: system_time_ms().wrapping_sub(answer.time_ms).cast_signed(),
+                suspected_offset_ms: answer.suspected_offset_ms,
                 release: answer.release,
                 accept_versions: answer.accept_versions.parse().ok(),
                 requires_declared_port: answer.requires_declared_port,

@@ -11,6 +11,7 @@ use openraft::async_runtime::WatchReceiver as _;
 use openraft::metrics::RaftServerMetrics;
 use store::Exclusion;
 
+use super::clocks::Answers;
 use super::{Core, GroupError, Inner, Leadership};
 use crate::types::Types;
 
@@ -146,8 +147,12 @@ impl Inner {
             let create_cluster = CreateCluster { now_ms: self.time.stamp().now_ms, ..create_cluster.clone() };
             self.propose_as_leader(core, Command::CreateCluster(Box::new(create_cluster))).await?;
         }
-        let now_ms = self.time.stamp().now_ms;
+        // Until the log is applied here, this super may know no time but that of its own clock.
+        let now_ms = if self.read(State::is_created) { self.time.stamp().now_ms } else { 0 };
         self.propose_as_leader(core, Command::StartTerm(StartTerm { term, leader: self.key, now_ms })).await?;
+        if !self.time.is_running() {
+            self.compare_clocks(core, Answers::Majority).await;
+        }
         self.update_supers(core, true).await
     }
 

@@ -10,6 +10,7 @@ use crate::{ChangeError, Group, GroupError, Lane, LogRetention, StartError};
 
 mod addresses;
 mod change;
+mod clocks;
 mod copies;
 mod disk;
 mod events;

@@ -116,6 +116,23 @@ impl Calls {
         check_answer(to, convert::read_read_index_answer(answer))
     }
 
+    /// Reads a replica's clock, ms since 1970; `None` if its release does not report it.
+    pub(crate) async fn read_clock(
+        &self,
+        route: Route,
+        to: &Replica,
+        deadline: Instant,
+    ) -> Result<Option<u64>, CallError> {
+        let message = convert::write_clock_request(route);
+        let call = |mut client: RaftClient<Channel>| async move {
+            match client.read_clock(message).await {
+                Err(status) if status.code() == tonic::Code::Unimplemented => Ok(tonic::Response::new(None)),
+                answer => answer.map(|answer| answer.map(|answer| Some(answer.clock_ms))),
+            }
+        };
+        self.call((route.to, false), to, deadline, call).await
+    }
+
     /// Forwards a membership change to the leader.
     pub(crate) async fn change(
         &self,

@@ -132,6 +132,7 @@ mod tests {
             statement: None,
             calendar: None,
             permits: None,
+            time: None,
         }
     }
 

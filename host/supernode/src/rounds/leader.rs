@@ -21,9 +21,10 @@ use kernel::policies::decide::{
     Call, Description, Evaluation, Judgement, LimitSettings, LogLine, Policy, Reward, Slot,
 };
 use kernel::round::SignedPartialReport;
-use kernel::round::leader::{LeaderStep, MergeInput, Stamp};
+use kernel::round::leader::{LeaderStep, MergeInput};
 use kernel::round::merge::PartialError;
 use kernel::round::opening::needed_policies;
+use kernel::time::clock::Stamp;
 use policy::PreparedPolicy;
 use tokio::sync::oneshot;
 
@@ -190,6 +191,7 @@ impl Supernode {
         let new_level = self.group.read(|state| gathered.supported_level(state));
         let name = "settle";
         self.tasks.spawn(name, async move {
+            group.follow_own_clock().await;
             let (settlement_tx, settlement_rx) = oneshot::channel();
             let policy_group = group.clone();
             let decide = move || {
@@ -265,14 +267,14 @@ fn build_settlement(
     events: &Events,
     gathered: &MergeInput,
 ) -> Settle {
-    let stamp = group.stamp();
-    check_clock(stamp, clock_was_off, events);
-    let (inputs, limits) = group.read(|state| {
+    let (stamp, inputs, limits) = group.read(|state| {
+        let stamp = group.stamp_in(state);
         let report = gathered.merge(state);
         let inputs =
             DecisionInputs::gather(state, report, gathered.signed.clone(), stamp.now_ms).without_points_limit();
-        (inputs, policies.limits(state.meta.settings.policy_limits()))
+        (stamp, inputs, policies.limits(state.meta.settings.policy_limits()))
     });
+    check_clock(stamp, clock_was_off, events);
     let (ban, reward) = inputs.policies();
     let ban = prepared(policies, Slot::Ban, ban, &limits);
     let reward = prepared(policies, Slot::Reward, reward, &limits);
@@ -287,11 +289,14 @@ fn build_settlement(
     settle
 }
 
-/// Reports once, in the log and as an event, that this machine's clock is off. See `protocol.md#settlement`.
+/// Reports once, in the log and as an event, that this machine's clock is off. See `protocol.md#time`.
 fn check_clock(stamp: Stamp, was_off: &AtomicBool, events: &Events) {
     let was = was_off.swap(stamp.off_ms.is_some(), Ordering::Relaxed);
     let Some(off_ms) = stamp.off_ms.filter(|_| !was) else { return };
-    tracing::warn!(off_ms, "this machine's clock differs from the cluster's time; set the clock");
+    tracing::warn!(
+        off_ms,
+        "this machine's clock differs from the cluster's time; `pingward status` shows which is wrong"
+    );
     events.publish_clock_offset(stamp.now_ms, off_ms);
 }
 

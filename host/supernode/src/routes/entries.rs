@@ -195,14 +195,16 @@ impl Account {
         seek: Option<Seek<LineKey>>,
         limit: usize,
     ) -> Result<Page<AccountLine, LineKey>, StoreError> {
-        match self.owner {
-            AccountOwner::Key(key) => store.lines(key, self.member, seek, limit),
+        let mut page = match self.owner {
+            AccountOwner::Key(key) => store.lines(key, self.member, seek, limit)?,
             AccountOwner::Treasury => {
                 let Page { items, next, previous } = store.lines_of_treasury(seek, limit)?;
                 let items = items.into_iter().map(AccountLine::from).collect();
-                Ok(Page { items, next, previous })
+                Page { items, next, previous }
             }
-        }
+        };
+        store.correct_dates(&mut page.items)?;
+        Ok(page)
     }
 }
 

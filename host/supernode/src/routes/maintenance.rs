@@ -96,7 +96,7 @@ pub async fn list(
     let now_ms = app.part.group.now_ms();
     let read = move |state: &Cluster| {
         let (windows, links) = filtered_page_of_map(&state.members, seek, limit, |node, member| {
-            let window = MaintenanceWindow::next(member, now_ms)?;
+            let window = MaintenanceWindow::next(member, now_ms, state)?;
             Some(NextMaintenance { node: node.to_string(), name: non_empty(&member.profile.name), window })
         });
         MaintenanceList { windows, links }

@@ -28,7 +28,7 @@ pub(super) async fn status(app: &App, common: Status) -> Result<Response, Proble
             cluster: state.is_created().then(|| meta.cluster.to_string()),
             leader: health.leader.map(|leader| leader.to_string()),
             round: Some(meta.settled.0),
-            // The cluster's time never decreases, so it is at least the last timestamp in the log.
+            // Commands may have been applied since the time was read.
             time_ms: Some(now_ms.max(meta.stamp_ms)),
             suspect: settled.map(|_| meta.suspect),
             group: Some(GroupStatus {

@@ -314,6 +314,19 @@ pub fn write_read_index_request(from: Route) -> pb::ReadIndexRequest {
     pb::ReadIndexRequest { route: Some(write_route(from)) }
 }
 
+/// Reads a request for a replica's clock.
+///
+/// # Errors
+/// [`Malformed`].
+pub fn read_clock_request(from: pb::ReadClockRequest) -> Result<Route, Malformed> {
+    read_route(from.route)
+}
+
+#[must_use]
+pub fn write_clock_request(from: Route) -> pb::ReadClockRequest {
+    pb::ReadClockRequest { route: Some(write_route(from)) }
+}
+
 /// Reads the answer to a request for a read index.
 ///
 /// # Errors

@@ -7,6 +7,7 @@ use kernel::base::standing::Standing;
 use kernel::machine::command::{Command, StartTerm, UpdateSupers};
 use kernel::machine::outcome::{Rejection, Reply};
 use kernel::round::leader::LeaderRounds;
+use kernel::time::clock::StateTime;
 
 use super::{KEPT_ENTRIES, SNAPSHOT_ENTRIES};
 use crate::PlantedBug;
@@ -96,7 +97,7 @@ impl World {
         if self.options.bug == PlantedBug::SettledTwice && is_model && id == 1 && outcome.reply.is_ok() {
             settle_again(&mut process.state, index, command);
         }
-        process.clock.observe(process.state.meta.stamp_ms, now_us);
+        process.clock.observe(StateTime::of(&process.state.meta), now_us);
         match command {
             Command::Settle(settle) if outcome.reply.is_ok() => {
                 process.queues.store(&process.state);
@@ -114,6 +115,7 @@ impl World {
                 if process.leads() && process.raft.term() == lead.term.0 {
                     process.lead = Some(LeaderRounds::new(lead.term, now_us));
                     process.proposed_group = 0;
+                    self.compare_clocks(id);
                     self.propose_supers(id);
                 }
             }
@@ -140,6 +142,7 @@ impl World {
             | Command::ValidatorConnected(_)
             | Command::PolicyReadiness(_)
             | Command::RaiseLevel(_)
+            | Command::AdjustTime(_)
             | Command::Unready(_) => {}
         }
         self.answer_proposal(id, index, term, outcome.reply);

@@ -21,10 +21,11 @@ use kernel::base::id::{NodeId, RoundId, Term};
 use kernel::base::limits::VOID_LAG_DIVISOR;
 use kernel::machine::command::Super as Holder;
 use kernel::machine::state::State;
-use kernel::round::leader::{Clock, LeaderRounds};
+use kernel::round::leader::LeaderRounds;
 use kernel::round::opening::{Availability, Queues};
 use kernel::round::walk::{Carry, Walk};
 use kernel::round::{OpenRound, SeatRow, SignedPartialReport};
+use kernel::time::clock::{Clock, Reading, StateTime};
 
 use crate::net::PeerMessage;
 use crate::raft::{Config, Id, Log, Message, Payload};
@@ -317,7 +318,27 @@ impl World {
         if let Some(now_ms) = process.raft.real().and_then(real::Replica::now_ms) {
             return now_ms;
         }
-        process.clock.stamp(process.state.meta.stamp_ms, wall_ms, now_us).now_ms
+        process.clock.observe(StateTime::of(&process.state.meta), now_us);
+        process.clock.stamp(wall_ms, now_us).now_ms
+    }
+
+    /// Lets the leader compare the clocks of the supers that run. The real Raft does this itself.
+    fn compare_clocks(&mut self, id: Id) {
+        let (wall_ms, now_us) = (self.wall_ms(id), self.now_us);
+        let own = &self.supers[usize::from(id)];
+        let Some(process) = own.process_ref() else { return };
+        let read = |node: NodeId| {
+            let running = (0..).zip(&self.supers).find(|(_, sup)| sup.node == node && sup.process_ref().is_some());
+            running.map_or(Reading::Missing, |(other, _)| Reading::Clock(self.wall_ms(other)))
+        };
+        let voters = process.state.meta.seats.iter().map(|row| row.holder.node);
+        let others: Vec<Reading> = voters.filter(|node| *node != own.node).map(read).collect();
+        let Some(process) = self.supers[usize::from(id)].process_mut() else { return };
+        if process.raft.model().is_some()
+            && let Some(adjust) = process.clock.compare(&process.state.meta, wall_ms, &others, now_us)
+        {
+            self.propose(id, Payload::Command(kernel::machine::command::Command::AdjustTime(adjust)));
+        }
     }
 
     /// Proposes an entry as the leader, and returns its index (0 for the real Raft).

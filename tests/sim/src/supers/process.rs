@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use kernel::base::id::{RoundId, Term};
-use kernel::round::leader::Clock;
 use kernel::round::opening::{Availability, Queues};
 use kernel::round::walk::Carry;
+use kernel::time::clock::Clock;
 
 use super::{DiskContents, Process, ProcessState, Replica};
 use crate::Micros;

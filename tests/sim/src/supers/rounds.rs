@@ -260,6 +260,7 @@ impl World {
         if !is_ours || process.state.meta.settled.next() != gathered.open.round {
             return;
         }
+        self.compare_clocks(id);
         let now_ms = self.stamp(id);
         let state = &self.supers[usize::from(id)].process_ref().expect("it runs").state;
         let report = apply_bug(self.options.bug, gathered.merge(state), state);

@@ -14,6 +14,7 @@ use serde_json::json;
 
 use super::backup::{Backup, Restore};
 use super::set::Set;
+use super::time::Time;
 
 const MEMBERS: &str = "/v1/cluster/members";
 
@@ -25,6 +26,7 @@ pub enum Cluster {
     Promote(Promote),
     Remove(Remove),
     Set(Set),
+    Time(Time),
     Backup(Backup),
     Restore(Restore),
 }
@@ -37,6 +39,7 @@ impl Cluster {
             Self::Promote(promote) => promote.run().await,
             Self::Remove(remove) => remove.run().await,
             Self::Set(set) => set.run().await,
+            Self::Time(time) => time.run().await,
             Self::Backup(backup) => backup.run().await,
             Self::Restore(restore) => restore.run(),
         }

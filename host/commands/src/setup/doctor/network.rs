@@ -153,7 +153,7 @@ async fn check_supers(
         match answer {
             Ok(None) => {}
             Ok(Some((description, port))) => {
-                clock.get_or_insert(description.clock_ahead_ms);
+                clock.get_or_insert((description.clock_ahead_ms, description.suspected_offset_ms));
                 findings.push(judge_super(&to, &config.cluster_id, &description));
                 let follower_port = Some(port).filter(|_| config.role == Role::Follower);
                 let mismatch = advertised.as_ref().and_then(|advertised| advertised.judge(&to, &description));
@@ -264,13 +264,20 @@ fn judge_reach(address: &str, description: &Description, follower_port: Option<u
     })
 }
 
-fn judge_clock(ahead_ms: i64) -> Finding {
+/// `suspected_ms`: see [`Description::suspected_offset_ms`].
+fn judge_clock((ahead_ms, suspected_ms): (i64, Option<i64>)) -> Finding {
     if ahead_ms.unsigned_abs() <= CLOCK_TOLERANCE_MS {
         return Finding::ok("clock", "it agrees with the cluster's time");
     }
     let direction = if ahead_ms > 0 { "ahead of" } else { "behind" };
     let detail = format!("it is {} {direction} the cluster's time", format_duration(ahead_ms.unsigned_abs()));
-    Finding::warning("clock", detail, "switch on NTP: timedatectl set-ntp true")
+    // A clock that is nearer to the time that the supers suspect than to the cluster's time supports their doubt.
+    let hint = if suspected_ms.is_some_and(|suspected_ms| ahead_ms.abs_diff(suspected_ms) < ahead_ms.unsigned_abs()) {
+        "the cluster's time is probably the wrong one: tell its operator, who sees the cure in `pingward status`"
+    } else {
+        "this machine's clock is probably the wrong one; switch on NTP: timedatectl set-ntp true"
+    };
+    Finding::warning("clock", detail, hint)
 }
 
 #[cfg(test)]
@@ -284,6 +291,7 @@ mod tests {
             cluster: Some(ClusterId { id: "lab".into(), ..ClusterId::default() }),
             time_ms: 0,
             clock_ahead_ms: 0,
+            suspected_offset_ms: None,
             release: RELEASE.into(),
             accept_versions: None,
             requires_declared_port: true,
@@ -337,6 +345,12 @@ mod tests {
         assert_eq!(judge_super("a:1", "other", &same).verdict, Verdict::Problem);
         let from_port = |port| judge_reach("a:1", &same, Some(port)).unwrap().verdict;
         assert_eq!([4_000, 7_101].map(from_port), [Verdict::Ok, Verdict::Problem]);
-        assert_eq!(judge_clock(-7_200_000).detail, "it is 2 h 0 min behind the cluster's time");
+    }
+
+    #[test]
+    fn the_hint_names_the_clock_that_is_wrong() {
+        assert_eq!(judge_clock((-7_200_000, None)).detail, "it is 2 h 0 min behind the cluster's time");
+        let blames_cluster = |suspected_ms| !format!("{:?}", judge_clock((-7_200_000, suspected_ms))).contains("NTP");
+        assert_eq!([None, Some(-7_260_000), Some(7_200_000)].map(blames_cluster), [false, true, false]);
     }
 }

@@ -280,6 +280,16 @@ pub enum Operation {
         #[n(1)]
         applicant: Applicant,
     },
+    /// Sets the cluster's time back to that of the supers' clocks. From feature level 5 on.
+    #[n(90)]
+    RewindTime {
+        /// The current time as the operator knows it, ms since 1970. The clocks must be close to it.
+        #[n(0)]
+        true_ms: u64,
+    },
+    /// Confirms the jumps of the cluster's time. From feature level 5 on.
+    #[n(91)]
+    ConfirmTime,
 }
 
 /// One line of a compensation.

@@ -31,6 +31,7 @@ impl Command {
             Self::ValidatorConnected(_) => "came",
             Self::PolicyReadiness(_) => "able",
             Self::RaiseLevel(_) => "raise",
+            Self::AdjustTime(_) => "adjust_time",
             Self::OperateOnce(_) => "operate_once",
         }
     }
@@ -60,6 +61,7 @@ impl Command {
                 | Self::UpdateSupers(_)
                 | Self::Restore(_)
                 | Self::RaiseLevel(_)
+                | Self::AdjustTime(_)
         )
     }
 
@@ -83,6 +85,7 @@ impl Command {
             Self::Transfer(transfer) => &mut transfer.now_ms,
             Self::Evidence(evidence) => &mut evidence.now_ms,
             Self::RaiseLevel(raise) => &mut raise.now_ms,
+            Self::AdjustTime(adjust) => &mut adjust.now_ms,
             Self::OperateOnce(once) => &mut once.operate.now_ms,
             Self::Chunk(_)
             | Self::Ready(_)

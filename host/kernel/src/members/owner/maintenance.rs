@@ -7,7 +7,7 @@ use minicbor::{Decode, Encode};
 
 use crate::base::limits::{MAINTENANCE_AHEAD_MS, MAINTENANCE_PERIOD_MS, MAINTENANCE_WINDOWS};
 use crate::machine::settings::Settings;
-use crate::machine::state::State;
+use crate::machine::state::{Meta, State};
 use crate::members::Member;
 
 /// A period of maintenance.
@@ -22,6 +22,13 @@ pub struct Window {
 }
 
 impl Window {
+    /// Whether it contains `now_ms`, by any of the [possible times](Meta::possible_offsets_ms).
+    #[must_use]
+    pub fn is_active(self, meta: &Meta, now_ms: u64) -> bool {
+        let mut times = meta.possible_offsets_ms().map(|offset_ms| now_ms.saturating_add_signed(offset_ms));
+        times.any(|time_ms| (self.start_ms..self.end_ms).contains(&time_ms))
+    }
+
     fn overlap_ms(self, from_ms: u64, to_ms: u64) -> u64 {
         self.end_ms.min(to_ms).saturating_sub(self.start_ms.max(from_ms))
     }
@@ -88,7 +95,9 @@ impl State {
     /// Whether a member has maintenance between the start of the first unsettled round and `until_ms`.
     #[must_use]
     pub fn is_in_maintenance(&self, member: &Member, until_ms: u64) -> bool {
-        covers_round(member.windows(), &self.meta.settings, self.meta.settled_ms, until_ms)
+        let (meta, windows) = (&self.meta, member.windows());
+        !windows.is_empty()
+            && covers_round(windows, &meta.settings, (meta.settled_ms, until_ms), meta.possible_offsets_ms())
     }
 
     /// Whether a member has maintenance within the next `rounds` unsettled rounds. Its silence is then no evidence of a
@@ -98,12 +107,31 @@ impl State {
     }
 }
 
-/// Whether a window overlaps the time from the start of the round after the settlement at `settled_ms` until `until_ms`.
-pub(crate) fn covers_round(windows: &[Window], settings: &Settings, settled_ms: u64, until_ms: u64) -> bool {
-    // A round opens up to one ping timeout before the round before it is settled.
-    let from_ms = settled_ms.saturating_sub(settings.timeout_ms());
-    let next = windows.get(windows.partition_point(|window| window.end_ms <= from_ms));
-    next.is_some_and(|window| window.start_ms < until_ms)
+/// Whether a window overlaps the time from the start of the round after the settlement at `settled_ms` until `until_ms`,
+/// by any of the [possible times](Meta::possible_offsets_ms).
+fn covers_round(
+    windows: &[Window],
+    settings: &Settings,
+    (settled_ms, until_ms): (u64, u64),
+    mut offsets_ms: impl Iterator<Item = i64>,
+) -> bool {
+    offsets_ms.any(|offset_ms| {
+        // A round opens up to one ping timeout before the round before it is settled.
+        let from_ms = settled_ms.saturating_sub(settings.timeout_ms()).saturating_add_signed(offset_ms);
+        let next = windows.get(windows.partition_point(|window| window.end_ms <= from_ms));
+        next.is_some_and(|window| window.start_ms < until_ms.saturating_add_signed(offset_ms))
+    })
+}
+
+/// The earliest time that a super's clock shows while no majority agrees with the cluster's time; else `now_ms`.
+fn earliest_clock_ms(meta: &Meta, now_ms: u64) -> u64 {
+    now_ms.saturating_add_signed(meta.clock_offsets_ms().iter().copied().fold(0, i64::min))
+}
+
+/// The time by which past windows leave the quota. A wrong time must not make the cluster forget them.
+#[must_use]
+pub fn quota_time_ms(meta: &Meta, now_ms: u64) -> u64 {
+    now_ms.saturating_add_signed(meta.possible_offsets_ms().fold(0, i64::min))
 }
 
 /// The windows that still count towards the quota.
@@ -133,13 +161,14 @@ pub(super) fn plan(
     start_ms: Option<u64>,
     duration_ms: u64,
     now_ms: u64,
-    settings: &Settings,
+    meta: &Meta,
 ) -> Result<Window, MaintenanceError> {
-    let windows = counted(windows, now_ms);
-    let earliest_ms = now_ms.saturating_add(settings.interval_ms);
+    let (settings, windows) = (&meta.settings, counted(windows, quota_time_ms(meta, now_ms)));
+    let earliest_ms = earliest_clock_ms(meta, now_ms).saturating_add(settings.interval_ms);
     let latest_ms = now_ms.saturating_add(MAINTENANCE_AHEAD_MS);
     // A whole second, because people name a window by the start that they see.
-    let start_ms = start_ms.unwrap_or_else(|| earliest_ms.div_ceil(1_000).saturating_mul(1_000));
+    let next_round_ms = now_ms.saturating_add(settings.interval_ms);
+    let start_ms = start_ms.unwrap_or_else(|| next_round_ms.div_ceil(1_000).saturating_mul(1_000));
     if !(earliest_ms..=latest_ms).contains(&start_ms) {
         return Err(MaintenanceError::Start { earliest_ms, latest_ms });
     }

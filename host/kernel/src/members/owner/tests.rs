@@ -7,6 +7,7 @@ use crate::base::limits::{MAINTENANCE_WINDOWS, OBJECTION_BYTES, OPEN_OBJECTIONS}
 use crate::base::standing::Standing;
 use crate::machine::command::{Command, Leave, Operation, RaiseLevel};
 use crate::machine::settings::Settings;
+use crate::machine::state::Meta;
 use crate::policies::columns::DecisionInputs;
 use crate::policies::decide::{Slot, flag};
 use crate::round::guard;
@@ -127,7 +128,7 @@ proptest! {
             let mut next = days;
             next[start..start + length].iter_mut().for_each(|day| *day += 1);
             let fits = !next.contains(&2) && next.windows(30).all(|period| period.iter().sum::<u8>() <= 7);
-            let planned = maintenance::plan(&windows, Some(start as u64 * DAY), length as u64 * DAY, 0, &settings);
+            let planned = maintenance::plan(&windows, Some(start as u64 * DAY), length as u64 * DAY, 0, &Meta { settings: settings.clone(), ..Meta::default() });
             prop_assert_eq!(planned.is_ok(), fits);
             if let Ok(window) = planned {
                 maintenance::insert(&mut windows, window, 0);

@@ -25,5 +25,6 @@ mod short_ids;
 mod socket;
 mod stage;
 mod tags;
+mod time;
 mod unsent;
 mod web;

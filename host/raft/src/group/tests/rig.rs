@@ -284,9 +284,19 @@ impl Node {
         may_create_cluster: bool,
         change: impl FnOnce(&mut GroupOptions),
     ) -> Self {
+        Self::start_with_clock(network, setup, may_create_cluster, change, Arc::new(crate::time::SystemClock)).await
+    }
+
+    pub(crate) async fn start_with_clock(
+        network: &Arc<TestNetwork>,
+        setup: &SuperSetup,
+        may_create_cluster: bool,
+        change: impl FnOnce(&mut GroupOptions),
+        clock: Arc<dyn crate::WallClock>,
+    ) -> Self {
         let mut options = group_options(setup, connector(network, setup), may_create_cluster);
         change(&mut options);
-        let group = in_time(Group::open(options)).await.unwrap();
+        let group = in_time(Group::open_with_clock(options, clock)).await.unwrap();
         let (listener, pipes) = mpsc::channel(64);
         network.listeners.lock().unwrap().insert(setup.address(), (setup.key(), listener));
         let incoming = ReceiverStream::new(pipes);

@@ -5,7 +5,7 @@ import { capitalize, count, nodeName } from "../lib/format.js";
 import { useResource } from "../lib/resource.js";
 import { Loaded, Notice } from "./basics.js";
 import { actionButton } from "./dialog.js";
-import { acceptLoss, answerObjection } from "./node-actions.js";
+import { acceptLoss, answerObjection, confirmTime } from "./node-actions.js";
 import { acceptMoves, rollBack } from "./policy-actions.js";
 
 const CAUSES = {
@@ -16,8 +16,10 @@ const CAUSES = {
   disagreement: "The supers disagree about many nodes: check their networks.",
 };
 
-export const alertNotice = ({ summary, hint }) =>
-  html`<${Notice} tone="bad" title=${capitalize(summary)} hint=${hint} />`;
+export const alertNotice = ({ code, summary, hint }) =>
+  code === "time_jumped"
+    ? html`<${Notice} tone="warn" title=${capitalize(summary)} hint=${hint}>${actionButton(confirmTime)}<//>`
+    : html`<${Notice} tone="bad" title=${capitalize(summary)} hint=${hint} />`;
 
 export const heldNotice = (slot) => html`
   <${Notice} tone="bad" title="The ${slot} policy wants to exclude more nodes than the guardrails allow"

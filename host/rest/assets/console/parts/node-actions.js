@@ -57,6 +57,21 @@ export const answerObjection = (node, accept) => ({
   }),
 });
 
+export const confirmTime = {
+  label: "Confirm the time",
+  title: "Confirm that the cluster's time is right",
+  async preview() {
+    const status = await get("v1/status");
+    return {
+      effect: html`<p>The cluster's time is ${new Date(status.time_ms).toUTCString()}. It will not follow the clock back.</p>`,
+      async apply(reason, key) {
+        await send("POST", "v1/cluster/time/confirm", { reason }, { key });
+        return "The time is confirmed.";
+      },
+    };
+  },
+};
+
 export const acceptLoss = {
   label: "Accept the loss",
   title: "Confirm that the missing nodes are really down",

@@ -51,7 +51,8 @@ function Problems({ status }) {
       html`<${Notice} tone="warn" title="Your node missed the last round" />`,
     status.warning && html`<${Notice} tone="warn" title=${capitalize(status.warning)} />`,
     offMs &&
-      html`<${Notice} tone="warn" title="The clock is off by ${duration(Math.abs(offMs))}" hint="Synchronise it with NTP." />`,
+      html`<${Notice} tone="warn" title="The clock differs from the super's by ${duration(Math.abs(offMs))}"
+        hint="Synchronise it with NTP. If it is right, tell the operator." />`,
     storageNotice(status),
   ].filter(Boolean);
   if (notices.length > 0) return notices;

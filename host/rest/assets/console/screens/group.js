@@ -10,7 +10,7 @@ import { Card, Facts, Loaded, Notice, Page, Stat, badge, code, connection, nodeL
 import { openSignIn } from "../parts/dialog.js";
 import { Table } from "../parts/table.js";
 
-const GROUP_ALERTS = ["super_silent", "no_majority", "no_rounds", "state_diverged", "clock_off"];
+const GROUP_ALERTS = ["super_silent", "no_majority", "no_rounds", "state_diverged", "clock_off", "time_jumped"];
 const OPERATOR_COLUMNS = {
   Lag: (row) => (row.lag == null ? NONE : count(row.lag, "entry", "entries")),
   Address: (row) => code(row.address),

@@ -1,0 +1,189 @@
+//! The cluster's time as one super knows it, and the leader's comparison with the clocks of all supers.
+//!
+//! Every super calls [`Clock::observe`] after it has applied commands, and [`Clock::stamp`] for the time. The leader
+//! also calls [`Clock::compare`], at the start of its term and then about once a second.
+//!
+//! Invariant: one clock of a group moves the time by at most [`CLOCK_AGREES_MS`], whether its super leads or not.
+
+use alloc::vec::Vec;
+
+use super::{AdjustTime, ClockOffsets, offset_ms};
+use crate::base::id::{LogIndex, RoundId};
+use crate::base::limits::{CLOCK_AGREES_MS, CLOCK_OFF_MS, CLOCK_STEADY_MS};
+use crate::machine::features::FeatureLevel;
+use crate::machine::state::Meta;
+
+/// A super that has not compared the clocks for this long is no longer the leader, µs.
+const COMPARISON_VALID_US: u64 = 10_000_000;
+
+/// The cluster time that a leader writes into a command.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Stamp {
+    /// Ms since 1970.
+    pub now_ms: u64,
+    /// Set if this machine's clock is off by more than [`CLOCK_OFF_MS`]: the deviation, ms, positive if the clock is
+    /// ahead. It is shown in the log, in an event and in `status`.
+    pub off_ms: Option<i64>,
+}
+
+/// The part of the state that a [`Clock`] follows.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct StateTime {
+    stamp_ms: u64,
+    changed_at: LogIndex,
+    settled: RoundId,
+}
+
+impl StateTime {
+    #[must_use]
+    pub fn of(meta: &Meta) -> Self {
+        Self { stamp_ms: meta.stamp_ms, changed_at: meta.time_changed_at(), settled: meta.settled }
+    }
+}
+
+/// The clock of another voting super.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Reading {
+    /// What it shows now, ms since 1970.
+    Clock(u64),
+    /// The super runs a release that does not report its clock.
+    Unsupported,
+    /// The super did not answer.
+    Missing,
+}
+
+/// The cluster time on one super. Times in µs are from the caller's monotonic clock; its zero does not matter.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Clock {
+    /// The state at the last observation; `None` before the first.
+    seen: Option<StateTime>,
+    /// A known cluster time, ms since 1970, and when it was current, µs.
+    base: (u64, u64),
+    /// Whether a round was settled since the first observation. Until then the cluster may have been down for long.
+    is_running: bool,
+    /// When the clocks of a majority were last compared here, µs.
+    compared_us: Option<u64>,
+    /// While the majority is behind: its offset from the monotonic clock, ms, and since when that is constant, µs.
+    steady: Option<(i64, u64)>,
+    /// Whether the time runs at half speed, so that the majority catches up.
+    is_slewing: bool,
+}
+
+impl Clock {
+    /// Notes the state, at the start and after commands were applied.
+    pub fn observe(&mut self, time: StateTime, now_us: u64) {
+        let is_newer = self.seen.is_none_or(|seen| {
+            // The leader's own stamps are already old when they are applied.
+            let is_own = self.leads(now_us) && time.stamp_ms <= self.elapsed_to(now_us).saturating_add(CLOCK_OFF_MS);
+            time.changed_at != seen.changed_at || time.stamp_ms != seen.stamp_ms && !is_own
+        });
+        if is_newer {
+            self.base = (time.stamp_ms, now_us);
+        }
+        self.is_running |= self.seen.is_some_and(|seen| seen.settled != time.settled);
+        self.seen = Some(time);
+    }
+
+    /// The stamp of a new command. `clock_ms` is this machine's clock, which is used only if it agrees with the last
+    /// known time plus the elapsed time, or if the cluster does not exist yet.
+    #[must_use]
+    pub fn stamp(&self, clock_ms: u64, now_us: u64) -> Stamp {
+        let (last_ms, expected_ms) = (self.last_ms(), self.elapsed_to(now_us));
+        let is_used = last_ms == 0 || clock_ms.abs_diff(expected_ms) <= CLOCK_AGREES_MS;
+        let now_ms = last_ms.max(if is_used { clock_ms } else { expected_ms });
+        // After a start, a clock that is ahead may only show how long the cluster was down.
+        let is_known = self.is_running || self.compared_us.is_some() || clock_ms < now_ms;
+        let off_ms = Some(offset_ms(now_ms, clock_ms)).filter(|off_ms| is_known && is_off(*off_ms));
+        Stamp { now_ms, off_ms }
+    }
+
+    /// Whether this super has seen a settlement since its start. If not, it must compare the clocks before it opens a
+    /// round.
+    #[must_use]
+    pub const fn is_running(&self) -> bool {
+        self.is_running
+    }
+
+    /// Compares the clocks of the voting supers with the cluster's time, and follows their majority. `clock_ms` is the
+    /// leader's clock, and `others` has one reading for each other voter. Returns the command to propose, if any.
+    pub fn compare(&mut self, meta: &Meta, clock_ms: u64, others: &[Reading], now_us: u64) -> Option<AdjustTime> {
+        self.observe(StateTime::of(meta), now_us);
+        let now_ms = self.elapsed_to(now_us).max(self.last_ms());
+        let read = |reading: &Reading| match reading {
+            Reading::Clock(other_ms) => Some(*other_ms),
+            // As its own release would, such a super lets the leader end a downtime, and opposes any other jump.
+            Reading::Unsupported => Some(if self.is_running { now_ms } else { clock_ms }),
+            Reading::Missing => None,
+        };
+        let mut clocks: Vec<u64> = others.iter().filter_map(read).chain([clock_ms]).collect();
+        clocks.sort_unstable();
+        let quorum = others.len().div_ceil(2) + 1;
+        // A majority is at least at the first time, and a majority is at most at the second.
+        let (at_least_ms, at_most_ms) = (*clocks.get(clocks.len().checked_sub(quorum)?)?, *clocks.get(quorum - 1)?);
+        let majority_ms = now_ms.max(at_least_ms).min(at_most_ms);
+        let offset = offset_ms(now_ms, majority_ms);
+        self.compared_us = Some(now_us);
+
+        let has_corrections = meta.level >= FeatureLevel::FIVE;
+        let unconfirmed_ms = meta.stamp_ms.saturating_sub(meta.confirmed_ms());
+        let may_return = unconfirmed_ms > 0 && offset.unsigned_abs() <= unconfirmed_ms.saturating_add(CLOCK_OFF_MS);
+        let is_followed = offset > 0 || !is_off(offset) || may_return;
+        let jump_ms = if is_followed && is_off(offset) && has_corrections { offset } else { 0 };
+        self.slew(Some(majority_ms).filter(|_| !is_followed), now_us);
+        if is_followed && jump_ms == 0 {
+            self.base = (majority_ms, now_us);
+        }
+
+        let new_ms = if is_followed { majority_ms } else { now_ms };
+        let offsets = clocks.iter().map(|clock_ms| offset_ms(new_ms, *clock_ms));
+        let mut differing_ms: Vec<i64> = offsets.filter(|off_ms| is_off(*off_ms)).collect();
+        if clocks.len() - differing_ms.len() >= quorum {
+            differing_ms.clear();
+        }
+        let clocks = ClockOffsets { majority_ms: Some(offset).filter(|_| !is_followed), differing_ms };
+        let is_due = has_corrections && (jump_ms != 0 || !clocks.is_stored_in(meta));
+        is_due.then(|| AdjustTime { now_ms, after: meta.time_changed_at(), jump_ms, clocks })
+    }
+
+    /// Runs the time at half speed if the majority is behind, at `behind_ms`, and has not been set for a while.
+    fn slew(&mut self, behind_ms: Option<u64>, now_us: u64) {
+        self.steady = behind_ms.map(|behind_ms| {
+            let offset = offset_ms(now_us / 1_000, behind_ms);
+            self.steady.filter(|(first, _)| first.abs_diff(offset) <= CLOCK_AGREES_MS).unwrap_or((offset, now_us))
+        });
+        let is_slewing = self.steady.is_some_and(|(_, since)| now_us.saturating_sub(since) / 1_000 >= CLOCK_STEADY_MS);
+        if is_slewing != self.is_slewing {
+            self.base = (self.elapsed_to(now_us), now_us);
+            self.is_slewing = is_slewing;
+        }
+    }
+
+    fn leads(&self, now_us: u64) -> bool {
+        self.compared_us.is_some_and(|at_us| now_us.saturating_sub(at_us) <= COMPARISON_VALID_US)
+    }
+
+    fn last_ms(&self) -> u64 {
+        self.seen.map_or(0, |seen| seen.stamp_ms)
+    }
+
+    /// The last known time plus the elapsed time, ms since 1970.
+    fn elapsed_to(&self, now_us: u64) -> u64 {
+        let (base_ms, base_us) = self.base;
+        base_ms.saturating_add(now_us.saturating_sub(base_us) / if self.is_slewing { 2_000 } else { 1_000 })
+    }
+}
+
+impl ClockOffsets {
+    /// Whether the state has these offsets, apart from the noise of readings.
+    fn is_stored_in(&self, meta: &Meta) -> bool {
+        let are_close = |new: &[i64], old: &[i64]| {
+            new.len() == old.len() && new.iter().zip(old).all(|(new, old)| new.abs_diff(*old) <= CLOCK_AGREES_MS)
+        };
+        are_close(self.majority_ms.as_slice(), meta.majority_offset_ms().as_slice())
+            && are_close(&self.differing_ms, meta.clock_offsets_ms())
+    }
+}
+
+const fn is_off(offset_ms: i64) -> bool {
+    offset_ms.unsigned_abs() > CLOCK_OFF_MS
+}
