@@ -6,12 +6,16 @@ use std::io::{self, Write as _};
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
+use store::FileKind;
+
 /// Name of the state's file in the data folder.
-pub const STATE_FILE: &str = "super.redb";
+pub const STATE_FILE: &str = FileKind::State.name();
 /// Name of the log's file in the data folder.
-pub const LOG_FILE: &str = "raft.redb";
+pub const LOG_FILE: &str = FileKind::Log.name();
 /// The file in the data folder with the records of the current cluster incarnation.
-pub const RECORDS_FILE: &str = "records.redb";
+pub const RECORDS_FILE: &str = FileKind::Records.name();
+/// The name under which a node stores its last damaged file of records.
+pub const DAMAGED_RECORDS_FILE: &str = "records.redb.damaged";
 /// The file in the data folder with the problems that the node has reported to its hooks.
 pub const NOTIFIED_FILE: &str = "notified.json";
 /// Name of the token's file in the data folder.

@@ -1,29 +1,39 @@
 //! Records of earlier cluster incarnations. After a restore, the cluster numbers its records from the start again. A
 //! node then renames its file of records and begins a new one. The archived records stay readable.
+//!
+//! A damaged file of records is also renamed, and the node fetches the records again.
 
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use api::directory::parse_genesis;
 use kernel::base::id::{Digest, Genesis};
-use net::files::RECORDS_FILE;
-use store::{Disk, Records, StoreError};
+use net::files::{DAMAGED_RECORDS_FILE, RECORDS_FILE};
+use store::{Damage, Disk, Records, StoreError};
 use wire::records::{RecordWithProof, record_with_proof};
+
+use crate::retention::RetentionLimits;
 
 /// Maximum number of retries while another process has locked the file. The previous process of this node may still be
 /// stopping.
 const TRIES: u32 = 50;
 /// Wait between two of these retries.
 const WAIT: Duration = Duration::from_millis(100);
+/// No node sends the records of an earlier incarnation again.
+const REMEDY: &str = "stop the node, then copy this file from another stopped node, or delete it";
 
 /// The archived records of a node. Clones share the open files.
 #[derive(Clone, Debug, Default)]
 pub struct Archive {
     folder: Option<PathBuf>,
-    open: Arc<Mutex<BTreeMap<Genesis, Arc<Records>>>>,
+    open: Arc<Mutex<BTreeMap<Genesis, ArchivedFile>>>,
 }
+
+/// Damage is stored too, because each attempt to open a file reads all of it.
+type ArchivedFile = Result<(Disk, Arc<Records>), Damage>;
 
 impl Archive {
     /// Creates the archive of a data folder. Without a folder, the archive is empty.
@@ -38,17 +48,22 @@ impl Archive {
     /// [`StoreError`].
     pub fn records_of(&self, genesis: Genesis) -> Result<Option<Arc<Records>>, StoreError> {
         let mut open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(records) = open.get(&genesis) {
-            return Ok(Some(Arc::clone(records)));
-        }
-        let Some(file) =
-            self.folder.as_ref().map(|folder| folder.join(file_name(genesis))).filter(|file| file.exists())
-        else {
-            return Ok(None);
+        let archived = match open.entry(genesis) {
+            Entry::Occupied(archived) => archived.into_mut(),
+            Entry::Vacant(archived) => {
+                let file = self.folder.as_ref().map(|folder| folder.join(file_name(genesis)));
+                let Some(disk) = file.filter(|file| file.exists()).map(Disk::file) else { return Ok(None) };
+                archived.insert(match Records::open(&disk, genesis) {
+                    Ok(records) => Ok((disk, Arc::new(records))),
+                    Err(StoreError::DamagedFile(damage)) => Err(report(damage)),
+                    Err(error) => return Err(error),
+                })
+            }
         };
-        let records = Arc::new(Records::open(&Disk::file(file), genesis)?);
-        open.insert(genesis, Arc::clone(&records));
-        Ok(Some(records))
+        if let Some(damage) = archived.as_ref().ok().and_then(|(disk, _)| disk.damage()) {
+            *archived = Err(report(damage));
+        }
+        Ok(Some(archived.clone()?.1))
     }
 
     /// The incarnations whose records are archived here.
@@ -61,13 +76,18 @@ impl Archive {
         names.filter_map(genesis).collect()
     }
 
-    /// Finds a record of an earlier incarnation by its digest.
+    /// Finds a record of an earlier incarnation by its digest. Skips damaged files, because the caller can still find
+    /// the record on another node.
     ///
     /// # Errors
     /// [`StoreError`].
     pub fn find(&self, digest: &Digest) -> Result<Option<RecordWithProof>, StoreError> {
         for genesis in self.incarnations() {
-            let Some(records) = self.records_of(genesis)? else { continue };
+            let records = match self.records_of(genesis) {
+                Ok(Some(records)) => records,
+                Ok(None) | Err(StoreError::DamagedFile(_)) => continue,
+                Err(error) => return Err(error),
+            };
             if let Some((batch, index)) = records.by_digest(digest)? {
                 return Ok(record_with_proof(&batch, index));
             }
@@ -76,37 +96,66 @@ impl Archive {
     }
 }
 
+fn report(damage: Damage) -> Damage {
+    let damage = Damage { remedy: REMEDY, ..damage };
+    tracing::error!(%damage, "cannot read archived records");
+    damage
+}
+
 fn file_name(genesis: Genesis) -> String {
     format!("records-{genesis}.redb")
 }
 
-/// Opens the records of a cluster incarnation. If the current file belongs to another incarnation, that file is
-/// archived. An archived file of the requested incarnation then becomes the current one.
+/// Opens the records of a cluster incarnation, and applies the limits. If the current file belongs to another
+/// incarnation, that file is archived. An archived file of the requested incarnation then becomes the current one. A
+/// damaged file is moved aside, and a new one begins.
 ///
 /// # Errors
 /// [`StoreError`].
-pub async fn open(folder: &Path, genesis: Genesis) -> Result<Records, StoreError> {
+pub async fn open(folder: &Path, genesis: Genesis, limits: RetentionLimits) -> Result<Records, StoreError> {
+    let folder = folder.to_owned();
+    let opening = tokio::task::spawn_blocking(move || {
+        let mut records = open_current(&folder, genesis)?;
+        limits.shrink(&mut records);
+        Ok(records)
+    });
+    opening.await.map_err(|error| StoreError::CannotOpen { path: RECORDS_FILE.into(), source: error.into() })?
+}
+
+fn open_current(folder: &Path, genesis: Genesis) -> Result<Records, StoreError> {
     let (file, archived) = (folder.join(RECORDS_FILE), folder.join(file_name(genesis)));
-    let mut tries = 0;
+    let rename = |from: &Path, to: &Path| {
+        std::fs::rename(from, to).map_err(|source| StoreError::CannotOpen { path: from.to_owned(), source })
+    };
+    let (mut tries, mut was_damaged) = (0, false);
     loop {
         // The current file is also missing if an earlier process ended right after it had archived that file.
         if !file.exists() && archived.exists() {
-            std::fs::rename(&archived, &file)
-                .map_err(|source| StoreError::CannotOpen { path: archived.clone(), source })?;
+            rename(&archived, &file)?;
         }
         match Records::open(&Disk::file(&file), genesis) {
             Err(StoreError::OtherCluster { found, .. }) => {
                 let archive_file = folder.join(file_name(found));
-                std::fs::rename(&file, &archive_file)
-                    .map_err(|source| StoreError::CannotOpen { path: archive_file.clone(), source })?;
+                rename(&file, &archive_file)?;
                 tracing::info!(
                     file = %archive_file.display(),
                     "archived the records of an earlier cluster incarnation; they stay readable"
                 );
             }
+            // The file is not deleted, because it may have records that no other node stores. A validator sees that
+            // the new file has no signed roots, and abstains from all existing batches.
+            Err(StoreError::DamagedFile(damage)) if !was_damaged => {
+                was_damaged = true;
+                let moved_to = folder.join(DAMAGED_RECORDS_FILE);
+                rename(&file, &moved_to)?;
+                tracing::error!(
+                    file = damage.file, why = damage.what, moved_to = %moved_to.display(),
+                    "the file of records is damaged; fetching the records again. Check the disk"
+                );
+            }
             Err(StoreError::InUse { .. }) if tries < TRIES => {
                 tries += 1;
-                tokio::time::sleep(WAIT).await;
+                std::thread::sleep(WAIT);
             }
             opened => return opened,
         }
@@ -116,6 +165,35 @@ pub async fn open(folder: &Path, genesis: Genesis) -> Result<Records, StoreError
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    async fn open(folder: &Path, genesis: Genesis) -> Result<Records, StoreError> {
+        super::open(folder, genesis, RetentionLimits::of(&config::RecordsConfig::default())).await
+    }
+
+    fn truncate(file: &Path) {
+        std::fs::File::options().write(true).open(file).unwrap().set_len(5_000).unwrap();
+    }
+
+    #[tokio::test]
+    async fn a_damaged_file_is_moved_aside_and_the_new_one_is_fresh() {
+        let (dir, genesis) = (tempfile::tempdir().unwrap(), Genesis([1; 16]));
+        open(dir.path(), genesis).await.unwrap().set_abstain_to(0).unwrap();
+        truncate(&dir.path().join(RECORDS_FILE));
+        assert!(open(dir.path(), genesis).await.unwrap().is_fresh().unwrap());
+        assert_eq!(dir.path().join(DAMAGED_RECORDS_FILE).metadata().unwrap().len(), 5_000);
+    }
+
+    #[tokio::test]
+    async fn a_damaged_archive_is_named_and_does_not_fail_other_searches() {
+        let (dir, old) = (tempfile::tempdir().unwrap(), Genesis([1; 16]));
+        drop(open(dir.path(), old).await.unwrap());
+        drop(open(dir.path(), Genesis([2; 16])).await.unwrap());
+        truncate(&dir.path().join(file_name(old)));
+        let archive = Archive::new(Some(dir.path()));
+        let error = archive.records_of(old).unwrap_err().to_string();
+        assert!(error.contains(&file_name(old)) && error.ends_with(REMEDY), "{error}");
+        assert!(archive.find(&Digest([1; 32])).unwrap().is_none());
+    }
 
     #[tokio::test]
     async fn records_of_another_incarnation_are_archived_and_restored() {

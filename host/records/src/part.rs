@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use api::directory::Directory;
 use api::events::Events;
-use api::problem::Problem;
+use api::problem::{Code, Problem};
 use api::view::{Check, RecordsStatus, Status};
 use kernel::base::id::{ClusterId, LogIndex};
 use net::tasks::{Tasks, infallible};
@@ -32,6 +32,8 @@ pub struct RecordsPart {
     pub sync: watch::Receiver<Option<RecordSync>>,
     /// The stored records.
     pub store: watch::Receiver<Option<Arc<Records>>>,
+    /// Why `store` is still `None`, although the cluster has records.
+    pub open_failure: watch::Receiver<Option<String>>,
     /// The stored records of earlier cluster incarnations.
     pub archive: Archive,
     /// The log index up to which sealed batches are stored.
@@ -64,9 +66,22 @@ impl RecordsPart {
     /// Checks whether records can be written to disk. A node that stores no records passes.
     #[must_use]
     pub fn check(&self) -> Check {
+        Check::required("keeps_records", self.failure().map(|why| format!("no records are stored: {why}")))
+    }
+
+    fn failure(&self) -> Option<String> {
         let failure = self.store.borrow().as_ref().and_then(|store| store.failure());
-        let why = failure.map(|why| format!("no records are stored: {why}; free disk space to continue"));
-        Check::required("keeps_records", why)
+        failure.or_else(|| self.open_failure.borrow().clone())
+    }
+
+    /// The stored records; `None` while the cluster has none. Fails if their file is not open, because an empty answer
+    /// would be wrong.
+    pub(crate) fn readable_store(&self) -> Result<Option<Arc<Records>>, Problem> {
+        match self.open_failure.borrow().as_ref() {
+            Some(why) => Err(Problem::new(Code::NotReady, format!("the records cannot be read: {why}"))
+                .hint("retry later, or ask another node")),
+            None => Ok(self.store.borrow().clone()),
+        }
     }
 
     /// Adds the metrics of the stored records.
@@ -74,6 +89,8 @@ impl RecordsPart {
         let store = self.store.borrow().clone();
         if let Some(store) = store {
             blocking(move || RecordFigures::of(&store)).await?.add_to(series);
+        } else if self.open_failure.borrow().is_some() {
+            RecordFigures { stored: None, is_writable: false }.add_to(series);
         }
         Ok(())
     }
@@ -88,6 +105,6 @@ fn records_status(part: &RecordsPart) -> RecordsStatus {
         last_sequence: figures.as_ref().and_then(|figures| figures.last_sequence),
         complete_to: figures.as_ref().map(|figures| figures.complete_to.0),
         set_version: part.directory.borrow().as_ref().map(|directory| directory.validators.version),
-        records_failure: store.and_then(|store| store.failure()),
+        records_failure: part.failure(),
     }
 }

@@ -24,8 +24,8 @@ const PAGE_BYTES: usize = 8 << 20;
 
 impl RecordReader for RecordsPart {
     fn complete(&self, prefix: IdPrefix) -> Answer<'_, BTreeSet<Digest>> {
-        let store = self.store.borrow().clone();
         Box::pin(async move {
+            let store = self.readable_store()?;
             let read = blocking(move || store.map(|store| store.digests_with(&prefix)).transpose());
             Ok(read.await?.map_err(store_failed)?.unwrap_or_default())
         })
@@ -33,6 +33,7 @@ impl RecordReader for RecordsPart {
 
     fn get(&self, digest: Digest) -> Answer<'_, RecordView> {
         Box::pin(async move {
+            self.readable_store()?;
             if let Some(found) = find_stored(self, digest).await? {
                 return Ok(RecordView::of(&found));
             }
@@ -53,7 +54,7 @@ impl RecordReader for RecordsPart {
         Box::pin(async move {
             let store = match cluster {
                 Some(cluster) => records_of_cluster(self, &cluster).await?,
-                None => self.store.borrow().clone(),
+                None => self.readable_store()?,
             };
             let Some(store) = store else { return Ok(RecordsPage::default()) };
             blocking(move || page(&store, seek, limit)).await?.map_err(store_failed)

@@ -1,35 +1,42 @@
 //! Reopens the store of records after a disk error. After a full disk has free space again, the node therefore
-//! continues without a restart.
+//! continues without a restart. If the file is damaged, the node restarts in place: its start replaces the file, and a
+//! validator then learns which batches it must not sign.
 
 use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use kernel::base::id::Genesis;
 use net::disk_space;
 use net::retry::RetryDelay;
-use store::{Disk, Records, StoreError};
-use tokio::time::sleep;
+use store::{Records, StoreError};
+use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
 /// Interval between checks of a working store.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// The longest wait between two attempts to open a failed store.
-const MAX_RETRY_DELAY: Duration = Duration::from_secs(15);
+/// The longest wait between two attempts to open a failed store, unless opening it takes longer.
+pub const MAX_RETRY_DELAY: Duration = Duration::from_secs(15);
+/// Opening reads the whole file, so the wait after an attempt is at least this multiple of its duration.
+const WAIT_PER_ATTEMPT: u32 = 4;
 
-/// Reopens the store of records after a failed write, and logs the start and the end of the failure. `folder` is `None`
-/// for a store in memory.
-pub fn keep_open(store: Arc<Records>, folder: Option<PathBuf>, stop: CancellationToken) -> BoxFuture<'static, ()> {
+/// Reopens the store of records after a failure, and logs the start and the end of the failure. Cancels `restart` if
+/// the file is damaged. `folder` is `None` for a store in memory.
+pub fn keep_open(
+    store: Arc<Records>,
+    folder: Option<PathBuf>,
+    restart: Option<CancellationToken>,
+    stop: CancellationToken,
+) -> BoxFuture<'static, ()> {
     Box::pin(async move {
         let watching = async {
             loop {
                 sleep(CHECK_INTERVAL).await;
                 let Some(why) = store.failure() else { continue };
                 let disk = folder.as_deref().map(disk_space::describe);
-                tracing::error!(why, disk, "cannot store records: a write to disk failed; free some disk space");
-                reopen(&store).await;
+                tracing::error!(why, disk, "cannot store records; check the disk and its free space");
+                recover(&store, restart.as_ref()).await;
                 tracing::info!("storing records again");
             }
         };
@@ -37,51 +44,30 @@ pub fn keep_open(store: Arc<Records>, folder: Option<PathBuf>, stop: Cancellatio
     })
 }
 
-/// Opens the store of records. Retries after a disk error, such as a full disk.
-///
-/// # Errors
-/// [`StoreError`], for every problem that a retry cannot solve.
-pub fn open<'a>(
-    disk: &'a Disk,
-    genesis: Genesis,
-    folder: Option<&'a Path>,
-) -> BoxFuture<'a, Result<Records, StoreError>> {
-    Box::pin(async move {
-        let mut is_logged = false;
-        loop {
-            let disk_clone = disk.clone();
-            match tokio::task::spawn_blocking(move || Records::open(&disk_clone, genesis)).await {
-                Ok(Err(StoreError::MustReopen { source })) => {
-                    if !std::mem::replace(&mut is_logged, true) {
-                        let disk = folder.map(disk_space::describe);
-                        tracing::error!(
-                            why = %source, disk,
-                            "cannot store records: opening their file failed; retrying"
-                        );
-                    }
-                }
-                Ok(opened) => return opened,
-                Err(error) => tracing::error!(%error, "opening the records file panicked"),
-            }
-            sleep(MAX_RETRY_DELAY).await;
-        }
-    })
-}
-
-async fn reopen(store: &Arc<Records>) {
+/// Returns when the failure has ended. On a full disk the file opens, and the next write fails again.
+async fn recover(store: &Arc<Records>, restart: Option<&CancellationToken>) {
     let (mut retry, mut logged) = (RetryDelay::new(CHECK_INTERVAL, MAX_RETRY_DELAY), BTreeSet::new());
-    loop {
-        let store = Arc::clone(store);
-        match tokio::task::spawn_blocking(move || store.reopen()).await {
-            Ok(Ok(())) => return,
-            Ok(Err(error)) => {
+    while store.failure().is_some() {
+        if !store.must_reopen() {
+            sleep(CHECK_INTERVAL).await;
+            continue;
+        }
+        let (store, start) = (Arc::clone(store), Instant::now());
+        match (tokio::task::spawn_blocking(move || store.reopen()).await, restart) {
+            (Ok(Ok(())), _) => {}
+            (Ok(Err(StoreError::DamagedFile(damage))), Some(restart)) => {
+                tracing::warn!(file = damage.file, "restarting to replace the damaged file of records");
+                restart.cancel();
+                return std::future::pending().await;
+            }
+            (Ok(Err(error)), _) => {
                 let why = error.to_string();
                 if logged.insert(why.clone()) {
                     tracing::warn!(why, "cannot reopen the records file yet; retrying");
                 }
             }
-            Err(error) => tracing::error!(%error, "opening the records file panicked"),
+            (Err(error), _) => tracing::error!(%error, "opening the records file panicked"),
         }
-        sleep(retry.after_failure()).await;
+        sleep(retry.after_failure().max(start.elapsed() * WAIT_PER_ATTEMPT)).await;
     }
 }

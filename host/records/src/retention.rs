@@ -39,9 +39,22 @@ impl RetentionLimits {
     /// # Errors
     /// [`StoreError`].
     pub fn prune(self, store: &Records, now_ms: u64) -> Result<(), StoreError> {
-        let older_than = self.days.map(|days| now_ms.saturating_sub(days.saturating_mul(DAY_MS)));
-        while store.prune(self.bytes, older_than)? {}
+        while store.prune(self.bytes, self.older_than(now_ms))? {}
         Ok(())
+    }
+
+    /// Deletes records beyond the limits, and returns their disk space. After a failure the node can still use the
+    /// file, so the error is only logged.
+    pub(crate) fn shrink(self, store: &mut Records) {
+        match store.shrink(self.bytes, self.older_than(system_time_ms())) {
+            Ok(0) => {}
+            Ok(freed_bytes) => tracing::info!(freed_bytes, "compacted the file of records"),
+            Err(error) => tracing::warn!(%error, "cannot compact the file of records"),
+        }
+    }
+
+    fn older_than(self, now_ms: u64) -> Option<u64> {
+        self.days.map(|days| now_ms.saturating_sub(days.saturating_mul(DAY_MS)))
     }
 
     /// Prunes after new batches and at least every hour, until `stop`.

@@ -33,8 +33,8 @@ pub struct Options {
     pub stop_at_first_failure: bool,
     /// The network, with or without deliberate faults.
     pub network_faults: NetworkFaults,
-    /// Cancelled when the node must restart, because its cluster was restored from a backup. Without this token, the
-    /// node continues without a restart.
+    /// Cancelled when the node must restart, because its cluster was restored from a backup or its records are damaged.
+    /// Without this token, the node continues without a restart.
     pub restart: Option<CancellationToken>,
     /// Receives the notifications of a super or follower.
     pub notifications: Option<Sink>,

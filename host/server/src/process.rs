@@ -53,7 +53,7 @@ async fn run_until_signal(config: Config, options: Options, start_role: StartRol
         systemd::notify(&[NotifyState::Ready]);
         tokio::select! {
             () = restart.cancelled() => {
-                // The cluster was restored from a backup. This node must start again to join the restored incarnation.
+                // The node must start again to join a restored cluster, or to replace a damaged file of records.
                 running.send_replace(None);
                 if let Err(error) = node.stop_within(RESTART_DRAIN_TIMEOUT).await {
                     tracing::debug!(%error, "not everything ended in time before the restart");

@@ -57,7 +57,7 @@ mod tests {
 
     #[test]
     fn rows_in_any_order_are_stored_as_by_single_inserts() {
-        let database = Disk::memory().open(1 << 20).unwrap();
+        let database = Disk::memory().open(crate::FileKind::State, 1 << 20, Ok).unwrap();
         let (mut draw, mut expected, mut key) = (Draw::new(1), BTreeMap::new(), 10);
         for _ in 0..40 {
             let mut rows = Vec::new();

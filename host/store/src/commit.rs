@@ -161,13 +161,12 @@ impl Store {
     }
 }
 
-/// Begins a transaction that is durable once it is committed. Quick repair makes the commit two-phase: after a crash, a
-/// half-written transaction is never accepted, even if stored bytes were chosen to forge a checksum. It also stores the
-/// allocator's state, so that opening a file of any size after a crash takes milliseconds.
+/// Begins a transaction that is durable once it is committed. The commit has two phases: after a crash, a half-written
+/// transaction is never accepted, even if stored bytes were chosen to forge a checksum.
 pub(crate) fn begin(database: &Database) -> Result<WriteTransaction, StoreError> {
     let mut transaction = database.begin_write().map_err(disk_error)?;
     transaction.set_durability(Durability::Immediate).map_err(disk_error)?;
-    transaction.set_quick_repair(true);
+    transaction.set_two_phase_commit(true);
     Ok(transaction)
 }
 

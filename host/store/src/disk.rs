@@ -1,14 +1,25 @@
 //! The disk of a store: a file, or memory that outlives the store.
+//!
+//! All files are opened here, so that no damaged byte reaches a store. The engine verifies the checksums of all pages
+//! when it opens a file, [`verified`] does so for every later read, and [`last_commit`] detects a lost commit.
+
+pub(crate) mod last_commit;
+mod overlay;
+mod verified;
 
 use std::fs::{File, OpenOptions, TryLockError};
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::{fmt, io};
 
+use overlay::Overlay;
 use redb::backends::{FileBackend, InMemoryBackend};
-use redb::{Builder, Database, DatabaseError, StorageBackend};
+use redb::{Database, StorageBackend};
+use verified::{FileStatus, Verified};
 
+use crate::damage::{Damage, FileKind};
 use crate::error::{StoreError, disk_error};
 
 /// Length of the magic bytes by which the engine recognises its files.
@@ -18,14 +29,22 @@ const MAGIC_BYTES: usize = 9;
 const HEADER_BYTES: usize = 512;
 /// A file whose creation was interrupted is at most this large, in bytes.
 const UNFINISHED_MAX: u64 = 16 << 20;
+/// The unit in which the system reports the blocks of a file.
+const BLOCK_BYTES: u64 = 512;
 
 /// The disk of a store. Clones are the same disk.
 #[derive(Clone, Debug)]
-pub struct Disk(Medium);
+pub struct Disk {
+    medium: Medium,
+    /// The status of the file that was opened last.
+    status: Arc<Mutex<Option<Arc<FileStatus>>>>,
+}
 
 #[derive(Clone, Debug)]
 enum Medium {
     File(PathBuf),
+    /// A file that is never changed.
+    ReadOnly(PathBuf),
     Memory(Arc<Memory>),
     #[cfg(any(test, feature = "lossy"))]
     Lossy(Arc<crate::lossy::LossyDisk>),
@@ -34,8 +53,8 @@ enum Medium {
 impl fmt::Display for Disk {
     /// The folder of the file, or `memory`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match &self.0 {
-            Medium::File(path) => path.parent().unwrap_or(path).display().fmt(f),
+        match &self.medium {
+            Medium::File(path) | Medium::ReadOnly(path) => path.parent().unwrap_or(path).display().fmt(f),
             Medium::Memory(_) => f.write_str("memory"),
             #[cfg(any(test, feature = "lossy"))]
             Medium::Lossy(_) => f.write_str("memory"),
@@ -44,59 +63,116 @@ impl fmt::Display for Disk {
 }
 
 impl Disk {
+    fn new(medium: Medium) -> Self {
+        Self { medium, status: Arc::default() }
+    }
+
     /// A file. It is created when the store is first opened, and only its owner can read it.
     #[must_use]
     pub fn file(path: impl Into<PathBuf>) -> Self {
-        Self(Medium::File(path.into()))
+        Self::new(Medium::File(path.into()))
+    }
+
+    /// An existing file, whose changes stay in memory.
+    pub(crate) fn read_only(path: &Path) -> Self {
+        Self::new(Medium::ReadOnly(path.to_owned()))
     }
 
     /// Memory. It exists as long as a clone of this disk, so a store can be reopened on it. Opening a second store
     /// simulates a `kill -9` of the first: every later operation of the first store fails.
     #[must_use]
     pub fn memory() -> Self {
-        Self(Medium::Memory(Arc::new(Memory::default())))
+        Self::new(Medium::Memory(Arc::new(Memory::default())))
     }
 
     /// A disk for tests, which can lose power.
     #[cfg(any(test, feature = "lossy"))]
     #[must_use]
     pub fn lossy(lossy: &Arc<crate::lossy::LossyDisk>) -> Self {
-        Self(Medium::Lossy(lossy.clone()))
+        Self::new(Medium::Lossy(lossy.clone()))
     }
 
-    /// Opens the database on this disk.
-    pub(crate) fn open(&self, cache_bytes: usize) -> Result<Database, StoreError> {
-        let mut builder = Database::builder();
-        builder.set_cache_size(cache_bytes);
-        match &self.0 {
-            Medium::File(path) => {
-                let failed = |source| StoreError::CannotOpen { path: path.clone(), source };
-                let file = open_or_create(path).map_err(failed)?;
-                match file.try_lock() {
-                    Ok(()) => {}
-                    Err(TryLockError::WouldBlock) => return Err(StoreError::InUse { path: path.clone() }),
-                    Err(TryLockError::Error(error)) => return Err(failed(error)),
-                }
-                let backend = FileBackend::new(file).map_err(|error| open_error(path, error))?;
-                reset_unfinished(&backend).map_err(failed)?;
-                builder.create_with_backend(backend).map_err(|error| open_error(path, error))
-            }
-            Medium::Memory(memory) => create(&builder, memory.mount()),
+    /// The damage that was found since the file was last opened. All further reads from the disk and all writes fail
+    /// then, although their errors may not name the cause.
+    #[must_use]
+    pub fn damage(&self) -> Option<Damage> {
+        self.status().as_ref()?.damage.get().cloned()
+    }
+
+    fn status(&self) -> MutexGuard<'_, Option<Arc<FileStatus>>> {
+        self.status.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The space that the file takes on its disk, in bytes; 0 if it is unknown, or in memory.
+    pub(crate) fn occupied_bytes(&self) -> u64 {
+        match &self.medium {
+            // The engine doubles the length of a full file, but the new part takes no space until it is written.
+            Medium::File(path) => path.metadata().map_or(0, |file| file.len().min(file.blocks() * BLOCK_BYTES)),
+            Medium::ReadOnly(_) | Medium::Memory(_) => 0,
             #[cfg(any(test, feature = "lossy"))]
-            Medium::Lossy(lossy) => create(&builder, lossy.mount()),
+            Medium::Lossy(lossy) => lossy.mount().len().unwrap_or(0),
         }
     }
-}
 
-fn create(builder: &Builder, backend: impl StorageBackend) -> Result<Database, StoreError> {
-    reset_unfinished(&backend).map_err(disk_error)?;
-    builder.create_with_backend(backend).map_err(disk_error)
+    /// Opens the database on this disk, verifies all its pages, and passes it to `load`. Reads the whole file. Damage
+    /// that the engine or `load` finds is returned as [`StoreError::DamagedFile`].
+    pub(crate) fn open<T>(
+        &self,
+        kind: FileKind,
+        cache_bytes: usize,
+        load: impl FnOnce(Database) -> Result<T, StoreError>,
+    ) -> Result<T, StoreError> {
+        let path = self.path().unwrap_or(Path::new(kind.name()));
+        let status = Arc::new(FileStatus::new(path.display().to_string(), kind));
+        *self.status() = Some(Arc::clone(&status));
+        self.open_database(path, &status, cache_bytes).and_then(load).map_err(|error| {
+            if let StoreError::Damaged { table, key, what } = &error {
+                return status.report(format!("row {key} of table `{table}` cannot be read: {what}")).into();
+            }
+            error
+        })
+    }
+
+    fn open_database(&self, path: &Path, status: &Arc<FileStatus>, cache_bytes: usize) -> Result<Database, StoreError> {
+        let backend = self.mount()?;
+        reset_unfinished(&*backend).map_err(disk_error)?;
+        let backend = Verified::new(backend, Arc::clone(status)).map_err(disk_error)?;
+        let mut builder = Database::builder();
+        builder.set_cache_size(cache_bytes).set_check_integrity_on_open(true);
+        let database = builder.create_with_backend(backend).map_err(|error| open_error(path, status, error.into()))?;
+        status.recovered.get_or_init(|| ());
+        Ok(database)
+    }
+
+    fn path(&self) -> Option<&Path> {
+        if let Medium::File(path) | Medium::ReadOnly(path) = &self.medium { Some(path) } else { None }
+    }
+
+    fn mount(&self) -> Result<Box<dyn StorageBackend>, StoreError> {
+        let failed = |path: &Path, source| StoreError::CannotOpen { path: path.to_owned(), source };
+        match &self.medium {
+            Medium::File(path) => {
+                let file = open_or_create(path).map_err(|error| failed(path, error))?;
+                match file.try_lock() {
+                    Ok(()) => Ok(Box::new(FileBackend::new(file).map_err(disk_error)?)),
+                    Err(TryLockError::WouldBlock) => Err(StoreError::InUse { path: path.clone() }),
+                    Err(TryLockError::Error(error)) => Err(failed(path, error)),
+                }
+            }
+            Medium::ReadOnly(path) => {
+                Ok(Box::new(File::open(path).and_then(Overlay::new).map_err(|error| failed(path, error))?))
+            }
+            Medium::Memory(memory) => Ok(Box::new(memory.mount())),
+            #[cfg(any(test, feature = "lossy"))]
+            Medium::Lossy(lossy) => Ok(Box::new(lossy.mount())),
+        }
+    }
 }
 
 /// Empties a disk on which the engine was stopped while it created its file. If the magic bytes are still zero, nothing
 /// was ever stored. Without this step, the engine would take the unfinished file for that of another program and always
 /// reject it.
-fn reset_unfinished(backend: &impl StorageBackend) -> io::Result<()> {
+fn reset_unfinished(backend: &dyn StorageBackend) -> io::Result<()> {
     let len = backend.len()?;
     if len == 0 || len > UNFINISHED_MAX {
         return Ok(());
@@ -136,13 +212,18 @@ fn open_or_create(path: &Path) -> io::Result<File> {
     Ok(file)
 }
 
-fn open_error(path: &Path, error: DatabaseError) -> StoreError {
-    if matches!(error, DatabaseError::DatabaseAlreadyOpen) {
+fn open_error(path: &Path, status: &FileStatus, error: redb::Error) -> StoreError {
+    if matches!(error, redb::Error::DatabaseAlreadyOpen) {
         return StoreError::InUse { path: path.to_owned() };
     }
-    let error = redb::Error::from(error);
-    if matches!(&error, redb::Error::Io(source) if source.kind() == io::ErrorKind::InvalidData) {
-        return StoreError::NotAStore { path: path.to_owned() };
+    if let redb::Error::Corrupted(what) = &error {
+        return status.report(format!("its check failed: {what}")).into();
+    }
+    // No release has written one of the engine's older formats.
+    if matches!(error, redb::Error::UpgradeRequired(_))
+        || matches!(&error, redb::Error::Io(source) if source.kind() == io::ErrorKind::InvalidData)
+    {
+        return status.report("its header is not that of a pingward store".into()).into();
     }
     disk_error(error)
 }

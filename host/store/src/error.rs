@@ -4,6 +4,8 @@ use std::path::PathBuf;
 
 use kernel::base::id::{Genesis, LogIndex};
 
+use crate::damage::{Damage, FileKind};
+
 /// Why an operation of the store failed. Each variant has its own remedy.
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {
@@ -22,12 +24,9 @@ pub enum StoreError {
         /// The error of the operating system.
         source: std::io::Error,
     },
-    /// The file was not written by pingward. Move it away, or name another `data_dir`.
-    #[error("{} is not a pingward store: move it away, or name another data_dir", path.display())]
-    NotAStore {
-        /// The file.
-        path: PathBuf,
-    },
+    /// The file does not contain the data that was written to it.
+    #[error(transparent)]
+    DamagedFile(#[from] Damage),
     /// Written by a newer release. Upgrade this node; do not delete the file.
     #[error(
         "the store has format {found}, written by pingward {release}; this release reads up to format {newest}: \
@@ -56,8 +55,11 @@ pub enum StoreError {
         /// The error of the storage engine.
         source: Box<redb::Error>,
     },
-    /// A row does not contain the data that was written.
-    #[error("row {key} of table `{table}` cannot be read ({what}): {}", remedy(table))]
+    /// A row has valid checksums, but cannot be decoded or contradicts other rows.
+    #[error(
+        "row {key} of table `{table}` in {} cannot be read ({what}); {}",
+        FileKind::of_table(table).name(), FileKind::of_table(table).remedy()
+    )]
     Damaged {
         table: &'static str,
         /// The key of the row.
@@ -96,19 +98,14 @@ impl StoreError {
     }
 }
 
-/// What to do about a damaged table. A copy of an old file must never replace the log or the state: the replica would
-/// forget what it has acknowledged.
-fn remedy(table: &str) -> &'static str {
-    match table {
-        "records meta" | "signed" | "bodies" | "sealed" | "sealed heads" | "sealed of" | "sequences"
-        | "not indexed" => "move records.redb away, and this node fetches the records again",
-        _ => "replace this super, or restore a backup if no other super has the data",
-    }
-}
-
 /// Converts an error of the storage engine.
 pub(crate) fn disk_error(error: impl Into<redb::Error>) -> StoreError {
     let error = error.into();
+    if let redb::Error::Io(source) = &error
+        && let Some(damage) = source.get_ref().and_then(|source| source.downcast_ref::<Damage>())
+    {
+        return damage.clone().into();
+    }
     if let redb::Error::Corrupted(what) = &error {
         return StoreError::damaged("(pages)", "-", what);
     }

@@ -12,7 +12,8 @@
 //! [`Records`] is the file in which validators and followers store users' records.
 //!
 //! Invariants: after a crash the file has the state of the last commit or checkpoint, and the log has the rest.
-//! A log index is never stored twice. Lists of history are returned in pages of limited size.
+//! Damaged data is never returned: see `disk.rs`. A log index is never stored twice.
+//! Lists of history are returned in pages of limited size.
 //!
 //! Not here, on purpose: decisions, which the kernel makes. There is no second engine for memory mode: the same code
 //! runs on an in-memory backend. There is no cache of decoded rows: the kernel has the state in memory.
@@ -32,11 +33,13 @@ mod account;
 mod append;
 mod audit;
 mod commit;
+mod damage;
 mod deleted;
 mod disk;
 mod error;
 mod excerpt;
 mod history;
+mod inspect;
 mod log;
 #[cfg(any(test, feature = "lossy"))]
 pub mod lossy;
@@ -46,6 +49,7 @@ mod read;
 mod records;
 mod replay;
 mod rows;
+mod shrink;
 mod since;
 mod snapshot;
 mod spool;
@@ -59,10 +63,12 @@ use std::sync::Mutex;
 
 pub use account::AccountLine;
 pub use audit::{HistoryRows, PackedCommand, PackedRound, unpack_command, unpack_state};
+pub use damage::{Damage, FileKind};
 pub use disk::Disk;
 pub use error::StoreError;
 use error::disk_error;
 pub use excerpt::{Excerpt, ExcerptPage, RoundFilter};
+pub use inspect::{Inspection, inspect};
 use kernel::machine::state::State;
 pub use log::{Identity, LogChange, LogFile, LogHead};
 pub use page::{Direction, Page, Seek};
@@ -91,6 +97,7 @@ const CACHE_BYTES: usize = 32 << 20;
 /// An open store. Reads run in parallel with a commit; commits run one at a time.
 #[derive(Debug)]
 pub struct Store {
+    disk: Disk,
     database: Database,
     history_max_bytes: u64,
     statement_limits: StatementLimits,
@@ -99,13 +106,18 @@ pub struct Store {
 }
 
 impl Store {
-    /// Opens the store on a disk, or creates one there. History is limited to `history_max_bytes`.
+    /// Opens the store on a disk, or creates one there. History is limited to `history_max_bytes`. Reads the whole
+    /// file to verify it.
     ///
     /// # Errors
     /// [`StoreError`]: each variant names the remedy.
     pub fn open(disk: &Disk, history_max_bytes: u64) -> Result<Self, StoreError> {
-        let database = disk.open(CACHE_BYTES)?;
+        disk.open(FileKind::State, CACHE_BYTES, |database| Self::of_database(disk, database, history_max_bytes))
+    }
+
+    fn of_database(disk: &Disk, database: Database, history_max_bytes: u64) -> Result<Self, StoreError> {
         let store = Self {
+            disk: disk.clone(),
             database,
             history_max_bytes,
             statement_limits: StatementLimits::default(),

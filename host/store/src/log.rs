@@ -1,9 +1,9 @@
 //! The file of a replica's log: its entries, the replica's vote and identity, and the last committed and purged
 //! positions.
 //!
-//! Commits have one phase: after a power cut the engine uses the last complete commit. Each entry also has its own
-//! checksum, which is verified at every read and at every start. If one entry has a wrong checksum, the whole file is
-//! rejected. This replica may have acknowledged the entry to a leader, and dropping it would break that promise.
+//! Commits have one phase: after a power cut the engine uses the last complete commit. If any entry is damaged, the
+//! whole file is rejected. This replica may have acknowledged the entry to a leader, and dropping it would break that
+//! promise.
 //!
 //! Invariants: the log has no gaps, and the changes of one [`LogFile::write`] are stored together or not at all.
 
@@ -13,7 +13,6 @@ use redb::{
     Database, Durability, ReadTransaction, ReadableDatabase, ReadableTable, TableHandle as _, WriteTransaction,
 };
 
-use crate::Disk;
 use crate::append::append;
 use crate::error::{StoreError, disk_error};
 use crate::rows::file_format::{FileFormat, set_format};
@@ -22,6 +21,7 @@ use crate::rows::log_entry::{LogEntry, Payload};
 use crate::rows::progress::{Exclusion, Progress};
 use crate::rows::{decode, encode, file_format};
 use crate::tables::{ABOUT, LOG, LOG_META};
+use crate::{Disk, FileKind};
 
 /// Page cache in bytes. It is small, because the caller caches the entries that are read often.
 const CACHE_BYTES: usize = 8 << 20;
@@ -103,7 +103,11 @@ impl LogFile {
     /// # Errors
     /// [`StoreError`]: each variant names the remedy.
     pub fn open(disk: &Disk) -> Result<(Self, LogHead), StoreError> {
-        let log = Self { database: disk.open(CACHE_BYTES)? };
+        disk.open(FileKind::Log, CACHE_BYTES, Self::of_database)
+    }
+
+    fn of_database(database: Database) -> Result<(Self, LogHead), StoreError> {
+        let log = Self { database };
         let reader = log.database.begin_read().map_err(disk_error)?;
         if reader.list_tables().map_err(disk_error)?.next().is_none() {
             log.initialise()?;
@@ -127,8 +131,7 @@ impl LogFile {
     }
 
     /// Begins a transaction that is durable once it is committed. To make commits fast, they have one phase instead of
-    /// two, and do not store the allocator's state. A log is short, so finding its free pages after a crash takes
-    /// little time.
+    /// two.
     fn begin(&self) -> Result<WriteTransaction, StoreError> {
         let mut transaction = self.database.begin_write().map_err(disk_error)?;
         transaction.set_durability(Durability::Immediate).map_err(disk_error)?;

@@ -143,7 +143,7 @@ impl Store {
             }
             (mem::take(&mut queue.results), queue.queued, queue.backlog)
         };
-        // The engine can panic at a damaged page. Later results must not be stored after this gap.
+        // A panic would lose these results, and later ones must not be stored after the gap.
         let written =
             std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| self.write_results(results, is_durable)));
         let written = written.unwrap_or_else(|_| Err(StoreError::damaged("(pages)", "-", "the engine panicked")));
@@ -160,7 +160,7 @@ impl Store {
     fn write_results(&self, results: Results, is_durable: bool) -> Result<(), StoreError> {
         let mut transaction = commit::begin(&self.database)?;
         if !is_durable {
-            transaction.set_quick_repair(false);
+            transaction.set_two_phase_commit(false);
             transaction.set_durability(Durability::None).map_err(disk_error)?;
         }
         let entries: Vec<_> = results.commands.iter().map(|(index, command)| (*index, &**command)).collect();

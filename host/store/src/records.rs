@@ -24,7 +24,8 @@ mod rows;
 mod seal;
 mod tables;
 
-use std::sync::{Arc, Mutex, PoisonError, RwLock};
+use std::io;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 
 #[cfg(test)]
 pub(crate) use index::digest_prefix;
@@ -37,19 +38,19 @@ use rows::Tally;
 pub use seal::{KEEP_SIGNED_ROOTS, SealResult};
 use tables::Tables;
 
-use crate::Disk;
 use crate::commit::begin;
 use crate::error::{StoreError, disk_error};
 use crate::rows::file_format::{self, FileFormat};
 use crate::tables::{ABOUT, RECORDS_META};
+use crate::{Disk, FileKind};
 
 /// Page cache in bytes. It is small, because streamed records are read only once.
 const CACHE_BYTES: usize = 16 << 20;
 
 /// An open file of records. Reads run in parallel with a write; writes run one at a time.
 ///
-/// If the disk rejects a write, for example because it is full, calls fail until [`Records::reopen`] succeeds.
-/// [`Records::failure`] returns the error.
+/// If the disk rejects a write, for example because it is full, or if it returns a damaged page, calls fail until
+/// [`Records::reopen`] succeeds. [`Records::failure`] returns the error.
 #[derive(Debug)]
 pub struct Records {
     disk: Disk,
@@ -58,10 +59,18 @@ pub struct Records {
     buffer_records: usize,
     /// `None` after a failed attempt to reopen the file.
     open_file: RwLock<Option<Arc<OpenFile>>>,
-    /// The disk's error when it rejected a write.
-    pub(crate) failure: Mutex<Option<String>>,
+    pub(crate) failure: Mutex<WriteFailure>,
     /// Locked during a write, until the index in memory is updated.
     writer: Mutex<()>,
+}
+
+/// The last write that the disk has rejected.
+#[derive(Debug, Default)]
+pub(crate) struct WriteFailure {
+    /// The disk's error; `None` once a later write has succeeded. A file opens on a full disk too, so that proves
+    /// nothing.
+    pub(crate) error: Option<String>,
+    pub(crate) must_reopen: bool,
 }
 
 /// The open file with its index.
@@ -72,7 +81,7 @@ pub(crate) struct OpenFile {
 }
 
 impl Records {
-    /// Opens the records of a cluster incarnation on a disk, or creates a file there.
+    /// Opens the records of a cluster incarnation on a disk, or creates a file there. Reads the whole file.
     ///
     /// # Errors
     /// [`StoreError`]: each variant names the remedy; [`StoreError::OtherCluster`] for the records of another genesis.
@@ -93,28 +102,39 @@ impl Records {
         })
     }
 
-    /// The error with which the disk rejected a write; `None` while the file is open and works. Until
-    /// [`Records::reopen`] succeeds, all writes and most reads fail with [`StoreError::MustReopen`].
+    /// Why records cannot be stored: the file is damaged, or the disk has rejected a write and accepted none since.
     #[must_use]
     pub fn failure(&self) -> Option<String> {
-        self.failure.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.disk.damage().map(|damage| damage.to_string()).or_else(|| self.lock_failure().error.clone())
     }
 
-    /// Reopens the file after a [`Records::failure`], as a new process would. All acknowledged changes are there;
-    /// changes that had not finished may be there too. Does nothing without a failure.
+    /// Whether all writes and most reads fail until [`Records::reopen`] succeeds.
+    #[must_use]
+    pub fn must_reopen(&self) -> bool {
+        self.disk.damage().is_some() || self.lock_failure().must_reopen
+    }
+
+    fn lock_failure(&self) -> MutexGuard<'_, WriteFailure> {
+        self.failure.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Reopens and verifies the file, as a new process would. All acknowledged changes are there; changes that had not
+    /// finished may be there too. Does nothing unless [`Records::must_reopen`].
     ///
     /// # Errors
-    /// As [`Records::open`]: the disk still fails, or a read is still running ([`StoreError::InUse`]). Retry later.
+    /// As [`Records::open`]. Retry later if the disk still fails, or a read is still running ([`StoreError::InUse`]).
     pub fn reopen(&self) -> Result<(), StoreError> {
         let _writer = self.writer.lock().unwrap_or_else(PoisonError::into_inner);
-        if self.failure().is_none() {
-            return Ok(());
-        }
-        let mut open = self.open_file.write().unwrap_or_else(PoisonError::into_inner);
-        // Close the old handle first, because it has locked the file.
-        *open = None;
-        *open = Some(Arc::new(OpenFile::open(&self.disk, self.genesis, self.buffer_records, false)?));
-        *self.failure.lock().unwrap_or_else(PoisonError::into_inner) = None;
+        let Some(error) = self.failure().filter(|_| self.must_reopen()) else { return Ok(()) };
+        // Opening the disk clears its damage, but the failure must last until the file is open.
+        let rejected =
+            std::mem::replace(&mut *self.lock_failure(), WriteFailure { error: Some(error), must_reopen: true });
+        let set_open_file = |open| *self.open_file.write().unwrap_or_else(PoisonError::into_inner) = open;
+        // Close the old handle first, because it has locked the file. Readers fail meanwhile instead of waiting.
+        set_open_file(None);
+        let opened = OpenFile::open(&self.disk, self.genesis, self.buffer_records, false);
+        set_open_file(Some(Arc::new(opened?)));
+        *self.lock_failure() = WriteFailure { must_reopen: false, ..rejected };
         Ok(())
     }
 
@@ -126,8 +146,11 @@ impl Records {
     /// Stores the error if the disk rejected a write.
     fn store_failure<T>(&self, result: Result<T, StoreError>) -> Result<T, StoreError> {
         if let Err(StoreError::MustReopen { source }) = &result {
-            let mut failure = self.failure.lock().unwrap_or_else(PoisonError::into_inner);
-            failure.get_or_insert_with(|| source.to_string());
+            let mut failure = self.lock_failure();
+            // The errors after the first one do not name the cause.
+            if !failure.must_reopen && self.disk.damage().is_none() {
+                *failure = WriteFailure { error: Some(source.to_string()), must_reopen: true };
+            }
         }
         result
     }
@@ -157,16 +180,11 @@ impl Records {
     /// # Errors
     /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn set_abstain_to(&self, batch: u64) -> Result<(), StoreError> {
-        let set = |open: &OpenFile| {
-            let transaction = begin(&open.database)?;
-            {
-                let mut meta = transaction.open_table(RECORDS_META).map_err(disk_error)?;
-                let batch = rows::abstain(&meta)?.unwrap_or(0).max(batch);
-                rows::set_abstain(&mut meta, batch)?;
-            }
-            transaction.commit().map_err(disk_error)
-        };
-        self.store_failure(self.open_file().and_then(|open| set(&open)))
+        self.change(|tables, _, _| {
+            let batch = rows::abstain(&tables.meta)?.unwrap_or(0).max(batch);
+            rows::set_abstain(&mut tables.meta, batch)?;
+            Ok((true, ()))
+        })
     }
 
     fn abstain_row(&self) -> Result<Option<u64>, StoreError> {
@@ -224,15 +242,20 @@ impl Records {
         work: impl FnOnce(&mut Tables<'_>, &mut Tally, &Index) -> Result<(bool, T), StoreError>,
     ) -> Result<T, StoreError> {
         let _writer = self.writer.lock().unwrap_or_else(PoisonError::into_inner);
-        self.store_failure(self.open_file().and_then(|open| open.change(work)))
+        let (is_written, answer) = self.store_failure(self.open_file().and_then(|open| open.change(work)))?;
+        if is_written {
+            *self.lock_failure() = WriteFailure::default();
+        }
+        Ok(answer)
     }
 }
 
 impl OpenFile {
+    /// Returns whether anything was written, and the answer of `work`.
     fn change<T>(
         &self,
         work: impl FnOnce(&mut Tables<'_>, &mut Tally, &Index) -> Result<(bool, T), StoreError>,
-    ) -> Result<T, StoreError> {
+    ) -> Result<(bool, T), StoreError> {
         let transaction = begin(&self.database)?;
         let (changed, mut changes, answer) = {
             let mut tables = Tables::open(&transaction)?;
@@ -251,17 +274,27 @@ impl OpenFile {
         } else {
             transaction.abort().map_err(disk_error)?;
         }
-        Ok(answer)
+        Ok((changed, answer))
     }
 
     /// Opens the file. If `may_create` is set, creates it on an empty disk. Do not set it to reopen a file: if the file
     /// is missing, for example because its disk is not mounted, a new one would lack the signed roots.
     fn open(disk: &Disk, genesis: Genesis, buffer_records: usize, may_create: bool) -> Result<Self, StoreError> {
-        let database = disk.open(CACHE_BYTES)?;
+        disk.open(FileKind::Records, CACHE_BYTES, |database| {
+            Self::of_database(database, genesis, buffer_records, may_create)
+        })
+    }
+
+    fn of_database(
+        database: Database,
+        genesis: Genesis,
+        buffer_records: usize,
+        may_create: bool,
+    ) -> Result<Self, StoreError> {
         let reader = database.begin_read().map_err(disk_error)?;
         if reader.list_tables().map_err(disk_error)?.next().is_none() {
             if !may_create {
-                return Err(StoreError::damaged("records meta", "-", "the file is missing: is its disk mounted?"));
+                return Err(disk_error(io::Error::other("the file is missing: is its disk mounted?")));
             }
             initialise(&database, genesis)?;
             let index = Index::open(buffer_records, &database.begin_read().map_err(disk_error)?)?;

@@ -122,11 +122,11 @@ impl Spool {
     /// The system's error; drop the spool then.
     pub fn read(&self, offset: u64, max: usize) -> io::Result<Vec<u8>> {
         let mut inner = self.inner();
-        if let Bytes::View(_, location) = &inner.bytes {
-            let bytes = location.create_bytes()?;
-            if let Bytes::View(view, _) = std::mem::replace(&mut inner.bytes, bytes) {
-                view.pack(&mut |piece| inner.append(piece))?;
-            }
+        if let Bytes::View(view, location) = &inner.bytes {
+            // The view is replaced only after it is packed, so that no later read returns a part of the snapshot.
+            let mut packed = Inner { bytes: location.create_bytes()?, len: 0 };
+            view.pack(&mut |piece| packed.append(piece))?;
+            *inner = packed;
         }
         let left = usize::try_from(inner.len.saturating_sub(offset)).unwrap_or(usize::MAX);
         let mut piece = vec![0; left.min(max)];

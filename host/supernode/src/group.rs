@@ -17,7 +17,7 @@ use net::tasks::Tasks;
 pub use new_supers::learn_new_supers;
 pub use raft::{Applied, Group, GroupError, Leadership, StartError};
 use raft::{Batch, BlockingMode, GroupOptions, LogRetention, Timing, Watcher};
-use store::{Disk, SpoolLocation, Store, StoreError};
+use store::{Damage, Disk, SpoolLocation, Store, StoreError};
 
 use crate::metrics::SuperMetrics;
 
@@ -29,6 +29,8 @@ mod tests;
 
 /// Time that a stopping leader gives another super to take over leadership.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(5);
+/// Interval between checks whether a read has found a damaged file.
+const DAMAGE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The storage of a super. Clones share the same disks.
 #[derive(Clone, Debug)]
@@ -65,6 +67,19 @@ impl Disks {
     pub fn open(&self, history_max_bytes: u64) -> Result<Store, StoreError> {
         Store::open(&self.state, history_max_bytes)
     }
+
+    fn damage(&self) -> Option<Damage> {
+        self.state.damage().or_else(|| self.log.damage())
+    }
+
+    async fn wait_for_damage(&self) -> Damage {
+        loop {
+            if let Some(damage) = self.damage() {
+                return damage;
+            }
+            tokio::time::sleep(DAMAGE_CHECK_INTERVAL).await;
+        }
+    }
 }
 
 /// The storage, connections and settings with which a group is opened.
@@ -95,13 +110,12 @@ pub async fn open(setup: GroupSetup, tasks: &Tasks) -> Result<(Group, bool), Sta
     let GroupSetup { disks, store, is_empty, create_cluster, may_create_cluster, connector, heartbeat, metrics } =
         setup;
     let connector = Arc::new(connector);
-    let folder = disks.folder;
     let options = GroupOptions {
         key: create_cluster.founder.node,
         address: create_cluster.founder.address.clone(),
-        log: disks.log,
+        log: disks.log.clone(),
         store,
-        spool_location: disks.spool_location,
+        spool_location: disks.spool_location.clone(),
         connector: Arc::clone(&connector) as Arc<dyn raft::Connector>,
         roster: connector,
         timing: Timing::from_heartbeat(heartbeat),
@@ -113,21 +127,23 @@ pub async fn open(setup: GroupSetup, tasks: &Tasks) -> Result<(Group, bool), Sta
     };
     let group = Group::open(options).await?;
     // This is not one of the node's tasks: it must outlive them, because they use the group.
-    tokio::spawn(supervise(group.clone(), tasks.clone(), folder));
+    tokio::spawn(supervise(group.clone(), tasks.clone(), disks));
     // The super that creates a cluster always has the replica id 0.
     let created = is_empty && may_create_cluster && group.replica() == Some(0);
     Ok((group, created))
 }
 
-/// Stops the group when the node stops, and the node when the group fails.
-async fn supervise(group: Group, tasks: Tasks, folder: Option<PathBuf>) {
+/// Stops the group when the node stops, and the node when the group fails or a file is damaged.
+async fn supervise(group: Group, tasks: Tasks, disks: Disks) {
     let (killed, drained) = (tasks.killed(), tasks.drained());
     tokio::select! {
         biased;
         () = killed.cancelled() => {}
+        damage = disks.wait_for_damage() => tasks.fail(damage.to_string()),
         why = group.wait_until_failed() => {
-            let disk = folder.map(|folder| format!(" ({})", disk_space::describe(&folder))).unwrap_or_default();
-            tasks.fail(format!("a commit failed; restart the node: {why}{disk}"));
+            let disk = disks.folder.as_deref().map(|folder| format!(" ({})", disk_space::describe(folder)));
+            let failure = format!("a commit failed; restart the node: {why}{}", disk.unwrap_or_default());
+            tasks.fail(disks.damage().map_or(failure, |damage| damage.to_string()));
         }
         () = drained.cancelled() => tokio::select! {
             () = killed.cancelled() => {}

@@ -28,7 +28,7 @@ use net::{announce, disk_space, tls};
 use policy::Compiler;
 use raft::Roster as _;
 use server::{Base, Node, Starting, bind};
-use store::{Store, StoreError};
+use store::{StatementLimits, Store, StoreError};
 use tokio::sync::{mpsc, watch};
 
 use crate::alerts::Alerts;
@@ -83,7 +83,9 @@ async fn start_super(base: Base, options: SuperOptions) -> anyhow::Result<Node> 
         (None, Storage::Disk) => Disks::folder(&config.data_dir),
         (None, Storage::Memory) => Disks::memory(),
     };
-    let opened = open(&disks, config).await;
+    base.startup_router.set_waiting_for("the super is verifying its state and history");
+    let (state_disks, limits) = (disks.clone(), (config.history_max_bytes, config.statement_limits));
+    let opened = tokio::task::spawn_blocking(move || open_and_shrink(&state_disks, limits)).await?;
     let store = Arc::new(opened.map_err(|error| disk_space::explain(error, &config.data_dir))?);
     let node = base.key.id();
     let is_empty = store.cluster()?.id.is_empty();
@@ -404,14 +406,29 @@ fn super_services(
     }
 }
 
-async fn open(disks: &Disks, config: &Config) -> Result<Store, StoreError> {
+/// Opens the state, and returns the disk space of history beyond the limits. Reads the whole file.
+fn open_and_shrink(disks: &Disks, limits: (u64, StatementLimits)) -> Result<Store, StoreError> {
+    let mut store = open(disks, limits)?;
+    match store.shrink() {
+        Ok(0) => {}
+        Ok(freed_bytes) => tracing::info!(freed_bytes, "compacted the file of the state"),
+        Err(error) => {
+            tracing::warn!(%error, "cannot compact the file of the state");
+            drop(store);
+            return open(disks, limits);
+        }
+    }
+    Ok(store)
+}
+
+fn open(disks: &Disks, (history_max_bytes, statement_limits): (u64, StatementLimits)) -> Result<Store, StoreError> {
     let mut tries = 0;
     loop {
-        match disks.open(config.history_max_bytes) {
-            Ok(store) => return Ok(store.with_statement_limits(config.statement_limits)),
+        match disks.open(history_max_bytes) {
+            Ok(store) => return Ok(store.with_statement_limits(statement_limits)),
             Err(StoreError::InUse { .. }) if tries < STORE_TRIES => {
                 tries += 1;
-                tokio::time::sleep(STORE_WAIT).await;
+                std::thread::sleep(STORE_WAIT);
             }
             Err(error) => return Err(error),
         }

@@ -89,10 +89,12 @@ async fn start_validator(base: Base, options: ValidatorOptions) -> anyhow::Resul
             cluster
         }
     };
+    let retention = RetentionLimits::of(&config.records);
     let store = match options.records {
         Some(disk) => Arc::new(Records::open(&disk, cluster.genesis)?),
         None if is_persistent => {
-            let opened = archive::open(&config.data_dir, cluster.genesis).await;
+            base.startup_router.set_waiting_for("the validator is verifying its records");
+            let opened = archive::open(&config.data_dir, cluster.genesis, retention).await;
             Arc::new(opened.map_err(|error| disk_space::explain(error, &config.data_dir))?)
         }
         None => Arc::new(Records::open(&Disk::memory(), cluster.genesis)?),
@@ -128,8 +130,9 @@ async fn start_validator(base: Base, options: ValidatorOptions) -> anyhow::Resul
         complete_until_ms: Arc::default(),
     };
     let folder = is_persistent.then(|| config.data_dir.clone());
-    tasks.spawn("the disk of records", infallible(recovery::keep_open(Arc::clone(&store), folder, draining.clone())));
-    let pruning = RetentionLimits::of(&config.records).run(Arc::clone(&store), sealed.subscribe(), draining.clone());
+    let recovering = recovery::keep_open(Arc::clone(&store), folder, base.options.restart.clone(), draining.clone());
+    tasks.spawn("the disk of records", infallible(recovering));
+    let pruning = retention.run(Arc::clone(&store), sealed.subscribe(), draining.clone());
     tasks.spawn("limiting stored records", infallible(pruning));
     let missing_records = Arc::new(Notify::new());
     // Start with one notification, so that the batches that were sealed while this validator was offline are fetched at
@@ -202,6 +205,7 @@ async fn start_validator(base: Base, options: ValidatorOptions) -> anyhow::Resul
         ingress,
         sync: watch::channel(Some(sync)).1,
         store: watch::channel(Some(store)).1,
+        open_failure: watch::channel(None).1,
         archive: Archive::new(is_persistent.then_some(config.data_dir.as_path())),
         sealed_index: sealed.subscribe(),
         accepts_raw: config.records.raw_open,

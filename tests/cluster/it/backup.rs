@@ -98,7 +98,7 @@ fn another_super_restores_a_backup() {
 }
 
 /// Submits a record to a node and waits until a quorum has signed it. Returns its digest.
-fn seal_record(site: &Site, text: &str) -> String {
+pub fn seal_record(site: &Site, text: &str) -> String {
     std::fs::write(site.folder.join("note.txt"), text).unwrap();
     until("a sealed record", || {
         let arguments = ["record", "submit", "note.txt", "--config", "node.toml", "--output", "json"];

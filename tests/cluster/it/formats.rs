@@ -54,9 +54,16 @@ fn contains_fields(now: &Value, then: &Value) -> bool {
     }
 }
 
-/// Starts a node with the data of a format and with new addresses.
+/// Verifies the files of a format, and starts a node with them and with new addresses.
 fn start(format: &Path, site: &Site) -> Process {
     unpack(&format.join(&site.name), &site.folder);
+    let report = String::from_utf8(crate::support::run(&site.folder, &["doctor"]).stdout).unwrap();
+    let files: Vec<_> = report.lines().filter(|line| line.contains(".redb")).collect();
+    assert!(
+        !files.is_empty() && files.iter().all(|line| line.ends_with("is intact")),
+        "{}: {report}",
+        format.display()
+    );
     site.start()
 }
 
@@ -97,6 +104,8 @@ fn all_data_of_every_format_is_readable() {
         let earned = |rewards: &Value| rewards["total_issued"].as_i64();
         let before = earned(&rewards);
         until("the follower to be paid again", || (earned(&get(&site.api, "/v1/rewards")) > before).then_some(()));
+        // A node that rejects its records fetches them again, which would hide the fault.
+        assert!([&validator, &follower].iter().all(|node| !node.folder.join("data/records.redb.damaged").exists()));
         let audit = site.run_ok(&["audit"]);
         assert!(audit.contains("the creation of the cluster") && audit.contains("confirmed: no"), "{audit}");
         drop(running);

@@ -22,6 +22,7 @@ mod backup;
 mod bans_and_claims;
 mod capture;
 mod cli;
+mod damage;
 mod demo;
 mod demo_screen;
 mod events;

@@ -1,5 +1,6 @@
 //! `doctor`: checks a node and its machine, and repairs file modes.
 
+mod data_files;
 mod files;
 mod network;
 mod system;
@@ -21,7 +22,7 @@ use crate::options::output::{Format, OutputOptions};
 use crate::text::{is_yes, note, pluralize, write_note};
 use crate::{block_on, renaming};
 
-/// Check a node and its machine: file modes, disk, limits, ports, clock and versions
+/// Check a node and its machine: file modes, data files, disk, limits, ports, clock and versions
 ///
 /// The node may be running or not. A super calls back to check that its port can be reached from outside. The command
 /// changes nothing but file modes, and shows these changes first. The exit code is 1 if a problem remains.
@@ -99,6 +100,7 @@ impl Doctor {
             vec![Finding::ok("config", format!("{}, a {} of `{}`", config.name, config.role, config.cluster_id))];
         findings.extend(config.warnings.iter().map(|warning| Finding::warning("config", warning, "remove the key")));
         findings.extend(files::check(&config));
+        findings.extend(data_files::check(&config));
         findings.extend(system::check(&config).await);
         findings.extend(network::check(&config).await?);
 

@@ -16,13 +16,15 @@ use records::{RecordsPart, archive, recovery};
 use server::{Base, watch_supers};
 use store::{Disk, Records, StoreError};
 use tokio::sync::watch;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use crate::role::FollowerView;
 
 /// Wait between two attempts to open the stored records.
 const OPEN_RETRY_DELAY: Duration = Duration::from_secs(60);
+/// If opening the stored records takes longer, the node reports that it cannot serve them yet.
+const SLOW_OPEN: Duration = Duration::from_secs(2);
 
 /// Starts the tasks for records. The node stores records only after a super has reported that there are validators.
 pub(super) fn start_records(
@@ -50,12 +52,14 @@ pub(super) fn start_records(
     let (cluster_tx, cluster) = watch::channel(None);
     let (sync_tx, sync) = watch::channel(None);
     let (store_tx, store) = watch::channel(None);
+    let (open_failure_tx, open_failure) = watch::channel(None);
     let (sealed_tx, sealed) = watch::channel(LogIndex(0));
     let part = RecordsPart {
         cluster,
         ingress,
         sync,
         store,
+        open_failure,
         archive: Archive::new(folder),
         sealed_index: sealed.clone(),
         accepts_raw: config.records.raw_open,
@@ -64,14 +68,14 @@ pub(super) fn start_records(
         keys: Arc::default(),
     };
     let folder = folder.map(Path::to_path_buf);
-    let records_folder = folder.clone();
+    let (records_folder, restart) = (folder.clone(), base.options.restart.clone());
     let (stores_all, retention) = (config.records.keep, RetentionLimits::of(&config.records));
     let (directory, stale, spawner) = (directory_cache.directory(), directory_cache.stale(), tasks.clone());
     tasks.spawn("storing records", async move {
         let Some(cluster_id) = wait_for_validators(follower_view, &draining).await else { return anyhow::Ok(()) };
         is_needed_tx.send_replace(true);
         let given = if stores_all { given_disk } else { Some(Disk::memory()) };
-        let opened = open_records(given, folder.as_deref(), cluster_id.genesis);
+        let opened = open_records(given, folder.as_deref(), cluster_id.genesis, retention, &open_failure_tx);
         let Some((store, complete_to)) = draining.run_until_cancelled(opened).await else { return Ok(()) };
         let store = Arc::new(store);
         sealed_tx.send_replace(complete_to);
@@ -87,13 +91,14 @@ pub(super) fn start_records(
         };
         spawner.spawn(
             "the disk of records",
-            infallible(recovery::keep_open(Arc::clone(&store), records_folder, draining.clone())),
+            infallible(recovery::keep_open(Arc::clone(&store), records_folder, restart, draining.clone())),
         );
         let pruning = retention.run(Arc::clone(&store), sealed.clone(), draining.clone());
         spawner.spawn("limiting stored records", infallible(pruning));
         store_tx.send_replace(Some(store));
         sync_tx.send_replace(Some(record_sync.clone()));
         cluster_tx.send_replace(Some(cluster_id));
+        open_failure_tx.send_replace(None);
         if stores_all {
             spawner.spawn("following records", infallible(record_sync.run(None, draining.clone())));
         }
@@ -106,30 +111,42 @@ pub(super) fn start_records(
 
 /// Opens the stored records, and retries after an error. The node does not stop, because it can answer pings without
 /// them.
-async fn open_records(given_disk: Option<Disk>, folder: Option<&Path>, genesis: Genesis) -> (Records, LogIndex) {
+async fn open_records(
+    given_disk: Option<Disk>,
+    folder: Option<&Path>,
+    genesis: Genesis,
+    limits: RetentionLimits,
+    failure: &watch::Sender<Option<String>>,
+) -> (Records, LogIndex) {
     loop {
         let opened = match (&given_disk, folder) {
-            (Some(disk), _) => recovery::open(disk, genesis, None).await,
-            (None, Some(folder)) => match archive::open(folder, genesis).await {
-                // The disk is probably full. `recovery::open` waits until it has free space.
-                Err(StoreError::MustReopen { .. }) => {
-                    recovery::open(&Disk::file(folder.join(net::files::RECORDS_FILE)), genesis, Some(folder)).await
+            (Some(disk), _) => Records::open(disk, genesis),
+            (None, Some(folder)) => {
+                let mut opening = std::pin::pin!(archive::open(folder, genesis, limits));
+                match timeout(SLOW_OPEN, &mut opening).await {
+                    Ok(opened) => opened,
+                    Err(_) => {
+                        failure.send_replace(Some("their file is being verified".into()));
+                        opening.await
+                    }
                 }
-                opened => opened,
-            },
+            }
             (None, None) => Records::open(&Disk::memory(), genesis),
         };
-        match opened.and_then(|records| records.complete_to().map(|at| (records, at))) {
+        let error = match opened.and_then(|records| records.complete_to().map(|at| (records, at))) {
             Ok(opened) => return opened,
-            Err(error) => {
-                let retry_in_s = OPEN_RETRY_DELAY.as_secs();
-                tracing::error!(
-                    %error, retry_in_s,
-                    "cannot open the records; this node answers pings, but stores no records"
-                );
-                sleep(OPEN_RETRY_DELAY).await;
-            }
+            Err(error) => error,
+        };
+        // A full disk can have free space again soon.
+        let is_disk_error = matches!(error, StoreError::MustReopen { .. });
+        let delay = if is_disk_error { recovery::MAX_RETRY_DELAY } else { OPEN_RETRY_DELAY };
+        if failure.send_replace(Some(error.to_string())) != Some(error.to_string()) {
+            tracing::error!(
+                %error, disk = folder.map(net::disk_space::describe), retry_in_s = delay.as_secs(),
+                "cannot open the records; this node answers pings, but stores no records"
+            );
         }
+        sleep(delay).await;
     }
 }
 

@@ -124,7 +124,7 @@ fn an_entry_that_was_changed_on_disk_is_rejected() {
 }
 
 fn repair(disk: &Disk) {
-    let log = LogFile { database: disk.open(CACHE_BYTES).unwrap() };
+    let log = LogFile { database: disk.open(FileKind::Log, CACHE_BYTES, Ok).unwrap() };
     log.write(&[LogChange::Truncate(None)], None, None).unwrap();
 }
 
@@ -132,7 +132,7 @@ fn repair(disk: &Disk) {
 fn a_log_with_a_missing_entry_is_rejected() {
     let disk = Disk::memory();
     LogFile::open(&disk).unwrap().0.write(&[append(&[entry(1, 1), entry(1, 3)])], None, None).unwrap();
-    assert!(matches!(LogFile::open(&disk), Err(StoreError::Damaged { table: "log", .. })));
+    assert!(matches!(LogFile::open(&disk), Err(StoreError::DamagedFile(_))));
 }
 
 #[test]
@@ -144,42 +144,8 @@ fn a_log_without_its_last_entry_is_rejected() {
 }
 
 #[test]
-fn a_flipped_bit_never_changes_the_log_unnoticed() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("raft.redb");
-    let disk = Disk::file(&path);
-    let last = Some(LogPosition { term: 3, index: 39 });
-    {
-        let (log, _) = LogFile::open(&disk).unwrap();
-        log.bind(&identity(&mut Draw::new(1)), Some(Vote { term: 3, replica: 2, committed: true })).unwrap();
-        log.write(&[blanks(3, 0..40)], Some(LogPosition { term: 3, index: 30 }), last).unwrap();
-    }
-    let (log, head) = LogFile::open(&disk).unwrap();
-    let entries = log.read(0, 100, 1 << 20).unwrap();
-    drop(log);
-    let whole = std::fs::read(&path).unwrap();
-    let used: Vec<usize> = (0..whole.len()).filter(|at| whole[*at] != 0).collect();
-    let (mut draw, mut refused) = (Draw::new(9), 0);
-    for _ in 0..400 {
-        let mut flipped = whole.clone();
-        flipped[used[draw.below(used.len() as u64) as usize]] ^= 1 << draw.below(8);
-        std::fs::write(&path, &flipped).unwrap();
-        let read = || {
-            let (log, head) = LogFile::open(&disk)?;
-            Ok::<_, StoreError>((head, log.read(0, 100, 1 << 20)?))
-        };
-        // The engine may panic when it reads a damaged page. This stops the node, as an error does.
-        match std::panic::catch_unwind(read) {
-            Ok(Ok(found)) => assert_eq!(found, (head.clone(), entries.clone())),
-            Ok(Err(_)) | Err(_) => refused += 1,
-        }
-    }
-    assert!(refused > 4, "{refused} of 400: the flips had no effect");
-}
-
-#[test]
 fn a_file_without_a_log_is_rejected() {
     let disk = Disk::memory();
     drop(crate::Store::open(&disk, 1 << 20).unwrap());
-    assert!(matches!(LogFile::open(&disk), Err(StoreError::Damaged { .. })));
+    assert!(matches!(LogFile::open(&disk), Err(StoreError::DamagedFile(_))));
 }

@@ -88,7 +88,9 @@ impl Index {
     /// Loads the digests that are not yet in `DIGESTS`. `buffer_records`: see [`BUFFER_RECORDS`].
     pub(crate) fn open(buffer_records: usize, reader: &ReadTransaction) -> Result<Self, StoreError> {
         let mut buffers = IndexBuffers::default();
-        let mut all = BTreeSet::new();
+        let written = reader.open_table(DIGESTS).map_err(disk_error)?;
+        // The number of records in the collected batches, including those whose digests are written.
+        let mut records = 0;
         for row in reader.open_table(UNINDEXED).map_err(disk_error)?.iter().map_err(disk_error)? {
             let (at, row) = row.map_err(disk_error)?;
             let at = LogIndex(at.value());
@@ -96,24 +98,27 @@ impl Index {
             if !rest.is_empty() {
                 return Err(StoreError::damaged("not indexed", at, "it has the wrong length"));
             }
-            all.extend(entries(at, prefixes.iter().copied().map(u64::from_be_bytes)));
+            // Skip digests that an earlier process run has written. Otherwise, a node that restarts often would always
+            // write the same ones, and would never finish.
+            let mut unwritten = Vec::new();
+            for entry in entries(at, prefixes.iter().copied().map(u64::from_be_bytes)) {
+                if written.get(entry).map_err(disk_error)?.is_none() {
+                    unwritten.push(entry);
+                }
+            }
+            if unwritten.is_empty() {
+                buffers.finished.push_back(at);
+                continue;
+            }
+            buffers.collected.entries.extend(unwritten);
             buffers.collected.batches.push(at);
-        }
-        // Skip digests that an earlier process run has written. Otherwise, a node that restarts often would always
-        // write the same ones, and would never finish.
-        let rows = reader.open_table(DIGESTS).map_err(disk_error)?;
-        let mut unwritten = BTreeSet::new();
-        for entry in all {
-            if rows.get(entry).map_err(disk_error)?.is_none() {
-                unwritten.insert(entry.1);
-                buffers.collected.entries.insert(entry);
+            records += prefixes.len();
+            // Continue with the oldest batches alone, as the earlier run did. If newer digests joined them at each
+            // start, the highest digests would never be written, and their batches would stay in `UNINDEXED`.
+            if records >= buffer_records && buffers.writing.entries.is_empty() {
+                buffers.writing = std::mem::take(&mut buffers.collected);
             }
         }
-        let batches = std::mem::take(&mut buffers.collected.batches);
-        let (unfinished, finished): (Vec<_>, Vec<_>) = batches.into_iter().partition(|at| unwritten.contains(&at.0));
-        buffers.collected.batches = unfinished;
-        buffers.finished = finished.into();
-        buffers.start_writing(buffer_records);
         Ok(Self { buffer_records, buffers: Mutex::new(buffers) })
     }
 

@@ -1,4 +1,6 @@
-//! Deletes the oldest sealed batches.
+//! Deletes the oldest sealed batches, and returns their disk space.
+
+use std::sync::{Arc, PoisonError};
 
 use kernel::base::id::LogIndex;
 use redb::ReadableTable;
@@ -6,6 +8,7 @@ use redb::ReadableTable;
 use super::rows::{Head, Tally};
 use super::{Records, Tables};
 use crate::error::{StoreError, disk_error};
+use crate::shrink::{DELETIONS_PER_STEP, compact_if_sparse, is_sparse};
 
 /// Maximum number of batches that one call deletes.
 const BATCHES: usize = 64;
@@ -19,6 +22,35 @@ impl Records {
     /// # Errors
     /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn prune(&self, keep_bytes: Option<u64>, older_than_ms: Option<u64>) -> Result<bool, StoreError> {
+        self.prune_at_most(BATCHES, keep_bytes, older_than_ms)
+    }
+
+    /// Deletes all batches that [`Records::prune`] would, and compacts the file if a quarter of it is free. Returns the
+    /// number of bytes by which the file has shrunk.
+    ///
+    /// # Errors
+    /// [`StoreError::Damaged`], [`StoreError::DamagedFile`] or [`StoreError::MustReopen`].
+    pub fn shrink(&mut self, keep_bytes: Option<u64>, older_than_ms: Option<u64>) -> Result<u64, StoreError> {
+        while self.prune_at_most(DELETIONS_PER_STEP, keep_bytes, older_than_ms)? {}
+        if !is_sparse(&self.disk, self.tally()?.bytes) {
+            return Ok(0);
+        }
+        // Otherwise only new seals delete the digests of pruned batches.
+        self.change(|tables, tally, _| {
+            tables.digests.retain(|(_, at, _), ()| at > tally.pruned.0).map_err(disk_error)?;
+            Ok((true, ()))
+        })?;
+        let open = self.open_file.get_mut().unwrap_or_else(PoisonError::into_inner).as_mut().and_then(Arc::get_mut);
+        let freed = open.map_or(Ok(0), |open| compact_if_sparse(&mut open.database, &self.disk));
+        self.store_failure(freed)
+    }
+
+    fn prune_at_most(
+        &self,
+        max_batches: usize,
+        keep_bytes: Option<u64>,
+        older_than_ms: Option<u64>,
+    ) -> Result<bool, StoreError> {
         self.change(|tables, tally, _| {
             let newest = tables.heads.last().map_err(disk_error)?.map_or(0, |(key, _)| key.value());
             let mut batches = 0;
@@ -28,7 +60,7 @@ impl Records {
                 if at.0 >= newest || !is_expired {
                     break;
                 }
-                if batches >= BATCHES {
+                if batches >= max_batches {
                     tables.skip_pruned(tally)?;
                     return Ok((true, true));
                 }

@@ -176,8 +176,8 @@ mod tests {
 
     #[test]
     fn unknown_fields_of_a_newer_format_cause_no_decoding_error() {
-        let later = minicbor::to_vec((7_u16, "3.0.0", "more", 5_u8)).unwrap();
+        let later = minicbor::to_vec((NEWEST + 1, "3.0.0", "more", 5_u8)).unwrap();
         let format: FileFormat = minicbor::decode(&later).unwrap();
-        assert!(matches!(format.check(), Err(StoreError::TooNew { found: 7, .. })));
+        assert!(matches!(format.check(), Err(StoreError::TooNew { found, .. }) if found == NEWEST + 1));
     }
 }

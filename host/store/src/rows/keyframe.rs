@@ -10,7 +10,6 @@ use minicbor::bytes::ByteVec;
 use minicbor::{Decode, Encode};
 use redb::{ReadTransaction, ReadableDatabase, ReadableTable, WriteTransaction};
 
-use crate::Disk;
 use crate::error::{StoreError, disk_error};
 use crate::history::{put_numbered, row_space};
 use crate::rows::pack::{self, Packer};
@@ -19,6 +18,7 @@ use crate::tables::{
     ANSWERED, BATCHES, BytesTable, COMPONENTS, CONTENTS, HOT, KEYFRAMES, MEMORY, META, PASTS, POLICIES, PROFILES,
     SLOTS, U64Table, UPLOADS, VALIDATORS, WALLETS, create_all,
 };
+use crate::{Disk, FileKind};
 
 const TABLE: &str = "keyframes";
 /// Maximum size of a state, in bytes. A larger state gets no keyframe, because all rows are deflated in memory at once.
@@ -77,7 +77,7 @@ pub(crate) fn unpack(key: u64, row: &[u8]) -> Result<State, StoreError> {
     let rows: Rows = decode(TABLE, key, &pack::unpack(TABLE, key, row)?)?;
     let unknown = || StoreError::damaged(TABLE, key, "it has an unknown table");
     // Write the rows into tables in memory, so that the code that loads a store can read them.
-    let database = Disk::memory().open(CACHE_BYTES)?;
+    let database = Disk::memory().open(FileKind::State, CACHE_BYTES, Ok)?;
     let transaction = database.begin_write().map_err(disk_error)?;
     create_all(&transaction)?;
     let mut components = Vec::new();

@@ -4,13 +4,16 @@
 mod crash;
 pub(crate) mod draw;
 mod excerpt;
+mod flips;
 mod history;
+mod inspect;
 mod install;
 mod open;
 pub(crate) mod player;
 mod reads;
 pub(crate) mod records;
 mod replay;
+mod shrink;
 mod state;
 mod statements;
 

@@ -52,7 +52,7 @@ fn a_file_of_another_program_is_not_changed() {
     let path = directory.path().join("state.redb");
     std::fs::write(&path, b"[node]\nrole = \"super\"\n".repeat(400)).unwrap();
     let error = Store::open(&Disk::file(&path), PLENTY).unwrap_err();
-    assert!(matches!(error, StoreError::NotAStore { .. }), "{error}");
+    assert!(matches!(error, StoreError::DamagedFile(_)), "{error}");
     assert!(std::fs::read(&path).unwrap().starts_with(b"[node]"));
 }
 

@@ -21,7 +21,7 @@ use crate::{
     StoreError,
 };
 
-const GENESIS: Genesis = Genesis([3; 16]);
+pub(super) const GENESIS: Genesis = Genesis([3; 16]);
 
 /// Numbers of a sealed batch.
 #[derive(Clone, Copy, Debug)]
@@ -78,7 +78,7 @@ fn random_batches(seed: u64, batches: u64) -> Vec<SealedBatch> {
 }
 
 /// The contents of a batch before it was sealed.
-fn contents(batch: &SealedBatch) -> BatchContents {
+pub(super) fn contents(batch: &SealedBatch) -> BatchContents {
     let submitted = |record: &_| SubmittedRecord { record: Clone::clone(record), forward: 0, expires_ms: 5 };
     BatchContents { records: batch.records.iter().map(submitted).collect(), forwards: Vec::new() }
 }
@@ -139,6 +139,9 @@ fn reopening_after_a_rejected_write_finds_all_acknowledged_data() {
         }
         power.restart(&[&lossy], &mut |_| 0);
         records.reopen().unwrap();
+        records.skip_to(LogIndex(0)).unwrap();
+        assert!(records.failure().is_some() && !records.must_reopen(), "the failure lasts until a write succeeds");
+        records.set_abstain_to(at).unwrap();
         assert_eq!(records.failure(), None);
         records.seal(std::slice::from_ref(batch), KEEP_SIGNED_ROOTS).unwrap();
         for kept in &all_batches[..at as usize] {
@@ -152,7 +155,8 @@ fn reopening_does_not_create_a_missing_file() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("records.redb");
     let records = open(&Disk::file(&path));
-    *records.failure.lock().unwrap() = Some("no space left".into());
+    *records.failure.lock().unwrap() =
+        crate::records::WriteFailure { error: Some("no space left".into()), must_reopen: true };
     std::fs::remove_file(&path).unwrap();
     let error = records.reopen().unwrap_err().to_string();
     assert!(error.contains("is its disk mounted"), "{error}");
@@ -177,7 +181,7 @@ fn the_error_for_a_newer_format_names_its_release() {
 fn a_file_without_records_is_rejected() {
     let disk = Disk::memory();
     drop(Store::open(&disk, 1 << 20).unwrap());
-    assert!(matches!(Records::open(&disk, GENESIS), Err(StoreError::Damaged { .. })));
+    assert!(matches!(Records::open(&disk, GENESIS), Err(StoreError::DamagedFile(_))));
 }
 
 #[test]
@@ -403,9 +407,19 @@ fn a_record_is_found_by_digest_and_by_sequence_number() {
 
 /// Batches of one record each, with all values derived from the batch number.
 fn consecutive_batches(numbers: std::ops::RangeInclusive<u64>) -> Vec<SealedBatch> {
-    let of =
-        |number| BatchNumbers { at: number, previous: number - 1, number, first_sequence: number, ordered_ms: number };
-    numbers.map(|number| sealed_batch(&of(number), 1, &mut Draw::new(number))).collect()
+    batches_of(1, numbers)
+}
+
+/// Consecutive batches with this number of records each.
+pub(super) fn batches_of(records: u64, numbers: std::ops::RangeInclusive<u64>) -> Vec<SealedBatch> {
+    let of = |number| BatchNumbers {
+        at: number,
+        previous: number - 1,
+        number,
+        first_sequence: 1 + (number - 1) * records,
+        ordered_ms: number,
+    };
+    numbers.map(|number| sealed_batch(&of(number), records as usize, &mut Draw::new(number))).collect()
 }
 
 #[test]
@@ -468,6 +482,19 @@ fn short_runs_write_the_collected_digests() {
     let records = Records::open_with_buffer(&disk, GENESIS, 20).unwrap();
     for batch in &sealed {
         assert_eq!(records.by_digest(&batch.records[0].digest()).unwrap(), Some((batch.clone(), 0)));
+    }
+}
+
+/// A batch is finished only when its highest digest is written, so short runs must reach the high digests too.
+#[test]
+fn short_runs_finish_batches_of_many_records() {
+    let disk = Disk::memory();
+    for batch in batches_of(20, 1..=150) {
+        let records = Records::open_with_buffer(&disk, GENESIS, 100).unwrap();
+        records.seal(std::slice::from_ref(&batch), KEEP_SIGNED_ROOTS).unwrap();
+        let table = records.open_file().unwrap().database.begin_read().unwrap().open_table(UNINDEXED).unwrap();
+        let unindexed = table.iter().unwrap().count();
+        assert!(unindexed <= 15, "{unindexed} batches are not indexed after batch {}", batch.number());
     }
 }
 

@@ -170,6 +170,11 @@ impl Hub {
     ) -> Result<(ToValidator, StreamHandle), RecordRejection> {
         let refused = |code, detail: String| Err(RecordRejection::new(code, detail));
         let group = &self.inner.group;
+        // A validator without its signed roots abstains up to the last batch in the welcome. An old state would name
+        // too low a batch, and the validator could sign a second root for a later one.
+        if hello.lacks_signed_roots && group.linearizable().await.is_err() {
+            return refused(RejectionCode::NoLeader, "this super cannot confirm the last batch; connect again".into());
+        }
         let (cluster, validator, last_batch) = group.read(|state| {
             let validator = state.validators.get(&node).cloned();
             (state.meta.cluster.clone(), validator, state.meta.records.batch)

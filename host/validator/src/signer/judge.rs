@@ -80,10 +80,10 @@ impl Signer {
             }
             let answer = answer.await;
             // After a disk error, wait until the disk works again, because the batch may still need this signature.
-            if !matches!(answer, Ok(Err(_))) || self.inner.store.failure().is_none() {
+            if !matches!(answer, Ok(Err(_))) || !self.inner.store.must_reopen() {
                 break answer;
             }
-            while self.inner.store.failure().is_some() {
+            while self.inner.store.must_reopen() {
                 sleep(RETRY_DELAY).await;
             }
         };

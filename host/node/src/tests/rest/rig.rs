@@ -361,6 +361,7 @@ pub fn no_records() -> RecordsPart {
         ingress,
         sync: watch::channel(None).1,
         store: watch::channel(None).1,
+        open_failure: watch::channel(None).1,
         archive: Archive::default(),
         sealed_index: watch::channel(LogIndex(0)).1,
         accepts_raw: false,

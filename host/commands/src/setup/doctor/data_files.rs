@@ -1,0 +1,102 @@
+//! Verifies the files with a node's state, log and records, without changing them.
+
+use std::path::Path;
+
+use config::{Config, Role, Storage};
+use net::files::DAMAGED_RECORDS_FILE;
+use store::{FileKind, Inspection, StoreError, inspect};
+
+use super::Finding;
+
+const CHECK: &str = "files";
+
+pub(super) fn check(config: &Config) -> Vec<Finding> {
+    match (config.storage, config.role) {
+        (Storage::Memory, _) | (_, Role::Bootstrap) => Vec::new(),
+        (Storage::Disk, Role::Super) => check_super(&config.data_dir),
+        (Storage::Disk, Role::Follower | Role::Validator) => check_records(&config.data_dir),
+    }
+}
+
+fn check_super(folder: &Path) -> Vec<Finding> {
+    let files = [FileKind::State, FileKind::Log].map(|kind| (kind, verify(&folder.join(kind.name()), kind)));
+    let lost = match &files {
+        [(_, Some((_, None))), _] | [_, (_, Some((_, None)))] => None,
+        [(_, state), (_, log)] => {
+            let contents = |file: &Option<(Finding, Option<Inspection>)>| file.as_ref().and_then(|file| file.1);
+            lost_file(contents(state), contents(log))
+        }
+    };
+    let intact = files.into_iter().filter(|(kind, _)| Some(*kind) != lost).filter_map(|(_, file)| Some(file?.0));
+    let lost = lost.map(|kind| {
+        let detail = format!("{} is missing, or older than the other file", folder.join(kind.name()).display());
+        Finding::problem(CHECK, detail, format!("put the current file back, or {}", kind.remedy()))
+    });
+    intact.chain(lost).collect()
+}
+
+/// The file without which the other one cannot be used. An argument is `None` if its file does not exist.
+fn lost_file(state: Option<Inspection>, log: Option<Inspection>) -> Option<FileKind> {
+    let (applied, needs_log) =
+        if let Some(Inspection::State { applied, needs_log }) = state { (applied, needs_log) } else { (None, false) };
+    let (is_bound, purged) =
+        if let Some(Inspection::Log { is_bound, purged }) = log { (is_bound, purged) } else { (false, None) };
+    if purged > applied { Some(FileKind::State) } else { (needs_log && !is_bound).then_some(FileKind::Log) }
+}
+
+fn check_records(folder: &Path) -> Vec<Finding> {
+    let mut findings =
+        Vec::from_iter(verify(&folder.join(FileKind::Records.name()), FileKind::Records).map(|file| file.0));
+    let damaged = folder.join(DAMAGED_RECORDS_FILE);
+    if damaged.exists() {
+        let detail = format!("the node has moved a damaged file of records to {}", damaged.display());
+        findings.push(Finding::warning(
+            CHECK,
+            detail,
+            "check the disk; delete the file when the node has its records again",
+        ));
+    }
+    findings
+}
+
+/// The finding for a file, and its contents if they can be read; `None` if the file does not exist.
+fn verify(path: &Path, kind: FileKind) -> Option<(Finding, Option<Inspection>)> {
+    if !path.exists() {
+        return None;
+    }
+    let (inspection, file) = (inspect(path, kind), path.display());
+    let finding = match &inspection {
+        Ok(_) => Finding::ok(CHECK, format!("{file} is intact")),
+        Err(StoreError::InUse { .. }) => {
+            Finding::ok(CHECK, format!("{file} is in use; the node verifies it at its start and at every read"))
+        }
+        Err(StoreError::DamagedFile(damage)) => {
+            let hint = match kind {
+                FileKind::State | FileKind::Log => damage.remedy,
+                FileKind::Records => {
+                    "check the disk; at its start, the node moves the file aside and fetches the records again"
+                }
+            };
+            Finding::problem(CHECK, format!("{file} is damaged ({})", damage.what), hint)
+        }
+        Err(error) => Finding { hint: None, ..Finding::problem(CHECK, format!("{file}: {error}"), "") },
+    };
+    Some((finding, inspection.ok()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_that_the_other_one_needs_is_reported() {
+        let state = |applied, needs_log| Some(Inspection::State { applied: Some(applied), needs_log });
+        let log = |purged| Some(Inspection::Log { is_bound: true, purged });
+        assert_eq!(lost_file(None, None), None);
+        assert_eq!(lost_file(state(9, false), None), None, "a restored state has no log yet");
+        assert_eq!(lost_file(state(9, true), None), Some(FileKind::Log));
+        assert_eq!(lost_file(state(9, true), log(Some(9))), None);
+        assert_eq!(lost_file(state(8, true), log(Some(9))), Some(FileKind::State));
+        assert_eq!(lost_file(None, log(None)), None, "the whole log is applied again");
+    }
+}

@@ -1,0 +1,58 @@
+//! Describes a damaged file, and what its operator must do.
+
+/// What a file contains. The remedy for damage depends on it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FileKind {
+    /// A super's state and history.
+    State,
+    /// A super's log.
+    Log,
+    /// The records of a follower or validator.
+    Records,
+}
+
+impl FileKind {
+    /// The name of the file in a data folder.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::State => "super.redb",
+            Self::Log => "raft.redb",
+            Self::Records => "records.redb",
+        }
+    }
+
+    /// What to do if the file is damaged or lost. A copy of an old file must never replace the log or the state: the
+    /// replica would forget what it has acknowledged.
+    #[must_use]
+    pub const fn remedy(self) -> &'static str {
+        match self {
+            Self::State | Self::Log => {
+                "replace this super: run `pingward cluster remove NAME` on another one, move this data folder away, \
+                 and add this super again. If no other super has the data, run `pingward cluster restore` with a backup"
+            }
+            Self::Records => "start the node without this file, and it fetches the records again",
+        }
+    }
+
+    /// The file that contains a table.
+    pub(crate) fn of_table(table: &str) -> Self {
+        match table {
+            "records meta" | "signed" | "bodies" | "sealed" | "sealed heads" | "sealed of" | "sequences"
+            | "not indexed" => Self::Records,
+            "log" | "log meta" => Self::Log,
+            _ => Self::State,
+        }
+    }
+}
+
+/// A file does not contain the data that was written to it.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{file} is damaged ({what}); {remedy}")]
+pub struct Damage {
+    /// The path of the file.
+    pub file: String,
+    /// How the damage was detected.
+    pub what: String,
+    pub remedy: &'static str,
+}

@@ -1,0 +1,69 @@
+//! Returns disk space to the system after a limit was lowered.
+//!
+//! The engine reuses free pages, but returns only those at the end of a file, and the oldest rows are at its start.
+//! Moving pages needs exclusive access, so a node does it at its start, when its limits can have changed too. The
+//! decision depends only on the file: a start that was interrupted is continued by the next one.
+
+use redb::Database;
+
+use crate::error::{StoreError, disk_error};
+use crate::rows::pack::Packer;
+use crate::rows::{file_format, meta};
+use crate::{Disk, Store, commit, history};
+
+/// A file is compacted if at least its size divided by this is free.
+const FREE_DIVISOR: u64 = 4;
+/// A file with less free space is not compacted, because the next commits would take the space again.
+const MIN_FREE_BYTES: u64 = 2 << 20;
+/// Number of rows or batches that one transaction deletes at a start, when nothing else waits for the file.
+pub(crate) const DELETIONS_PER_STEP: usize = 4_096;
+
+impl Store {
+    /// Deletes all history beyond the limits, and compacts the file if a quarter of it is free. Returns the number of
+    /// bytes by which the file has shrunk.
+    ///
+    /// # Errors
+    /// [`StoreError::Damaged`], [`StoreError::DamagedFile`] or [`StoreError::MustReopen`].
+    pub fn shrink(&mut self) -> Result<u64, StoreError> {
+        let now_ms = meta::read(&self.reader()?)?.map_or(0, |meta| meta.stamp_ms);
+        let mut packer = Packer::new();
+        let history = loop {
+            let transaction = commit::begin(&self.database)?;
+            let before = file_format::history_size(&transaction)?;
+            let mut bytes = before;
+            history::trim(&transaction, &mut packer, &mut bytes, self.history_max_bytes, DELETIONS_PER_STEP)?;
+            if let Some(space) = &mut bytes.statements {
+                self.statement_limits.trim(&transaction, space, now_ms, DELETIONS_PER_STEP)?;
+            }
+            if bytes == before {
+                transaction.abort().map_err(disk_error)?;
+                break bytes.span + bytes.audit + bytes.statements.unwrap_or(0);
+            }
+            file_format::set_history(&transaction, bytes)?;
+            transaction.commit().map_err(disk_error)?;
+        };
+        if is_sparse(&self.disk, history) { compact_if_sparse(&mut self.database, &self.disk) } else { Ok(0) }
+    }
+}
+
+/// Whether compaction is worth its time, if the data takes `used_bytes`.
+pub(crate) fn is_sparse(disk: &Disk, used_bytes: u64) -> bool {
+    let occupied = disk.occupied_bytes();
+    occupied.saturating_sub(used_bytes) >= MIN_FREE_BYTES.max(occupied / FREE_DIVISOR)
+}
+
+/// Counts the used pages, and compacts the file if it is sparse. Counting reads all pages, so first call [`is_sparse`]
+/// with an estimate. Returns the number of bytes by which the file has shrunk.
+pub(crate) fn compact_if_sparse(database: &mut Database, disk: &Disk) -> Result<u64, StoreError> {
+    // Pages count as used until the commit after the one that has freed them.
+    commit::begin(database)?.commit().map_err(disk_error)?;
+    let transaction = commit::begin(database)?;
+    let stats = transaction.stats().map_err(disk_error)?;
+    transaction.abort().map_err(disk_error)?;
+    if !is_sparse(disk, stats.allocated_pages() * stats.page_size() as u64) {
+        return Ok(0);
+    }
+    let before = disk.occupied_bytes();
+    database.compact().map_err(disk_error)?;
+    Ok(before.saturating_sub(disk.occupied_bytes()))
+}

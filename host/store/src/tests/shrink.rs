@@ -1,0 +1,81 @@
+//! A lowered limit returns the disk space.
+
+use std::sync::Arc;
+
+use kernel::base::id::LogIndex;
+
+use super::draw::Draw;
+use super::player::Player;
+use super::records::{GENESIS, batches_of};
+use super::{PLENTY, commit};
+use crate::lossy::{Failure, LossyDisk, Power};
+use crate::{Disk, KEEP_SIGNED_ROOTS, Records, Store};
+
+const LIMIT: u64 = 300_000;
+
+fn fill_records(disk: &Disk) {
+    let records = Records::open_with_buffer(disk, GENESIS, 5_000).unwrap();
+    for batches in batches_of(200, 1..=120).chunks(10) {
+        records.seal(batches, KEEP_SIGNED_ROOTS).unwrap();
+    }
+}
+
+#[test]
+fn a_lowered_limit_of_history_returns_the_disk_space() {
+    let folder = tempfile::tempdir().unwrap();
+    let disk = Disk::file(folder.path().join("super.redb"));
+    let mut store = Store::open(&disk, PLENTY).unwrap();
+    let (mut player, steps) = Player::with_members(1, 300);
+    commit(&store, &steps).unwrap();
+    while store.history_bytes().unwrap() < 5 << 20 {
+        commit(&store, &(0..50).map(|_| player.settle()).collect::<Vec<_>>()).unwrap();
+    }
+    let oldest = store.oldest_round().unwrap();
+    store.shrink().unwrap();
+    assert_eq!(store.oldest_round().unwrap(), oldest, "nothing within the limit is deleted");
+    drop(store);
+    let before = disk.occupied_bytes();
+
+    let mut store = Store::open(&disk, LIMIT).unwrap();
+    assert!(store.shrink().unwrap() > before / 2 && disk.occupied_bytes() < before / 3, "of {before}");
+    assert!(store.history_bytes().unwrap() <= LIMIT);
+    assert_eq!(store.shrink().unwrap(), 0);
+    commit(&store, &[player.settle()]).unwrap();
+    drop(store);
+    assert_eq!(Store::open(&disk, LIMIT).unwrap().load().unwrap(), player.state);
+}
+
+#[test]
+fn a_lowered_limit_of_records_returns_the_disk_space() {
+    let folder = tempfile::tempdir().unwrap();
+    let disk = Disk::file(folder.path().join("records.redb"));
+    fill_records(&disk);
+    let before = disk.occupied_bytes();
+    let mut records = Records::open(&disk, GENESIS).unwrap();
+    assert!(records.shrink(Some(LIMIT), None).unwrap() > before / 2);
+    assert!(disk.occupied_bytes() < 3 * LIMIT, "{} of {before}", disk.occupied_bytes());
+    let last = batches_of(200, 120..=120).remove(0);
+    assert_eq!(records.by_digest(&last.records[7].digest()).unwrap(), Some((last, 7)));
+}
+
+#[test]
+fn a_power_cut_during_compaction_loses_nothing_and_the_next_start_continues() {
+    let power = Arc::new(Power::default());
+    let full = LossyDisk::new(&power);
+    fill_records(&Disk::lossy(&full));
+    let shrink = |disk: &Disk| Records::open(disk, GENESIS)?.shrink(Some(LIMIT), None);
+    let start = power.operations();
+    assert!(shrink(&Disk::lossy(&full.copy())).unwrap() > 0);
+    let (operations, draw) = (power.operations() - start, &mut Draw::new(1));
+    for at in (1..=8).map(|eighth| operations * eighth / 9) {
+        let lossy = full.copy();
+        let disk = Disk::lossy(&lossy);
+        power.fail_at(at, Failure::PowerCut);
+        let _interrupted = shrink(&disk);
+        power.restart(&[&lossy], &mut |end| draw.below(end));
+        shrink(&disk).unwrap();
+        assert!(disk.occupied_bytes() < 3 << 20, "after operation {at}: {}", disk.occupied_bytes());
+        let stored = Records::open(&disk, GENESIS).unwrap().after(LogIndex(117), usize::MAX, 10).unwrap();
+        assert_eq!(stored, batches_of(200, 118..=120), "after operation {at}");
+    }
+}

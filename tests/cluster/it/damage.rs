@@ -1,0 +1,86 @@
+//! Damages the files of real nodes, while they are stopped and while they run. The crate `store` tests single flips.
+
+use std::fs::File;
+use std::os::unix::fs::FileExt as _;
+use std::path::Path;
+
+use crate::backup::seal_record;
+use crate::support::{Site, run, run_err, try_get, until, wait_for_round};
+
+/// Flips a bit in every page of a file but the first. A second call undoes it.
+fn flip_every_page(path: &Path) {
+    let (file, mut byte) = (File::options().read(true).write(true).open(path).unwrap(), [0]);
+    for at in (4_096 + 100..file.metadata().unwrap().len()).step_by(4_096) {
+        file.read_exact_at(&mut byte, at).unwrap();
+        file.write_all_at(&[byte[0] ^ 1], at).unwrap();
+    }
+}
+
+fn doctor(site: &Site) -> String {
+    String::from_utf8(run(&site.folder, &["doctor"]).stdout).unwrap()
+}
+
+#[test]
+fn a_super_names_its_damaged_file_and_the_remedy() {
+    let folder = tempfile::tempdir().unwrap();
+    let site = Site::of_super(folder.path(), "super-1", 500, "");
+    let running = site.start();
+    wait_for_round(&site.api, 2);
+    assert!(doctor(&site).contains("super.redb is in use"));
+    running.stop();
+    for name in ["super.redb", "raft.redb"] {
+        let file = site.folder.join("data").join(name);
+        assert!(doctor(&site).contains(&format!("{name} is intact")));
+        flip_every_page(&file);
+        for text in [doctor(&site), run_err(&site.folder, &["run", "--config", "node.toml"]).1] {
+            assert!(text.contains(&format!("{name} is damaged")) && text.contains("replace this super"), "{text}");
+        }
+        flip_every_page(&file);
+    }
+
+    // After a start, the pages of the components are not in the cache.
+    let mut running = site.start();
+    flip_every_page(&site.folder.join("data/super.redb"));
+    run_err(&site.folder, &["cluster", "backup", "damaged.backup"]);
+    assert!(!site.folder.join("damaged.backup").exists());
+    assert!(!running.wait_for_exit().success());
+    running.wait_for_line("the reason", |line| {
+        line.contains("the node stopped") && line.contains("super.redb is damaged")
+    });
+}
+
+#[test]
+fn validators_and_followers_fetch_damaged_records_again() {
+    let folder = tempfile::tempdir().unwrap();
+    let site = Site::of_super(folder.path(), "super-1", 500, "");
+    let _super = site.start();
+    let validators = ["validator-1", "validator-2"].map(|name| Site::of_validator(folder.path(), name, &site));
+    let [first, _second] = validators.each_ref().map(|validator| {
+        let running = validator.start();
+        site.add_validator(validator);
+        running
+    });
+    let follower = Site::of_follower(folder.path(), "follower-1", &site);
+    let running = follower.start();
+    let digest = seal_record(&follower, "before");
+    // The list has only the records that the node stores itself.
+    let wait_until_stored = |node: &Site| {
+        until("the record", || try_get(&node.api, "/v1/records").filter(|all| all.to_string().contains(&digest)));
+    };
+    [&follower, &validators[0], &validators[1]].into_iter().for_each(wait_until_stored);
+
+    running.stop();
+    flip_every_page(&follower.folder.join("data/records.redb"));
+    assert!(doctor(&follower).contains("records.redb is damaged"));
+    let _follower = follower.start();
+    wait_until_stored(&follower);
+    assert!(doctor(&follower).contains("records.redb.damaged"));
+
+    // The restart empties the validator's cache.
+    first.stop();
+    let first = validators[0].start();
+    flip_every_page(&validators[0].folder.join("data/records.redb"));
+    wait_until_stored(&validators[0]);
+    first.wait_for_line("the abstention", |line| line.contains("has lost its signature table"));
+    seal_record(&follower, "after");
+}
