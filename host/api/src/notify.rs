@@ -8,6 +8,7 @@ use std::sync::Arc;
 pub use config::Kind;
 use config::text::format_utc;
 use kernel::base::id::{Digest, NodeId};
+use kernel::base::plain;
 use kernel::base::standing::Standing;
 use serde::Serialize;
 
@@ -37,7 +38,7 @@ impl Notification {
     /// Creates a notification that is not about one node.
     #[must_use]
     pub fn new(kind: Kind, time_ms: u64, text: &str) -> Self {
-        let text = text.replace(char::is_control, " ");
+        let text = plain::line(text).into_owned();
         let id = Digest::of(format!("{time_ms} {text}").as_bytes()).to_string();
         Self { id, kind, time_ms, node: None, name: None, text }
     }

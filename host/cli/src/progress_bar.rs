@@ -3,7 +3,7 @@
 use std::io::IsTerminal as _;
 use std::time::{Duration, Instant};
 
-use commands::text::{format_duration, write_note};
+use commands::text::{format_duration, write_progress};
 
 const BAR_CHARS: u64 = 24;
 const REDRAW_INTERVAL: Duration = Duration::from_millis(100);
@@ -31,14 +31,15 @@ impl ProgressBar {
         let left = format_duration((self.started.elapsed().as_millis() as u64).saturating_mul(total - done) / done);
         let line = format!("[{bar}] {done} of {total} rounds, {left} left");
         (self.drawn, self.width) = (Instant::now(), self.width.max(line.len()));
-        write_note(&format!("\r{line:0$}", self.width));
+        write_progress(&format!("{line:0$}", self.width));
     }
 }
 
 impl Drop for ProgressBar {
     fn drop(&mut self) {
         if self.width > 0 {
-            write_note(&format!("\r{}\r", " ".repeat(self.width)));
+            write_progress(&" ".repeat(self.width));
+            write_progress("");
         }
     }
 }

@@ -21,6 +21,7 @@ use hyper::body::Incoming;
 use kernel::base::limits::{REASON_BYTES, STAGE_S};
 pub use response::decode;
 use response::{collect, parse_response};
+use kernel::base::plain;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -266,8 +267,7 @@ impl ApiClient {
 
 /// Text from another node, made safe for a terminal and cut to a maximum length.
 pub fn printable(text: &str) -> String {
-    let max_chars = 8 * REASON_BYTES;
-    text.chars().take(max_chars).map(|c| if c.is_control() && c != '\n' { '\u{fffd}' } else { c }).collect()
+    plain::lines(&text.chars().take(8 * REASON_BYTES).collect::<String>()).into_owned()
 }
 
 #[cfg(test)]

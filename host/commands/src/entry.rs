@@ -14,7 +14,7 @@ use crate::failure::Failure;
 use crate::options::output::Format;
 use crate::program::Program;
 use crate::renaming;
-use crate::text::print;
+use crate::text::{print, print_coloured};
 
 /// Parses the command line as `C`, passes it to `run`, prints a failure, and returns the exit code.
 #[must_use]
@@ -39,7 +39,7 @@ pub fn main<C: Parser>(program: &Program, run: fn(C) -> Result<ExitCode, Failure
             return ExitCode::from(2);
         }
         // clap also returns the text of `--help` and `--version` as an error.
-        Err(text) => (print(&text.render().ansi().to_string()).map(done), Format::Table),
+        Err(text) => (print_coloured(&text.render().ansi().to_string()).map(done), Format::Table),
     };
     match outcome {
         Ok(code) => code,

@@ -4,6 +4,7 @@ use std::fmt;
 use std::io::Write as _;
 use std::time::Duration;
 
+use kernel::base::plain;
 use serde_json::{Map, Value, json};
 
 use crate::renaming;
@@ -100,7 +101,7 @@ impl Failure {
     /// process from ending.
     pub fn print(&self, as_json: bool) {
         let (done_tx, done_rx) = std::sync::mpsc::channel();
-        let text = if as_json { format!("{}\n", self.to_json()) } else { self.to_string() };
+        let text = if as_json { format!("{}\n", plain::lines(&self.to_json().to_string())) } else { self.to_string() };
         std::thread::spawn(move || {
             // If standard error is closed, the error cannot be shown anywhere.
             let _ = write!(anstream::stderr().lock(), "{}", renaming::hint(&text));
@@ -113,16 +114,16 @@ impl Failure {
 impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         // The output stream removes the colours for pipes and with NO_COLOR.
-        write!(f, "\u{1b}[1;31merror\u{1b}[0m: {}", self.message)?;
+        write!(f, "\u{1b}[1;31merror\u{1b}[0m: {}", plain::lines(&self.message))?;
         if let Some(code) = &self.code {
-            write!(f, " [{code}]")?;
+            write!(f, " [{}]", plain::line(code))?;
         }
         writeln!(f)?;
         if let Some(location) = &self.location {
-            writeln!(f, "  where: {location}")?;
+            writeln!(f, "  where: {}", plain::line(location))?;
         }
         if let Some(hint) = &self.hint {
-            writeln!(f, "  hint: {hint}")?;
+            writeln!(f, "  hint: {}", plain::lines(hint))?;
         }
         Ok(())
     }

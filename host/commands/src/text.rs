@@ -1,4 +1,6 @@
 //! Formats and prints the output of commands. Results go to standard output, notes to standard error.
+//!
+//! Outputs contain other people's texts, so they pass the filter of [`plain`], and each field is one line.
 
 #[cfg(test)]
 pub(crate) mod testing;
@@ -8,6 +10,7 @@ use std::io::{ErrorKind, Write};
 
 use comfy_table::{ContentArrangement, Table, presets};
 pub use config::text::{capture_hint, format_duration, format_utc, pluralize, rounds};
+use kernel::base::plain;
 use serde_json::Value;
 
 use crate::failure::Failure;
@@ -15,6 +18,11 @@ use crate::renaming;
 
 /// Writes results to standard output. If the reader has closed the pipe, as `head` does, the command succeeds.
 pub fn print(text: &str) -> Result<(), Failure> {
+    print_bytes(plain::lines(text).as_bytes())
+}
+
+/// Writes a text of this program that has colours. They are left out for pipes and with `NO_COLOR`.
+pub(crate) fn print_coloured(text: &str) -> Result<(), Failure> {
     write(&mut anstream::stdout().lock(), text.as_bytes())
 }
 
@@ -42,8 +50,17 @@ pub fn note(text: &str) {
 
 /// Writes complete lines to standard error.
 pub fn write_note(text: &str) {
+    write_to_stderr(&plain::lines(text));
+}
+
+/// Overwrites the current line of standard error.
+pub fn write_progress(line: &str) {
+    write_to_stderr(&format!("\r{}", plain::line(line)));
+}
+
+fn write_to_stderr(text: &str) {
     // If standard error is closed, the error cannot be shown anywhere.
-    let _ = anstream::stderr().lock().write_all(text.as_bytes());
+    let _ = std::io::stderr().lock().write_all(text.as_bytes());
 }
 
 /// A table without borders, so that `grep` and `awk` can process it.
@@ -60,7 +77,7 @@ impl Columns {
 
     /// Adds a row.
     pub fn row(&mut self, cells: impl IntoIterator<Item = String>) {
-        self.0.add_row(cells);
+        self.0.add_row(cells.into_iter().map(|cell| field(&cell)));
     }
 
     /// The table as text, or `none` if it has no rows.
@@ -75,7 +92,7 @@ impl Columns {
 /// Names and their values, one pair per line.
 pub fn pairs(rows: &[(&str, String)]) -> String {
     let width = rows.iter().map(|(name, _)| name.len()).max().unwrap_or_default();
-    rows.iter().map(|(name, value)| format!("{name:width$}  {value}\n")).collect()
+    rows.iter().map(|(name, value)| format!("{name:width$}  {}\n", plain::line(value))).collect()
 }
 
 /// The text for an unknown value.
@@ -135,7 +152,7 @@ impl Field for Value {
 
 /// A field as text; `-` if it is unknown or an empty list.
 pub fn field(value: &impl Field) -> String {
-    value.text()
+    plain::line(&value.text()).into_owned()
 }
 
 /// The first eight characters of a key, or of a digest after its prefix.
@@ -207,6 +224,23 @@ mod tests {
         columns.row(["a".into(), "10".into()]);
         columns.row(["follower-2".into(), "5".into()]);
         assert_eq!(columns.text("nobody"), "name        points\na           10\nfollower-2  5\n");
+    }
+
+    #[test]
+    fn a_text_cannot_imitate_a_further_row() {
+        let (text, shown) = ("a\nb\u{1b}[2J\u{202e}".to_owned(), "a b\\u001b[2J\\u202e");
+        let mut columns = Columns::new(&["reason"]);
+        columns.row([text.clone()]);
+        assert_eq!(columns.text(""), format!("reason\n{shown}\n"));
+        assert_eq!([field(&json!(text)), pairs(&[("body", text)])], [shown.into(), format!("body  {shown}\n")]);
+    }
+
+    #[test]
+    fn filtered_json_has_the_same_value() {
+        let value = json!({ "reason": "\\\u{202e}\n\u{9b}\u{7f}\u{1b}" });
+        let printed = plain::lines(&format!("{value:#}")).into_owned();
+        assert!(printed.is_ascii(), "{printed}");
+        assert_eq!(serde_json::from_str::<Value>(&printed).unwrap(), value);
     }
 
     #[test]

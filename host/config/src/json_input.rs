@@ -5,6 +5,7 @@
 
 use std::fmt;
 
+use kernel::base::plain;
 use kernel::base::text::{decode, lookalike_in_line};
 use serde::de::DeserializeOwned;
 
@@ -95,8 +96,7 @@ pub fn parse_object<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, JsonInputErr
 fn beginning(text: &str) -> String {
     let text = text.trim();
     let end = if text.chars().count() > SHOWN_CHARS { "…" } else { "" };
-    let shown = text.chars().take(SHOWN_CHARS).map(|c| if c.is_control() { ' ' } else { c });
-    shown.chain(end.chars()).collect()
+    plain::line(&text.chars().take(SHOWN_CHARS).collect::<String>()).into_owned() + end
 }
 
 #[cfg(test)]

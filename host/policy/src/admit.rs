@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use kernel::base::id::Digest;
 use kernel::base::limits::{COMPONENT_BYTES, CONFIG_BYTES, REASON_BYTES};
+use kernel::base::plain;
 use kernel::policies::columns::{EXTRA, is_extra};
 use kernel::policies::decide::{
     Call, Description, Evaluation, Fault, FaultKind, LimitSettings, Members, Policy, PolicyLimits, RoundInput, Slot,
@@ -18,7 +19,6 @@ use crate::engine::Engine;
 use crate::finding::{Finding, Findings};
 use crate::prepared::{PreparedPolicy, Program};
 use crate::sandbox::{MEMORIES, TABLE_ELEMENTS, TABLES};
-use crate::text::{escape, is_printable};
 
 /// Names of the checks, in the order in which they run.
 pub const CHECKS: [&str; 12] = [
@@ -159,7 +159,7 @@ pub(crate) fn check_is_component(bytes: &[u8]) -> Result<(), Findings> {
         return Err(Findings::one("component", "this is a core module, not a component", format!("wrap it: {build}")));
     }
     let start = String::from_utf8_lossy(bytes.get(..bytes.len().min(16)).unwrap_or_default());
-    let message = format!("this is not a WebAssembly file: it starts with `{}`", escape(&start, 40));
+    let message = format!("this is not a WebAssembly file: it starts with `{}`", plain::shortened(&start, 40));
     Err(Findings::one("component", message, build))
 }
 
@@ -201,12 +201,12 @@ pub(crate) fn imports(engine: &Engine, component: &Component) -> Vec<String> {
     let wasmtime = engine.wasmtime();
     let mut names = Vec::new();
     for (name, item) in component.component_type().imports(wasmtime) {
-        let name = escape(name, 100);
+        let name = plain::shortened(name, 100);
         match item.ty {
             ComponentItem::ComponentInstance(instance) => {
                 for (inner, item) in instance.exports(wasmtime) {
                     if !matches!(item.ty, ComponentItem::Type(_)) {
-                        names.push(format!("{name}#{}", escape(inner, 100)));
+                        names.push(format!("{name}#{}", plain::shortened(inner, 100)));
                     }
                 }
             }
@@ -240,7 +240,7 @@ pub(crate) fn slots(engine: &Engine, component: &Component) -> Vec<(Slot, String
         .filter_map(|(name, _)| {
             let (interface, version) = name.strip_prefix("pingward:policy/")?.split_once('@')?;
             let slot = Slot::ALL.into_iter().find(|slot| slot.name() == interface)?;
-            Some((slot, escape(version, 32)))
+            Some((slot, plain::shortened(version, 32)))
         })
         .collect()
 }
@@ -305,7 +305,7 @@ fn check_start(
 ) -> Result<Program, Findings> {
     let type_hint = "build it against the wit/policy.wit of this release: its types must match exactly";
     let program = Program::link(engine, slot, component)
-        .map_err(|error| Findings::one("start", escape(&format!("{error:#}"), 300), type_hint))?;
+        .map_err(|error| Findings::one("start", plain::shortened(&format!("{error:#}"), 300), type_hint))?;
     match program.instantiate(&empty_call_limits(limits)).result {
         Ok(()) => Ok(program),
         Err(fault) => {
@@ -335,7 +335,7 @@ fn check_config(program: &Program, config: &str, limits: &LimitSettings) -> Resu
     program.describe(config, &empty_call_limits(limits)).result.map_err(|fault| match fault.kind {
         FaultKind::Refused => {
             let message = format!("the policy rejects its config: {}", fault.message);
-            Findings::one("config", message, format!("fix the config, which is {}", escape(config, 300)))
+            Findings::one("config", message, format!("fix the config, which is {}", plain::shortened(config, 300)))
         }
         FaultKind::Trap
         | FaultKind::Fuel
@@ -369,8 +369,8 @@ fn check_description(slot: Slot, description: &Description, limits: &LimitSettin
         if text.is_empty() && !may_be_empty {
             finding(format!("`{field}` is empty"), "set a text");
         }
-        if text.chars().count() > max_chars || !is_printable(text) {
-            let shown = escape(text, 80);
+        if text.chars().count() > max_chars || !text.chars().all(plain::is_allowed_in_protocol) {
+            let shown = plain::shortened(text, 80);
             finding(format!("`{field}` is `{shown}`"), &format!("use at most {max_chars} printable characters"));
         }
     }
@@ -384,8 +384,12 @@ fn check_description(slot: Slot, description: &Description, limits: &LimitSettin
     if description.reasons.len() > MAX_REASONS {
         finding(format!("there are {} reasons", description.reasons.len()), "the limit is 1,000");
     }
-    if let Some(at) = description.reasons.iter().position(|text| text.len() > REASON_BYTES || !is_printable(text)) {
-        let text = description.reasons.get(at).map(|text| escape(text, 80)).unwrap_or_default();
+    if let Some(at) = description
+        .reasons
+        .iter()
+        .position(|text| text.len() > REASON_BYTES || !text.chars().all(plain::is_allowed_in_protocol))
+    {
+        let text = description.reasons.get(at).map(|text| plain::shortened(text, 80)).unwrap_or_default();
         finding(format!("reason {} is `{text}`", at + 1), "use at most 200 bytes of printable characters");
     }
     if slot == Slot::Signing && !description.extra.is_empty() {
@@ -400,7 +404,7 @@ fn check_description(slot: Slot, description: &Description, limits: &LimitSettin
     if let Some(name) = description.extra.iter().find(|name| !is_extra(name)) {
         let known: Vec<&str> = EXTRA.iter().map(|(name, _)| *name).collect();
         let known = format!("this release has {} (N is a seat, 0 to 7)", known.join(", "));
-        finding(format!("it requests the unknown extra column `{}`", escape(name, 80)), &known);
+        finding(format!("it requests the unknown extra column `{}`", plain::shortened(name, 80)), &known);
     }
     if findings.is_empty() { Ok(()) } else { Err(Findings(findings)) }
 }

@@ -21,12 +21,12 @@ use std::time::{Duration, Instant};
 
 use kernel::base::id::Digest;
 use kernel::base::limits::COMPILE_S;
+use kernel::base::plain;
 use rustix::process::{Pid, Signal, kill_process_group};
 
 use crate::engine::Reservation;
 
 use crate::finding::Findings;
-use crate::text::escape;
 
 pub(crate) mod child;
 
@@ -118,15 +118,15 @@ impl CompileError {
             // The memory pool fits the largest allowed component, and wasmtime's message names the limit that this one
             // exceeds.
             Self::Refused(why) if why.contains("pooling allocator") => {
-                let message = format!("it exceeds a limit for policies: {}", escape(why, SHOWN_BYTES));
+                let message = format!("it exceeds a limit for policies: {}", plain::shortened(why, SHOWN_BYTES));
                 return Findings::one("resources", message, "use fewer and smaller modules, memories and tables");
             }
             Self::Refused(why) => {
-                let message = format!("it does not decode: {}", escape(why, SHOWN_BYTES));
+                let message = format!("it does not decode: {}", plain::shortened(why, SHOWN_BYTES));
                 let hint = "copy the file again if it is damaged; otherwise build it for wasm32-unknown-unknown";
                 return Findings::one("decode", message, hint);
             }
-            Self::Panicked(why) => (format!("the compiler panicked: {}", escape(why, SHOWN_BYTES)), bug),
+            Self::Panicked(why) => (format!("the compiler panicked: {}", plain::shortened(why, SHOWN_BYTES)), bug),
             Self::Memory { bytes } => {
                 (format!("compiling it needs more than {} MiB of memory, which is the limit", bytes >> 20), smaller)
             }
@@ -140,9 +140,9 @@ impl CompileError {
             Self::TooBig { bytes } => {
                 (format!("its machine code has {bytes} bytes; the limit is {ARTEFACT_BYTES}"), smaller)
             }
-            Self::Crashed(how) => (format!("the compiler crashed: {}", escape(how, SHOWN_BYTES)), bug),
+            Self::Crashed(how) => (format!("the compiler crashed: {}", plain::shortened(how, SHOWN_BYTES)), bug),
             Self::Host(why) => (
-                format!("this machine could not compile it: {}", escape(why, SHOWN_BYTES)),
+                format!("this machine could not compile it: {}", plain::shortened(why, SHOWN_BYTES)),
                 "the component may be valid: check this machine's free memory and processes, then try again",
             ),
         };

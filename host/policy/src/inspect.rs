@@ -1,6 +1,7 @@
 //! Shows the properties of a component without admitting it.
 
 use kernel::base::id::Digest;
+use kernel::base::plain;
 use kernel::policies::decide::{Description, Fault, LimitSettings, Slot};
 
 use crate::admit::{check_is_component, check_size, decode, empty_call_limits, imports, slots};
@@ -8,7 +9,6 @@ use crate::annotations;
 use crate::engine::Engine;
 use crate::finding::Findings;
 use crate::prepared::Program;
-use crate::text::escape;
 
 /// Longest text from a component that is shown, bytes.
 const SHOWN_BYTES: usize = 200;
@@ -84,10 +84,10 @@ pub fn inspect(engine: &Engine, bytes: &[u8], config: &str, limits: &LimitSettin
                 .result
                 .map(truncate_texts)
                 .map_err(DescribeError::Fault),
-            Err(error) => Err(DescribeError::Link(escape(&format!("{error:#}"), SHOWN_BYTES))),
+            Err(error) => Err(DescribeError::Link(plain::shortened(&format!("{error:#}"), SHOWN_BYTES))),
         },
     };
-    let text = |text: &str| escape(text, SHOWN_BYTES);
+    let text = |text: &str| plain::shortened(text, SHOWN_BYTES);
     let annotation = |name| annotations::read(bytes, name).map(text);
     let component_type = component.component_type();
     let exports = component_type.exports(engine.wasmtime()).take(MAX_NAMES);
@@ -98,7 +98,7 @@ pub fn inspect(engine: &Engine, bytes: &[u8], config: &str, limits: &LimitSettin
         wit_version: export.map(|(_, version)| version),
         wit_versions: crate::admit::WIT_VERSIONS,
         imports: imports(engine, &component).into_iter().take(MAX_NAMES).collect(),
-        exports: exports.map(|(name, _)| escape(name, SHOWN_BYTES)).collect(),
+        exports: exports.map(|(name, _)| plain::shortened(name, SHOWN_BYTES)).collect(),
         name: annotations::name(bytes).map(text),
         version: annotation("version"),
         description: annotation("description"),
@@ -110,7 +110,7 @@ pub fn inspect(engine: &Engine, bytes: &[u8], config: &str, limits: &LimitSettin
 
 /// Truncates the texts: admission limits them, but it has not run for this component.
 fn truncate_texts(description: Description) -> Description {
-    let text = |text: &String| escape(text, SHOWN_BYTES);
+    let text = |text: &String| plain::shortened(text, SHOWN_BYTES);
     let texts = |all: &[String]| all.iter().take(MAX_NAMES).map(text).collect();
     Description {
         name: text(&description.name),

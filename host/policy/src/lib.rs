@@ -31,7 +31,6 @@ mod prepared;
 mod sandbox;
 
 mod convert;
-mod text;
 
 mod annotations;
 mod build;

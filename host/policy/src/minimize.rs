@@ -6,13 +6,13 @@
 
 use std::time::{Duration, Instant};
 
+use kernel::base::plain;
 use kernel::machine::settings::Settings;
 use kernel::policies::columns::Inputs;
 use kernel::policies::decide::{Fault, Policy, Slot};
 
 use crate::admit::self_test_calls;
 use crate::cases::{CaseWriter, Expected, fields};
-use crate::text::escape;
 
 /// Maximum number of policy calls of one search.
 const MAX_CALLS: usize = 200;
@@ -90,7 +90,7 @@ impl FailedCall {
     /// The call as a case that reproduces the failure.
     #[must_use]
     pub fn to_case(&self) -> String {
-        let fault = escape(&self.fault.to_string(), NAME_BYTES);
+        let fault = plain::shortened(&self.fault.to_string(), NAME_BYTES);
         let remarks = [
             format!("The policy failed in this call: {}", self.fault),
             "After fixing the policy, write its results into `expect`, or: expect.fault = \"none\"".to_string(),

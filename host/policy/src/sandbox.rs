@@ -11,6 +11,7 @@ use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::Duration;
 
+use kernel::base::plain;
 use kernel::policies::decide::{Evaluation, Fault, FaultKind, LogLine, PolicyLimits};
 use rustix::io::Errno;
 use rustix::process::{Resource, getrlimit};
@@ -18,7 +19,6 @@ use wasmtime::{ResourceLimiter, Store, Trap, WasmBacktrace};
 
 use crate::compile::child::panic_message;
 pub(crate) use crate::engine::{Engine, engine_name};
-use crate::text::escape;
 
 /// Stack size of a guest. Legitimate policies need less; runaway recursion stops here.
 pub const STACK_BYTES: usize = 512 << 10;
@@ -58,7 +58,7 @@ impl Engine {
         // needs the store's place in the pool.
         let _permit = self.gate().acquire();
         catch_unwind(AssertUnwindSafe(|| self.run_in_store(limits, guest))).unwrap_or_else(|panic| {
-            let text = escape(&panic_message(&*panic), Fault::MESSAGE_BYTES);
+            let text = plain::shortened(&panic_message(&*panic), Fault::MESSAGE_BYTES);
             let message = format!("the host panicked during the call: {text}");
             Evaluation { result: Err(Fault::new(FaultKind::NotPrepared, &message)), fuel: 0, log: Vec::new() }
         })
@@ -167,7 +167,7 @@ impl Guest {
     pub(crate) fn write(&mut self, level: u8, message: &str) -> wasmtime::Result<()> {
         let level = level.min(4);
         if level == 4 {
-            self.log.last_error = Some(escape(message, Fault::MESSAGE_BYTES));
+            self.log.last_error = Some(plain::shortened(message, Fault::MESSAGE_BYTES));
         }
         let cost = (message.len() as u64).saturating_add(LINE_BYTES);
         let Some(left) = self.log.remaining_bytes.checked_sub(cost) else {
@@ -175,7 +175,7 @@ impl Guest {
             return Err(wasmtime::Error::msg("it wrote too much to `log`"));
         };
         self.log.remaining_bytes = left;
-        self.log.lines.push(LogLine { level, message: escape(message, usize::MAX) });
+        self.log.lines.push(LogLine { level, message: plain::line(message).into_owned() });
         Ok(())
     }
 
@@ -265,7 +265,7 @@ fn frames(error: &wasmtime::Error) -> String {
         .filter(|name| !runtime_prefixes.iter().any(|prefix| name.starts_with(prefix)))
         .filter(|name| !wrapper_parts.iter().any(|part| name.contains(part)))
         .take(FRAMES)
-        .map(|name| escape(&name, 120))
+        .map(|name| plain::shortened(&name, 120))
         .collect();
     names.join(" ← ")
 }

@@ -41,6 +41,7 @@ const FILES: &[(&str, &str)] = embed![
     "lib/format.js",
     "lib/live.js",
     "lib/node-list.js",
+    "lib/plain.js",
     "lib/proof.js",
     "lib/resource.js",
     "lib/router.js",
@@ -76,11 +77,12 @@ const FILES: &[(&str, &str)] = embed![
 ];
 
 /// The modules that every screen needs. With this list, a browser requests them at once instead of import by import.
-const PRELOADED: [&str; 10] = [
+const PRELOADED: [&str; 11] = [
     "vendor/preact.js",
     "lib/api.js",
     "lib/format.js",
     "lib/live.js",
+    "lib/plain.js",
     "lib/resource.js",
     "lib/router.js",
     "lib/store.js",

@@ -6,6 +6,7 @@
 
 use kernel::base::id::{ClusterId, Genesis, NodeId, ProtocolVersion, RoundId, Term};
 use kernel::base::limits::{ANCESTORS, PONG_ADDRESS_CHARS, REASON_BYTES};
+use kernel::base::plain::is_allowed_in_protocol;
 use kernel::base::standing::Standing;
 use kernel::base::units::Points;
 use kernel::machine::outcome::MemberStatus;
@@ -360,7 +361,7 @@ fn check_super_text(text: String) -> Result<String, Malformed> {
 }
 
 fn check_plain(text: String, max_bytes: usize, what: &'static str) -> Result<String, Malformed> {
-    if text.len() <= max_bytes && text.chars().all(is_plain) { Ok(text) } else { Err(Malformed(what)) }
+    if text.len() <= max_bytes && text.chars().all(is_allowed_in_protocol) { Ok(text) } else { Err(Malformed(what)) }
 }
 
 /// Truncates a text from a policy or an operator, and replaces characters that could start a new line or change the
@@ -371,19 +372,13 @@ fn sanitize_text(text: &str) -> String {
 
 fn sanitize(text: &str, max_bytes: usize) -> String {
     let mut plain = String::new();
-    for c in text.chars().map(|c| if is_plain(c) { c } else { '?' }) {
+    for c in text.chars().map(|c| if is_allowed_in_protocol(c) { c } else { '?' }) {
         if plain.len() + c.len_utf8() > max_bytes {
             break;
         }
         plain.push(c);
     }
     plain
-}
-
-fn is_plain(c: char) -> bool {
-    let is_format_character =
-        matches!(c, '\u{200b}'..='\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2060}'..='\u{206f}' | '\u{feff}');
-    !c.is_control() && !is_format_character
 }
 
 #[cfg(test)]

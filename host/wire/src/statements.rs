@@ -1,6 +1,7 @@
 //! Messages between validators and supers about statements, as plain types, and their conversion from and to protobuf.
 
 use kernel::base::id::{Digest, LogIndex, RoundId, Signature};
+use kernel::base::plain;
 use kernel::points::statement::{SignedStatement, Statement};
 use kernel::replay::audit::OPEN_STATEMENTS;
 
@@ -110,5 +111,5 @@ pub fn read_report(from: &pb::AuditReport) -> Result<AuditReport, Malformed> {
 
 /// The text appears in the logs and terminals of other people, so it must have no control characters.
 fn one_line(text: &str) -> String {
-    text.chars().take(PROBLEM_CHARS).map(|c| if c.is_control() { ' ' } else { c }).collect()
+    plain::line(text).chars().take(PROBLEM_CHARS).collect()
 }

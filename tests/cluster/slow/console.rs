@@ -150,7 +150,7 @@ fn setting_is_changed(tab: &mut Tab, api: &str) {
 fn proof_is_checked(tab: &mut Tab, api: &str, folder: &Path) {
     let follower = api_of(api, "follower-1");
     request(&follower, "POST", "/v1/records", &[], &[b'x'; 201]).unwrap();
-    std::fs::write(folder.join("note.txt"), MARKUP).unwrap();
+    std::fs::write(folder.join("note.txt"), format!("\u{202e}{MARKUP}")).unwrap();
     run_ok(folder, &["key", "new", "author.key"]);
     let receipt = run_ok(folder, &["record", "submit", "note.txt", "--key", "author.key", "--api", &follower]);
     let digest = &receipt[receipt.find("sha256:").unwrap()..][..71];
@@ -166,7 +166,7 @@ fn proof_is_checked(tab: &mut Tab, api: &str, folder: &Path) {
     tab.open(&follower, &format!("records/{digest}"));
     tab.wait_for("crypto.subtle === undefined");
     tab.see(".notice", "The proof is valid");
-    tab.see("pre", MARKUP);
+    tab.see("pre", &format!("\\u202e{MARKUP}"));
     let missed = tab.0.evaluate(&format!("({})('{digest}')", include_str!("console/tamper.js"))).unwrap();
     assert_eq!(missed, json!(["ordered_ms"]), "only the time is outside of the proof");
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use api::notify::Notification;
+use kernel::base::plain;
 use serde_json::{Value, json};
 
 use crate::text::pluralize;
@@ -26,7 +27,7 @@ impl Message {
         let (mut lines, mut length, mut omitted) = (Vec::new(), 0, BTreeMap::<_, usize>::new());
         for notification in &self.notifications {
             // The prefix also keeps a name that begins with `-` from becoming an option in the user's script.
-            let line = format!("pingward: {}", without_markup(&notification.text));
+            let line = format!("pingward: {}", plain::for_chat(&notification.text));
             length += line.encode_utf16().count() + 1;
             if length <= LINES_LENGTH {
                 lines.push(line);
@@ -50,10 +51,4 @@ impl Message {
         let text = self.text();
         json!({ "text": text, "content": text, "notifications": self.notifications, "dropped": self.dropped })
     }
-}
-
-/// Replaces the characters with which other people's text could mention a whole channel or disguise a link. Chats have
-/// no common way to escape them, so they become their full-width forms.
-fn without_markup(text: &str) -> String {
-    text.replace('@', "\u{ff20}").replace('<', "\u{ff1c}").replace('[', "\u{ff3b}")
 }

@@ -3,15 +3,14 @@
 use config::{self, PeerAddress, Role};
 use kernel::base::id::NodeId;
 use kernel::base::limits::REASON_BYTES;
+use kernel::base::plain;
 
 use crate::failure::Failure;
 
 pub fn reason(text: &str) -> Result<String, String> {
     match text.trim() {
         "" => Err("give a short reason: it is stored in the change log".into()),
-        text if text.len() > REASON_BYTES => Err(format!("use at most {REASON_BYTES} bytes")),
-        text if text.chars().any(char::is_control) => Err("use one line of plain text".into()),
-        text => Ok(text.into()),
+        text => plain::check(text, REASON_BYTES).map(|()| text.into()).map_err(|error| error.to_string()),
     }
 }
 

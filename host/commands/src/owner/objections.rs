@@ -7,7 +7,7 @@ use http::Method;
 use serde_json::Value;
 
 use crate::block_on;
-use crate::client::{decode, printable};
+use crate::client::decode;
 use crate::failure::Failure;
 use crate::options::admin::AdminOptions;
 use crate::options::resolve;
@@ -126,7 +126,7 @@ pub(super) fn one_line(text: &str) -> String {
 fn table(page: &view::Objections) -> Columns {
     let mut columns = Columns::new(&["name", "key", "number", "time", "status", "contests", "reason"]);
     for row in &page.objections {
-        let reason = printable(&field(&row.reason));
+        let reason = field(&row.reason);
         let (name, key, status) = (field(&row.name), short(&row.node), field(&row.status));
         columns.row([name, key, field(&row.number), time(row.time_ms), status, contested_text(row), reason]);
     }
@@ -152,11 +152,11 @@ fn objection_text(objection: &ObjectionView) -> String {
         ("name", field(&objection.name)),
         ("number", field(&objection.number)),
         ("contests", contested_text(objection)),
-        ("decided because", printable(&field(&objection.contested_reason))),
+        ("decided because", field(&objection.contested_reason)),
         ("objected", time(objection.time_ms)),
-        ("reason", printable(&field(&objection.reason))),
+        ("reason", field(&objection.reason)),
         ("status", field(&objection.status)),
         ("answered", time(objection.answered_ms)),
-        ("answer", printable(&field(&objection.answer))),
+        ("answer", field(&objection.answer)),
     ])
 }

@@ -5,9 +5,10 @@ use std::path::PathBuf;
 use api::view::explanation::{Explanation, Paragraph};
 use clap::Args;
 use futures_util::future::BoxFuture;
+use kernel::base::plain;
 use serde_json::Value;
 
-use crate::client::{ApiClient, printable};
+use crate::client::ApiClient;
 use crate::failure::Failure;
 use crate::options::admin::AdminOptions;
 use crate::options::output::OutputOptions;
@@ -102,7 +103,7 @@ fn text(explanation: &Explanation) -> String {
     let paragraph = |paragraph: &Paragraph| {
         let sentences = paragraph.sentences.iter();
         let sentences: String =
-            sentences.map(|sentence| format!("  {}\n", renaming::hint(&printable(sentence)))).collect();
+            sentences.map(|sentence| format!("  {}\n", renaming::hint(&plain::line(sentence)))).collect();
         format!("{}\n{sentences}", field(&paragraph.title))
     };
     explanation.text.iter().map(paragraph).collect::<Vec<_>>().join("\n")

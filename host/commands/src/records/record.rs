@@ -13,6 +13,7 @@ use http::Method;
 use kernel::base::envelope::RECORD_TYPE;
 use kernel::base::id::IdPrefix;
 use kernel::base::limits::RECORD_BODY;
+use kernel::base::plain;
 use net::keys::NodeKey;
 use serde::de::IgnoredAny;
 
@@ -212,7 +213,7 @@ fn record_text(record: &RecordView) -> String {
     }
     match body_of(record) {
         Some(body) => match std::str::from_utf8(&body) {
-            Ok(text) if text.len() <= 200 => rows.push(("body", crate::client::printable(text))),
+            Ok(text) if text.len() <= 200 => rows.push(("body", text.into())),
             Ok(_) | Err(_) => {
                 rows.push(("body", format!("{}; show them with --body", pluralize(&body.len(), "byte", "bytes"))))
             }
@@ -335,9 +336,9 @@ fn author(text: &str) -> Result<IdPrefix, String> {
 fn record_line(record: &RecordView) -> String {
     let reason = reason_of(record.certificate.as_ref());
     let description = match body_of(record) {
-        _ if !reason.is_empty() => crate::client::printable(reason),
+        _ if !reason.is_empty() => plain::line(reason).into_owned(),
         Some(body) => match std::str::from_utf8(&body) {
-            Ok(text) if text.len() <= 80 => crate::client::printable(text),
+            Ok(text) if text.len() <= 80 => plain::line(text).into_owned(),
             Ok(_) | Err(_) => pluralize(&body.len(), "byte", "bytes"),
         },
         None => "not stored by this node".into(),

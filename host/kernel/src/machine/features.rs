@@ -69,6 +69,7 @@
 //! - Each slot counts the faults of its policy in a row.
 //! - A jump of the cluster's time is stored, delays deletions, protects maintenance, and can be taken back. See
 //!   [`time`](crate::time).
+//! - All texts of operators and owners pass [`plain::check`](crate::base::plain::check).
 
 use core::fmt;
 

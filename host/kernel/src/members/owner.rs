@@ -204,6 +204,7 @@ impl State {
         if member.retirement().is_some() {
             return Err(Rejection::Retired);
         }
+        self.check_owner_texts(&request.action)?;
         let change = match &request.action {
             OwnerAction::DeclareMaintenance { start_ms, duration_ms } => {
                 let window = maintenance::plan(member.windows(), *start_ms, *duration_ms, now_ms, &self.meta);
@@ -272,7 +273,7 @@ impl State {
 
 /// Checks a text that other people read in terminals, logs and chats.
 fn check_text(name: &str, text: &str, max_bytes: usize) -> Result<(), Rejection> {
-    // These ranges contain line separators, and characters that reverse the direction of the text after them.
+    // History of feature levels 3 and 4 replays with this set. Later levels refuse more: see `machine::texts`.
     let changes_layout = |c: char| c.is_control() || matches!(c, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
     let what = if text.len() > max_bytes {
         format!("{name} has {} bytes: use at most {max_bytes}", text.len())

@@ -30,6 +30,7 @@ pub(crate) struct Decision<'a> {
 impl State {
     pub(crate) fn operate(&mut self, operate: &Operate, fx: &mut Effects) -> Result<Reply, Rejection> {
         check_reason(&operate.reason)?;
+        self.check_operator_texts(operate)?;
         let now_ms = self.advance_time(operate.now_ms);
         let decision = Decision { by: operate.by, reason: &operate.reason, now_ms };
         match &operate.operation {

@@ -11,13 +11,13 @@ use std::process::{Command, Stdio};
 use std::{fs, io};
 
 use kernel::base::id::Digest;
+use kernel::base::plain;
 use kernel::policies::decide::Slot;
 use serde::Deserialize;
 use wit_bindgen_core::wit_parser::Resolve;
 
 use super::{BuildError, BuildOptions, CompilerOutput, Language, create_build_dir, parse_slot, read, world_name};
 use crate::pack::{Label, label_component};
-use crate::text::is_printable;
 
 const TOOL: &str = "componentize-qjs";
 /// The oldest major version of Node.js that the tool supports.
@@ -76,7 +76,9 @@ impl Manifest {
         let name = Language::JavaScript.manifest();
         let manifest: Self =
             serde_json::from_str(&read(&dir.join(name))?).map_err(|error| manifest_error(dir, error.to_string()))?;
-        let is_file_name = |text: &str| !text.is_empty() && is_printable(text) && !text.contains(['/', '\\']);
+        let is_file_name = |text: &str| {
+            !text.is_empty() && text.chars().all(plain::is_allowed_in_protocol) && !text.contains(['/', '\\'])
+        };
         if !is_file_name(&manifest.name) {
             return Err(manifest_error(dir, "`name` must be a name without a scope, such as my-rule"));
         }
@@ -253,7 +255,7 @@ fn reason(stderr: &str, folder: &Path) -> String {
     let text = text.replace("(/", "(").replace("at /", "at ");
     let mut lines = String::new();
     for line in text.lines() {
-        let line: String = line.chars().map(|c| if c.is_control() { ' ' } else { c }).collect();
+        let line = plain::line(line);
         if lines.len() + line.len() > REASON_BYTES {
             lines.push_str("\n...");
             break;

@@ -4,6 +4,7 @@
 
 use std::fmt::Write as _;
 
+use kernel::base::plain;
 use kernel::base::standing::Standing;
 use kernel::machine::settings::Settings;
 use kernel::policies::columns::Inputs;
@@ -13,7 +14,6 @@ use serde_json::Value as Json;
 
 use super::call::default_observers;
 use super::file::{RowPresence, hex};
-use crate::text::escape;
 
 /// Maximum number of values of a list in one line.
 const VALUES_PER_LINE: usize = 16;
@@ -50,7 +50,7 @@ impl CaseWriter<'_> {
     pub fn text(&self) -> String {
         let mut out = String::new();
         for remark in self.remarks {
-            line(&mut out, format!("# {}", escape(remark, REMARK_BYTES)).trim_end());
+            line(&mut out, format!("# {}", plain::shortened(remark, REMARK_BYTES)).trim_end());
         }
         line(&mut out, "[[case]]");
         line(&mut out, &format!("name = {}", quoted(self.name)));
@@ -258,7 +258,7 @@ fn quoted(text: &str) -> String {
             '"' => out.push_str("\\\""),
             '\\' => out.push_str("\\\\"),
             '\n' => out.push_str("\\n"),
-            c if c.is_control() || !crate::text::is_printable(c.encode_utf8(&mut [0; 4])) => {
+            c if plain::changes_layout(c) || !plain::is_allowed_in_protocol(c) => {
                 let _ = write!(out, "\\U{:08X}", u32::from(c));
             }
             c => out.push(c),

@@ -74,7 +74,7 @@ fn other_files_are_identified() {
     assert_rejected(
         admit_ban(b"fn main() {}\x1b[31m"),
         "component",
-        &["not a WebAssembly file", r"`fn main() {}\u{1b}[31`"],
+        &["not a WebAssembly file", r"`fn main() {}\u001b[31`"],
     );
     assert_rejected(
         admit_ban(&valid_guest().module()),
@@ -190,7 +190,7 @@ fn invalid_descriptions_are_rejected() {
     let set = |offset: u32, value: u32| format!("(i32.store offset={offset} (local.get $out) (i32.const {value}))");
     assert_rejected(describe(&set(8, 0)), "description", &["`name` is empty"]);
     assert_rejected(describe(&set(8, 65)), "description", &["`name`", "64 printable characters"]);
-    assert_rejected(describe(&set(16, 2)), "description", &[r"`version` is `1\u{0}`", "32 printable characters"]);
+    assert_rejected(describe(&set(16, 2)), "description", &[r"`version` is `1\u0000`", "32 printable characters"]);
     assert_rejected(describe(&set(20, 1)), "description", &["`memory-schema` is empty"]);
     let schema = set(24, 48) + &set(28, 1);
     assert_rejected(describe(&(set(20, 257) + &schema)), "description", &["`memory-bytes` is 257; the limit is 256"]);

@@ -291,6 +291,6 @@ fn log_lines_are_escaped_and_have_their_level() {
     let (round, members, memory) = sample(policy.description());
     let run = policy.judge(&Call { config: "{}", round: &round, members: &members, memory: &memory });
     let lines: Vec<(u8, &str)> = run.log.iter().map(|line| (line.level, line.message.as_str())).collect();
-    assert_eq!(lines, [(3, "a\\u{1b}[2Jb"), (4, "guest")]);
+    assert_eq!(lines, [(3, "a\\u001b[2Jb"), (4, "guest")]);
     assert!(run.result.is_ok() && run.fuel > 0);
 }

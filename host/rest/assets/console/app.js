@@ -2,6 +2,7 @@
 
 import { html, render, useEffect, useErrorBoundary } from "./vendor/preact.js";
 import { startLive, status } from "./lib/live.js";
+import { filterRenderedTexts } from "./lib/plain.js";
 import { useResource } from "./lib/resource.js";
 import { route } from "./lib/router.js";
 import { useStore } from "./lib/store.js";
@@ -57,6 +58,7 @@ function App({ role, name }) {
 }
 
 const root = document.getElementById("app");
+filterRenderedTexts();
 startLive();
 root.replaceChildren();
 render(html`<${App} role=${root.dataset.role} name=${root.dataset.name} />`, root);

@@ -12,6 +12,7 @@ use axum::response::{IntoResponse as _, Response};
 use config::text::format_utc;
 use futures_util::stream::try_unfold;
 use kernel::base::id::{MemberNumber, RoundId};
+use kernel::base::plain;
 use rest::input::{QueryParams, ReadLevel};
 use rest::paging;
 use rest::paging::{HISTORY_PAGE, MAX_PAGE_ITEMS, history_links};
@@ -285,7 +286,7 @@ fn write_csv(entries: impl Iterator<Item = EntryView>, with_header: bool) -> Res
     for entry in entries {
         // Spreadsheet programs read a time without a zone as a time.
         let time = format_utc(entry.time_ms);
-        let optional = |text: Option<String>| text.map(|text| spreadsheet_text(&text)).unwrap_or_default();
+        let optional = |text: Option<String>| text.map(|text| plain::for_spreadsheet(&text)).unwrap_or_default();
         writer.write_record([
             time.trim_end_matches('Z'),
             &entry.round.map(|round| round.to_string()).unwrap_or_default(),
@@ -302,29 +303,9 @@ fn write_csv(entries: impl Iterator<Item = EntryView>, with_header: bool) -> Res
     writer.into_inner().map_err(|error| error.into_error().into())
 }
 
-/// A text that spreadsheet programs show as it is. They would run a text that begins like a formula.
-fn spreadsheet_text(text: &str) -> String {
-    if text.starts_with(['=', '+', '-', '@', '\t', '\r']) { format!("'{text}") } else { text.into() }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn text_that_begins_like_a_formula_stays_text() {
-        for (text, written) in [
-            ("=1+1", "'=1+1"),
-            ("+49", "'+49"),
-            ("-2", "'-2"),
-            ("@SUM(A1)", "'@SUM(A1)"),
-            ("\t=1", "'\t=1"),
-            ("answered", "answered"),
-            ("1 = 1", "1 = 1"),
-        ] {
-            assert_eq!(spreadsheet_text(text), written);
-        }
-    }
 
     #[test]
     fn only_clients_that_prefer_csv_get_it() {

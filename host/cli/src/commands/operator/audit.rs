@@ -9,7 +9,7 @@ use commands::client::printable;
 use commands::failure::Failure;
 use commands::options::admin::AdminOptions;
 use commands::options::source::ReadLevel;
-use commands::text::{pairs, pluralize, write_note};
+use commands::text::{pairs, pluralize, write_note, write_progress};
 use net::files;
 use node::audit::{AuditError, AuditResult, audit};
 use serde_json::{Value, json};
@@ -53,7 +53,7 @@ impl Audit {
         let result = audit(&store, engine, &mut |done, all| {
             let percent = done.saturating_mul(100) / all.max(1);
             if is_terminal && shown.replace(percent) != Some(percent) {
-                write_note(&format!("\rauditing {}: {percent} %", pluralize(&all, "round", "rounds")));
+                write_progress(&format!("auditing {}: {percent} %", pluralize(&all, "round", "rounds")));
             }
         });
         if shown.is_some() {

@@ -1,5 +1,6 @@
 //! Fits text into the width of a terminal. All results are free of control characters.
 
+use kernel::base::plain;
 use unicode_width::UnicodeWidthChar as _;
 
 /// Indentation of a continued line that has no column to align with.
@@ -7,9 +8,7 @@ const DEFAULT_INDENT: usize = 2;
 
 /// Replaces a character that would move the cursor, start an escape sequence or change the direction of the text.
 fn visible(c: char) -> char {
-    let is_layout_mark =
-        matches!(c, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
-    if c.is_control() || is_layout_mark { char::REPLACEMENT_CHARACTER } else { c }
+    if plain::changes_layout(c) { char::REPLACEMENT_CHARACTER } else { c }
 }
 
 pub fn sanitize(text: &str) -> String {

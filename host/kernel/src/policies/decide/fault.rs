@@ -5,6 +5,8 @@ use core::fmt;
 
 use minicbor::{Decode, Encode};
 
+use crate::base::plain;
+
 /// How a policy failed. The number is stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 #[cbor(index_only)]
@@ -116,19 +118,7 @@ impl Fault {
     /// A fault with its message cut to the limit and control characters replaced.
     #[must_use]
     pub fn new(kind: FaultKind, message: &str) -> Self {
-        let mut text = String::new();
-        for c in message.chars() {
-            if text.len() >= Self::MESSAGE_BYTES {
-                text.push('…');
-                break;
-            }
-            match c {
-                '\n' => text.push(' '),
-                c if c.is_control() => text.push('\u{fffd}'),
-                c => text.push(c),
-            }
-        }
-        Self { kind, message: text }
+        Self { kind, message: plain::shortened(message, Self::MESSAGE_BYTES) }
     }
 }
 

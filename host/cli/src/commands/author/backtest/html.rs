@@ -4,6 +4,8 @@ use std::fs::File;
 use std::io::Read as _;
 use std::path::Path;
 
+use kernel::base::plain::for_html;
+
 use super::document::{Document, Section};
 use super::plot::Plot;
 
@@ -24,16 +26,11 @@ pub fn is_report(file: &Path) -> bool {
         && START.as_bytes().starts_with(&start)
 }
 
-/// Makes a text safe as content, and as an attribute in double quotes.
-pub fn escape(text: &str) -> String {
-    text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")
-}
-
 pub fn page(document: &Document) -> String {
     let mut html = format!("{START}{META}\n<style>\n{STYLE}</style>\n<h1>pingward backtest</h1>\n<dl>\n");
-    html.extend(document.facts.iter().map(|(name, value)| format!("<dt>{name}</dt><dd>{}</dd>\n", escape(value))));
+    html.extend(document.facts.iter().map(|(name, value)| format!("<dt>{name}</dt><dd>{}</dd>\n", for_html(value))));
     html += "</dl>\n";
-    html.extend(document.notes.iter().map(|note| format!("<p class=\"note\">Note: {}</p>\n", escape(note))));
+    html.extend(document.notes.iter().map(|note| format!("<p class=\"note\">Note: {}</p>\n", for_html(note))));
     html.extend(document.sections.iter().filter(|section| !section.rows.is_empty()).map(section));
     html + "</html>\n"
 }
@@ -41,9 +38,9 @@ pub fn page(document: &Document) -> String {
 fn section(section: &Section) -> String {
     let cell = |tag: &str, heading: &str, text: &str| {
         if TEXT_COLUMNS.contains(&heading) {
-            format!("<{tag} class=\"text\">{}</{tag}>", escape(text))
+            format!("<{tag} class=\"text\">{}</{tag}>", for_html(text))
         } else {
-            format!("<{tag}>{}</{tag}>", escape(&group_digits(text)))
+            format!("<{tag}>{}</{tag}>", for_html(&group_digits(text)))
         }
     };
     let mut table = String::from("<tr>");
@@ -52,7 +49,7 @@ fn section(section: &Section) -> String {
         table += "</tr>\n<tr>";
         table.extend(section.headings.iter().zip(row).map(|(heading, text)| cell("td", heading, text)));
     }
-    let (title, explanation) = (escape(&section.title), escape(&section.explanation));
+    let (title, explanation) = (for_html(&section.title), for_html(&section.explanation));
     let body = format!("<p>{explanation}</p>\n<div class=\"table\"><table>{table}</tr></table></div>\n");
     if section.is_list {
         return format!("<details><summary>{title}</summary>{body}</details>\n");

@@ -1,6 +1,6 @@
 //! Draws plots as inline SVG. Coordinates are integers, so the bytes are the same on every machine.
 
-use super::html::escape;
+use kernel::base::plain::for_html;
 
 /// The edges of the area inside the axes, in a picture of 1,200 by 500.
 const LEFT: i64 = 110;
@@ -69,7 +69,8 @@ impl LinePlot {
         for (at, (label, _)) in
             self.columns.iter().enumerate().filter(|(at, _)| (0..=4).any(|part| last * part / 4 == *at))
         {
-            svg += &format!(r#"<text x="{}" y="{}" text-anchor="middle">{}</text>"#, x(at), BOTTOM + 38, escape(label));
+            svg +=
+                &format!(r#"<text x="{}" y="{}" text-anchor="middle">{}</text>"#, x(at), BOTTOM + 38, for_html(label));
         }
         for (number, line) in self.lines.iter().enumerate() {
             let (mut path, mut is_drawing) = (String::new(), false);
@@ -82,13 +83,13 @@ impl LinePlot {
                 is_drawing = value.is_some();
             }
             let class = format!("line c{}{}", number % COLOURS, if number < COLOURS { "" } else { " dashed" });
-            svg += &format!(r#"<path class="{class}" d="{path}"><title>{}</title></path>"#, escape(&line.label));
+            svg += &format!(r#"<path class="{class}" d="{path}"><title>{}</title></path>"#, for_html(&line.label));
             legend += &key(&class, &line.label);
         }
         if self.columns.iter().any(|(_, is_suspect)| *is_suspect) {
             legend += &key("suspect", "suspect round");
         }
-        let title = escape(&self.title);
+        let title = for_html(&self.title);
         let svg = format!(r#"<svg viewBox="0 0 1200 500" role="img" aria-label="{title}">{svg}</svg>"#);
         format!("<figure><figcaption>{title}</figcaption>{svg}<p>{legend}</p></figure>\n")
     }
@@ -98,7 +99,7 @@ fn bars_html(parts: &[&str; 4], bars: &[(String, [u64; 4])]) -> String {
     let longest = bars.iter().map(|(_, values)| values.iter().sum::<u64>()).max().unwrap_or_default().max(1);
     let mut html = String::new();
     for (label, values) in bars {
-        html += &format!(r#"<span>{}</span><svg viewBox="0 0 1000 1" preserveAspectRatio="none">"#, escape(label));
+        html += &format!(r#"<span>{}</span><svg viewBox="0 0 1000 1" preserveAspectRatio="none">"#, for_html(label));
         let mut sum = 0;
         for (at, (value, part)) in values.iter().zip(parts).enumerate() {
             let left = sum * 1_000 / longest;
@@ -116,7 +117,7 @@ fn bars_html(parts: &[&str; 4], bars: &[(String, [u64; 4])]) -> String {
 
 /// An entry of a legend.
 fn key(class: &str, label: &str) -> String {
-    format!(r#"<span class="key"><i class="{class}"></i>{}</span> "#, escape(label))
+    format!(r#"<span class="key"><i class="{class}"></i>{}</span> "#, for_html(label))
 }
 
 /// The ends and the step of an axis with round numbers. It always includes 0.

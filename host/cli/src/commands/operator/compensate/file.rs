@@ -6,6 +6,7 @@ use std::path::Path;
 use commands::failure::Failure;
 use commands::files::read_text;
 use kernel::base::limits::{COMPENSATION_POINTS, COMPENSATIONS, REASON_BYTES};
+use kernel::base::plain;
 use kernel::base::text::lookalike_in_line;
 use toml::de::DeTable;
 
@@ -172,8 +173,11 @@ fn validate_line(
     if node.is_empty() {
         return wrong("the node is missing".into());
     }
-    if reason.is_empty() || reason.len() > REASON_BYTES || reason.chars().any(char::is_control) {
-        return wrong(format!("the reason must be one line of 1 to {REASON_BYTES} bytes"));
+    if reason.is_empty() {
+        return wrong("the reason is missing".into());
+    }
+    if let Err(error) = plain::check(&reason, REASON_BYTES) {
+        return wrong(format!("the reason: {error}"));
     }
     Ok(Line { number, node, points, round, reason })
 }
@@ -234,7 +238,7 @@ mod tests {
                 &format!("4 {bounds}"),
                 &format!("5 {bounds}"),
                 "6 the node is missing",
-                "7 the reason must be one line of 1 to 200 bytes",
+                "7 the reason is missing",
                 "8 a quote is not closed on this line",
             ]
         );

@@ -1,0 +1,191 @@
+//! The check for texts that come in, and the filter for texts that go out.
+//!
+//! Reasons, names and bodies of records are written by one person and read by another. Such a text must not move a
+//! terminal's cursor, begin a line of its own, or reverse the text around it. [`check`] refuses such a text where its
+//! author can still correct it. Stored texts and bodies of records may not have passed that check, so every output
+//! uses [`line`] too, or a function that builds on it.
+
+use alloc::borrow::Cow;
+use alloc::format;
+use alloc::string::String;
+use core::fmt::{self, Write as _};
+
+const ARABIC_LETTER_MARK: char = '\u{61c}';
+
+/// Whether a character is a control character, separates lines, or sets the direction of text.
+#[must_use]
+pub fn changes_layout(c: char) -> bool {
+    c.is_control()
+        || matches!(c, ARABIC_LETTER_MARK | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+}
+
+/// Whether a character may be in a policy's description and in a message to a follower. This set cannot change, because
+/// other releases check it too. It excludes invisible characters.
+#[must_use]
+pub fn is_allowed_in_protocol(c: char) -> bool {
+    let is_invisible = matches!(c, '\u{200b}'..='\u{200d}' | '\u{2060}'..='\u{206f}' | '\u{feff}');
+    c == ARABIC_LETTER_MARK || !(changes_layout(c) || is_invisible)
+}
+
+/// Why a text is refused. The message follows the name of the text and a colon.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TextError {
+    TooLong {
+        bytes: usize,
+        max_bytes: usize,
+    },
+    ChangesLayout {
+        found: char,
+        /// Counted in characters, from 1.
+        position: usize,
+    },
+}
+
+impl fmt::Display for TextError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match *self {
+            Self::TooLong { bytes, max_bytes } => write!(f, "use at most {max_bytes} bytes, not {bytes}"),
+            Self::ChangesLayout { found, position } => {
+                let kind = match found {
+                    '\n' | '\r' | '\u{2028}' | '\u{2029}' => "a line break",
+                    _ if found.is_control() => "a control character",
+                    _ => "a direction mark",
+                };
+                write!(f, "use one line of plain text; character {position} is {kind} (U+{:04X})", u32::from(found))
+            }
+        }
+    }
+}
+
+impl core::error::Error for TextError {}
+
+/// Checks a text that other people will read.
+///
+/// # Errors
+/// The text is too long, or has a character that [`changes_layout`].
+pub fn check(text: &str, max_bytes: usize) -> Result<(), TextError> {
+    if text.len() > max_bytes {
+        return Err(TextError::TooLong { bytes: text.len(), max_bytes });
+    }
+    match text.chars().zip(1..).find(|(c, _)| changes_layout(*c)) {
+        Some((found, position)) => Err(TextError::ChangesLayout { found, position }),
+        None => Ok(()),
+    }
+}
+
+/// The text in one line. Line breaks and tabs become spaces, and other characters that change the layout are written as
+/// `\u001b`.
+#[must_use]
+pub fn line(text: &str) -> Cow<'_, str> {
+    filter(text, |c| matches!(c, '\n' | '\r' | '\t').then_some(' '))
+}
+
+/// Like [`line`], but for a whole output, whose line breaks and tabs stay. JSON and TOML keep their meaning, because
+/// both read the escapes.
+#[must_use]
+pub fn lines(text: &str) -> Cow<'_, str> {
+    filter(text, |c| matches!(c, '\n' | '\t').then_some(c))
+}
+
+fn filter(text: &str, replacement: impl Fn(char) -> Option<char>) -> Cow<'_, str> {
+    if !text.contains(changes_layout) {
+        return Cow::Borrowed(text);
+    }
+    let mut filtered = String::with_capacity(text.len());
+    for c in text.chars() {
+        match if changes_layout(c) { replacement(c) } else { Some(c) } {
+            Some(c) => filtered.push(c),
+            // Writing to a string cannot fail.
+            None => _ = write!(filtered, "\\u{:04x}", u32::from(c)),
+        }
+    }
+    Cow::Owned(filtered)
+}
+
+/// The [`line`] of a text. If that has more than `max_bytes`, it is cut there, and `…` follows.
+#[must_use]
+pub fn shortened(text: &str, max_bytes: usize) -> String {
+    let (start, rest) = text.split_at(text.floor_char_boundary(max_bytes));
+    let start = line(start);
+    if rest.is_empty() && start.len() <= max_bytes {
+        return start.into_owned();
+    }
+    format!("{}…", start.split_at(start.floor_char_boundary(max_bytes)).0)
+}
+
+/// The [`line`] of a text that cannot mention a channel or disguise a link. Chats have no common way to escape their
+/// markup, so it becomes full-width characters. `&` is among them, because some chats decode `&#64;` before they look
+/// for mentions.
+#[must_use]
+pub fn for_chat(text: &str) -> String {
+    line(text).replace('@', "\u{ff20}").replace('<', "\u{ff1c}").replace('[', "\u{ff3b}").replace('&', "\u{ff06}")
+}
+
+/// The [`line`] of a text that spreadsheet programs show as it is. They would run a text that begins like a formula.
+#[must_use]
+pub fn for_spreadsheet(text: &str) -> String {
+    let text = line(text);
+    if text.trim_start().starts_with(['=', '+', '-', '@']) { format!("'{text}") } else { text.into_owned() }
+}
+
+/// The [`line`] of a text, as content of HTML or as an attribute in double quotes.
+#[must_use]
+pub fn for_html(text: &str) -> String {
+    line(text).replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn texts_of_all_scripts_pass_unchanged() {
+        for text in ["", "Müller's 1 = 1", "日本語", "שלום 12 - 34", "می\u{200c}خواهم", "👩\u{200d}💻"]
+        {
+            assert_eq!((check(text, 99), &*line(text), &*shortened(text, 99)), (Ok(()), text, text));
+        }
+    }
+
+    #[test]
+    fn a_refusal_names_the_character_and_its_position() {
+        for (text, end) in [
+            ("ä\u{1b}[31m", "character 2 is a control character (U+001B)"),
+            ("a\u{9b}", "character 2 is a control character (U+009B)"),
+            ("ab\ncd", "character 3 is a line break (U+000A)"),
+            ("\u{202e}", "character 1 is a direction mark (U+202E)"),
+            ("12\u{200f} - 34", "character 3 is a direction mark (U+200F)"),
+            ("12\u{61c} - 34", "character 3 is a direction mark (U+061C)"),
+            ("0123456789a", "use at most 10 bytes, not 11"),
+        ] {
+            let message = check(text, 10).unwrap_err().to_string();
+            assert!(message.ends_with(end), "{message}");
+        }
+    }
+
+    #[test]
+    fn every_filter_removes_every_character_that_the_check_refuses() {
+        let refused: String = ('\0'..=char::MAX).filter(|c| changes_layout(*c)).collect();
+        let filters: [fn(&str) -> String; 5] =
+            [|text| line(text).into(), |text| shortened(text, 999), for_chat, for_spreadsheet, for_html];
+        for filter in filters {
+            assert_eq!(check(&filter(&refused), usize::MAX), Ok(()));
+        }
+        assert_eq!(lines(&refused).chars().filter(|c| changes_layout(*c)).collect::<String>(), "\t\n");
+    }
+
+    #[test]
+    fn a_long_line_is_cut_between_characters() {
+        assert_eq!(shortened("red \u{1b}[31m\nüß\u{202e}", 99), "red \\u001b[31m üß\\u202e");
+        assert_eq!([shortened("äää", 5), shortened("äää", 6), shortened("\u{7}ab", 7)], ["ää…", "äää", "\\u0007a…"]);
+    }
+
+    #[test]
+    fn markup_stays_text() {
+        assert_eq!(for_chat("@all <!here> [a](b) &#64;channel"), "＠all ＜!here> ［a](b) ＆#64;channel");
+        assert_eq!(for_html("<a href=\"&\">"), "&lt;a href=&quot;&amp;&quot;&gt;");
+        assert_eq!(
+            ["=1+1", "+49", "-2", "@SUM(A1)", "\t=1", "1 = 1"].map(for_spreadsheet),
+            ["'=1+1", "'+49", "'-2", "'@SUM(A1)", "' =1", "1 = 1"]
+        );
+    }
+}
