@@ -299,15 +299,16 @@ fn io_hint(error: &io::Error) -> &'static str {
 }
 
 /// Creates a node's data folder, which only its owner may access. If an empty folder exists, other users lose their
-/// access to it. A folder with files keeps its mode, which may be intended, and is rejected if other users may access
-/// it.
+/// access to it. If only its group has access and it has a node's files, the group loses that access: some volumes of
+/// Kubernetes grant it at each mount. Any other folder keeps its mode, which may be intended, and is rejected.
 ///
 /// # Errors
 /// [`KeyError::FolderNotPrivate`] or [`KeyError::Disk`], whose message says how to fix it.
 pub fn create_data_dir(dir: &Path) -> Result<(), KeyError> {
     let disk = |source| KeyError::Disk { what: "create", path: path_text(dir), source };
     create_private_dir(dir).map_err(disk)?;
-    let mode = std::fs::metadata(dir).map_err(disk)?.permissions().mode() & 0o777;
+    let metadata = std::fs::metadata(dir).map_err(disk)?;
+    let mode = metadata.mode() & 0o777;
     if mode & 0o077 == 0 {
         return Ok(());
     }
@@ -315,7 +316,30 @@ pub fn create_data_dir(dir: &Path) -> Result<(), KeyError> {
     if is_empty && std::fs::set_permissions(dir, Permissions::from_mode(0o700)).is_ok() {
         return Ok(());
     }
+    let has_our_files = has_node_data(dir) || dir.join(crate::files::TOKEN_FILE).exists();
+    let is_ours = has_our_files && metadata.uid() == rustix::process::geteuid().as_raw();
+    if is_ours && mode & 0o007 == 0 && remove_group_access(dir).is_ok() {
+        tracing::warn!(folder = %dir.display(), "removed the group's access to the data folder");
+        return Ok(());
+    }
     Err(KeyError::FolderNotPrivate { path: path_text(dir), mode })
+}
+
+/// Changes the contents before their folder, so that the next start continues an interrupted change.
+fn remove_group_access(path: &Path) -> io::Result<()> {
+    let metadata = std::fs::metadata(path)?;
+    if metadata.uid() != rustix::process::geteuid().as_raw() {
+        return Ok(());
+    }
+    if metadata.is_dir() {
+        for entry in std::fs::read_dir(path)? {
+            let entry = entry?;
+            if !entry.file_type()?.is_symlink() {
+                remove_group_access(&entry.path())?;
+            }
+        }
+    }
+    std::fs::set_permissions(path, Permissions::from_mode(metadata.mode() & 0o707))
 }
 
 fn path_text(path: &Path) -> String {
@@ -410,12 +434,22 @@ mod tests {
             create_data_dir(&data).unwrap();
             assert_eq!(mode(&data), 0o700, "other users lose their access to an empty folder");
         }
-        std::fs::write(data.join("super.redb"), "").unwrap();
+        std::fs::write(data.join("notes.txt"), "").unwrap();
         create_data_dir(&data).unwrap();
         std::fs::set_permissions(&data, Permissions::from_mode(0o750)).unwrap();
         let error = create_data_dir(&data).unwrap_err().to_string();
         assert!(error.contains("mode 0750") && error.contains("chmod 700"), "{error}");
-        assert_eq!(mode(&data), 0o750, "a folder with files keeps its mode");
+        assert_eq!(mode(&data), 0o750, "a folder with other files keeps its mode");
+
+        let state = data.join("super.redb");
+        std::fs::write(&state, "").unwrap();
+        for (path, open) in [(&data, 0o2770), (&state, 0o660)] {
+            std::fs::set_permissions(path, Permissions::from_mode(open)).unwrap();
+        }
+        create_data_dir(&data).unwrap();
+        assert_eq!((mode(&data), mode(&state)), (0o700, 0o600), "the group loses its access to a node's folder");
+        std::fs::set_permissions(&data, Permissions::from_mode(0o755)).unwrap();
+        assert!(create_data_dir(&data).is_err(), "an operator must learn that everybody could read it");
     }
 
     #[test]

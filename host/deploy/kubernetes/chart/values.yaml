@@ -39,6 +39,8 @@ supers:
   antiAffinity: preferred
   # Pause between two pods of a rolling restart. Followers reconnect in this time, and a changed config arrives.
   minReadySeconds: 45
+  # `RollingUpdate`, or `OnDelete`: an upgrade then restarts no pod, and you delete them one at a time.
+  updateStrategy: RollingUpdate
   disruptionBudget:
     enabled: true
     maxUnavailable: 1
@@ -63,6 +65,7 @@ validators:
     requests: {cpu: 100m, memory: 256Mi}
   antiAffinity: preferred
   minReadySeconds: 10
+  updateStrategy: RollingUpdate
   disruptionBudget:
     enabled: true
     maxUnavailable: 1
@@ -87,6 +90,7 @@ followers:
     requests: {cpu: 20m, memory: 64Mi}
   antiAffinity: preferred
   minReadySeconds: 0
+  updateStrategy: RollingUpdate
   disruptionBudget:
     enabled: false
     maxUnavailable: 1

@@ -93,6 +93,8 @@ metadata:
     app.kubernetes.io/instance: pingward
     app.kubernetes.io/name: pingward
     app.kubernetes.io/version: 0.6.0
+  annotations:
+    checksum/pod: "96227ab3c4c879119692b0620ff23781ae105d550ba8dfaf5090c4078409626f"
 spec:
   replicas: 3
   serviceName: pingward-super-headless
@@ -159,6 +161,7 @@ spec:
           httpGet:
             path: /readyz
             port: http
+          initialDelaySeconds: 45
           periodSeconds: 5
           timeoutSeconds: 5
         resources:

@@ -1,6 +1,7 @@
 """Renders the chart without a cluster."""
 
 import json
+import re
 import shutil
 import tempfile
 from pathlib import Path
@@ -8,7 +9,7 @@ from pathlib import Path
 import yaml
 from generate import CHART, run
 
-LOOKUP = 'lookup "v1" "Secret" .Release.Namespace $name'
+LOOKUP = re.compile(r'\(lookup "[^"]+" "(\w+)" \S+ (\$\w+)\)')
 
 
 def parse(text):
@@ -16,14 +17,16 @@ def parse(text):
     return {(it["kind"], it["metadata"]["name"]): it for it in yaml.safe_load_all(text) if it}
 
 
-def render(values, release="ward", installed=None):
-    """Offline, `lookup` finds nothing. So a copy of the chart looks for its Secret among the `installed` objects."""
+def render(values, release="ward", installed=None, kubernetes="1.33.0"):
+    """Offline, `lookup` finds nothing. So a copy of the chart looks among the `installed` objects."""
     with tempfile.TemporaryDirectory() as folder:
         chart = shutil.copytree(CHART, Path(folder, "chart"))
-        if secrets := {name: it for (kind, name), it in (installed or {}).items() if kind == "Secret"}:
-            template = chart / "templates/secret.yaml"
-            assert LOOKUP in template.read_text()
-            found = f"get (fromJson `{json.dumps(secrets)}`) $name | default dict"
-            template.write_text(template.read_text().replace(LOOKUP, found))
-        return parse(run("helm", "template", release, chart, "--namespace=test", "--kube-version=1.33.0", "--values=-",
-                         input=json.dumps(values)))
+
+        def lookup(match):
+            objects = {name: it for (kind, name), it in (installed or {}).items() if kind == match[1]}
+            return f"(get (fromJson {json.dumps(json.dumps(objects))}) {match[2]} | default dict)"
+
+        for template in chart.glob("templates/*"):
+            template.write_text(LOOKUP.sub(lookup, template.read_text()))
+        return parse(run("helm", "template", release, chart, "--namespace=test", f"--kube-version={kubernetes}",
+                         "--values=-", input=json.dumps(values)))

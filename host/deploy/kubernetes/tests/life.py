@@ -60,6 +60,12 @@ def lose_all_pods_and_swap_their_addresses():
     assert all(pod.ip != before[name] and pod.ip in before.values() for name, pod in cluster.pods.items())
 
 
+def mount_a_volume_that_gives_the_group_access():
+    cluster.delete("ward-super-1")
+    (cluster.folder / "data-ward-super-1").chmod(0o755)
+    cluster.reconcile()
+
+
 def change_a_setting_and_a_policy_without_a_restart():
     CONFIG["round"]["suspect_min"] = 1_000_000
     CONFIG["policy"] = {"reward": {"config": {"points_per_round": 321}}}
@@ -121,6 +127,7 @@ def scale_down():
 LIFE = [
     add_a_validator,
     lose_all_pods_and_swap_their_addresses,
+    mount_a_volume_that_gives_the_group_access,
     change_a_setting_and_a_policy_without_a_restart,
     install_followers_by_token_and_by_address,
     roll_out_an_image_and_a_volume_with_policies,

@@ -60,6 +60,37 @@ class Chart(unittest.TestCase):
         self.assertLess(old.items(), new.items())
         self.assertEqual(len(set(new.values())), 4)
 
+    def test_a_rollback_loses_no_key(self):
+        first = render({})
+        failed = render({"supers": {"replicas": 5}}, installed=first)
+        again = render({"supers": {"replicas": 5}}, installed=failed | first)
+        self.assertEqual(again["Secret", "ward-keys"]["data"], failed["Secret", "ward-keys"]["data"])
+        self.assertEqual(failed["Secret", "ward-super-4-key"]["metadata"]["annotations"], {"helm.sh/resource-policy": "keep"})
+
+    def test_no_ready_pod_restarts_while_another_is_down(self):
+        release, image = render({"validators": {"replicas": 4}}), {"image": {"tag": "next"}}
+
+        def upgrade(down, supers=None, **values):
+            pods = [f"ward-super-{n}" for n in range(3)] + [f"ward-validator-{n}" for n in range(4)]
+            status = {("Pod", pod): {"status": {"conditions": [{"type": "Ready", "status": str(pod not in down)}]}} for pod in pods}
+            return render({"supers": supers or {}, "validators": {"replicas": 4}, **values}, installed=release | status)
+
+        for down, next_pod in ("ward-super-0", "ward-super-1"), ("ward-validator-2", "ward-validator-3"):
+            with self.assertRaisesRegex(RuntimeError, f"restart {next_pod} while {down} is not ready"):
+                upgrade([down], **image)
+        upgrade([], **image)
+        upgrade(["ward-super-2"], **image)
+        upgrade(["ward-super-0", "ward-super-1", "ward-super-2"], **image)
+        upgrade(["ward-super-0"], {"config": {"round": {"interval_ms": 5000}}})
+        by_hand = upgrade(["ward-super-0"], {"updateStrategy": "OnDelete"}, **image)
+        self.assertEqual(by_hand["StatefulSet", "ward-super"]["spec"]["updateStrategy"]["type"], "OnDelete")
+
+    def test_old_and_new_kubernetes_pause_between_restarts(self):
+        for version, delay in ("1.33.4", 45), ("1.34.0-eks", None):
+            spec = render({}, kubernetes=version)["StatefulSet", "ward-super"]["spec"]
+            probe = spec["template"]["spec"]["containers"][0]["readinessProbe"]
+            self.assertEqual((spec["minReadySeconds"], probe.get("initialDelaySeconds")), (45, delay))
+
     def test_bad_values_are_refused(self):
         for values, message in [
             ({"supers": {"replica": 5}}, "replica"),

@@ -24,7 +24,7 @@ spec:
     runAsUser: 65532
     runAsGroup: 65532
     fsGroup: 65532
-    # By default, each mount gives the group access to all files. A node refuses such a data folder.
+    # By default, each mount gives the group access to all files, which the node must then remove.
     fsGroupChangePolicy: OnRootMismatch
     seccompProfile: {type: RuntimeDefault}
   {{- if ne .values.antiAffinity "none" }}
@@ -120,6 +120,10 @@ livenessProbe:
   failureThreshold: 6
 readinessProbe:
   httpGet: {path: /readyz, port: http}
+  {{- if semverCompare "<1.34.0-0" .root.Capabilities.KubeVersion.Version }}
+  # These versions ignore minReadySeconds of a StatefulSet whose pods start in parallel.
+  initialDelaySeconds: {{ int .values.minReadySeconds }}
+  {{- end }}
   periodSeconds: 5
   timeoutSeconds: 5
   failureThreshold: 3
