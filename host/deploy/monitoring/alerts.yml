@@ -40,7 +40,6 @@ groups:
       - alert: PingwardAllSupersDown
         expr: |-
           group by (cluster) (last_over_time(pingward_build_info{role="super"}[1d]))
-          and on (cluster) up{job=~".*pingward.*"}
           unless on (cluster) pingward_build_info{role="super"}
         for: 2m
         keep_firing_for: 1m
@@ -48,7 +47,7 @@ groups:
           severity: critical
         annotations:
           summary: "Prometheus reaches no super of a cluster that had one in the last day."
-          description: "Start the supers again. If they run, check the network between them and Prometheus."
+          description: "Start the supers again. If they run, check the network between them and Prometheus. For a cluster that you removed, silence this for a day."
       - alert: PingwardNoLeader
         expr: |-
           max by (cluster) (pingward_has_leader) == 0
@@ -399,6 +398,17 @@ groups:
         annotations:
           summary: "Prometheus cannot read the metrics of {{ $labels.instance }}."
           description: "Start the node again. If it runs, check `listen.rest` in its config, and the network."
+      - alert: PingwardNodeGone
+        expr: |-
+          group by (cluster, job, instance) (last_over_time(up{job=~".*pingward.*"}[6h]))
+          unless on (cluster, job, instance) up{job=~".*pingward.*"}
+        for: 5m
+        keep_firing_for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Prometheus had the target {{ $labels.instance }} in the last six hours, and no longer has it."
+          description: "In Kubernetes, see why its pod does not start. For a node that you removed, silence this for six hours."
       - alert: PingwardRestartLoop
         expr: |-
           changes(process_start_time_seconds{job=~".*pingward.*"}[30m]) >= 3
