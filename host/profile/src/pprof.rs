@@ -20,6 +20,8 @@ struct Document {
     sample_types: Vec<SampleType>,
     #[prost(message, repeated, tag = 2)]
     samples: Vec<Sample>,
+    #[prost(message, repeated, tag = 3)]
+    mappings: Vec<Mapping>,
     #[prost(message, repeated, tag = 4)]
     locations: Vec<Location>,
     #[prost(message, repeated, tag = 5)]
@@ -46,10 +48,23 @@ struct Sample {
     values: Vec<u64>,
 }
 
+/// The program. Without it, `go tool pprof` reports that its name is missing, and looks for symbols.
+#[derive(Message)]
+struct Mapping {
+    #[prost(uint32, tag = 1)]
+    id: u32,
+    #[prost(uint32, tag = 5)]
+    file_name: u32,
+    #[prost(bool, tag = 7)]
+    has_functions: bool,
+}
+
 #[derive(Message)]
 struct Location {
     #[prost(uint32, tag = 1)]
     id: u32,
+    #[prost(uint32, tag = 2)]
+    mapping: u32,
     #[prost(message, optional, tag = 4)]
     line: Option<Line>,
 }
@@ -86,14 +101,16 @@ pub fn encode(profile: &Profile) -> Vec<u8> {
     let measures = profile.measures.iter().filter_map(|measure| MEASURES.iter().find(|known| known.0 == *measure));
     let sample_types = measures.map(|(_, name, unit)| SampleType { name: add(name), unit: add(unit) }).collect();
     let functions: Vec<_> = (1..).zip(&profile.functions).map(|(id, name)| Function { id, name: add(name) }).collect();
-    let locations = functions.iter().map(|&Function { id, .. }| Location { id, line: Some(Line { function: id }) });
+    let mappings = vec![Mapping { id: 1, file_name: add("pingward"), has_functions: true }];
+    let locations =
+        functions.iter().map(|&Function { id, .. }| Location { id, mapping: 1, line: Some(Line { function: id }) });
     let samples = profile.stacks.iter().map(|(stack, values)| Sample {
         locations: stack.iter().map(|index| index + 1).collect(),
         values: values.clone(),
     });
     let (samples, locations, duration_nanos) =
         (samples.collect(), locations.collect(), profile.duration.as_nanos() as u64);
-    Document { sample_types, samples, locations, functions, strings, duration_nanos }.encode_to_vec()
+    Document { sample_types, samples, mappings, locations, functions, strings, duration_nanos }.encode_to_vec()
 }
 
 /// Decodes the result of [`encode`]. `None` if the bytes are not such a profile.
