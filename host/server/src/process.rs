@@ -1,7 +1,7 @@
 //! Runs a node as a process of its own: signals, reloads and restarts.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, bail};
 use config::{self, Config};
@@ -19,6 +19,8 @@ use crate::{Options, PermanentFailure, Reloaded, StartRole};
 
 /// How long a node that restarts at once waits for work in progress.
 const RESTART_DRAIN_TIMEOUT: Duration = Duration::from_secs(3);
+/// A signal so soon after the first one is a copy of it: `timeout` signals its child, and then its process group.
+const SAME_SIGNAL_WITHIN: Duration = Duration::from_millis(250);
 
 /// Runs one node as its own process, until a signal or a failure stops it. `SIGTERM` and `SIGINT` drain, a second one
 /// stops at once, `SIGHUP` reloads the config file.
@@ -88,8 +90,20 @@ async fn run_until_signal(config: Config, options: Options, start_role: StartRol
             tracing::info!("stopped");
             Ok(())
         }
-        _ = terminate.recv() => bail!("stopped before everything was finished"),
-        _ = interrupt.recv() => bail!("stopped before everything was finished"),
+        () = wait_for_second_signal(&mut terminate, &mut interrupt) => bail!("stopped before everything was finished"),
+    }
+}
+
+async fn wait_for_second_signal(terminate: &mut Signal, interrupt: &mut Signal) {
+    let first = Instant::now();
+    loop {
+        tokio::select! {
+            _ = terminate.recv() => {}
+            _ = interrupt.recv() => {}
+        }
+        if first.elapsed() >= SAME_SIGNAL_WITHIN {
+            return;
+        }
     }
 }
 

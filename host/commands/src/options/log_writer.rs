@@ -10,6 +10,9 @@ use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::thread;
 use std::time::Duration;
 
+use tracing::{Level, Metadata};
+use tracing_subscriber::fmt::MakeWriter;
+
 /// Maximum number of lines that wait for a slow reader.
 const MAX_QUEUED_LINES: usize = 8_192;
 /// How long a process waits at its end until its last lines are written.
@@ -26,6 +29,9 @@ enum Entry {
 pub struct LogWriter {
     entries: SyncSender<Entry>,
     dropped: Arc<AtomicU64>,
+    is_journal: bool,
+    /// Written before each line.
+    prefix: &'static str,
 }
 
 impl LogWriter {
@@ -38,7 +44,13 @@ impl LogWriter {
         let dropped = Arc::new(AtomicU64::new(0));
         let dropped_count = Arc::clone(&dropped);
         thread::Builder::new().name("log".into()).spawn(move || write(log, &queue, &dropped_count))?;
-        Ok(Self { entries, dropped })
+        Ok(Self { entries, dropped, is_journal: false, prefix: "" })
+    }
+
+    /// If the log is systemd's journal, each line begins with its priority, so that `journalctl -p warning` finds it.
+    #[must_use]
+    pub fn to_journal(self, is_journal: bool) -> Self {
+        Self { is_journal, ..self }
     }
 
     /// Waits until all queued lines are written, for at most two seconds.
@@ -51,9 +63,28 @@ impl LogWriter {
     }
 }
 
+impl MakeWriter<'_> for LogWriter {
+    type Writer = Self;
+
+    fn make_writer(&self) -> Self {
+        self.clone()
+    }
+
+    fn make_writer_for(&self, line: &Metadata<'_>) -> Self {
+        let prefix = match *line.level() {
+            _ if !self.is_journal => "",
+            Level::ERROR => "<3>",
+            Level::WARN => "<4>",
+            Level::INFO => "<6>",
+            _ => "<7>",
+        };
+        Self { prefix, ..self.clone() }
+    }
+}
+
 impl Write for LogWriter {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        if self.entries.try_send(Entry::Line(line.to_vec())).is_err() {
+        if self.entries.try_send(Entry::Line([self.prefix.as_bytes(), line].concat())).is_err() {
             self.dropped.fetch_add(1, Ordering::Relaxed);
         }
         Ok(line.len())
@@ -125,6 +156,20 @@ mod tests {
         writer.entries.send(Entry::Flush(written)).unwrap();
         flushed.recv().unwrap();
         assert_eq!(writer.dropped.load(Ordering::Relaxed), 0, "the number of dropped lines was logged");
+    }
+
+    #[test]
+    fn only_the_journal_gets_priorities() {
+        for (is_journal, start) in [(true, "<4> WARN"), (false, " WARN")] {
+            let (allow_line, permits) = std::sync::mpsc::channel();
+            drop(allow_line);
+            let (written_lines, lines) = std::sync::mpsc::channel();
+            let writer = LogWriter::start(Slow(permits, written_lines)).unwrap().to_journal(is_journal);
+            let subscriber = tracing_subscriber::fmt().without_time().with_ansi(false).with_writer(writer).finish();
+            tracing::subscriber::with_default(subscriber, || tracing::warn!("late"));
+            let line = String::from_utf8(lines.recv().unwrap()).unwrap();
+            assert!(line.starts_with(start), "{line}");
+        }
     }
 
     /// A log that cannot be written, like a closed terminal or a full disk.

@@ -50,7 +50,7 @@ impl Logs {
         let flush_guard = LogFlushGuard(writer.clone());
         let builder = tracing_subscriber::fmt()
             .with_env_filter(filter)
-            .with_writer(move || writer.clone())
+            .with_writer(writer.to_journal(is_journal()))
             .with_ansi(colours)
             // By default, a line that cannot be written is reported with `eprintln!`, which can panic.
             .log_internal_errors(false);
@@ -61,6 +61,12 @@ impl Logs {
         };
         Ok(flush_guard)
     }
+}
+
+/// Whether standard error is systemd's journal. A child process inherits the variable, even if its output is redirected.
+fn is_journal() -> bool {
+    let stream = rustix::fs::fstat(io::stderr()).map(|stream| format!("{}:{}", stream.st_dev, stream.st_ino));
+    stream.is_ok_and(|stream| std::env::var("JOURNAL_STREAM") == Ok(stream))
 }
 
 /// Writes the last log lines of a process when it is dropped.
