@@ -26,6 +26,7 @@ use commands::failure::Failure;
 use commands::options::duration::duration_ms;
 use doubts::Doubts;
 use exports::Program;
+use kernel::base::plain;
 use kernel::replay::backtest::Trace;
 use kernel::round::Presence;
 use nodes::Nodes;
@@ -204,7 +205,7 @@ fn only_trace_in(folder: &Path) -> Result<PathBuf, Failure> {
 
 /// The beginning of a cell, for a message.
 fn quote(text: &str) -> String {
-    format!("`{}`", text.chars().take(60).map(|c| if c.is_control() { ' ' } else { c }).collect::<String>())
+    format!("`{}`", plain::shortened(text, 60))
 }
 
 /// The first of several cells, for a message.

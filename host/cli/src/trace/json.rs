@@ -10,6 +10,7 @@ use std::io::{self, BufReader, Read};
 
 use commands::failure::Failure;
 use config::input::Limited;
+use kernel::base::plain;
 use serde::Deserialize;
 use serde::de::{self, DeserializeSeed, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
 
@@ -50,7 +51,7 @@ pub fn read(source: Source, clock: &mut Clock, options: &TraceOptions) -> Result
         Some(failure) => failure,
         None if error.is_io() => source::failure(&error.into()),
         None => {
-            let cause: String = error.to_string().chars().filter(|c| !c.is_control()).take(200).collect();
+            let cause = plain::shortened(&error.to_string(), 200);
             Failure::new(format!("this JSON is not a trace: {cause}"), HINT)
         }
     })?;

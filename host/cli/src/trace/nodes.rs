@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use commands::failure::Failure;
+use kernel::base::plain;
 use unicode_width::UnicodeWidthChar as _;
 
 use super::quote;
@@ -32,7 +33,7 @@ impl Nodes {
                 "delete it, or rename the node",
             ));
         }
-        if name.len() > NAME_BYTES || name.contains(char::is_control) {
+        if plain::check(name, NAME_BYTES).is_err() {
             let hint = format!("use one line of at most {NAME_BYTES} bytes; is a quote not closed?");
             return Err(Failure::new(format!("{} is not the name of a node", quote(name)), hint));
         }

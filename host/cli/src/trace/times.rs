@@ -5,6 +5,7 @@ use commands::failure::Failure;
 use config::text::parse_time;
 use jiff::civil::{Date, DateTime, Time};
 use jiff::tz::Offset;
+use kernel::base::plain;
 use kernel::machine::settings::Settings;
 
 use super::header::{TimeColumn, Unit};
@@ -105,7 +106,7 @@ impl Clock {
         } else {
             self.read_date(text, column.date.map(|date| row.cell(date))).map_err(|failure| {
                 let may_be_count = column.unit.is_some() && !text.contains(['/', ':']);
-                let is_plain = text.len() <= 60 && !text.contains(char::is_control);
+                let is_plain = plain::check(text, 60).is_ok();
                 match whole_number(text).err().filter(|_| may_be_count && is_plain) {
                     Some(problem) => Failure::new(problem.to_string(), "write a whole number, such as 1200"),
                     None => failure,
