@@ -138,7 +138,7 @@ impl TestCluster {
 
     pub fn ask_as_owner(&mut self, node: NodeId, action: OwnerAction) -> bool {
         let (sequence, now_ms) = (self.state.members[&node].next_owner_sequence(), self.state.meta.stamp_ms);
-        let request = OwnerRequest { node, sequence, expires_ms: now_ms + 1_000, action, now_ms };
+        let request = OwnerRequest { node, sequence, expires_ms: now_ms + 1_000, action, now_ms, key: None };
         self.apply(Command::Owner(Box::new(request))).is_some()
     }
 

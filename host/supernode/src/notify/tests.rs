@@ -117,7 +117,12 @@ fn an_objection_its_answer_and_a_retirement_are_reported() {
     assert!(watched.cluster.operate(Operation::Ban { node, rounds: 20 }));
     watched.act(OwnerAction::Object { reason: "it was up".into() });
     assert_eq!(watched.read(), [Kind::Banned]);
-    assert!(watched.cluster.operate(Operation::AnswerObjection { node, accepted: false, reason: "no".into() }));
+    assert!(watched.cluster.operate(Operation::AnswerObjection {
+        node,
+        accepted: false,
+        reason: "no".into(),
+        number: None
+    }));
     assert_eq!(watched.read(), [Kind::Answer]);
     watched.act(OwnerAction::Retire { reason: String::new() });
     assert_eq!(watched.rounds(30), [(1, Kind::Retired)]);

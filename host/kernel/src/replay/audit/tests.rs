@@ -85,7 +85,7 @@ fn only_commands_with_an_effect_count_as_unchecked() {
     (0..3).for_each(|_| cluster.operate(Operation::ApplyFileSettings(Vec::new())));
     cluster.operate(Operation::SetClass { node: node("a"), class: 7 });
     let (from, to, digest) = (node("a"), node("b"), Digest::default());
-    let transfer = Transfer { from, sequence: 1, expires_ms: 1 << 20, to, amount: 2, digest, now_ms: 0 };
+    let transfer = Transfer { from, sequence: 1, expires_ms: 1 << 20, to, amount: 2, digest, now_ms: 0, key: None };
     for _attempt in 0..2 {
         cluster.claim("a", "a");
         cluster.accept(Command::Transfer(transfer));

@@ -26,7 +26,8 @@ async fn three_supers() -> TestCluster {
 /// Gives a super a wallet that the others lack.
 fn damage(cluster: &TestCluster, at: usize) -> Group {
     let wrong = group(cluster.supers[at].node());
-    let wallet = Wallet { balance: kernel::base::units::Points(20_000), empty_since_ms: None, transfer: None };
+    let wallet =
+        Wallet { balance: kernel::base::units::Points(20_000), empty_since_ms: None, transfer: None, retired_ms: None };
     wrong.damage_state(|state| {
         state.wallets.insert(RICH, wallet);
     });
@@ -44,6 +45,7 @@ fn transfer(group: &Group) -> Command {
         amount: 500,
         digest,
         now_ms,
+        key: None,
     })
 }
 
