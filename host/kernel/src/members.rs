@@ -294,6 +294,18 @@ impl Member {
     pub(crate) fn has_returned_since(&self, base: RoundId) -> bool {
         self.profile.returned_at.is_some_and(|returned_at| returned_at >= base)
     }
+
+    /// Whether a goodbye excuses the member's presence in the round after `settled`.
+    pub(crate) fn is_excused_by_goodbye(&self, settled: RoundId) -> bool {
+        let base = match self.hot.presence {
+            Presence::Up => return false,
+            // The round may have opened before the last settlement.
+            Presence::Unknown => RoundId(settled.0.saturating_sub(1)),
+            // The goodbye and the return were committed after the leader merged the reports.
+            Presence::Down => settled,
+        };
+        self.hot.queue_state == QueueState::Leaving || self.has_returned_since(base)
+    }
 }
 
 /// The network group of an address: its /24 (IPv4) or /64 (IPv6).

@@ -32,8 +32,8 @@ pub struct Explanation {
     pub verdict: Option<VerdictView>,
     /// Why the answers of the policies did not apply as they were: `suspension_held`, `ban_held`, `ban_deferred`,
     /// `earlier_ban` (a postponed ban replaced the verdict), `probation`, `goodbye`, `overridden` (by an operator),
-    /// `outdated`, `retired`, `points_withheld` (from an excluded member) or `points_limited`. Rounds from before release
-    /// 0.6.0 do not record them.
+    /// `outdated`, `retired`, `away` (not paid after a goodbye), `points_withheld` (from an excluded member) or
+    /// `points_limited`. Rounds from before release 0.6.0 do not record them.
     #[serde(default)]
     #[schema(required = true)]
     pub exceptions: Vec<Cow<'static, str>>,

@@ -49,6 +49,9 @@ pub enum Exception {
     /// The member had fewer points than the policy took, or the total of all points is at its limit.
     #[n(10)]
     PointsLimited,
+    /// The member got no points, because it had said goodbye and did not answer.
+    #[n(11)]
+    Away,
 }
 
 impl Exception {
@@ -67,6 +70,7 @@ impl Exception {
             Self::Retired => "retired",
             Self::PointsWithheld => "points_withheld",
             Self::PointsLimited => "points_limited",
+            Self::Away => "away",
         }
     }
 
@@ -112,6 +116,11 @@ impl RoundRecord {
             Ruling::Allowed => (member.hot.standing == Standing::Probation).then_some(Exception::Probation),
         };
         self.add_exception(member, exception);
+    }
+
+    /// Records that a member got nothing because of its goodbye, unless it has left for another reason.
+    pub(super) fn note_away(&mut self, member: &Member) {
+        self.add_exception(member, Exception::of_departure(member).is_none().then_some(Exception::Away));
     }
 
     /// Records why a member did not get the points that the reward policy asked for.

@@ -364,8 +364,7 @@ struct StandingDecision<'a> {
 /// Whether a round's judgement applies to a member of its queue. It does not if, since the last settlement, the member
 /// said goodbye or became outdated, or an operator changed its standing.
 fn is_judged(member: &Member, settled: RoundId) -> bool {
-    // A goodbye and the return after it may both be committed after the leader merged the reports.
-    let is_excused = || member.hot.presence == Presence::Down && member.has_returned_since(settled);
+    let is_excused = || member.hot.presence == Presence::Down && member.is_excused_by_goodbye(settled);
     member.hot.queue_state == QueueState::Queued && !member.hot.is_overridden && !is_excused()
 }
 

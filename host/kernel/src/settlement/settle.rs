@@ -357,14 +357,8 @@ impl<'a> Settlement<'a> {
     fn pay(&mut self, fx: &mut Effects) {
         let suspect = self.settle.report.guard_result.is_suspect();
         let (level, settled) = (self.meta.level, self.meta.settled);
-        // A policy may pay for `unknown`, which normally is the fault of the supers. A round can open one settlement
-        // before the last.
-        let is_away = move |member: &Member| {
-            level >= FeatureLevel::FIVE
-                && member.hot.presence == Presence::Unknown
-                && (member.hot.queue_state == QueueState::Leaving
-                    || member.has_returned_since(RoundId(settled.0.saturating_sub(1))))
-        };
+        // A policy may pay for `unknown`, which normally is the fault of the supers.
+        let is_away = move |member: &Member| level >= FeatureLevel::FIVE && member.is_excused_by_goodbye(settled);
         let is_included = move |member: &Member| {
             member.hot.queue_state != QueueState::Outdated
                 && member.retirement().is_none()
@@ -390,6 +384,9 @@ impl<'a> Settlement<'a> {
                 Points(1..) => self.meta.issue(&mut member.hot, requested),
                 Points(..0) => Points::ZERO.minus(self.meta.take(&mut member.hot, Points::ZERO.minus(requested))),
             };
+            if is_away(member) {
+                self.record.note_away(member);
+            }
             self.record.note_payment(member, is_included, requested, granted);
             self.record.clamped += u32::from(granted != requested);
             self.record.issued = self.record.issued.plus(granted.max(Points::ZERO));

@@ -258,6 +258,7 @@ const fn exception_sentences(exception: Exception) -> (Option<&'static str>, Opt
         Exception::PointsWithheld => {
             (None, Some("The policy's points were withheld, because the node ended the round suspended or banned."))
         }
+        Exception::Away => (None, Some("After a goodbye, a node is paid only if it answered.")),
         Exception::PointsLimited => (
             None,
             Some("The policy asked for more, but the node's balance or the limit of all points allowed no more."),
