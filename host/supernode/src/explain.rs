@@ -23,7 +23,7 @@ use kernel::members::Member;
 use kernel::members::owner::objection::Objection;
 use kernel::policies::decide::Slot;
 use kernel::replay::outlook::Outlook;
-use kernel::round::fact;
+use kernel::round::{Presence, fact};
 use kernel::settlement::grounds::{Grounds, PingResult, Sighting};
 use store::{Store, StoreError};
 use stored::StoredRound;
@@ -83,7 +83,10 @@ pub fn explain(
     let (member, settled) = cluster.read_state(|state| (state.members.get(&node).cloned(), state.meta.settled));
     let member = member.ok_or(ExplainError::NoMember)?;
     let stored = StoredRound::read(cluster, store, (node, &member), round, settled)?;
-    let verdict = stored.grounds.as_ref().and_then(|grounds| grounds.verdict);
+    // In a suspect round, the ban policy sees only the members that answered.
+    let is_suspect = stored.record.as_ref().is_some_and(|record| record.guard_result.is_suspect());
+    let seen_by_policy = stored.grounds.as_ref().filter(|grounds| !is_suspect || grounds.presence == Presence::Up);
+    let verdict = seen_by_policy.and_then(|grounds| grounds.verdict);
     let ban_policy = stored.grounds.as_ref().map(|_| verdict.map_or(0, |verdict| verdict.reason));
     let ban_policy = ban_policy.map(|reason| policy_part(store, &stored, Slot::Ban, reason)).transpose()?.flatten();
     let reward_policy = stored.reward.map(|(_, reason)| policy_part(store, &stored, Slot::Reward, reason));
@@ -191,6 +194,7 @@ fn situation(member: &Member, settled: RoundId, outlook: &Outlook, state: &State
         retired: member.retirement().is_some(),
         maintenance: MaintenanceWindow::next(member, state.meta.stamp_ms, state),
         objection: member.objection().map(Objection::status).map(Into::into),
+        may_object: member.may_object(&state.meta),
         until_round,
         until_ms: until_round.filter(|_| hot.until > settled).map(|_| state.round_end_ms(hot.until)),
         probation_left: (hot.standing == Standing::Probation).then_some(hot.probation_left),

@@ -32,8 +32,8 @@ pub struct Explanation {
     pub verdict: Option<VerdictView>,
     /// Why the answers of the policies did not apply as they were: `suspension_held`, `ban_held`, `ban_deferred`,
     /// `earlier_ban` (a postponed ban replaced the verdict), `probation`, `goodbye`, `overridden` (by an operator),
-    /// `outdated`, `retired`, `away` (not paid after a goodbye), `points_withheld` (from an excluded member) or
-    /// `points_limited`. Rounds from before release 0.6.0 do not record them.
+    /// `outdated`, `retired`, `away` (not paid after a goodbye), `points_withheld` (from an excluded member),
+    /// `points_limited` or `suspect_round`. Rounds from before release 0.6.0 do not record them.
     #[serde(default)]
     #[schema(required = true)]
     pub exceptions: Vec<Cow<'static, str>>,
@@ -147,6 +147,10 @@ pub struct Situation {
     pub maintenance: Option<MaintenanceWindow>,
     /// Status of the owner's latest objection: `open`, `accepted` or `rejected`; null if there is none.
     pub objection: Option<Cow<'static, str>>,
+    /// Whether its owner can make an objection now.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub may_object: bool,
     /// Last round of its ban, or earliest return from its suspension.
     pub until_round: Option<u64>,
     /// Estimated end of that round, ms since 1970; null if it is settled.

@@ -10,6 +10,7 @@ use crate::base::standing::Standing;
 use crate::base::units::Points;
 use crate::machine::outcome::RoundRecord;
 use crate::members::{Member, QueueState};
+use crate::round::Presence;
 use crate::settlement::guardrails::Ruling;
 
 /// Why a member's standing or points differ from the answer of a policy.
@@ -52,6 +53,9 @@ pub enum Exception {
     /// The member got no points, because it had said goodbye and did not answer.
     #[n(11)]
     Away,
+    /// The member answered in a suspect round, but the verdict was one that such a round does not apply.
+    #[n(12)]
+    SuspectRound,
 }
 
 impl Exception {
@@ -71,6 +75,7 @@ impl Exception {
             Self::PointsWithheld => "points_withheld",
             Self::PointsLimited => "points_limited",
             Self::Away => "away",
+            Self::SuspectRound => "suspect_round",
         }
     }
 
@@ -104,6 +109,16 @@ impl RoundRecord {
     pub(super) fn note_unjudged(&mut self, member: &Member) {
         let other = if member.hot.is_overridden { Exception::Overridden } else { Exception::Goodbye };
         self.add_exception(member, Exception::of_departure(member).or(Some(other)));
+    }
+
+    /// Records a verdict that a suspect round has ignored, if the member answered and the verdict would change it.
+    pub(super) fn note_ignored(&mut self, member: &Member, wanted: Option<Standing>, is_earlier: bool, strikes: u16) {
+        let hot = &member.hot;
+        let is_change = wanted != Some(hot.standing) || strikes != hot.strikes;
+        if hot.presence == Presence::Up && is_change {
+            self.add_exception(member, is_earlier.then_some(Exception::EarlierBan));
+            self.add_exception(member, Some(Exception::SuspectRound));
+        }
     }
 
     /// Records what became of a request to change a standing. `member` has its new standing.

@@ -187,10 +187,13 @@ fn sighting(sighting: &SightingView, was_absent: bool) -> String {
 
 fn decided(explanation: &Explanation, exceptions: &[Exception]) -> Vec<String> {
     let mut text = Vec::new();
-    if let Some(summary) = explanation.summary.as_ref().filter(|summary| summary.suspect) {
+    let suspect = explanation.summary.as_ref().filter(|summary| summary.suspect);
+    if let Some(summary) = suspect {
         let causes = enumerate(summary.causes.iter().map(|cause| cause_words(cause).into()));
         text.push(format!("Nobody got a strike, because the observations could not be trusted: {causes}."));
-    } else if let Some(part) = &explanation.ban_policy {
+    }
+    let has_answered = |part: &&PolicyPart| explanation.verdict.is_some() || part.fault.is_some();
+    if let Some(part) = explanation.ban_policy.as_ref().filter(|part| suspect.is_none() || has_answered(part)) {
         text.extend(policy("ban", part));
         if let Some(verdict) = &explanation.verdict {
             let strikes = pluralize(&verdict.strikes, "strike", "strikes");
@@ -255,6 +258,9 @@ const fn exception_sentences(exception: Exception) -> (Option<&'static str>, Opt
             Some("The verdict had no effect, because the owner had retired the node."),
             Some("A retired node is not paid."),
         ),
+        Exception::SuspectRound => {
+            (Some("The verdict had no effect, because a suspect round only ends suspensions."), None)
+        }
         Exception::PointsWithheld => {
             (None, Some("The policy's points were withheld, because the node ended the round suspended or banned."))
         }
@@ -332,7 +338,7 @@ fn remedies(explanation: &Explanation) -> Vec<String> {
         text.push(format!("The last objection is {status}. To read it, run `pingward objections {key}`."));
     }
     let is_excluded = now.standing == "suspended" || now.standing == "banned" && now.until_ms.is_some();
-    if is_excluded && !now.retired && now.objection.as_deref() != Some("open") {
+    if is_excluded && now.may_object {
         text.push("To object, run `pingward object --key FILE --reason TEXT` with the node's key.".into());
     }
     let bans = explanation.ban_rounds.iter().rev().filter(|round| **round != explanation.round);

@@ -10,7 +10,7 @@ use kernel::members::QueueState;
 use kernel::members::owner::OwnerAction;
 use kernel::operator::preview::format_duration;
 use kernel::replay::outlook::Projection;
-use kernel::round::{Presence, cause};
+use kernel::round::cause;
 use store::Disk;
 
 use super::*;
@@ -39,6 +39,10 @@ struct Future {
     was_held: bool,
     /// The first suspect round, which ends the future.
     suspect: Option<RoundId>,
+}
+
+fn objection() -> OwnerAction {
+    OwnerAction::Object { reason: "it was up".into() }
 }
 
 impl Run {
@@ -76,6 +80,8 @@ impl Run {
             }
             6..10 => cluster.ask_as_owner(cluster.down.first().copied().unwrap_or(node), maintenance),
             10..12 => cluster.apply(Command::Leave(Leave { node, now_ms: 0 })).is_some(),
+            20..22 => cluster.apply(Command::Leave(Leave { node, now_ms: 0 })).is_some() && cluster.join(node),
+            22..26 => cluster.ask_as_owner(cluster.down.first().copied().unwrap_or(node), objection()),
             12 => cluster.ask_as_owner(node, OwnerAction::Retire { reason: String::new() }),
             13 => cluster.operate(Operation::Ban { node, rounds: 2 }),
             14 => cluster.operate(Operation::LiftNodes(vec![node])),
@@ -104,6 +110,9 @@ impl Run {
                 self.check_points(&text, &before, &settle, at);
                 self.check_others(&text, &before, node);
                 self.check_future(&text, node);
+                let is_excluded = self.cluster.state.members[node].hot.standing.is_excluded();
+                let is_taken = is_excluded && self.cluster.clone().ask_as_owner(*node, objection());
+                assert!(is_taken || !text.contains("To object"), "{text}");
             }
         }
     }
@@ -133,11 +142,23 @@ impl Run {
         self.expect(text, "rounds were suspect", state.meta.suspect_rounds > 1);
         self.expect(text, "The standing changed automatically", old.hot.standing != new.standing);
         self.expect(text, "holds this move for an operator", new.held_at == settle.round);
-        let (Answer::Columns(columns), false) = (&settle.ban.answer, is_suspect) else { return };
+        let (Answer::Columns(columns), true) =
+            (&settle.ban.answer, !is_suspect || settle.report.presence(at) == Presence::Up)
+        else {
+            return self.expect(text, "Its verdict was", false);
+        };
         let verdict = Standing::from_policy(columns.standing[at]).unwrap();
         assert!(text.contains(&format!("Its verdict was {verdict},")), "{text}");
+        self.expect(text, "Its verdict was", true);
+        if is_suspect {
+            let is_applied = (new.standing, new.strikes) == (verdict, columns.strikes[at]);
+            let is_special = old.hot.pending_ban.is_some() || old.retirement().is_some();
+            return self.expect(text, "The verdict had no effect", !is_applied || is_special);
+        }
 
-        let is_judged = old.hot.queue_state == QueueState::Queued && !old.hot.is_overridden;
+        let has_restarted =
+            old.profile.returned_at == Some(before.meta.settled) && settle.report.presence(at) == Presence::Down;
+        let is_judged = old.hot.queue_state == QueueState::Queued && !old.hot.is_overridden && !has_restarted;
         let is_retired = old.retirement().is_some();
         self.expect(text, "because the owner had retired", is_retired);
         self.expect(text, "an operator had decided", !is_retired && old.hot.is_overridden);
@@ -166,8 +187,12 @@ impl Run {
         assert!(text.contains(&format!("The node {verb} {} point", points.abs())), "{points} in {text}");
         let is_retired = old.retirement().is_some();
         self.expect(text, "A retired node is not paid", is_retired);
+        let has_left =
+            old.hot.queue_state == QueueState::Leaving || old.profile.returned_at == Some(before.meta.settled);
+        let is_away = !is_retired && has_left && settle.report.presence(at) != Presence::Up;
+        self.expect(text, "After a goodbye", is_away);
         self.expect(text, "points were withheld", !is_retired && requested > 0 && points == 0);
-        self.expect(text, "allowed no more", !is_retired && requested < 0 && points != requested);
+        self.expect(text, "allowed no more", !is_retired && !is_away && requested < 0 && points != requested);
         let has_returned = old.hot.standing == Standing::Suspended && new.standing.is_paid();
         self.expect(text, "saw the standing from before", has_returned && points == 0);
     }

@@ -167,6 +167,13 @@ impl Member {
         }
     }
 
+    /// Whether the cluster would take an objection of the member's owner now.
+    #[must_use]
+    pub fn may_object(&self, meta: &Meta) -> bool {
+        let is_possible = meta.level >= FeatureLevel::THREE && self.retirement().is_none();
+        is_possible && self.new_objection("any reason", meta, meta.stamp_ms).is_ok()
+    }
+
     /// Checks a new objection. A ban is often over before its owner learns of it, so a past one counts too.
     pub(super) fn new_objection(&self, reason: &str, meta: &Meta, now_ms: u64) -> Result<Objection, Rejection> {
         check_reason(reason)?;

@@ -51,6 +51,12 @@ impl Settlement<'_> {
             {
                 self.apply_decision(at, &decision, fx);
                 judged.insert(number);
+            } else if let Some((_, member)) = self.rows.get(at) {
+                if is_suspended_and_up(member, member.hot.presence) && !is_penalty {
+                    self.record.note_unjudged(member);
+                } else {
+                    self.record.note_ignored(member, request.standing, request.pending, *strikes);
+                }
             }
         }
         let Self { rows, ban, .. } = self;
