@@ -88,7 +88,6 @@ fn a_super_that_rejected_a_settlement_of_the_majority_is_outvoted() {
 #[test]
 fn a_dispute_lasts_until_a_majority_or_an_operator_ends_it() {
     let transfer = Command::Transfer(Transfer {
-        key: None,
         from: node(1),
         sequence: 1,
         expires_ms: 1,
