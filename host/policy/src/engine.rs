@@ -14,6 +14,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
 
 use kernel::base::id::Digest;
+use rustix::process::{Resource, getrlimit};
 use sha2::{Digest as _, Sha256};
 use wasmtime::component::Component;
 use wasmtime::{InstanceAllocationStrategy, PoolingAllocationConfig, WasmFeatures};
@@ -24,6 +25,10 @@ use crate::compile::{CompileError, Compiler};
 use crate::sandbox::{
     EVALUATIONS, EvaluationGate, INSTANCES, MEMORIES, RESIDENT_BYTES, STACK_BYTES, TABLE_ELEMENTS, TABLES,
 };
+
+/// The lowest limit on the address space under which policies run reliably. An idle super reserves almost 2 GiB for its
+/// allocator and its threads.
+const MIN_ADDRESS_SPACE: u64 = 3 << 30;
 
 /// The WebAssembly engine. Clones are cheap and share everything, including the cache.
 #[derive(Clone)]
@@ -92,13 +97,14 @@ impl Engine {
     /// equivalent.
     ///
     /// # Errors
-    /// The machine cannot run wasmtime, or cannot start another thread.
+    /// The machine cannot run wasmtime or start another thread, or the limit on the address space is too low.
     pub fn with(options: EngineOptions) -> Result<Self, EngineError> {
         let engine_error = |reason: String| EngineError { reason };
         let pooled = wasmtime::Engine::new(&config(Reservation::Full, Some(pool()), true));
         let (engine, pooled) = match pooled {
             Ok(engine) => (engine, true),
             Err(_) => {
+                check_address_space(getrlimit(Resource::As).current)?;
                 let engine = wasmtime::Engine::new(&config(Reservation::Small, None, true));
                 (engine.map_err(|error| engine_error(format!("{error:#}")))?, false)
             }
@@ -217,6 +223,18 @@ impl Drop for Inner {
     }
 }
 
+/// Refuses a limit under which a node would start, and then fail to compile or run its policies.
+fn check_address_space(limit: Option<u64>) -> Result<(), EngineError> {
+    let Some(limit) = limit.filter(|limit| *limit < MIN_ADDRESS_SPACE) else { return Ok(()) };
+    let reason = format!(
+        "the address space of this process is limited to {} MiB, and policies need {} MiB; raise or remove the limit \
+         (`ulimit -v`, or LimitAS= in a systemd unit)",
+        limit >> 20,
+        MIN_ADDRESS_SPACE >> 20
+    );
+    Err(EngineError { reason })
+}
+
 /// Compiles for another process of this program. The engine has no memory pool: no guest code runs in this process, and
 /// its address space is limited.
 pub(crate) fn machine_code(bytes: &[u8], reservation: Reservation, parallel: bool) -> wasmtime::Result<Vec<u8>> {
@@ -315,6 +333,13 @@ mod tests {
         // These bytes cannot be compiled, so a success shows that the earlier code was used.
         assert!(engine(vec![digest]).compile(digest, b"invalid").is_ok());
         assert!(engine(Vec::new()).compile(digest, b"invalid").is_err());
+    }
+
+    #[test]
+    fn a_limit_on_the_address_space_that_is_too_low_is_named() {
+        assert!(check_address_space(None).is_ok() && check_address_space(Some(MIN_ADDRESS_SPACE)).is_ok());
+        let refusal = check_address_space(Some(1 << 30)).unwrap_err().to_string();
+        assert!(refusal.contains("limited to 1024 MiB") && refusal.contains("ulimit -v"), "{refusal}");
     }
 
     #[test]
