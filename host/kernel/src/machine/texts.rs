@@ -50,7 +50,7 @@ mod tests {
     use super::*;
     use crate::base::id::{NodeId, RoundId};
     use crate::base::units::Points;
-    use crate::machine::command::{AuthMethod, Command, Compensation};
+    use crate::machine::command::{AuthMethod, Command, Compensation, RaiseLevel};
     use crate::machine::settings::Settings;
     use crate::scripts::world::World;
 
@@ -58,15 +58,17 @@ mod tests {
     fn texts_that_change_the_layout_are_refused_from_level_5_on() {
         let (text, node) = ("12\u{200f} - 34", NodeId([7; 32]));
         let line = Compensation { node, points: Points(1), round: RoundId(0), reason: text.into() };
-        let mut world = World::create(Settings::default(), &[]);
+        let [earlier, mut world] = [FeatureLevel::FOUR, FeatureLevel::FIVE].map(|level| {
+            let mut world = World::create(Settings::default(), &[]);
+            world.apply(Command::RaiseLevel(RaiseLevel { level, now_ms: 0 })).reply.unwrap();
+            world
+        });
         for (reason, operation, name) in [
             (text, Operation::Ban { node, rounds: 1 }, "the reason: "),
             ("outage", Operation::Compensate(vec![line]), "the reason of line 1: "),
         ] {
             let operate = Operate { by: AuthMethod::Token, reason: reason.into(), now_ms: 0, operation };
-            world.state.meta.level = FeatureLevel::FOUR;
-            assert_eq!(world.state.check_operator_texts(&operate), Ok(()), "old history replays as before");
-            world.state.meta.level = FeatureLevel::FIVE;
+            assert_eq!(earlier.state.check_operator_texts(&operate), Ok(()), "old history replays as before");
             let Err(Rejection::Malformed { what }) = world.apply(Command::Operate(operate)).reply else { panic!() };
             assert!(what.starts_with(name) && what.ends_with("character 3 is a direction mark (U+200F)"), "{what}");
         }
