@@ -23,7 +23,7 @@ async fn an_operator_rewinds_the_time_and_entries_of_accounts_get_true_dates() {
     assert_eq!(rig.operate("POST", rewind, &json!({ "time_ms": wrong_ms })).await.code(), "malformed");
     let rewound_ms = rig.operate("POST", rewind, &body).await.json()["rewound_ms"].as_u64().unwrap();
     assert!(rewound_ms.abs_diff(40 * DAY_MS) < DAY_MS);
-    assert_eq!(rig.read("/v1/changes?limit=1").await["changes"][0]["subject"], "cluster time");
+    assert_eq!(rig.read("/v1/changes?limit=1").await["changes"][0]["what"], "cluster time");
     rig.settle(&[]).await;
     let path = format!("/v1/accounts/{}/entries", key(1).id());
     let all = rig.read(&path).await;
