@@ -118,7 +118,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
             "supernode",
         ],
     ),
-    ("host/commands", &["kernel", "wire", "config", "api", "net", "rest", "server"]),
+    ("host/commands", &["kernel", "wire", "store", "config", "api", "net", "rest", "server"]),
     ("host/follower-cli", &["kernel", "config", "net", "follower", "supernode", "node", "commands"]),
     (
         "host/cli",

@@ -228,7 +228,7 @@ impl Advertised {
     }
 
     /// A super calls back the address that the cluster has stored, or else the one from which the node has called. If
-    /// that is another one, the call says nothing about this address.
+    /// that is another one, the call does not test this address.
     fn judge(&self, super_address: &str, description: &Description) -> Option<Finding> {
         let (called, has_answered) = description.call_back.as_ref()?;
         if *called == self.address || called.parse::<SocketAddr>().is_ok_and(|called| self.resolved.contains(&called)) {
