@@ -102,6 +102,8 @@ impl Sheet {
     ) -> Result<(), Failure> {
         let skipped = first.number - usize::from(!is_header);
         let body = Cursor::new(self.first_lines.get(skipped..).unwrap_or_default().concat()).chain(self.rest);
+        // Lines are counted back from the end of a row, so the last row needs a line end too.
+        let body = body.chain(&b"\n"[..]);
         let mut reader = ReaderBuilder::new()
             .has_headers(false)
             .flexible(true)

@@ -19,16 +19,14 @@ pub struct Source {
     piece: Cursor<String>,
     /// Whether the last piece ended with `\r`, whose `\n` may begin the next one.
     is_after_return: bool,
-    /// Whether the text is followed by a line end yet, so that the last row ends like all others.
-    is_closed: bool,
 }
 
 impl Source {
     pub fn open(path: &Path) -> Result<Self, Failure> {
         let open = || {
             let pieces = TextPieces::new(input::open(path, FILE_BYTES)?);
-            let mut source = Self { pieces, piece: Cursor::default(), is_after_return: false, is_closed: false };
-            source.advance().map(|()| source)
+            let mut source = Self { pieces, piece: Cursor::default(), is_after_return: false };
+            source.advance().map(|_| source)
         };
         open().map_err(|error| {
             read_failure(&error, "the trace", "name a CSV or JSON file of at most 1 GiB").at(path.display().to_string())
@@ -41,27 +39,20 @@ impl Source {
         matches!((start.next(), start.next()), (Some('{'), Some('"' | '}')) | (Some('['), Some('{' | ']')))
     }
 
-    fn advance(&mut self) -> io::Result<()> {
-        let text = match self.pieces.next().transpose()? {
-            Some(text) => text,
-            None => {
-                self.is_closed = true;
-                "\n".into()
-            }
-        };
+    /// Goes to the next piece; `false` at the end of the text.
+    fn advance(&mut self) -> io::Result<bool> {
+        let Some(text) = self.pieces.next().transpose()? else { return Ok(false) };
         let rest = text.strip_prefix('\n').filter(|_| self.is_after_return).unwrap_or(&text);
         self.is_after_return = text.ends_with('\r');
         let text = if rest.contains('\r') { rest.replace("\r\n", "\n").replace('\r', "\n") } else { rest.into() };
         self.piece = Cursor::new(text);
-        Ok(())
+        Ok(true)
     }
 }
 
 impl Read for Source {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        while self.piece.position() >= self.piece.get_ref().len() as u64 && !self.is_closed {
-            self.advance()?;
-        }
+        while self.piece.position() >= self.piece.get_ref().len() as u64 && self.advance()? {}
         self.piece.read(buffer)
     }
 }

@@ -74,8 +74,8 @@ impl<'a> TableReader<'a> {
         }
         match &layout.shape {
             Shape::Long { time, status } => {
-                let time_ms = self.clock.read(row, time)?;
-                let node = self.read_node(row, time_ms)?;
+                let (node, time_ms) = (self.read_node(row)?, self.clock.read(row, time)?);
+                self.add_alternatives(row, node, time_ms);
                 let presence = status.map_or(Ok(Presence::Up), |status| self.read_status(row, status))?;
                 self.marks.push(Mark { node, time_ms, presence });
             }
@@ -93,15 +93,15 @@ impl<'a> TableReader<'a> {
             Shape::Periods { start, end, is_up } => {
                 let (during, after) =
                     if *is_up { (Presence::Up, Presence::Down) } else { (Presence::Down, Presence::Up) };
-                let start_ms = self.clock.read(row, start)?;
-                let node = self.read_node(row, start_ms)?;
+                let (node, start_ms) = (self.read_node(row)?, self.clock.read(row, start)?);
+                self.add_alternatives(row, node, start_ms);
                 self.marks.push(Mark { node, time_ms: start_ms, presence: during });
                 if !status::is_missing(row.cell(end.position)) {
                     let time_ms = self.clock.read(row, end)?;
                     if time_ms < start_ms {
                         return Err(Failure::new("the period ends before it starts", "correct one of its times"));
                     }
-                    self.read_node(row, time_ms)?;
+                    self.add_alternatives(row, node, time_ms);
                     self.marks.push(Mark { node, time_ms, presence: after });
                 }
             }
@@ -128,18 +128,20 @@ impl<'a> TableReader<'a> {
         Ok(true)
     }
 
-    fn read_node(&mut self, row: &Row<'_>, time_ms: u64) -> Result<u32, Failure> {
-        let node = match self.layout.nodes.as_slice() {
-            [column] => self.nodes.number(row.cell(*column))?,
+    fn read_node(&mut self, row: &Row<'_>) -> Result<u32, Failure> {
+        match self.layout.nodes.as_slice() {
+            [column] => self.nodes.number(row.cell(*column)),
             columns => {
                 let parts: Vec<&str> = columns.iter().map(|at| row.cell(*at)).filter(|part| !part.is_empty()).collect();
-                self.nodes.number(&parts.join(" "))?
+                self.nodes.number(&parts.join(" "))
             }
-        };
+        }
+    }
+
+    fn add_alternatives(&mut self, row: &Row<'_>, node: u32, time_ms: u64) {
         for (column, periods) in self.layout.alternatives.iter().zip(&mut self.alternatives) {
             periods.add(node, row.cell(*column), time_ms);
         }
-        Ok(node)
     }
 
     fn read_status(&mut self, row: &Row<'_>, column: usize) -> Result<Presence, Failure> {
