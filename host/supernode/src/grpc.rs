@@ -21,6 +21,7 @@ use net::tls;
 use raft::{Caller, RaftServer};
 use rustls::ServerConfig;
 use tokio::net::TcpListener;
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tower::Service as _;
 
@@ -40,6 +41,8 @@ const SUPER_SEND_BYTES: usize = 400 << 10;
 /// The services of a super for the other supers.
 #[derive(Clone)]
 pub struct SuperServices {
+    /// Changes when this super has learned of supers that joined while it was down.
+    pub learned: watch::Receiver<()>,
     /// The Raft replica.
     pub raft: RaftServer,
     /// Receives the messages of other supers about rounds.
@@ -84,7 +87,27 @@ pub fn serve(
                 shared_gate.add_super_address(peer.address().ip());
                 Box::pin(super_connection(tls, peer, nodes, supers.clone()))
             }
-            None => nodes.serve_connection(Arc::clone(&shared_gate), tls, peer, stop.clone()),
+            None => {
+                let (node, supers) =
+                    (peer.node(), supers.as_ref().map(|supers| (supers.learned.clone(), Arc::clone(&supers.is_super))));
+                let served = nodes.serve_connection(Arc::clone(&shared_gate), tls, peer, stop.clone());
+                let Some((mut learned, is_super)) = supers else { return served };
+                // This connection lacks the services for supers. Closing it makes a new super connect again.
+                Box::pin(async move {
+                    let is_learned = async {
+                        while learned.changed().await.is_ok() {
+                            if is_super(&node) {
+                                return true;
+                            }
+                        }
+                        false
+                    };
+                    tokio::select! {
+                        () = served => {}
+                        true = is_learned => {}
+                    }
+                })
+            }
         }
     };
     accept_nodes(listener, gate, tls, accept_stop, Arc::new(serve))

@@ -190,7 +190,8 @@ async fn start_super(base: Base, options: SuperOptions) -> anyhow::Result<Node> 
     }
     // The gRPC server starts before anything waits for the group: the group makes no progress until the other supers
     // can reach this one.
-    let super_services = super_services(&group, &connector, super_messages_tx);
+    let (learned_tx, learned) = watch::channel(());
+    let super_services = super_services(&group, &connector, super_messages_tx, learned);
     let (record_orderer, ordering) = RecordOrderer::new(group.clone(), draining.clone());
     base.tasks.spawn("ordering records", infallible(ordering));
     let validators = hub.clone().run(events.clone(), Arc::clone(&metrics), draining.clone());
@@ -213,7 +214,7 @@ async fn start_super(base: Base, options: SuperOptions) -> anyhow::Result<Node> 
             run_until(draining.clone(), connector.clone().learn_keys(Arc::new(known), without_key)),
         );
     }
-    let learning = group::learn_new_supers(group.clone(), connector.clone(), base.key.clone());
+    let learning = group::learn_new_supers(group.clone(), connector.clone(), base.key.clone(), learned_tx);
     base.tasks.spawn_connection("learning of new supers", run_until(draining.clone(), learning));
     let application = Application::of(config, &base.key, TrustedRole::Super, addresses.address.clone());
     let waits_for_operator = application.is_none();
@@ -396,6 +397,7 @@ fn super_services(
     group: &Group,
     connector: &SuperConnector,
     super_messages_tx: mpsc::Sender<RoundMessage>,
+    learned: watch::Receiver<()>,
 ) -> SuperServices {
     let (members, connector) = (group.clone(), connector.clone());
     SuperServices {
@@ -403,6 +405,7 @@ fn super_services(
         rounds: rounds::server(super_messages_tx),
         is_super: Arc::new(move |key| connector.admits(key) || members.has_member(key)),
         stop: group.stopped(),
+        learned,
     }
 }
 

@@ -241,6 +241,7 @@ async fn the_last_entry_is_known_after_truncating_and_purging() {
 #[tokio::test]
 async fn no_entry_is_skipped() {
     let mut opened = Disks::memory().start(BlockingMode::Inline);
+    append(&mut opened, 0..7).await;
     apply(&mut opened, 0..4).await.unwrap();
     let error = apply(&mut opened, 5..7).await.unwrap_err();
     assert_eq!((error.to_string().as_str(), index(&opened)), ("entry 5 cannot be applied after entry 3", Some(3)));

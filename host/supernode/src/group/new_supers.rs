@@ -11,7 +11,8 @@ use futures_util::future::join_all;
 use net::joining::client::SetupClient;
 use net::keys::NodeKey;
 use net::known_peers::KnownPeers;
-use raft::Member;
+use raft::{Member, Roster as _};
+use tokio::sync::watch;
 use tokio::time::sleep;
 
 use super::{Group, SuperConnector};
@@ -19,19 +20,26 @@ use super::{Group, SuperConnector};
 /// Time between two checks. It is longer than a usual election.
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Lets the current supers connect to this one, whenever it knows no leader. Never returns.
-pub async fn learn_new_supers(group: Group, connector: SuperConnector, key: NodeKey) {
+/// Lets the current supers connect to this one, whenever it receives no heartbeats. Never returns.
+pub async fn learn_new_supers(group: Group, connector: SuperConnector, key: NodeKey, learned: watch::Sender<()>) {
     loop {
         sleep(CHECK_INTERVAL).await;
-        if group.leadership().borrow().leader.is_some() {
+        let members = group.members().unwrap_or_default();
+        // A lag is known only from recent heartbeats. The known leader proves nothing: it may be a former one that
+        // still answers this super's vote requests.
+        if members.iter().any(|member| member.lag.is_some()) {
             continue;
         }
-        let members = group.members().unwrap_or_default();
         let others = members.iter().filter(|member| member.voter && member.key != key.id());
         let asking: Vec<_> = others.map(|member| ask_for_supers(&group, &key, member)).collect();
         for address in join_all(asking).await.into_iter().flatten().flatten() {
             if let Some(node) = address.key {
+                let is_new = !connector.admits(&node) && !group.has_member(&node);
                 connector.add_address(node, &address);
+                if is_new {
+                    tracing::info!(%address, "learned of a super that joined while this one was down");
+                    learned.send_replace(());
+                }
             }
         }
     }
