@@ -150,6 +150,15 @@ impl LossyDisk {
         Arc::new(Self { power: Arc::clone(&self.power), inner: Mutex::new(inner) })
     }
 
+    /// Flips bits of one byte, as a failing disk does. `choose` gets the data, and returns the offset and the bits.
+    pub fn damage(&self, choose: impl FnOnce(&[u8]) -> (usize, u8)) {
+        let inner = &mut *self.inner();
+        let (offset, bits) = choose(&inner.current);
+        for byte in [inner.current.get_mut(offset), inner.synced.get_mut(offset)].into_iter().flatten() {
+            *byte ^= bits;
+        }
+    }
+
     fn inner(&self) -> MutexGuard<'_, Inner> {
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }

@@ -1,14 +1,17 @@
-//! Simulates whole clusters in simulated time. Supers run the kernel over a model of Raft. Followers connect, answer
-//! pings, claim points, die and return. The network splits into partitions, and loses, delays, duplicates and reorders
-//! messages. An oracle knows the true state of all nodes and checks invariants after every event.
+//! Simulates whole clusters in simulated time. Supers run the kernel over a model of Raft. Followers run the program's
+//! own role, and restart with only their files. Supers come and go, clocks jump, bits flip, and owners claim points and
+//! declare maintenance. The network splits into partitions, drops packets, and delays, duplicates and reorders messages.
+//!
+//! An oracle knows the true state of all nodes and checks invariants after every event. No member gets a strike that it
+//! does not deserve, each member that answers and may be paid is paid, and no super has or gives a wrong answer.
 //!
 //! Runs are deterministic: the same seed gives the same events in the same order. `cargo run --release --bin sim --
 //! --seeds 0..20000` runs many seeds and continues after failures; `--seed N` runs one and prints its events.
 //!
 //! Network, disks, clocks and processes are simulated. The kernel is the real one: walks, signed partial reports,
-//! merge, guard, the leader's timing, settlements, seats and ledger. With `--real`, Raft, the store and the gRPC
-//! between replicas are real too, which is many times slower. TLS, the followers' gRPC and files are tested in
-//! `tests/cluster`.
+//! merge, guard, the leader's timing, the cluster's time, settlements, seats and ledger. So is the follower: its choice
+//! of supers, its waits, its frames and its files. A super's main loop is a model. With `--real`, Raft, the store and
+//! the gRPC between replicas are real too, which is several times slower. TLS is tested in `tests/cluster`.
 //!
 //! If a seed fails, either the program or the simulation is wrong. Never weaken the oracle to make a seed pass.
 #![forbid(unsafe_code)]
@@ -34,7 +37,7 @@ mod supers;
 mod world;
 
 pub use faults::FaultKind;
-pub use world::World;
+use world::World;
 
 /// Simulated time, µs.
 pub type Micros = u64;
@@ -61,6 +64,8 @@ pub enum PlantedBug {
     /// The leader excuses a member's absence only if a super that pinged it last is in its grace period. Members that
     /// are still reconnecting after an earlier grace period count as down.
     ShortGrace,
+    /// A follower loses its files at each restart, and then knows only the supers of its config.
+    LostFiles,
     /// Disks confirm a sync without writing.
     LyingDisk,
     /// Linearizable reads return the local state.
@@ -82,6 +87,8 @@ pub enum Scenario {
     ShortRounds,
     /// Settings and faults drawn from the seed, with the program's real Raft.
     Real,
+    /// Five supers fail in quick succession, and each follower is attached to only one of them.
+    Failovers,
     /// 100,000 rounds of a small cluster with changing supers, to check that log and state do not grow.
     Long,
 }
@@ -125,5 +132,7 @@ pub struct RunResult {
 
 #[must_use]
 pub fn run_seed(seed: u64, options: Options) -> RunResult {
-    if options.scenario == Scenario::Real { real::run_seed(seed, options) } else { World::new(seed, options).run() }
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
+    let _seeded = ::raft::seed(kernel::base::random::mix(seed ^ 0x6472_6177));
+    runtime.expect("a runtime").block_on(async { World::new(seed, options).run().await })
 }

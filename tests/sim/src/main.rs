@@ -9,7 +9,8 @@
 //! ```
 //!
 //! `--paths` measures the effect of lossy paths alone, `--short-paths` the same with rounds of one second. `--long`
-//! runs 100,000 rounds for each seed. `--real` uses the program's real Raft.
+//! runs 100,000 rounds for each seed. `--real` uses the program's real Raft. `--seconds` sets the simulated time
+//! until the faults stop. `--failovers` lets supers fail in quick succession.
 //!
 //! If a seed fails, the program prints the command that repeats the seed, and exits with 1.
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "this is a command line tool")]
@@ -35,6 +36,7 @@ fn main() -> ExitCode {
         let scenario = match argument.as_str() {
             "--paths" => Some(Scenario::Paths),
             "--short-paths" => Some(Scenario::ShortRounds),
+            "--failovers" => Some(Scenario::Failovers),
             "--long" => Some(Scenario::Long),
             "--real" => Some(Scenario::Real),
             _ => None,
@@ -44,16 +46,17 @@ fn main() -> ExitCode {
             continue;
         }
         let value = match argument.as_str() {
-            "--seed" | "--seeds" => arguments.next(),
+            "--seed" | "--seeds" | "--seconds" => arguments.next(),
             _ => None,
         };
         match (argument.as_str(), value.as_deref().and_then(parse_range)) {
             ("--seed", Some(range)) => seed = Some(range.start),
             ("--seeds", Some(range)) => seeds = range,
+            ("--seconds", Some(range)) => options.length_us = range.start.saturating_mul(sim::S),
             _ => {
                 eprintln!(
                     "unknown or incomplete option `{argument}`\n\
-                     usage: sim [--paths | --short-paths | --long | --real] [--seed N | --seeds A..B]"
+                     usage: sim [--paths | --short-paths | --failovers | --long | --real] [--seconds N] [--seed N | --seeds A..B]"
                 );
                 return ExitCode::from(2);
             }
@@ -167,10 +170,13 @@ fn repeat_command(seed: u64, options: Options) -> String {
         Scenario::Randomized => "",
         Scenario::Paths => "--paths ",
         Scenario::ShortRounds => "--short-paths ",
+        Scenario::Failovers => "--failovers ",
         Scenario::Long => "--long ",
         Scenario::Real => "--real ",
     };
-    format!("cargo run --release --bin sim -- {scenario}--seed {seed}")
+    let seconds =
+        if options.length_us > 0 { format!("--seconds {} ", options.length_us / sim::S) } else { String::new() };
+    format!("cargo run --release --bin sim -- {scenario}{seconds}--seed {seed}")
 }
 
 /// For runs in which lossy paths are the only faults: prints how many turns followers missed, and how often one was
@@ -181,7 +187,7 @@ fn print_false_suspensions(total: &Total, options: Options) {
     let seconds = match options.scenario {
         Scenario::Paths => 10,
         Scenario::ShortRounds => 1,
-        Scenario::Randomized | Scenario::Long | Scenario::Real => return,
+        Scenario::Randomized | Scenario::Failovers | Scenario::Long | Scenario::Real => return,
     };
     let hours = hours_of(count("member rounds"), seconds);
     println!(

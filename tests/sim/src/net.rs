@@ -3,18 +3,32 @@
 //! until the cut ends.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
-use kernel::base::id::{RoundId, Term};
+use config::PeerAddress;
+use kernel::base::id::NodeId;
 use kernel::machine::command::{Claim, Join};
 use kernel::machine::outcome::{Rejection, Reply};
 use kernel::round::{OpenRound, SignedPartialReport};
+use wire::message::{FromFollower, ToFollower};
 
 use crate::raft::{Id, Message};
 use crate::random::Draw as _;
 use crate::real::RealNetwork;
 use crate::world::{Event, World};
 use crate::{MS, Micros};
+
+/// The number of the bootstrap node, among those of the supers.
+pub(crate) const BOOTSTRAP: Id = Id::MAX;
+
+/// The network address of a super or of the bootstrap node.
+pub(crate) fn address(id: Id) -> String {
+    format!("node-{id}:7001")
+}
+
+/// The inverse of [`address`].
+pub(crate) fn id_at(to: &PeerAddress) -> Option<Id> {
+    to.host.strip_prefix("node-")?.parse().ok().filter(|_| to.port == 7001)
+}
 
 /// A message between supers that is not part of Raft.
 #[derive(Clone, Debug)]
@@ -35,19 +49,20 @@ pub(crate) enum PeerMessage {
 #[derive(Clone, Debug)]
 pub(crate) enum ProposalRequest {
     Join(Join),
+    Leave(NodeId),
     Claim(Claim),
 }
 
 /// A message from a follower to a super.
 #[derive(Clone, Debug)]
 pub(crate) enum FollowerMessage {
-    /// The follower connects and asks to join.
-    Hello,
-    /// An answer to a ping.
-    Pong { round: RoundId, term: Term, nonce: u64 },
-    /// Checks whether the super still responds.
-    KeepAlive,
-    /// Claims earned points.
+    /// The follower opens a connection.
+    Connect,
+    /// A message of the follower's stream.
+    Stream(FromFollower),
+    /// The follower asks for the directory.
+    Directory,
+    /// The follower's owner claims earned points.
     Claim(Claim),
     /// The follower disconnected, or its process ended.
     Close,
@@ -56,25 +71,22 @@ pub(crate) enum FollowerMessage {
 /// A message from a super to a follower.
 #[derive(Clone, Debug)]
 pub(crate) enum SuperMessage {
-    /// The follower is accepted. Contains the list of supers.
-    Welcome(Arc<[Id]>),
-    /// The follower is rejected. Contains the time to wait in µs; 0 = try another super.
-    Refused(Micros),
-    /// A ping in the follower's turn.
-    Ping {
-        round: RoundId,
-        term: Term,
-        nonce: u64,
-        supers: Arc<[Id]>,
-    },
-    KeepAliveAnswer,
+    /// The node accepts the connection, and proves this key.
+    Connected(NodeId),
+    /// A message of the follower's stream.
+    Stream(Box<ToFollower>),
+    /// The signed directory.
+    Directory(Vec<u8>),
     /// The result of a claim.
-    ClaimAnswer {
-        sequence: u64,
-        answer: Box<Result<Reply, Rejection>>,
-    },
+    ClaimAnswer { sequence: u64, answer: Box<Result<Reply, Rejection>> },
     /// The stream was closed.
     Close,
+}
+
+impl From<ToFollower> for SuperMessage {
+    fn from(message: ToFollower) -> Self {
+        Self::Stream(Box::new(message))
+    }
 }
 
 /// Quality of the network between supers: the probabilities of loss and of duplication in basis points, and the maximum
@@ -140,6 +152,10 @@ impl Net {
         }
     }
 
+    pub(crate) const fn has_bad_quality(&self) -> bool {
+        self.quality.delay_us > 0 || self.quality.lost_bp > 0
+    }
+
     fn is_cut(&self, from: Id, to: Id) -> bool {
         self.cuts.get(&(from, to)).is_some_and(|cuts| *cuts > 0)
     }
@@ -158,7 +174,17 @@ impl World {
         if from == to {
             return self.schedule(self.now_us, Event::Peer { to, from, message: Box::new(message.clone()) });
         }
-        for at_us in self.arrival_times(from, to) {
+        let mut arrivals = self.arrival_times(from, to);
+        // Owners retry their claims. Other requests are sent once, on a connection that retransmits lost data.
+        let is_call = match message {
+            PeerMessage::Propose(_, request) => !matches!(**request, ProposalRequest::Claim(_)),
+            PeerMessage::Answer(..) => true,
+            PeerMessage::Open(_) | PeerMessage::Partial(..) | PeerMessage::ReportReceived(_) => false,
+        };
+        if is_call && !self.net.is_cut(from, to) {
+            arrivals = vec![arrivals.first().copied().unwrap_or(self.now_us + 200 * MS + self.net.quality.delay_us)];
+        }
+        for at_us in arrivals {
             self.schedule(at_us, Event::Peer { to, from, message: Box::new(message.clone()) });
         }
     }

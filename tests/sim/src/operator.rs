@@ -1,4 +1,5 @@
-//! The operator adds and removes supers, one membership change at a time. At least three supers remain.
+//! The operator adds and removes supers, one membership change at a time. At least three supers remain, except
+//! while a super with a damaged file is replaced.
 
 use std::collections::BTreeSet;
 
@@ -23,6 +24,8 @@ pub(crate) struct Operator {
     shutdowns: Vec<(Micros, Id)>,
     /// Time when the operator last accepted a loss of members as real.
     accepted_us: Micros,
+    /// The super with a flipped bit, until it is shut down.
+    pub(crate) damaged: Option<Id>,
 }
 
 impl World {
@@ -30,7 +33,7 @@ impl World {
     pub(crate) fn change_group(&mut self, adds: bool, removed: Id) {
         let Some(leader) = self.leader() else { return };
         let mut voters = self.voters_of(leader);
-        if self.operator.target_voters.is_some() || self.has_wanted_change() {
+        if self.is_group_changing() {
             return;
         }
         let mut change = MembershipChange::Remove(removed);
@@ -49,6 +52,16 @@ impl World {
             return self.request_change(change);
         }
         self.operator.target_voters = Some(voters);
+    }
+
+    fn is_group_changing(&self) -> bool {
+        self.operator.target_voters.is_some() || self.has_wanted_change() || self.operator.damaged.is_some()
+    }
+
+    /// Whether the group can lose this super, and there is a machine to replace it.
+    pub(crate) fn can_replace(&self, id: Id) -> bool {
+        let voters = self.leader().map(|leader| self.voters_of(leader)).unwrap_or_default();
+        !self.is_group_changing() && voters.len() >= 3 && voters.contains(&id) && self.supers.len() < MACHINES
     }
 
     /// The voters, as known to a super.
@@ -87,9 +100,14 @@ impl World {
             self.log_event(|_| format!("super {id} shuts down"));
             self.crash(id, false, false);
             self.supers[usize::from(id)].process_state = ProcessState::Retired;
+            self.operator.damaged.take_if(|damaged| *damaged == id);
         }
+        self.watch_followers();
         self.accept_losses();
         if self.real.is_some() {
+            if self.leader().is_some_and(|leader| self.voters_of(leader).len() == 2) {
+                self.change_group(true, 0);
+            }
             return self.operate_group();
         }
         let Some(wanted) = self.operator.target_voters.clone() else { return };

@@ -1,6 +1,6 @@
 //! Native policies of the simulated cluster: strikes for misses, and ten points per round for members that are up.
 
-use kernel::policies::decide::{Call, Description, Evaluation, Judgement, Policy, Reward, Tariff, presence};
+use kernel::policies::decide::{Call, Description, Evaluation, Judgement, Policy, Reward, Tariff, flag, presence};
 
 /// Points for a round.
 pub const POINTS: i64 = 10;
@@ -13,7 +13,7 @@ const BAN_ROUNDS: u32 = 8;
 #[derive(Clone, Debug)]
 pub enum NativePolicy {
     /// For the ban slot. A member that is down gets a strike, and a member that is up loses all strikes. If it is
-    /// unknown whether a member is up, its strikes stay the same. The memory counts how often each member was down.
+    /// unknown whether a member is up, or it is down during maintenance, its strikes stay the same. The memory counts how often each member was down.
     Strikes(Description),
     /// For the reward slot. Each member that is up gets [`POINTS`].
     Flat(Description),
@@ -57,9 +57,11 @@ impl Policy for NativePolicy {
         let mut judged = Judgement { memory: call.memory.to_vec(), ..Judgement::default() };
         let (rows, _) = judged.memory.as_chunks_mut::<4>();
         let members = call.members;
-        let seen = members.presence.iter().zip(&members.strikes).zip(&members.standing);
-        for (((presence, strikes), before), row) in seen.zip(rows) {
-            let strikes = match *presence {
+        let seen = members.presence.iter().zip(&members.strikes).zip(&members.standing).zip(&members.flags);
+        for ((((presence, strikes), before), flags), row) in seen.zip(rows) {
+            let is_excused = *presence == presence::DOWN && flags & flag::MAINTENANCE != 0;
+            let presence = if is_excused { presence::UNKNOWN } else { *presence };
+            let strikes = match presence {
                 presence::DOWN => {
                     *row = (u32::from_le_bytes(*row) + 1).to_le_bytes();
                     strikes.saturating_add(1)
@@ -70,10 +72,10 @@ impl Policy for NativePolicy {
             let standing = match strikes {
                 // An unknown presence must not change the standing. If a guardrail has deferred a ban, the member has
                 // enough strikes for it, but is banned only in a round in which its presence is known.
-                _ if *presence == presence::UNKNOWN && *before <= 3 => *before,
+                _ if presence == presence::UNKNOWN && *before <= 3 => *before,
                 // A policy must not return probation (4). If the policy returns good (0), the kernel decides when
                 // probation ends.
-                _ if *presence == presence::UNKNOWN => 0,
+                _ if presence == presence::UNKNOWN => 0,
                 strikes if strikes >= ban => 3,
                 strikes if strikes >= suspend => 2,
                 strikes if strikes >= warn => 1,

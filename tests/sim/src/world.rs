@@ -1,21 +1,26 @@
 //! The event loop: handles the earliest event, lets the oracle check the result, and schedules new events.
+//!
+//! Everything runs on one tokio thread, whose paused clock jumps from one timer to the next.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
+use std::sync::Arc;
+use std::time::Duration;
 
 use kernel::base::id::NodeId;
 use kernel::base::random::{Random, mix};
 use kernel::round::leader::MergeInput;
+use tokio::time::{Instant, sleep_until};
 
 use crate::faults::{Fault, Plan};
-use crate::follower::Follower;
+use crate::follower::{Follower, WokenFollowers, data_folders};
 use crate::net::{FollowerMessage, Net, PeerMessage, SuperMessage};
 use crate::operator::Operator;
 use crate::oracle::Oracle;
 use crate::raft::{Id, Message};
 use crate::real::RealRaft;
-use crate::supers::Super;
-use crate::{Micros, Options, RunResult, Scenario};
+use crate::supers::{START_MS, Super};
+use crate::{MS, Micros, Options, RunResult, Scenario};
 
 /// A scheduled event.
 #[derive(Debug)]
@@ -30,26 +35,26 @@ pub(crate) enum Event {
     SuperMessage { to: usize, from: Id, stream: u64, message: SuperMessage },
     /// A super's timer fires.
     Super { id: Id, at_us: Micros },
-    /// A follower's timer fires.
-    Follower { at: usize, at_us: Micros },
+    /// An owner installs a follower.
+    Install { at: usize },
+    /// An owner's next claim or retry may be due.
+    Claim { at: usize },
+    /// An owner switches a follower off until the end of its maintenance window.
+    Maintenance { at: usize, until_us: Micros },
     /// Entries were written to a super's disk.
     Synced { id: Id, run_number: u32, index: u64, term: u64 },
     /// The simulated time that a leader needs to run the policies for a round has passed.
     Decided { id: Id, run_number: u32, gathered: Box<MergeInput> },
-    /// A super continues after a pause, or a follower continues after a fault.
-    Wake { process: ProcessId },
+    /// A super continues after a pause.
+    Wake { id: Id },
     /// A fault begins.
     Begin(Box<Fault>),
     /// A fault ends.
     End(Box<Fault>),
+    /// The clocks of all supers, which were behind, are set right.
+    ClocksCorrected,
     /// The operator checks the group.
     Operator,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum ProcessId {
-    Super(Id),
-    Follower(usize),
 }
 
 #[derive(Debug)]
@@ -81,9 +86,11 @@ impl Ord for ScheduledEvent {
 
 /// A simulated cluster with its network and its planned faults.
 #[derive(Debug)]
-pub struct World {
+pub(crate) struct World {
     pub(crate) seed: u64,
     pub(crate) options: Options,
+    /// Start of the simulated time on tokio's clock.
+    pub(crate) begin: Instant,
     pub(crate) now_us: Micros,
     scheduled: BinaryHeap<Reverse<ScheduledEvent>>,
     order: u64,
@@ -94,6 +101,9 @@ pub struct World {
     pub(crate) net: Net,
     pub(crate) supers: Vec<Super>,
     pub(crate) followers: Vec<Follower>,
+    pub(crate) woken: Arc<WokenFollowers>,
+    /// Contains the data folder of each follower.
+    pub(crate) folders: tempfile::TempDir,
     /// Supers by key.
     pub(crate) by_key: BTreeMap<NodeId, Id>,
     pub(crate) plan: Plan,
@@ -101,19 +111,18 @@ pub struct World {
     pub(crate) oracle: Oracle,
     pub(crate) counts: BTreeMap<&'static str, u64>,
     lines: Vec<String>,
-    last_stream: u64,
     pub(crate) real: Option<RealRaft>,
 }
 
 impl World {
     /// The initial state for a seed.
-    #[must_use]
-    pub fn new(seed: u64, options: Options) -> Self {
+    pub(crate) fn new(seed: u64, options: Options) -> Self {
         let mut random = Random::new(mix(seed ^ 0x7069_6e67));
         let plan = Plan::draw(&mut random, options);
         let mut world = Self {
             seed,
             options,
+            begin: Instant::now(),
             now_us: 0,
             scheduled: BinaryHeap::new(),
             order: 0,
@@ -124,13 +133,14 @@ impl World {
             net: Net::default(),
             supers: Vec::new(),
             followers: Vec::new(),
+            woken: Arc::default(),
+            folders: data_folders(),
             by_key: BTreeMap::new(),
             plan,
             operator: Operator::default(),
             oracle: Oracle::default(),
             counts: BTreeMap::new(),
             lines: Vec::new(),
-            last_stream: 0,
             real: (options.scenario == Scenario::Real).then(|| RealRaft::new(seed)),
         };
         world.net.real_network = world.real.as_ref().map(|real| real.network());
@@ -142,32 +152,56 @@ impl World {
     }
 
     /// Runs to the end, or to the first violation.
-    #[must_use]
-    pub fn run(mut self) -> RunResult {
-        let end_us = self.end_us();
+    pub(crate) async fn run(mut self) -> RunResult {
+        let (end_us, woken) = (self.end_us(), Arc::clone(&self.woken));
+        let mut notifications = self.real.as_mut().map(RealRaft::take_notifications);
         while self.oracle.violation.is_none() {
-            if self.next_event_us() > end_us {
-                self.now_us = end_us;
+            let due = self.begin + Duration::from_micros(self.next_event_us().min(end_us));
+            let notification = tokio::select! {
+                biased;
+                Some(received) = async { notifications.as_mut()?.recv().await } => Some(received),
+                () = woken.notify.notified() => None,
+                () = sleep_until(due) => None,
+            };
+            // Timers can be late by up to a millisecond. So handle due events first: they precede the received
+            // notification, and the timers of followers.
+            let now_us = (self.begin.elapsed().as_micros() as Micros).min(end_us);
+            while self.oracle.violation.is_none() && self.next_event_us() <= now_us {
+                self.step();
+            }
+            self.now_us = now_us;
+            if now_us == end_us {
                 self.check_recovery();
                 break;
             }
-            self.step();
+            if let Some(notification) = notification {
+                self.handle_notification(notification);
+                self.check_invariants();
+            }
+            self.run_followers();
         }
+        let digest = self.real.as_ref().map_or(0, |real| real.network().digest());
+        self.update_digest([10, digest, 0]);
         self.into_result()
     }
 
+    /// The true time, ms since 1970.
+    pub(crate) const fn true_ms(&self) -> u64 {
+        START_MS + self.now_us / MS
+    }
+
     /// The end of the run.
-    pub(crate) const fn end_us(&self) -> Micros {
+    const fn end_us(&self) -> Micros {
         self.plan.faults_end_us + self.plan.recovery_us
     }
 
     /// Time of the next event.
-    pub(crate) fn next_event_us(&self) -> Micros {
+    fn next_event_us(&self) -> Micros {
         self.scheduled.peek().map_or(Micros::MAX, |Reverse(due)| due.at_us)
     }
 
     /// Handles the next event.
-    pub(crate) fn step(&mut self) {
+    fn step(&mut self) {
         let Some(Reverse(ScheduledEvent { at_us, event, .. })) = self.scheduled.pop() else { return };
         self.now_us = at_us.max(self.now_us);
         self.event_count += 1;
@@ -176,7 +210,7 @@ impl World {
     }
 
     /// The result of the run.
-    pub(crate) fn into_result(mut self) -> RunResult {
+    fn into_result(mut self) -> RunResult {
         let mut lines = std::mem::take(&mut self.lines);
         if let Some(violation) = &self.oracle.violation {
             lines.push(format!("{} violation: {violation}", self.format_time()));
@@ -215,12 +249,6 @@ impl World {
         format!("{:>4}.{:06}", self.now_us / crate::S, self.now_us % crate::S)
     }
 
-    /// A new number for a stream.
-    pub(crate) const fn next_stream(&mut self) -> u64 {
-        self.last_stream += 1;
-        self.last_stream
-    }
-
     pub(crate) fn update_digest(&mut self, parts: [u64; 3]) {
         self.digest = parts.iter().fold(mix(self.digest ^ self.now_us), |digest, part| mix(digest ^ part));
     }
@@ -231,15 +259,12 @@ impl World {
             Event::Super { id, at_us } => {
                 if self.supers[usize::from(id)].due_us == at_us {
                     self.update_digest([1, id.into(), 0]);
-                    self.run_process(ProcessId::Super(id));
+                    self.drive(id);
                 }
             }
-            Event::Follower { at, at_us } => {
-                if self.followers[at].due_us == at_us {
-                    self.update_digest([2, at as u64, 0]);
-                    self.run_process(ProcessId::Follower(at));
-                }
-            }
+            Event::Install { at } => self.install_follower(at),
+            Event::Claim { at } => self.claim(at),
+            Event::Maintenance { at, until_us } => self.begin_maintenance(at, until_us),
             Event::Raft { to, from, message } => {
                 self.update_digest([3, to.into(), from.into()]);
                 self.receive_raft(to, from, *message);
@@ -264,7 +289,7 @@ impl World {
                 self.update_digest([8, id.into(), gathered.open.round.0]);
                 self.handle_decision(id, run_number, *gathered);
             }
-            Event::Wake { process } => self.run_process(process),
+            Event::Wake { id } => self.drive(id),
             Event::Begin(fault) => {
                 self.update_digest([9, 0, 0]);
                 self.begin_fault(*fault);
@@ -273,15 +298,8 @@ impl World {
                 self.update_digest([9, 1, 0]);
                 self.end_fault(*fault);
             }
+            Event::ClocksCorrected => self.correct_all_clocks(),
             Event::Operator => self.run_operator(),
-        }
-    }
-
-    /// Does everything that is due on a process, if the process is running.
-    fn run_process(&mut self, process: ProcessId) {
-        match process {
-            ProcessId::Super(id) => self.drive(id),
-            ProcessId::Follower(at) => self.run_follower(at),
         }
     }
 }

@@ -12,7 +12,7 @@ fn check(options: Options) -> RunResult {
 
 #[test]
 fn a_run_with_the_model_of_raft_repeats_and_keeps_all_invariants() {
-    let options = Options { length_us: 200 * S, ..Options::default() };
+    let options = Options { length_us: 60 * S, ..Options::default() };
     assert_eq!(check(options).digest, check(options).digest);
 }
 

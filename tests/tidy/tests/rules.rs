@@ -160,7 +160,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("tests/support", &[]),
     ("tests/tidy", &[]),
     ("tests/misbehave", &["pingward-sdk"]),
-    ("tests/sim", &["kernel", "store", "raft"]),
+    ("tests/sim", &["kernel", "wire", "store", "raft", "config", "api", "net", "follower"]),
     ("tests/cluster", &[ANY_HOST_CRATE]),
     ("tests/bench", &[ANY_HOST_CRATE, "pingward-sdk", "reward-flat", "ban-strikes", "ripe-atlas"]),
 ];

@@ -6,7 +6,7 @@ use crate::supers::ProcessState;
 use crate::world::World;
 
 impl World {
-    /// Checks that rounds continue, replicas have caught up, live followers are up, and dead ones are excluded.
+    /// Checks that rounds continue, replicas have caught up, live followers are paid and know it, and dead ones are excluded.
     pub(crate) fn check_recovery(&mut self) {
         let interval_us = self.interval_us;
         let since_us = self.now_us - 20 * interval_us;
@@ -42,9 +42,12 @@ impl World {
             let is_dead = follower.dead_since_us.is_some();
             let is_expected = match member {
                 Some(member) if is_dead => member.hot.standing.is_excluded() || member.hot.queue_state.is_out(),
-                // A super rejected the follower, which waits before it tries again.
-                Some(member) if member.hot.queue_state.is_out() => follower.is_waiting(self.now_us),
-                Some(member) => member.hot.presence == Presence::Up && member.hot.standing.is_paid(),
+                Some(member) => {
+                    let shown = follower.view().and_then(|view| Some(view.status.as_ref()?.status.clone()));
+                    let is_shown =
+                        shown.is_some_and(|shown| settled.since(shown.round) <= 1 && shown.standing.is_paid());
+                    is_shown && member.hot.presence == Presence::Up && member.hot.standing.is_paid()
+                }
                 None => is_dead,
             };
             if !is_expected {

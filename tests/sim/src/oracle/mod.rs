@@ -6,6 +6,7 @@
 
 mod agreement;
 mod claims;
+mod followers;
 mod liveness;
 mod rounds;
 
@@ -42,11 +43,15 @@ pub struct Oracle {
     /// The state after the last committed entry.
     pub(crate) state: State,
     applied: u64,
+    /// The state before each command since the last settlement that changed who is in maintenance, by its index.
+    earlier_states: BTreeMap<u64, State>,
     hashes: BTreeMap<u64, u64>,
     /// Time when a leader opened a round.
     opened_us: BTreeMap<(Term, RoundId), Micros>,
     /// The round in which a member entered the queue.
     queued: BTreeMap<NodeId, RoundId>,
+    /// The last round after which a follower was banned.
+    banned: BTreeMap<usize, RoundId>,
     /// Time of a follower's death, and the number of rounds since then. If other faults may delay the suspension, the
     /// number is `u32::MAX`.
     dead_rounds: BTreeMap<usize, (Micros, u32)>,

@@ -8,13 +8,12 @@ use kernel::machine::command::{Command, Settle};
 use kernel::machine::outcome::{ClusterEvent, RoundRecord};
 use kernel::round::{OpenRound, PartialReport, Presence, guard};
 
+use crate::MS;
 use crate::policies::POINTS;
 use crate::raft::Payload;
+use crate::supers::START_MS;
 use crate::world::World;
 
-/// Number of round intervals after which a follower has recovered from any fault, including the longest reconnection
-/// delay.
-const FOLLOWER_RECOVERY: u64 = 8;
 /// Number of round intervals after which the supers have recovered from any fault, including the longest grace period
 /// and reconnections.
 const SUPER_RECOVERY: u64 = 15;
@@ -51,7 +50,13 @@ impl World {
         if let Command::Settle(settle) = command
             && settle.report.is_well_formed(oracle.state.queue.len())
         {
-            guard_results = Some((guard::evaluate(&settle.report, &oracle.state), settle.report.guard_result));
+            // The guard's result follows from the state that the leader had, as in an audit.
+            let earlier = oracle.earlier_states.range(settle.state_index.0 + 1..).next();
+            let state = earlier.map_or(&oracle.state, |(_, state)| state);
+            guard_results = Some((guard::evaluate(&settle.report, state), settle.report.guard_result));
+        }
+        if matches!(command, Command::Owner(_) | Command::AdjustTime(_)) {
+            oracle.earlier_states.insert(index, oracle.state.clone());
         }
         let outcome = oracle.state.apply(LogIndex(index), command);
         if let Some((expected, settled_with)) =
@@ -61,13 +66,17 @@ impl World {
                 "a round was settled with the guard result {settled_with:?}, but its report gives {expected:?}"
             ));
         }
+        if settles && outcome.reply.is_ok() {
+            oracle.earlier_states.clear();
+        }
         oracle.applied = index;
         oracle.store_hash(index, settles);
         if index.is_multiple_of(1_000) {
             oracle.forget();
         }
+        self.record_promises(command, &outcome);
         if let Command::Claim(claim) = command {
-            oracle.check_claim(claim, &outcome.reply);
+            self.oracle.check_claim(claim, &outcome.reply);
             self.count("claims committed");
         }
         if let Command::Settle(settle) = command {
@@ -140,6 +149,9 @@ impl World {
             self.oracle.queued.entry(*node).or_insert(settle.round);
         }
         self.check_dead_followers(record, opened_us);
+        if !self.options.scenario.has_bad_paths() {
+            self.check_queue(record, opened_us, is_undisturbed);
+        }
         self.oracle.check_accounts();
     }
 
@@ -185,7 +197,12 @@ impl World {
             ));
         }
         let is_untouched = (standing, strikes) == (row.standing, row.strikes);
-        if !trusted && !is_untouched {
+        // An answer is the only evidence that a suspect round leaves, and it can only end a suspension.
+        let ends_suspension = presence == Presence::Up
+            && row.standing == Standing::Suspended
+            && standing.is_paid()
+            && strikes <= row.strikes;
+        if !trusted && !is_untouched && !ends_suspension {
             let before = (row.standing, row.strikes);
             self.oracle.report_violation(format!(
                 "{name} is {:?} after the suspect round {round}, and was {before:?} before it",
@@ -204,9 +221,9 @@ impl World {
         if self.options.scenario.has_bad_paths() {
             return self.count_false_decisions(row, standing);
         }
-        let follower = &self.followers[at];
-        let recovery_us = FOLLOWER_RECOVERY * self.interval_us;
-        let is_healthy = follower.healthy_since_us.is_some_and(|since_us| since_us + recovery_us < opened_us);
+        self.check_strike(at, row, record, opened_us);
+        self.check_suspension(at, row, record);
+        let (follower, is_healthy) = (&self.followers[at], self.is_healthy(at, opened_us));
         if presence == Presence::Up
             && follower.dead_since_us.is_some_and(|dead_us| dead_us + self.interval_us < opened_us)
         {
@@ -264,8 +281,11 @@ impl World {
             let is_long_queued =
                 self.oracle.queued.get(&follower.node).is_some_and(|since| record.round.since(*since) >= 5);
             let is_undisturbed = trusted && self.oracle.active_faults == 0 && recovered_us < dead_us;
-            if !is_undisturbed || !is_long_queued {
-                // Ignore this death, because other faults may delay the suspension.
+            let has_window = follower.window.is_some_and(|window| {
+                window.end_ms + 2 * self.interval_us / MS > record.now_ms.min(START_MS + dead_us / MS)
+            });
+            if !is_undisturbed || !is_long_queued || has_window {
+                // Ignore this death, because other faults or maintenance may delay the suspension.
                 *rounds = u32::MAX;
             }
             if opened_us > dead_us {
@@ -286,11 +306,11 @@ impl World {
 }
 
 /// A member in a settled round, with the standing and the strikes from before the settlement.
-struct MemberInRound {
-    node: NodeId,
-    standing: Standing,
-    strikes: u16,
-    presence: Presence,
-    points: i64,
-    trusted: bool,
+pub(super) struct MemberInRound {
+    pub(super) node: NodeId,
+    pub(super) standing: Standing,
+    pub(super) strikes: u16,
+    pub(super) presence: Presence,
+    pub(super) points: i64,
+    pub(super) trusted: bool,
 }

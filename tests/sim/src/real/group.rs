@@ -4,11 +4,13 @@ use std::collections::BTreeSet;
 
 use kernel::base::id::NodeId;
 use kernel::machine::command::Command;
+use kernel::machine::divergence::Comparison;
 use kernel::machine::state::State;
+use kernel::round::SignedPartialReport;
 use raft::Group;
 
+use super::Notification;
 use super::notifications::CommandPurpose;
-use super::{Notification, machine};
 use crate::PlantedBug;
 use crate::raft::Id;
 use crate::random::Draw as _;
@@ -52,6 +54,15 @@ impl World {
             // Fails only if the simulation has ended.
             let _ = notify_tx.send(Notification::Answered { id, run_number, purpose, answer });
         });
+    }
+
+    /// Lets the leader's replica compare the states behind the reports of a round, as the program does before it settles
+    /// the round. No super of a simulation may have a wrong state, so none may be suspected of it.
+    pub(crate) fn compare_states(&mut self, id: Id, reports: &[SignedPartialReport]) {
+        let Some(Ok(comparison)) = self.group(id).map(|group| group.compare_states(reports)) else { return };
+        if !matches!(&comparison, Comparison::Confirmed { differing } if differing.is_empty()) {
+            self.oracle.report_violation(format!("super {id} doubts the state of a super: {comparison:?}"));
+        }
     }
 
     /// The voters, as known to a super's replica.
@@ -133,7 +144,7 @@ impl World {
 
 async fn change(group: &Group, wanted: MembershipChange, key: NodeId, is_learner: bool) -> String {
     let changed = match wanted {
-        MembershipChange::Add(id) if !is_learner => group.add(key, machine::address(id)).await,
+        MembershipChange::Add(id) if !is_learner => group.add(key, crate::net::address(id)).await,
         MembershipChange::Add(_) => group.promote(key).await,
         MembershipChange::Remove(_) => group.remove(key).await,
     };

@@ -12,12 +12,13 @@ use raft::{BlockingMode, Group, GroupOptions, LogRetention, Roster, Timing, Wall
 use store::lossy::{Failure, LossyDisk, Power};
 use store::{
     Disk, Identity, LastApplied, LogChange, LogFile, LogPosition, Membership, Replica as Member, SpoolLocation, Store,
-    Vote,
+    StoreError, Vote,
 };
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use super::{Notification, RealRaft, Replica};
+use crate::net::address;
 use crate::raft::Id;
 use crate::supers::START_MS;
 use crate::world::World;
@@ -41,8 +42,8 @@ const NEVER: u64 = 1 << 60;
 pub(crate) struct Machine {
     key: NodeId,
     power: Arc<Power>,
-    log: Arc<LossyDisk>,
-    state: Arc<LossyDisk>,
+    pub(super) log: Arc<LossyDisk>,
+    pub(super) state: Arc<LossyDisk>,
     clock: Arc<Clock>,
     /// The highest applied index that any process has reported, and that of the current process.
     ever_applied: u64,
@@ -96,11 +97,6 @@ impl Watcher for AppliedWatcher {
     }
 
     fn on_events(&self, _: Vec<kernel::machine::outcome::ClusterEvent>) {}
-}
-
-/// The network address of a super.
-pub(super) fn address(id: Id) -> String {
-    format!("super-{id}:7001")
 }
 
 /// A started process: its replica, and the state on its disk.
@@ -158,7 +154,13 @@ impl RealRaft {
     }
 
     /// Starts a process with the contents of a machine's disks.
-    pub(crate) fn start(&mut self, id: Id, run_number: u32, bug: PlantedBug, cluster: ClusterId) -> StartedProcess {
+    pub(crate) fn start(
+        &mut self,
+        id: Id,
+        run_number: u32,
+        bug: PlantedBug,
+        cluster: ClusterId,
+    ) -> Result<StartedProcess, StoreError> {
         let machine = &self.machines[usize::from(id)];
         // The simulated disk draws random numbers to decide which unsynced data survives a power failure. The highest
         // possible numbers lose all of it. The store's own tests cover partial losses.
@@ -169,12 +171,12 @@ impl RealRaft {
         if bug == PlantedBug::LyingDisk {
             machine.power.fail_at(NEVER, Failure::LyingSync);
         }
-        let store = Arc::new(Store::open(&Disk::lossy(&machine.state), HISTORY_BYTES).expect("its own store"));
-        let state = store.load().expect("its own state");
-        let mark = store.last_applied().expect("its own mark");
+        let store = Arc::new(Store::open(&Disk::lossy(&machine.state), HISTORY_BYTES)?);
+        let state = store.load()?;
+        let mark = store.last_applied()?;
         let index = |place: Option<LogPosition>| place.map_or(0, |place| place.index);
         let (applied, membership_index) = (index(mark.applied), index(mark.membership_at));
-        let log_end = LogFile::open(&Disk::lossy(&machine.log)).ok().and_then(|(_, head)| head.last);
+        let log_end = LogFile::open(&Disk::lossy(&machine.log))?.1.last;
         let stored = applied.max(index(log_end));
         let founder = Holder { node: machine.key, name: String::new(), address: address(id) };
         let settings = kernel::machine::settings::Settings::default();
@@ -198,7 +200,7 @@ impl RealRaft {
             let opened = Group::open_with_clock(parts, clock).await.map_err(|error| error.to_string());
             let _ = notify_tx.send(Notification::Opened { id, run_number, group: Box::new(opened) });
         });
-        StartedProcess { replica: Replica::new(machine.key, store), applied, stored, membership_index, state }
+        Ok(StartedProcess { replica: Replica::new(machine.key, store), applied, stored, membership_index, state })
     }
 
     /// Connects an opened replica to the network, and watches its leadership and failures.

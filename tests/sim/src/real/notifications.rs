@@ -77,7 +77,7 @@ impl CommandPurpose {
 }
 
 impl World {
-    pub(super) fn handle_notification(&mut self, notification: Notification) {
+    pub(crate) fn handle_notification(&mut self, notification: Notification) {
         let is_current = |id: Id, run_number: u32, world: &Self| {
             let sup = &world.supers[usize::from(id)];
             sup.run_number == run_number && sup.process_ref().is_some()
@@ -87,9 +87,7 @@ impl World {
                 Ok(group) if is_current(id, run_number, self) => self.handle_opened(id, run_number, group),
                 // The process was killed while the replica opened.
                 Ok(group) => drop(tokio::spawn(async move { group.kill().await })),
-                Err(error) if is_current(id, run_number, self) => {
-                    self.oracle.report_violation(format!("super {id} cannot start: {error}"))
-                }
+                Err(error) if is_current(id, run_number, self) => self.handle_failure(id, &error),
                 Err(_) => {}
             },
             Notification::Applied { id, run_number, index, membership_index, installed } => {
@@ -109,7 +107,7 @@ impl World {
             }
             Notification::Failed { id, run_number, error } => {
                 if is_current(id, run_number, self) {
-                    self.oracle.report_violation(format!("the replica of super {id} failed: {error}"));
+                    self.handle_failure(id, &error);
                 }
             }
             Notification::Answered { id, run_number, purpose, answer } => {
@@ -170,13 +168,14 @@ impl World {
             let at = process.applied;
             let command = process.raft.real().expect("this simulation runs real Raft replicas").entry(at);
             match command {
-                Some(command) => self.apply_entry(id, at, command),
-                None if self.oracle.has_command(at) => {
+                Err(error) => return self.handle_failure(id, &error.to_string()),
+                Ok(Some(command)) => self.apply_entry(id, at, command),
+                Ok(None) if self.oracle.has_command(at) => {
                     return self
                         .oracle
                         .report_violation(format!("super {id} skipped entry {at}, which others have applied"));
                 }
-                None => {}
+                Ok(None) => {}
             }
         }
         self.compare(id);
@@ -200,6 +199,10 @@ impl World {
         // Both reads see the same entry, because nothing runs between them.
         let (applied, state) = (replica.applied(), replica.read(Clone::clone));
         let Some(state) = state else { return };
+        let applied = match applied {
+            Ok(applied) => applied,
+            Err(error) => return self.handle_failure(id, &error.to_string()),
+        };
         process.applied = applied;
         self.replace_state(id, state);
         let state = &self.supers[usize::from(id)].process_ref().expect("it runs").state;
@@ -210,7 +213,9 @@ impl World {
     fn compare(&mut self, id: Id) {
         let process = self.supers[usize::from(id)].process_ref().expect("it runs");
         let replica = process.raft.real().expect("this simulation runs real Raft replicas");
-        let is_same = (replica.applied() == process.applied)
+        let is_same = replica
+            .applied()
+            .is_ok_and(|applied| applied == process.applied)
             .then(|| replica.read(|state| state.canonical_bytes() == process.state.canonical_bytes()))
             .flatten();
         if is_same == Some(false) {
@@ -227,12 +232,13 @@ impl World {
         answer: Result<Result<Reply, Rejection>, GroupError>,
     ) {
         self.update_digest([15, id.into(), u64::from(answer.is_ok())]);
-        let Ok(answer) = answer else {
+        let answer = answer.ok();
+        if answer.is_none() {
             self.count("commands without an answer");
-            return self.handle_missing_answer(id, run_number, purpose);
-        };
+            self.handle_missing_answer(id, run_number, purpose);
+        }
         if let CommandPurpose::Round(round) = purpose
-            && answer.is_ok()
+            && answer.as_ref().is_some_and(Result::is_ok)
         {
             let real = self.real.as_mut().expect("this simulation runs real Raft replicas");
             real.acknowledged = real.acknowledged.max(round);

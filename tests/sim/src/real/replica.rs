@@ -7,7 +7,7 @@ use kernel::base::id::{LogIndex, NodeId};
 use kernel::machine::command::Command;
 use kernel::machine::state::State;
 use raft::Group;
-use store::Store;
+use store::{Store, StoreError};
 
 use crate::raft::Id;
 
@@ -65,13 +65,13 @@ impl Replica {
     }
 
     /// The applied command at an index; `None` if the entry is not a command.
-    pub(super) fn entry(&self, index: u64) -> Option<Command> {
-        self.store.entry(LogIndex(index)).expect("its own store")
+    pub(super) fn entry(&self, index: u64) -> Result<Option<Command>, StoreError> {
+        self.store.entry(LogIndex(index))
     }
 
     /// The applied index on its disk.
-    pub(super) fn applied(&self) -> u64 {
-        self.store.last_applied().expect("its own store").applied.map_or(0, |place| place.index)
+    pub(super) fn applied(&self) -> Result<u64, StoreError> {
+        Ok(self.store.last_applied()?.applied.map_or(0, |place| place.index))
     }
 
     /// Reads its state in memory; `None` until the replica is open.

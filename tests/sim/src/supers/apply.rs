@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use kernel::base::id::{LogIndex, RoundId, Term};
-use kernel::base::standing::Standing;
 use kernel::machine::command::{Command, StartTerm, UpdateSupers};
 use kernel::machine::outcome::{Rejection, Reply};
 use kernel::round::leader::LeaderRounds;
@@ -11,7 +10,7 @@ use kernel::time::clock::StateTime;
 
 use super::{KEPT_ENTRIES, SNAPSHOT_ENTRIES};
 use crate::PlantedBug;
-use crate::net::{PeerMessage, SuperMessage};
+use crate::net::PeerMessage;
 use crate::raft::{Config, Id, Payload, Role, Snapshot};
 use crate::world::World;
 
@@ -84,7 +83,7 @@ impl World {
         process.state = state;
         process.queues.store(&process.state);
         self.update_roster(id);
-        self.close_streams(id);
+        self.update_followers(id);
     }
 
     pub(crate) fn apply_command(&mut self, id: Id, index: u64, term: u64, command: &Command) {
@@ -104,7 +103,7 @@ impl World {
                 process.reports.retain(|(open, ..)| open.round > settle.round);
                 let row = process.state.meta.seats.iter().find(|row| row.holder.node == node);
                 process.availability.note_settlement(settle.round, row);
-                self.close_streams(id);
+                self.update_followers(id);
             }
             Command::Settle(settle) => {
                 if let Some(lead) = &mut process.lead {
@@ -154,20 +153,6 @@ impl World {
         // If another leader replaced the entry, the requester gets no answer and retries.
         if proposed_term == term {
             self.send_peer(id, to, &PeerMessage::Answer(number, Box::new(reply)));
-        }
-    }
-
-    /// Closes the streams of members that are banned or excluded in the applied state.
-    fn close_streams(&mut self, id: Id) {
-        let process = self.supers[usize::from(id)].process_mut().expect("it runs");
-        let is_out = |node: &kernel::base::id::NodeId| {
-            let member = process.state.members.get(node);
-            member.is_some_and(|member| member.hot.standing == Standing::Banned || member.hot.queue_state.is_out())
-        };
-        let gone: Vec<_> = process.attached.iter().filter(|(node, _)| is_out(node)).map(|(n, s)| (*n, *s)).collect();
-        for (node, (to, stream)) in gone {
-            self.detach(id, node);
-            self.send_to_follower(id, to, stream, SuperMessage::Close);
         }
     }
 

@@ -3,15 +3,16 @@
 
 use std::sync::Arc;
 
-use ed25519_dalek::SigningKey;
-use kernel::base::id::{ClusterId, Digest, Genesis, LogIndex, NodeId, Seat};
+use kernel::base::id::{ClusterId, Digest, Genesis, LogIndex, Seat};
 use kernel::machine::command::{
-    AuthMethod, Chunk, Command, CreateCluster, Operate, Operation, Ready, Stage, UpdateSupers,
+    AuthMethod, Chunk, Command, CreateCluster, Operate, Operation, RaiseLevel, Ready, Stage, UpdateSupers,
 };
+use kernel::machine::features::FeatureLevel;
 use kernel::machine::state::State;
 use kernel::policies::decide::{Policy as _, Slot};
+use net::keys::NodeKey;
 
-use super::{Disk, DiskContents, ProcessState, START_MS, Super};
+use super::{CLUSTER, Disk, DiskContents, ProcessState, START_MS, Super};
 use crate::MS;
 use crate::policies::NativePolicy;
 use crate::raft::{Config, Id, Log, Snapshot};
@@ -24,25 +25,28 @@ impl World {
             self.new_machine();
         }
         let supers: Vec<_> = self.supers.iter().map(Super::holder).collect();
+        self.set_all_clocks(self.plan.first_offset_ms);
+        let now_ms = START_MS.saturating_add_signed(self.plan.first_offset_ms);
         let mut commands = vec![
             Command::CreateCluster(Box::new(CreateCluster {
-                cluster: ClusterId { id: "sim".into(), genesis: Genesis([7; 16]) },
+                cluster: ClusterId { id: CLUSTER.into(), genesis: Genesis([7; 16]) },
                 founder: supers[0].clone(),
                 settings: self.plan.settings.clone(),
-                now_ms: START_MS,
+                now_ms,
             })),
             Command::UpdateSupers(UpdateSupers {
                 membership_index: LogIndex(0),
                 supers: supers.clone(),
-                now_ms: START_MS,
+                now_ms,
                 reason: None,
             }),
+            Command::RaiseLevel(RaiseLevel { level: FeatureLevel::NEWEST, now_ms }),
         ];
         for (slot, bytes) in [(Slot::Ban, &b"strikes 1"[..]), (Slot::Reward, b"flat 1")] {
             let seats = 0..supers.len() as u8;
-            let (policy, staging) = stage(slot, bytes, seats, START_MS);
+            let (policy, staging) = stage(slot, bytes, seats, now_ms);
             commands.extend(staging);
-            commands.push(activate(slot, policy, START_MS));
+            commands.push(activate(slot, policy, now_ms));
         }
         let mut state = State::default();
         let mut index = 0;
@@ -68,8 +72,8 @@ impl World {
         let id = self.supers.len() as Id;
         let mut secret = [id + 1; 32];
         secret[..8].copy_from_slice(&self.seed.to_le_bytes());
-        let key = SigningKey::from_bytes(&secret);
-        let node = NodeId(key.verifying_key().to_bytes());
+        let key = NodeKey::from_seed(&secret);
+        let node = key.id();
         self.by_key.insert(node, id);
         if let Some(real) = &mut self.real {
             real.new_machine(node);
@@ -77,6 +81,7 @@ impl World {
         let disk =
             if self.real.is_some() { DiskContents::OnDisks } else { DiskContents::Model(Box::new(empty_disk())) };
         self.supers.push(Super {
+            id,
             node,
             key,
             process_state: ProcessState::Down { disk, is_machine_down: false },

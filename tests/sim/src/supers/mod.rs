@@ -8,6 +8,7 @@ pub(crate) use replica::Replica;
 
 mod apply;
 mod creation;
+mod hello;
 mod process;
 mod replica;
 mod rounds;
@@ -16,8 +17,8 @@ mod streams;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use ed25519_dalek::SigningKey;
-use kernel::base::id::{NodeId, RoundId, Term};
+use hello::PendingHello;
+use kernel::base::id::{LogIndex, NodeId, RoundId, Term};
 use kernel::base::limits::VOID_LAG_DIVISOR;
 use kernel::machine::command::Super as Holder;
 use kernel::machine::state::State;
@@ -26,12 +27,16 @@ use kernel::round::opening::{Availability, Queues};
 use kernel::round::walk::{Carry, Walk};
 use kernel::round::{OpenRound, SeatRow, SignedPartialReport};
 use kernel::time::clock::{Clock, Reading, StateTime};
+use net::keys::NodeKey;
+use streams::ForwardedRequest;
 
-use crate::net::PeerMessage;
+use crate::net::{PeerMessage, address};
 use crate::raft::{Config, Id, Log, Message, Payload};
 use crate::world::{Event, World};
 use crate::{MS, Micros, real};
 
+/// The name of the cluster.
+pub(crate) const CLUSTER: &str = "sim";
 /// Wall clock time at the start of the simulation, ms since 1970.
 pub(crate) const START_MS: u64 = 1_700_000_000_000;
 /// Number of entries after which a snapshot is taken.
@@ -67,8 +72,9 @@ pub(crate) enum ProcessState {
 /// A super and its machine.
 #[derive(Debug)]
 pub(crate) struct Super {
+    id: Id,
     pub(crate) node: NodeId,
-    key: SigningKey,
+    key: NodeKey,
     pub(crate) process_state: ProcessState,
     /// Number of the current process run.
     pub(crate) run_number: u32,
@@ -87,10 +93,17 @@ struct ActiveWalk {
 }
 
 /// A follower's request that waits for an answer from the leader.
-#[derive(Clone, Copy, Debug)]
+#[derive(Debug)]
 enum PendingRequest {
-    Join { from: usize, stream: u64 },
+    Join(PendingHello),
+    Leave,
     Claim { from: usize, stream: u64, sequence: u64 },
+}
+
+impl PendingRequest {
+    const fn hello(&self) -> Option<&PendingHello> {
+        if let Self::Join(hello) = self { Some(hello) } else { None }
+    }
 }
 
 /// The state of a running process.
@@ -121,7 +134,14 @@ pub(crate) struct Process {
     open_since_ms: u64,
     queues: Queues,
     pub(crate) attached: BTreeMap<NodeId, (usize, u64)>,
+    /// Hellos that wait until this super is open, with the time at which they are refused.
+    waiting_hellos: VecDeque<(Micros, PendingHello)>,
+    /// Members that this super has refused, and until when their absence is excused.
+    excused: BTreeMap<NodeId, Micros>,
+    /// The leader and the membership in the last welcome that all attached followers got.
+    welcome_content: (Option<NodeId>, LogIndex),
     pending_requests: BTreeMap<u64, PendingRequest>,
+    forwarded: Vec<ForwardedRequest>,
     last_request: u64,
     /// Proposals of this leader by log index, with their term, the super that requested them and the request number.
     proposals: BTreeMap<u64, (u64, Id, u64)>,
@@ -151,7 +171,7 @@ impl Super {
     }
 
     pub(crate) fn holder(&self) -> Holder {
-        Holder { node: self.node, name: String::new(), address: String::new() }
+        Holder { node: self.node, name: String::new(), address: address(self.id) }
     }
 }
 
@@ -218,7 +238,7 @@ impl World {
                 process.reports.retain(|(other, ..)| *other != open);
             }
             PeerMessage::Propose(number, request) => self.handle_proposal_request(to, from, number, *request),
-            PeerMessage::Answer(number, answer) => self.handle_answer(to, number, *answer),
+            PeerMessage::Answer(number, answer) => self.handle_answer(to, number, Some(*answer)),
         }
         self.drive(to);
     }
@@ -262,6 +282,7 @@ impl World {
         self.advance_walks(id);
         self.advance_leader(id);
         self.resend(id);
+        self.forward_requests(id);
         self.flush(id);
         self.schedule_timer(id);
     }
@@ -308,11 +329,11 @@ impl World {
 
     /// A super's wall clock, ms since 1970.
     fn wall_ms(&self, id: Id) -> u64 {
-        (START_MS + self.now_us / MS).saturating_add_signed(self.supers[usize::from(id)].clock_offset_ms)
+        self.true_ms().saturating_add_signed(self.supers[usize::from(id)].clock_offset_ms)
     }
 
     /// The time that a leader writes into commands.
-    fn stamp(&mut self, id: Id) -> u64 {
+    pub(crate) fn stamp(&mut self, id: Id) -> u64 {
         let (wall_ms, now_us) = (self.wall_ms(id), self.now_us);
         let Some(process) = self.supers[usize::from(id)].process_mut() else { return wall_ms };
         if let Some(now_ms) = process.raft.real().and_then(real::Replica::now_ms) {

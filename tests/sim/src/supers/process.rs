@@ -3,15 +3,15 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use kernel::base::id::{RoundId, Term};
+use kernel::base::id::{LogIndex, RoundId, Term};
 use kernel::round::opening::{Availability, Queues};
 use kernel::round::walk::Carry;
 use kernel::time::clock::Clock;
 
-use super::{DiskContents, Process, ProcessState, Replica};
+use super::{DiskContents, PendingRequest, Process, ProcessState, Replica};
 use crate::Micros;
 use crate::raft::{Config, Id, Raft};
-use crate::world::{Event, ProcessId, World};
+use crate::world::{Event, World};
 
 impl World {
     /// Continues a paused process if its pause is over.
@@ -37,7 +37,7 @@ impl World {
             };
             process.drains_until_us = until_us;
             sup.process_state = ProcessState::Paused(process, until_us);
-            self.schedule(until_us + 1, Event::Wake { process: ProcessId::Super(id) });
+            self.schedule(until_us + 1, Event::Wake { id });
         }
     }
 
@@ -48,7 +48,10 @@ impl World {
         let process_state = std::mem::replace(&mut sup.process_state, ProcessState::Retired);
         match process_state {
             ProcessState::Up(process) | ProcessState::Paused(process, _) => {
-                let attached: Vec<(usize, u64)> = process.attached.values().copied().collect();
+                let joining = process.pending_requests.values().filter_map(PendingRequest::hello);
+                let hellos = process.waiting_hellos.iter().map(|(_, hello)| hello).chain(joining);
+                let streams: Vec<(usize, u64)> =
+                    hellos.map(|hello| (hello.from, hello.stream)).chain(process.attached.values().copied()).collect();
                 let disk = match process.raft {
                     Replica::Model(raft) => DiskContents::Model(Box::new(raft.disk(loses_unsynced))),
                     Replica::Real(replica) => {
@@ -60,7 +63,7 @@ impl World {
                 sup.process_state = ProcessState::Down { disk, is_machine_down };
                 sup.run_number += 1;
                 if !is_machine_down {
-                    for (to, stream) in attached {
+                    for (to, stream) in streams {
                         self.send_to_follower(id, to, stream, crate::net::SuperMessage::Close);
                     }
                 }
@@ -98,8 +101,12 @@ impl World {
                 let run_number = self.supers[usize::from(id)].run_number + 1;
                 let cluster = self.oracle.state.meta.cluster.clone();
                 let real = self.real.as_mut().expect("it is real");
-                let started = real.start(id, run_number, bug, cluster);
+                let started = match real.start(id, run_number, bug, cluster) {
+                    Ok(started) => started,
+                    Err(error) => return self.handle_failure(id, &error.to_string()),
+                };
                 self.check_start(id, &started);
+                self.oracle.check_same_state(id, started.applied, &started.state);
                 (
                     Replica::Real(started.replica),
                     started.applied,
@@ -126,7 +133,11 @@ impl World {
             open_since_ms: 0,
             queues: Queues::default(),
             attached: BTreeMap::new(),
+            waiting_hellos: VecDeque::new(),
+            excused: BTreeMap::new(),
+            welcome_content: (None, LogIndex(0)),
             pending_requests: BTreeMap::new(),
+            forwarded: Vec::new(),
             // Each process run has its own request numbers, so that an answer to an earlier run is ignored.
             last_request: u64::from(self.supers[usize::from(id)].run_number) << 32,
             proposals: BTreeMap::new(),

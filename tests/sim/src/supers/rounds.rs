@@ -1,14 +1,12 @@
 //! Rounds on a super: its walks, and its additional work as the leader.
 
-use ed25519_dalek::Signer as _;
-use kernel::base::envelope::{PARTIAL_TYPE, pae};
-use kernel::base::id::Signature;
 use kernel::machine::command::Command;
 use kernel::policies::columns::DecisionInputs;
 use kernel::policies::decide::{Policy, Slot};
 use kernel::round::leader::{LeaderStep, MergeInput};
 use kernel::round::walk::{Timing, Walk, WalkStart, expected_members, holdings_digest_after};
-use kernel::round::{OpenRound, PartialReport, Presence, Report, SignedPartialReport, fact};
+use kernel::round::{OpenRound, PartialReport, Presence, Report, fact};
+use wire::message::{Ping, ToFollower};
 
 use super::{ActiveWalk, ProcessState};
 use crate::net::{PeerMessage, SuperMessage};
@@ -90,7 +88,7 @@ impl World {
         let now_us = self.now_us;
         let node = self.supers[usize::from(id)].node;
         let process = self.supers[usize::from(id)].process_mut().expect("it runs");
-        let Some(seat) = process.seat(node).map(|row| row.seat) else { return };
+        let Some(seat) = process.seat(node).filter(|row| row.takes_part(&open)).map(|row| row.seat) else { return };
         let mut walk = Walk::new(WalkStart {
             cluster: process.state.meta.cluster.to_string(),
             open,
@@ -105,12 +103,14 @@ impl World {
             open_since_ms: process.open_since_ms,
             was_open_at_start: process.availability.open_since_us().is_some_and(|since_us| since_us < now_us),
             was_cut_off: process.availability.lost_followers(),
-            spread_ms: crate::follower::SPREAD_US / MS,
+            spread_ms: super::hello::SPREAD_MS,
             carry: std::mem::take(&mut process.carry),
         });
         for node in process.attached.keys() {
             walk.attach(node);
         }
+        process.excused.retain(|_, until_us| *until_us > now_us);
+        process.excused.keys().for_each(|node| walk.excuse_member(node));
         process.walks.push_back(ActiveWalk { walk, leader });
     }
 
@@ -137,6 +137,7 @@ impl World {
                 self.send_to_follower(id, to, stream, SuperMessage::Close);
             }
         }
+        self.process_hellos(id, is_open);
     }
 
     /// Sends due pings, and reports the walks in which every ping was answered or has timed out.
@@ -152,7 +153,6 @@ impl World {
                 pings.extend(out.into_iter().map(|ping| (open, ping)));
             }
         }
-        let roster = process.roster.clone();
         let sent: Vec<_> = pings
             .into_iter()
             .filter_map(|(open, ping)| process.attached.get(&ping.node).map(|to| (*to, open, ping.nonce)))
@@ -161,8 +161,8 @@ impl World {
             self.report(id, at);
         }
         for ((to, stream), open, nonce) in sent {
-            let ping = SuperMessage::Ping { round: open.round, term: open.term, nonce, supers: roster.clone() };
-            self.send_to_follower(id, to, stream, ping);
+            let ping = ToFollower::Ping(Ping { round: open.round, term: open.term, nonce });
+            self.send_to_follower(id, to, stream, ping.into());
         }
     }
 
@@ -170,7 +170,6 @@ impl World {
     fn report(&mut self, id: Id, at: usize) {
         let sup = &mut self.supers[usize::from(id)];
         let key = sup.key.clone();
-        let node = sup.node;
         let process = sup.process_mut().expect("it runs");
         let Some(mut active) = process.walks.remove(at) else { return };
         let mut partial: PartialReport = active.walk.build_partial(|_, _| false);
@@ -181,9 +180,7 @@ impl World {
         partial.open_since_ms = process.open_since_ms;
         process.carry = active.walk.carry();
         process.availability.note_report(partial.open.round, partial.lag_ms * MS);
-        let payload = partial.payload();
-        let signature = Signature(key.sign(&pae(PARTIAL_TYPE, &payload)).to_bytes());
-        let signed = SignedPartialReport { signer: node, payload, signature };
+        let signed = key.sign_partial(partial.payload());
         process.reports.push_back((partial.open, active.leader, signed.clone()));
         if process.reports.len() > REPORTS {
             process.reports.pop_front();
@@ -260,6 +257,7 @@ impl World {
         if !is_ours || process.state.meta.settled.next() != gathered.open.round {
             return;
         }
+        self.compare_states(id, &gathered.signed);
         self.compare_clocks(id);
         let now_ms = self.stamp(id);
         let state = &self.supers[usize::from(id)].process_ref().expect("it runs").state;
@@ -312,6 +310,7 @@ fn apply_bug(bug: PlantedBug, mut report: Report, state: &kernel::machine::state
         PlantedBug::Nothing
         | PlantedBug::NoQuorum
         | PlantedBug::SettledTwice
+        | PlantedBug::LostFiles
         | PlantedBug::LyingDisk
         | PlantedBug::LocalRead
         | PlantedBug::EarlyAnswer => {}

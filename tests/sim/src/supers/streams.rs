@@ -1,20 +1,46 @@
-//! Handles messages from followers to a super, and forwards their joins and claims to the leader.
+//! Handles messages from followers to a super, and forwards their requests to the leader.
 
-use kernel::base::id::{NodeId, ProtocolVersion};
-use kernel::machine::command::{Claim, Command, Join};
+use std::sync::LazyLock;
+
+use kernel::base::id::NodeId;
+use kernel::base::random::mix;
+use kernel::machine::command::{Claim, Command, Join, Leave};
 use kernel::machine::outcome::{Rejection, Reply};
-use kernel::members::{Hello, HelloRejection};
-use kernel::round::walk::Pong;
+use net::keys::NodeKey;
+use wire::message::{FromFollower, ToFollower};
 
+use super::hello::PendingHello;
 use super::{PendingRequest, ProcessState};
-use crate::net::{FollowerMessage, PeerMessage, ProposalRequest, SuperMessage};
+use crate::net::{BOOTSTRAP, FollowerMessage, PeerMessage, ProposalRequest, SuperMessage};
 use crate::raft::{Id, Payload};
 use crate::world::{Event, World};
-use crate::{MS, S, real};
+use crate::{Micros, S, real};
+
+/// The key of the bootstrap node.
+static BOOTSTRAP_KEY: LazyLock<NodeId> = LazyLock::new(|| NodeKey::from_seed(&[0xb0; 32]).id());
+/// Time after which a request to the leader fails.
+const PROPOSE_TIMEOUT_US: Micros = 10 * S;
+
+/// A request that a super forwards to the leader.
+#[derive(Debug)]
+pub(super) struct ForwardedRequest {
+    number: u64,
+    request: ProposalRequest,
+    until_us: Micros,
+    /// The last leader that got it, with its term.
+    sent_to: Option<(Id, u64)>,
+}
 
 impl World {
     /// Handles a message from a follower.
     pub(crate) fn receive_from_follower(&mut self, to: Id, from: usize, stream: u64, message: FollowerMessage) {
+        if to == BOOTSTRAP {
+            return self.receive_at_bootstrap(from, stream, &message);
+        }
+        // A damaged file can name a machine that does not exist.
+        if usize::from(to) >= self.supers.len() {
+            return;
+        }
         self.end_pause(to);
         match &self.supers[usize::from(to)].process_state {
             ProcessState::Up(_) => {}
@@ -23,29 +49,69 @@ impl World {
                 return self.schedule(at_us, Event::FollowerMessage { to, from, stream, message });
             }
             ProcessState::Down { is_machine_down: true, .. } => return,
+            // The addresses of half of the removed supers drop packets.
+            ProcessState::Retired if mix(self.seed ^ u64::from(to)).is_multiple_of(2) => return,
             // The machine is up and rejects the connection.
             ProcessState::Down { is_machine_down: false, .. } | ProcessState::Retired => {
-                if !matches!(message, FollowerMessage::Close) {
+                if !matches!(message, FollowerMessage::Close | FollowerMessage::Claim(_)) {
                     self.send_to_follower(to, from, stream, SuperMessage::Close);
                 }
                 return;
             }
         }
-        let now_us = self.now_us;
-        let node = self.followers[from].node;
+        let (node, key) = (self.followers[from].node, self.supers[usize::from(to)].node);
         let process = self.supers[usize::from(to)].process_mut().expect("it runs");
         let is_attached = process.attached.get(&node) == Some(&(from, stream));
         match message {
-            FollowerMessage::Hello => self.hello(to, from, stream),
-            _ if !is_attached => {
-                process.pending_requests.retain(|_, pending| !pending.is_join_from(from, stream));
-                if !matches!(message, FollowerMessage::Close) {
-                    self.send_to_follower(to, from, stream, SuperMessage::Close);
-                }
+            FollowerMessage::Connect => self.send_to_follower(to, from, stream, SuperMessage::Connected(key)),
+            // A super that has not joined yet serves no followers.
+            _ if !process.state.is_created() => self.send_to_follower(to, from, stream, SuperMessage::Close),
+            FollowerMessage::Directory => {
+                let sup = &self.supers[usize::from(to)];
+                let directory = sup.directory(&sup.process_ref().expect("it runs").state, self.wall_ms(to));
+                self.send_to_follower(to, from, stream, directory);
             }
-            FollowerMessage::Pong { round, term, nonce } => {
-                let pong = Pong { round, term, nonce, version: ProtocolVersion::OURS, data: 1, address: String::new() };
-                let of = |open: kernel::round::OpenRound| (open.round, open.term) == (round, term);
+            FollowerMessage::Claim(claim) => {
+                let pending = PendingRequest::Claim { from, stream, sequence: claim.sequence };
+                self.request_proposal(to, pending, ProposalRequest::Claim(claim));
+            }
+            FollowerMessage::Stream(FromFollower::Hello(hello)) => {
+                self.handle_hello(to, PendingHello { from, stream, hello });
+            }
+            FollowerMessage::Stream(message) if is_attached => self.handle_message(to, from, stream, message),
+            FollowerMessage::Stream(_) | FollowerMessage::Close => {
+                let is_this = |pending: &PendingHello| (pending.from, pending.stream) == (from, stream);
+                process.waiting_hellos.retain(|(_, pending)| !is_this(pending));
+                process.pending_requests.retain(|_, pending| !pending.hello().is_some_and(is_this));
+                if is_attached {
+                    self.detach(to, node);
+                }
+                self.send_to_follower(to, from, stream, SuperMessage::Close);
+            }
+        }
+        self.drive(to);
+    }
+
+    /// The bootstrap node always runs, and has the newest directory.
+    fn receive_at_bootstrap(&mut self, from: usize, stream: u64, message: &FollowerMessage) {
+        let answer = match message {
+            FollowerMessage::Connect => SuperMessage::Connected(*BOOTSTRAP_KEY),
+            FollowerMessage::Directory => {
+                self.count("directories from the bootstrap node");
+                self.supers[usize::from(self.roster()[0])].directory(&self.oracle.state, self.true_ms())
+            }
+            FollowerMessage::Stream(_) | FollowerMessage::Claim(_) | FollowerMessage::Close => SuperMessage::Close,
+        };
+        self.send_to_follower(BOOTSTRAP, from, stream, answer);
+    }
+
+    /// Handles a message of an attached follower.
+    fn handle_message(&mut self, id: Id, from: usize, stream: u64, message: FromFollower) {
+        let (node, now_us) = (self.followers[from].node, self.now_us);
+        let process = self.supers[usize::from(id)].process_mut().expect("it runs");
+        match message {
+            FromFollower::Pong(pong) => {
+                let of = |open: kernel::round::OpenRound| (open.round, open.term) == (pong.round, pong.term);
                 let at = process.walks.iter().position(|active| of(active.walk.open()));
                 // The newest walk counts pongs for other rounds as unsolicited.
                 let at = at.or_else(|| process.walks.len().checked_sub(1));
@@ -53,63 +119,21 @@ impl World {
                     active.walk.receive_pong(&node, &pong, now_us);
                 }
             }
-            FollowerMessage::KeepAlive => self.send_to_follower(to, from, stream, SuperMessage::KeepAliveAnswer),
-            FollowerMessage::Claim(claim) => {
-                let pending = PendingRequest::Claim { from, stream, sequence: claim.sequence };
-                self.request_proposal(to, pending, ProposalRequest::Claim(claim));
+            FromFollower::Alive => self.send_to_follower(id, from, stream, ToFollower::Alive.into()),
+            FromFollower::Return => {
+                if let Some(active) = process.walks.back_mut() {
+                    active.walk.receive_return_request(&node);
+                }
             }
-            FollowerMessage::Close => self.detach(to, node),
-        }
-        self.drive(to);
-    }
-
-    fn hello(&mut self, to: Id, from: usize, stream: u64) {
-        let join = self.join_of(from);
-        let wait_ms = self.random.below(500);
-        // The true time, because a fault may have changed this super's clock.
-        let wall_ms = super::START_MS + self.now_us / MS;
-        let process = self.supers[usize::from(to)].process_mut().expect("it runs");
-        if process.availability.open_since_us().is_none() {
-            return self.send_to_follower(to, from, stream, SuperMessage::Refused(0));
-        }
-        let cluster = process.state.meta.cluster.to_string();
-        let hello = Hello { join, cluster, source_port: 1, port_taken: false, busy_ms: None };
-        let refused_ms = match process.state.check_hello(&hello) {
-            Ok(false) => return self.welcome(to, from, stream),
-            Ok(true) => {
-                return self.request_proposal(
-                    to,
-                    PendingRequest::Join { from, stream },
-                    ProposalRequest::Join(hello.join),
-                );
+            FromFollower::Goodbye => {
+                if process.state.can_leave(&node) {
+                    self.request_proposal(id, PendingRequest::Leave, ProposalRequest::Leave(node));
+                }
             }
-            Err(HelloRejection::Banned { until_ms, .. }) => {
-                until_ms.saturating_sub(wall_ms).clamp(500, 600_000) + wait_ms
+            FromFollower::Hello(_) | FromFollower::Ping(_) | FromFollower::Malformed(_) => {
+                self.oracle.report_violation(format!("follower {from} sent {message:?}"));
             }
-            Err(
-                HelloRejection::SlowDown { retry_ms }
-                | HelloRejection::Full { retry_ms, .. }
-                | HelloRejection::Busy { retry_ms },
-            ) => retry_ms.max(500) + wait_ms,
-            Err(other) => panic!("{other:?}"),
-        };
-        self.count("hellos refused");
-        self.send_to_follower(to, from, stream, SuperMessage::Refused(refused_ms * MS));
-    }
-
-    fn welcome(&mut self, to: Id, from: usize, stream: u64) {
-        let node = self.followers[from].node;
-        let process = self.supers[usize::from(to)].process_mut().expect("it runs");
-        let roster = process.roster.clone();
-        let before = process.attached.insert(node, (from, stream));
-        for active in &mut process.walks {
-            active.walk.attach(&node);
         }
-        // The newest stream of a key closes the older one.
-        if let Some((to_old, old)) = before {
-            self.send_to_follower(to, to_old, old, SuperMessage::Close);
-        }
-        self.send_to_follower(to, from, stream, SuperMessage::Welcome(roster));
     }
 
     pub(super) fn detach(&mut self, id: Id, node: NodeId) {
@@ -120,11 +144,9 @@ impl World {
         }
     }
 
-    /// Sends a request to the leader. Without a known leader, the request is dropped, and the follower retries.
-    fn request_proposal(&mut self, id: Id, pending: PendingRequest, request: ProposalRequest) {
+    /// Sends a request to the leader, as soon as one is known.
+    pub(super) fn request_proposal(&mut self, id: Id, pending: PendingRequest, request: ProposalRequest) {
         let process = self.supers[usize::from(id)].process_mut().expect("it runs");
-        let Some(leader) = process.raft.leader(&self.by_key) else { return };
-        let is_real = process.raft.real().is_some();
         process.last_request += 1;
         let number = process.last_request;
         process.pending_requests.insert(number, pending);
@@ -132,18 +154,42 @@ impl World {
         while process.pending_requests.len() > 200 {
             process.pending_requests.pop_first();
         }
-        if is_real {
+        if process.raft.real().is_some() {
             // The real replica forwards commands to the leader itself.
             let command = self.command(id, request);
             return self.submit(id, command, real::CommandPurpose::Request(number));
         }
-        self.send_peer(id, leader, &PeerMessage::Propose(number, Box::new(request)));
+        let until_us = self.now_us + PROPOSE_TIMEOUT_US;
+        process.forwarded.push(ForwardedRequest { number, request, until_us, sent_to: None });
+    }
+
+    /// With the model of Raft: sends each unanswered request once to each new leader, and gives up on old requests.
+    pub(super) fn forward_requests(&mut self, id: Id) {
+        let now_us = self.now_us;
+        let process = self.supers[usize::from(id)].process_mut().expect("it runs");
+        let leader = process.raft.leader(&self.by_key).map(|leader| (leader, process.raft.term()));
+        let (mut messages, mut expired) = (Vec::new(), Vec::new());
+        process.forwarded.retain(|forwarded| process.pending_requests.contains_key(&forwarded.number));
+        for forwarded in &mut process.forwarded {
+            if forwarded.until_us <= now_us {
+                expired.push(forwarded.number);
+            } else if let Some((to, _)) = leader.filter(|_| forwarded.sent_to != leader) {
+                forwarded.sent_to = leader;
+                messages.push((to, PeerMessage::Propose(forwarded.number, Box::new(forwarded.request.clone()))));
+            }
+        }
+        for (to, message) in messages {
+            self.send_peer(id, to, &message);
+        }
+        for number in expired {
+            self.handle_answer(id, number, None);
+        }
     }
 
     /// As the leader, proposes a command that a super requested.
     pub(super) fn handle_proposal_request(&mut self, id: Id, from: Id, number: u64, request: ProposalRequest) {
         let process = self.supers[usize::from(id)].process_mut().expect("it runs");
-        if process.lead.is_none() || !process.leads() {
+        if !process.leads() {
             return;
         }
         let command = self.command(id, request);
@@ -160,43 +206,21 @@ impl World {
         let now_ms = self.stamp(id);
         match request {
             ProposalRequest::Join(join) => Command::Join(Join { now_ms, ..join }),
-            // Followers measure time from the start of the simulation, and supers from 1970.
-            ProposalRequest::Claim(claim) => {
-                let expires_ms = claim.expires_ms + super::START_MS;
-                Command::Claim(Claim { now_ms, expires_ms, ..claim })
-            }
+            ProposalRequest::Leave(node) => Command::Leave(Leave { node, now_ms }),
+            ProposalRequest::Claim(claim) => Command::Claim(Claim { now_ms, ..claim }),
         }
     }
 
-    /// Handles the leader's answer.
-    pub(crate) fn handle_answer(&mut self, id: Id, number: u64, answer: Result<Reply, Rejection>) {
-        let interval_us = self.interval_us;
+    /// Handles the leader's answer; `None` if the request has failed without one.
+    pub(crate) fn handle_answer(&mut self, id: Id, number: u64, answer: Option<Result<Reply, Rejection>>) {
         let process = self.supers[usize::from(id)].process_mut().expect("it runs");
-        let Some(pending) = process.pending_requests.remove(&number) else { return };
-        match pending {
-            PendingRequest::Join { from, stream }
-                if answer.is_ok() && process.availability.open_since_us().is_some() =>
-            {
-                self.welcome(id, from, stream);
+        match (process.pending_requests.remove(&number), answer) {
+            (Some(PendingRequest::Join(pending)), answer) => self.handle_joined(id, &pending, answer.as_ref()),
+            (Some(PendingRequest::Claim { from, stream, sequence }), Some(answer)) => {
+                let answer = SuperMessage::ClaimAnswer { sequence, answer: Box::new(answer) };
+                self.send_to_follower(id, from, stream, answer);
             }
-            PendingRequest::Join { from, stream } => {
-                let wait_us = if answer.is_ok() { 0 } else { interval_us.min(S) };
-                self.send_to_follower(id, from, stream, SuperMessage::Refused(wait_us));
-            }
-            PendingRequest::Claim { from, stream, sequence } => {
-                self.send_to_follower(
-                    id,
-                    from,
-                    stream,
-                    SuperMessage::ClaimAnswer { sequence, answer: Box::new(answer) },
-                );
-            }
+            (Some(PendingRequest::Claim { .. } | PendingRequest::Leave) | None, _) => {}
         }
-    }
-}
-
-impl PendingRequest {
-    fn is_join_from(&self, follower: usize, on_stream: u64) -> bool {
-        matches!(self, Self::Join { from, stream } if (*from, *stream) == (follower, on_stream))
     }
 }

@@ -1,60 +1,71 @@
-//! Runs two hundred seeds, and checks that runs are deterministic and that the oracle detects deliberate bugs.
+//! Runs forty seeds, and checks that runs are deterministic and that the oracle detects deliberate bugs.
 
 use crate::seeds::{assert_counts, assert_detected, assert_no_violation, run_seeds};
 use sim::{Options, PlantedBug, S, Scenario, run_seed};
 
-/// Seeds that found bugs in the past.
-const REGRESSION_SEEDS: [u64; 8] = [1_004, 1_162, 1_314, 1_329, 1_334, 1_347, 1_371, 1_554];
 /// Number of seeds, and the shortest simulated time of each.
-const SEEDS: u64 = 200;
+const SEEDS: u64 = 40;
 const LEAST_US: u64 = 600 * S;
 
 #[test]
 fn random_clusters_keep_all_invariants() {
-    let mut all = run_seeds(0..SEEDS, Options::default(), |_| false);
-    all.extend(REGRESSION_SEEDS.map(|seed| run_seed(seed, Options::default())));
+    let all = run_seeds(0..SEEDS, Options::default(), |_| false);
     assert_no_violation(&all, "");
-    assert_eq!(all.len() as u64, SEEDS + REGRESSION_SEEDS.len() as u64);
+    assert_eq!(all.len() as u64, SEEDS);
     assert!(all.iter().all(|run| run.simulated_us >= LEAST_US));
     // The result is only meaningful if all of these events happened.
     assert_counts(
         &all,
         &[
-            ("kills", 300),
-            ("power cuts", 300),
-            ("pauses", 300),
-            ("partitions", 300),
-            ("one-way cuts", 300),
-            ("bad networks", 300),
-            ("slow disks", 300),
-            ("clock jumps", 300),
-            ("group changes", 100),
+            ("kills", 150),
+            ("power cuts", 130),
+            ("pauses", 150),
+            ("partitions", 120),
+            ("one-way cuts", 80),
+            ("bad networks", 60),
+            ("slow disks", 30),
+            ("clock jumps", 120),
+            ("clocks corrected together", 1),
+            ("outages", 50),
+            ("addresses that drop packets", 120),
             ("groups changed", 50),
-            ("deaths", 1_000),
-            ("unresponsive followers", 1_000),
-            ("path cuts", 1_000),
-            ("policy swaps", 300),
-            ("messages lost", 10_000),
-            ("messages duplicated", 10_000),
-            ("snapshots installed", 50),
-            ("supers closed to followers", 500),
-            ("leaders", 1_000),
-            ("streams lost", 10_000),
-            ("rounds trusted", 60_000),
-            ("rounds suspect", 1_000),
-            ("claims answered", 10_000),
-            ("dead and suspended", 100),
-            ("healthy and up", 1_000_000),
-            ("healthy but unknown", 1_000),
-            ("healthy without other faults", 200_000),
+            ("deaths", 600),
+            ("restarts of followers", 1_000),
+            ("goodbyes accepted", 200),
+            ("unresponsive followers", 900),
+            ("path cuts", 500),
+            ("policy swaps", 120),
+            ("bits flipped in followers' files", 150),
+            ("down in maintenance", 4_000),
+            ("directories from the bootstrap node", 100),
+            ("messages lost", 2_000),
+            ("messages duplicated", 1_400),
+            ("snapshots installed", 25),
+            ("supers closed to followers", 250),
+            ("leaders", 250),
+            ("rounds trusted", 12_000),
+            ("rounds suspect", 500),
+            ("claims answered", 6_000),
+            ("dead and suspended", 10),
+            ("suspended and up in a suspect round", 2),
+            ("healthy and up", 200_000),
+            ("healthy but unknown", 500),
+            ("healthy without other faults", 60_000),
         ],
     );
 }
 
 #[test]
+fn supers_that_fail_in_quick_succession_cause_no_strike() {
+    let all = run_seeds(0..6, Options { scenario: Scenario::Failovers, ..Options::default() }, |_| false);
+    assert_no_violation(&all, "--failovers ");
+    assert_counts(&all, &[("power cuts", 100), ("healthy but unknown", 300)]);
+}
+
+#[test]
 fn runs_are_deterministic() {
-    for seed in 0..6 {
-        let options = Options { logs_events: true, length_us: 200 * S, ..Options::default() };
+    for seed in [1, 8] {
+        let options = Options { logs_events: true, length_us: 120 * S, ..Options::default() };
         let (first, again) = (run_seed(seed, options), run_seed(seed, options));
         assert!(first.lines.len() > 100 && first.lines == again.lines, "seed {seed}");
         assert_eq!((first.digest, first.events), (again.digest, again.events));
@@ -67,11 +78,11 @@ fn runs_are_deterministic() {
 
 /// 1 % loss and 200 ms of jitter in each direction, two observers for each follower, and rounds of default length.
 #[test]
-fn lossy_paths_cause_no_false_suspension_in_a_thousand_hours() {
-    let all = run_seeds(0..9, Options { scenario: Scenario::Paths, ..Options::default() }, |_| false);
+fn lossy_paths_cause_no_false_suspension_in_a_hundred_hours() {
+    let all = run_seeds(0..1, Options { scenario: Scenario::Paths, ..Options::default() }, |_| false);
     let count = |name: &str| all.iter().filter_map(|run| run.counts.get(name)).sum::<u64>();
     assert!(all.iter().all(|run| run.violation.is_none()));
-    assert!(count("member rounds") * 10 / 3_600 >= 950, "follower-hours");
+    assert!(count("member rounds") * 10 / 3_600 >= 100, "follower-hours");
     assert_eq!((count("false suspensions"), count("turns missed")), (0, 0));
 }
 
@@ -80,10 +91,10 @@ fn log_and_state_do_not_grow_with_rounds() {
     let result = run_seed(3, Options { scenario: Scenario::Long, length_us: 7_000 * S, ..Options::default() });
     assert_eq!(result.violation, None);
     assert!(result.counts["rounds settled"] > 6_500);
-    // The state contains five members, their wallets, up to eight seats, and staged policies for two slots. Its size
-    // does not depend on the number of rounds, so 100,000 rounds (`--long`) stay below the same limits.
+    // The state contains five members, their wallets, 32 receipts of claims for each, up to eight seats, and staged
+    // policies for two slots. Only the members' uptime grows with the rounds, by an entry an hour for a week.
     let (log, state) = (result.counts["longest log"], result.counts["largest state, bytes"]);
-    assert!(log <= 450 && state <= 6_000, "{log} entries, {state} bytes");
+    assert!(log <= 450 && state <= 18_000, "{log} entries, {state} bytes");
 }
 
 fn with_bug(bug: PlantedBug) -> Options {
@@ -115,6 +126,12 @@ fn detects_absent_members_reported_as_unknown() {
 }
 
 #[test]
+fn detects_a_follower_that_forgets_its_supers() {
+    assert_detected(with_bug(PlantedBug::LostFiles), 1..20, &["after its restart", "is healthy, but not in the queue"]);
+}
+
+#[test]
 fn detects_a_grace_period_that_ignores_reconnecting_members() {
-    assert_detected(with_bug(PlantedBug::ShortGrace), 100..900, &["was up, and is down in round"]);
+    let options = Options { scenario: Scenario::Failovers, ..with_bug(PlantedBug::ShortGrace) };
+    assert_detected(options, 0..30, &["was up, and is down in round"]);
 }

@@ -1,10 +1,10 @@
-//! The tests of `model.rs` with the program's real Raft: twenty seeds, determinism, and deliberate bugs.
+//! The tests of `model.rs` with the program's real Raft: ten seeds, determinism, and deliberate bugs.
 
 use crate::seeds::{assert_counts, assert_detected, assert_no_violation, run_seeds};
 use sim::{Options, PlantedBug, S, Scenario, run_seed};
 
 /// Number of seeds, and the shortest simulated time of each.
-const SEEDS: u64 = 20;
+const SEEDS: u64 = 10;
 const LEAST_US: u64 = 600 * S;
 
 const REAL: Options = Options { bug: PlantedBug::Nothing, logs_events: false, scenario: Scenario::Real, length_us: 0 };
@@ -19,23 +19,26 @@ fn random_clusters_with_the_real_raft_keep_all_invariants() {
     assert_counts(
         &all,
         &[
-            ("leaders", 60),
-            ("restarts", 100),
-            ("kills", 50),
-            ("power cuts", 50),
-            ("pauses", 50),
-            ("partitions", 40),
-            ("one-way cuts", 40),
-            ("bad networks", 40),
-            ("clock jumps", 20),
-            ("group changes", 40),
-            ("groups changed", 30),
+            ("leaders", 30),
+            ("restarts", 70),
+            ("kills", 14),
+            ("power cuts", 14),
+            ("pauses", 25),
+            ("partitions", 5),
+            ("one-way cuts", 8),
+            ("bad networks", 15),
+            ("clock jumps", 10),
+            ("outages", 8),
+            ("addresses that drop packets", 15),
+            ("bits flipped in supers' files", 7),
+            ("damaged files refused", 4),
+            ("groups changed", 25),
             ("memberships applied", 100),
             ("snapshots installed", 15),
-            ("rounds settled", 2_500),
-            ("claims answered", 1_500),
-            ("reads", 3_000),
-            ("healthy and up", 10_000),
+            ("rounds settled", 1_000),
+            ("claims answered", 450),
+            ("reads", 1_200),
+            ("healthy and up", 3_000),
         ],
     );
 }

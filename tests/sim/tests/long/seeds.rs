@@ -1,5 +1,5 @@
 //! Helpers for tests with many seeds.
-#![allow(clippy::unwrap_used, reason = "a test that fails may panic")]
+#![allow(clippy::unwrap_used, clippy::print_stdout, reason = "a test may panic and print")]
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -64,5 +64,7 @@ pub fn assert_detected(options: Options, seeds: Range<u64>, messages: &[&str]) {
     };
     let all = run_seeds(seeds, options, is_detected);
     let violations: Vec<_> = all.iter().filter_map(|run| run.violation.as_ref()).collect();
-    assert!(all.iter().any(is_detected), "{:?}: {violations:#?}", options.bug);
+    let detected = all.iter().find(|run| is_detected(run));
+    assert!(detected.is_some(), "{:?}: {violations:#?}", options.bug);
+    println!("{:?}: {:?}", options.bug, detected.map(|run| (run.seed, &run.violation)));
 }

@@ -1,5 +1,8 @@
 //! Draws the plan of a run from its seed: the cluster's size and settings, and its faults. Begins and ends the faults.
 
+mod clocks;
+mod followers;
+
 use std::collections::BTreeSet;
 
 use kernel::base::random::Random;
@@ -7,12 +10,12 @@ use kernel::machine::command::Command;
 use kernel::machine::settings::Settings;
 use kernel::policies::decide::Slot;
 
-use crate::follower::Health;
 use crate::net::NetworkQuality;
 use crate::raft::{Id, Payload};
 use crate::random::Draw as _;
+use crate::real::MembershipChange;
 use crate::supers::ProcessState;
-use crate::world::{Event, ProcessId, World};
+use crate::world::{Event, World};
 use crate::{MS, Micros, Options, S, Scenario};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -32,7 +35,7 @@ pub enum FaultKind {
     BadNetwork,
     /// A super's disk is slow.
     SlowDisk,
-    /// A super's clock jumps.
+    /// The clocks of a super and of a follower jump, forward or back.
     Clock,
     /// A super is added or removed.
     Group,
@@ -44,10 +47,22 @@ pub enum FaultKind {
     Path,
     /// A policy is replaced.
     Swap,
+    /// A follower restarts at once: after a goodbye, or after it was killed.
+    Restart,
+    /// An owner declares a maintenance window, and switches the follower off during it.
+    Maintenance,
+    /// A follower restarts with a flipped bit in one of its files.
+    DamagedFile,
+    /// A super restarts with a flipped bit in its state or its log, and is replaced later. Only with the real Raft.
+    DamagedStore,
+    /// All supers are killed, and start again. In half of the cases, one starts with a wrong clock.
+    Outage,
+    /// A super's address drops the packets of all followers, while the other supers reach it.
+    DroppedPackets,
 }
 
 impl FaultKind {
-    pub const ALL: [Self; 13] = [
+    pub const ALL: [Self; 19] = [
         Self::Kill,
         Self::Power,
         Self::Pause,
@@ -61,6 +76,12 @@ impl FaultKind {
         Self::Unresponsive,
         Self::Path,
         Self::Swap,
+        Self::Restart,
+        Self::Maintenance,
+        Self::DamagedFile,
+        Self::DamagedStore,
+        Self::Outage,
+        Self::DroppedPackets,
     ];
 
     /// Name of the counter for this kind.
@@ -80,12 +101,21 @@ impl FaultKind {
             Self::Unresponsive => "unresponsive followers",
             Self::Path => "path cuts",
             Self::Swap => "policy swaps",
+            Self::Restart => "restarts of followers",
+            Self::Maintenance => "maintenance",
+            Self::DamagedFile => "damaged files",
+            Self::DamagedStore => "damaged stores",
+            Self::Outage => "outages",
+            Self::DroppedPackets => "addresses that drop packets",
         }
     }
 
     /// Whether this kind affects only followers.
     const fn affects_followers(self) -> bool {
-        matches!(self, Self::Death | Self::Unresponsive | Self::Path)
+        matches!(
+            self,
+            Self::Death | Self::Unresponsive | Self::Path | Self::Restart | Self::Maintenance | Self::DamagedFile
+        )
     }
 }
 
@@ -113,6 +143,8 @@ pub(crate) struct Plan {
     pub(crate) faults_end_us: Micros,
     /// Length of the last part of the run, without faults, in which the cluster must recover.
     pub(crate) recovery_us: Micros,
+    /// Offset of all supers' clocks when the cluster is created, ms. They are set right later.
+    pub(crate) first_offset_ms: i64,
     kinds: Vec<FaultKind>,
     /// Mean time between two faults of a kind that affects followers. Faults of supers are less frequent.
     gap_us: Micros,
@@ -134,7 +166,7 @@ impl Plan {
             }
         }
         match options.scenario {
-            Scenario::Randomized => {}
+            Scenario::Randomized => kinds.retain(|kind| *kind != FaultKind::DamagedStore),
             Scenario::Paths | Scenario::ShortRounds => {
                 kinds.clear();
                 followers = 100;
@@ -148,6 +180,11 @@ impl Plan {
                 followers = random.between(6, 16) as usize;
                 default_length_us = 380 * S;
                 gap_us = random.one_of(&[1, 2, 4]) * interval_us;
+            }
+            Scenario::Failovers => {
+                kinds = vec![FaultKind::Power, FaultKind::Pause];
+                (supers, followers, interval_us, gap_us) = (5, 20, S, S);
+                default_length_us = 200 * S;
             }
             Scenario::Long => {
                 kinds = vec![FaultKind::Kill, FaultKind::Power, FaultKind::Group, FaultKind::Swap, FaultKind::Death];
@@ -163,7 +200,11 @@ impl Plan {
             moves_bp: 10_000,
             moves_rounds: 1,
             joins_group_round: 100,
-            observers: if options.scenario.has_bad_paths() { 2 } else { random.one_of(&[1, 2, 2]) },
+            observers: match options.scenario {
+                Scenario::Paths | Scenario::ShortRounds => 2,
+                Scenario::Failovers => 1,
+                Scenario::Randomized | Scenario::Real | Scenario::Long => random.one_of(&[1, 2, 2]),
+            },
             ..Settings::default()
         };
         let length_us = if options.length_us > 0 { options.length_us } else { default_length_us };
@@ -174,6 +215,11 @@ impl Plan {
             settings,
             faults_end_us: length_us.max(40 * interval_us),
             recovery_us: 60 * interval_us,
+            first_offset_ms: if kinds.contains(&FaultKind::Clock) && random.below(3) == 0 {
+                -clocks::wrong_ms(random)
+            } else {
+                0
+            },
             kinds,
             gap_us,
             length_us: random.one_of(&[1, 3, 6, 15]) * interval_us,
@@ -186,6 +232,10 @@ impl World {
         if self.options.scenario.has_bad_paths() {
             self.net.path_lost_bp = 100;
             self.net.path_jitter_us = 200 * MS;
+        }
+        if self.plan.first_offset_ms != 0 {
+            let at_us = self.random.between(10, 60) * self.interval_us;
+            self.schedule(at_us.min(self.plan.faults_end_us), Event::ClocksCorrected);
         }
         for kind in self.plan.kinds.clone() {
             let at_us = 12 * self.interval_us + self.random.duration_around(self.plan.gap_us * 4);
@@ -229,6 +279,8 @@ impl World {
         let kinds =
             self.plan.kinds.iter().filter(|other| other.affects_followers() == kind.affects_followers()).count() as u64;
         let gap_us = self.plan.gap_us * if kind.affects_followers() { 1 } else { 2 + kinds };
+        // No round is settled during an outage, so frequent ones would leave little to check.
+        let gap_us = if kind == FaultKind::Outage { gap_us.max(10 * self.plan.length_us) } else { gap_us };
         let next_us = self.now_us + self.random.duration_around(gap_us);
         self.next_fault(kind, next_us);
         let name = kind.name();
@@ -253,14 +305,28 @@ impl World {
                 });
             }
             FaultKind::SlowDisk => self.supers[usize::from(id)].disk_us = self.random.between(20 * MS, 600 * MS),
-            FaultKind::Clock => {
-                let jump_ms = self.random.below(2 * 3_600_000) as i64 - 3_600_000;
-                self.set_clock(id, jump_ms);
+            FaultKind::Clock => self.jump_clocks(id, at),
+            FaultKind::Outage => {
+                (0..self.supers.len() as Id).for_each(|id| self.crash(id, false, false));
+                if flag {
+                    self.jump_clocks(id, at);
+                }
             }
+            FaultKind::DroppedPackets => self.drop_packets(id, true),
+            FaultKind::DamagedStore if self.supers[usize::from(id)].process_ref().is_some() && self.can_replace(id) => {
+                self.operator.damaged = Some(id);
+                // No power cut: after one, a flipped bit in the last commit looks like an interrupted write.
+                self.crash(id, false, false);
+                self.damage_super(id);
+                self.restart(id);
+            }
+            FaultKind::DamagedStore => return,
             FaultKind::Group => return self.change_group(flag, id),
             FaultKind::Swap => return self.swap_policy(flag),
-            FaultKind::Death => return self.begin_death(fault),
-            FaultKind::Unresponsive => return self.begin_unresponsive(fault),
+            FaultKind::Maintenance => return self.declare_maintenance(at),
+            FaultKind::Death | FaultKind::Unresponsive | FaultKind::Restart | FaultKind::DamagedFile => {
+                return self.begin_process_fault(fault);
+            }
             FaultKind::Path => {
                 self.mark_faulty(at);
                 self.cut_path(at, id, (true, flag), true);
@@ -281,17 +347,24 @@ impl World {
             FaultKind::Partition | FaultKind::OneWay => self.net.cut(&fault.cuts, false),
             FaultKind::BadNetwork => self.net.set_quality(NetworkQuality::default()),
             FaultKind::SlowDisk => self.supers[usize::from(id)].disk_us = 3 * MS,
-            FaultKind::Clock => self.set_clock(id, 0),
-            FaultKind::Group | FaultKind::Swap => {}
-            FaultKind::Death => {
-                self.restart_follower(at);
-                self.followers[at].dead_since_us = None;
-                self.unmark_faulty(at);
+            FaultKind::Clock => self.correct_clocks(id, at),
+            FaultKind::Outage => {
+                (0..self.supers.len() as Id).for_each(|id| self.restart(id));
+                let length_us = self.random.between(2, 10) * self.interval_us;
+                if flag {
+                    // The clock is still wrong for a while.
+                    self.oracle.active_faults += 1;
+                    self.schedule(
+                        self.now_us + length_us,
+                        Event::End(Box::new(Fault { kind: FaultKind::Clock, ..fault })),
+                    );
+                }
             }
-            FaultKind::Unresponsive => {
-                self.followers[at].health = Health::Healthy;
-                self.schedule(self.now_us + 1, Event::Wake { process: ProcessId::Follower(at) });
-                self.unmark_faulty(at);
+            FaultKind::DroppedPackets => self.drop_packets(id, false),
+            FaultKind::DamagedStore => self.request_change(MembershipChange::Remove(id)),
+            FaultKind::Group | FaultKind::Swap | FaultKind::Maintenance => {}
+            FaultKind::Death | FaultKind::Unresponsive | FaultKind::Restart | FaultKind::DamagedFile => {
+                self.end_process_fault(&fault)
             }
             FaultKind::Path => {
                 self.cut_path(at, id, (true, flag), false);
@@ -304,56 +377,13 @@ impl World {
         }
     }
 
-    fn set_clock(&mut self, id: Id, offset_ms: i64) {
-        self.supers[usize::from(id)].clock_offset_ms = offset_ms;
-        if let Some(real) = &self.real {
-            real.set_clock(id, offset_ms);
-        }
+    fn drop_packets(&mut self, id: Id, drops: bool) {
+        (0..self.followers.len()).for_each(|at| self.cut_path(at, id, (true, true), drops));
     }
 
-    /// Marks a follower as faulty. The oracle then does not expect that it is up.
-    fn mark_faulty(&mut self, at: usize) {
-        self.followers[at].fault_count += 1;
-        self.followers[at].healthy_since_us = None;
-    }
-
-    fn unmark_faulty(&mut self, at: usize) {
-        let now_us = self.now_us;
-        let follower = &mut self.followers[at];
-        follower.fault_count -= 1;
-        if follower.fault_count == 0 {
-            follower.healthy_since_us = Some(now_us);
-        }
-    }
-
-    fn begin_death(&mut self, fault: Fault) {
-        let at = fault.follower;
-        if self.followers[at].health != Health::Healthy {
-            return;
-        }
-        self.mark_faulty(at);
-        self.stop_follower(at, fault.flag);
-        self.followers[at].dead_since_us = Some(self.now_us);
-        // One in four deaths is permanent.
-        let forever = self.random.below(4) == 0;
-        if !forever {
-            let length_us = fault.length_us + self.random.below(12) * self.interval_us;
-            let end_us = (self.now_us + length_us).min(self.plan.faults_end_us);
-            self.schedule(end_us, Event::End(Box::new(fault)));
-        }
-    }
-
-    fn begin_unresponsive(&mut self, fault: Fault) {
-        let (at, end_us) = (fault.follower, self.now_us + fault.length_us);
-        if self.followers[at].health != Health::Healthy {
-            return;
-        }
-        self.mark_faulty(at);
-        self.followers[at].health = if fault.flag { Health::Paused } else { Health::Flaky };
-        if fault.flag {
-            self.followers[at].due_us = end_us;
-        }
-        self.schedule(end_us, Event::End(Box::new(fault)));
+    /// Whether a slow disk or a bad network may delay the commit of a join.
+    pub(crate) fn has_slow_supers(&self) -> bool {
+        self.net.has_bad_quality() || self.supers.iter().any(|sup| sup.disk_us > 3 * MS)
     }
 
     /// The leader with the highest term, if there is one.

@@ -1,0 +1,116 @@
+//! The promises to owners: a member gets no strike that it does not deserve, and is paid while it answers.
+
+use kernel::base::id::NodeId;
+use kernel::base::standing::Standing;
+use kernel::machine::command::Command;
+use kernel::machine::outcome::{ClusterEvent, Outcome, RoundRecord};
+use kernel::members::QueueState;
+use kernel::members::owner::OwnerChange;
+use kernel::round::Presence;
+
+use super::rounds::MemberInRound;
+use crate::follower::Goodbye;
+use crate::supers::START_MS;
+use crate::world::World;
+use crate::{MS, Micros, S};
+
+/// Number of round intervals after which a follower has recovered from any fault, including the longest reconnection
+/// delay.
+const FOLLOWER_RECOVERY: u64 = 8;
+/// Time in which a restarted follower attaches, even if the addresses of some supers drop packets.
+const RESTART_US: Micros = 2 * S;
+/// Number of round intervals after which supers have noticed that one of them has failed.
+const FAILURE_NOTICED: u64 = 4;
+
+impl World {
+    /// Whether a follower had recovered from all its faults at this time, and has had none since.
+    pub(crate) fn is_healthy(&self, at: usize, at_us: Micros) -> bool {
+        let since_us = self.followers[at].healthy_since_us;
+        since_us.is_some_and(|since_us| since_us + FOLLOWER_RECOVERY * self.interval_us < at_us)
+    }
+
+    /// Records the goodbyes and maintenance windows that the cluster has accepted.
+    pub(super) fn record_promises(&mut self, command: &Command, outcome: &Outcome) {
+        if let Command::Leave(leave) = command
+            && self.oracle.state.members[&leave.node].hot.queue_state == QueueState::Leaving
+            && let Some(goodbye @ Goodbye::Sent) = &mut self.followers[self.oracle.followers[&leave.node]].goodbye
+        {
+            *goodbye = Goodbye::Accepted;
+            self.count("goodbyes accepted");
+        }
+        for event in &outcome.events {
+            if let ClusterEvent::Owner { node, change: OwnerChange::MaintenanceDeclared(window), .. } = event {
+                self.plan_maintenance(self.oracle.followers[node], *window);
+            }
+        }
+    }
+
+    /// Checks the reasons, other than its health, for which a member must get no strike.
+    pub(super) fn check_strike(&mut self, at: usize, row: &MemberInRound, record: &RoundRecord, opened_us: Micros) {
+        if row.presence != Presence::Down || !row.trusted {
+            return;
+        }
+        let (follower, round) = (&self.followers[at], record.round);
+        let has_strike = self.oracle.state.members[&row.node].hot.strikes > row.strikes;
+        if follower.goodbye == Some(Goodbye::Accepted) && has_strike {
+            self.oracle.report_violation(format!("follower {at} said goodbye, and got a strike in round {round}"));
+        }
+        let is_stable = |restarted_us| {
+            self.oracle.last_fault_us + FAILURE_NOTICED * self.interval_us < restarted_us && !self.has_slow_supers()
+        };
+        if let Some(restarted_us) = follower.restarted_us.filter(|at_us| is_stable(*at_us))
+            && restarted_us + RESTART_US < opened_us
+        {
+            let ms = (opened_us - restarted_us) / MS;
+            let violation = format!("follower {at} is down in round {round}, which began {ms} ms after its restart");
+            self.oracle.report_violation(violation);
+        }
+        let (opened_ms, now_ms) = (START_MS + opened_us / MS, self.true_ms());
+        if follower.window.is_some_and(|window| window.start_ms <= opened_ms && now_ms < window.end_ms) {
+            self.count("down in maintenance");
+            if has_strike && self.has_right_clocks() {
+                let off_ms = record.now_ms as i64 - now_ms as i64;
+                self.oracle.report_violation(format!(
+                    "follower {at} got a strike in round {round}, inside its maintenance window; the cluster's time is \
+                     off by {off_ms} ms"
+                ));
+            }
+        }
+    }
+
+    /// Checks that an answer ends a suspension, as the ban policy decides. A member that has left is not judged.
+    pub(super) fn check_suspension(&mut self, at: usize, row: &MemberInRound, record: &RoundRecord) {
+        let has_left = self.oracle.state.members[&row.node].hot.queue_state.is_out();
+        if row.presence != Presence::Up || row.standing != Standing::Suspended || has_left {
+            return;
+        }
+        self.count(if row.trusted { "suspended and up" } else { "suspended and up in a suspect round" });
+        if row.points == 0 {
+            let round = record.round;
+            self.oracle.report_violation(format!("follower {at} answered in round {round}, but stays suspended"));
+        }
+    }
+
+    /// Checks that each healthy follower is in the queue, unless it was banned a short time ago. It cannot be paid
+    /// otherwise.
+    pub(super) fn check_queue(&mut self, record: &RoundRecord, opened_us: Micros, is_undisturbed: bool) {
+        let (state, round) = (&self.oracle.state, record.round);
+        let is_banned = |node: &NodeId| {
+            state.members.get(node).is_some_and(|member| member.ban(round).is_some_and(|ban| ban.until >= round))
+        };
+        let mut missing = None;
+        for (at, follower) in self.followers.iter().enumerate() {
+            if is_banned(&follower.node) {
+                self.oracle.banned.insert(at, round);
+            }
+            let may_be_out = self.oracle.banned.get(&at).is_some_and(|last| round.since(*last) <= FOLLOWER_RECOVERY);
+            let is_expected = is_undisturbed && !may_be_out && self.is_healthy(at, opened_us);
+            if is_expected && !self.oracle.queued.contains_key(&follower.node) {
+                missing = Some(at);
+            }
+        }
+        if let Some(at) = missing {
+            self.oracle.report_violation(format!("follower {at} is healthy, but not in the queue after round {round}"));
+        }
+    }
+}
