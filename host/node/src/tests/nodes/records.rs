@@ -236,12 +236,15 @@ async fn a_collector_that_signs_conflicting_roots_is_removed() {
     let leader = cluster.leader().await;
     // As the collector, the validator signs a wrong root. When another validator collects, it signs the correct one.
     // The two signatures prove the equivocation.
-    let mut number = 0;
-    while leader.read(|state| state.validators.get(&liar).is_some()) {
-        wait_until_stored(&follower, submit(&follower, &format!("{number}")).await.0).await;
-        number += 1;
-        assert!(number < 100, "the equivocation was not reported");
-    }
+    // A collector stops at a quorum, so it sees the second signature only if that is not the last to arrive.
+    let reported = timeout(HANG, async {
+        let mut number = 0;
+        while leader.read(|state| state.validators.get(&liar).is_some()) {
+            wait_until_stored(&follower, submit(&follower, &format!("{number}")).await.0).await;
+            number += 1;
+        }
+    });
+    reported.await.expect("the equivocation was not reported");
     let left: Vec<NodeId> = leader.read(|state| state.validators.set.iter().map(|validator| validator.node).collect());
     assert_eq!(left.len(), 3, "only one validator was removed: {left:?}");
     wait_until_stored(&follower, submit(&follower, "after").await.0).await;
