@@ -33,6 +33,9 @@ pub const REFRESH_INTERVAL: Duration = Duration::from_secs(600);
 const FIRST_RETRY_DELAY: Duration = Duration::from_millis(250);
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(15);
 
+/// Each node that was asked, with its error.
+pub type FetchErrors<'a> = Vec<(&'a PeerAddress, FetchError)>;
+
 /// Why a node got no new directory.
 #[derive(Debug, thiserror::Error)]
 pub enum FetchError {
@@ -152,7 +155,7 @@ impl DirectoryCache {
     pub fn fetch_from_any<'a>(
         &'a self,
         nodes: &'a [PeerAddress],
-    ) -> BoxFuture<'a, Result<Arc<Directory>, Vec<(&'a PeerAddress, FetchError)>>> {
+    ) -> BoxFuture<'a, Result<Arc<Directory>, FetchErrors<'a>>> {
         let fetches = nodes.iter().map(|to| self.fetch_from(to).map_err(move |error| (to, error)));
         Box::pin(first_success(fetches.collect()))
     }

@@ -49,7 +49,7 @@ impl LogWriter {
 
     /// If the log is systemd's journal, each line begins with its priority, so that `journalctl -p warning` finds it.
     #[must_use]
-    pub fn to_journal(self, is_journal: bool) -> Self {
+    pub fn with_priorities(self, is_journal: bool) -> Self {
         Self { is_journal, ..self }
     }
 
@@ -164,7 +164,7 @@ mod tests {
             let (allow_line, permits) = std::sync::mpsc::channel();
             drop(allow_line);
             let (written_lines, lines) = std::sync::mpsc::channel();
-            let writer = LogWriter::start(Slow(permits, written_lines)).unwrap().to_journal(is_journal);
+            let writer = LogWriter::start(Slow(permits, written_lines)).unwrap().with_priorities(is_journal);
             let subscriber = tracing_subscriber::fmt().without_time().with_ansi(false).with_writer(writer).finish();
             tracing::subscriber::with_default(subscriber, || tracing::warn!("late"));
             let line = String::from_utf8(lines.recv().unwrap()).unwrap();

@@ -50,7 +50,7 @@ impl Logs {
         let flush_guard = LogFlushGuard(writer.clone());
         let builder = tracing_subscriber::fmt()
             .with_env_filter(filter)
-            .with_writer(writer.to_journal(is_journal()))
+            .with_writer(writer.with_priorities(is_journal()))
             .with_ansi(colours)
             // By default, a line that cannot be written is reported with `eprintln!`, which can panic.
             .log_internal_errors(false);

@@ -90,13 +90,15 @@ fn fill_records(disk: &Disk) -> Records {
     records
 }
 
+/// A key and its value.
+type Row = (Vec<u8>, Vec<u8>);
 /// The rows of each table.
-type Rows = BTreeMap<String, Vec<(Vec<u8>, Vec<u8>)>>;
+type Rows = BTreeMap<String, Vec<Row>>;
 
 fn read_all(database: &Database) -> Result<Rows, StoreError> {
     fn read<K: redb::Key + 'static, V: redb::Value + 'static>(
         table: &redb::ReadOnlyTable<K, V>,
-    ) -> Result<Vec<(Vec<u8>, Vec<u8>)>, redb::StorageError> {
+    ) -> Result<Vec<Row>, redb::StorageError> {
         let mut rows = Vec::new();
         for row in table.iter()? {
             let (key, value) = row?;
