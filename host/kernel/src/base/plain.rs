@@ -3,7 +3,7 @@
 //! Reasons, names and bodies of records are written by one person and read by another. Such a text must not move a
 //! terminal's cursor, begin a line of its own, or reverse the text around it. [`check`] refuses such a text where its
 //! author can still correct it. Stored texts and bodies of records may not have passed that check, so every output
-//! uses [`line`] too, or a function that builds on it.
+//! uses [`line()`] too, or a function that builds on it.
 
 use alloc::borrow::Cow;
 use alloc::format;
@@ -80,7 +80,7 @@ pub fn line(text: &str) -> Cow<'_, str> {
     filter(text, |c| matches!(c, '\n' | '\r' | '\t').then_some(' '))
 }
 
-/// Like [`line`], but for a whole output, whose line breaks and tabs stay. JSON and TOML keep their meaning, because
+/// Like [`line()`], but for a whole output, whose line breaks and tabs stay. JSON and TOML keep their meaning, because
 /// both read the escapes.
 #[must_use]
 pub fn lines(text: &str) -> Cow<'_, str> {
@@ -102,7 +102,7 @@ fn filter(text: &str, replacement: impl Fn(char) -> Option<char>) -> Cow<'_, str
     Cow::Owned(filtered)
 }
 
-/// The [`line`] of a text. If that has more than `max_bytes`, it is cut there, and `…` follows.
+/// The [`line()`] of a text. If that has more than `max_bytes`, it is cut there, and `…` follows.
 #[must_use]
 pub fn shortened(text: &str, max_bytes: usize) -> String {
     let (start, rest) = text.split_at(text.floor_char_boundary(max_bytes));
@@ -113,7 +113,7 @@ pub fn shortened(text: &str, max_bytes: usize) -> String {
     format!("{}…", start.split_at(start.floor_char_boundary(max_bytes)).0)
 }
 
-/// The [`line`] of a text that cannot mention a channel or disguise a link. Chats have no common way to escape their
+/// The [`line()`] of a text that cannot mention a channel or disguise a link. Chats have no common way to escape their
 /// markup, so it becomes full-width characters. `&` is among them, because some chats decode `&#64;` before they look
 /// for mentions.
 #[must_use]
@@ -121,14 +121,14 @@ pub fn for_chat(text: &str) -> String {
     line(text).replace('@', "\u{ff20}").replace('<', "\u{ff1c}").replace('[', "\u{ff3b}").replace('&', "\u{ff06}")
 }
 
-/// The [`line`] of a text that spreadsheet programs show as it is. They would run a text that begins like a formula.
+/// The [`line()`] of a text that spreadsheet programs show as it is. They would run a text that begins like a formula.
 #[must_use]
 pub fn for_spreadsheet(text: &str) -> String {
     let text = line(text);
     if text.trim_start().starts_with(['=', '+', '-', '@']) { format!("'{text}") } else { text.into_owned() }
 }
 
-/// The [`line`] of a text, as content of HTML or as an attribute in double quotes.
+/// The [`line()`] of a text, as content of HTML or as an attribute in double quotes.
 #[must_use]
 pub fn for_html(text: &str) -> String {
     line(text).replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")
