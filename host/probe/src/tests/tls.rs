@@ -1,0 +1,147 @@
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair, date_time_ymd};
+use rustls::pki_types::PrivatePkcs8KeyDer;
+use rustls::version::{TLS12, TLS13};
+use rustls::{ServerConfig, SupportedProtocolVersion};
+use rustls_native_certs::CertificateResult;
+use tokio_rustls::TlsAcceptor;
+
+use super::*;
+
+type Authority = CertifiedIssuer<'static, KeyPair>;
+
+fn authority(name: &str) -> Authority {
+    let mut params = CertificateParams::new(Vec::new()).unwrap();
+    params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    params.distinguished_name.push(DnType::CommonName, name);
+    CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap()
+}
+
+fn trusting(authority: &Authority) -> Prober {
+    let certificate = authority.der().clone();
+    let authorities = Authorities::new(move || {
+        let mut found = CertificateResult::default();
+        found.certs.push(certificate.clone());
+        found
+    });
+    Prober { authorities, ..Prober::new() }
+}
+
+fn valid_for(name: &str) -> CertificateParams {
+    CertificateParams::new(vec![name.to_owned()]).unwrap()
+}
+
+/// Answers an HTTP request with the facts of the handshake, and closes the connection without announcing it.
+async fn serve_tls(
+    certificate: &CertificateParams,
+    issuer: &Authority,
+    version: &'static SupportedProtocolVersion,
+) -> Endpoint {
+    let key = KeyPair::generate().unwrap();
+    let chain = vec![certificate.signed_by(&key, issuer).unwrap().der().clone()];
+    let mut config = ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+        .with_protocol_versions(&[version])
+        .unwrap()
+        .with_no_client_auth()
+        .with_single_cert(chain, PrivatePkcs8KeyDer::from(key.serialize_der()).into())
+        .unwrap();
+    config.alpn_protocols = vec![b"h2".into(), b"http/1.1".into()];
+    let acceptor = TlsAcceptor::from(Arc::new(config));
+    serve(move |stream| {
+        let accepting = acceptor.accept(stream);
+        async move {
+            let mut stream = accepting.await?;
+            read_head(&mut stream).await?;
+            let session = stream.get_ref().1;
+            let protocol = String::from_utf8_lossy(session.alpn_protocol().unwrap_or(b"-"));
+            let facts = format!("{} {protocol} {:?}", session.server_name().unwrap_or("-"), session.handshake_kind());
+            stream.write_all(format!("HTTP/1.0 200 OK\r\n\r\n{facts}").as_bytes()).await?;
+            stream.flush().await
+        }
+    })
+    .await
+}
+
+#[tokio::test]
+async fn every_exchange_has_a_full_handshake_with_the_name_of_the_endpoint() {
+    let authority = authority("ours");
+    let prober = trusting(&authority);
+    for version in [&TLS12, &TLS13] {
+        let mut endpoint = serve_tls(&valid_for("a.example"), &authority, version).await;
+        endpoint.service.name = "a.example".into();
+        for _ in 0..2 {
+            let reply = ask_with(&prober, Transport::Https, &endpoint, &get(100)).await.unwrap();
+            assert_eq!(String::from_utf8(reply.body).unwrap(), "a.example http/1.1 Some(Full)");
+            let reply = ask_with(&prober, Transport::Tls, &endpoint, &send("\r\n\r\n", 100, "")).await.unwrap();
+            assert_eq!(String::from_utf8(reply.body).unwrap(), "HTTP/1.0 200 OK\r\n\r\na.example - Some(Full)");
+        }
+    }
+}
+
+#[tokio::test]
+async fn without_a_name_the_certificate_must_be_for_the_address() {
+    let authority = authority("ours");
+    let endpoint = serve_tls(&valid_for("127.0.0.1"), &authority, &TLS13).await;
+    let reply = ask_with(&trusting(&authority), Transport::Https, &endpoint, &get(100)).await.unwrap();
+    assert_eq!(reply.body, b"- http/1.1 Some(Full)");
+}
+
+#[tokio::test]
+async fn an_invalid_certificate_fails_with_its_cause() {
+    let (ours, other) = (authority("ours"), authority("other"));
+    let (mut expired, mut early) = (valid_for("127.0.0.1"), valid_for("127.0.0.1"));
+    (expired.not_after, early.not_before) = (date_time_ymd(2001, 2, 3), date_time_ymd(4000, 2, 3));
+    for (certificate, issuer, reason) in [
+        (expired, &ours, HostReason::CertificateExpired),
+        (early, &ours, HostReason::CertificateExpired),
+        (valid_for("a.example"), &ours, HostReason::CertificateName),
+        (valid_for("127.0.0.1"), &other, HostReason::CertificateUntrusted),
+    ] {
+        let endpoint = serve_tls(&certificate, issuer, &TLS13).await;
+        assert_eq!(ask_with(&trusting(&ours), Transport::Tls, &endpoint, &send("", 0, "")).await, Err(reason.into()));
+    }
+}
+
+#[tokio::test]
+async fn a_service_without_tls_fails_the_handshake() {
+    let prober = trusting(&authority("ours"));
+    for response in ["", "HTTP/1.1 400 Bad Request\r\n\r\n"] {
+        let endpoint = serve(move |mut stream| async move {
+            stream.read_u8().await?;
+            stream.write_all(response.as_bytes()).await
+        });
+        let reply = ask_with(&prober, Transport::Https, &endpoint.await, &get(0)).await;
+        assert_eq!(reply, Err(HostReason::Tls.into()), "{response}");
+    }
+    let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    assert_timeout(&prober, Transport::Https, &endpoint(&silent.local_addr().unwrap().to_string()), &get(0)).await;
+}
+
+#[tokio::test]
+async fn without_authorities_only_exchanges_over_tls_are_void() {
+    let reads = Arc::new(AtomicUsize::new(0));
+    let counter = Arc::clone(&reads);
+    let authorities = Authorities::new(move || {
+        counter.fetch_add(1, Ordering::Relaxed);
+        CertificateResult::default()
+    });
+    let prober = Prober { authorities, ..Prober::new() };
+    let endpoint = answering("HTTP/1.1 200 OK\r\n\r\n").await;
+    assert!(ask_with(&prober, Transport::Http, &endpoint, &get(0)).await.is_ok());
+    assert_eq!(reads.load(Ordering::Relaxed), 0);
+    assert_eq!(ask_with(&prober, Transport::Https, &endpoint, &get(0)).await, Err(HostReason::NoAuthorities.into()));
+}
+
+#[tokio::test]
+async fn authorities_are_not_used_if_some_could_not_be_read_for_lack_of_descriptors() {
+    let certificate = authority("ours").der().clone();
+    let authorities = Authorities::new(move || {
+        let mut found = CertificateResult::default();
+        found.certs.push(certificate.clone());
+        let kind = rustls_native_certs::ErrorKind::Io { inner: rustix::io::Errno::MFILE.into(), path: "a.pem".into() };
+        found.errors.push(rustls_native_certs::Error { context: "reading", kind });
+        found
+    });
+    assert_eq!(authorities.config(Transport::Tls).await.unwrap_err(), HostReason::Busy);
+}

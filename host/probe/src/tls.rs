@@ -1,0 +1,147 @@
+//! TLS with the authorities of this machine, and a full verification of the certificate in every exchange.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use std::{env, fmt, fs};
+
+use kernel::checks::exchange::Transport;
+use kernel::checks::result::HostReason;
+use kernel::checks::service::Endpoint;
+use rustls::client::Resumption;
+use rustls::crypto::ring;
+use rustls::pki_types::ServerName;
+use rustls::{CertificateError, ClientConfig, Error, RootCertStore};
+use rustls_native_certs::{CertificateResult, ErrorKind};
+use tokio::sync::Mutex;
+use tokio_rustls::TlsConnector;
+use tokio_rustls::client::TlsStream;
+
+use crate::errors::{is_exhaustion, stream_reason};
+use crate::stream::LimitedStream;
+
+/// The bytes that a service may send for TLS itself: the longest handshake that rustls accepts, and a further record.
+pub(crate) const OVERHEAD_BYTES: u64 = 96 << 10;
+/// Most bytes of SSL_CERT_FILE. All public authorities together need less than 1 MiB.
+const AUTHORITIES_BYTES: u64 = 16 << 20;
+/// A super runs for months, and must learn of new authorities when the system is updated.
+const RELOAD_AFTER: Duration = Duration::from_secs(3_600);
+const RETRY_AFTER: Duration = Duration::from_secs(5);
+
+/// The certificate authorities, which are read when they are first needed.
+#[derive(Clone)]
+pub(crate) struct Authorities {
+    read: Arc<dyn Fn() -> CertificateResult + Send + Sync>,
+    loaded: Arc<Mutex<Option<Loaded>>>,
+}
+
+struct Loaded {
+    configs: Result<Configs, HostReason>,
+    expires: Instant,
+}
+
+struct Configs {
+    https: Arc<ClientConfig>,
+    tls: Arc<ClientConfig>,
+}
+
+impl Default for Authorities {
+    fn default() -> Self {
+        Self::new(read_system_authorities)
+    }
+}
+
+impl fmt::Debug for Authorities {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Authorities").finish_non_exhaustive()
+    }
+}
+
+impl Authorities {
+    pub(crate) fn new(read: impl Fn() -> CertificateResult + Send + Sync + 'static) -> Self {
+        Self { read: Arc::new(read), loaded: Arc::default() }
+    }
+
+    pub(crate) async fn config(&self, transport: Transport) -> Result<Arc<ClientConfig>, HostReason> {
+        let mut loaded = Arc::clone(&self.loaded).lock_owned().await;
+        if loaded.as_ref().is_none_or(|loaded| loaded.expires <= Instant::now()) {
+            let read = Arc::clone(&self.read);
+            // The thread owns the lock, so a slow disk occupies one thread even if the exchanges give up.
+            let loading = tokio::task::spawn_blocking(move || {
+                let configs = build_configs(read());
+                let expires = Instant::now() + if configs.is_ok() { RELOAD_AFTER } else { RETRY_AFTER };
+                *loaded = Some(Loaded { configs, expires });
+                loaded
+            });
+            loaded = loading.await.map_err(|_| HostReason::Busy)?;
+        }
+        let configs = loaded.as_ref().ok_or(HostReason::Busy)?.configs.as_ref().map_err(|reason| *reason)?;
+        Ok(Arc::clone(if transport.is_http() { &configs.https } else { &configs.tls }))
+    }
+}
+
+fn read_system_authorities() -> CertificateResult {
+    // The library would read SSL_CERT_FILE without a limit.
+    let file = env::var_os("SSL_CERT_FILE").and_then(|file| fs::metadata(file).ok());
+    if file.is_some_and(|file| !file.is_file() || file.len() > AUTHORITIES_BYTES) {
+        return CertificateResult::default();
+    }
+    rustls_native_certs::load_native_certs()
+}
+
+fn build_configs(found: CertificateResult) -> Result<Configs, HostReason> {
+    // With only some of the authorities, good certificates would fail.
+    if found.errors.iter().any(|error| matches!(&error.kind, ErrorKind::Io { inner, .. } if is_exhaustion(inner))) {
+        return Err(HostReason::Busy);
+    }
+    let mut roots = RootCertStore::empty();
+    roots.add_parsable_certificates(found.certs);
+    if roots.is_empty() {
+        return Err(HostReason::NoAuthorities);
+    }
+    let mut tls = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
+        .with_safe_default_protocol_versions()
+        .map_err(|_| HostReason::NoAuthorities)?
+        .with_root_certificates(roots)
+        .with_no_client_auth();
+    // A resumed session has no certificate, and would hide one that has expired.
+    tls.resumption = Resumption::disabled();
+    let mut https = tls.clone();
+    https.alpn_protocols = vec![b"http/1.1".to_vec()];
+    Ok(Configs { https: Arc::new(https), tls: Arc::new(tls) })
+}
+
+/// The certificate must be for the endpoint's name, or for `ip` if it has none.
+pub(crate) async fn connect(
+    config: Arc<ClientConfig>,
+    endpoint: &Endpoint,
+    ip: IpAddr,
+    stream: LimitedStream,
+) -> Result<TlsStream<LimitedStream>, HostReason> {
+    let name = match endpoint.server_name() {
+        Some(name) => ServerName::try_from(name.to_owned()).map_err(|_| HostReason::CertificateName)?,
+        None => ip.into(),
+    };
+    TlsConnector::from(config).connect(name, stream).await.map_err(|error| {
+        let reason = stream_reason(&error, HostReason::Tls);
+        if reason == HostReason::Closed { HostReason::Tls } else { reason }
+    })
+}
+
+pub(crate) fn reason(error: &Error) -> HostReason {
+    use CertificateError as Problem;
+    let Error::InvalidCertificate(problem) = error else {
+        let is_own = matches!(error, Error::FailedToGetCurrentTime | Error::FailedToGetRandomBytes);
+        return if is_own { HostReason::Busy } else { HostReason::Tls };
+    };
+    if matches!(
+        problem,
+        Problem::Expired | Problem::ExpiredContext { .. } | Problem::NotValidYet | Problem::NotValidYetContext { .. }
+    ) {
+        HostReason::CertificateExpired
+    } else if matches!(problem, Problem::NotValidForName | Problem::NotValidForNameContext { .. }) {
+        HostReason::CertificateName
+    } else {
+        HostReason::CertificateUntrusted
+    }
+}
