@@ -90,7 +90,7 @@ pub(crate) struct Inner {
     pub(crate) create_cluster: Option<CreateCluster>,
     /// Held during a membership change: only one runs at a time.
     pub(crate) change_lock: tokio::sync::Mutex<()>,
-    /// The change that took `change_lock` last, with its target.
+    /// The change that took `change_lock` last, with its target; `None` for a transfer of leadership.
     pub(crate) latest_change: Mutex<Option<(MembershipChange, Option<u64>)>>,
     /// Whether the disk of this replica has stopped answering.
     pub(crate) is_disk_stalled: AtomicBool,

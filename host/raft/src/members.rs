@@ -175,8 +175,10 @@ impl Inner {
         }
         let attempt = Some((request.change.clone(), request.target));
         let Ok(_guard) = inner.change_lock.try_lock() else {
-            if *inner.latest_change.lock().unwrap_or_else(PoisonError::into_inner) == attempt {
-                // An earlier attempt is still running. The caller retries after it, and then finds its result.
+            let running = inner.latest_change.lock().unwrap_or_else(PoisonError::into_inner).clone();
+            if running.is_none() || running == attempt {
+                // A transfer of leadership or an earlier attempt is still running. The caller retries after it, and then
+                // finds the new leader or its result.
                 drop(inner.change_lock.lock().await);
                 return LeaderAnswer::NotLeader(None);
             }
@@ -237,6 +239,25 @@ impl Editor<'_> {
         status::members(self.inner, self.core, &self.metrics())
     }
 
+    /// The members, once this leader can know which of them answer. A new leader has no answers yet, and would take all
+    /// others for unreachable.
+    async fn heard_members(&self) -> Result<Vec<Member>, ChangeError> {
+        let (mut metrics, deadline) = (self.core.raft.metrics(), Instant::now() + self.inner.timing.election_max);
+        loop {
+            let now = metrics.borrow_and_update().clone();
+            if !now.state.is_leader() {
+                return Err(GroupError::NoLeader.into());
+            }
+            let members = status::members(self.inner, self.core, &now);
+            if members.iter().all(|member| member.since_answer.is_some()) || Instant::now() >= deadline {
+                return Ok(members);
+            }
+            if let Ok(Err(_)) = timeout_at(deadline, metrics.changed()).await {
+                return Err(GroupError::Stopped.into());
+            }
+        }
+    }
+
     fn check_unchanged(&self, expected_index: Option<u64>) -> Result<(), ChangeError> {
         let now = status::membership_index(&self.metrics()).0;
         match expected_index {
@@ -248,7 +269,7 @@ impl Editor<'_> {
     }
 
     async fn add(&self, key: NodeId, address: String) -> Result<u64, ChangeError> {
-        let members = self.members();
+        let members = self.heard_members().await?;
         let mut why = String::new();
         // Of two replicas with one key, the newer one is more likely to have moved.
         for member in members.iter().rev().filter(|member| member.key == key && member.address != address) {
@@ -300,7 +321,7 @@ impl Editor<'_> {
         self.wait_until_stable(learner.replica).await?;
         let id = learner.replica;
         // Which members answer may have changed during the wait.
-        let members = self.members();
+        let members = self.heard_members().await?;
         let before: Vec<&Member> = members.iter().filter(|member| member.voter).collect();
         let after: Vec<&Member> = members.iter().filter(|member| member.voter || member.replica == id).collect();
         check_majority(&before, &after)?;
@@ -351,7 +372,7 @@ impl Editor<'_> {
     }
 
     async fn remove(&self, key: NodeId) -> Result<u64, ChangeError> {
-        let members = self.members();
+        let members = self.heard_members().await?;
         let Some(member) = members.iter().find(|member| member.key == key) else {
             return refuse("unknown_member", format!("{key} is not a member of the group"));
         };

@@ -3,6 +3,7 @@
 //! Once openraft's leader has asked another replica to lead, it accepts no commands and sends no heartbeats, even if
 //! the transfer fails. After a failed transfer this leader therefore starts a new term.
 
+use std::sync::PoisonError;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
@@ -33,6 +34,7 @@ impl Group {
             let Ok(_guard) = self.inner.change_lock.try_lock() else {
                 return refuse("busy", "a change of the group is under way; retry when it is done".into());
             };
+            *self.inner.latest_change.lock().unwrap_or_else(PoisonError::into_inner) = None;
             self.inner.transfer_leadership(core, to, Instant::now() + TRANSFER_TIMEOUT).await
         })
     }

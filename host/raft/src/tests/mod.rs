@@ -83,5 +83,6 @@ fn join(number: u64) -> Command {
         port: 7_000,
         rest: None,
         now_ms: 1_700_000_000_000 + number,
+        service: None,
     })
 }

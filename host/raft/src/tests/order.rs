@@ -156,6 +156,7 @@ fn settle(round: u64) -> Command {
         return_requests: Bits::zeros(0),
         seats: Vec::new(),
         guard_result: GuardResult::default(),
+        checks: None,
     };
     Command::Settle(Box::new(Settle {
         round,

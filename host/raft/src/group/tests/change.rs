@@ -269,6 +269,18 @@ async fn a_leader_that_is_removed_transfers_leadership() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_removal_waits_for_a_transfer_of_leadership_and_for_the_new_leaders_first_answers() {
+    for by in [0, 1] {
+        let (_network, mut nodes) = group(2).await;
+        let removed_id = nodes[0].group.replica().unwrap();
+        let both =
+            async { tokio::join!(biased; nodes[0].group.transfer_leadership(None), nodes[by].group.remove(key(0))) };
+        assert_eq!(in_time(both).await, (Ok(key(1)), Ok(removed_id)));
+        assert_left_group(&nodes.remove(0), &nodes).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_leader_that_left_the_group_stops_proposing() {
     let (_network, mut nodes) = group(3).await;
     let own_id = nodes[0].group.replica().unwrap();

@@ -57,6 +57,7 @@ pub(crate) fn join(n: u16) -> Command {
         port: 7_000,
         rest: None,
         now_ms: 1,
+        service: None,
     })
 }
 
