@@ -9,7 +9,7 @@
 //! 1. [`base`] has the basic types.
 //! 2. [`machine`] has the commands of the replicated log, the state, and `State::apply`.
 //! 3. `apply` calls the rules of each subject: [`members`], [`supers`], [`settlement`], [`points`], [`policies`],
-//!    [`operator`] and [`records`]. Each of them adds rows and methods to `State`, so they import each other.
+//!    [`operator`], [`checks`] and [`records`]. Each of them adds rows and methods to `State`, so they import each other.
 //! 4. [`round`] is what happens before a settlement, in memory only.
 //! 5. [`replay`] applies commands to a second state, for audits, shadows and backtests.
 //!
@@ -30,6 +30,7 @@
 extern crate alloc;
 
 pub mod base;
+pub mod checks;
 pub mod machine;
 pub mod members;
 pub mod operator;

@@ -12,6 +12,7 @@ use minicbor::{Decode, Encode};
 use crate::base::id::{Digest, Genesis, MemberNumber, NodeId, ProtocolVersion, RoundId};
 use crate::base::standing::Standing;
 use crate::base::units::Points;
+use crate::checks::service::ServiceData;
 use crate::machine::command::{Amount, Ip, Join};
 use crate::machine::outcome::{Claimed, Rejection};
 use crate::members::owner::OwnerData;
@@ -133,6 +134,12 @@ pub struct Profile {
     /// rounds that were open at that time. Always `None` below feature level 5.
     #[n(18)]
     pub returned_at: Option<RoundId>,
+    /// `None` if it has declared no service and no endpoint is approved, as always below feature level 5.
+    #[n(19)]
+    pub service: Option<Box<ServiceData>>,
+    /// Set if it answered in its last round, and was not up because of its check: the first round of that series.
+    #[n(20)]
+    pub without_service_since: Option<RoundId>,
 }
 
 /// The last claim of a node. Its answer is stored, so that a retry gets the same one.
@@ -287,6 +294,13 @@ impl Member {
     #[must_use]
     pub fn new(profile: Profile) -> Self {
         Self { profile: profile.into(), hot: Hot::default() }
+    }
+
+    /// Whether it answered a ping in the last settled round. An enforced check can still make it down or unknown.
+    #[must_use]
+    pub fn has_answered(&self) -> bool {
+        self.hot.queue_state.is_queued()
+            && (self.hot.presence == Presence::Up || self.profile.without_service_since.is_some())
     }
 
     /// Whether the member said goodbye and came back after the settlement of `base`, or later. A round that opened with

@@ -211,7 +211,7 @@ impl State {
     }
 
     pub(crate) fn adjust_time(&mut self, adjust: &AdjustTime, fx: &mut Effects) -> Result<Reply, Rejection> {
-        self.require_time_corrections()?;
+        self.require_level(FeatureLevel::FIVE)?;
         if adjust.after != self.meta.time_changed_at() || adjust.clocks.differing_ms.len() > usize::from(SEATS) {
             return Err(Rejection::Malformed { what: "the adjustment of the time: it is outdated or invalid".into() });
         }
@@ -240,7 +240,7 @@ impl State {
         decision: Decision<'_>,
         fx: &mut Effects,
     ) -> Result<Reply, Rejection> {
-        self.require_time_corrections()?;
+        self.require_level(FeatureLevel::FIVE)?;
         let from_ms = decision.now_ms;
         let refuse = |why: &str| Err(Rejection::Malformed { what: format!("the time: {why}") });
         let Some(majority_ms) = self.meta.majority_offset_ms() else {
@@ -261,7 +261,7 @@ impl State {
 
     /// Confirms all jumps, because an operator has checked that the time is right.
     pub(crate) fn confirm_time(&mut self, decision: Decision<'_>, fx: &mut Effects) -> Result<Reply, Rejection> {
-        self.require_time_corrections()?;
+        self.require_level(FeatureLevel::FIVE)?;
         if self.meta.majority_offset_ms().is_some() {
             let what = "the time: it is ahead of the supers' clocks; set the clocks, or rewind the time";
             return Err(Rejection::Malformed { what: what.into() });
@@ -272,13 +272,6 @@ impl State {
             decision.log_change(SUBJECT.into(), "unconfirmed".into(), "confirmed".into(), fx);
         }
         Ok(Reply::Changed { count })
-    }
-
-    fn require_time_corrections(&self) -> Result<(), Rejection> {
-        if self.has_level(FeatureLevel::FIVE) {
-            return Ok(());
-        }
-        Err(Rejection::Malformed { what: "the request: it needs feature level 5".into() })
     }
 
     fn correct_time(&mut self, fx: &Effects) -> &mut TimeCorrections {

@@ -23,6 +23,7 @@ use crate::pb::refusal::Why;
 use crate::pb::to_follower::What as SuperWhat;
 use crate::raft::ADDRESS_BYTES;
 
+pub mod checks;
 mod policies;
 
 /// Maximum length of `id#genesis`: 32 characters, `#`, 32 hex digits.
@@ -80,6 +81,7 @@ fn read_hello(hello: pb::Hello) -> Result<Hello, Malformed> {
         )?,
         port: read_port(hello.port)?,
         rest: rest.transpose()?,
+        service: hello.service.map(checks::read_service).transpose()?,
     })
 }
 
@@ -120,6 +122,7 @@ fn write_hello(hello: Hello) -> pb::Hello {
         software: hello.software,
         port: hello.port.into(),
         rest: hello.rest,
+        service: hello.service.map(checks::write_service),
     }
 }
 
@@ -297,7 +300,13 @@ fn read_status(own: pb::Own, me: NodeId) -> Result<FollowerStatus, Malformed> {
         wallet: Points(own.wallet),
         until: own.until_round.map(RoundId),
     };
-    Ok(FollowerStatus { status, until_ms: own.until_ms, warning: own.warning.map(check_super_text).transpose()? })
+    let warning = own.warning.map(check_super_text).transpose()?;
+    Ok(FollowerStatus {
+        status,
+        until_ms: own.until_ms,
+        warning,
+        checks: own.checks.map(checks::read_own).transpose()?,
+    })
 }
 
 fn write_status(own: FollowerStatus) -> pb::Own {
@@ -323,6 +332,7 @@ fn write_status(own: FollowerStatus) -> pb::Own {
         until_round: own.status.until.map(|round| round.0),
         until_ms: own.until_ms,
         warning: own.warning.as_deref().map(sanitize_text),
+        checks: own.checks.map(checks::write_own),
     }
 }
 

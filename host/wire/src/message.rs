@@ -4,6 +4,8 @@
 use std::fmt;
 
 use kernel::base::id::{ClusterId, Digest, LogIndex, NodeId, ProtocolVersion, RoundId, Term};
+use kernel::checks::result::CheckOutcome;
+use kernel::checks::service::Service;
 use kernel::machine::outcome::MemberStatus;
 use kernel::members::HelloRejection;
 use kernel::policies::decide::Slot;
@@ -38,6 +40,8 @@ pub struct Hello {
     pub port: u16,
     /// The sender's REST address, as it reports it.
     pub rest: Option<String>,
+    /// The service that supers check; the kernel checks whether it is valid.
+    pub service: Option<Service>,
 }
 
 /// A ping, from a super or from a follower in its turn.
@@ -225,6 +229,29 @@ pub struct FollowerStatus {
     pub until_ms: Option<u64>,
     /// A warning, for example of an approaching suspension.
     pub warning: Option<String>,
+    /// The checks of its service in that round; `None` while checks are off.
+    pub checks: Option<OwnChecks>,
+}
+
+/// The checks of a follower's service in one round.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct OwnChecks {
+    /// Whether a failed check makes the follower down.
+    pub is_enforced: bool,
+    /// One for each super that checked, at most [`SUPERS`].
+    pub lines: Vec<CheckLine>,
+}
+
+/// The result of one super's check, for people.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CheckLine {
+    /// The super's name.
+    pub observer: String,
+    pub outcome: CheckOutcome,
+    /// The reason with value and limit; may be empty.
+    pub text: String,
+    /// Duration of the exchange, µs; 0 = none.
+    pub duration_us: u32,
 }
 
 /// The reason why a message is invalid.

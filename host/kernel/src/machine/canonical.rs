@@ -6,6 +6,8 @@ use minicbor::Encode;
 
 use crate::base::id::Digest;
 use crate::machine::state::State;
+use crate::policies::SlotRow;
+use crate::policies::decide::Slot;
 
 impl State {
     /// The replicated state in a fixed order, a few hundred bytes per member. Components are represented by their
@@ -24,7 +26,9 @@ impl State {
             add(&mut all, &member.hot);
         }
         self.wallets.iter().for_each(|(node, wallet)| add(&mut all, &(*node, wallet)));
-        for slot in &self.slots {
+        // Before the first check is staged, the bytes are those of releases without that slot.
+        let is_stored = |slot: &Slot| *slot != Slot::Check || self.slot(*slot).row != SlotRow::default();
+        for slot in Slot::ALL.into_iter().filter(is_stored).map(|slot| self.slot(slot)) {
             add(&mut all, &slot.row);
             for memory in [&slot.memory, &slot.saved_memory] {
                 memory.blocks.iter().for_each(|(block, bytes)| add(&mut all, &(*block, bytes)));

@@ -4,10 +4,12 @@
 use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::vec::Vec;
+use core::net::IpAddr;
 
 use minicbor::{Decode, Encode};
 
 use crate::base::id::{ClusterId, LogIndex, NodeId, ProtocolVersion, Term};
+use crate::checks::service::Service;
 use crate::machine::features::FeatureLevel;
 use crate::machine::settings::Settings;
 use crate::members::owner::OwnerRequest;
@@ -37,6 +39,25 @@ pub enum Ip {
     /// IPv6.
     #[n(1)]
     V6(#[cbor(n(0), with = "minicbor::bytes")] [u8; 16]),
+}
+
+/// An address of IPv4 that is mapped into IPv6 becomes IPv4.
+impl From<IpAddr> for Ip {
+    fn from(ip: IpAddr) -> Self {
+        match ip.to_canonical() {
+            IpAddr::V4(ip) => Self::V4(ip.octets()),
+            IpAddr::V6(ip) => Self::V6(ip.octets()),
+        }
+    }
+}
+
+impl From<Ip> for IpAddr {
+    fn from(ip: Ip) -> Self {
+        match ip {
+            Ip::V4(bytes) => bytes.into(),
+            Ip::V6(bytes) => bytes.into(),
+        }
+    }
 }
 
 /// One entry of the log.
@@ -204,6 +225,9 @@ pub struct Join {
     /// Time set by the leader, ms since 1970.
     #[n(7)]
     pub now_ms: u64,
+    /// The service that it declares. Ignored below feature level 5.
+    #[n(8)]
+    pub service: Option<Service>,
 }
 
 /// See [`Command::Leave`].

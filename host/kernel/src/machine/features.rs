@@ -70,6 +70,7 @@
 //! - A jump of the cluster's time is stored, delays deletions, protects maintenance, and can be taken back. See
 //!   [`time`](crate::time).
 //! - All texts of operators and owners pass [`plain::check`](crate::base::plain::check).
+//! - Members declare services, and supers check them with the component in a fourth slot. See [`checks`](crate::checks).
 
 use core::fmt;
 
@@ -78,6 +79,7 @@ use minicbor::{Decode, Decoder, Encode, Encoder, decode, encode};
 
 use crate::machine::outcome::{ChangeLogEntry, Rejection, Reply};
 use crate::machine::state::{Effects, State};
+use crate::policies::decide::Slot;
 
 /// A feature level. Rows and commands from before feature levels existed have level 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Default)]
@@ -129,11 +131,36 @@ impl<'b, C> Decode<'b, C> for FeatureLevel {
     }
 }
 
+impl Slot {
+    /// The feature level from which all supers know the slot. Below it, no command may name the slot: a super of an earlier
+    /// release could not decode that command.
+    #[must_use]
+    pub const fn level(self) -> FeatureLevel {
+        match self {
+            Self::Reward | Self::Ban | Self::Signing => FeatureLevel(0),
+            Self::Check => FeatureLevel::FIVE,
+        }
+    }
+}
+
 impl State {
     /// Whether the cluster has reached a feature level.
     #[must_use]
     pub fn has_level(&self, level: FeatureLevel) -> bool {
         self.meta.level >= level
+    }
+
+    /// Refuses a request below a feature level.
+    pub(crate) fn require_level(&self, level: FeatureLevel) -> Result<(), Rejection> {
+        if self.has_level(level) {
+            return Ok(());
+        }
+        Err(Rejection::Malformed { what: alloc::format!("the request: it needs feature level {level}") })
+    }
+
+    /// Refuses a slot that not all supers know yet.
+    pub(crate) fn require_slot(&self, slot: Slot) -> Result<(), Rejection> {
+        self.require_level(slot.level())
     }
 
     /// Raises the feature level. Does nothing if the cluster has reached it already.

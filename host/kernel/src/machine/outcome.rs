@@ -13,6 +13,7 @@ use minicbor::{Decode, Encode};
 use crate::base::id::{Digest, LogIndex, MemberNumber, NodeId, RoundId, Term};
 use crate::base::standing::Standing;
 use crate::base::units::Points;
+use crate::checks::report::CheckedRound;
 use crate::machine::command::Amount;
 use crate::machine::state::Meta;
 use crate::members::owner::OwnerChange;
@@ -219,6 +220,8 @@ pub enum RowWrite {
 pub enum ClusterEvent {
     /// A round was settled.
     Round(Box<RoundRecord>),
+    /// The checks of a round that is being settled. It comes before [`ClusterEvent::Round`].
+    Checked(Arc<CheckedRound>),
     /// A member's standing changed.
     Moved(Box<Move>),
     /// A claim was paid or penalised.

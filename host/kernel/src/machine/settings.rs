@@ -12,6 +12,7 @@ use minicbor::{Decode, Encode};
 
 use crate::base::id::VersionRange;
 use crate::base::limits::REASON_BYTES;
+use crate::checks::CheckMode;
 use crate::policies::decide::LimitSettings;
 
 mod encoding;
@@ -31,8 +32,36 @@ pub struct SettingKey {
     pub default: u64,
     /// Whether the value is written `true` or `false`.
     pub is_bool: bool,
+    /// The names of the values 0, 1 and so on, if the value is written as a word.
+    pub words: &'static [&'static str],
     /// Description in one line.
     pub doc: &'static str,
+}
+
+impl SettingKey {
+    /// A value as people write it.
+    #[must_use]
+    pub fn text(&self, value: u64) -> String {
+        match usize::try_from(value).ok().and_then(|at| self.words.get(at)) {
+            Some(word) => (*word).into(),
+            None if self.is_bool => (value == 1).to_string(),
+            None => value.to_string(),
+        }
+    }
+
+    fn parse(&self, text: &str) -> Result<u64, SettingError> {
+        let expected = |expected: String| SettingError::Type { expected };
+        match (self.words, self.is_bool, text) {
+            ([first @ .., last], ..) => {
+                let number = (0..).zip(self.words).find_map(|(number, word)| (*word == text).then_some(number));
+                number.ok_or_else(|| expected(alloc::format!("{} or {last}", first.join(", "))))
+            }
+            ([], true, "true") => Ok(1),
+            ([], true, "false") => Ok(0),
+            ([], true, _) => Err(expected("true or false".into())),
+            ([], false, _) => text.replace('_', "").parse().map_err(|_| expected("a whole number".into())),
+        }
+    }
 }
 
 macro_rules! settings {
@@ -49,7 +78,7 @@ macro_rules! settings {
         impl Settings {
             /// Every numeric and boolean key.
             pub const KEYS: &'static [SettingKey] = &[
-                $(SettingKey { name: $name, position: $n, min: $min, max: $max, default: $default, is_bool: settings!(@bool $kind), doc: $doc },)*
+                $(SettingKey { name: $name, position: $n, min: $min, max: $max, default: $default, is_bool: settings!(@bool $kind), words: settings!(@words $kind), doc: $doc },)*
             ];
 
             /// The value of a key; `None` if the key is unknown.
@@ -78,8 +107,10 @@ macro_rules! settings {
             }
         }
     };
-    (@bool number) => { false };
     (@bool switch) => { true };
+    (@bool $other:ident) => { false };
+    (@words check_mode) => { &CheckMode::NAMES };
+    (@words $other:ident) => { &[] };
 }
 
 settings! {
@@ -138,6 +169,8 @@ settings! {
     52 prior_failures_milli: "forecast.prior_failures_milli", number, 1, 1_000_000, 175, "failures that each node is assumed to start with, thousandths";
     53 prior_hours_milli: "forecast.prior_hours_milli", number, 1, 1_000_000, 750, "hours up that each node is assumed to start with, thousandths";
     54 maintenance_minutes: "guardrails.maintenance_minutes", number, 0, 10_080, 480, "maintenance that an owner may declare for a member in any 30 days, minutes; 0 = none";
+    55 checks_mode: "checks.mode", check_mode, 0, 2, 0, "what checks of the members' services do: `observe` shows their results, and with `enforce` a member is up only if it passes";
+    56 checks_timeout_ms: "checks.timeout_ms", number, 50, 1_800_000, 0, "time a service has to answer a check, ms; 0 = a quarter of the interval, at most 5,000; at most half the interval";
 }
 
 fn default_versions() -> VersionRange {
@@ -202,13 +235,8 @@ impl Settings {
     /// Every key with its value as text, in the order of the table.
     #[must_use]
     pub fn entries(&self) -> Vec<(&'static str, String)> {
-        let mut all: Vec<_> = Self::KEYS
-            .iter()
-            .map(|key| {
-                let value = self.number(key.name).unwrap_or(key.default);
-                (key.name, if key.is_bool { (value == 1).to_string() } else { value.to_string() })
-            })
-            .collect();
+        let mut all: Vec<_> =
+            Self::KEYS.iter().map(|key| (key.name, key.text(self.number(key.name).unwrap_or(key.default)))).collect();
         all.push((Self::ACCEPT_VERSIONS, self.accept_versions.to_string()));
         all
     }
@@ -255,14 +283,7 @@ impl Settings {
             return Ok(());
         }
         let key = Self::KEYS.iter().find(|key| key.name == name).ok_or_else(|| Self::unknown(name))?;
-        let number = match (key.is_bool, value) {
-            (true, "true") => 1,
-            (true, "false") => 0,
-            (true, _) => return Err(SettingError::Type { expected: "true or false".into() }),
-            (false, _) => {
-                value.replace('_', "").parse().map_err(|_| SettingError::Type { expected: "a whole number".into() })?
-            }
-        };
+        let number = key.parse(value)?;
         // If the default of a key is 0, the value 0 means "derived" or "none", and is valid even if it is below the
         // minimum.
         let derived = number == 0 && key.default == 0;
@@ -280,14 +301,16 @@ impl Settings {
     /// # Errors
     /// [`SettingError::Conflict`] with the two keys and the remedy.
     pub fn check(&self) -> Result<(), SettingError> {
-        if self.ping_timeout_ms > self.interval_ms / 2 {
-            let text = alloc::format!(
-                "round.ping_timeout_ms {} is more than half of round.interval_ms {}; use at most {} or leave it out",
-                self.ping_timeout_ms,
-                self.interval_ms,
-                self.interval_ms / 2
-            );
-            return Err(SettingError::Conflict { text });
+        for (name, ms) in
+            [("round.ping_timeout_ms", self.ping_timeout_ms), ("checks.timeout_ms", self.checks_timeout_ms)]
+        {
+            let (interval_ms, half_ms) = (self.interval_ms, self.interval_ms / 2);
+            if ms > half_ms {
+                let text = alloc::format!(
+                    "{name} {ms} is more than half of round.interval_ms {interval_ms}; use at most {half_ms} or leave it out"
+                );
+                return Err(SettingError::Conflict { text });
+            }
         }
         Ok(())
     }
@@ -306,6 +329,18 @@ impl Settings {
     #[must_use]
     pub fn timeout_ms(&self) -> u64 {
         if self.ping_timeout_ms == 0 { (self.interval_ms / 4).min(2_000) } else { self.ping_timeout_ms }
+    }
+
+    /// The value of `checks.mode`. [`State::check_mode`](crate::machine::state::State::check_mode) is the one that applies.
+    #[must_use]
+    pub const fn check_mode(&self) -> CheckMode {
+        CheckMode::from_number(self.checks_mode)
+    }
+
+    /// The effective time limit of a check, ms. If the setting is 0, this is a quarter of the interval, at most 5 s.
+    #[must_use]
+    pub fn check_timeout_ms(&self) -> u64 {
+        if self.checks_timeout_ms == 0 { (self.interval_ms / 4).min(5_000) } else { self.checks_timeout_ms }
     }
 
     /// The effective length of the longest ban, rounds. If the setting is 0, this is 30 days.

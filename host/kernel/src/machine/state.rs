@@ -383,20 +383,22 @@ impl State {
 
     #[must_use]
     pub fn slot(&self, slot: Slot) -> &SlotState {
-        let [reward, ban, signing] = &self.slots;
+        let [reward, ban, signing, check] = &self.slots;
         match slot {
             Slot::Reward => reward,
             Slot::Ban => ban,
             Slot::Signing => signing,
+            Slot::Check => check,
         }
     }
 
     pub(crate) fn slot_mut(&mut self, slot: Slot) -> &mut SlotState {
-        let [reward, ban, signing] = &mut self.slots;
+        let [reward, ban, signing, check] = &mut self.slots;
         match slot {
             Slot::Reward => reward,
             Slot::Ban => ban,
             Slot::Signing => signing,
+            Slot::Check => check,
         }
     }
 

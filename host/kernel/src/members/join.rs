@@ -14,6 +14,7 @@ use crate::base::limits::{
     FULL_RETRY_ROUNDS, GOODBYE_WINDOW_MS, GOODBYES, HELLOS_ROUND, PONG_ADDRESS_CHARS, REFUSED_WAIT_MS,
 };
 use crate::base::standing::Standing;
+use crate::checks::service::Service;
 use crate::machine::command::{Ip, Join, Leave, ReportOutdated};
 use crate::machine::features::FeatureLevel;
 use crate::machine::outcome::{Move, MoveCause, Rejection, Reply};
@@ -56,7 +57,7 @@ impl State {
             return Err(HelloRejection::Busy { retry_ms });
         }
         match self.check_join(join) {
-            Ok(()) => Ok(existing.is_none_or(|member| member.is_changed_by(join))),
+            Ok(()) => Ok(existing.is_none_or(|member| member.is_changed_by(join, self.meta.level))),
             Err(Rejection::WrongRole) => Err(HelloRejection::WrongRole),
             Err(Rejection::SlowDown) => Err(HelloRejection::SlowDown { retry_ms: meta.settings.interval_ms }),
             Err(Rejection::Full { what }) => {
@@ -92,6 +93,9 @@ impl State {
         if !join.rest.as_ref().is_none_or(|rest| is_printable(rest, PONG_ADDRESS_CHARS)) {
             return Err(Rejection::Malformed { what: "the REST address: use at most 64 printable characters".into() });
         }
+        if let Some(Err(error)) = join.service_at(self.meta.level).map(Service::check) {
+            return Err(Rejection::Malformed { what: alloc::format!("the service: {error}") });
+        }
         if !settings.accept_versions.accepts(join.version) {
             return Err(Rejection::OutdatedVersion { accept: settings.accept_versions.to_string() });
         }
@@ -110,7 +114,9 @@ impl State {
         if enters && !returns || is_new_in_group {
             self.check_group_capacity(&join.ip, is_new_in_group)?;
         }
-        if existing.is_some_and(|member| member.is_changed_by(join) && self.is_over_hello_limit(member)) {
+        if existing
+            .is_some_and(|member| member.is_changed_by(join, self.meta.level) && self.is_over_hello_limit(member))
+        {
             return Err(Rejection::SlowDown);
         }
         Ok(())
@@ -208,13 +214,15 @@ impl State {
                 hellos: (settled, 0),
                 owner: None,
                 returned_at: None,
+                service: None,
+                without_service_since: None,
             };
             self.members.insert(join.node, Member::new(profile));
         }
         let Some(member) = self.members.get_mut(&join.node) else { return Err(Rejection::UnknownNode) };
         let number = member.profile.number;
         let was_out = member.hot.queue_state.is_out();
-        member.apply_join(join, group);
+        member.apply_join(join, group, settled, level);
         member.profile.count_hello(settled);
         match member.hot.queue_state {
             QueueState::Queued | QueueState::Entering => {}
@@ -413,21 +421,46 @@ fn changes_network(existing: Option<&Member>, to: &Ip) -> bool {
     existing.is_none_or(|member| network(&member.profile.ip) != network(to))
 }
 
+impl Join {
+    /// Supers of earlier releases ignore the service, so all must do so until they are upgraded.
+    fn service_at(&self, level: FeatureLevel) -> Option<&Service> {
+        self.service.as_ref().filter(|_| level >= FeatureLevel::FIVE)
+    }
+}
+
 impl Member {
+    /// A join with the data of the member's last hello.
+    #[must_use]
+    pub fn join(&self, node: NodeId, now_ms: u64) -> Join {
+        let profile = &self.profile;
+        Join {
+            node,
+            name: profile.name.clone(),
+            version: profile.version,
+            software: profile.software.clone(),
+            ip: profile.ip,
+            port: profile.port,
+            rest: profile.rest.clone(),
+            now_ms,
+            service: profile.declared_service().cloned(),
+        }
+    }
+
     /// Whether a hello must go through the log: it has new data, or the member is out of the queue or leaving it.
-    fn is_changed_by(&self, join: &Join) -> bool {
+    fn is_changed_by(&self, join: &Join, level: FeatureLevel) -> bool {
         let p = &self.profile;
         !matches!(self.hot.queue_state, QueueState::Queued | QueueState::Entering)
             || (&p.name, p.version, &p.software, p.ip, p.port, &p.rest)
                 != (&join.name, join.version, &join.software, join.ip, join.port, &join.rest)
+            || p.declared_service() != join.service_at(level)
     }
 
-    fn apply_join(&mut self, join: &Join, group: u32) {
+    fn apply_join(&mut self, join: &Join, group: u32, settled: RoundId, level: FeatureLevel) {
         let p = &mut self.profile;
         p.name.clone_from(&join.name);
         p.version = join.version;
         p.software.clone_from(&join.software);
-        p.ip = join.ip;
+        p.change_service(settled, |ip, data| (*ip, data.declared) = (join.ip, join.service_at(level).cloned()));
         p.port = join.port;
         p.rest.clone_from(&join.rest);
         p.network_group = group;

@@ -45,6 +45,9 @@ impl State {
             Operation::Compensate(lines) => self.compensate(lines, None, decision, fx),
             Operation::CompensateOnce { key, lines } => self.compensate(lines, Some(*key), decision, fx),
             Operation::SetClass { node, class } => self.set_class(*node, *class, decision, fx),
+            Operation::ApproveEndpoint { node, endpoint } => {
+                self.approve_endpoint(node, endpoint.as_ref(), decision, fx)
+            }
             Operation::ChangeSettings(changes) => self.change_settings(changes, decision, fx),
             Operation::ApplyFileSettings(changes) => self.apply_file_settings(changes, decision, fx),
             Operation::Activate { slot, policy, round } => {
@@ -106,6 +109,11 @@ impl State {
     ) -> Result<Reply, Rejection> {
         if slot == Slot::Signing {
             let what = "the slot: a signing policy cannot run as a simulation; try it with `pingward policy test`";
+            return Err(Rejection::Malformed { what: what.into() });
+        }
+        if slot == Slot::Check {
+            let what = "the slot: a check cannot run as a simulation; try it with `pingward check`, or with \
+                        `checks.mode` set to `observe`";
             return Err(Rejection::Malformed { what: what.into() });
         }
         if policy.is_some_and(|policy| self.policies.get(&policy).is_none_or(|row| row.slot != slot)) {
@@ -239,6 +247,7 @@ impl State {
         decision: Decision<'_>,
         fx: &mut Effects,
     ) -> Result<Reply, Rejection> {
+        self.require_slot(slot)?;
         let row = &mut self.slot_mut(slot).row;
         let from = row.file_policy.replace(policy);
         fx.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));

@@ -10,6 +10,7 @@ use alloc::vec::Vec;
 use crate::base::id::{ProtocolVersion, RoundId};
 use crate::base::limits::NOTICE_ROUNDS;
 use crate::base::units::Points;
+use crate::checks::CheckMode;
 use crate::machine::command::SettingChange;
 use crate::machine::outcome::Rejection;
 use crate::machine::settings::Settings;
@@ -50,6 +51,7 @@ impl State {
         let mut preview = Preview { state: self, now, next, effects: Vec::new() };
         preview.check_rounds();
         preview.check_timeout();
+        preview.check_enforcement();
         preview.check_versions();
         preview.check_ports();
         preview.check_capacity();
@@ -121,6 +123,42 @@ impl Preview<'_> {
         );
         let changes_timeout = self.now.ping_timeout_ms != self.next.ping_timeout_ms;
         self.add(if changes_timeout { "round.ping_timeout_ms" } else { "round.interval_ms" }, slow, text);
+    }
+
+    /// Counts the members that are up and would not be under `enforce`, by their last checks.
+    fn check_enforcement(&mut self) {
+        let queued = self.queued();
+        if self.next.check_mode() != CheckMode::Enforce || self.now.check_mode() == CheckMode::Enforce || queued == 0 {
+            return;
+        }
+        let slot = &self.state.slot(Slot::Check).row;
+        if slot.scheduled.map_or(slot.active, |next| next.policy).is_none() {
+            let text = "The slot `check` is empty, so no member would be up or paid. Stage a check first.";
+            return self.add("checks.mode", queued, text.into());
+        }
+        let count = |result: Option<Option<bool>>| {
+            let has_result = |member: &Member| member.profile.service.as_ref().map(|data| data.has_passed) == result;
+            self.state.count_members(|m| m.hot.queue_state.is_queued() && m.hot.trusted_up && has_result(m))
+        };
+        let (failed, undeclared, unchecked) = (count(Some(Some(false))), count(None), count(Some(None)));
+        let parts = [
+            (failed, "failed its last check", "failed their last check"),
+            (undeclared, "declares no service", "declare no service"),
+            (unchecked, "has no result yet", "have no result yet"),
+        ];
+        let parts: Vec<_> =
+            parts.into_iter().filter(|(n, ..)| *n > 0).map(|(n, one, more)| counted(n, one, more)).collect();
+        let hit = failed + undeclared + unchecked;
+        if hit == 0 {
+            return;
+        }
+        let (verb, advice) = match (unchecked, self.state.check_mode()) {
+            (0, _) => ("would", ""),
+            (_, CheckMode::Off) => ("may", " Set `observe` first to see the results."),
+            (_, CheckMode::Observe | CheckMode::Enforce) => ("may", ""),
+        };
+        let text = format!("{hit} of {queued} members {verb} no longer be up: {}.{advice}", parts.join(", "));
+        self.add("checks.mode", hit, text);
     }
 
     fn check_versions(&mut self) {

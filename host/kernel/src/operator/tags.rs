@@ -76,6 +76,7 @@ impl State {
             | Operation::RevokePermit(_)
             | Operation::RewindTime { .. }
             | Operation::ConfirmTime
+            | Operation::ApproveEndpoint { .. }
             | Operation::UsePermit { .. }
             | Operation::RetryBatch(_) => None,
             Operation::AddValidator(_) | Operation::RemoveValidator(_) => Some(self.validators_tag()),

@@ -11,6 +11,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use crate::base::id::{Digest, LogIndex, ProtocolVersion};
+use crate::checks::result::CheckOutcome;
 use crate::machine::command::{Answer, BanColumns, RewardColumns, Settle, SlotDecision};
 use crate::machine::settings::Settings;
 use crate::machine::state::{Mode, State};
@@ -18,46 +19,14 @@ use crate::policies::decide::{
     Call, Column, Description, Evaluation, Fault, FaultKind, Judgement, LogLine, Members, Policy, Reward, RoundInput,
     Slot, flag, presence,
 };
-use crate::round::{Presence, Report, SignedPartialReport, fact, rtt_us};
+use crate::round::{Report, SignedPartialReport, fact};
 
+mod extra;
 mod inputs;
 
+use extra::extra_column;
+pub use extra::{EXTRA, is_extra};
 pub use inputs::Inputs;
-
-/// Extra columns that a policy may request, with their contents. `N` is a seat, 0 to 7. A policy that requests any
-/// other column is rejected at admission.
-pub const EXTRA: [(&str, &str); 2] = [
-    ("observer.N.presence", "presence that the super on seat N observed: 0 down, 1 up, 2 unknown"),
-    ("observer.N.rtt-us", "lowest round trip that the super on seat N measured, µs; 0 = none"),
-];
-
-/// An extra column.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Extra {
-    Presence(u8),
-    RttUs(u8),
-}
-
-impl Extra {
-    fn parse(name: &str) -> Option<Self> {
-        let (seat, kind) = name.strip_prefix("observer.")?.split_once('.')?;
-        let seat = match seat.as_bytes() {
-            [digit @ b'0'..=b'7'] => digit - b'0',
-            _ => return None,
-        };
-        match kind {
-            "presence" => Some(Self::Presence(seat)),
-            "rtt-us" => Some(Self::RttUs(seat)),
-            _ => None,
-        }
-    }
-}
-
-/// Whether an extra column of that name exists.
-#[must_use]
-pub fn is_extra(name: &str) -> bool {
-    Extra::parse(name).is_some()
-}
 
 /// The inputs that only the policy of one slot gets: copies of its config, description, memory and extra columns.
 #[derive(Clone, Debug)]
@@ -152,7 +121,7 @@ impl DecisionInputs {
         match slot {
             Slot::Ban => self.ban_policy.filter(|_| self.ban.is_some()),
             Slot::Reward => self.reward_policy.filter(|_| self.reward.is_some()),
-            Slot::Signing => None,
+            Slot::Signing | Slot::Check => None,
         }
     }
 
@@ -168,7 +137,7 @@ impl DecisionInputs {
         let snapshot = match slot {
             Slot::Ban => self.ban.as_ref(),
             Slot::Reward => self.reward.as_ref(),
-            Slot::Signing => None,
+            Slot::Signing | Slot::Check => None,
         }?;
         Some(Inputs {
             slot,
@@ -318,7 +287,15 @@ fn columns(state: &State, report: &Report, now_ms: u64) -> Members {
             m.presence.push(*presence);
             m.facts.push(*facts & !fact::UNCONFIRMED);
             m.rtt_us.push(report.rtt_us(at));
-            m.observers.push(u16::from(*pinged) << 8 | u16::from(*answered));
+            m.observers.push(report.enforced_checks().map_or_else(
+                || u16::from_be_bytes([*pinged, *answered]),
+                |checks| {
+                    // As in the column `presence`, an answer counts only together with its super's check.
+                    let [passed, failed] =
+                        [CheckOutcome::Passed, CheckOutcome::Failed].map(|o| checks.seats_with(o, at));
+                    u16::from_be_bytes([pinged & (!answered | passed | failed), answered & passed])
+                },
+            ));
             m.data.push(*data);
         }
         m.age.push(hot.age);
@@ -351,31 +328,6 @@ impl PolicySnapshot {
             memory,
             extra: extra.map(|name| Column { name: name.clone(), values: extra_column(name, report) }).collect(),
         }
-    }
-}
-
-fn extra_column(name: &str, report: &Report) -> Vec<i64> {
-    let suspect = report.guard_result.is_suspect();
-    let is_visible = |at: usize| !suspect || report.presence(at) == Presence::Up;
-    let value = |at: usize, extra: Extra| match extra {
-        _ if !is_visible(at) => None,
-        Extra::Presence(seat) => {
-            let has = |column: &[u8]| column.get(at).is_some_and(|bits| bits & (1 << seat) != 0);
-            has(&report.pinged).then(|| if has(&report.answered) { presence::UP } else { presence::DOWN }.into())
-        }
-        Extra::RttUs(seat) => {
-            let seat = report.seats.iter().find(|row| row.seat.0 == seat)?;
-            seat.rtt.get(at).map(|code| rtt_us(*code).into())
-        }
-    };
-    let missing = |extra: Extra| match extra {
-        Extra::Presence(_) => presence::UNKNOWN.into(),
-        Extra::RttUs(_) => 0,
-    };
-    match Extra::parse(name) {
-        Some(extra) => (0..report.len()).map(|at| value(at, extra).unwrap_or_else(|| missing(extra))).collect(),
-        // Admission rejects all other names.
-        None => alloc::vec![0; report.len()],
     }
 }
 

@@ -12,6 +12,8 @@ use core::fmt;
 
 use minicbor::{Decode, Encode};
 
+use crate::checks::exchange::{Reply, Request, Seed, Transport};
+use crate::checks::result::Verdict;
 use crate::machine::settings::Settings;
 use crate::records::review::Review;
 
@@ -39,13 +41,16 @@ pub enum Slot {
     /// Records: sign or refuse.
     #[n(2)]
     Signing,
+    /// Whether the service of a member works.
+    #[n(3)]
+    Check,
 }
 
 impl Slot {
     /// All slots, in the order of their numbers.
-    pub const ALL: [Self; 3] = [Self::Reward, Self::Ban, Self::Signing];
+    pub const ALL: [Self; 4] = [Self::Reward, Self::Ban, Self::Signing, Self::Check];
     /// The slots that decide rounds. Their policies run on supers at settlements, with memory for each member. The
-    /// signing policy runs on validators when records arrive.
+    /// signing policy runs on validators when records arrive, and the check on every super during a round.
     pub const OF_ROUNDS: [Self; 2] = [Self::Reward, Self::Ban];
 
     /// The name in commands, config and routes.
@@ -55,6 +60,7 @@ impl Slot {
             Self::Reward => "reward",
             Self::Ban => "ban",
             Self::Signing => "signing",
+            Self::Check => "check",
         }
     }
 }
@@ -78,7 +84,7 @@ pub struct UnknownSlot;
 
 impl fmt::Display for UnknownSlot {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("the slots are `reward`, `ban` and `signing`")
+        f.write_str("the slots are `reward`, `ban`, `signing` and `check`")
     }
 }
 
@@ -106,6 +112,9 @@ pub struct Description {
     /// Names of the extra columns that it needs.
     #[n(5)]
     pub extra: Vec<String>,
+    /// How the host carries its checks; `None` unless it is for the slot `check`.
+    #[n(6)]
+    pub transport: Option<Transport>,
 }
 
 /// Penalties for over-claims and fees for records. The reward policy returns them with each answer.
@@ -202,8 +211,24 @@ pub trait Policy: Send + Sync {
     /// Reviews records: one code per record, 0 = sign. Called for signing policies only.
     fn review(&self, review: &Review<'_>) -> Evaluation<Vec<u16>> {
         let _ = review;
-        Evaluation::native(Err(Fault::new(FaultKind::NotPrepared, "this policy is for another slot")))
+        other_slot()
     }
+
+    /// Builds one request per seed. Called for checks only, through [`exchange`](crate::checks::exchange).
+    fn prepare_checks(&self, config: &str, now_ms: u64, seeds: &[Seed]) -> Evaluation<Vec<Request>> {
+        let _ = (config, now_ms, seeds);
+        other_slot()
+    }
+
+    /// Returns one verdict per reply. Called for checks only, through [`exchange`](crate::checks::exchange).
+    fn judge_replies(&self, config: &str, replies: &[Reply]) -> Evaluation<Vec<Verdict>> {
+        let _ = (config, replies);
+        other_slot()
+    }
+}
+
+fn other_slot<T>() -> Evaluation<T> {
+    Evaluation::native(Err(Fault::new(FaultKind::NotPrepared, "this policy is for another slot")))
 }
 
 /// Limits for one evaluation, already scaled to the population. See `protocol.md#policy-inputs`.

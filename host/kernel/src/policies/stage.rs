@@ -72,6 +72,7 @@ impl State {
 
     pub(crate) fn stage(&mut self, stage: &Stage, fx: &mut Effects) -> Result<Reply, Rejection> {
         let now_ms = self.advance_time(stage.now_ms);
+        self.require_slot(stage.slot)?;
         if !self.components.contains_key(&stage.component) {
             return Err(Rejection::UnknownPolicy);
         }
@@ -84,8 +85,12 @@ impl State {
             let what = alloc::format!("memory-bytes is above {}", self.meta.settings.state_bytes);
             return Err(Rejection::Malformed { what });
         }
-        if stage.slot == Slot::Signing && stage.description.memory_bytes != 0 {
-            return Err(Rejection::Malformed { what: "a signing policy has no memory: memory-bytes must be 0".into() });
+        if !Slot::OF_ROUNDS.contains(&stage.slot) && stage.description.memory_bytes != 0 {
+            let what = alloc::format!("a {} policy has no memory: memory-bytes must be 0", stage.slot);
+            return Err(Rejection::Malformed { what });
+        }
+        if (stage.slot == Slot::Check) != stage.description.transport.is_some() {
+            return Err(Rejection::Malformed { what: "this component is for another slot".into() });
         }
         let config_digest = Digest::of(stage.config.as_bytes());
         let policy = Digest::of_policy(stage.component, config_digest);

@@ -103,7 +103,7 @@ impl State {
     /// and strikes are restored. Otherwise it starts with empty memory and no strikes. `bytes`: size of the next
     /// policy's memory per member.
     fn swap_memory(&mut self, is_previous: bool, bytes: usize, fx: &mut Effects) {
-        let [_, ban, _] = &mut self.slots;
+        let [_, ban, ..] = &mut self.slots;
         let (memory, saved) = (core::mem::take(&mut ban.memory), core::mem::take(&mut ban.saved_memory));
         let mut outgoing = Memory::new(memory.row_bytes + STRIKES_BYTES);
         let mut next = Memory::new(bytes);

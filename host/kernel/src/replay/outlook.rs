@@ -50,6 +50,8 @@ pub struct Outlook {
     pub rounds: u32,
     /// Whether the round after those is suspect.
     pub ends_suspect: bool,
+    /// Whether it answers, and is down by its check.
+    pub fails_check: bool,
 }
 
 impl Outlook {
@@ -60,11 +62,12 @@ impl Outlook {
         let last = exclusions.clone().next_back();
         let steps: Vec<String> =
             exclusions.map(|step| format!("{} in about {}", step.standing, format_duration(step.in_ms))).collect();
-        let steps = last.map(|_| format!("if it stays away it is {}", steps.join(" and ")));
+        let condition = if self.fails_check { "if that goes on" } else { "if it stays away" };
+        let steps = last.map(|_| format!("{condition} it is {}", steps.join(" and ")));
         let hold = match self.lasting_hold() {
-            Some(held) => Some(format!(
-                "the ban policy wants it {held} if it stays away, but a guardrail holds this for an operator"
-            )),
+            Some(held) => {
+                Some(format!("the ban policy wants it {held} {condition}, but a guardrail holds this for an operator"))
+            }
             None => self.held.map(|_| "an operator can allow this earlier".into()),
         };
         let future = steps.into_iter().chain(hold).reduce(|steps, hold| format!("{steps}; {hold}"))?;
@@ -73,9 +76,12 @@ impl Outlook {
         let counts_misses = |last: &&Threshold| {
             self.held.is_none() && self.strikes > 0 && u32::from(self.strikes) + last.misses == u32::from(last.strikes)
         };
-        Some(match last.filter(counts_misses) {
-            Some(last) => format!("{} of {} misses; {future}", self.strikes, last.strikes),
-            None => format!("the node is missing; {future}"),
+        let misses = last.filter(counts_misses).map(|last| format!("{} of {} misses", self.strikes, last.strikes));
+        Some(match (misses, self.fails_check) {
+            (Some(misses), true) => format!("its service fails the check: {misses}; {future}"),
+            (Some(misses), false) => format!("{misses}; {future}"),
+            (None, true) => format!("its service fails the check; {future}"),
+            (None, false) => format!("the node is missing; {future}"),
         })
     }
 
@@ -131,9 +137,13 @@ impl Projection {
     /// Settles rounds until all members that stay away are banned, at most [`OUTLOOK_ROUNDS`]. Stops early at a fault,
     /// a suspect round or a change of policy, or if `has_time` returns `false` after a round.
     pub fn run(mut self, policy: &dyn Policy, mut has_time: impl FnMut() -> bool) -> BTreeMap<NodeId, Outlook> {
-        let strikes = |node| self.state.members.get(node).map_or(0, |member| member.hot.strikes);
+        let start = |member: &Member| Outlook {
+            strikes: member.hot.strikes,
+            fails_check: member.hot.presence == Presence::Down && member.has_answered(),
+            ..Outlook::default()
+        };
         let mut outlooks: BTreeMap<_, _> =
-            self.away.keys().map(|node| (*node, Outlook { strikes: strikes(node), ..Outlook::default() })).collect();
+            self.away.keys().map(|node| (*node, self.state.members.get(node).map(start).unwrap_or_default())).collect();
         let (start_ms, mut seed) = (self.state.meta.settled_ms, self.state.meta.settled_digest);
         for misses in 1..=OUTLOOK_ROUNDS {
             let report = self.next_report();

@@ -17,7 +17,7 @@ use alloc::vec::Vec;
 use crate::base::id::{Digest, LogIndex, NodeId, RoundId};
 use crate::base::standing::Standing;
 use crate::base::units::Points;
-use crate::machine::command::{Amount, Claim, Command, Join, OperateOnce, Operation, Settle};
+use crate::machine::command::{Amount, Claim, Command, OperateOnce, Operation, Settle};
 use crate::machine::outcome::{Outcome, Rejection, RoundRecord, RowWrite};
 use crate::machine::state::{Meta, Mode, State};
 use crate::members::Member;
@@ -293,6 +293,7 @@ impl Shadow {
             | Operation::Compensate(_)
             | Operation::CompensateOnce { .. }
             | Operation::SetClass { .. }
+            | Operation::ApproveEndpoint { .. }
             | Operation::ChangeSettings(_)
             | Operation::ApplyFileSettings(_)
             | Operation::AddValidator(_)
@@ -350,16 +351,8 @@ impl Shadow {
             up.map(|(node, _)| node).filter(|node| members.get(node).is_none_or(is_over)).collect();
         drop(members);
         for node in returning {
-            let Some(profile) = self.real.members.get(node).map(|member| &member.profile) else { continue };
-            let join = Join {
-                node: *node,
-                name: profile.name.clone(),
-                version: profile.version,
-                software: profile.software.clone(),
-                ip: profile.ip,
-                port: profile.port,
-                rest: profile.rest.clone(),
-                now_ms: settle.now_ms,
+            let Some(join) = self.real.members.get(node).map(|member| member.join(*node, settle.now_ms)) else {
+                continue;
             };
             let _ = self.simulated.apply_in(Mode::Simulated, index, &Command::Join(join));
         }

@@ -125,6 +125,8 @@ impl Member {
         let is_by_policy = self.profile.decided_by.is_some();
         // An operator's ban closes the connection at once, and the member leaves the queue with the next round.
         let was_down = if is_by_policy { hot.last_up < hot.excluded_at } else { hot.left_at.since(hot.last_up) > 1 };
+        // A member that was banned for failed checks has answered its last ping.
+        let was_down = was_down && self.profile.without_service_since.is_none();
         was_down || self.stays_away_after_ban(meta)
     }
 
@@ -174,6 +176,10 @@ impl Report {
             return_requests: returns,
             seats: seats.collect(),
             guard_result: self.guard_result,
+            checks: self
+                .checks
+                .as_ref()
+                .map(|checks| Box::new(checks.select(queue.len(), |at| *old_positions.get(at)?))),
         }
     }
 }

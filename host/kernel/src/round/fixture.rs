@@ -55,6 +55,8 @@ pub(crate) fn profile(number: u32) -> Profile {
         hellos: (RoundId(0), 0),
         owner: None,
         returned_at: None,
+        service: None,
+        without_service_since: None,
     }
 }
 
@@ -112,6 +114,7 @@ pub(crate) fn partial(seat: u8, len: usize) -> PartialReport {
         spread_ms: 1_000,
         level: FeatureLevel::NEWEST,
         holdings_digest: None,
+        checks: None,
     }
 }
 

@@ -11,10 +11,12 @@
 //! third of the members only delays the judgement of others. After `suspect_rounds` suspect rounds in a row, an
 //! operator is asked whether the loss is real.
 
+use super::merge::bit;
 use super::{GuardResult, Presence, Report, cause, fact};
-use crate::base::id::{RoundId, Term};
-use crate::base::limits::SUSPECT_LAG_DIVISOR;
+use crate::base::id::{RoundId, Seat, Term};
+use crate::base::limits::{SEATS, SUSPECT_LAG_DIVISOR};
 use crate::base::units::BasisPoints;
+use crate::checks::result::CheckOutcome;
 use crate::machine::settings::Settings;
 use crate::machine::state::State;
 
@@ -25,7 +27,7 @@ pub fn evaluate(report: &Report, state: &State) -> GuardResult {
     let settings = &state.meta.settings;
     let mut result = GuardResult { term_before: state.meta.settled_term, ..GuardResult::default() };
 
-    let mut is_cut_off = false;
+    let (mut is_cut_off, mut seats) = (false, SeatChecks::default());
     if state.meta.trusted > RoundId(0) {
         let expected = state.queued().map(|(_, member)| member.hot.trusted_up && !state.expects_maintenance(member, 1));
         for (at, _) in expected.enumerate().filter(|(_, is_expected)| *is_expected) {
@@ -33,6 +35,7 @@ pub fn evaluate(report: &Report, state: &State) -> GuardResult {
             let is_missing = report.presence(at) == Presence::Down;
             result.missing += u32::from(is_missing);
             is_cut_off |= is_missing && report.facts.get(at).is_some_and(|facts| facts & fact::UNCONFIRMED != 0);
+            seats.count(report, at);
         }
     }
     let lag_bound_ms = settings.timeout_ms() / SUSPECT_LAG_DIVISOR;
@@ -46,10 +49,37 @@ pub fn evaluate(report: &Report, state: &State) -> GuardResult {
         result.disputed += u32::from(*answered != 0 && answered & pinged != *pinged);
     }
     result.causes = causes(&result, report.term, settings) | if is_cut_off { cause::CUT_OFF } else { 0 };
+    result.causes |= if seats.has_doubtful_failure(report) { cause::CHECKS } else { 0 };
     result
 }
 
-/// The causes that follow from the numbers in the result: all except [`cause::CUT_OFF`], which follows from the facts.
+/// For each seat, how many of the members that were up passed and failed its enforced checks.
+#[derive(Default)]
+struct SeatChecks([(u32, u32); SEATS as usize]);
+
+impl SeatChecks {
+    fn count(&mut self, report: &Report, at: usize) {
+        for (seat, result) in report.enforced_checks().into_iter().flat_map(|checks| checks.by_seat(at)) {
+            if let Some((passed, failed)) = self.0.get_mut(usize::from(seat.0)) {
+                *passed += u32::from(result.verdict.outcome == CheckOutcome::Passed);
+                *failed += u32::from(result.verdict.outcome == CheckOutcome::Failed);
+            }
+        }
+    }
+
+    /// Whether a member is down only by the checks of supers at which nearly all checks fail. Such a super may have a
+    /// wrong clock or a firewall. As long as other supers check its members too, it does no harm, and rounds stay trusted.
+    fn has_doubtful_failure(&self, report: &Report) -> bool {
+        let is_doubtful =
+            |(_, (passed, failed)): &(u8, (u32, u32))| *failed > 1 && nearly_all(*failed, passed + failed);
+        let doubtful = (0..SEATS).zip(self.0).filter(is_doubtful).fold(0, |bits, (seat, _)| bits | bit(Seat(seat)));
+        let Some(checks) = report.enforced_checks().filter(|_| doubtful != 0) else { return false };
+        let mut failed = report.facts.iter().enumerate().filter(|(_, facts)| *facts & fact::FAILED_CHECK != 0);
+        failed.any(|(at, _)| checks.seats_with(CheckOutcome::Failed, at) & !doubtful == 0)
+    }
+}
+
+/// The causes that follow from the numbers in the result: all except [`cause::CUT_OFF`] and [`cause::CHECKS`].
 #[must_use]
 pub fn causes(result: &GuardResult, term: Term, settings: &Settings) -> u8 {
     let reached = |part: u32, whole: u32, share_bp: u64, min: u64| {

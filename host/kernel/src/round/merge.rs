@@ -7,6 +7,9 @@
 //! 4. An absence counts: down.
 //! 5. Otherwise: unknown.
 //!
+//! While checks are enforced, a member that answered is up only if it passed: its presence is that of its merged
+//! [check](crate::checks::report).
+//!
 //! A super is in its *grace* period for some rounds after it began to accept followers, failed to report, was paused,
 //! or refused connections because of load. A member's absence does not count if:
 //! - all supers that report it are in their grace periods: members had no time to connect to them;
@@ -25,6 +28,7 @@
 //! [`audit`](crate::replay::audit) repeats the merge and the guard of old rounds. A change of their results therefore
 //! needs a new feature level.
 
+use alloc::boxed::Box;
 use alloc::string::{String, ToString};
 use alloc::vec;
 use alloc::vec::Vec;
@@ -37,6 +41,8 @@ use crate::base::envelope::{PARTIAL_TYPE, verify};
 use crate::base::id::{ClusterId, NodeId, RoundId, Seat};
 use crate::base::limits::{LOAD_GRACE_ROUNDS, PONG_ADDRESS_CHARS, RECONNECT_GRACES, RECONNECT_SPREAD_MS, SEATS};
 use crate::base::standing::Standing;
+use crate::checks::report::CheckReport;
+use crate::checks::result::CheckOutcome;
 use crate::machine::settings::Settings;
 use crate::machine::state::State;
 use crate::members::{Hot, Member, QueueState, is_printable};
@@ -150,6 +156,7 @@ pub fn check_lengths(partial: &PartialReport, len: usize) -> Result<(), PartialE
         ("return_requests", partial.return_requests.is_well_formed(len)),
         ("rtt", partial.rtt.len() == len),
         ("facts", fits(&partial.facts, len)),
+        ("checks", partial.checks.as_ref().is_none_or(|checks| checks.is_well_formed(len))),
         ("data", fits(&partial.data, len)),
         ("addresses", fits(addresses, len) && addresses.iter().all(|a| is_printable(&a.value, PONG_ADDRESS_CHARS))),
     ]
@@ -199,6 +206,7 @@ pub fn merge(state: &State, open: &OpenRound, queue: &[NodeId], partials: &[Part
         return_requests: Bits::zeros(len),
         seats,
         guard_result: super::GuardResult::default(),
+        checks: CheckReport::merge(state, open.base, &partials, |at| positions.to_base(at)).map(Box::new),
     };
     let unconfirmed = unconfirmed_seats(&partials, &positions);
     for (at, (_, member)) in state.queued().enumerate() {
@@ -209,11 +217,15 @@ pub fn merge(state: &State, open: &OpenRound, queue: &[NodeId], partials: &[Part
         let is_unconfirmed = silent != 0 && silent & !unconfirmed.get(at).copied().unwrap_or_default() == 0;
         // Unconfirmed silence may be the fault of the supers. If the member was up before, its presence is
         // down, and the guard marks the round as suspect. If the member was not up before, its presence is unknown.
-        let presence = observed.presence(member, grace, open.base);
+        let check = report.enforced_checks().map_or(CheckOutcome::Passed, |checks| checks.outcome(at));
+        let presence = observed.presence(member, check, grace, open.base);
+        let has_failed = presence == Presence::Down && observed.answered != 0;
+        let is_unconfirmed = is_unconfirmed && !has_failed;
         let is_inconclusive = presence == Presence::Down && is_unconfirmed && !member.hot.trusted_up;
         let presence = if is_inconclusive { Presence::Unknown } else { presence };
         report.presence.push(presence.code());
-        report.facts.push(observed.facts() | if is_unconfirmed { fact::UNCONFIRMED } else { 0 });
+        let failed = if has_failed { fact::FAILED_CHECK } else { 0 };
+        report.facts.push(observed.facts() | failed | if is_unconfirmed { fact::UNCONFIRMED } else { 0 });
         report.pinged.push(observed.pinged);
         report.answered.push(observed.answered);
     }
@@ -221,6 +233,9 @@ pub fn merge(state: &State, open: &OpenRound, queue: &[NodeId], partials: &[Part
         merge_lists(&mut report, partial, &positions);
     }
     report.guard_result = guard::evaluate(&report, state);
+    if report.excuse_failures(state, &partials, |at| positions.to_base(at)) {
+        report.guard_result = guard::evaluate(&report, state);
+    }
     report
 }
 
@@ -303,7 +318,7 @@ pub fn seat_report(
 }
 
 /// The bit of a seat in a bitmap; 0 for invalid seats.
-pub(super) const fn bit(seat: Seat) -> u8 {
+pub(crate) const fn bit(seat: Seat) -> u8 {
     if seat.0 < SEATS { 1 << seat.0 } else { 0 }
 }
 
@@ -335,11 +350,11 @@ impl MemberObservations {
         observed
     }
 
-    fn presence(self, member: &Member, grace: Grace, base: RoundId) -> Presence {
+    fn presence(self, member: &Member, check: CheckOutcome, grace: Grace, base: RoundId) -> Presence {
         let down = self.pinged & !self.answered != 0 || self.absent & !grace.seats != 0 && !grace.excuses(&member.hot);
         match member.hot.queue_state {
-            _ if self.answered != 0 => Presence::Up,
-            _ if self.void != 0 || !down => Presence::Unknown,
+            _ if self.answered != 0 && check != CheckOutcome::Failed => check.into(),
+            _ if self.answered == 0 && (self.void != 0 || !down) => Presence::Unknown,
             // The member said goodbye, or its version is not accepted any more. It leaves without a strike.
             QueueState::Leaving | QueueState::Outdated => Presence::Unknown,
             // Coming back before the settlement must not be worse than staying away.

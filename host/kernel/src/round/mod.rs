@@ -30,6 +30,7 @@ pub(crate) mod fixture;
 #[cfg(test)]
 mod tests;
 
+use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::fmt;
@@ -39,16 +40,18 @@ use minicbor::{Decode, Encode};
 pub use partial::{PartialReport, SignedPartialReport, rtt_code, rtt_us};
 
 use crate::base::id::{RoundId, Seat, Term};
+use crate::checks::CheckMode;
+use crate::checks::report::CheckReport;
 use crate::policies::decide::presence;
 
 /// Whether a member was up in a round. Unknown must never be treated as down.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default, Encode, Decode)]
 #[cbor(index_only)]
 pub enum Presence {
-    /// No valid answer, although a super had a fair chance to observe the member.
+    /// No valid answer, although a super had a fair chance to observe the member; or an enforced check failed.
     #[n(0)]
     Down,
-    /// The member answered a ping.
+    /// The member answered a ping, and passed its check if checks are enforced.
     #[n(1)]
     Up,
     /// No super had a fair chance to observe the member.
@@ -108,10 +111,12 @@ pub mod fact {
     /// The member was silent, and so were most others that were pinged at the same time. The super may have been cut
     /// off from the network. Policies do not see this fact.
     pub const UNCONFIRMED: u16 = 128;
+    /// The member answered, and its service failed the check while checks were enforced.
+    pub const FAILED_CHECK: u16 = 256;
 
     /// Names of the bits, in order.
-    pub const NAMES: [&str; 8] =
-        ["absent", "missed", "late", "stale_nonce", "out_of_turn", "malformed", "flood", "unconfirmed"];
+    pub const NAMES: [&str; 9] =
+        ["absent", "missed", "late", "stale_nonce", "out_of_turn", "malformed", "flood", "unconfirmed", "failed_check"];
 }
 
 /// The leader's message that a round begins. The leader sends it to every super, including itself.
@@ -196,9 +201,11 @@ pub mod cause {
     pub const DISAGREEMENT: u8 = 8;
     /// A super may have been cut off: a member that was up fell silent, and so did most others.
     pub const CUT_OFF: u8 = 16;
+    /// A super's checks may be wrong: a member failed only at supers at which most members that were up failed too.
+    pub const CHECKS: u8 = 32;
 
     /// Names of the bits, in order.
-    pub const NAMES: [&str; 5] = ["many_missing", "lag", "leader_change", "disagreement", "cut_off"];
+    pub const NAMES: [&str; 6] = ["many_missing", "lag", "leader_change", "disagreement", "cut_off", "checks"];
 }
 
 /// The guard's result, with the numbers on which it is based.
@@ -303,6 +310,9 @@ pub struct Report {
     pub seats: Vec<SeatReport>,
     #[n(10)]
     pub guard_result: GuardResult,
+    /// `None` while checks are off.
+    #[n(11)]
+    pub checks: Option<Box<CheckReport>>,
 }
 
 impl Report {
@@ -328,6 +338,13 @@ impl Report {
             && self.data.len() == len
             && self.return_requests.is_well_formed(len)
             && self.seats.iter().all(|seat| seat.rtt.is_empty() || seat.rtt.len() == len)
+            && self.checks.as_ref().is_none_or(|checks| checks.is_well_formed(len))
+    }
+
+    /// The checks, if they decide the presence of members.
+    #[must_use]
+    pub fn enforced_checks(&self) -> Option<&CheckReport> {
+        self.checks.as_deref().filter(|checks| checks.mode == CheckMode::Enforce)
     }
 
     /// Presence of the member at a position.

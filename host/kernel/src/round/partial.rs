@@ -7,6 +7,7 @@ use minicbor::{Decode, Encode};
 
 use super::{Bits, Indexed, OpenRound};
 use crate::base::id::{Digest, NodeId, Seat, Signature};
+use crate::checks::report::PartialChecks;
 use crate::machine::features::FeatureLevel;
 
 /// The observations of one super in one round: the signed payload `partial+cbor`. Bits and lists are in the order of
@@ -74,6 +75,9 @@ pub struct PartialReport {
     /// later settlement is applied, or if the cluster's feature level is below 1.
     #[n(18)]
     pub holdings_digest: Option<Digest>,
+    /// The results of its checks; `None` if it ran none.
+    #[n(19)]
+    pub checks: Option<PartialChecks>,
 }
 
 impl PartialReport {

@@ -210,6 +210,7 @@ impl Sim {
                 port: 1,
                 rest: None,
                 now_ms: 0,
+                service: None,
             };
             sim.apply(Command::Join(join));
             let streams = (0..seats).map(|seat| ((seat + i) % seats < connections).then_some(0)).collect();
@@ -261,6 +262,7 @@ impl Sim {
                 | ClusterEvent::Ordered(_)
                 | ClusterEvent::Sealed(_)
                 | ClusterEvent::Validators { .. }
+                | ClusterEvent::Checked(_)
                 | ClusterEvent::Changed(_) => {}
             }
         }

@@ -2,6 +2,7 @@
 //! of its component.
 
 use crate::base::standing::Standing;
+use crate::checks::exchange::Transport;
 use crate::machine::command::{Answer, BanColumns, RewardColumns};
 use crate::members::Member;
 use crate::policies::decide::{Description, Fault, FaultKind, Slot, Tariff};
@@ -38,6 +39,7 @@ impl NativePolicy {
             "strikes" | "tyrant" | "lenient" | "creep" | "broken-ban" | "odd-ban" | "keeps" | "clears" | "row"
             | "score" => Slot::Ban,
             "sign" | "sign-all" => Slot::Signing,
+            "check" => Slot::Check,
             _ => Slot::Reward,
         }
     }
@@ -52,6 +54,7 @@ impl NativePolicy {
             "keeps" | "clears" => (1, "all misses", vec!["too many misses"]),
             "row" => (0, "", vec!["too many misses in a row"]),
             "sign" => (0, "", vec!["too long", "not polite"]),
+            "check" => (0, "", vec!["answered {number}"]),
             "count" => (4, "count", vec!["counted"]),
             _ => (0, "", vec!["paid"]),
         };
@@ -62,6 +65,7 @@ impl NativePolicy {
             memory_schema: schema.into(),
             reasons: reasons.into_iter().map(String::from).collect(),
             extra: Vec::new(),
+            transport: (self.slot() == Slot::Check).then_some(Transport::Http),
         }
     }
 

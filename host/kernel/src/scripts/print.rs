@@ -47,6 +47,7 @@ fn event_line(world: &World, event: &ClusterEvent, short: bool) -> Option<String
     Some(match event {
         ClusterEvent::Round(record) if !short => round(record),
         ClusterEvent::Round(_)
+        | ClusterEvent::Checked(_)
         | ClusterEvent::Moved(_)
         | ClusterEvent::Claimed { .. }
         | ClusterEvent::Owner { .. }

@@ -154,6 +154,7 @@ fn cases(outcome: &Outcome) -> Vec<&'static str> {
             | ClusterEvent::Changed(_) => None,
             ClusterEvent::Ordered(_) => Some("ordered"),
             ClusterEvent::Sealed(_) => Some("sealed"),
+            ClusterEvent::Checked(_) => Some("checked"),
         });
     }
     all

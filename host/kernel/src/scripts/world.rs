@@ -255,6 +255,7 @@ impl World {
             port: 7_000,
             rest: None,
             now_ms: self.now_ms,
+            service: None,
         }
     }
 
@@ -290,6 +291,7 @@ impl World {
                 rtt: vec![900; len],
             }]),
             guard_result: GuardResult { causes: observed.causes, ..GuardResult::default() },
+            checks: None,
         };
         let rows = |slot: Slot, suspect: bool| -> Vec<(Presence, Vec<u8>)> {
             let row = |node: &NodeId| {

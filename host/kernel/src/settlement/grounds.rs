@@ -4,12 +4,15 @@
 //! explained long after history has deleted its round.
 
 use alloc::boxed::Box;
+use alloc::string::String;
 use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
-use crate::base::id::{NodeId, RoundId, Seat};
+use crate::base::id::{Digest, NodeId, RoundId, Seat};
 use crate::base::standing::Standing;
+use crate::checks::CheckMode;
+use crate::checks::result::CheckResult;
 use crate::machine::command::{Answer, Settle};
 use crate::machine::features::FeatureLevel;
 use crate::machine::outcome::{Move, MoveCause, RoundRecord, RowWrite, SlotRecord};
@@ -82,6 +85,28 @@ pub struct Grounds {
     /// `None` if the ban policy did not decide.
     #[n(3)]
     pub verdict: Option<Verdict>,
+    /// `None` if checks were off.
+    #[n(4)]
+    pub checks: Option<CheckGrounds>,
+}
+
+/// The checks of one member in one round.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct CheckGrounds {
+    #[n(0)]
+    pub mode: CheckMode,
+    /// The component and config that checked; `None` if the slot was empty.
+    #[n(1)]
+    pub policy: Option<Digest>,
+    /// The result of each super that checked the member.
+    #[n(2)]
+    pub results: Vec<(Seat, CheckResult)>,
+    /// The text of each result. Only the record of a ban has them, because it outlives the component's description.
+    #[n(3)]
+    pub texts: Vec<String>,
+    /// Whether it failed, and the failure was [excused](crate::checks::report).
+    #[n(4)]
+    pub is_excused: bool,
 }
 
 impl Grounds {
@@ -114,6 +139,13 @@ impl Grounds {
             facts: report.facts.get(at).copied().unwrap_or_default(),
             sightings: report.seats.iter().map(sighting).collect(),
             verdict: verdict(),
+            checks: report.checks.as_ref().map(|checks| CheckGrounds {
+                mode: checks.mode,
+                policy: checks.policy,
+                results: checks.by_seat(at).collect(),
+                texts: Vec::new(),
+                is_excused: checks.excused.get(at),
+            }),
         }
     }
 }
@@ -194,7 +226,11 @@ impl State {
         let observers: Vec<_> = seats.map(|row| (row.seat, row.holder.node)).collect();
         for moved in bans {
             let position = self.queue.binary_search(&moved.node).ok();
-            let grounds = settle.zip(position).map(|(settle, at)| Grounds::of(settle, at, &observers));
+            let mut grounds = settle.zip(position).map(|(settle, at)| Grounds::of(settle, at, &observers));
+            if let Some(checks) = grounds.as_mut().and_then(|grounds| grounds.checks.as_mut()) {
+                let reasons = self.active(Slot::Check).map_or(&[][..], |(_, row)| &row.description.reasons);
+                checks.texts = checks.results.iter().map(|(_, result)| result.verdict.text(reasons)).collect();
+            }
             let last_up = self.members.get(&moved.node).map(|member| member.hot.last_up).unwrap_or_default();
             fx.writes.push(RowWrite::Ban(Box::new(BanRecord { moved, last_up, others, grounds })));
         }

@@ -17,6 +17,7 @@ use alloc::vec::Vec;
 use crate::base::id::{Digest, NodeId, RoundId};
 use crate::base::limits::{BLOCK_MEMBERS, PONG_ADDRESS_CHARS};
 use crate::base::units::Points;
+use crate::checks::CheckMode;
 use crate::machine::command::{Answer, Settle, SlotDecision};
 use crate::machine::features::FeatureLevel;
 use crate::machine::outcome::{ClusterEvent, Rejection, Reply, RoundRecord, RowWrite, SlotRecord};
@@ -45,6 +46,7 @@ impl State {
             self.count_uptime(&record, fx);
         }
 
+        self.note_checks(&settle.report, &mut record, fx);
         self.note_seats(&settle.report, round, fx);
         self.note_guard(&record, fx);
         self.note_settled(&record);
@@ -88,7 +90,10 @@ impl State {
         if settle.settings_version != self.meta.settings_version {
             return stale(format!("settings version {} is active", self.meta.settings_version));
         }
-        for (slot, policy) in [(Slot::Reward, settle.reward.policy), (Slot::Ban, settle.ban.policy)] {
+        let check = report.checks.as_ref().map(|checks| (Slot::Check, checks.policy));
+        for (slot, policy) in
+            [(Slot::Reward, settle.reward.policy), (Slot::Ban, settle.ban.policy)].into_iter().chain(check)
+        {
             let active = self.slot(slot).row.active;
             if policy != active {
                 let active = active.map_or_else(|| "none".to_string(), |digest| digest.to_string());
@@ -128,11 +133,13 @@ impl State {
             points: Vec::with_capacity(members),
             reasons: Vec::new(),
             exceptions: None,
+            checks: None,
+            failed_checks: None,
         }
     }
 
     fn settlement<'a>(&'a mut self, settle: &'a Settle, record: &'a mut RoundRecord, mode: Mode) -> Settlement<'a> {
-        let [reward, ban, _] = &mut self.slots;
+        let [reward, ban, ..] = &mut self.slots;
         let (span, accepted) = (self.meta.settings.moves_rounds, ban.row.moves_accepted);
         let round = settle.round;
         let is_counted = |member: &Member| {
@@ -228,6 +235,9 @@ impl State {
             return;
         }
         if let Some((_, settings)) = settings {
+            if settings.check_mode() == CheckMode::Off && self.check_mode() != CheckMode::Off {
+                self.forget_checks(fx);
+            }
             self.meta.settings = settings;
             self.note_raised_limits(fx);
         }

@@ -56,6 +56,6 @@ mod tests {
         let bytes = |(slot, saved, block): &(Slot, bool, u32)| key(*slot, *saved, *block).to_be_bytes().to_vec();
         let of_bytes = |bytes: &[u8]| of_key(u64::from_be_bytes(bytes.try_into().ok()?));
         check::keys(any, bytes, of_bytes);
-        assert_eq!(of_key(3 << 33), None, "no such slot");
+        assert_eq!(of_key(4 << 33), None, "no such slot");
     }
 }

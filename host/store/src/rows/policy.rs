@@ -50,6 +50,7 @@ mod tests {
                 memory_schema: draw.text(),
                 reasons: draw.some(Draw::text),
                 extra: draw.some(Draw::text),
+                transport: None,
             },
             ready_seats: draw.some(|draw| Seat(draw.below(8) as u8)),
             staged: RoundId(draw.number()),

@@ -111,6 +111,8 @@ mod tests {
             hellos: (RoundId(draw.number()), draw.number() as u32),
             owner: None,
             returned_at: None,
+            service: None,
+            without_service_since: None,
         }
     }
 

@@ -29,6 +29,8 @@ pub(crate) struct Columns {
     pub(crate) reasons: Vec<u16>,
     #[n(4)]
     pub(crate) exceptions: Option<Vec<(MemberNumber, Exception)>>,
+    #[n(5)]
+    pub(crate) failed_checks: Option<Vec<MemberNumber>>,
 }
 
 /// A record without its columns.
@@ -39,6 +41,7 @@ pub(crate) fn head(record: &RoundRecord) -> RoundRecord {
         points: Vec::new(),
         reasons: Vec::new(),
         exceptions: None,
+        failed_checks: None,
         slots: record.slots.clone(),
         ..*record
     }
@@ -54,6 +57,7 @@ pub(crate) fn columns(record: &RoundRecord) -> Columns {
         points: record.points.clone(),
         reasons: record.reasons.clone(),
         exceptions: record.exceptions.clone(),
+        failed_checks: record.failed_checks.clone(),
     }
 }
 
@@ -68,6 +72,7 @@ pub(crate) fn restore_columns(record: &mut RoundRecord, columns: Columns) {
     record.points = columns.points;
     record.reasons = columns.reasons;
     record.exceptions = columns.exceptions;
+    record.failed_checks = columns.failed_checks;
 }
 
 /// Stores a round; returns the space that it takes.
@@ -198,6 +203,8 @@ mod tests {
             reasons: members.iter().map(|_| draw.number() as u16).collect(),
             exceptions: None,
             members,
+            checks: None,
+            failed_checks: None,
         }
     }
 
@@ -205,7 +212,7 @@ mod tests {
     fn exceptions_are_a_fifth_column_that_rounds_without_them_lack() {
         let row = |exceptions| {
             let (steps, presence, points, reasons) = Default::default();
-            encode(TABLE, &Columns { steps, presence, points, reasons, exceptions }).unwrap()
+            encode(TABLE, &Columns { steps, presence, points, reasons, exceptions, failed_checks: None }).unwrap()
         };
         assert_eq!(row(None), [0x84, 0x80, 0x40, 0x80, 0x80]);
         assert_eq!(
@@ -225,7 +232,8 @@ mod tests {
         let of = |draw: &mut Draw| columns(&any(draw));
         check::round_trip(of, |row| encode(TABLE, row), |bytes| decode(TABLE, 0, bytes), "29ce09d913f8980a");
         for seed in 0..100 {
-            let record = any(&mut Draw::new(seed));
+            let mut record = any(&mut Draw::new(seed));
+            record.failed_checks = record.members.first().map(|number| vec![*number]);
             let mut back = head(&record);
             restore_columns(&mut back, columns(&record));
             assert_eq!(back, record);

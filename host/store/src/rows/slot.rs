@@ -17,6 +17,7 @@ pub(crate) const fn number(slot: Slot) -> u64 {
         Slot::Reward => 0,
         Slot::Ban => 1,
         Slot::Signing => 2,
+        Slot::Check => 3,
     }
 }
 

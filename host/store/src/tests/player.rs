@@ -138,6 +138,7 @@ impl Player {
                 memory_schema: String::new(),
                 reasons: vec!["too long".into(), "spam".into()],
                 extra: Vec::new(),
+                transport: None,
             };
             return Command::Stage(Stage {
                 slot: Slot::Signing,
@@ -268,6 +269,7 @@ impl Player {
             port: 7_000 + self.draw.below(2) as u16,
             rest: None,
             now_ms: self.now_ms,
+            service: None,
         })
     }
 
@@ -338,6 +340,7 @@ impl Player {
             memory_schema: "m".into(),
             reasons: vec!["missed".into(), "late".into()],
             extra: Vec::new(),
+            transport: None,
         };
         Command::Stage(Stage {
             slot: Slot::ALL[number as usize % 3],
@@ -397,6 +400,7 @@ impl Player {
             spread_ms: 1_000,
             level: kernel::machine::features::FeatureLevel::default(),
             holdings_digest: None,
+            checks: None,
         };
         let payload = minicbor::to_vec(&partial).unwrap();
         let seat = SeatReport {
@@ -421,6 +425,7 @@ impl Player {
             return_requests: Bits::zeros(members),
             seats: vec![seat],
             guard_result,
+            checks: None,
         };
         Settle {
             round,

@@ -31,6 +31,7 @@ pub(super) fn read(policies: pb::Policies) -> Result<Policies, Malformed> {
             pb::Slot::Reward => Slot::Reward,
             pb::Slot::Ban => Slot::Ban,
             pb::Slot::Signing => Slot::Signing,
+            pb::Slot::Check => Slot::Check,
         };
         if !seen.insert(slot) {
             return Err(Malformed("a slot that occurs twice"));
@@ -67,6 +68,7 @@ pub(super) fn write(policies: Policies) -> pb::Policies {
             Slot::Reward => pb::Slot::Reward,
             Slot::Ban => pb::Slot::Ban,
             Slot::Signing => pb::Slot::Signing,
+            Slot::Check => pb::Slot::Check,
         };
         let (active, scheduled) = (policies.active.map(write_name), policies.scheduled.map(write_scheduled));
         pb::SlotPolicies { slot: slot.into(), active, scheduled }

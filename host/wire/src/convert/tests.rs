@@ -1,12 +1,15 @@
 //! Messages round-trip, received values are within their limits or malformed, and the encoding does not change.
 
 use kernel::base::id::{Digest, LogIndex};
+use kernel::checks::result::CheckOutcome;
+use kernel::checks::service::Service;
 use kernel::policies::decide::Slot;
 use proptest::option;
 use proptest::prelude::*;
 use prost::Message as _;
 
 use super::*;
+use crate::message::{CheckLine, OwnChecks};
 use crate::message::{
     POLICY_NAME_BYTES, POLICY_VERSION_BYTES, Policies, PolicyName, ScheduledKind, ScheduledPolicy, SlotPolicies,
 };
@@ -41,15 +44,20 @@ fn a_pong() -> impl Strategy<Value = Pong> {
 fn a_hello() -> impl Strategy<Value = Hello> {
     let role = prop_oneof![Just(Role::Follower), Just(Role::Validator), Just(Role::Super), Just(Role::Bootstrap)];
     let texts = ("[ -~]{0,65}", "[ -~]{0,64}", "[ -~]{0,64}", option::of("[ -~]{0,64}"));
-    (role, texts, a_version(), any::<u16>()).prop_map(|(role, (cluster, name, software, rest), version, port)| Hello {
-        cluster,
-        role,
-        name,
-        version,
-        software,
-        port,
-        rest,
-    })
+    let service =
+        (any::<u16>(), "[ -~]{0,128}", "[ -~]{0,253}").prop_map(|(port, path, name)| Service { port, path, name });
+    (role, texts, a_version(), any::<u16>(), option::of(service)).prop_map(
+        |(role, (cluster, name, software, rest), version, port, service)| Hello {
+            cluster,
+            role,
+            name,
+            version,
+            software,
+            port,
+            rest,
+            service,
+        },
+    )
 }
 
 fn any_follower_message() -> impl Strategy<Value = FromFollower> {
@@ -105,8 +113,13 @@ fn a_status() -> impl Strategy<Value = FollowerStatus> {
         Just(Standing::Probation)
     ];
     let numbers = any::<(u64, i64, i64, Option<u64>, Option<u64>)>();
-    (presence, standing, numbers, a_text(), option::of(a_text())).prop_map(
-        |(presence, standing, (round, earned, wallet, until, until_ms), reason, warning)| FollowerStatus {
+    let outcome = prop_oneof![Just(CheckOutcome::Passed), Just(CheckOutcome::Failed), Just(CheckOutcome::Unknown)];
+    let line = ("[ -~]{0,64}", outcome, "[ -~]{0,256}", any::<u32>())
+        .prop_map(|(observer, outcome, text, duration_us)| CheckLine { observer, outcome, text, duration_us });
+    let checks = (any::<bool>(), proptest::collection::vec(line, 0..=SUPERS))
+        .prop_map(|(is_enforced, lines)| OwnChecks { is_enforced, lines });
+    (presence, standing, numbers, a_text(), option::of(a_text()), option::of(checks)).prop_map(
+        |(presence, standing, (round, earned, wallet, until, until_ms), reason, warning, checks)| FollowerStatus {
             status: MemberStatus {
                 node: key(),
                 round: RoundId(round),
@@ -119,6 +132,7 @@ fn a_status() -> impl Strategy<Value = FollowerStatus> {
             },
             until_ms,
             warning,
+            checks,
         },
     )
 }
@@ -365,6 +379,7 @@ fn the_encoding_is_stable() {
         software: "0.1.0".into(),
         port: 7101,
         rest: Some("a:1".into()),
+        service: None,
     };
     let pong = Pong {
         round: ping.round,
@@ -441,7 +456,7 @@ fn the_encoding_is_stable() {
         (ToFollower::Pong { nonce: ping.nonce }, "2209090807060504030201".into()),
         (ToFollower::Alive, "3200".into()),
         (
-            ToFollower::Status(FollowerStatus { status, until_ms: Some(10), warning: Some("w".into()) }),
+            ToFollower::Status(FollowerStatus { status, until_ms: Some(10), warning: Some("w".into()), checks: None }),
             "2a1408071002180322016d2801300a3809400a4a0177".into(),
         ),
     ] {

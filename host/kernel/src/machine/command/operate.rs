@@ -8,6 +8,7 @@ use minicbor::{Decode, Encode};
 use super::Super;
 use crate::base::id::{Digest, Genesis, NodeId, RoundId};
 use crate::base::units::Points;
+use crate::checks::service::Endpoint;
 use crate::machine::features::FeatureLevel;
 use crate::policies::decide::Slot;
 use crate::records::validators::Validator;
@@ -290,6 +291,16 @@ pub enum Operation {
     /// Confirms the jumps of the cluster's time. From feature level 5 on.
     #[n(91)]
     ConfirmTime,
+    /// Lets the supers check a member at another address than that of its connection. From feature level 5 on.
+    #[n(92)]
+    ApproveEndpoint {
+        /// The member.
+        #[n(0)]
+        node: NodeId,
+        /// `None` withdraws the approval.
+        #[n(1)]
+        endpoint: Option<Endpoint>,
+    },
 }
 
 /// One line of a compensation.

@@ -8,6 +8,7 @@ use minicbor::{Decode, Encode};
 use crate::base::id::{Digest, LogIndex, MemberNumber, NodeId, RoundId, Term};
 use crate::base::standing::Standing;
 use crate::base::units::Points;
+use crate::checks::report::CheckCounts;
 use crate::machine::command::AuthMethod;
 use crate::points::ledger::Account;
 use crate::policies::decide::{Fault, Slot};
@@ -74,6 +75,12 @@ pub struct RoundRecord {
     /// there are none, and always below [`FeatureLevel::FIVE`](crate::machine::features::FeatureLevel::FIVE).
     #[n(18)]
     pub exceptions: Option<Vec<(MemberNumber, Exception)>>,
+    /// `None` if checks were off.
+    #[n(19)]
+    pub checks: Option<CheckCounts>,
+    /// The members that answered and were down by their check, ascending; `None` if there are none.
+    #[n(20)]
+    pub failed_checks: Option<Vec<MemberNumber>>,
 }
 
 /// A slot's part in a settled round.

@@ -298,4 +298,11 @@ pub enum Rejection {
     /// A node may not become a super or a validator.
     #[n(83)]
     Permit(#[n(0)] PermitError),
+    /// The same address and port are approved for another member.
+    #[n(85)]
+    EndpointTaken {
+        /// That member.
+        #[n(0)]
+        node: NodeId,
+    },
 }

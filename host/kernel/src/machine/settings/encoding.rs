@@ -17,7 +17,8 @@ impl SettingKey {
     pub const fn level(&self) -> FeatureLevel {
         match self.position {
             0..=50 => FeatureLevel(0),
-            _ => FeatureLevel::THREE,
+            51..=54 => FeatureLevel::THREE,
+            _ => FeatureLevel::FIVE,
         }
     }
 

@@ -94,8 +94,8 @@ impl Inputs {
         match self.slot {
             Slot::Ban => self.judge(policy).result.map(|_| ()),
             Slot::Reward => self.reward(policy).result.map(|_| ()),
-            // Unreachable: a signing policy decides no rounds and has no such inputs.
-            Slot::Signing => Ok(()),
+            // Unreachable: these slots decide no rounds and have no such inputs.
+            Slot::Signing | Slot::Check => Ok(()),
         }
     }
 

@@ -134,6 +134,11 @@ fn compare_reports(recorded: &Report, derived: &Report, queue: &[NodeId]) -> Com
     for (recorded, derived) in recorded.seats.iter().zip(&derived.seats) {
         column("code of the round trip in the merged report", &recorded.rtt, &derived.rtt, node)?;
     }
+    let outcomes = |report: &Report| -> Vec<&str> {
+        let outcome = |at| report.checks.as_ref().map_or("none", |checks| checks.outcome(at).name());
+        (0..report.len()).map(outcome).collect()
+    };
+    column("result of the check in the merged report", &outcomes(recorded), &outcomes(derived), node)?;
     let verdict = |report: &Report| if report.guard_result.is_suspect() { "suspect" } else { "trusted" };
     value("result of the guard", &verdict(recorded), &verdict(derived))?;
     fields("merged report", recorded, derived)

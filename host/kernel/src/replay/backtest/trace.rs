@@ -169,6 +169,7 @@ impl TraceCluster {
                 port: 1,
                 rest: None,
                 now_ms: self.state.meta.stamp_ms,
+                service: None,
             }));
         }
     }
@@ -209,6 +210,7 @@ impl TraceCluster {
             return_requests,
             seats: vec![seat],
             guard_result: GuardResult::default(),
+            checks: None,
         };
         report.guard_result = guard::evaluate(&report, state);
         Some(report)

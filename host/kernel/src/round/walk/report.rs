@@ -34,6 +34,7 @@ impl Walk {
             spread_ms: self.spread_ms,
             level: FeatureLevel::NEWEST,
             holdings_digest: self.holdings_digest,
+            checks: None,
         };
         for (position, (member, node)) in self.members.iter().zip(self.queue.iter()).enumerate() {
             let at = position as u32;

@@ -1,0 +1,86 @@
+//! Checks of the services that members provide. See `protocol.md#checks`.
+//!
+//! A follower declares its [`service`]. Each super that it is connected to checks it once a round ([`walk`]), at an
+//! address that [`target`] selects and [`filter`] permits. The component in the slot `check` builds the request and
+//! judges the reply ([`exchange`]). The results ([`result`]) travel in the signed partial reports, and [`report`] merges
+//! them. The [`pool`] lists the endpoints that passed.
+//!
+//! Invariants: a super's own trouble is never a member's failure. No bytes of a reply leave the super that read them.
+//!
+//! Not here: sockets, and the engine that runs the component.
+
+use core::fmt;
+
+use minicbor::{Decode, Encode};
+
+use crate::machine::features::FeatureLevel;
+use crate::machine::state::State;
+
+pub mod exchange;
+pub mod filter;
+pub mod pool;
+pub mod report;
+pub mod result;
+pub mod service;
+mod settle;
+pub mod target;
+pub mod walk;
+
+#[cfg(test)]
+mod tests;
+
+/// What checks do: the setting `checks.mode`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Default, Encode, Decode)]
+#[cbor(index_only)]
+pub enum CheckMode {
+    /// No checks run.
+    #[default]
+    #[n(0)]
+    Off,
+    /// Policies can read the results as extra columns.
+    #[n(1)]
+    Observe,
+    /// A member is up only if it answers and passes.
+    #[n(2)]
+    Enforce,
+}
+
+impl CheckMode {
+    /// The names, in the order of the setting's numbers.
+    pub const NAMES: [&str; 3] = ["off", "observe", "enforce"];
+
+    /// The mode of the setting's number.
+    #[must_use]
+    pub const fn from_number(number: u64) -> Self {
+        match number {
+            0 => Self::Off,
+            1 => Self::Observe,
+            _ => Self::Enforce,
+        }
+    }
+
+    /// The name in the config file and the API.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        let [off, observe, enforce] = Self::NAMES;
+        match self {
+            Self::Off => off,
+            Self::Observe => observe,
+            Self::Enforce => enforce,
+        }
+    }
+}
+
+impl fmt::Display for CheckMode {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.name())
+    }
+}
+
+impl State {
+    /// The mode of the round after the last settled one. A single super can have the setting before it has feature level 5.
+    #[must_use]
+    pub fn check_mode(&self) -> CheckMode {
+        if self.has_level(FeatureLevel::FIVE) { self.meta.settings.check_mode() } else { CheckMode::Off }
+    }
+}

@@ -1,0 +1,210 @@
+//! The interface between the host and a check component: requests, replies, and the calls with their validation.
+
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use minicbor::{Decode, Encode};
+
+use super::result::{HostReason, Verdict};
+use crate::policies::decide::{Description, Evaluation, Fault, FaultKind, LogLine, Policy};
+
+/// Most bytes of a reply's body that the host reads.
+pub const REPLY_BYTES: u32 = 64 << 10;
+/// Most bytes of all texts and bytes of a request.
+pub const REQUEST_BYTES: usize = 4 << 10;
+/// Most seeds or replies in one call.
+pub const BATCH_CHECKS: usize = 256;
+/// Most bytes of replies in one call.
+pub const BATCH_BYTES: usize = 1 << 20;
+
+/// Headers that decide where a request goes and how its reply is framed.
+const HOST_HEADERS: [&str; 7] =
+    ["host", "connection", "content-length", "transfer-encoding", "upgrade", "expect", "accept-encoding"];
+
+/// The random bytes from which a component builds a request.
+pub type Seed = [u8; 32];
+
+/// How the host carries a check. The numbers are those of the WIT.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+#[cbor(index_only)]
+pub enum Transport {
+    #[n(0)]
+    Http,
+    #[n(1)]
+    Https,
+    #[n(2)]
+    Tcp,
+    #[n(3)]
+    Tls,
+    #[n(4)]
+    Udp,
+}
+
+impl Transport {
+    /// All transports, in the order of their numbers.
+    pub const ALL: [Self; 5] = [Self::Http, Self::Https, Self::Tcp, Self::Tls, Self::Udp];
+
+    /// The name in the API, and the scheme of a URL.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Http => "http",
+            Self::Https => "https",
+            Self::Tcp => "tcp",
+            Self::Tls => "tls",
+            Self::Udp => "udp",
+        }
+    }
+
+    /// Whether requests have a method, a path and headers.
+    #[must_use]
+    pub const fn is_http(self) -> bool {
+        matches!(self, Self::Http | Self::Https)
+    }
+}
+
+/// One exchange that a component asks for. `wit/check/check.wit` describes the fields.
+#[derive(Clone, Debug, PartialEq, Eq, Default)]
+pub struct Request {
+    pub method: String,
+    pub path: String,
+    pub headers: Vec<(String, String)>,
+    pub body: Vec<u8>,
+    pub reply_bytes: u32,
+    pub reply_end: Vec<u8>,
+}
+
+impl Request {
+    /// What is wrong with the request for this transport; `None` if the host can send it.
+    fn flaw(&self, transport: Transport) -> Option<String> {
+        let texts = self.method.len() + self.path.len() + header_bytes(&self.headers);
+        if texts + self.body.len() + self.reply_end.len() > REQUEST_BYTES {
+            return Some(format!("it has more than {REQUEST_BYTES} bytes"));
+        }
+        if self.reply_bytes > REPLY_BYTES {
+            return Some(format!("reply-bytes is above {REPLY_BYTES}"));
+        }
+        if !transport.is_http() {
+            return (texts > 0).then(|| "only HTTP and HTTPS have a method, a path and headers".into());
+        }
+        if !["GET", "HEAD", "POST"].contains(&self.method.as_str()) {
+            return Some("the method must be GET, HEAD or POST".into());
+        }
+        let is_path_byte = |byte: u8| byte.is_ascii_graphic() && !b"#<>`".contains(&byte);
+        if !self.path.starts_with('/') || !self.path.bytes().all(is_path_byte) {
+            return Some("the path must begin with `/`, and be percent-encoded".into());
+        }
+        self.headers.iter().find_map(|(name, value)| {
+            let is_name = !name.is_empty() && name.bytes().all(|b| b.is_ascii_alphanumeric() || b"-_.".contains(&b));
+            if !is_name || !crate::members::is_printable(value, REQUEST_BYTES) {
+                return Some("a header has an invalid name, or a value that is not printable ASCII".into());
+            }
+            let reserved = HOST_HEADERS.iter().find(|own| own.eq_ignore_ascii_case(name))?;
+            Some(format!("the host sets the header `{reserved}` itself"))
+        })
+    }
+}
+
+/// The answer of a service. `wit/check/check.wit` describes the fields.
+#[derive(Clone, Debug, PartialEq, Eq, Default)]
+pub struct Reply {
+    pub seed: Seed,
+    pub status: u16,
+    pub headers: Vec<(String, String)>,
+    pub body: Vec<u8>,
+    pub truncated: bool,
+    pub sent_us: u64,
+    pub received_us: u64,
+}
+
+impl Reply {
+    /// Size of its headers and body, bytes.
+    #[must_use]
+    pub fn bytes(&self) -> usize {
+        header_bytes(&self.headers) + self.body.len()
+    }
+}
+
+fn header_bytes(headers: &[(String, String)]) -> usize {
+    headers.iter().map(|(name, value)| name.len() + value.len()).sum()
+}
+
+/// Calls `prepare` with at most [`BATCH_CHECKS`] seeds, and checks that the host can send every request.
+#[must_use]
+pub fn prepare(check: &dyn Policy, config: &str, now_ms: u64, seeds: &[Seed]) -> Evaluation<Vec<Request>> {
+    let run = check.prepare_checks(config, now_ms, seeds);
+    let result = run.result.and_then(|requests| {
+        check_count("requests", requests.len(), seeds.len())?;
+        let transport = check.description().transport.unwrap_or(Transport::Tcp);
+        match requests.iter().find_map(|request| request.flaw(transport)) {
+            Some(flaw) => Err(Fault::new(FaultKind::Code, &format!("a request is invalid: {flaw}"))),
+            None => Ok(requests),
+        }
+    });
+    Evaluation { result, fuel: run.fuel, log: run.log }
+}
+
+/// Calls `judge` once, with at most [`BATCH_CHECKS`] replies and [`BATCH_BYTES`], and checks the verdicts.
+#[must_use]
+pub fn judge(check: &dyn Policy, config: &str, replies: &[Reply]) -> Evaluation<Vec<Verdict>> {
+    let run = check.judge_replies(config, replies);
+    let result = run.result.and_then(|verdicts| {
+        check_count("verdicts", verdicts.len(), replies.len())?;
+        verdicts.iter().try_for_each(|verdict| check_reason(verdict.reason, check.description()))?;
+        Ok(verdicts)
+    });
+    Evaluation { result, fuel: run.fuel, log: run.log }
+}
+
+/// The verdicts on a batch of replies.
+#[derive(Clone, Debug, Default)]
+pub struct Judged {
+    /// One for each reply.
+    pub verdicts: Vec<Verdict>,
+    /// The first fault that a single reply caused.
+    pub fault: Option<Fault>,
+    pub log: Vec<LogLine>,
+}
+
+/// Like [`judge`], but after a fault it judges each reply alone, so that one member's reply cannot void the checks of
+/// others. It stops repeating when `has_time` returns false.
+#[must_use]
+pub fn judge_each(check: &dyn Policy, config: &str, replies: &[Reply], mut has_time: impl FnMut() -> bool) -> Judged {
+    let run = judge(check, config, replies);
+    let mut judged = Judged { log: run.log, ..Judged::default() };
+    let batch_fault = match run.result {
+        Ok(verdicts) => return Judged { verdicts, ..judged },
+        Err(fault) => fault,
+    };
+    for reply in replies.chunks(1) {
+        let result = match replies.len() {
+            1 => Err(batch_fault.clone()),
+            _ if has_time() => judge(check, config, reply).result,
+            _ => Ok(Vec::from([HostReason::Busy.into()])),
+        };
+        match result {
+            Ok(verdicts) => judged.verdicts.extend(verdicts),
+            Err(fault) => {
+                judged.verdicts.push(HostReason::Fault.into());
+                judged.fault.get_or_insert(fault);
+            }
+        }
+    }
+    judged
+}
+
+fn check_count(what: &str, found: usize, expected: usize) -> Result<(), Fault> {
+    if found == expected {
+        return Ok(());
+    }
+    Err(Fault::new(FaultKind::Length, &format!("the number of {what} is {found}, and must be {expected}")))
+}
+
+fn check_reason(reason: u16, description: &Description) -> Result<(), Fault> {
+    let known = description.reasons.len();
+    if usize::from(reason) <= known {
+        return Ok(());
+    }
+    Err(Fault::new(FaultKind::Code, &format!("a verdict has the reason {reason}, but the description lists {known}")))
+}

@@ -1,0 +1,322 @@
+//! The results of checks in partial reports, and their merge. See `protocol.md#checks`.
+//!
+//! The first condition that holds decides a member's result:
+//! 1. It passed the check of a super: passed.
+//! 2. A super's check is void or unknown, or no super checked it: unknown.
+//! 3. Otherwise: failed.
+//!
+//! An outage of all services makes its rounds suspect, but it begins and ends within a round, where it hits only a few
+//! members. So an enforced failure is *excused* if no super [confirms](super::walk) it. The member's presence is then
+//! unknown: it gets no strike, but it is not up either, and it leaves the pool.
+//!
+//! [`audit`](crate::replay::audit) repeats the merge of old rounds, so a change of its results needs a new feature level.
+
+use alloc::sync::Arc;
+use alloc::vec;
+use alloc::vec::Vec;
+
+use minicbor::{Decode, Encode};
+
+use super::CheckMode;
+use super::result::{CheckOutcome, CheckResult, HostReason, Verdict};
+use crate::base::id::{Digest, NodeId, RoundId, Seat};
+use crate::machine::state::State;
+use crate::policies::decide::{Fault, Slot};
+use crate::round::merge::bit;
+use crate::round::{Bits, PartialReport, Presence, Report, fact, rtt_code, rtt_us};
+
+/// Most trusted rounds in which a member's failures are excused until it passes again: those at both ends of an outage.
+pub const EXCUSED_ROUNDS: u8 = 2;
+
+/// The code in [`CheckColumns`] for a member that the super did not check, because it had no stream there.
+const UNCHECKED: u8 = 3;
+
+/// The results of one super, with one entry per member. Columns compress much better than rows.
+#[derive(Clone, Debug, PartialEq, Eq, Default, Encode, Decode)]
+pub struct CheckColumns {
+    #[cbor(n(0), with = "minicbor::bytes")]
+    outcomes: Vec<u8>,
+    #[n(1)]
+    reasons: Vec<u16>,
+    #[n(2)]
+    values: Vec<i64>,
+    /// As an [`rtt_code`]; 0 = none.
+    #[n(3)]
+    durations: Vec<u16>,
+}
+
+impl CheckColumns {
+    /// Columns for `len` members without results.
+    #[must_use]
+    pub fn unchecked(len: usize) -> Self {
+        Self { outcomes: vec![UNCHECKED; len], reasons: vec![0; len], values: vec![0; len], durations: vec![0; len] }
+    }
+
+    /// The result of the member at a position; `None` if it was not checked.
+    #[must_use]
+    pub fn get(&self, at: usize) -> Option<CheckResult> {
+        let outcome = CheckOutcome::from_code(*self.outcomes.get(at)?)?;
+        let verdict = Verdict { outcome, reason: *self.reasons.get(at)?, value: *self.values.get(at)? };
+        Some(CheckResult { verdict, duration_us: rtt_us(*self.durations.get(at)?) })
+    }
+
+    /// Sets the result of the member at a position; does nothing beyond the end.
+    pub fn set(&mut self, at: usize, CheckResult { verdict, duration_us }: CheckResult) {
+        fn set<T>(column: &mut [T], at: usize, value: T) {
+            if let Some(entry) = column.get_mut(at) {
+                *entry = value;
+            }
+        }
+        set(&mut self.outcomes, at, verdict.outcome.code());
+        set(&mut self.reasons, at, verdict.reason);
+        set(&mut self.values, at, verdict.value);
+        set(&mut self.durations, at, if duration_us == 0 { 0 } else { rtt_code(duration_us) });
+    }
+
+    /// The results of all members that were checked.
+    pub fn results(&self) -> impl Iterator<Item = CheckResult> {
+        (0..self.outcomes.len()).filter_map(|at| self.get(at))
+    }
+
+    fn is_well_formed(&self, len: usize) -> bool {
+        [self.outcomes.len(), self.reasons.len(), self.values.len(), self.durations.len()] == [len; 4]
+    }
+
+    /// Columns for `len` members, with the result that `result_at` returns for each position.
+    fn collect(len: usize, result_at: impl Fn(usize) -> Option<CheckResult>) -> Self {
+        let mut columns = Self::unchecked(len);
+        for at in 0..len {
+            if let Some(result) = result_at(at) {
+                columns.set(at, result);
+            }
+        }
+        columns
+    }
+}
+
+/// The checks in a partial report.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct PartialChecks {
+    /// The component and config that checked.
+    #[n(0)]
+    pub policy: Digest,
+    #[n(1)]
+    pub columns: CheckColumns,
+    /// Positions of the members that were checked at another endpoint than the one that the pool would publish, ascending.
+    #[n(2)]
+    pub unpublished: Vec<u32>,
+    /// The component's first fault.
+    #[n(3)]
+    pub fault: Option<Fault>,
+    /// Positions of the members whose failure the checks next to it do not confirm, ascending.
+    #[n(4)]
+    pub unconfirmed: Vec<u32>,
+}
+
+impl PartialChecks {
+    pub(crate) fn is_well_formed(&self, len: usize) -> bool {
+        let fits = |positions: &[u32]| {
+            positions.is_sorted_by(|a, b| a < b) && positions.last().is_none_or(|last| (*last as usize) < len)
+        };
+        self.columns.is_well_formed(len) && fits(&self.unpublished) && fits(&self.unconfirmed)
+    }
+}
+
+/// The checks in a merged report. Columns are in the order of that report.
+#[derive(Clone, Debug, PartialEq, Eq, Default, Encode, Decode)]
+pub struct CheckReport {
+    /// Never [`CheckMode::Off`].
+    #[n(0)]
+    pub mode: CheckMode,
+    /// The active component and config, whose description has the texts of the reasons; `None` if the slot had none.
+    #[n(1)]
+    pub policy: Option<Digest>,
+    /// The last settled round when the round opened. An endpoint that has changed since may not be the checked one.
+    #[n(2)]
+    pub base: RoundId,
+    /// The results of each super that reported any, in order of seat.
+    #[n(3)]
+    pub seats: Vec<(Seat, CheckColumns)>,
+    /// Members that passed at the endpoint that the pool publishes.
+    #[n(4)]
+    pub confirmed: Bits,
+    /// A fault of the component, if most checks that reached it ended in one. So a few members cannot cause a rollback
+    /// with crafted replies.
+    #[n(5)]
+    pub fault: Option<Fault>,
+    /// Members whose failure does not count. None in a suspect round, and none unless checks are enforced.
+    #[n(6)]
+    pub excused: Bits,
+}
+
+/// The numbers of members by their merged outcome in one round.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Default, Encode, Decode)]
+pub struct CheckCounts {
+    #[n(0)]
+    pub mode: CheckMode,
+    #[n(1)]
+    pub passed: u32,
+    #[n(2)]
+    pub failed: u32,
+    /// Includes the members that no super checked.
+    #[n(3)]
+    pub unknown: u32,
+}
+
+/// The checks of a settled round, as an event.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CheckedRound {
+    pub round: RoundId,
+    /// The members in the order of the columns, which is that of their keys.
+    pub queue: Arc<[NodeId]>,
+    pub is_suspect: bool,
+    pub checks: CheckReport,
+}
+
+impl CheckReport {
+    /// Merges the checks of partial reports, which are in order of seat. `to_base` maps a position in the queue of `state`
+    /// to one in the queue that was walked. `None` if checks are off.
+    pub(crate) fn merge(
+        state: &State,
+        base: RoundId,
+        partials: &[&PartialReport],
+        to_base: impl Fn(usize) -> Option<usize>,
+    ) -> Option<Self> {
+        let mode = Some(state.check_mode()).filter(|mode| *mode != CheckMode::Off)?;
+        let (len, policy) = (state.queue.len(), state.slot(Slot::Check).row.active);
+        let mut report = Self {
+            mode,
+            policy,
+            base,
+            seats: Vec::new(),
+            confirmed: Bits::zeros(len),
+            fault: None,
+            excused: Bits::zeros(len),
+        };
+        for (seat, checks) in partials.iter().filter_map(|partial| Some((partial.seat, partial.checks.as_ref()?))) {
+            let is_current = Some(checks.policy) == policy;
+            let columns = CheckColumns::collect(len, |at| {
+                let result = checks.columns.get(to_base(at)?)?;
+                Some(if is_current { result } else { Verdict::from(HostReason::Replaced).into() })
+            });
+            let is_published =
+                |at| to_base(at).is_some_and(|at| checks.unpublished.binary_search(&(at as u32)).is_err());
+            let has_passed = |at| columns.get(at).is_some_and(|result| result.verdict.outcome == CheckOutcome::Passed);
+            (0..len).filter(|at| has_passed(*at) && is_published(*at)).for_each(|at| report.confirmed.set(at));
+            if let Some(fault) = checks.fault.as_ref().filter(|_| is_current) {
+                report.fault.get_or_insert_with(|| Fault::new(fault.kind, &fault.message));
+            }
+            report.seats.push((seat, columns));
+        }
+        if report.fault.is_some() && !report.is_mostly_faults() {
+            report.fault = None;
+        }
+        Some(report)
+    }
+
+    fn is_mostly_faults(&self) -> bool {
+        let (mut faults, mut judged) = (0_usize, 0_usize);
+        for result in self.seats.iter().flat_map(|(_, columns)| columns.results()) {
+            match HostReason::from_code(result.verdict.reason) {
+                Some(HostReason::Fault) => faults += 1,
+                Some(_) => {}
+                None => judged += 1,
+            }
+        }
+        faults > judged
+    }
+
+    pub(crate) fn is_well_formed(&self, len: usize) -> bool {
+        self.confirmed.is_well_formed(len)
+            && self.excused.is_well_formed(len)
+            && self.seats.iter().all(|(_, columns)| columns.is_well_formed(len))
+    }
+
+    /// The result of each super that checked the member at a position.
+    pub fn by_seat(&self, at: usize) -> impl Iterator<Item = (Seat, CheckResult)> {
+        self.seats.iter().filter_map(move |(seat, columns)| Some((*seat, columns.get(at)?)))
+    }
+
+    /// The result of the super on a seat for the member at a position.
+    #[must_use]
+    pub fn result_of(&self, seat: Seat, at: usize) -> Option<CheckResult> {
+        self.seats.iter().find(|(other, _)| *other == seat)?.1.get(at)
+    }
+
+    /// One bit for each seat whose check of the member at a position has this outcome, and is not excused.
+    pub(crate) fn seats_with(&self, outcome: CheckOutcome, at: usize) -> u8 {
+        let seats = self.by_seat(at).filter(|(_, result)| result.verdict.outcome == outcome && !self.excused.get(at));
+        seats.fold(0, |bits, (seat, _)| bits | bit(seat))
+    }
+
+    /// The merged outcome for the member at a position.
+    #[must_use]
+    pub fn outcome(&self, at: usize) -> CheckOutcome {
+        CheckOutcome::merge(self.by_seat(at).map(|(_, result)| result.verdict.outcome))
+    }
+
+    #[must_use]
+    pub fn counts(&self) -> CheckCounts {
+        let mut counts = CheckCounts { mode: self.mode, ..CheckCounts::default() };
+        for at in 0..self.confirmed.len() {
+            match self.outcome(at) {
+                CheckOutcome::Passed => counts.passed += 1,
+                CheckOutcome::Failed => counts.failed += 1,
+                CheckOutcome::Unknown => counts.unknown += 1,
+            }
+        }
+        counts
+    }
+
+    /// The merged result: of the supers' results with the merged outcome, the one with the median value, or the lower of
+    /// the two in the middle. `None` if no super checked the member.
+    #[must_use]
+    pub fn result(&self, at: usize) -> Option<CheckResult> {
+        let outcome = self.outcome(at);
+        let results = self.by_seat(at).map(|(_, result)| result);
+        let mut agreeing: Vec<CheckResult> = results.filter(|result| result.verdict.outcome == outcome).collect();
+        agreeing.sort_by_key(|result| result.verdict.value);
+        agreeing.get(agreeing.len().checked_sub(1)? / 2).copied()
+    }
+
+    /// The same report for another queue of `len` members. `source` maps a position in that queue to one in this report.
+    #[must_use]
+    pub fn select(&self, len: usize, source: impl Fn(usize) -> Option<usize>) -> Self {
+        let select = |columns: &CheckColumns| CheckColumns::collect(len, |at| columns.get(source(at)?));
+        let [confirmed, excused] = [&self.confirmed, &self.excused].map(|bits| {
+            let mut selected = Bits::zeros(len);
+            (0..len).filter(|at| source(*at).is_some_and(|at| bits.get(at))).for_each(|at| selected.set(at));
+            selected
+        });
+        let seats = self.seats.iter().map(|(seat, columns)| (*seat, select(columns))).collect();
+        Self { seats, confirmed, excused, fault: self.fault.clone(), ..*self }
+    }
+}
+
+impl Report {
+    /// Excuses the failures of a trusted round that no super confirms. The arguments are those of [`CheckReport::merge`].
+    /// Returns whether there are any.
+    pub(crate) fn excuse_failures(
+        &mut self,
+        state: &State,
+        partials: &[&PartialReport],
+        to_base: impl Fn(usize) -> Option<usize>,
+    ) -> bool {
+        let Some(checks) = self.checks.as_deref_mut().filter(|_| !self.guard_result.is_suspect()) else { return false };
+        let members = state.queued().zip(self.presence.iter_mut().zip(&mut self.facts)).enumerate();
+        for (at, ((_, member), (presence, facts))) in
+            members.filter(|(_, (_, (_, facts)))| **facts & fact::FAILED_CHECK != 0)
+        {
+            let confirms = |partial: &&PartialReport| {
+                let (Some(checks), Some(at)) = (&partial.checks, to_base(at)) else { return false };
+                checks.columns.get(at).is_some() && checks.unconfirmed.binary_search(&(at as u32)).is_err()
+            };
+            let has_excuse = member.profile.service.as_ref().is_some_and(|data| data.failed_rounds < EXCUSED_ROUNDS);
+            if has_excuse && !partials.iter().any(confirms) {
+                (*presence, *facts) = (Presence::Unknown.code(), *facts & !fact::FAILED_CHECK);
+                checks.excused.set(at);
+            }
+        }
+        checks.excused.count() > 0
+    }
+}

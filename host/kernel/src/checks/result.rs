@@ -1,0 +1,250 @@
+//! The result of one check, and its text for people.
+
+use alloc::format;
+use alloc::string::{String, ToString};
+
+use minicbor::{Decode, Encode};
+
+use crate::policies::decide::presence;
+use crate::round::Presence;
+
+/// Whether a service passed a check. Unknown must never be treated as failed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Default, Encode, Decode)]
+#[cbor(index_only)]
+pub enum CheckOutcome {
+    #[n(0)]
+    Failed,
+    #[n(1)]
+    Passed,
+    /// The check is void, or the component could not judge the reply.
+    #[default]
+    #[n(2)]
+    Unknown,
+}
+
+impl CheckOutcome {
+    /// The code in the WIT and in columns: the same as that of the matching presence.
+    #[must_use]
+    pub const fn code(self) -> u8 {
+        match self {
+            Self::Failed => presence::DOWN,
+            Self::Passed => presence::UP,
+            Self::Unknown => presence::UNKNOWN,
+        }
+    }
+
+    #[must_use]
+    pub const fn from_code(code: u8) -> Option<Self> {
+        match code {
+            presence::DOWN => Some(Self::Failed),
+            presence::UP => Some(Self::Passed),
+            presence::UNKNOWN => Some(Self::Unknown),
+            _ => None,
+        }
+    }
+
+    /// The outcome for a member from those of the supers that checked it.
+    #[must_use]
+    pub fn merge(outcomes: impl IntoIterator<Item = Self>) -> Self {
+        let priority = |outcome: &Self| match outcome {
+            Self::Failed => 0,
+            Self::Unknown => 1,
+            Self::Passed => 2,
+        };
+        outcomes.into_iter().max_by_key(priority).unwrap_or_default()
+    }
+
+    /// The name in logs, metrics and the API.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Failed => "failed",
+            Self::Passed => "passed",
+            Self::Unknown => "unknown",
+        }
+    }
+}
+
+/// The presence of a member that has answered its ping, while checks are enforced.
+impl From<CheckOutcome> for Presence {
+    fn from(outcome: CheckOutcome) -> Self {
+        Self::from_code(outcome.code())
+    }
+}
+
+/// The judgement on one check, by the component or by the host.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Default, Encode, Decode)]
+pub struct Verdict {
+    #[n(0)]
+    pub outcome: CheckOutcome,
+    /// 0, a code of the component, or the code of a [`HostReason`].
+    #[n(1)]
+    pub reason: u16,
+    #[n(2)]
+    pub value: i64,
+}
+
+impl Verdict {
+    /// The reason with the value, such as `3 days behind, limit 6 h`; empty if there is no reason. `reasons` are the texts
+    /// of the component.
+    #[must_use]
+    pub fn text(&self, reasons: &[String]) -> String {
+        let own = || reasons.get(usize::from(self.reason).checked_sub(1)?).map(String::as_str);
+        let Some(template) = HostReason::from_code(self.reason).map(HostReason::template).or_else(own) else {
+            return if self.reason == 0 { String::new() } else { format!("reason {}", self.reason) };
+        };
+        let value = i128::from(self.value);
+        template
+            .replace("{number}", &value.to_string())
+            .replace("{seconds}", &duration(value * 1_000_000))
+            .replace("{micros}", &duration(value))
+    }
+}
+
+/// A duration in its largest unit, with one decimal below 10. It is rounded away from zero, so that a value above a limit
+/// never reads as the limit itself.
+fn duration(us: i128) -> String {
+    const UNITS: [(u128, u128, &str); 6] = [
+        (2 * 86_400_000_000, 86_400_000_000, "days"),
+        (3_600_000_000, 3_600_000_000, "h"),
+        (60_000_000, 60_000_000, "min"),
+        (1_000_000, 1_000_000, "s"),
+        (1_000, 1_000, "ms"),
+        (1, 1, "µs"),
+    ];
+    let (sign, us) = (if us < 0 { "-" } else { "" }, us.unsigned_abs());
+    let Some((_, size, unit)) = UNITS.into_iter().find(|(from, ..)| us >= *from) else { return "0 s".into() };
+    // A hundredth of the unit is ignored, so that three days and a few seconds are three days.
+    match (us - size / 100).saturating_mul(10).div_ceil(size) {
+        tenths @ ..100 if tenths % 10 != 0 => format!("{sign}{}.{} {unit}", tenths / 10, tenths % 10),
+        tenths => format!("{sign}{} {unit}", tenths.div_ceil(10)),
+    }
+}
+
+/// A verdict with the duration of its exchange.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Default, Encode, Decode)]
+pub struct CheckResult {
+    #[n(0)]
+    pub verdict: Verdict,
+    /// Time from connecting to the end of the reply, µs; 0 = no exchange. Reports round it to a logarithmic scale.
+    #[n(1)]
+    pub duration_us: u32,
+}
+
+impl From<Verdict> for CheckResult {
+    fn from(verdict: Verdict) -> Self {
+        Self { verdict, duration_us: 0 }
+    }
+}
+
+macro_rules! host_reasons {
+    ($($code:literal $case:ident $outcome:ident $name:literal $text:literal;)*) => {
+        /// Why the host ended a check without the component's verdict. The codes are stored, and lie above those of
+        /// components.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        pub enum HostReason {
+            $(#[doc = $text] $case,)*
+        }
+
+        impl HostReason {
+            pub const ALL: &[Self] = &[$(Self::$case,)*];
+
+            #[must_use]
+            pub const fn code(self) -> u16 {
+                match self { $(Self::$case => $code,)* }
+            }
+
+            /// The name in metrics and the API.
+            #[must_use]
+            pub const fn name(self) -> &'static str {
+                match self { $(Self::$case => $name,)* }
+            }
+
+            /// Failed if the member is responsible, and unknown if the super or its operator is.
+            #[must_use]
+            pub const fn outcome(self) -> CheckOutcome {
+                match self { $(Self::$case => CheckOutcome::$outcome,)* }
+            }
+
+            const fn template(self) -> &'static str {
+                match self { $(Self::$case => $text,)* }
+            }
+        }
+    };
+}
+
+host_reasons! {
+    2001 NoService Failed "no_service" "the node declares no service; set `service.port` in its config";
+    2002 PortNotAllowed Failed "port_not_allowed" "the super does not check port {number}; use another, or ask the operator";
+    2003 EndpointTaken Failed "endpoint_taken" "another member has the same address and port";
+    2004 Refused Failed "refused" "connection refused on port {number}";
+    2005 Unreachable Failed "unreachable" "the address is unreachable";
+    2006 Timeout Failed "timeout" "no complete reply within {micros}";
+    2007 Closed Failed "closed" "the connection ended before the reply was complete";
+    2008 Tls Failed "tls" "the TLS handshake failed";
+    2009 CertificateExpired Failed "certificate_expired" "the certificate has expired, or is not valid yet";
+    2010 CertificateName Failed "certificate_name" "the certificate is for another name; set `service.name`";
+    2011 CertificateUntrusted Failed "certificate_untrusted" "the certificate is not from a trusted authority";
+    2012 NotHttp Failed "not_http" "the reply is not valid HTTP, or its headers are too long";
+    2101 AddressNotAllowed Unknown "address_not_allowed" "the address is private or special, and not in the super's `checks.allow_networks`";
+    2102 NoRoute Unknown "no_route" "the super has no route to the address";
+    2103 Unresolved Unknown "unresolved" "the super cannot resolve the approved name";
+    2104 Busy Unknown "busy" "the super was overloaded or delayed";
+    2105 Fault Unknown "fault" "the check component failed";
+    2106 NotPrepared Unknown "not_prepared" "the super has not compiled the check component";
+    2107 WrongClock Unknown "wrong_clock" "the super's clock differs from the cluster's time";
+    2108 NoAuthorities Unknown "no_authorities" "the super's system has no certificate authorities";
+    2109 Replaced Unknown "replaced" "the check component was replaced during the round";
+}
+
+impl HostReason {
+    #[must_use]
+    pub fn from_code(code: u16) -> Option<Self> {
+        Self::ALL.iter().copied().find(|reason| reason.code() == code)
+    }
+
+    /// The verdict with a value: the port for `PortNotAllowed` and `Refused`, the limit in µs for `Timeout`.
+    #[must_use]
+    pub const fn with(self, value: i64) -> Verdict {
+        Verdict { outcome: self.outcome(), reason: self.code(), value }
+    }
+}
+
+impl From<HostReason> for Verdict {
+    fn from(reason: HostReason) -> Self {
+        reason.with(0)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_text_shows_the_value_in_the_form_that_it_names() {
+        let reasons = ["answered {number}", "{seconds} behind, limit 6 h", "clock is {micros} off"].map(String::from);
+        for (reason, value, text) in [
+            (0, 7, ""),
+            (1, 404, "answered 404"),
+            (2, 3 * 86_400 + 9, "3 days behind, limit 6 h"),
+            (2, 6 * 3_600 + 120, "6.1 h behind, limit 6 h"),
+            (2, 30 * 3_600, "30 h behind, limit 6 h"),
+            (2, 0, "0 s behind, limit 6 h"),
+            (2, i64::MIN, "-106751991167301 days behind, limit 6 h"),
+            (3, -5_000_300, "clock is -5 s off"),
+            (3, 1_250, "clock is 1.3 ms off"),
+            (3, 1, "clock is 1 µs off"),
+            (4, 0, "reason 4"),
+        ] {
+            assert_eq!(Verdict { outcome: CheckOutcome::Failed, reason, value }.text(&reasons), text);
+        }
+        assert_eq!(HostReason::Timeout.with(2_000_000).text(&[]), "no complete reply within 2 s");
+    }
+
+    #[test]
+    fn every_reason_of_the_host_has_its_own_code() {
+        for reason in HostReason::ALL {
+            assert_eq!(HostReason::from_code(reason.code()), Some(*reason));
+        }
+    }
+}

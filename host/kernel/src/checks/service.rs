@@ -1,0 +1,339 @@
+//! Where a member's service is: what its follower declares, and what an operator approves.
+
+use alloc::format;
+use alloc::string::{String, ToString};
+use core::fmt;
+use core::net::{IpAddr, SocketAddr};
+
+use minicbor::{Decode, Encode};
+
+use crate::base::id::{NodeId, RoundId};
+use crate::machine::command::Ip;
+use crate::machine::features::FeatureLevel;
+use crate::machine::outcome::{Rejection, Reply};
+use crate::machine::state::{Effects, State};
+use crate::members::{Member, Profile, QueueState};
+use crate::operator::operate::Decision;
+
+/// Longest path prefix, bytes.
+pub const PATH_BYTES: usize = 128;
+/// Longest DNS name, bytes.
+pub const NAME_BYTES: usize = 253;
+
+/// A service without its address.
+#[derive(Clone, Debug, PartialEq, Eq, Default, Encode, Decode)]
+pub struct Service {
+    #[n(0)]
+    pub port: u16,
+    /// Put before the path of each HTTP request: empty, or such as `/debian`.
+    #[n(1)]
+    pub path: String,
+    /// The name in the header `Host` and in TLS; it is never resolved. Empty = the host of the endpoint.
+    #[n(2)]
+    pub name: String,
+}
+
+/// Why a service or an endpoint is invalid. The texts say how to write it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ServiceError {
+    Port,
+    Path,
+    Name,
+    Endpoint,
+}
+
+impl fmt::Display for ServiceError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Port => f.write_str("the port must be from 1 to 65535"),
+            Self::Path => write!(
+                f,
+                "the path must be like /debian, with at most {PATH_BYTES} letters, digits and `/-._~`, and without `..`"
+            ),
+            Self::Name => f.write_str("the name must be a DNS name such as mirror.example.org"),
+            Self::Endpoint => f.write_str("write HOST:PORT or HOST:PORT/PATH, and an IPv6 address in brackets"),
+        }
+    }
+}
+
+impl core::error::Error for ServiceError {}
+
+impl Service {
+    /// Reads the parts as people write them: the path with or without slashes at its ends, the name in any case.
+    ///
+    /// # Errors
+    /// The part that is invalid.
+    pub fn new(port: u16, path: &str, name: &str) -> Result<Self, ServiceError> {
+        let path = match path.trim_matches('/') {
+            "" => String::new(),
+            path => format!("/{path}"),
+        };
+        let service = Self { port, path, name: normal_name(name) };
+        service.check().map(|()| service)
+    }
+
+    /// Checks a service that another node sent. Its texts are then safe in requests and in the configs of load balancers.
+    ///
+    /// # Errors
+    /// The part that is invalid.
+    pub fn check(&self) -> Result<(), ServiceError> {
+        let is_segment = |segment: &str| {
+            !matches!(segment, "" | "." | "..")
+                && segment.bytes().all(|b| b.is_ascii_alphanumeric() || b"-._~".contains(&b))
+        };
+        let is_path = self.path.strip_prefix('/').is_some_and(|path| path.split('/').all(is_segment));
+        if self.port == 0 {
+            Err(ServiceError::Port)
+        } else if !self.path.is_empty() && (!is_path || self.path.len() > PATH_BYTES) {
+            Err(ServiceError::Path)
+        } else if !self.name.is_empty() && !is_dns_name(&self.name) {
+            Err(ServiceError::Name)
+        } else {
+            Ok(())
+        }
+    }
+}
+
+fn normal_name(name: &str) -> String {
+    name.strip_suffix('.').unwrap_or(name).to_ascii_lowercase()
+}
+
+/// The last label must begin with a letter, because resolvers read texts such as `127.1` and `0x7f000001` as addresses.
+fn is_dns_name(name: &str) -> bool {
+    let is_label = |label: &str| {
+        (1..=63).contains(&label.len())
+            && label.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-')
+            && label.trim_matches('-') == label
+    };
+    let ends_in_word = name.rsplit('.').next().is_some_and(|last| last.starts_with(|c: char| c.is_ascii_lowercase()));
+    name.len() <= NAME_BYTES && name.split('.').all(is_label) && ends_in_word
+}
+
+/// The machine of a service.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+pub enum Host {
+    #[n(0)]
+    Ip(#[n(0)] Ip),
+    /// Only an operator can approve a name. A super resolves it once for each check.
+    #[n(1)]
+    Name(#[n(0)] String),
+}
+
+/// As in a URL: an IPv6 address has brackets.
+impl fmt::Display for Host {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Ip(ip @ Ip::V4(_)) => IpAddr::from(*ip).fmt(f),
+            Self::Ip(ip @ Ip::V6(_)) => write!(f, "[{}]", IpAddr::from(*ip)),
+            Self::Name(name) => f.write_str(name),
+        }
+    }
+}
+
+/// A service with its address.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Endpoint {
+    #[n(0)]
+    pub host: Host,
+    #[n(1)]
+    pub service: Service,
+}
+
+impl Endpoint {
+    /// Reads `HOST:PORT` or `HOST:PORT/PATH`. `name` is that of the [`Service`], and may be empty.
+    ///
+    /// # Errors
+    /// The part that is invalid.
+    pub fn parse(text: &str, name: &str) -> Result<Self, ServiceError> {
+        let (address, path) = text.split_once('/').unwrap_or((text, ""));
+        let (host, port) = address.rsplit_once(':').filter(|_| !text.contains("://")).ok_or(ServiceError::Endpoint)?;
+        let port = port.parse().map_err(|_| ServiceError::Port)?;
+        let host = match address.parse::<SocketAddr>() {
+            Ok(address) => Host::Ip(address.ip().into()),
+            Err(_) => Host::Name(normal_name(host)),
+        };
+        let endpoint = Self { host, service: Service::new(port, path, name)? };
+        endpoint.check().map(|()| endpoint)
+    }
+
+    fn check(&self) -> Result<(), ServiceError> {
+        match &self.host {
+            Host::Name(name) if !is_dns_name(name) => Err(ServiceError::Endpoint),
+            Host::Name(_) | Host::Ip(_) => self.service.check(),
+        }
+    }
+
+    /// Whether both have the same host and port. Other paths and names can still lead to the same server.
+    pub(crate) fn shares_address(&self, other: &Self) -> bool {
+        self.host == other.host && self.service.port == other.service.port
+    }
+
+    /// `host:port`.
+    #[must_use]
+    pub fn address(&self) -> String {
+        format!("{}:{}", self.host, self.service.port)
+    }
+
+    /// The name for the header `Host` and for TLS; `None` if there is only an address.
+    #[must_use]
+    pub fn server_name(&self) -> Option<&str> {
+        match (self.service.name.as_str(), &self.host) {
+            ("", Host::Name(name)) => Some(name),
+            ("", Host::Ip(_)) => None,
+            (name, _) => Some(name),
+        }
+    }
+}
+
+/// As [`Endpoint::parse`] reads it.
+impl fmt::Display for Endpoint {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}{}", self.address(), self.service.path)
+    }
+}
+
+/// The stored data of a member's service.
+#[derive(Clone, Debug, PartialEq, Eq, Default, Encode, Decode)]
+pub struct ServiceData {
+    /// From the member's last hello.
+    #[n(0)]
+    pub declared: Option<Service>,
+    /// From an operator. It replaces the declared service.
+    #[n(1)]
+    pub approved: Option<Endpoint>,
+    /// The last settled round when the endpoint last changed.
+    #[n(2)]
+    pub since: RoundId,
+    /// Whether this endpoint passed its last check that had a result in a trusted round; `None` before the first.
+    #[n(3)]
+    pub has_passed: Option<bool>,
+    /// Number of trusted rounds in which it has failed since it last passed, up to the number that can be
+    /// [excused](super::report::EXCUSED_ROUNDS). A failure that counts uses up all of them.
+    #[n(4)]
+    pub failed_rounds: u8,
+}
+
+impl Profile {
+    /// The endpoint that the pool publishes: the approved one, or the declared service at the address of the last hello.
+    #[must_use]
+    pub fn endpoint(&self) -> Option<Endpoint> {
+        let data = self.service.as_deref()?;
+        let declared = || Some(Endpoint { host: Host::Ip(self.ip), service: data.declared.clone()? });
+        data.approved.clone().or_else(declared)
+    }
+
+    /// The service of its last hello.
+    #[must_use]
+    pub fn declared_service(&self) -> Option<&Service> {
+        self.service.as_deref()?.declared.as_ref()
+    }
+
+    pub(crate) fn has_passed(&self) -> bool {
+        self.service.as_ref().is_some_and(|data| data.has_passed == Some(true))
+    }
+
+    /// The endpoint that an operator approved.
+    #[must_use]
+    pub fn approved_endpoint(&self) -> Option<&Endpoint> {
+        self.service.as_deref()?.approved.as_ref()
+    }
+
+    /// Applies a change that may move the endpoint. A moved endpoint counts as not checked.
+    pub(crate) fn change_service(&mut self, settled: RoundId, change: impl FnOnce(&mut Ip, &mut ServiceData)) {
+        let before = self.endpoint();
+        let mut data = self.service.take().unwrap_or_default();
+        change(&mut self.ip, &mut data);
+        self.service = Some(data).filter(|data| data.declared.is_some() || data.approved.is_some());
+        if self.endpoint() != before
+            && let Some(data) = &mut self.service
+        {
+            (data.since, data.has_passed) = (settled, None);
+        }
+    }
+}
+
+impl State {
+    /// Approves an endpoint for a member, or withdraws the approval.
+    pub(crate) fn approve_endpoint(
+        &mut self,
+        node: &NodeId,
+        endpoint: Option<&Endpoint>,
+        decision: Decision<'_>,
+        fx: &mut Effects,
+    ) -> Result<Reply, Rejection> {
+        self.require_level(FeatureLevel::FIVE)?;
+        if let Some(endpoint) = endpoint {
+            endpoint.check().map_err(|error| Rejection::Malformed { what: format!("endpoint: {error}") })?;
+            let is_same = |other: &Endpoint| other.shares_address(endpoint);
+            let mut others = self.members.iter().filter(|(other, _)| *other != node);
+            if let Some((other, _)) = others.find(|(_, member)| member.profile.approved_endpoint().is_some_and(is_same))
+            {
+                return Err(Rejection::EndpointTaken { node: *other });
+            }
+        }
+        let (settled, no_member) = (self.meta.settled, self.no_member(node));
+        let member = self.members.get_mut(node).ok_or(no_member)?;
+        let before = member.profile.approved_endpoint();
+        if before == endpoint {
+            return Ok(Reply::Done);
+        }
+        let text = |endpoint: Option<&Endpoint>| match endpoint {
+            Some(endpoint) if endpoint.service.name.is_empty() => endpoint.to_string(),
+            Some(endpoint) => format!("{endpoint} as {}", endpoint.service.name),
+            None => String::new(),
+        };
+        decision.log_change(format!("endpoint of {node}"), text(before), text(endpoint), fx);
+        member.profile.change_service(settled, |_, data| data.approved = endpoint.cloned());
+        fx.store_profile(*node, member);
+        Ok(Reply::Done)
+    }
+
+    /// Whether a connected member must join again, because the state lacks the service that it has declared. That is so if
+    /// it connected before the cluster had feature level 5.
+    #[must_use]
+    pub fn needs_service(&self, node: &NodeId, service: Option<&Service>) -> bool {
+        let is_missing = |member: &Member| {
+            matches!(member.hot.queue_state, QueueState::Queued | QueueState::Entering)
+                && member.profile.declared_service() != service
+        };
+        self.has_level(FeatureLevel::FIVE) && self.members.get(node).is_some_and(is_missing)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_service_is_read_as_people_write_it() {
+        for path in ["debian/pool", "/debian/pool", "/debian/pool/"] {
+            let service = Service::new(80, path, "Mirror.Example.org.").unwrap();
+            assert_eq!((service.path.as_str(), service.name.as_str()), ("/debian/pool", "mirror.example.org"));
+        }
+        assert_eq!(Service::new(80, "/", ""), Ok(Service { port: 80, ..Service::default() }));
+    }
+
+    #[test]
+    fn texts_that_could_change_a_request_or_a_config_are_refused() {
+        for path in ["/a b", "/a;}", "/a\r\nx: y", "/../admin", "/a//b", "/a?b", "/%2e%2e", "/$host", &"a".repeat(128)]
+        {
+            assert_eq!(Service::new(80, path, ""), Err(ServiceError::Path), "{path}");
+        }
+        for name in ["a b", "a;}", "a..b", "-a.org", "127.0.0.1", "0x7f000001", "a.org:80", "ü.org", &"a".repeat(64)] {
+            assert_eq!(Service::new(80, "", name), Err(ServiceError::Name), "{name}");
+        }
+        assert_eq!(Service::new(0, "", ""), Err(ServiceError::Port));
+    }
+
+    #[test]
+    fn an_endpoint_is_shown_as_it_is_read() {
+        for text in ["192.0.2.1:80", "[2001:db8::1]:443/debian", "time.example.org:123"] {
+            assert_eq!(Endpoint::parse(text, "").unwrap().to_string(), text);
+        }
+        assert_eq!(Endpoint::parse("[::ffff:192.0.2.1]:80", "").unwrap().to_string(), "192.0.2.1:80");
+        for text in ["example.org", "2001:db8::1:80", "http://example.org:80", "127.1:80", ":80"] {
+            assert_eq!(Endpoint::parse(text, ""), Err(ServiceError::Endpoint), "{text}");
+        }
+        assert_eq!(Endpoint::parse("example.org:65536", ""), Err(ServiceError::Port));
+    }
+}

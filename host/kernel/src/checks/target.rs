@@ -1,0 +1,115 @@
+//! Selects the endpoint at which a super checks a member.
+//!
+//! Invariant: unless an operator has approved an endpoint, the address is the source of the follower's own connection.
+
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+use core::net::IpAddr;
+
+use super::result::{HostReason, Verdict};
+use super::service::{Endpoint, Host, Service};
+use crate::base::id::NodeId;
+use crate::machine::state::State;
+use crate::members::{ABSENCE_COUNTED, Member};
+
+/// The endpoint of one check.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Target {
+    pub endpoint: Endpoint,
+    /// Whether this is the endpoint that the pool would publish. It is not if the follower's last hello came from another
+    /// address than its connection to this super.
+    pub is_published: bool,
+}
+
+/// The services of a queue, copied from the state when a round opens.
+#[derive(Clone, Debug, Default)]
+pub struct Targets {
+    services: Vec<Option<KnownService>>,
+    /// The position of the member to which each address and port belongs.
+    holders: BTreeMap<(Host, u16), usize>,
+}
+
+#[derive(Clone, Debug)]
+struct KnownService {
+    endpoint: Endpoint,
+    is_approved: bool,
+    has_passed: bool,
+}
+
+impl Targets {
+    #[must_use]
+    pub fn of(state: &State, queue: &[NodeId]) -> Self {
+        let (mut services, mut claims) = (Vec::with_capacity(queue.len()), Vec::new());
+        for (position, member) in queue.iter().map(|node| state.members.get(node)).enumerate() {
+            let service = member.and_then(|member| Some((member, member.profile.endpoint()?)));
+            services.push(service.map(|(member, endpoint)| {
+                claims.push((rank(member), position));
+                KnownService {
+                    endpoint,
+                    is_approved: member.profile.approved_endpoint().is_some(),
+                    has_passed: member.profile.has_passed(),
+                }
+            }));
+        }
+        claims.sort_unstable();
+        let mut holders = BTreeMap::new();
+        for (_, position) in claims {
+            if let Some(Some(KnownService { endpoint, .. })) = services.get(position) {
+                holders.entry((endpoint.host.clone(), endpoint.service.port)).or_insert(position);
+            }
+        }
+        Self { services, holders }
+    }
+
+    /// Whether the member at a position passed its last check.
+    pub(super) fn has_passed(&self, position: usize) -> bool {
+        matches!(self.services.get(position), Some(Some(KnownService { has_passed: true, .. })))
+    }
+
+    /// The target for the member at a position of the queue, whose connection comes from `source`.
+    ///
+    /// # Errors
+    /// The verdict, if there is nothing to dial.
+    pub fn select(&self, position: usize, source: IpAddr) -> Result<Target, Verdict> {
+        let Some(Some(KnownService { endpoint: published, is_approved, .. })) = self.services.get(position) else {
+            return Err(HostReason::NoService.into());
+        };
+        let host = if *is_approved { published.host.clone() } else { Host::Ip(source.into()) };
+        let holder = self.holders.get(&(host.clone(), published.service.port));
+        if holder.is_some_and(|holder| *holder != position) {
+            return Err(HostReason::EndpointTaken.into());
+        }
+        Ok(Target { is_published: host == published.host, endpoint: Endpoint { host, ..published.clone() } })
+    }
+}
+
+impl State {
+    /// The endpoint for a check that a member asks for, with the service in its config and from the address `source`.
+    ///
+    /// # Errors
+    /// The verdict, if there is nothing to dial.
+    pub fn trial_endpoint(
+        &self,
+        node: &NodeId,
+        service: Option<&Service>,
+        source: IpAddr,
+    ) -> Result<Endpoint, Verdict> {
+        let member = self.members.get(node).ok_or(HostReason::NoService)?;
+        let service = service.filter(|service| service.check().is_ok());
+        let declared = || Some(Endpoint { host: Host::Ip(source.into()), service: service?.clone() });
+        let endpoint = member.profile.approved_endpoint().cloned().or_else(declared).ok_or(HostReason::NoService)?;
+        let has_it = |member: &Member| member.profile.endpoint().is_some_and(|own| own.shares_address(&endpoint));
+        let others = self.queued().filter(|(other, member)| *other != node && has_it(member));
+        match others.map(|(_, other)| rank(other)).min() {
+            Some(other) if !has_it(member) || other < rank(member) => Err(HostReason::EndpointTaken.into()),
+            Some(_) | None => Ok(endpoint),
+        }
+    }
+}
+
+/// Of several members with the same address and port, the one with the lowest rank has them. An approval counts first.
+/// Next, a member that is gone must not block its successor on the same machine. Then the earlier declaration wins.
+fn rank(member: &Member) -> impl Ord + use<> {
+    let (profile, is_gone) = (&member.profile, member.hot.excused_absence_rounds == ABSENCE_COUNTED);
+    (profile.approved_endpoint().is_none(), is_gone, profile.service.as_ref().map(|data| data.since), profile.number)
+}

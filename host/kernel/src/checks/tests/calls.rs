@@ -1,0 +1,71 @@
+use super::*;
+
+/// Asks for one request, traps on the status 500, and otherwise gives the status as its reason.
+struct Native(Description, Request);
+
+impl Native {
+    fn new(transport: Transport, request: Request) -> Self {
+        Self(Description { transport: Some(transport), reasons: vec!["one".into()], ..Description::default() }, request)
+    }
+}
+
+impl Policy for Native {
+    fn description(&self) -> &Description {
+        &self.0
+    }
+
+    fn reward(&self, _: &Call<'_>) -> Evaluation<Reward> {
+        unreachable!()
+    }
+
+    fn judge(&self, _: &Call<'_>) -> Evaluation<Judgement> {
+        unreachable!()
+    }
+
+    fn prepare_checks(&self, _: &str, _: u64, _: &[Seed]) -> Evaluation<Vec<Request>> {
+        Evaluation::native(Ok(vec![self.1.clone()]))
+    }
+
+    fn judge_replies(&self, _: &str, replies: &[Reply]) -> Evaluation<Vec<Verdict>> {
+        let judge = |reply: &Reply| match reply.status {
+            500 => Err(Fault::new(FaultKind::Trap, "unreachable")),
+            reason => Ok(Verdict { reason, ..PASSED }),
+        };
+        Evaluation::native(replies.iter().map(judge).collect())
+    }
+}
+
+#[test]
+fn a_request_cannot_choose_its_host_or_hide_a_second_one() {
+    let get = Request { method: "GET".into(), path: "/a?b=c".into(), ..Request::default() };
+    let header = |name: &str, value: &str| Request { headers: vec![(name.into(), value.into())], ..get.clone() };
+    let is_valid = |transport, request, seeds| {
+        exchange::prepare(&Native::new(transport, request), "{}", 0, &vec![[0; 32]; seeds]).result.is_ok()
+    };
+    assert!(is_valid(Transport::Http, header("accept", "text/plain"), 1));
+    assert!(!is_valid(Transport::Http, get.clone(), 2) && !is_valid(Transport::Udp, get.clone(), 1));
+    for request in [
+        header("Host", "example.org"),
+        header("content-length", "0"),
+        header("x", "a\r\nhost: example.org"),
+        header("x: y", "z"),
+        Request { method: "CONNECT".into(), ..get.clone() },
+        Request { path: "http://example.org/".into(), ..get.clone() },
+        Request { path: "/ HTTP/1.1\r\n".into(), ..get.clone() },
+        Request { body: vec![0; exchange::REQUEST_BYTES], ..get.clone() },
+        Request { reply_bytes: exchange::REPLY_BYTES + 1, ..get.clone() },
+    ] {
+        assert!(!is_valid(Transport::Https, request.clone(), 1), "{request:?}");
+    }
+}
+
+#[test]
+fn a_reply_that_causes_a_fault_voids_only_its_own_check() {
+    let check = Native::new(Transport::Http, Request::default());
+    let replies = [0, 500, 1, HostReason::Timeout.code()].map(|status| Reply { status, ..Reply::default() });
+    let judged = exchange::judge_each(&check, "{}", &replies, || true);
+    let fault = HostReason::Fault.into();
+    assert_eq!(judged.verdicts, [PASSED, fault, Verdict { reason: 1, ..PASSED }, fault]);
+    assert_eq!(judged.fault.unwrap().kind, FaultKind::Trap);
+    assert_eq!(exchange::judge_each(&check, "{}", &replies, || false).verdicts, [HostReason::Busy.into(); 4]);
+}

@@ -1,0 +1,90 @@
+use super::*;
+use crate::round::draw;
+
+fn walk(world: &World, secret: u8) -> CheckWalk {
+    let (state, open) = (&world.state, world.next_round());
+    let targets = Targets::of(state, &state.queue);
+    CheckWalk::new(state.check_plan(open.round).unwrap(), &open, state.queue.clone(), targets, [secret; 16], 0)
+}
+
+/// Ticks on time until a check is due. Returns the time and the member's position.
+fn next_check(walk: &mut CheckWalk) -> (u64, u32) {
+    loop {
+        let now_us = walk.next_due_us();
+        if let Some(check) = walk.tick(now_us).first() {
+            return (now_us, check.position);
+        }
+    }
+}
+
+#[test]
+fn each_member_is_checked_once_in_time_and_apart_from_its_ping() {
+    let world = World::with_checks("enforce", "ABCDEFGH");
+    let order = |secret| {
+        let mut walk = walk(&world, secret);
+        let (times, order): (Vec<_>, Vec<_>) = (0..8).map(|_| next_check(&mut walk)).unzip();
+        assert!(times.iter().all(|at_us| at_us + walk.plan().timeout_us < walk.end_us()));
+        assert!(walk.upcoming().next().is_none() && !walk.is_over(times[7]));
+        order.iter().for_each(|position| walk.skip(*position));
+        assert!(walk.is_over(times[7]));
+        order
+    };
+    let pings: Vec<_> = draw::schedule(&[1; 16], &world.next_round(), 8, 1_000, 0).iter().map(|p| p.position).collect();
+    let mut first = order(1);
+    assert!(first == order(1) && first != order(2) && first != pings);
+    first.sort_unstable();
+    assert_eq!(first, [0, 1, 2, 3, 4, 5, 6, 7]);
+    let seeds = |secret| walk(&world, secret).upcoming().map(|check| check.seed).collect::<Vec<_>>();
+    assert_eq!([seeds(1), seeds(2)].concat().iter().collect::<std::collections::BTreeSet<_>>().len(), 16);
+}
+
+#[test]
+fn a_failure_during_a_delay_of_the_super_is_void_and_a_pass_is_not() {
+    let world = World::with_checks("enforce", "A");
+    for (verdict, late_us, expected) in
+        [(NOT_FOUND, 0, NOT_FOUND), (NOT_FOUND, 700_000, HostReason::Busy.into()), (PASSED, 700_000, PASSED)]
+    {
+        let mut walk = walk(&world, 1);
+        let (began_us, position) = next_check(&mut walk);
+        assert!(walk.begin(position, LOOPBACK).unwrap().is_published);
+        let now_us = walk.next_due_us() + late_us;
+        walk.record(position, CheckResult { verdict, duration_us: (now_us - began_us) as u32 });
+        assert_eq!(walk.finish(now_us, |_| true).columns.get(0).unwrap().verdict, expected);
+    }
+}
+
+#[test]
+fn checks_without_a_result_at_the_end_are_void_where_the_member_is_connected() {
+    let world = World::with_checks("enforce", "ABC");
+    let mut walk = walk(&world, 1);
+    let (now_us, running) = next_check(&mut walk);
+    let [waiting, away] = walk.upcoming().collect::<Vec<_>>().try_into().unwrap();
+    assert!(walk.is_over(walk.end_us()));
+    let columns = walk.finish(now_us, |node| *node == waiting.node).columns;
+    let verdicts = [running, waiting.position, away.position].map(|at| Some(columns.get(at as usize)?.verdict));
+    assert_eq!(verdicts, [Some(HostReason::Busy.into()), Some(HostReason::Busy.into()), None]);
+}
+
+#[test]
+fn a_failure_is_confirmed_between_two_passes() {
+    let mut world = World::with_checks("enforce", "ABCDEFGH");
+    // In a first round nobody has passed before, so other failures are no sign of an outage.
+    for (expected, is_first) in [("u-f-ff-u", true), ("u-f-uu-u", false)] {
+        assert_eq!(world.pooled().is_empty(), is_first);
+        let (mut walk, mut order) = (walk(&world, 1), Vec::new());
+        for letter in expected.chars() {
+            let (_, position) = next_check(&mut walk);
+            walk.record(
+                position,
+                CheckResult { verdict: if letter == '-' { PASSED } else { NOT_FOUND }, duration_us: 1 },
+            );
+            order.push((position, letter == 'u'));
+        }
+        order.sort_unstable();
+        let unconfirmed: Vec<_> =
+            order.into_iter().filter(|(_, is_unconfirmed)| *is_unconfirmed).map(|(at, _)| at).collect();
+        let now_us = walk.next_due_us();
+        assert_eq!(walk.finish(now_us, |_| true).unconfirmed, unconfirmed);
+        world.check_round("pppppppp");
+    }
+}

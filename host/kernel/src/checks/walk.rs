@@ -1,0 +1,292 @@
+//! One super's checks in one round: when each member is checked, with which seed, and which results count.
+//!
+//! Each member's check is due at a random time in `[0, I - C - C/4)`. `I` is the interval between rounds, and `C` the time
+//! limit of a check; the last quarter is for judging. Times and seeds are derived from the secret of the round's
+//! [`Walk`](crate::round::walk::Walk). No member can know them in advance, and anyone can derive them afterwards.
+//!
+//! A failure may be the member's, or part of an outage that hits all services. The checks before and after it show which:
+//! the failure is *confirmed* if both passed. Failures of members that had failed before show nothing, and are skipped.
+//!
+//! # Duties of the caller
+//! 1. Call [`CheckWalk::tick`] at [`CheckWalk::next_due_us`]. A late call shows that this super was delayed.
+//! 2. For each check that it returns, call [`CheckWalk::skip`] if the member has no stream to this super. Otherwise get
+//!    its target from [`CheckWalk::begin`], carry out the exchange, and pass the verdict to [`CheckWalk::record`].
+//! 3. When the walk [is over](CheckWalk::is_over), or the partial report cannot wait, call [`CheckWalk::finish`].
+//!
+//! Invariant: a failed exchange is reported only if this super was on time during all of it.
+
+use alloc::string::String;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::net::IpAddr;
+use core::ops::Range;
+
+use super::CheckMode;
+use super::exchange::{Seed, Transport};
+use super::report::{CheckColumns, PartialChecks};
+use super::result::{CheckOutcome, CheckResult, HostReason, Verdict};
+use super::target::{Target, Targets};
+use crate::base::hasher::Hasher;
+use crate::base::id::{Digest, NodeId, RoundId};
+use crate::base::limits::VOID_LAG_DIVISOR;
+use crate::machine::state::State;
+use crate::policies::decide::{Fault, Slot};
+use crate::round::{OpenRound, draw};
+
+/// Most exchanges of one super at a time. Further checks are void. Each needs a socket, and memory for its reply.
+pub const CONCURRENT_CHECKS: usize = 2_048;
+
+/// The component and the settings with which a round is checked.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CheckPlan {
+    pub policy: Digest,
+    pub config: String,
+    pub transport: Transport,
+    pub interval_us: u64,
+    /// The time limit of one exchange, µs.
+    pub timeout_us: u64,
+}
+
+impl State {
+    /// The plan for a round that is not settled yet; `None` if checks are off or the slot has no component in that round.
+    #[must_use]
+    pub fn check_plan(&self, round: RoundId) -> Option<CheckPlan> {
+        let (meta, slot) = (&self.meta, &self.slot(Slot::Check).row);
+        let next = meta.settings_next.as_ref().filter(|(from, _)| *from <= round);
+        let settings = next.map_or(&meta.settings, |(_, settings)| settings);
+        if settings.check_mode() == CheckMode::Off {
+            return None;
+        }
+        let policy = slot.scheduled.filter(|next| next.round <= round).map_or(slot.active, |next| next.policy)?;
+        let row = self.policies.get(&policy)?;
+        // The walk of the pings uses the active interval, and the checks must end with it.
+        let interval_ms = meta.settings.interval_ms.min(settings.interval_ms);
+        Some(CheckPlan {
+            policy,
+            config: row.config.clone(),
+            transport: row.description.transport?,
+            interval_us: interval_ms.saturating_mul(1_000),
+            timeout_us: settings.check_timeout_ms().min(interval_ms / 2).saturating_mul(1_000),
+        })
+    }
+}
+
+/// A check that is due, or will be.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct DueCheck {
+    /// The member's position in the queue.
+    pub position: u32,
+    pub node: NodeId,
+    pub seed: Seed,
+}
+
+/// The seed of a member's request: the SHA-256 of `pingward check`, the secret and the member's key.
+#[must_use]
+pub fn seed(secret: &[u8; 16], node: &NodeId) -> Seed {
+    let mut hasher = Hasher::default();
+    hasher.update(b"pingward check");
+    hasher.update(secret);
+    hasher.update(node.0);
+    hasher.finish().0
+}
+
+/// One super's checks in one round. Times in µs are from one monotonic clock of the caller.
+#[derive(Clone, Debug)]
+pub struct CheckWalk {
+    plan: CheckPlan,
+    queue: Arc<[NodeId]>,
+    targets: Targets,
+    secret: [u8; 16],
+    /// Times and positions, in the order in which they are due. Those before `next` were handed out.
+    schedule: Vec<(u64, u32)>,
+    next: usize,
+    /// For each member, when its check was handed out; `None` before that, and once it has a result or is skipped.
+    began_us: Vec<Option<u64>>,
+    running: usize,
+    due_us: u64,
+    end_us: u64,
+    /// The periods in which this super was delayed, ascending.
+    delays: Vec<Range<u64>>,
+    /// The members whose exchanges failed, with the periods of these exchanges.
+    failures: Vec<(u32, Range<u64>)>,
+    checks: PartialChecks,
+}
+
+impl CheckWalk {
+    /// Creates the schedule. `secret` is that of the round's walk, and `targets` are those of `queue`.
+    #[must_use]
+    pub fn new(
+        plan: CheckPlan,
+        open: &OpenRound,
+        queue: Arc<[NodeId]>,
+        targets: Targets,
+        secret: [u8; 16],
+        now_us: u64,
+    ) -> Self {
+        let span_us = plan.interval_us.saturating_sub(plan.timeout_us + plan.timeout_us / 4);
+        // With the same secret, a member's ping would announce its check.
+        let own_secret = Digest::of(&[b"pingward check times".as_slice(), &secret].concat()).0;
+        let own_secret = own_secret.first_chunk().copied().unwrap_or_default();
+        let drawn = draw::schedule(&own_secret, open, queue.len(), span_us, 0);
+        Self {
+            schedule: drawn.iter().map(|check| (now_us.saturating_add(check.at_us), check.position)).collect(),
+            next: 0,
+            began_us: alloc::vec![None; queue.len()],
+            running: 0,
+            due_us: now_us,
+            end_us: now_us.saturating_add(plan.interval_us),
+            delays: Vec::new(),
+            failures: Vec::new(),
+            checks: PartialChecks {
+                policy: plan.policy,
+                columns: CheckColumns::unchecked(queue.len()),
+                unpublished: Vec::new(),
+                unconfirmed: Vec::new(),
+                fault: None,
+            },
+            plan,
+            queue,
+            targets,
+            secret,
+        }
+    }
+
+    #[must_use]
+    pub const fn plan(&self) -> &CheckPlan {
+        &self.plan
+    }
+
+    /// The checks that [`CheckWalk::tick`] has not returned yet, in their order, so that their requests can be prepared in
+    /// batches.
+    pub fn upcoming(&self) -> impl Iterator<Item = DueCheck> {
+        self.schedule.iter().skip(self.next).filter_map(|(_, position)| self.check_at(*position))
+    }
+
+    fn check_at(&self, position: u32) -> Option<DueCheck> {
+        let node = *self.queue.get(position as usize)?;
+        Some(DueCheck { position, node, seed: seed(&self.secret, &node) })
+    }
+
+    /// Returns the checks that are due.
+    pub fn tick(&mut self, now_us: u64) -> Vec<DueCheck> {
+        if now_us.saturating_sub(self.due_us) > self.plan.timeout_us / VOID_LAG_DIVISOR {
+            self.delays.push(self.due_us..now_us);
+        }
+        let mut due = Vec::new();
+        while let Some((_, position)) = self.schedule.get(self.next).filter(|(at_us, _)| *at_us <= now_us) {
+            if let Some(began_us) = self.began_us.get_mut(*position as usize) {
+                *began_us = Some(now_us);
+            }
+            due.extend(self.check_at(*position));
+            self.next += 1;
+        }
+        self.running += due.len();
+        let next_us = self.schedule.get(self.next).map_or(self.end_us, |(at_us, _)| *at_us);
+        // While an exchange may be open, frequent ticks are due. If one is late, this super was delayed.
+        let regular_us = now_us.saturating_add((self.plan.timeout_us / 8).max(1));
+        self.due_us = if self.running > 0 { next_us.min(regular_us) } else { next_us };
+        due
+    }
+
+    /// When [`CheckWalk::tick`] must be called next, µs.
+    #[must_use]
+    pub const fn next_due_us(&self) -> u64 {
+        self.due_us
+    }
+
+    /// When the round's interval ends, µs. Results are of no use after that.
+    #[must_use]
+    pub const fn end_us(&self) -> u64 {
+        self.end_us
+    }
+
+    /// Notes that a member whose check is due has no stream to this super.
+    pub fn skip(&mut self, position: u32) {
+        self.take_began_us(position);
+    }
+
+    /// The target of a check that is due. `source` is the address from which the member is connected to this super. `None`
+    /// if there is nothing to dial: the check then has its result already.
+    pub fn begin(&mut self, position: u32, source: IpAddr) -> Option<Target> {
+        let selected = self.targets.select(position as usize, source);
+        match &selected {
+            Ok(target) if target.is_published => {}
+            Ok(_) => self.checks.unpublished.push(position),
+            Err(verdict) => self.record(position, (*verdict).into()),
+        }
+        selected.ok()
+    }
+
+    /// Stores the result of a check. Only the first result for a member counts.
+    pub fn record(&mut self, position: u32, result: CheckResult) {
+        let Some(began_us) = self.take_began_us(position) else { return };
+        if result.verdict.outcome == CheckOutcome::Failed && result.duration_us > 0 {
+            self.failures.push((position, began_us..began_us.saturating_add(result.duration_us.into())));
+        }
+        self.checks.columns.set(position as usize, result);
+    }
+
+    fn take_began_us(&mut self, position: u32) -> Option<u64> {
+        let began_us = self.began_us.get_mut(position as usize)?.take()?;
+        self.running -= 1;
+        Some(began_us)
+    }
+
+    /// Stores a fault of the component; the report carries the first one. Its checks get [`HostReason::Fault`].
+    pub fn note_fault(&mut self, fault: Fault) {
+        self.checks.fault.get_or_insert(fault);
+    }
+
+    /// Whether every check has a result, or the interval has ended.
+    #[must_use]
+    pub fn is_over(&self, now_us: u64) -> bool {
+        self.next == self.schedule.len() && self.running == 0 || now_us >= self.end_us
+    }
+
+    /// The results for the partial report. Checks that began and have no result are void. So are those that never began,
+    /// if `is_connected` says that the member has a stream to this super.
+    #[must_use]
+    pub fn finish(mut self, now_us: u64, is_connected: impl Fn(&NodeId) -> bool) -> PartialChecks {
+        // This notes a delay that lasts until now.
+        let late = self.tick(now_us);
+        let never_begun = late.into_iter().chain(self.upcoming()).map(|check| (check.position, check.node));
+        for (position, node) in never_begun.collect::<Vec<_>>() {
+            if let Some(began_us) = self.began_us.get_mut(position as usize) {
+                *began_us = is_connected(&node).then_some(now_us);
+            }
+        }
+        let is_delayed = |exchange: &Range<u64>| {
+            self.delays.iter().any(|delay| delay.start < exchange.end && exchange.start < delay.end)
+        };
+        let delayed = self.failures.iter().filter(|(_, exchange)| is_delayed(exchange)).map(|(at, _)| *at as usize);
+        let unfinished = self.began_us.iter().enumerate().filter(|(_, began)| began.is_some()).map(|(at, _)| at);
+        for position in delayed.chain(unfinished) {
+            self.checks.columns.set(position, Verdict::from(HostReason::Busy).into());
+        }
+        self.checks.unpublished.sort_unstable();
+        self.checks.unpublished.dedup();
+        let order = self.schedule.iter().map(|(_, position)| *position);
+        let mut unconfirmed =
+            [self.failures_without_pass_before(order.clone()), self.failures_without_pass_before(order.rev())].concat();
+        unconfirmed.sort_unstable();
+        unconfirmed.dedup();
+        PartialChecks { unconfirmed, ..self.checks }
+    }
+
+    /// The failed exchanges that do not follow a passed one in this order.
+    fn failures_without_pass_before(&self, order: impl Iterator<Item = u32>) -> Vec<u32> {
+        let (mut found, mut follows_pass) = (Vec::new(), false);
+        for position in order {
+            let result = self.checks.columns.get(position as usize).filter(|result| result.duration_us > 0);
+            match result.unwrap_or_default().verdict.outcome {
+                CheckOutcome::Passed => follows_pass = true,
+                CheckOutcome::Failed => {
+                    found.extend((!follows_pass).then_some(position));
+                    follows_pass &= !self.targets.has_passed(position as usize);
+                }
+                CheckOutcome::Unknown => {}
+            }
+        }
+        found
+    }
+}

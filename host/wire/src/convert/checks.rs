@@ -1,0 +1,74 @@
+//! A follower's service, and the results of its checks.
+
+use kernel::checks::result::CheckOutcome;
+use kernel::checks::service::{NAME_BYTES as DNS_NAME_BYTES, PATH_BYTES, Service};
+
+use super::{NAME_BYTES, check_plain, check_printable, read_port, sanitize};
+use crate::message::{CheckLine, Malformed, OwnChecks, SUPERS};
+use crate::pb;
+
+/// Maximum length of a result's text, in bytes. The results of all supers must fit into one frame.
+const TEXT_BYTES: usize = 256;
+
+/// Reads a service. Only its size is checked here; [`Service::check`] names the remedy for other mistakes.
+///
+/// # Errors
+/// [`Malformed`].
+pub fn read_service(service: pb::Service) -> Result<Service, Malformed> {
+    Ok(Service {
+        port: read_port(service.port)?,
+        path: check_printable(service.path, 2 * PATH_BYTES, "a service's path that is too long or not printable")?,
+        name: check_printable(service.name, 2 * DNS_NAME_BYTES, "a service's name that is too long or not printable")?,
+    })
+}
+
+#[must_use]
+pub fn write_service(service: Service) -> pb::Service {
+    pb::Service { port: service.port.into(), path: service.path, name: service.name }
+}
+
+/// Reads the result of one super's check.
+///
+/// # Errors
+/// [`Malformed`].
+pub fn read_line(line: pb::CheckLine) -> Result<CheckLine, Malformed> {
+    let outcome = match line.outcome() {
+        pb::CheckOutcome::Unknown => CheckOutcome::Unknown,
+        pb::CheckOutcome::Passed => CheckOutcome::Passed,
+        pb::CheckOutcome::Failed => CheckOutcome::Failed,
+    };
+    Ok(CheckLine {
+        observer: check_plain(line.observer, NAME_BYTES, "a super's name that is too long or not printable")?,
+        outcome,
+        text: check_plain(line.text, TEXT_BYTES, "a check's text that is too long or not printable")?,
+        duration_us: line.duration_us,
+    })
+}
+
+#[must_use]
+pub fn write_line(line: CheckLine) -> pb::CheckLine {
+    let outcome = match line.outcome {
+        CheckOutcome::Unknown => pb::CheckOutcome::Unknown,
+        CheckOutcome::Passed => pb::CheckOutcome::Passed,
+        CheckOutcome::Failed => pb::CheckOutcome::Failed,
+    };
+    pb::CheckLine {
+        observer: sanitize(&line.observer, NAME_BYTES),
+        outcome: outcome.into(),
+        text: sanitize(&line.text, TEXT_BYTES),
+        duration_us: line.duration_us,
+    }
+}
+
+pub(super) fn read_own(checks: pb::OwnChecks) -> Result<OwnChecks, Malformed> {
+    if checks.lines.len() > SUPERS {
+        return Err(Malformed("more checks than a group has supers"));
+    }
+    let lines = checks.lines.into_iter().map(read_line).collect::<Result<_, _>>()?;
+    Ok(OwnChecks { is_enforced: checks.is_enforced, lines })
+}
+
+pub(super) fn write_own(checks: OwnChecks) -> pb::OwnChecks {
+    let lines = checks.lines.into_iter().take(SUPERS).map(write_line).collect();
+    pb::OwnChecks { is_enforced: checks.is_enforced, lines }
+}
