@@ -1,4 +1,4 @@
-//! Bindings that wit-bindgen generates from `wit/policy.wit`. All worlds share the same types.
+//! Bindings that wit-bindgen generates from the folder `wit`. All worlds of policies share the same types.
 #![allow(
     missing_docs,
     unsafe_code,
@@ -46,6 +46,19 @@ pub mod signing {
         additional_derives: [PartialEq, Eq],
         with: {
             "pingward:policy/types@1.0.0": crate::bindings::reward::pingward::policy::types,
+            "pingward:policy/log@1.0.0": crate::bindings::log,
+        },
+    });
+}
+
+pub mod check {
+    wit_bindgen::generate!({
+        path: ["wit", "wit/check"],
+        world: "pingward:check/check-policy",
+        pub_export_macro: true,
+        export_macro_name: "export_world",
+        disable_custom_section_link_helpers: true,
+        with: {
             "pingward:policy/log@1.0.0": crate::bindings::log,
         },
     });

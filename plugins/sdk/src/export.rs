@@ -65,7 +65,7 @@ fn prepare<'a, P: Policy>(
 }
 
 /// Sends the message of a panic to the host. Otherwise it would be lost when the panic ends the instance.
-fn catch_panics() {
+pub(crate) fn catch_panics() {
     #[cfg(target_arch = "wasm32")]
     std::panic::set_hook(Box::new(|info| crate::bindings::log::write(4, &info.to_string())));
 }

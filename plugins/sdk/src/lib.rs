@@ -1,5 +1,6 @@
 //! Write a pingward policy in Rust. A policy is a type with a config and a function. The function maps the members of a
-//! round to decisions, or for a signing policy ([`SigningPolicy`]), the records of a batch to verdicts.
+//! round to decisions, or for a signing policy ([`SigningPolicy`]), the records of a batch to verdicts. The module
+//! [`check`] is for checks of the members' services.
 //!
 //! ```
 //! use pingward_sdk::{
@@ -59,6 +60,7 @@
     )
 )]
 #![warn(missing_docs)]
+pub mod check;
 pub mod config;
 mod decision;
 #[doc(hidden)]

@@ -5,9 +5,9 @@ use crate::types;
 /// The presence of a member in a round.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Presence {
-    /// The member did not answer, although it could have.
+    /// The member did not answer, although it could have. If checks are enforced: or its service failed.
     Down,
-    /// The member answered.
+    /// The member answered. If checks are enforced, its service also passed.
     Up,
     /// No observer had a fair chance to see the member. Do not change any counter.
     Unknown,
@@ -94,6 +94,8 @@ pub mod fact {
     pub const MALFORMED: u16 = 32;
     /// The member sent too many unsolicited messages, so its stream was closed.
     pub const FLOOD: u16 = 64;
+    /// The member's service failed its check. With `checks.mode = "enforce"` the member is then down, even if it answered.
+    pub const FAILED_CHECK: u16 = 256;
 }
 
 /// Bits of [`Row::flags`].

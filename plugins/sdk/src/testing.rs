@@ -1,7 +1,7 @@
 //! Runs a policy natively, without WebAssembly and host, within microseconds.
 //!
 //! [`Cluster`] runs rounds. It passes standing, strikes and memory from round to round like the host, but without the
-//! host's guardrails. [`Batch`] runs a signing policy.
+//! host's guardrails. [`Batch`] runs a signing policy, and [`Trial`] a check.
 //!
 //! ```
 //! # use pingward_sdk::{About, BanPolicy, Config, Judgement, Members, Memory, Policy, Round, Verdict};
@@ -23,6 +23,8 @@
 
 use std::cell::RefCell;
 
+#[cfg(not(target_arch = "wasm32"))]
+pub use crate::check::trial::Trial;
 use crate::{BanPolicy, Policy, Presence, Reason, RewardPolicy, SigningPolicy, Standing, export, flag, types};
 
 thread_local! {

@@ -1,5 +1,5 @@
-//! Checks whether bytes are valid JSON, without building values. A batch has up to 1 MiB, and a full parser would need
-//! more fuel than most policies.
+//! Checks whether bytes are valid JSON, and finds a value in them, without building values. A batch has up to 1 MiB, and
+//! a full parser would need more fuel than most policies.
 
 /// Maximum nesting of lists and objects. Deeper JSON is treated as invalid.
 const DEPTH: u32 = 128;
@@ -128,6 +128,48 @@ impl Rest<'_> {
             }
             _ => 0,
         }
+    }
+}
+
+/// The value at a JSON pointer (RFC 6901), and the bytes after it, which this function does not check.
+#[inline]
+pub fn find<'a>(bytes: &'a [u8], pointer: &str) -> Option<(&'a [u8], &'a [u8])> {
+    let mut rest = Rest { bytes };
+    let mut steps = pointer.split('/');
+    steps.next().filter(|before_slash| before_slash.is_empty())?;
+    for step in steps {
+        let is_object = match rest.peek()? {
+            b'{' => true,
+            b'[' => false,
+            _ => return None,
+        };
+        rest.next()?;
+        let key = format!("\"{}\"", step.replace("~1", "/").replace("~0", "~"));
+        let index = step.parse::<usize>().ok();
+        for at in 0.. {
+            let mut is_wanted = index == Some(at);
+            if is_object {
+                is_wanted = rest.source().filter(|found| found.starts_with(b"\""))? == key.as_bytes();
+                (rest.peek()? == b':').then(|| rest.next())?;
+            }
+            if is_wanted {
+                break;
+            }
+            rest.value(DEPTH)?;
+            (rest.peek()? == b',').then(|| rest.next())?;
+        }
+    }
+    Some((rest.source()?, rest.bytes))
+}
+
+impl<'a> Rest<'a> {
+    /// Consumes a value, and returns its text.
+    #[inline]
+    fn source(&mut self) -> Option<&'a [u8]> {
+        self.peek()?;
+        let start = self.bytes;
+        self.value(DEPTH)?;
+        start.get(..start.len() - self.bytes.len())
     }
 }
 
