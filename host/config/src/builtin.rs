@@ -1,5 +1,5 @@
-//! The default policies, which are part of the binary as component bytes. They are admitted, staged and activated like
-//! any other policy; the node has no special knowledge of their decisions.
+//! The default policies and the shipped checks, which are part of the binary as component bytes. They are admitted, staged
+//! and activated like any other policy; the node has no special knowledge of their decisions.
 
 use kernel::policies::decide::Slot;
 
@@ -16,25 +16,52 @@ pub struct Builtin {
     pub config: &'static str,
 }
 
-/// All builtin policies: one for each slot, in the order of slots.
-pub const ALL: [Builtin; Slot::ALL.len()] = [
+/// The default reward policy.
+pub const REWARD: Builtin = Builtin {
+    name: "reward-flat",
+    slot: Slot::Reward,
+    component: include_bytes!("../assets/policies/reward-flat.wasm"),
+    config: r#"{"points_per_round":10}"#,
+};
+
+/// The default ban policy.
+pub const BAN: Builtin = Builtin {
+    name: "ban-strikes",
+    slot: Slot::Ban,
+    component: include_bytes!("../assets/policies/ban-strikes.wasm"),
+    config: r#"{"ban":5,"ban_rounds":60,"suspend":3,"warn":2}"#,
+};
+
+/// The default signing policy.
+pub const SIGNING: Builtin = Builtin {
+    name: "sign-basic",
+    slot: Slot::Signing,
+    component: include_bytes!("../assets/policies/sign-basic.wasm"),
+    config: r#"{"max_bytes":65536}"#,
+};
+
+/// All builtin policies, in the order of slots.
+pub const ALL: [Builtin; 6] = [
+    REWARD,
+    BAN,
+    SIGNING,
     Builtin {
-        name: "reward-flat",
-        slot: Slot::Reward,
-        component: include_bytes!("../assets/policies/reward-flat.wasm"),
-        config: r#"{"points_per_round":10}"#,
+        name: "check-http",
+        slot: Slot::Check,
+        component: include_bytes!("../assets/policies/check-http.wasm"),
+        config: "{}",
     },
     Builtin {
-        name: "ban-strikes",
-        slot: Slot::Ban,
-        component: include_bytes!("../assets/policies/ban-strikes.wasm"),
-        config: r#"{"ban":5,"ban_rounds":60,"suspend":3,"warn":2}"#,
+        name: "check-tcp",
+        slot: Slot::Check,
+        component: include_bytes!("../assets/policies/check-tcp.wasm"),
+        config: "{}",
     },
     Builtin {
-        name: "sign-basic",
-        slot: Slot::Signing,
-        component: include_bytes!("../assets/policies/sign-basic.wasm"),
-        config: r#"{"max_bytes":65536}"#,
+        name: "check-ntp",
+        slot: Slot::Check,
+        component: include_bytes!("../assets/policies/check-ntp.wasm"),
+        config: "{}",
     },
 ];
 
@@ -44,13 +71,14 @@ pub fn find(name: &str) -> Option<&'static Builtin> {
     ALL.iter().find(|builtin| builtin.name == name)
 }
 
-/// The builtin policy of a slot: the last target of an automatic rollback.
+/// The default policy of a slot: the last target of an automatic rollback. The slot `check` has none, because only the
+/// operator knows which service the members provide.
 #[must_use]
-pub const fn for_slot(slot: Slot) -> &'static Builtin {
-    let [reward, ban, signing] = &ALL;
+pub const fn for_slot(slot: Slot) -> Option<&'static Builtin> {
     match slot {
-        Slot::Reward => reward,
-        Slot::Ban => ban,
-        Slot::Signing => signing,
+        Slot::Reward => Some(&REWARD),
+        Slot::Ban => Some(&BAN),
+        Slot::Signing => Some(&SIGNING),
+        Slot::Check => None,
     }
 }

@@ -1,0 +1,220 @@
+//! Checks a service over HTTP or HTTPS. It requests either one page, or one of several files with known hashes.
+//!
+//! | key | default | meaning |
+//! |---|---|---|
+//! | `tls` | false | use HTTPS |
+//! | `statuses` | 200 to 299 | list of the statuses that pass |
+//! | `headers` | none | table of further request headers |
+//! | `path` | `/` | path and query of the page |
+//! | `method` | `GET`, or `POST` with a `body` | `GET`, `HEAD` or `POST` |
+//! | `body` | none | text to send |
+//! | `contains` | none | text that the first 64 KiB of the page must contain |
+//! | `number` | none | where the page has a number, which becomes the value: `body`, or a JSON pointer |
+//! | `max_age` | none | the number, by default the body, is a time of at most this age; the age becomes the value |
+//! | `files` | none | instead of a page: table of paths with the SHA-256 of their first 64 KiB |
+//!
+//! `files` excludes the keys of a page. A check is one exchange, so with both, only some checks would read the time. A
+//! stale mirror would pass all others, and each pass would end its series of strikes.
+
+mod config;
+mod number;
+
+use pingward_sdk::check::{Check, Limit, REPLY_BYTES, Reply, Request, Seed, Transport, Verdict, excerpt};
+use pingward_sdk::{About, Config, Policy, Reasons, reasons};
+use sha2::{Digest, Sha256};
+
+/// How far a time may lie in the future, because the origin's clock differs from the super's. Without a bound, a time
+/// far ahead would never become stale.
+const MAX_AHEAD: Limit = Limit { us: 300_000_000 };
+/// How much of a body the host reads if it must be a single number.
+const NUMBER_BYTES: u32 = 256;
+
+/// The check with its config.
+#[derive(Clone, Debug)]
+pub struct Http {
+    tls: bool,
+    /// Empty = 200 to 299.
+    statuses: Vec<u16>,
+    /// For `files`, the seed chooses the path.
+    request: Request,
+    contains: String,
+    number: Option<Source>,
+    max_age: Option<Limit>,
+    files: Vec<File>,
+}
+
+/// Where a page has its number.
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Source {
+    Body,
+    Pointer(String),
+}
+
+#[derive(Clone, Debug)]
+struct File {
+    /// Position in [`Http::files`].
+    index: u16,
+    path: String,
+    sha256: [u8; 32],
+}
+
+reasons! {
+    /// Reasons for a verdict. Those of the files follow them.
+    enum Why of rule: &Http {
+        Status: "answered {number}",
+        Redirect: "answered {number}, a redirect, which checks do not follow",
+        Compressed: "the body is compressed, although the request did not ask for that",
+        NoText: format!("the body lacks \"{}\"", excerpt(&rule.contains)),
+        NoTextAtStart: format!("the first 64 KiB of the body lack \"{}\"", excerpt(&rule.contains)),
+        NoNumber: rule.no_number_text(),
+        Number: "reported {number}",
+        Age: rule.max_age.map_or("{seconds} behind".into(), |limit| format!("{{seconds}} behind, limit {limit}")),
+        Ahead: format!("the time is {{seconds}} in the future, limit {MAX_AHEAD}"),
+    }
+}
+
+/// A reason that names a file, so that the node's owner knows which one to repair.
+#[derive(Clone, Copy, Debug)]
+struct FileReason {
+    file: u16,
+    kind: FileVerdict,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum FileVerdict {
+    Status,
+    WrongHash,
+    WrongHashAtStart,
+}
+
+impl File {
+    /// In the order of [`FileVerdict`].
+    fn reason_texts(&self) -> [String; 3] {
+        let path = excerpt(&self.path);
+        [
+            format!("answered {{number}} for {path}"),
+            format!("{path} has another SHA-256"),
+            format!("the first 64 KiB of {path} have another SHA-256"),
+        ]
+    }
+
+    const fn reason(&self, kind: FileVerdict) -> FileReason {
+        FileReason { file: self.index, kind }
+    }
+}
+
+impl Reasons for FileReason {
+    fn place(self) -> u16 {
+        Why::Ahead.place() + 1 + self.file * 3 + self.kind as u16
+    }
+}
+
+impl Http {
+    fn no_number_text(&self) -> String {
+        let what = if self.max_age.is_some() { "a Unix time or an RFC 3339 time" } else { "a number" };
+        match &self.number {
+            Some(Source::Pointer(pointer)) => format!("the body is not JSON with {what} at {}", excerpt(pointer)),
+            Some(Source::Body) | None => format!("the body is not {what}"),
+        }
+    }
+
+    /// The host reads no more than the verdict needs.
+    fn reply_bytes(&self) -> u32 {
+        match self.number {
+            _ if !self.contains.is_empty() || !self.files.is_empty() => REPLY_BYTES,
+            Some(Source::Pointer(_)) => REPLY_BYTES,
+            Some(Source::Body) => NUMBER_BYTES,
+            None => 0,
+        }
+    }
+
+    fn accepts(&self, status: u16) -> bool {
+        if self.statuses.is_empty() { (200..300).contains(&status) } else { self.statuses.contains(&status) }
+    }
+
+    /// Judges the body of a page. `status` is the verdict if the config asks for no number.
+    fn judge_page(&self, reply: &Reply, status: Verdict) -> Verdict {
+        if !reply.contains(&self.contains) {
+            return wrong_body(reply, Verdict::failed(if reply.truncated { Why::NoTextAtStart } else { Why::NoText }));
+        }
+        let text = match &self.number {
+            None => return status,
+            Some(Source::Body) => reply.text().filter(|_| !reply.truncated),
+            Some(Source::Pointer(pointer)) => reply.json(pointer),
+        };
+        let verdict = text.map(number::unquote).and_then(|text| match self.max_age {
+            None => Some(Verdict::passed(Why::Number).value(number::integer(text)?)),
+            Some(limit) => Some(judge_age(number::unix_seconds(text)?, reply, limit)),
+        });
+        verdict.unwrap_or_else(|| wrong_body(reply, Verdict::failed(Why::NoNumber)))
+    }
+}
+
+fn judge_age(time: i64, reply: &Reply, limit: Limit) -> Verdict {
+    // The age counts from the request, so that a slow reply does not look older.
+    let age = ((reply.sent_us / 1_000_000) as i64).saturating_sub(time);
+    if age < -MAX_AHEAD.us / 1_000_000 {
+        return Verdict::failed(Why::Ahead).value(age.saturating_neg());
+    }
+    Verdict::passed_if(age <= limit.us / 1_000_000, Why::Age).value(age.max(0))
+}
+
+/// The verdict on a body that is not as expected. If it is compressed, that is the more useful reason. The header alone
+/// is no failure: some servers send it with every `.gz` file.
+fn wrong_body(reply: &Reply, verdict: Verdict) -> Verdict {
+    match reply.header("content-encoding").map(str::trim_ascii) {
+        Some(name) if !name.is_empty() && !name.eq_ignore_ascii_case("identity") => Verdict::failed(Why::Compressed),
+        Some(_) | None => verdict,
+    }
+}
+
+impl Policy for Http {
+    fn configure(config: &mut Config) -> Result<Self, String> {
+        config::read(config)
+    }
+
+    fn about(&self) -> About {
+        let mut texts = Why::texts(self);
+        texts.extend(self.files.iter().flat_map(File::reason_texts));
+        About::new(env!("CARGO_PKG_NAME"), env!("CARGO_PKG_VERSION")).reasons(texts)
+    }
+}
+
+impl Check for Http {
+    fn transport(&self) -> Transport {
+        if self.tls { Transport::Https } else { Transport::Http }
+    }
+
+    fn prepare(&self, seed: &Seed, _now_ms: u64) -> Request {
+        let mut request = self.request.clone().read(self.reply_bytes());
+        if let Some(file) = seed.choose(&self.files) {
+            request.path.clone_from(&file.path);
+        }
+        request
+    }
+
+    fn judge(&self, reply: &Reply) -> Verdict {
+        let (file, is_accepted) = (reply.seed.choose(&self.files), self.accepts(reply.status));
+        let status = match file {
+            _ if !is_accepted && matches!(reply.status, 301..=303 | 307 | 308) => Verdict::failed(Why::Redirect),
+            Some(file) => Verdict::passed_if(is_accepted, file.reason(FileVerdict::Status)),
+            None => Verdict::passed_if(is_accepted, Why::Status),
+        };
+        let status = status.value(reply.status.into());
+        match file {
+            _ if !is_accepted => status,
+            None => self.judge_page(reply, status),
+            Some(file) if Sha256::digest(&reply.body) == file.sha256 => status,
+            Some(file) => {
+                let kind = if reply.truncated { FileVerdict::WrongHashAtStart } else { FileVerdict::WrongHash };
+                wrong_body(reply, Verdict::failed(file.reason(kind)))
+            }
+        }
+    }
+}
+
+pingward_sdk::export_check!(Http);
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test that fails may panic")]
+mod tests;
