@@ -3,17 +3,25 @@
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use ipnet::IpNet;
+use kernel::checks::CheckMode;
+use kernel::checks::filter::{Filter, Network};
+use kernel::checks::service::Service;
 use kernel::machine::settings::Settings;
 use kernel::policies::decide::Slot;
 use toml::de::DeValue;
 
+use super::checks::parse_ports;
 use super::problem::{ConfigProblem, SourceLocation};
 use super::schema::{ConfigKey, JOINING_ROLES, Scope, schema};
 use super::value::{Value, from_toml, parse_address};
 use super::web::parse_network;
-use super::{Component, Config, NotifyConfig, PeerAddress, PolicySource, RecordsConfig, Role, Storage, WebhookUrl};
+use super::{
+    CommandLine, Component, Config, HealthConfig, NotifyConfig, PeerAddress, PolicySource, RecordsConfig, Role,
+    Storage, WebhookUrl,
+};
 
 type Values = BTreeMap<&'static str, (Value, SourceLocation)>;
 
@@ -37,13 +45,18 @@ pub fn build(
     warnings.extend(unused_keys(role, values));
     let config = builder.config(role);
     builder.check(&config);
+    warnings.extend(builder.mode_without_component(&config));
     let missing = if role == Role::Super { builder.missing_components(&config) } else { Vec::new() };
     Some(Config { missing_components: missing, ..config })
 }
 
-/// The default policy of each slot.
+/// The default policy of each slot that has one.
 pub fn default_policies() -> BTreeMap<Slot, PolicySource> {
-    Slot::ALL.into_iter().map(|slot| (slot, policy(slot, &Values::new(), Path::new("")))).collect()
+    policies(&Values::new(), Path::new(""))
+}
+
+fn policies(values: &Values, folder: &Path) -> BTreeMap<Slot, PolicySource> {
+    Slot::ALL.into_iter().filter_map(|slot| Some((slot, policy(slot, values, folder)?))).collect()
 }
 
 fn unused_keys(role: Role, values: &Values) -> impl Iterator<Item = String> {
@@ -106,7 +119,14 @@ impl ConfigBuilder<'_> {
             bootstrap: addresses(values, "cluster.bootstrap"),
             settings,
             configured_settings,
-            policies: Slot::ALL.into_iter().map(|slot| (slot, policy(slot, values, self.folder))).collect(),
+            policies: policies(values, self.folder),
+            check_filter: check_filter(values),
+            service: self.service(),
+            health: HealthConfig {
+                command: CommandLine::new(&texts(values, "follower.health_command"), self.folder),
+                interval: Duration::from_millis(number(values, "follower.health_interval_ms")),
+                timeout: Duration::from_millis(number(values, "follower.health_timeout_ms")),
+            },
             connect_port: u16::try_from(number(values, "follower.connect_port")).unwrap_or_default(),
             address: text("follower.address"),
             public_inputs: get(values, "rest.public_inputs") == Some(Value::Switch(true)),
@@ -182,6 +202,30 @@ impl ConfigBuilder<'_> {
         None
     }
 
+    fn service(&mut self) -> Option<Service> {
+        let port = u16::try_from(number(self.values, "service.port")).unwrap_or_default();
+        let (path, name) = (text(self.values, "service.path"), text(self.values, "service.name"));
+        for (key, value, read_alone) in [
+            ("service.path", &path, Service::new(port, &path, "")),
+            ("service.name", &name, Service::new(port, "", &name)),
+        ] {
+            let (message, hint) = match read_alone {
+                Err(error) if port != 0 => (format!("`{key}` is `{value}`"), error.to_string()),
+                Err(_) if !value.is_empty() && self.is_unreported("service.port") => {
+                    (format!("`{key}` needs `service.port`"), "add the port of the service, such as port = 80".into())
+                }
+                Ok(_) | Err(_) => continue,
+            };
+            self.problem(&self.location(key), message, &hint);
+        }
+        Service::new(port, &path, &name).ok()
+    }
+
+    /// An invalid value looks like a missing one, but has its own problem already.
+    fn is_unreported(&self, name: &str) -> bool {
+        !self.problems.iter().any(|problem| problem.message.starts_with(&format!("`{name}`")))
+    }
+
     fn problem(&mut self, location: &SourceLocation, message: String, hint: &str) {
         self.problems.push(ConfigProblem { location: location.clone(), message, hint: hint.into() });
     }
@@ -198,7 +242,10 @@ impl ConfigBuilder<'_> {
             self.problem(&location, "`cluster.id` is empty".into(), "give the cluster a name, such as \"lab\"");
         }
         match config.role {
-            Role::Super => self.check_listen_addresses(config),
+            Role::Super => {
+                self.check_listen_addresses(config);
+                self.check_service_checks(config);
+            }
             Role::Follower => {
                 self.check_supers(config);
                 self.check_follower(config);
@@ -227,6 +274,33 @@ impl ConfigBuilder<'_> {
         }
     }
 
+    fn check_service_checks(&mut self, config: &Config) {
+        let has_config = get(self.values, "policy.check.config") != Some(Value::Json("{}".into()));
+        if has_config && !config.policies.contains_key(&Slot::Check) && self.is_unreported("policy.check.component") {
+            let message = "`policy.check.config` needs `policy.check.component`".into();
+            let hint = "name the component, such as component = \"builtin:check-http\"";
+            self.problem(&self.location("policy.check.config"), message, hint);
+        }
+        if config.check_filter.ports.is_empty() {
+            let message = "`checks.allow_ports` is empty, so every check would fail".into();
+            let hint = "list the ports of the services, or leave the key out; `checks.mode` switches checks off";
+            self.problem(&self.location("checks.allow_ports"), message, hint);
+        }
+    }
+
+    /// This is no error, because a running cluster can get its component from a command.
+    fn mode_without_component(&self, config: &Config) -> Option<String> {
+        let mode = config.settings.check_mode();
+        let is_missing = mode != CheckMode::Off && !config.policies.contains_key(&Slot::Check);
+        let effect = if mode == CheckMode::Enforce { "no member is up or paid" } else { "no checks run" };
+        (is_missing && config.role == Role::Super).then(|| {
+            format!(
+                "{}`checks.mode` is \"{mode}\", but [policy.check] names no component; {effect} until the cluster has one",
+                self.location("checks.mode")
+            )
+        })
+    }
+
     fn missing_components(&self, config: &Config) -> Vec<ConfigProblem> {
         let files = config.policies.iter().filter_map(|(slot, source)| match &source.component {
             Component::File(path) => Some((format!("policy.{slot}.component"), path)),
@@ -252,6 +326,11 @@ impl ConfigBuilder<'_> {
     }
 
     fn check_follower(&mut self, config: &Config) {
+        if config.service.as_ref().is_some_and(|service| service.port == config.connect_port) {
+            let message = format!("`service.port` {} is also `follower.connect_port`", config.connect_port);
+            let hint = "name the port that the service listens on, or change `follower.connect_port`";
+            self.problem(&self.location("service.port"), message, hint);
+        }
         for (listen, address) in [("listen.rest", config.rest), ("listen.grpc", config.grpc)] {
             // A follower does not listen on `listen.grpc`, so the default of that key is no conflict.
             let is_configured = listen == "listen.rest" || self.values.contains_key(listen);
@@ -275,8 +354,17 @@ fn ports_conflict(a: SocketAddr, b: SocketAddr) -> bool {
     a.port() != 0 && a.port() == b.port() && (a.ip() == b.ip() || is_any_unspecified)
 }
 
-fn policy(slot: Slot, values: &Values, folder: &Path) -> PolicySource {
-    let text = text(values, &format!("policy.{slot}.component"));
+fn check_filter(values: &Values) -> Filter {
+    let network = |network: IpNet| Network { address: network.network(), prefix: network.prefix_len() };
+    Filter {
+        networks: networks(values, "checks.allow_networks").into_iter().map(network).collect(),
+        ports: texts(values, "checks.allow_ports").iter().filter_map(|text| parse_ports(text).ok()).collect(),
+        own: Vec::new(),
+    }
+}
+
+fn policy(slot: Slot, values: &Values, folder: &Path) -> Option<PolicySource> {
+    let text = Some(text(values, &format!("policy.{slot}.component"))).filter(|text| !text.is_empty())?;
     let component = match text.strip_prefix("builtin:") {
         Some(name) => Component::Builtin(name.into()),
         None => Component::File(folder.join(PathBuf::from(&text))),
@@ -291,7 +379,7 @@ fn policy(slot: Slot, values: &Values, folder: &Path) -> PolicySource {
             Some(_) | None => "{}".into(),
         },
     };
-    PolicySource { component, config }
+    Some(PolicySource { component, config })
 }
 
 /// The configured value, or the default.

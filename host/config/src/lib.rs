@@ -6,8 +6,9 @@
 //! `PINGWARD_SECTION__KEY` overrides a key, for example `PINGWARD_ROUND__INTERVAL_MS=1000`. Variables without the
 //! double underscore are ignored, because container platforms set such variables automatically.
 //!
-//! The crate also has what a config refers to and what its messages need: the [`builtin`] policies, JSON as people
-//! write it ([`json_input`]), times and amounts as [`text`], and the limited reading of users' files ([`input`]).
+//! The crate also has what a config refers to and what its messages need: the [`builtin`] policies, programs
+//! ([`CommandLine`]), JSON as people write it ([`json_input`]), times and amounts as [`text`], and the limited reading of
+//! users' files ([`input`]).
 //!
 //! Invariant: no TOML type leaves this crate.
 #![cfg_attr(
@@ -32,6 +33,8 @@ pub mod template;
 pub mod text;
 
 mod build;
+mod checks;
+mod command;
 mod notify;
 mod read;
 mod value;
@@ -42,8 +45,12 @@ use std::fmt;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
+pub use checks::HealthConfig;
+pub use command::{CommandLine, ProcessGroup};
 use ipnet::IpNet;
 use kernel::base::id::NodeId;
+use kernel::checks::filter::Filter;
+use kernel::checks::service::Service;
 use kernel::machine::settings::Settings;
 use kernel::policies::decide::Slot;
 use kernel::supers::permits::TrustedRole;
@@ -213,8 +220,14 @@ pub struct Config {
     pub settings: Settings,
     /// The cluster settings that the file or the environment sets, as key and text.
     pub configured_settings: Vec<(String, String)>,
-    /// The policy of each slot.
+    /// The policy of each slot. The slot `check` has one only if the config names it.
     pub policies: BTreeMap<Slot, PolicySource>,
+    /// The addresses and ports that a super may dial for a check. The super adds its own addresses.
+    pub check_filter: Filter,
+    /// The service that a follower declares.
+    pub service: Option<Service>,
+    /// How a follower tests its own service.
+    pub health: HealthConfig,
     /// Source port of a follower; 0 = any free port. Its hello declares the port in use.
     pub connect_port: u16,
     /// The address that a follower's pongs report; empty = its REST address.
@@ -270,6 +283,9 @@ impl Config {
             settings: Settings::default(),
             configured_settings: Vec::new(),
             policies: build::default_policies(),
+            check_filter: Filter::default(),
+            service: None,
+            health: HealthConfig::default(),
             connect_port: 0,
             address: String::new(),
             public_addresses: false,
@@ -292,6 +308,8 @@ impl Config {
     /// The node settings whose value differs in `new`. Changes to them apply only after a restart.
     #[must_use]
     pub fn changed_node_settings(&self, new: &Self) -> Vec<&'static str> {
+        let service = |config: &Self| config.service.clone().unwrap_or_default();
+        let (old_service, new_service) = (service(self), service(new));
         let keys = [
             ("node.role", self.role == new.role),
             ("node.name", self.name == new.name),
@@ -306,6 +324,12 @@ impl Config {
             ("cluster.supers", self.supers == new.supers),
             ("follower.connect_port", self.connect_port == new.connect_port),
             ("follower.address", self.address == new.address),
+            ("follower.health_command", self.health.command == new.health.command),
+            ("follower.health_interval_ms", self.health.interval == new.health.interval),
+            ("follower.health_timeout_ms", self.health.timeout == new.health.timeout),
+            ("service.port", old_service.port == new_service.port),
+            ("service.path", old_service.path == new_service.path),
+            ("service.name", old_service.name == new_service.name),
             ("records.keep", self.records.keep == new.records.keep),
             ("records.keep_bytes", self.records.keep_bytes == new.records.keep_bytes),
             ("records.keep_days", self.records.keep_days == new.records.keep_days),

@@ -93,13 +93,17 @@ pub(super) fn parse_kind(text: &str) -> Result<String, UnknownKind> {
     if Kind::NAMES.contains(&text) { Ok(text.into()) } else { Err(UnknownKind) }
 }
 
-/// A line of the config file for an error message, which may be logged. If the line can contain a hook's secret,
-/// its value is masked. Columns stay the same. `before` is the text of the file up to the error.
+/// A line of the config file for an error message, which may be logged. If the line can contain a secret of a hook
+/// or of the health command, its value is masked. Columns stay the same. `before` is the text of the file up to the
+/// error.
 pub(super) fn hide_secrets(line: &str, before: &str) -> String {
     let section = before.lines().rfind(|line| line.trim_start().starts_with('[')).unwrap_or_default();
     let (key, value) = line.split_at(line.find(['=', ':', '"', '\'']).unwrap_or(0));
     let is_about_hooks = section.contains("notif") || key.contains("notif") || line.contains("hook");
-    if !is_about_hooks || key.trim() == "kinds" || !line.contains(['/', '=', '"', '\'']) {
+    // The list of a command can have several lines. Only its first line begins with a letter.
+    let last_key = before.lines().rfind(|line| line.trim_start().starts_with(char::is_alphabetic)).unwrap_or_default();
+    let is_command = key.contains("command") || key.trim().is_empty() && last_key.contains("command");
+    if !(is_about_hooks || is_command) || key.trim() == "kinds" || !line.contains(['/', '=', '"', '\'']) {
         return line.into();
     }
     key.chars().chain(value.chars().map(|c| if c.is_alphanumeric() { '*' } else { c })).collect()

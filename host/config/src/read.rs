@@ -199,10 +199,11 @@ pub const fn is_text(kind: Kind) -> bool {
         | Kind::Listen
         | Kind::Printable(_)
         | Kind::Versions
-        | Kind::Component => true,
+        | Kind::Component { .. } => true,
         Kind::Addresses
         | Kind::Origins
         | Kind::Networks
+        | Kind::Ports
         | Kind::Command
         | Kind::Notifications
         | Kind::Port

@@ -3,6 +3,7 @@
 
 use std::sync::OnceLock;
 
+use kernel::checks::service::NAME_BYTES;
 use kernel::machine::settings::{SettingKey, Settings};
 use kernel::policies::decide::Slot;
 
@@ -25,6 +26,8 @@ pub enum Kind {
     Origins,
     /// A list of IP addresses and networks.
     Networks,
+    /// A list of ports and ranges of ports.
+    Ports,
     /// Empty, or the secret URL of a webhook.
     Webhook,
     /// A list of a program and its arguments.
@@ -49,7 +52,10 @@ pub enum Kind {
     /// A range of protocol versions.
     Versions,
     /// `builtin:NAME` or a path.
-    Component,
+    Component {
+        /// Whether the text may be empty, for a slot without a policy.
+        is_optional: bool,
+    },
     /// A table that the policy receives as JSON.
     Json,
 }
@@ -68,6 +74,7 @@ impl Kind {
             }
             Self::Origins => "a list of origins, such as [\"https://dash.example.org\"]".into(),
             Self::Networks => "a list of IP addresses and networks, such as [\"10.0.0.5\", \"10.1.0.0/16\"]".into(),
+            Self::Ports => "a list of ports and ranges, such as [443, \"8000-8999\"]".into(),
             Self::Webhook => "a URL that begins with https:// or http://".into(),
             Self::Command => "a list of a program and its arguments, such as [\"./page.sh\", \"night\"]".into(),
             Self::Notifications => "a list of kinds of notifications, such as [\"warning\", \"banned\"]".into(),
@@ -78,7 +85,7 @@ impl Kind {
             Self::Setting(key) if key.is_bool => "true or false".into(),
             Self::Setting(key) => format!("a whole number, {} to {}", key.min, key.max),
             Self::Versions => "a range of versions, such as \">=0.1, <0.2\"".into(),
-            Self::Component => "\"builtin:NAME\" or a path to a .wasm file".into(),
+            Self::Component { .. } => "\"builtin:NAME\" or a path to a .wasm file".into(),
             Self::Json => "a table of whole numbers, text, true/false, lists and tables".into(),
         }
     }
@@ -173,18 +180,21 @@ pub const SECTIONS: &[(&str, &str)] = &[
     ("cluster", "the cluster that this node belongs to, and the addresses of its supers"),
     ("round", "the round: pings, turns, and when a round is suspect"),
     ("guard", "when disagreement of supers makes a round suspect, and when an operator must confirm a loss of members"),
+    ("checks", "checks of the members' services: what they do, and what this super may dial"),
     ("guardrails", "limits on new members and on the decisions of policies"),
     ("policy_limits", "resource limits of a policy"),
     ("records", "users' records: how they are ordered and signed, and what a node stores"),
     ("statements", "balances and standings that the validators derive and sign"),
     ("forecast", "the constants of the forecast of failures; `pingward forecast learn` fits them to your network"),
-    ("follower", "the port that a follower connects from, and the address that it reports"),
+    ("follower", "the port that a follower connects from, the address that it reports, and its health command"),
+    ("service", "the service that supers check, at the address from which this follower connects"),
     (
         "policy.reward",
         "the policy that pays members; read when the cluster is created, and after changes if there is only one super",
     ),
     ("policy.ban", "the policy that warns, suspends and bans members; read at the same times as policy.reward"),
     ("policy.signing", "the policy that decides which records are signed; read at the same times as policy.reward"),
+    ("policy.check", "the component that checks the members' services; read at the same times as policy.reward"),
     ("notify", "hooks for notifications: a follower reports on itself, the leading super on all members"),
     ("rest", "the REST interface: what it shows, and the web pages and proxies that use it"),
     ("history", "how much history is stored"),
@@ -278,8 +288,11 @@ fn build() -> Vec<ConfigKey> {
     });
     entries.extend(Settings::KEYS.iter().map(|key| ConfigKey {
         name: key.name.into(),
-        kind: Kind::Setting(key),
-        default: Some(if key.is_bool { (key.default == 1).to_string() } else { key.default.to_string() }),
+        kind: if key.words.is_empty() { Kind::Setting(key) } else { Kind::Word(key.words) },
+        default: Some(match key.text(key.default) {
+            number if key.words.is_empty() => number,
+            word => format!("\"{word}\""),
+        }),
         doc: key.doc.into(),
         scope: Scope::Cluster,
         roles: SUPER,
@@ -294,6 +307,21 @@ fn build() -> Vec<ConfigKey> {
             roles,
         });
     };
+    node(
+        "checks.allow_networks".into(),
+        Kind::Networks,
+        "[]",
+        SUPER,
+        "private and special addresses that this super may check, such as [\"10.1.0.0/16\"]; empty = only public \
+         addresses. Members can make this super send requests to these networks",
+    );
+    node(
+        "checks.allow_ports".into(),
+        Kind::Ports,
+        "[53, 80, 123, 443, \"1024-65535\"]",
+        SUPER,
+        "ports and ranges that this super may check; a service on another port fails",
+    );
     node(
         "records.keep".into(),
         Kind::Word(&["all", "none"]),
@@ -351,19 +379,64 @@ fn build() -> Vec<ConfigKey> {
         FOLLOWER,
         "the address that this follower's pongs report, for information only; empty = listen.rest",
     );
+    node(
+        "follower.health_command".into(),
+        Kind::Command,
+        "[]",
+        FOLLOWER,
+        "program and arguments that test the service; runs in this file's folder. While it fails, the follower answers \
+         no pings. A whole number that it prints becomes the `data` of pongs",
+    );
+    node(
+        "follower.health_interval_ms".into(),
+        Kind::Number { min: 100, max: 3_600_000 },
+        "5_000",
+        FOLLOWER,
+        "pause between two runs of the health command, ms",
+    );
+    node(
+        "follower.health_timeout_ms".into(),
+        Kind::Number { min: 100, max: 600_000 },
+        "10_000",
+        FOLLOWER,
+        "time after which the health command is killed and has failed, ms",
+    );
+    node(
+        "service.port".into(),
+        Kind::Number { min: 0, max: u16::MAX.into() },
+        "0",
+        FOLLOWER,
+        "port of the service; 0 = none. The cluster publishes the address of a service that passes its checks",
+    );
+    node(
+        "service.path".into(),
+        Kind::Printable(NAME_BYTES),
+        "\"\"",
+        FOLLOWER,
+        "prefix for the paths of HTTP checks, such as \"/debian\"",
+    );
+    node(
+        "service.name".into(),
+        Kind::Printable(NAME_BYTES),
+        "\"\"",
+        FOLLOWER,
+        "DNS name for the header `Host` and for TLS, such as \"mirror.example.org\"; supers never resolve it",
+    );
     for slot in Slot::ALL {
         let (component, config) = match slot {
             Slot::Reward => ("\"builtin:reward-flat\"", "{ points_per_round = 10 }"),
             Slot::Ban => ("\"builtin:ban-strikes\"", "{ warn = 2, suspend = 3, ban = 5, ban_rounds = 60 }"),
             Slot::Signing => ("\"builtin:sign-basic\"", "{ max_bytes = 65536 }"),
+            Slot::Check => ("\"\"", "{}"),
         };
-        node(
-            format!("policy.{slot}.component"),
-            Kind::Component,
-            component,
-            SUPER,
-            "`builtin:NAME`, or a .wasm file relative to this one",
-        );
+        let is_optional = slot == Slot::Check;
+        let doc = if is_optional {
+            "`builtin:check-http`, `builtin:check-tcp`, `builtin:check-ntp`, or a .wasm file relative to this one; empty \
+             = none"
+        } else {
+            "`builtin:NAME`, or a .wasm file relative to this one"
+        };
+        node(format!("policy.{slot}.component"), Kind::Component { is_optional }, component, SUPER, doc);
         node(format!("policy.{slot}.config"), Kind::Json, config, SUPER, "config that the component receives as JSON");
     }
     node(

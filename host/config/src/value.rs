@@ -11,11 +11,15 @@ use kernel::machine::settings::Settings;
 use toml::Spanned;
 use toml::de::DeValue;
 
+use super::checks::{PortsError, parse_ports};
 use super::notify::{WebhookUrl, parse_kind};
 use super::read::{is_text, nearest, type_name};
 use super::schema::Kind;
 use super::web::{NetworkError, parse_network, parse_origin};
 use super::{PeerAddress, json};
+
+/// An entry of a list of ports, in words.
+const PORTS: &str = "a port or a range of ports";
 
 /// A value that is valid for its key's [`Kind`].
 #[derive(Clone, Debug, PartialEq)]
@@ -93,6 +97,7 @@ pub fn from_toml(kind: Kind, value: &Spanned<DeValue<'_>>) -> Result<Value, Vec<
         (Kind::Networks, DeValue::Array(list)) => {
             read_entries(kind, list, "an IP address or a network", network_text).map(Value::Texts)
         }
+        (Kind::Ports, DeValue::Array(list)) => read_entries(kind, list, PORTS, ports_text).map(Value::Texts),
         (Kind::Command, DeValue::Array(list)) => {
             read_entries(kind, list, "text", |word| Ok::<_, Infallible>(word.to_owned())).map(Value::Texts)
         }
@@ -106,6 +111,7 @@ pub fn from_toml(kind: Kind, value: &Spanned<DeValue<'_>>) -> Result<Value, Vec<
             Kind::Addresses
             | Kind::Origins
             | Kind::Networks
+            | Kind::Ports
             | Kind::Command
             | Kind::Notifications
             | Kind::Port
@@ -120,7 +126,7 @@ pub fn from_toml(kind: Kind, value: &Spanned<DeValue<'_>>) -> Result<Value, Vec<
             | Kind::Listen
             | Kind::Printable(_)
             | Kind::Versions
-            | Kind::Component,
+            | Kind::Component { .. },
             _,
         ) => Err(type_error()),
     }
@@ -135,7 +141,8 @@ fn read_entries<T, E: fmt::Display>(
 ) -> Result<Vec<T>, Vec<ValueProblem>> {
     let (mut entries, mut problems) = (Vec::new(), Vec::new());
     for item in list {
-        let parsed = match item.get_ref().as_str() {
+        let port = item.get_ref().as_integer().filter(|_| kind == Kind::Ports).map(ToString::to_string);
+        let parsed = match port.as_deref().or_else(|| item.get_ref().as_str()) {
             Some(text) => {
                 parse(text).map_err(|hint| (format!("has an entry that is not {expected}: `{text}`"), hint.to_string()))
             }
@@ -157,6 +164,11 @@ fn network_text(text: &str) -> Result<String, NetworkError> {
     parse_network(text).map(|_| text.trim().into())
 }
 
+/// Checks a port or a range of ports, and returns it as it is written.
+fn ports_text(text: &str) -> Result<String, PortsError> {
+    parse_ports(text).map(|_| text.trim().into())
+}
+
 /// Reads the text of an environment variable.
 pub fn from_text(kind: Kind, text: &str) -> Result<Value, (String, String)> {
     // The arguments of a command may contain a secret.
@@ -172,6 +184,7 @@ pub fn from_text(kind: Kind, text: &str) -> Result<Value, (String, String)> {
         Kind::Networks if !is_toml_list => {
             split_entries(text, "an IP address or a network", network_text).map(Value::Texts)
         }
+        Kind::Ports if !is_toml_list => split_entries(text, PORTS, ports_text).map(Value::Texts),
         Kind::Notifications if !is_toml_list => split_entries(text, "a kind", parse_kind).map(Value::Texts),
         Kind::Json => match json::canonical(text) {
             Ok(json) => Ok(Value::Json(json)),
@@ -182,6 +195,7 @@ pub fn from_text(kind: Kind, text: &str) -> Result<Value, (String, String)> {
         Kind::Addresses
         | Kind::Origins
         | Kind::Networks
+        | Kind::Ports
         | Kind::Command
         | Kind::Notifications
         | Kind::Port
@@ -195,7 +209,7 @@ pub fn from_text(kind: Kind, text: &str) -> Result<Value, (String, String)> {
         | Kind::Listen
         | Kind::Printable(_)
         | Kind::Versions
-        | Kind::Component => Err(expected()),
+        | Kind::Component { .. } => Err(expected()),
     }
 }
 
@@ -232,7 +246,7 @@ fn type_hint(kind: Kind, found: &DeValue<'_>) -> String {
         (Kind::Setting(key), DeValue::Float(_)) if key.name.ends_with("_bp") => {
             "basis points are hundredths of a percent: 30 % is 3000".into()
         }
-        (Kind::Addresses | Kind::Origins | Kind::Networks, DeValue::String(text)) => {
+        (Kind::Addresses | Kind::Origins | Kind::Networks | Kind::Ports, DeValue::String(text)) => {
             format!("write a list: [\"{text}\"]")
         }
         _ => String::new(),
@@ -254,12 +268,13 @@ fn number_value(kind: Kind, number: i128) -> Result<Value, (String, String)> {
         | Kind::Addresses
         | Kind::Origins
         | Kind::Networks
+        | Kind::Ports
         | Kind::Command
         | Kind::Notifications
         | Kind::Printable(_)
         | Kind::Switch
         | Kind::Versions
-        | Kind::Component
+        | Kind::Component { .. }
         | Kind::Json => (0, u64::MAX, false),
     };
     match u64::try_from(number) {
@@ -300,14 +315,17 @@ fn text_value(kind: Kind, text: &str) -> Result<Value, (String, String)> {
             Ok(()) => Ok(Value::Text(text.into())),
             Err(_) => invalid(),
         },
-        Kind::Component if !text.is_empty() && text != "builtin:" => Ok(Value::Text(text.into())),
+        Kind::Component { is_optional } if (is_optional || !text.is_empty()) && text != "builtin:" => {
+            Ok(Value::Text(text.into()))
+        }
         Kind::Name
         | Kind::Path
         | Kind::Printable(_)
-        | Kind::Component
+        | Kind::Component { .. }
         | Kind::Addresses
         | Kind::Origins
         | Kind::Networks
+        | Kind::Ports
         | Kind::Command
         | Kind::Notifications
         | Kind::Port
