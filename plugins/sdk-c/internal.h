@@ -9,11 +9,17 @@ struct pw_about {
     uint32_t memory_bytes;
     const char *memory_schema;
     policy_list_string_t reasons, extra;
+#ifdef PINGWARD_CHECK
+    pw_transport transport;
+#endif
 };
 
 policy_string_t pw_borrowed(const char *text);
 // Calls `configure`. Returns an error message, or NULL.
 const char *pw_configured(const policy_string_t *config);
+
+// The world of checks does not have the types below.
+#ifndef PINGWARD_CHECK
 // Calls `configure` and `about`. Returns an error message, or NULL.
 const char *pw_described(const policy_string_t *config, pingward_policy_types_description_t *description);
 // Checks the lengths and calls `before`. Returns an error message, or NULL.
@@ -38,5 +44,6 @@ static inline pw_row pw_row_at(const pw_round *round, uint32_t i) {
         .data = round->data[i],
     };
 }
+#endif
 
 #endif

@@ -5,6 +5,8 @@
 // global variables can store values from `configure`, but only the members' memory survives a round. The same inputs
 // must give the same result.
 //
+// A check defines `configure`, `about`, `prepare_one` and `judge_reply`. The last two run in different instances.
+//
 // There is no libc, only <stdint.h>, <stdbool.h>, <stddef.h>, <limits.h>, <string.h> (mem*, strlen, strcmp, strncmp)
 // and <stdlib.h> (malloc, calloc, realloc, free, abort). Freed memory is not reused before the end of the round.
 #ifndef PINGWARD_H
@@ -16,8 +18,8 @@
 
 // The presence of a member in a round.
 typedef enum {
-    PW_DOWN = 0,    // no valid answer, although there was a fair chance
-    PW_UP = 1,      // the member answered
+    PW_DOWN = 0,    // no valid answer, although there was a fair chance; or, if checks are enforced, a failed check
+    PW_UP = 1,      // the member answered; if checks are enforced, it also passed its check
     PW_UNKNOWN = 2, // no observer had a fair chance to see the member: do not change any counter
 } pw_presence;
 
@@ -39,6 +41,7 @@ enum {
     PW_FACT_OUT_OF_TURN = 16,
     PW_FACT_MALFORMED = 32,
     PW_FACT_FLOOD = 64,
+    PW_FACT_FAILED_CHECK = 256,
 };
 
 // Bits of `pw_row.flags`.
@@ -147,6 +150,61 @@ typedef struct {
 // Whether the body is valid UTF-8.
 bool pw_is_text(const pw_record *record);
 
+// How the host carries a check.
+typedef enum { PW_HTTP = 0, PW_HTTPS = 1, PW_TCP = 2, PW_TLS = 3, PW_UDP = 4 } pw_transport;
+
+// The outcome of a check, also in the extra columns `check.result` and `observer.N.check-result`.
+typedef enum {
+    PW_CHECK_FAILED = 0,
+    PW_CHECK_PASSED = 1,
+    PW_CHECK_UNKNOWN = 2, // counts neither for nor against the member
+} pw_outcome;
+
+// The most that the host reads of a reply, bytes.
+#define PW_REPLY_BYTES 65536u
+
+// An HTTP header. Both texts end with a zero byte.
+typedef struct {
+    const char *name, *value;
+} pw_header;
+
+// One exchange with a service, with at most 4,096 bytes in all. Leave unused fields zero. The SDK copies the request
+// after `prepare_one` returns, so point to static or allocated memory, not to local variables.
+typedef struct {
+    const char *method;       // HTTP and HTTPS: "GET", "HEAD" or "POST"
+    const char *path;         // HTTP and HTTPS: path and query, beginning with /
+    const pw_header *headers; // HTTP and HTTPS
+    uint32_t header_count;
+    const uint8_t *body;   // the body, the bytes to send on a connection, or the datagram
+    uint32_t length;       // length of the body
+    uint32_t reply_bytes;  // the host stops reading after this many bytes, 0 to PW_REPLY_BYTES
+    const char *reply_end; // TCP and TLS: the host also stops reading after this text, such as "\n"
+} pw_request;
+
+// The answer of a service. The member chooses every byte of it.
+typedef struct {
+    const uint8_t *seed;      // the seed of the request, 32 bytes
+    uint16_t status;          // HTTP and HTTPS; otherwise 0
+    const pw_header *headers; // HTTP and HTTPS, with names in lower case
+    uint32_t header_count;
+    const uint8_t *body;           // arbitrary bytes, followed by a zero byte
+    uint32_t length;               // length of the body without that byte
+    bool truncated;                // the host stopped reading at `reply_bytes`
+    uint64_t sent_us, received_us; // in microseconds since 1970, on the super's clock
+} pw_reply;
+
+// The verdict on one reply.
+typedef struct {
+    pw_outcome outcome;
+    uint16_t reason; // 0, or a code from `pw_reason`
+    int64_t value;   // replaces {number}, {seconds} or {micros} in the reason, and policies can read it; 0 = none
+} pw_result;
+
+// The value of the first header with this name in lower case, or NULL.
+const char *pw_reply_header(const pw_reply *reply, const char *name);
+// Whether the body contains the text.
+bool pw_contains(const pw_reply *reply, const char *text);
+
 // ---- Functions of the SDK ----------------------------------------------------------------------------------------
 
 // Formats support %s, %d, %u, %lld, %llu and %%. Texts stay valid until the end of the round.
@@ -169,8 +227,10 @@ typedef struct pw_about pw_about;
 uint16_t pw_reason(pw_about *about, const char *format, ...) PW_FORMAT(2);
 // Requests `bytes` bytes of memory for each member. `schema` names their format: change it whenever the format changes.
 void pw_memory(pw_about *about, uint32_t bytes, const char *schema);
-// Requests an extra column, such as `observer.0.presence`.
+// Requests an extra column, such as `observer.0.presence` or `check.value`.
 void pw_extra(pw_about *about, const char *name);
+// For checks, which have no memory and no extra columns. The default is PW_HTTP.
+void pw_set_transport(pw_about *about, pw_transport transport);
 
 char *pw_text(const char *format, ...) PW_FORMAT(1);
 // Writes a log line for the operator. Levels: 0 trace, 1 debug, 2 info, 3 warn, 4 error. More than 64 KiB per round is
@@ -204,6 +264,11 @@ pw_pay pay_one(const pw_round *round, const pw_row *row, uint8_t *memory);
 
 // Signing policies: returns 0 to sign a record, or a code from `pw_reason` to refuse it. The author gets its text.
 uint16_t review_one(const pw_batch *batch, const pw_record *record);
+
+// Checks: builds the request for one member from a seed of 32 random bytes. `now_ms` is the time in ms since 1970.
+pw_request prepare_one(const uint8_t *seed, uint64_t now_ms);
+// Checks: judges one reply. Judge nonsense as failed: a check that ends in a fault does not count.
+pw_result judge_reply(const pw_reply *reply);
 
 // Optional: called before the first member of a round, to look at all members at once.
 void before(const pw_round *round);

@@ -28,6 +28,8 @@ uint16_t pw_reason(pw_about *about, const char *format, ...) {
     return (uint16_t)about->reasons.len;
 }
 
+// Checks have no memory, no columns and no rounds.
+#ifndef PINGWARD_CHECK
 void pw_memory(pw_about *about, uint32_t bytes, const char *schema) {
     about->memory_bytes = bytes;
     about->memory_schema = schema;
@@ -117,3 +119,4 @@ const char *pw_begun(const pingward_policy_types_round_t *round, const pingward_
     before(out);
     return NULL;
 }
+#endif

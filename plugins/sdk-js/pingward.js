@@ -10,15 +10,21 @@
 // `orderedMs` and `setSize`; a record `index`, `sequence`, `author` and `digest` (32 bytes each), `expiresMs` and
 // `body`, a Uint8Array of 0 to 65,536 bytes.
 //
+// A check exports `configure`, `about`, `prepareOne(seed, nowMs)` and `judgeReply(reply)`. The last two run in different
+// instances. `prepareOne` gets 32 random bytes and returns a request with any of the fields `method`, `path`, `headers`
+// (an object), `body`, `replyBytes` and `replyEnd`; `body` and `replyEnd` are texts or Uint8Arrays. `judgeReply` gets a
+// `Reply`, and returns `{ outcome, reason, value }`. The last two fields are optional. `value` is an integer, which
+// replaces `{number}`, `{seconds}` or `{micros}` in the reason's text.
+//
 // The same inputs must give the same result. There is no clock (`Date.now()` is a fault), no timer and no file.
 // `Math.random()` returns the same numbers in every round: derive random numbers from `round.seed`.
 // Numbers are exact up to 2^53. Use integers, and divide with `Math.floor`.
 
 /** The presence of a member in a round. */
 export const Presence = Object.freeze({
-  /** No valid answer, although there was a fair chance. */
+  /** No valid answer, although there was a fair chance; or, if checks are enforced, a failed check. */
   DOWN: 0,
-  /** The member answered. */
+  /** The member answered. If checks are enforced, it also passed its check. */
   UP: 1,
   /** No observer had a fair chance to see the member. Do not change any counter. */
   UNKNOWN: 2,
@@ -46,6 +52,7 @@ export const Fact = Object.freeze({
   OUT_OF_TURN: 16,
   MALFORMED: 32,
   FLOOD: 64,
+  FAILED_CHECK: 256,
 });
 
 /** Bits of `row.flags`. */
@@ -57,6 +64,20 @@ export const Flag = Object.freeze({
   /** The member asked to return since the previous settlement. */
   ASKED_TO_RETURN: 4,
 });
+
+/** How the host carries a check. */
+export const Transport = Object.freeze({ HTTP: 0, HTTPS: 1, TCP: 2, TLS: 3, UDP: 4 });
+
+/** The outcome of a check, also in the extra columns `check.result` and `observer.N.check-result`. */
+export const Outcome = Object.freeze({
+  FAILED: 0,
+  PASSED: 1,
+  /** Counts neither for nor against the member. */
+  UNKNOWN: 2,
+});
+
+/** The most that the host reads of a reply, bytes. */
+export const REPLY_BYTES = 65536;
 
 /** Default penalty and fees, for reward policies without `tariff()`. */
 export const USUAL_TARIFF = Object.freeze({ overclaimBp: 1000, overclaimMin: 1, recordFee: 0, recordFeeKib: 0 });
@@ -128,6 +149,58 @@ export function textOf(bytes) {
     text += String.fromCodePoint(code);
   }
   return text;
+}
+
+/** Encodes a text as UTF-8. */
+export function bytesOf(text) {
+  return Uint8Array.from(unescape(encodeURIComponent(text)), (character) => character.charCodeAt(0));
+}
+
+/** A text with one character for each byte. Built-in functions search it with much less fuel than a loop needs. */
+function charactersOf(bytes) {
+  let text = '';
+  for (let at = 0; at < bytes.length; at += 4096) text += String.fromCharCode.apply(null, bytes.subarray(at, at + 4096));
+  return text;
+}
+
+/** The answer of a service to a check. The member chooses every byte of it. */
+export class Reply {
+  constructor({ seed, status, headers, body, truncated, sentUs, receivedUs }) {
+    /** The seed of the request, 32 bytes. */
+    this.seed = seed;
+    /** HTTP and HTTPS: the status. Otherwise 0. */
+    this.status = status;
+    /** HTTP and HTTPS: pairs of a name in lower case and a value. */
+    this.headers = headers;
+    /** A Uint8Array: the body, the bytes from the connection, or the datagram. */
+    this.body = body;
+    /** Whether the host stopped reading at the request's `replyBytes`. */
+    this.truncated = truncated;
+    /** When the host sent the request, in microseconds since 1970 on the super's clock. */
+    this.sentUs = Number(sentUs);
+    /** When it had read the reply. */
+    this.receivedUs = Number(receivedUs);
+  }
+
+  /** The value of the first header with this name in lower case, or undefined. */
+  header(name) {
+    return this.headers.find(([found]) => found === name)?.[1];
+  }
+
+  /** Whether the body contains the text. */
+  contains(text) {
+    return charactersOf(this.body).includes(unescape(encodeURIComponent(text)));
+  }
+
+  /** The body as text; null if it is not UTF-8. */
+  text() {
+    const escaped = escape(charactersOf(this.body));
+    try {
+      return decodeURIComponent(escaped);
+    } catch {
+      return null;
+    }
+  }
 }
 
 /** The keys of the config that were not read yet. Remaining keys are rejected after `configure`. */
@@ -208,6 +281,8 @@ export class About {
   memorySchema = '';
   reasons = [];
   extra = [];
+  /** For checks, which have no memory and no extra columns: see {@link Transport}. */
+  transport = Transport.HTTP;
 
   /** Adds the text of a reason and returns its code: 1, 2, 3 and so on. */
   reason(text) {
@@ -220,7 +295,7 @@ export class About {
     this.memorySchema = schema;
   }
 
-  /** Requests an extra column, such as `observer.0.presence`. `round.extra[k].values` contains it. */
+  /** Requests an extra column, such as `observer.0.presence` or `check.value`. `round.extra[k].values` contains it. */
   column(name) {
     this.extra.push(name);
   }

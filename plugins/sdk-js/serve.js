@@ -1,5 +1,5 @@
 // Connects the contract with a policy. The entry module that `pingward policy build` generates imports this one.
-import { About, Config, Refusal, Row, Standing, USUAL_TARIFF, connect } from './pingward.js';
+import { About, Config, Refusal, Reply, Row, Standing, USUAL_TARIFF, bytesOf, connect } from './pingward.js';
 
 const { BANNED, GOOD, PROBATION } = Standing;
 
@@ -79,9 +79,70 @@ export function signing(rule, name, version, write) {
   };
 }
 
-function begin(rule, write, each) {
+/** The interface `check`. */
+export function check(rule, name, version, write) {
+  begin(rule, write, 'prepareOne', 'judgeReply');
+  return {
+    describe(config) {
+      return told(() => {
+        const { transport, reasons, memoryBytes, extra } = asked(rule, config);
+        if (memoryBytes > 0 || extra.length > 0) throw new TypeError('a check has no memory and no extra columns');
+        return { name, version, transport: whole('about.transport', transport, 4), reasons };
+      });
+    },
+    prepare(config, nowMs, seeds) {
+      return told(() => {
+        asked(rule, config);
+        return seeds.map((seed) => request(rule.prepareOne(seed, Number(nowMs))));
+      });
+    },
+    judge(config, replies) {
+      return told(() => {
+        asked(rule, config);
+        return replies.map((reply) => verdict(rule.judgeReply(new Reply(reply))));
+      });
+    },
+  };
+}
+
+function request({ method = '', path = '', headers = {}, body = '', replyBytes = 0, replyEnd = '', ...unknown }) {
+  rejectUnknown('request', unknown);
+  const bytes = (key, value) => {
+    if (typeof value === 'string') return value === '' ? new Uint8Array(0) : bytesOf(value);
+    if (value instanceof Uint8Array) return value;
+    throw new TypeError(`the request's ${key} must be a text or a Uint8Array`);
+  };
+  return {
+    method: String(method),
+    path: String(path),
+    headers: Object.entries(headers).map(([name, value]) => [name, String(value)]),
+    body: bytes('body', body),
+    replyBytes: whole("the request's replyBytes", replyBytes, 65536),
+    replyEnd: bytes('replyEnd', replyEnd),
+  };
+}
+
+function verdict({ outcome, reason = 0, value = 0, ...unknown }) {
+  rejectUnknown('verdict', unknown);
+  if (!Number.isSafeInteger(value)) {
+    throw new TypeError(`the verdict's value is ${value}; it must pass Number.isSafeInteger`);
+  }
+  return { outcome: whole("the verdict's outcome", outcome, 2), reason: whole("the verdict's reason", reason, 65535), value };
+}
+
+/** A misspelt field would otherwise get its default value unnoticed. */
+function rejectUnknown(what, fields) {
+  for (const key in fields) throw new TypeError(`the ${what} has the unknown field \`${key}\``);
+}
+
+function whole(what, value, most) {
+  if (Number.isInteger(value) && value >= 0 && value <= most) return value;
+  throw new TypeError(`${what} is ${value}; it must be a whole number from 0 to ${most}`);
+}
+
+function begin(rule, write, ...functions) {
   connect(write);
-  for (const part of ['configure', 'about', each]) {
+  for (const part of ['configure', 'about', ...functions]) {
     if (typeof rule[part] !== 'function') throw new TypeError(`rule.js exports no function \`${part}\``);
   }
 }
@@ -121,8 +182,7 @@ function asked(rule, text) {
   config.finish();
   const about = new About();
   rule.about(about);
-  const { memoryBytes, memorySchema, reasons, extra } = about;
-  return { memoryBytes, memorySchema, reasons, extra };
+  return about;
 }
 
 /** Converts an exception to the contract's error, a text. Unexpected exceptions include their position. */

@@ -6,19 +6,19 @@ use std::sync::Arc;
 use kernel::base::id::Digest;
 use kernel::base::limits::{COMPONENT_BYTES, CONFIG_BYTES, REASON_BYTES};
 use kernel::base::plain;
+use kernel::checks::result::Verdict;
 use kernel::policies::columns::{EXTRA, is_extra};
-use kernel::policies::decide::{
-    Call, Description, Evaluation, Fault, FaultKind, LimitSettings, Members, Policy, PolicyLimits, RoundInput, Slot,
-    check_judgement, check_reward, presence, sample,
-};
-use kernel::records::review::{self, Review};
+use kernel::policies::decide::{Description, FaultKind, LimitSettings, PolicyLimits, Slot};
 use wasmtime::component::Component;
 use wasmtime::component::types::ComponentItem;
 
+use crate::contract;
 use crate::engine::Engine;
 use crate::finding::{Finding, Findings};
 use crate::prepared::{PreparedPolicy, Program};
 use crate::sandbox::{MEMORIES, TABLE_ELEMENTS, TABLES};
+
+pub(crate) mod self_test;
 
 /// Names of the checks, in the order in which they run.
 pub const CHECKS: [&str; 12] = [
@@ -48,8 +48,7 @@ const NAME_CHARS: usize = 64;
 const VERSION_CHARS: usize = 32;
 /// Maximum number of reasons of a policy. The cluster's state contains their texts.
 const MAX_REASONS: usize = 1_000;
-/// Maximum number of extra columns of a policy: two for each of the 8 seats of supers. A column costs 8 bytes per
-/// member and call.
+/// Maximum number of extra columns of a policy. A column costs 8 bytes per member and call.
 const MAX_EXTRA_COLUMNS: usize = 16;
 /// Maximum number of names that one finding lists.
 const MAX_LISTED: usize = 5;
@@ -88,7 +87,7 @@ pub fn admit(
     let description = check_config(&program, config, limits)?;
     check_description(slot, &description, limits)?;
     let policy = PreparedPolicy::new(Arc::new(program), description.clone(), *limits);
-    self_test(slot, &policy, config)?;
+    self_test::run(slot, &policy, config)?;
 
     let (component, config_digest) = (Digest::of(bytes), Digest::of(config.as_bytes()));
     let digest = Digest::of_policy(component, config_digest);
@@ -223,7 +222,7 @@ pub(crate) fn imports(engine: &Engine, component: &Component) -> Vec<String> {
 
 /// The contract version in an import's name: `1.1.0` in `pingward:policy/clock@1.1.0#now`.
 fn contract_version(name: &str) -> Option<&str> {
-    let (_, version) = name.strip_prefix("pingward:policy/")?.split_once('@')?;
+    let (_, version) = name.split_once('@').filter(|(interface, _)| contract::is_named_in(interface))?;
     Some(version.split_once('#').map_or(version, |(version, _)| version))
 }
 
@@ -238,8 +237,8 @@ pub(crate) fn slots(engine: &Engine, component: &Component) -> Vec<(Slot, String
     let exports = exports.exports(engine.wasmtime());
     exports
         .filter_map(|(name, _)| {
-            let (interface, version) = name.strip_prefix("pingward:policy/")?.split_once('@')?;
-            let slot = Slot::ALL.into_iter().find(|slot| slot.name() == interface)?;
+            let (interface, version) = name.split_once('@')?;
+            let slot = Slot::ALL.into_iter().find(|slot| contract::interface(*slot) == interface)?;
             Some((slot, plain::shortened(version, 32)))
         })
         .collect()
@@ -256,8 +255,11 @@ fn check_world(engine: &Engine, slot: Slot, component: &Component) -> Result<(),
             format!("load it into the slot `{other}`"),
         ),
         None => (
-            format!("it does not export `pingward:policy/{slot}`"),
-            format!("export the world `{slot}-policy` of wit/policy.wit; in Rust: `pingward_sdk::export_{slot}!`"),
+            format!("it does not export `{}`", contract::interface(slot)),
+            format!(
+                "export the world `{slot}-policy` of {}; in Rust: `pingward_sdk::export_{slot}!`",
+                contract::file(slot)
+            ),
         ),
     };
     Err(Findings::one("world", message, hint))
@@ -271,7 +273,8 @@ fn check_version(engine: &Engine, slot: Slot, component: &Component) -> Result<(
         return Ok(());
     };
     let message = format!("it was built for contract version {version}, but this release runs {WIT_VERSIONS}");
-    let hint = "build it against the wit/policy.wit of this release, or use a pingward release that runs its version";
+    let file = contract::file(slot);
+    let hint = format!("build it against the {file} of this release, or use a pingward release that runs its version");
     Err(Findings::one("version", message, hint))
 }
 
@@ -303,7 +306,9 @@ fn check_start(
     component: &Component,
     limits: &LimitSettings,
 ) -> Result<Program, Findings> {
-    let type_hint = "build it against the wit/policy.wit of this release: its types must match exactly";
+    let type_hint =
+        format!("build it against the {} of this release: its types must match exactly", contract::file(slot));
+    let type_hint = type_hint.as_str();
     let program = Program::link(engine, slot, component)
         .map_err(|error| Findings::one("start", plain::shortened(&format!("{error:#}"), 300), type_hint))?;
     match program.instantiate(&empty_call_limits(limits)).result {
@@ -337,6 +342,7 @@ fn check_config(program: &Program, config: &str, limits: &LimitSettings) -> Resu
             let message = format!("the policy rejects its config: {}", fault.message);
             Findings::one("config", message, format!("fix the config, which is {}", plain::shortened(config, 300)))
         }
+        FaultKind::Code => Findings::one("description", fault.message, "return a valid code from `describe`"),
         FaultKind::Trap
         | FaultKind::Fuel
         | FaultKind::Deadline
@@ -344,7 +350,6 @@ fn check_config(program: &Program, config: &str, limits: &LimitSettings) -> Resu
         | FaultKind::Stack
         | FaultKind::Output
         | FaultKind::Length
-        | FaultKind::Code
         | FaultKind::Delta
         | FaultKind::Points
         | FaultKind::Log
@@ -392,6 +397,14 @@ fn check_description(slot: Slot, description: &Description, limits: &LimitSettin
         let text = description.reasons.get(at).map(|text| plain::shortened(text, 80)).unwrap_or_default();
         finding(format!("reason {} is `{text}`", at + 1), "use at most 200 bytes of printable characters");
     }
+    let mut placeholders =
+        (1..).zip(&description.reasons).filter_map(|(code, text)| Some((code, unknown_placeholder(text)?)));
+    if slot == Slot::Check
+        && let Some((code, word)) = placeholders.next()
+    {
+        let message = format!("reason {code} has the unknown placeholder `{{{}}}`", plain::shortened(&word, 40));
+        finding(message, "show the verdict's value with `{number}`, `{seconds}` or `{micros}`");
+    }
     if slot == Slot::Signing && !description.extra.is_empty() {
         let message =
             format!("it requests {} extra columns, but a signing policy gets no members", description.extra.len());
@@ -409,76 +422,9 @@ fn check_description(slot: Slot, description: &Description, limits: &LimitSettin
     if findings.is_empty() { Ok(()) } else { Err(Findings(findings)) }
 }
 
-/// The named calls of the self-test, for the slots `ban` and `reward`.
-pub(crate) fn self_test_calls(description: &Description) -> [(&'static str, RoundInput, Members, Vec<u8>); 3] {
-    let (round, members, memory) = sample(description);
-    let no_members = Members {
-        extra: members
-            .extra
-            .iter()
-            .map(|column| kernel::policies::decide::Column { values: Vec::new(), ..column.clone() })
-            .collect(),
-        ..Members::default()
-    };
-    // In a suspect round, policies get every member that did not answer as unknown.
-    let mut unknown_members = members.clone();
-    for code in unknown_members.presence.iter_mut().filter(|code| **code != presence::UP) {
-        *code = presence::UNKNOWN;
-    }
-    let suspect = RoundInput { suspect: true, ..round.clone() };
-    let empty = RoundInput { population: 0, ..round.clone() };
-    [
-        ("a population of 15", round, members, memory.clone()),
-        ("a suspect round", suspect, unknown_members, memory),
-        ("an empty population", empty, no_members, Vec::new()),
-    ]
-}
-
-fn self_test(slot: Slot, policy: &PreparedPolicy, config: &str) -> Result<(), Findings> {
-    if slot == Slot::Signing {
-        return self_test_signing(policy, config);
-    }
-    for (name, round, members, memory) in &self_test_calls(policy.description()) {
-        let call = Call { config, round, members, memory };
-        let (population, description) = (members.len(), policy.description());
-        let checked = match slot {
-            Slot::Reward => {
-                check_deterministic(|| policy.reward(&call), |answer| check_reward(answer, population, description))
-            }
-            Slot::Ban => {
-                check_deterministic(|| policy.judge(&call), |answer| check_judgement(answer, population, description))
-            }
-            Slot::Signing => Ok(()),
-        };
-        checked.map_err(|(message, hint)| Findings::one("self-test", format!("with {name}: {message}"), hint))?;
-    }
-    Ok(())
-}
-
-fn self_test_signing(policy: &PreparedPolicy, config: &str) -> Result<(), Findings> {
-    let (context, records) = review::sample();
-    let batch = Review { config, context, records: &records };
-    let check = |codes: &Vec<u16>| review::check_verdicts(codes, records.len(), policy.description());
-    check_deterministic(|| policy.review(&batch), check).map_err(|(message, hint)| {
-        Findings::one("self-test", format!("with a batch of {} records: {message}", records.len()), hint)
-    })
-}
-
-/// Makes the same call twice, checks the first answer, and compares both. The error is a message and a hint.
-fn check_deterministic<T: PartialEq>(
-    decide: impl Fn() -> Evaluation<T>,
-    check: impl Fn(&T) -> Result<(), Fault>,
-) -> Result<(), (String, &'static str)> {
-    let (first, second) = (decide().result, decide().result);
-    let fault_hint = "fix the policy: it would fail in the same way in a cluster";
-    let answer = first.map_err(|error| (error.to_string(), fault_hint))?;
-    check(&answer).map_err(|error| (error.to_string(), fault_hint))?;
-    match second {
-        Ok(second) if second == answer => Ok(()),
-        Ok(_) => Err((
-            "the same call gave two different answers".into(),
-            "don't depend on memory addresses, hash map order or inexact floats",
-        )),
-        Err(error) => Err((error.to_string(), fault_hint)),
-    }
+/// The first word in braces that [`Verdict::text`] would not replace.
+fn unknown_placeholder(reason: &str) -> Option<String> {
+    let text = Verdict { reason: 1, ..Verdict::default() }.text(&[reason.into()]);
+    let is_word = |word: &&str| !word.is_empty() && word.chars().all(|c| c.is_ascii_alphabetic() || c == '_');
+    text.split('{').skip(1).filter_map(|rest| Some(rest.split_once('}')?.0)).find(is_word).map(str::to_owned)
 }

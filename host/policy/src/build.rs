@@ -12,6 +12,7 @@ use kernel::base::limits::COMPONENT_BYTES;
 use kernel::base::text::decode;
 use kernel::policies::decide::Slot;
 
+use crate::contract;
 use crate::pack::{Label, PackError};
 
 mod c;
@@ -247,13 +248,16 @@ fn parse_slot(dir: &Path, manifest: &str, name: Option<&str>) -> Result<Slot, Bu
     let slot = Slot::ALL.into_iter().find(|slot| Some(slot.to_string().as_str()) == name);
     slot.ok_or_else(|| BuildError::Manifest {
         dir: dir.to_path_buf(),
-        reason: format!("{manifest} must name the policy's slot: set `slot` to \"ban\", \"reward\" or \"signing\""),
+        reason: format!(
+            "{manifest} must name the policy's slot: set `slot` to \"ban\", \"reward\", \"signing\" or \"check\""
+        ),
     })
 }
 
-/// Name of a slot's world in the contract.
-fn world_name(slot: Slot) -> String {
-    format!("{slot}-policy")
+/// Reads the package of checks, which lies beside the file `policy_wit`. `None` for the other slots, whose projects may
+/// not have it.
+fn read_check_wit(policy_wit: &Path, slot: Slot) -> Result<Option<String>, BuildError> {
+    (slot == Slot::Check).then(|| read(&policy_wit.with_file_name(contract::CHECK_WIT))).transpose()
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Test cases for policies, in TOML. There are three kinds:
+//! Test cases for policies, in TOML. There are four kinds:
 //!
 //! - Rounds: the case simulates a small cluster, whose members join, and answer or miss pings. The kernel settles each
 //!   round and applies guardrails, probation and payments. So the case shows what a cluster would do, not only what the
@@ -6,16 +6,15 @@
 //! - One call: the policy's inputs for each member, and the expected result. [`CaseWriter`] writes recorded rounds and
 //!   failed calls in this form.
 //! - A batch: the records that a signing policy gets, and the expected verdict on each.
+//! - Replies: what services send to a check, and the expected verdict on each.
 
 use kernel::base::standing::Standing;
-use kernel::base::units::Points;
 use kernel::machine::settings::Settings;
-use kernel::machine::state::State;
-use kernel::policies::decide::{Fault, FaultKind, Slot};
+use kernel::policies::decide::{Fault, FaultKind, LogLine, Slot};
 use serde_json::Value as Json;
 use toml::Spanned;
 
-use crate::admit::{Admitted, admit, prepare};
+use crate::admit::{admit, prepare};
 use crate::finding::Findings;
 use crate::minimize::FailedCall;
 use crate::sandbox::Engine;
@@ -24,12 +23,15 @@ mod call;
 mod file;
 mod invalid;
 mod records;
+mod replies;
+mod rounds;
 mod simulated_cluster;
 mod write;
 
-use file::{CaseKeys, Expect, PerMember, RecordRow, Row, Source};
+use file::{CaseKeys, Expect, RecordRow, Row, Source};
 use invalid::InvalidValue;
-use simulated_cluster::{RejectedCommand, SimulatedCluster, node};
+use replies::ReplyRow;
+use rounds::parse_round;
 pub(crate) use write::fields;
 pub use write::{CaseWriter, Expected};
 
@@ -37,10 +39,10 @@ pub use write::{CaseWriter, Expected};
 const MAX_MEMBERS: usize = 1_000;
 /// Maximum number of members of a case with one call.
 pub const MAX_CALL_MEMBERS: usize = 10_000;
-/// Maximum number of rounds of a case.
-const MAX_ROUNDS: usize = 100_000;
 /// Default length of a round, ms.
 const INTERVAL_MS: u64 = 10_000;
+/// Maximum number of log lines in a case's result. Later lines replace earlier ones.
+const LOG_LINES: usize = 20;
 /// Value of `expect.fault` if no fault may happen.
 const NO_FAULT: &str = "none";
 
@@ -149,11 +151,11 @@ impl Case {
         self.keys.name.get_ref()
     }
 
-    /// The slot that the case is for, if it names one. Cases with records are always for signing.
+    /// The slot that the case is for, if it names one. Cases with records are for signing, and those with replies for check.
     #[must_use]
     pub fn slot(&self) -> Option<Slot> {
         let named_slot = self.keys.slot.as_ref().and_then(|slot| slot.parse().ok());
-        named_slot.or(self.is_batch().then_some(Slot::Signing))
+        named_slot.or(self.has_replies().then_some(Slot::Check)).or(self.is_batch().then_some(Slot::Signing))
     }
 
     /// The same case with another config, as JSON with sorted keys and no spaces.
@@ -172,13 +174,23 @@ impl Case {
 
     fn member_count(&self) -> usize {
         let letters = |round: &Spanned<String>| parse_round(round.get_ref()).1.chars().count();
-        if self.is_batch() {
+        if self.has_replies() {
+            self.replies().len()
+        } else if self.is_batch() {
             self.records().len()
         } else if self.is_call() {
             self.rows().len()
         } else {
             self.keys.rounds.first().map_or(0, letters)
         }
+    }
+
+    const fn has_replies(&self) -> bool {
+        self.keys.replies.is_some()
+    }
+
+    fn replies(&self) -> &[Spanned<ReplyRow>] {
+        self.keys.replies.as_deref().unwrap_or_default()
     }
 
     /// Whether the case has a batch of records.
@@ -205,7 +217,13 @@ impl Case {
         if let Some(slot) = self.keys.slot.as_ref().filter(|_| self.slot().is_none()) {
             return Err(self.error(file::unknown_word_text(slot, "slot", &Slot::ALL.map(Slot::name))));
         }
-        if self.is_batch() {
+        if self.has_replies() {
+            self.check_replies()?;
+        } else if self.slot() == Some(Slot::Check) {
+            return Err(self.error("a case for a check needs `replies`, with a row for each reply"));
+        } else if self.keys.now_ms.is_some() {
+            return Err(self.error("`now_ms` is only for `replies`; with `members`, use `round.now_ms`"));
+        } else if self.is_batch() {
             self.check_records()?;
         } else if self.slot() == Some(Slot::Signing) || self.keys.batch.is_some() {
             return Err(
@@ -219,66 +237,24 @@ impl Case {
         self.check_expect()
     }
 
-    fn check_rounds(&self) -> Result<(), CaseError> {
-        let (keys, members) = (&self.keys, self.member_count());
-        if keys.rounds.is_empty() {
-            let message = "the case has no inputs: add `rounds` with a letter for each member, or `members` with a row for each; \
-                        for a signing policy, add `records` with a row for each record";
-            return Err(self.error(message));
+    /// What the lists in `expect` describe.
+    const fn rows_key(&self) -> &'static str {
+        if self.has_replies() {
+            "replies"
+        } else if self.is_batch() {
+            "records"
+        } else {
+            "members"
         }
-        if members == 0 || members > MAX_MEMBERS {
-            return Err(self.error(format!("`rounds` must have a letter for each member, 1 to {MAX_MEMBERS}")));
-        }
-        if keys.round.is_some() {
-            return Err(self.error("`round` describes a single call: use it with `members`, not with `rounds`"));
-        }
-        if !(500..=3_600_000).contains(&self.interval_ms()) {
-            return Err(self.error("`interval_ms` must be from 500 to 3600000"));
-        }
-        for spanned in &keys.rounds {
-            let (round, at) = (spanned.get_ref(), spanned.span().start);
-            let (_, presence, times) = parse_round(round);
-            if presence.chars().count() != members {
-                let message = format!("round \"{round}\" must have {members} members, like the first round");
-                return Err(self.error_at(at, message));
-            }
-            if let Some(letter) = presence.chars().find(|letter| !"+-?m".contains(*letter)) {
-                return Err(self.error_at(at, format!("round \"{round}\": `{letter}` is not one of + - ? m")));
-            }
-            if times.is_none_or(|times| times == 0) {
-                let message =
-                    format!("round \"{round}\": write the number of repetitions after ` x `, such as \"+- x 5\"");
-                return Err(self.error_at(at, message));
-            }
-        }
-        if self.sequence().count() > MAX_ROUNDS {
-            return Err(self.error(format!("a case can have at most {MAX_ROUNDS} rounds")));
-        }
-        let start = &keys.start;
-        let have_right_length = [
-            PerMember::has_length(start.age.as_ref(), members),
-            PerMember::has_length(start.strikes.as_ref(), members),
-            PerMember::has_length(start.earned.as_ref(), members),
-            PerMember::has_length(start.class.as_ref(), members),
-            PerMember::has_length(start.rtt_us.as_ref(), members),
-            PerMember::has_length(start.data.as_ref(), members),
-        ];
-        if have_right_length.contains(&false) {
-            return Err(self.error(format!("`start`: a list must have one value for each of the {members} members")));
-        }
-        if keys.expect.memory.is_some() || keys.expect.tariff.is_some() {
-            return Err(
-                self.error("`expect.memory` and `expect.tariff` describe a single call: use them with `members`")
-            );
-        }
-        Ok(())
     }
 
     fn check_expect(&self) -> Result<(), CaseError> {
         let (expect, members) = (&self.keys.expect, self.member_count());
-        let each = if self.is_batch() { "records" } else { "members" };
+        let each = self.rows_key();
         let lengths = [
             expect.verdict.as_ref().map(Vec::len),
+            expect.outcome.as_ref().map(Vec::len),
+            expect.value.as_ref().map(Vec::len),
             expect.standing.as_ref().map(Vec::len),
             expect.strikes.as_ref().map(Vec::len),
             expect.points.as_ref().map(Vec::len),
@@ -290,7 +266,9 @@ impl Case {
             return Err(self.error(format!("`expect`: each list must have one value for each of the {members} {each}")));
         }
         if *expect == Expect::default() {
-            let keys = if self.is_batch() {
+            let keys = if self.has_replies() {
+                "outcome, reason, value, request"
+            } else if self.is_batch() {
                 "verdict, reason"
             } else if self.is_call() {
                 "standing, strikes, points, reason, until, memory, tariff"
@@ -299,7 +277,11 @@ impl Case {
             };
             return Err(self.error(format!("`expect` is empty: add {keys} or fault")));
         }
-        if self.is_batch() {
+        if self.has_replies() {
+            self.check_replies_expect()?;
+        } else if expect.outcome.is_some() || expect.value.is_some() || expect.request.is_some() {
+            return Err(self.error("`expect.outcome`, `expect.value` and `expect.request` are only for `replies`"));
+        } else if self.is_batch() {
             self.check_records_expect()?;
         } else if expect.verdict.is_some() {
             return Err(self.error("`expect.verdict` is only for records; for members use `expect.standing`"));
@@ -319,14 +301,6 @@ impl Case {
         self.keys.interval_ms.unwrap_or(INTERVAL_MS)
     }
 
-    /// All rounds in order, with repetitions: whether the round is suspect, and its letters.
-    fn sequence(&self) -> impl Iterator<Item = (bool, &str)> {
-        self.keys.rounds.iter().flat_map(|round| {
-            let (suspect, presence, times) = parse_round(round.get_ref());
-            std::iter::repeat_n((suspect, presence), times.unwrap_or_default())
-        })
-    }
-
     /// Runs the case with a component.
     ///
     /// # Errors
@@ -340,8 +314,14 @@ impl Case {
                 self.error(format!("the case is for the slot {other}, but the component is for the slot {slot}"))
             );
         }
-        if slot == Slot::Signing && !self.is_batch() {
-            let message = "the case has members, but the component is for the slot signing: use `records` instead";
+        let needed = match slot {
+            Slot::Reward | Slot::Ban => "members",
+            Slot::Signing => "records",
+            Slot::Check => "replies",
+        };
+        if self.rows_key() != needed {
+            let message =
+                format!("the case has members, but the component is for the slot {slot}: use `{needed}` instead");
             return Err(self.error(message));
         }
         let refused = |findings| CaseError::Refused {
@@ -351,6 +331,10 @@ impl Case {
             findings,
         };
         let limits = settings.policy_limits();
+        if self.has_replies() {
+            let check = prepare(engine, slot, component, &config, &limits).map_err(refused)?;
+            return self.run_replies(&config, &check);
+        }
         if self.is_batch() {
             let policy = prepare(engine, slot, component, &config, &limits).map_err(refused)?;
             return Ok(self.run_records(&config, &policy));
@@ -361,31 +345,7 @@ impl Case {
             return self.run_call(slot, &config, settings, &policy);
         }
         let admitted = admit(engine, slot, component, &config, &limits).map_err(refused)?;
-        let members = self.member_count();
-        let mut cluster = SimulatedCluster::new();
-        let rejected = |rejected: RejectedCommand| self.error(rejected.to_string());
-        cluster
-            .create_cluster(settings)
-            .and_then(|()| cluster.install(slot, component, &config, &admitted))
-            .map_err(rejected)?;
-        for at in 0..members {
-            cluster.join(at).map_err(rejected)?;
-        }
-        // Members enter the queue at the end of a settlement, so settle one round without members first.
-        let start = &self.keys.start;
-        cluster.round(false, "", start, &admitted.policy, slot).map_err(rejected)?;
-        self.set_start(&mut cluster.state);
-        let before: Vec<Points> = (0..members).map(|at| cluster.earned(at)).collect();
-        for (suspect, presence) in self.sequence() {
-            cluster.round(suspect, presence, start, &admitted.policy, slot).map_err(rejected)?;
-        }
-        Ok(CaseResult {
-            name: self.name().into(),
-            differences: self.differences(&cluster, &before, &admitted, slot),
-            faults: cluster.faults.iter().map(|(round, fault)| format!("round {round}: {fault}")).collect(),
-            failed_call: cluster.failed_call.take().filter(|failing| !self.expects(failing.fault.kind)),
-            log: cluster.log,
-        })
+        self.run_rounds(slot, component, &config, settings, &admitted)
     }
 
     /// Whether the case expects a fault of this kind.
@@ -404,7 +364,7 @@ impl Case {
 
     fn cluster_settings(&self) -> Result<Settings, CaseError> {
         let mut settings = Settings::default();
-        if !self.is_call() && !self.is_batch() {
+        if !self.keys.rounds.is_empty() {
             (settings.interval_ms, settings.joins_round) = (self.interval_ms(), MAX_MEMBERS as u64);
         }
         for (key, value) in &self.keys.settings {
@@ -433,71 +393,6 @@ impl Case {
         all.collect::<Result<_, InvalidValue>>().map_err(|invalid| self.error(invalid.to_string()))
     }
 
-    fn set_start(&self, state: &mut State) {
-        let start = &self.keys.start;
-        for at in 0..self.member_count() {
-            let Some(member) = state.members.get_mut(&node(at)) else { continue };
-            member.hot.age = PerMember::value_at(start.age.as_ref(), at).unwrap_or(member.hot.age);
-            member.hot.strikes = PerMember::value_at(start.strikes.as_ref(), at).unwrap_or_default();
-            member.profile.class = PerMember::value_at(start.class.as_ref(), at).unwrap_or_default();
-            let earned = Points(PerMember::value_at(start.earned.as_ref(), at).unwrap_or_default().into());
-            member.hot.earned = earned;
-            state.meta.treasury = state.meta.treasury.minus(earned);
-        }
-    }
-
-    fn differences(
-        &self,
-        cluster: &SimulatedCluster,
-        before: &[Points],
-        admitted: &Admitted,
-        slot: Slot,
-    ) -> Vec<String> {
-        let mut out = Vec::new();
-        let expect = &self.keys.expect;
-        let member = |at: usize| cluster.state.members.get(&node(at));
-        let mut compare = |property: &str, at: usize, expected: String, got: String| {
-            if expected != got {
-                out.push(format!("member {}: {property} should be {expected}, but is {got}", at + 1));
-            }
-        };
-        for at in 0..self.member_count() {
-            if let Some(expected) = expect.standing.as_ref().and_then(|all| all.get(at)) {
-                let got = member(at).map_or("gone", |member| member.hot.standing.name());
-                compare("standing", at, expected.clone(), got.into());
-            }
-            if let Some(expected) = expect.strikes.as_ref().and_then(|all| all.get(at)) {
-                compare("strikes", at, expected.to_string(), member(at).map_or(0, |m| m.hot.strikes).to_string());
-            }
-            if let Some(expected) = expect.points.as_ref().and_then(|all| all.get(at)) {
-                let got = cluster.earned(at).minus(before.get(at).copied().unwrap_or(Points::ZERO));
-                compare("points", at, expected.to_string(), got.0.to_string());
-            }
-            if let Some(expected) = expect.until.as_ref().and_then(|all| all.get(at)) {
-                // Round 1 settled the joins, so the first round of the case is the cluster's second.
-                let got = member(at).map_or(0, |m| m.hot.until.0.saturating_sub(1));
-                compare("until", at, expected.to_string(), got.to_string());
-            }
-            if let Some(expected) = expect.reason.as_ref().and_then(|all| all.get(at)) {
-                let got = match slot {
-                    Slot::Ban => member(at).map_or_else(String::new, |member| member.profile.reason.clone()),
-                    Slot::Reward => cluster.reward_reason(at, &admitted.description.reasons),
-                    Slot::Signing => String::new(),
-                };
-                compare("reason", at, format!("\"{expected}\""), format!("\"{got}\""));
-            }
-        }
-        out.extend(self.fault_difference(&cluster.faults));
-        if !out.is_empty() && slot == Slot::Ban && self.keys.start.strikes.is_some() {
-            out.push(
-                "`start.strikes` stands for strikes that this same policy counted in earlier rounds: a newly activated \
-                 policy starts with 0 strikes for each member"
-                    .into(),
-            );
-        }
-        out
-    }
-
     /// The kind of fault that the case expects; `None` if no fault may happen.
     fn expected_fault(&self) -> Option<&str> {
         self.keys.expect.fault.as_deref().filter(|kind| *kind != NO_FAULT)
@@ -515,24 +410,30 @@ impl Case {
             Some(_) | None => None,
         }
     }
+
+    /// The same for a batch of records or replies. Each fault comes with the input that caused it.
+    fn batch_fault_differences(&self, faults: &[(String, Fault)]) -> Vec<String> {
+        match self.expected_fault() {
+            Some(kind) if faults.iter().any(|(_, fault)| fault.kind.name() == kind) => Vec::new(),
+            Some(kind) => vec![missing_fault_text(kind)],
+            None => faults.iter().map(|(input, fault)| format!("the policy failed with {input}: {fault}")).collect(),
+        }
+    }
+}
+
+/// A row in messages, such as `member 2 (alice)`.
+fn row_label(kind: &str, at: usize, name: &str) -> String {
+    if name.is_empty() { format!("{kind} {}", at + 1) } else { format!("{kind} {} ({name})", at + 1) }
+}
+
+fn last_lines(log: Vec<LogLine>) -> Vec<String> {
+    log.into_iter().rev().take(LOG_LINES).rev().map(|line| line.message).collect()
 }
 
 /// Describes that an expected fault did not happen.
 fn missing_fault_text(kind: &str) -> String {
     let hint = "if the policy is fixed, write its results into `expect`, or `expect.fault = \"none\"`";
     format!("expected a fault of the kind {kind}, but none happened; {hint}")
-}
-
-/// Whether the round is suspect, its letters, and its number of repetitions (`None` if invalid).
-fn parse_round(round: &str) -> (bool, &str, Option<usize>) {
-    let (presence, times) = match round.split_once(" x ") {
-        Some((letters, times)) => (letters, times.trim().parse().ok()),
-        None => (round, Some(1)),
-    };
-    match presence.strip_prefix('!') {
-        Some(letters) => (true, letters.trim(), times),
-        None => (false, presence.trim(), times),
-    }
 }
 
 #[cfg(test)]

@@ -1,10 +1,12 @@
 //! Converts between the types of the contract (WIT) and of the kernel; no other module uses both. The conversion copies
 //! no columns: inputs are slices of the kernel's own data, and results move into the kernel's types.
 
-use kernel::policies::decide::{Description, Judgement, Members, Reward, RoundInput, Tariff};
+use kernel::checks::exchange::{Reply, Request, Transport};
+use kernel::checks::result::{CheckOutcome, Verdict};
+use kernel::policies::decide::{Description, Fault, FaultKind, Judgement, Members, Reward, RoundInput, Tariff};
 use kernel::records::review::{BatchContext, ReviewedRecord};
 
-/// The worlds of `wit/policy.wit`.
+/// The worlds of `wit/policy.wit` and `wit/check/check.wit`.
 #[allow(missing_docs, clippy::all, clippy::unwrap_used, unsafe_code, unused_qualifications, reason = "generated code")]
 pub(crate) mod worlds {
     pub(crate) mod reward {
@@ -30,9 +32,17 @@ pub(crate) mod worlds {
             with: { "pingward:policy/types": super::reward::pingward::policy::types },
         });
     }
+    pub(crate) mod check {
+        wasmtime::component::bindgen!({
+            path: ["wit", "wit/check"],
+            world: "pingward:check/check-policy",
+            ownership: Borrowing { duplicate_if_necessary: true },
+        });
+    }
 }
 
 use worlds::ban::exports::pingward::policy::ban;
+use worlds::check::exports::pingward::check::check;
 use worlds::reward::exports::pingward::policy::reward;
 use worlds::reward::pingward::policy::types;
 use worlds::signing::exports::pingward::policy::signing;
@@ -83,6 +93,7 @@ pub(crate) fn description(description: types::Description) -> Description {
         memory_schema: description.memory_schema,
         reasons: description.reasons,
         extra: description.extra,
+        transport: None,
     }
 }
 
@@ -124,4 +135,52 @@ pub(crate) fn records<'a>(records: &'a [ReviewedRecord<'a>]) -> Vec<signing::Rec
 pub(crate) const fn context(context: BatchContext) -> signing::Context {
     let BatchContext { batch, round, ordered_ms, set_size } = context;
     signing::Context { batch, round, ordered_ms, set_size }
+}
+
+/// The result of a check's `describe`. Admission checks its texts.
+pub(crate) fn check_description(description: check::Description) -> Result<Description, Fault> {
+    let check::Description { name, version, transport: code, reasons } = description;
+    let transport = Transport::ALL.get(usize::from(code)).ok_or_else(|| {
+        let message = format!("the transport is {code}; it must be 0 HTTP, 1 HTTPS, 2 TCP, 3 TLS or 4 UDP");
+        Fault::new(FaultKind::Code, &message)
+    })?;
+    Ok(Description { name, version, reasons, transport: Some(*transport), ..Description::default() })
+}
+
+/// A request of a check. The kernel checks it.
+pub(crate) fn request(request: check::Request) -> Request {
+    let check::Request { method, path, headers, body, reply_bytes, reply_end } = request;
+    Request { method, path, headers, body, reply_bytes, reply_end }
+}
+
+/// The headers of each reply. [`replies`] borrows them.
+pub(crate) fn headers(replies: &[Reply]) -> Vec<Vec<(&str, &str)>> {
+    fn borrowed((name, value): &(String, String)) -> (&str, &str) {
+        (name, value)
+    }
+    replies.iter().map(|reply| reply.headers.iter().map(borrowed).collect()).collect()
+}
+
+/// The replies of a batch, with borrowed bodies.
+pub(crate) fn replies<'a>(replies: &'a [Reply], headers: &'a [Vec<(&'a str, &'a str)>]) -> Vec<check::Reply<'a>> {
+    let reply = |(reply, headers): (&'a Reply, &'a Vec<(&'a str, &'a str)>)| check::Reply {
+        seed: &reply.seed,
+        status: reply.status,
+        headers,
+        body: &reply.body,
+        truncated: reply.truncated,
+        sent_us: reply.sent_us,
+        received_us: reply.received_us,
+    };
+    replies.iter().zip(headers).map(reply).collect()
+}
+
+/// A verdict of a check. The kernel checks its reason.
+pub(crate) fn verdict(verdict: check::Verdict) -> Result<Verdict, Fault> {
+    let check::Verdict { outcome: code, reason, value } = verdict;
+    let outcome = CheckOutcome::from_code(code).ok_or_else(|| {
+        let message = format!("a verdict has the outcome {code}; it must be 0 failed, 1 passed or 2 unknown");
+        Fault::new(FaultKind::Code, &message)
+    })?;
+    Ok(Verdict { outcome, reason, value })
 }

@@ -5,10 +5,10 @@ use kernel::base::plain;
 use kernel::policies::decide::{Description, Fault, LimitSettings, Slot};
 
 use crate::admit::{check_is_component, check_size, decode, empty_call_limits, imports, slots};
-use crate::annotations;
 use crate::engine::Engine;
 use crate::finding::Findings;
 use crate::prepared::Program;
+use crate::{annotations, contract};
 
 /// Longest text from a component that is shown, bytes.
 const SHOWN_BYTES: usize = 200;
@@ -62,7 +62,7 @@ impl Inspection {
     /// The world of the contract that the component was built for.
     #[must_use]
     pub fn world(&self) -> Option<String> {
-        self.slot.map(|slot| format!("{slot}-policy"))
+        self.slot.map(contract::world)
     }
 }
 
@@ -119,5 +119,6 @@ fn truncate_texts(description: Description) -> Description {
         memory_schema: text(&description.memory_schema),
         reasons: texts(&description.reasons),
         extra: texts(&description.extra),
+        transport: description.transport,
     }
 }

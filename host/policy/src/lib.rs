@@ -30,6 +30,7 @@ mod engine;
 mod prepared;
 mod sandbox;
 
+mod contract;
 mod convert;
 
 mod annotations;
@@ -39,6 +40,7 @@ mod measure;
 mod minimize;
 mod pack;
 mod project;
+mod samples;
 
 pub use admit::{Admitted, CHECKS, WIT_VERSIONS, admit, prepare};
 pub use build::{BuildError, BuildOptions, BuiltComponent, Language, TARGET, build};
@@ -49,7 +51,7 @@ pub use compile::{ARTEFACT_BYTES, Child, CompileLimits, Compiler};
 pub use engine::{Engine, EngineError, EngineOptions, engine_name};
 pub use finding::{Finding, Findings};
 pub use inspect::{DescribeError, Inspection, inspect};
-pub use measure::{Measurement, measure, measure_review};
+pub use measure::{Measurement, measure, measure_check, measure_review};
 pub use minimize::{FailedCall, MinimalFailure};
 pub use pack::{Label, PackError, pack};
 pub use prepared::PreparedPolicy;

@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use kernel::base::id::{Digest, NodeId};
+use kernel::checks::exchange::{self, BATCH_BYTES, Reply, Seed};
 use kernel::machine::settings::Settings;
 use kernel::policies::columns::Inputs;
 use kernel::policies::decide::{Call, Column, Description, Fault, FaultKind, Members, Policy, RoundInput, Slot};
@@ -10,6 +11,7 @@ use kernel::records::review::{BatchContext, Review, ReviewedRecord, check_verdic
 
 use crate::minimize::FailedCall;
 use crate::prepared::PreparedPolicy;
+use crate::samples::{self, NOW_MS};
 
 /// Fewest calls for a useful median.
 const MIN_CALLS: usize = 5;
@@ -18,7 +20,7 @@ const MAX_CALLS: usize = 1_000;
 /// The cost of a call for one population, or for one batch size.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Measurement {
-    /// Number of members, or of records.
+    /// Number of members, records or replies.
     pub population: u32,
     /// Median wall time of a call, including the creation of the instance.
     pub call: Duration,
@@ -71,8 +73,8 @@ pub fn measure(
                 let run = policy.reward(&call);
                 (run.result.map(|reward| reward.memory), run.fuel)
             }
-            Slot::Signing => {
-                (Err(Fault::new(FaultKind::NotPrepared, "a signing policy decides about records, not about rounds")), 0)
+            Slot::Signing | Slot::Check => {
+                (Err(Fault::new(FaultKind::NotPrepared, &format!("a {slot} policy decides no rounds"))), 0)
             }
         };
         times.add(began.elapsed(), used);
@@ -106,7 +108,7 @@ pub fn measure_review(
         // Too short for an object: a number is valid JSON of any length.
         None => vec![b'7'; bytes],
     };
-    let ordered_ms = 1_767_225_600_000;
+    let ordered_ms = NOW_MS;
     let record = |at: u32| ReviewedRecord {
         sequence: u64::from(at) + 1,
         author: NodeId(Digest::of(&(at % 16).to_le_bytes()).0),
@@ -125,6 +127,38 @@ pub fn measure_review(
         check_verdicts(&run.result?, records.len(), policy.description())?;
     }
     Ok(times.finish(records.len() as u32))
+}
+
+/// Calls a check for about `time`. One measured call prepares `checks` requests and judges as many replies, each with
+/// `body` as far as the request reads it.
+///
+/// # Errors
+/// The fault of the failed call.
+pub fn measure_check(
+    check: &dyn Policy,
+    config: &str,
+    (checks, body): (u32, &[u8]),
+    time: Duration,
+) -> Result<Measurement, Fault> {
+    let seeds: Vec<Seed> = (0..checks).map(|at| Digest::of(&at.to_le_bytes()).0).collect();
+    let requests = exchange::prepare(check, config, NOW_MS, &seeds).result?;
+    let reply = |(seed, request): (&Seed, _)| samples::reply(samples::transport(check), *seed, request, body.to_vec());
+    let replies: Vec<Reply> = seeds.iter().zip(&requests).map(reply).collect();
+    let largest = replies.iter().map(Reply::bytes).max().unwrap_or_default();
+    let mut times = Times::begin();
+    while times.should_continue(time) {
+        let began = Instant::now();
+        let prepared = exchange::prepare(check, config, NOW_MS, &seeds);
+        prepared.result?;
+        let mut fuel = prepared.fuel;
+        for batch in replies.chunks((BATCH_BYTES / largest.max(1)).max(1)) {
+            let judged = exchange::judge(check, config, batch);
+            judged.result?;
+            fuel += judged.fuel;
+        }
+        times.add(began.elapsed(), fuel);
+    }
+    Ok(times.finish(checks))
 }
 
 /// Wall times of the calls so far.
@@ -159,7 +193,7 @@ impl Times {
 fn round(number: u64, population: u32) -> RoundInput {
     RoundInput {
         number,
-        now_ms: 1_767_225_600_000 + number * 10_000,
+        now_ms: NOW_MS + number * 10_000,
         elapsed_ms: 10_000,
         interval_ms: 10_000,
         population,

@@ -11,7 +11,7 @@ use kernel::machine::settings::Settings;
 use kernel::policies::columns::Inputs;
 use kernel::policies::decide::{Fault, Policy, Slot};
 
-use crate::admit::self_test_calls;
+use crate::admit::self_test::round_calls;
 use crate::cases::{CaseWriter, Expected, fields};
 
 /// Maximum number of policy calls of one search.
@@ -45,13 +45,13 @@ pub struct MinimalFailure {
 }
 
 impl FailedCall {
-    /// The first failed call of admission's self-test. `None` if no call fails, and for the slot signing.
+    /// The first failed call of admission's self-test. `None` if no call fails, and for slots without rounds.
     #[must_use]
     pub fn from_self_test(policy: &dyn Policy, slot: Slot, config: &str, settings: &Settings) -> Option<Self> {
         if !Slot::OF_ROUNDS.contains(&slot) {
             return None;
         }
-        self_test_calls(policy.description()).into_iter().find_map(|(_, round, members, memory)| {
+        round_calls(policy.description()).into_iter().find_map(|(_, round, members, memory)| {
             let (config, settings) = (config.to_string(), settings.clone());
             let inputs = Inputs { slot, config, round, members, memory, settings };
             let fault = inputs.check(policy).err()?;

@@ -20,8 +20,8 @@ pub struct Label {
 pub enum PackError {
     /// The module contains no component type.
     #[error(
-        "this module was not built against wit/policy.wit: export a policy with `pingward_sdk::export_ban!`, `export_reward!` or \
-         `export_signing!`"
+        "this module was not built against wit/policy.wit: export a policy with `pingward_sdk::export_ban!`, `export_reward!`, \
+         `export_signing!` or `export_check!`"
     )]
     NoWorld,
     /// wit-component rejects the module.

@@ -5,6 +5,8 @@
 
 use std::sync::Arc;
 
+use kernel::checks::exchange::{REQUEST_BYTES, Reply, Request, Seed};
+use kernel::checks::result::Verdict;
 use kernel::policies::decide::{
     Call, Description, Evaluation, Fault, FaultKind, Judgement, LimitSettings, Policy, PolicyLimits, Reward, Slot,
 };
@@ -17,10 +19,12 @@ use crate::sandbox::Guest;
 
 /// The interface that a policy may import.
 pub(crate) const LOG: &str = "pingward:policy/log@1.0.0";
-/// The limits of a review rise with the size of the record bodies: this many bytes count as one more record.
+/// The limits of a batch rise with the size of its records or replies: this many bytes count as one more member.
 const BODY_UNIT_BYTES: u64 = 64;
 /// Size of a record without its body: two numbers, author, digest.
 const RECORD_BYTES: u64 = 8 + 8 + 32 + 32;
+/// Output that a check may return for each seed: the largest request, and the pointers to its parts and headers.
+const REQUEST_OUTPUT_BYTES: u64 = 2 * REQUEST_BYTES as u64;
 
 /// A component, linked against its slot's world.
 pub(crate) struct Program {
@@ -32,6 +36,7 @@ enum World {
     Reward(worlds::reward::RewardPolicyPre<Guest>),
     Ban(worlds::ban::BanPolicyPre<Guest>),
     Signing(worlds::signing::SigningPolicyPre<Guest>),
+    Check(worlds::check::CheckPolicyPre<Guest>),
 }
 
 impl World {
@@ -40,6 +45,7 @@ impl World {
             Self::Reward(_) => Slot::Reward,
             Self::Ban(_) => Slot::Ban,
             Self::Signing(_) => Slot::Signing,
+            Self::Check(_) => Slot::Check,
         }
     }
 }
@@ -57,6 +63,7 @@ impl Program {
             Slot::Reward => World::Reward(worlds::reward::RewardPolicyPre::new(linked)?),
             Slot::Ban => World::Ban(worlds::ban::BanPolicyPre::new(linked)?),
             Slot::Signing => World::Signing(worlds::signing::SigningPolicyPre::new(linked)?),
+            Slot::Check => World::Check(worlds::check::CheckPolicyPre::new(linked)?),
         };
         Ok(Self { engine: engine.clone(), world })
     }
@@ -67,12 +74,13 @@ impl Program {
             World::Reward(world) => world.instantiate(store).map(|_| Ok(())),
             World::Ban(world) => world.instantiate(store).map(|_| Ok(())),
             World::Signing(world) => world.instantiate(store).map(|_| Ok(())),
+            World::Check(world) => world.instantiate(store).map(|_| Ok(())),
         })
     }
 
     /// Calls `describe` with a config.
     pub(crate) fn describe(&self, config: &str, limits: &PolicyLimits) -> Evaluation<Description> {
-        self.engine.run(limits, |store| {
+        flatten(self.engine.run(limits, |store| {
             let description = match &self.world {
                 World::Reward(world) => {
                     world.instantiate(&mut *store)?.pingward_policy_reward().call_describe(store, config)?
@@ -83,9 +91,14 @@ impl Program {
                 World::Signing(world) => {
                     world.instantiate(&mut *store)?.pingward_policy_signing().call_describe(store, config)?
                 }
+                World::Check(world) => {
+                    let instance = world.instantiate(&mut *store)?;
+                    let description = instance.pingward_check_check().call_describe(store, config)?;
+                    return Ok(description.map(convert::check_description));
+                }
             };
-            Ok(description.map(convert::description))
-        })
+            Ok(description.map(convert::description).map(Ok))
+        }))
     }
 
     fn settle(&self, call: &Call<'_>, limits: &PolicyLimits) -> Evaluation<Reward> {
@@ -120,10 +133,42 @@ impl Program {
         })
     }
 
+    fn prepare_checks(
+        &self,
+        config: &str,
+        now_ms: u64,
+        seeds: &[Seed],
+        limits: &PolicyLimits,
+    ) -> Evaluation<Vec<Request>> {
+        let World::Check(world) = &self.world else { return self.wrong_slot() };
+        self.engine.run(limits, |store| {
+            let seeds: Vec<&[u8]> = seeds.iter().map(Seed::as_slice).collect();
+            let instance = world.instantiate(&mut *store)?;
+            let requests = instance.pingward_check_check().call_prepare(store, config, now_ms, &seeds)?;
+            Ok(requests.map(|requests| requests.into_iter().map(convert::request).collect()))
+        })
+    }
+
+    fn judge_replies(&self, config: &str, replies: &[Reply], limits: &PolicyLimits) -> Evaluation<Vec<Verdict>> {
+        let World::Check(world) = &self.world else { return self.wrong_slot() };
+        flatten(self.engine.run(limits, |store| {
+            let headers = convert::headers(replies);
+            let replies = convert::replies(replies, &headers);
+            let instance = world.instantiate(&mut *store)?;
+            let verdicts = instance.pingward_check_check().call_judge(store, config, &replies)?;
+            Ok(verdicts.map(|verdicts| verdicts.into_iter().map(convert::verdict).collect()))
+        }))
+    }
+
     fn wrong_slot<T>(&self) -> Evaluation<T> {
         let message = format!("this policy is for the slot `{}`", self.world.slot());
         Evaluation::native(Err(Fault::new(FaultKind::NotPrepared, &message)))
     }
+}
+
+/// Makes a fault in the conversion of a result the fault of its call.
+fn flatten<T>(run: Evaluation<Result<T, Fault>>) -> Evaluation<T> {
+    Evaluation { result: run.result.and_then(|converted| converted), fuel: run.fuel, log: run.log }
 }
 
 /// A policy that is ready to run, with its limits. Clones share the compiled code.
@@ -174,6 +219,17 @@ impl Policy for PreparedPolicy {
 
     fn review(&self, review: &Review<'_>) -> Evaluation<Vec<u16>> {
         self.program.review(review, &self.limits_for_batch(review))
+    }
+
+    fn prepare_checks(&self, config: &str, now_ms: u64, seeds: &[Seed]) -> Evaluation<Vec<Request>> {
+        let count = seeds.len() as u64;
+        self.program.prepare_checks(config, now_ms, seeds, &self.limits.scaled(count, 0, count * REQUEST_OUTPUT_BYTES))
+    }
+
+    fn judge_replies(&self, config: &str, replies: &[Reply]) -> Evaluation<Vec<Verdict>> {
+        let (count, bytes) = (replies.len() as u64, replies.iter().map(Reply::bytes).sum::<usize>() as u64);
+        // Verdicts are small, so the base of the output limit suffices.
+        self.program.judge_replies(config, replies, &self.limits.scaled(count + bytes / BODY_UNIT_BYTES, 0, 0))
     }
 }
 

@@ -11,6 +11,7 @@ use kernel::policies::decide::Slot;
 use toml::Table;
 
 use crate::build::Language;
+use crate::contract::CHECK_WIT;
 
 /// The lock file of a new project: the package versions that pingward was tested with. cargo removes the entries that
 /// the project does not use.
@@ -26,8 +27,14 @@ macro_rules! files {
 /// Embedded manifests are called `manifest.toml`: cargo would leave a folder with a `Cargo.toml` out of this package.
 const SDK_MANIFEST: (&str, &str) = ("plugins/sdk/Cargo.toml", include_str!("../embedded/plugins/sdk/manifest.toml"));
 /// Sources of the Rust SDK.
-const SDK_FILES: [(&str, &str); 16] = files![
+const SDK_FILES: [(&str, &str); 22] = files![
     "plugins/sdk/src/bindings.rs",
+    "plugins/sdk/src/check.rs",
+    "plugins/sdk/src/check/exchange.rs",
+    "plugins/sdk/src/check/export.rs",
+    "plugins/sdk/src/check/results.rs",
+    "plugins/sdk/src/check/settings.rs",
+    "plugins/sdk/src/check/trial.rs",
     "plugins/sdk/src/config.rs",
     "plugins/sdk/src/decision.rs",
     "plugins/sdk/src/export.rs",
@@ -44,11 +51,14 @@ const SDK_FILES: [(&str, &str); 16] = files![
     "plugins/sdk/src/testing.rs",
     "plugins/sdk/src/wellformed.rs",
 ];
-const WIT: (&str, &str) = ("plugins/sdk/wit/policy.wit", include_str!("../wit/policy.wit"));
+/// The contract, with paths relative to its folder.
+const WIT_FILES: [(&str, &str); 2] =
+    [("policy.wit", include_str!("../wit/policy.wit")), (CHECK_WIT, include_str!("../wit/check/check.wit"))];
 
 /// Files of the C SDK.
-const C_FILES: [(&str, &str); 11] = files![
+const C_FILES: [(&str, &str); 12] = files![
     "plugins/sdk-c/ban.c",
+    "plugins/sdk-c/check.c",
     "plugins/sdk-c/config.c",
     "plugins/sdk-c/internal.h",
     "plugins/sdk-c/libc.c",
@@ -90,12 +100,15 @@ const fn template(slot: Slot, language: Language) -> Template {
         (Slot::Ban, Language::Rust) => template!("template", "manifest.toml", "src/lib.rs"),
         (Slot::Reward, Language::Rust) => template!("template-reward", "manifest.toml", "src/lib.rs"),
         (Slot::Signing, Language::Rust) => template!("template-signing", "manifest.toml", "src/lib.rs"),
+        (Slot::Check, Language::Rust) => template!("template-check", "manifest.toml", "src/lib.rs"),
         (Slot::Ban, Language::C) => template!("template-c", "pingward.toml", "rule.c"),
         (Slot::Reward, Language::C) => template!("template-reward-c", "pingward.toml", "rule.c"),
         (Slot::Signing, Language::C) => template!("template-signing-c", "pingward.toml", "rule.c"),
+        (Slot::Check, Language::C) => template!("template-check-c", "pingward.toml", "rule.c"),
         (Slot::Ban, Language::JavaScript) => template!("template-js", "package.json", "rule.js"),
         (Slot::Reward, Language::JavaScript) => template!("template-reward-js", "package.json", "rule.js"),
         (Slot::Signing, Language::JavaScript) => template!("template-signing-js", "package.json", "rule.js"),
+        (Slot::Check, Language::JavaScript) => template!("template-check-js", "package.json", "rule.js"),
     }
 }
 
@@ -105,6 +118,7 @@ const fn cases(slot: Slot) -> (&'static str, &'static str) {
         Slot::Ban => ("my-ban-rule", include_str!("../embedded/plugins/template/cases.toml")),
         Slot::Reward => ("my-reward-rule", include_str!("../embedded/plugins/template-reward/cases.toml")),
         Slot::Signing => ("my-signing-rule", include_str!("../embedded/plugins/template-signing/cases.toml")),
+        Slot::Check => ("my-check", include_str!("../embedded/plugins/template-check/cases.toml")),
     }
 }
 
@@ -178,11 +192,9 @@ fn rust(slot: Slot, name: &str) -> Result<Files, ProjectError> {
         ("pingward/Cargo.toml".into(), sdk_workspace()?),
     ];
     files.extend(
-        SDK_FILES
-            .iter()
-            .chain([&SDK_MANIFEST, &WIT])
-            .map(|(path, text)| (Path::new("pingward").join(path), (*text).into())),
+        SDK_FILES.iter().chain([&SDK_MANIFEST]).map(|(path, text)| (Path::new("pingward").join(path), (*text).into())),
     );
+    files.extend(contract(&Path::new("pingward").join(SDK).join("wit")));
     Ok(files)
 }
 
@@ -192,7 +204,10 @@ fn c(slot: Slot, name: &str) -> Files {
     let mut files = vec![
         ("pingward.toml".into(), manifest.replace(cases(slot).0, name)),
         ("rule.c".into(), template.source.into()),
-        ("README.md".into(), readme(page!("template-c"), page!("template-signing-c"), slot, name)),
+        (
+            "README.md".into(),
+            readme([page!("template-c"), page!("template-signing-c"), page!("template-check-c")], slot, name),
+        ),
         ("compile_flags.txt".into(), include_str!("../embedded/plugins/template-c/compile_flags.txt").into()),
         (".gitignore".into(), "/target\n/*.wasm\n".into()),
     ];
@@ -209,7 +224,10 @@ fn javascript(slot: Slot, name: &str) -> Files {
         ("package.json".into(), manifest.replace(cases(slot).0, name)),
         ("package-lock.json".into(), lock.replace(cases(Slot::Ban).0, name)),
         ("rule.js".into(), template.source.into()),
-        ("README.md".into(), readme(page!("template-js"), page!("template-signing-js"), slot, name)),
+        (
+            "README.md".into(),
+            readme([page!("template-js"), page!("template-signing-js"), page!("template-check-js")], slot, name),
+        ),
         (".gitignore".into(), "/node_modules\n/target\n/*.wasm\n".into()),
     ];
     files.extend(sdk("plugins/sdk-js/", &JS_FILES));
@@ -220,13 +238,17 @@ fn javascript(slot: Slot, name: &str) -> Files {
 fn sdk(folder: &str, sources: &'static [(&str, &str)]) -> Files {
     let flat = |path: &str| Path::new("pingward").join(path.strip_prefix(folder).unwrap_or(path));
     let mut files: Files = sources.iter().map(|(path, text)| (flat(path), (*text).into())).collect();
-    files.push(("pingward/policy.wit".into(), WIT.1.into()));
+    files.extend(contract(Path::new("pingward")));
     files
 }
 
-/// The README of a project. Reward projects use an adapted version of the page for ban policies; signing has its own.
-fn readme(page: &str, signing: &str, slot: Slot, name: &str) -> String {
-    let page = page.replace(cases(Slot::Ban).0, name);
+fn contract(folder: &Path) -> Files {
+    WIT_FILES.iter().map(|(path, text)| (folder.join(path), (*text).into())).collect()
+}
+
+/// The README of a project. Reward projects use an adapted version of the page for ban policies.
+fn readme([ban, signing, check]: [&str; 3], slot: Slot, name: &str) -> String {
+    let page = ban.replace(cases(Slot::Ban).0, name);
     match slot {
         Slot::Ban => page,
         Slot::Reward => page
@@ -235,6 +257,7 @@ fn readme(page: &str, signing: &str, slot: Slot, name: &str) -> String {
             .replace("to its verdict", "to its points")
             .replace("--policy ban=", "--policy reward="),
         Slot::Signing => signing.replace(cases(slot).0, name),
+        Slot::Check => check.replace(cases(slot).0, name),
     }
 }
 
@@ -276,18 +299,16 @@ mod tests {
     #[test]
     fn project_contains_all_sdk_files() {
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-        let mut existing: Vec<String> = fs::read_dir(root.join(SDK).join("src"))
-            .unwrap()
-            .map(|entry| format!("{SDK}/src/{}", entry.unwrap().file_name().to_string_lossy()))
-            .collect();
-        existing.sort();
-        assert_eq!(existing, SDK_FILES.map(|(path, _)| path.to_string()));
-        for (folder, files) in [("plugins/sdk-c", &C_FILES[..]), ("plugins/sdk-js", &JS_FILES)] {
-            let mut existing: Vec<String> = Vec::new();
-            for subfolder in [folder.to_string(), format!("{folder}/include")] {
-                let entries = fs::read_dir(root.join(&subfolder)).into_iter().flatten().map(|entry| entry.unwrap());
-                let files = entries.filter(|entry| entry.path().is_file());
-                existing.extend(files.map(|entry| format!("{subfolder}/{}", entry.file_name().to_string_lossy())));
+        let sdks = [("plugins/sdk/src", &SDK_FILES[..]), ("plugins/sdk-c", &C_FILES), ("plugins/sdk-js", &JS_FILES)];
+        for (folder, files) in sdks {
+            let (mut existing, mut pending) = (Vec::new(), vec![folder.to_string()]);
+            while let Some(path) = pending.pop() {
+                match fs::read_dir(root.join(&path)) {
+                    Ok(entries) => {
+                        pending.extend(entries.map(|entry| format!("{path}/{}", entry.unwrap().file_name().display())))
+                    }
+                    Err(_) => existing.push(path),
+                }
             }
             let mut embedded: Vec<&str> = files.iter().map(|(path, _)| *path).collect();
             existing.sort();
@@ -308,7 +329,7 @@ mod tests {
             let sdk: Table = fs::read_to_string(dir.join("pingward/Cargo.toml")).unwrap().parse().unwrap();
             let dependencies = sdk["workspace"]["dependencies"].as_table().unwrap();
             assert_eq!(dependencies.keys().collect::<Vec<_>>(), ["wit-bindgen"]);
-            assert!(dir.join("pingward/plugins/sdk/wit/policy.wit").exists());
+            assert!(WIT_FILES.iter().all(|(path, _)| dir.join("pingward/plugins/sdk/wit").join(path).exists()));
             assert!(matches!(project(&dir, "tempo-7", slot, Language::Rust), Err(ProjectError::Exists { .. })));
         }
         for name in ["", "7up", "My-rule", "a/b", "../x", &"x".repeat(65)] {
@@ -330,7 +351,7 @@ mod tests {
                 let manifest = read(language.manifest());
                 // Without `sdk` and `wit` in the manifest, the SDK in the project's own folder is used.
                 assert!(!manifest.contains("..") && manifest.contains(&format!("\"{slot}\"")), "{manifest}");
-                assert_eq!(read("pingward/policy.wit"), WIT.1);
+                assert!(WIT_FILES.iter().all(|(path, text)| read(&format!("pingward/{path}")) == *text));
                 for (path, text) in sources {
                     let relative_path =
                         path.strip_prefix("plugins/sdk-c/").or(path.strip_prefix("plugins/sdk-js/")).unwrap();
@@ -340,14 +361,18 @@ mod tests {
                     Slot::Ban => ["judge_one", "judgeOne"],
                     Slot::Reward => ["pay_one", "payOne"],
                     Slot::Signing => ["review_one", "reviewOne"],
+                    Slot::Check => ["judge_reply", "judgeReply"],
                 };
                 let page = read("README.md");
                 assert!(function_names.iter().any(|name| page.contains(name)), "{page}");
-                assert!(page.contains(&format!("demo --policy {slot}=tempo-7.wasm")), "{page}");
+                let option = if slot == Slot::Check { "--component ".into() } else { format!("demo --policy {slot}=") };
+                assert!(page.contains(&format!("{option}tempo-7.wasm")), "{page}");
                 for file in [&manifest, &page, &read("cases.toml")] {
                     assert!(
                         file.contains("tempo-7")
-                            && ["my-ban", "my-reward", "my-signing"].iter().all(|name| !file.contains(name)),
+                            && ["my-ban", "my-reward", "my-signing", "my-check"]
+                                .iter()
+                                .all(|name| !file.contains(name)),
                         "{file}"
                     );
                 }

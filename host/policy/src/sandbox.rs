@@ -18,6 +18,7 @@ use rustix::process::{Resource, getrlimit};
 use wasmtime::{ResourceLimiter, Store, Trap, WasmBacktrace};
 
 use crate::compile::child::panic_message;
+use crate::contract;
 pub(crate) use crate::engine::{Engine, engine_name};
 
 /// Stack size of a guest. Legitimate policies need less; runaway recursion stops here.
@@ -260,10 +261,10 @@ fn frames(error: &wasmtime::Error) -> String {
     let names = names.map(|name| format!("{:#}", rustc_demangle::demangle(name)));
     let runtime_prefixes = ["core::", "std::", "alloc::", "<core::", "<std::", "<alloc::", "rust_", "_"];
     // Wrapper functions from the export macros and the canonical ABI.
-    let wrapper_parts = ["pingward:policy/", "::_::Component"];
+    let is_wrapper = |name: &str| contract::is_named_in(name) || name.contains("::_::Component");
     let names: Vec<String> = names
         .filter(|name| !runtime_prefixes.iter().any(|prefix| name.starts_with(prefix)))
-        .filter(|name| !wrapper_parts.iter().any(|part| name.contains(part)))
+        .filter(|name| !is_wrapper(name))
         .take(FRAMES)
         .map(|name| plain::shortened(&name, 120))
         .collect();

@@ -14,8 +14,9 @@ use wit_bindgen_core::Files;
 use wit_bindgen_core::wit_parser::Resolve;
 
 use super::{
-    BuildError, BuildOptions, CompilerOutput, Language, STACK_BYTES, create_build_dir, parse_slot, read, world_name,
+    BuildError, BuildOptions, CompilerOutput, Language, STACK_BYTES, create_build_dir, parse_slot, read, read_check_wit,
 };
+use crate::contract;
 use crate::pack::{Label, pack};
 
 /// Sources of the SDK that all slots use.
@@ -121,8 +122,11 @@ fn bindings(wit: &Path, slot: Slot) -> Result<Files, BuildError> {
     let wrong = |error| BuildError::Manifest { dir: wit.to_path_buf(), reason: format!("{error:#}") };
     let text = read(wit)?;
     let mut resolve = Resolve::default();
-    let package = resolve.push_str("policy.wit", &text).map_err(wrong)?;
-    let world = resolve.select_world(&[package], Some(&world_name(slot))).map_err(wrong)?;
+    let mut package = resolve.push_str("policy.wit", &text).map_err(wrong)?;
+    if let Some(text) = read_check_wit(wit, slot)? {
+        package = resolve.push_str(contract::CHECK_WIT, &text).map_err(wrong)?;
+    }
+    let world = resolve.select_world(&[package], Some(&contract::world(slot))).map_err(wrong)?;
     let mut files = Files::default();
     let options = wit_bindgen_c::Opts { rename_world: Some("policy".into()), ..wit_bindgen_c::Opts::default() };
     options.build().generate(&mut resolve, world, &mut files).map_err(wrong)?;
@@ -171,6 +175,9 @@ fn compile(
     ]);
     command.arg(format!("-DPINGWARD_NAME=\"{}\"", manifest.name));
     command.arg(format!("-DPINGWARD_VERSION=\"{}\"", manifest.version));
+    if slot == Slot::Check {
+        command.arg("-DPINGWARD_CHECK");
+    }
     command.arg("-isystem").arg(sdk.join("include")).arg("-I").arg(sdk).arg("-I").arg(folder);
     // Place the stack first in memory: a stack overflow then traps instead of overwriting data.
     command.args(["-Wl,--no-entry", "-Wl,--strip-debug", "-Wl,--stack-first"]);

@@ -16,7 +16,8 @@ use kernel::policies::decide::Slot;
 use serde::Deserialize;
 use wit_bindgen_core::wit_parser::Resolve;
 
-use super::{BuildError, BuildOptions, CompilerOutput, Language, create_build_dir, parse_slot, read, world_name};
+use super::{BuildError, BuildOptions, CompilerOutput, Language, create_build_dir, parse_slot, read, read_check_wit};
+use crate::contract;
 use crate::pack::{Label, label_component};
 
 const TOOL: &str = "componentize-qjs";
@@ -109,13 +110,27 @@ pub fn build(dir: &Path, options: &BuildOptions) -> Result<CompilerOutput, Build
 fn sources(dir: &Path, manifest: &Manifest, slot: Slot) -> Result<Vec<(String, String)>, BuildError> {
     let modules = modules(dir)?;
     let sdk = dir.join(manifest.pingward.sdk.clone().unwrap_or_else(|| "pingward".into()));
-    let wit = read(&dir.join(manifest.pingward.wit.clone().unwrap_or_else(|| "pingward/policy.wit".into())))?;
-    let mut sources = vec![("entry.js".into(), entry(manifest, slot, dir, &wit)?), ("policy.wit".into(), wit)];
+    let wit_path = dir.join(manifest.pingward.wit.clone().unwrap_or_else(|| "pingward/policy.wit".into()));
+    let wit = read(&wit_path)?;
+    let mut sources = vec![("entry.js".into(), entry(manifest, slot, dir, &wit)?)];
+    match read_check_wit(&wit_path, slot)? {
+        // The tool looks for imported packages in the folder `deps`.
+        Some(check) => sources.extend([
+            ("wit/check.wit".into(), without_comments(&check)),
+            ("wit/deps/policy.wit".into(), without_comments(&wit)),
+        ]),
+        None => sources.push(("policy.wit".into(), without_comments(&wit))),
+    }
     for name in SDK {
         sources.push((format!("pingward/{name}"), read(&sdk.join(name))?));
     }
     sources.extend(modules);
     Ok(sources)
+}
+
+/// Comments of the contract do not affect a component, so they must not change its revision.
+fn without_comments(wit: &str) -> String {
+    wit.split_inclusive('\n').filter(|line| !line.trim_start().starts_with("///")).collect()
 }
 
 /// The digest of the tool's version and all its inputs.
@@ -229,8 +244,9 @@ fn compile(dir: &Path, tool: &Tool, folder: &Path, slot: Slot) -> Result<Vec<u8>
     let path = folder.join("component.wasm");
     let mut command = Command::new("node");
     command.arg(&tool.program).current_dir(folder.join("source"));
+    let wit = if slot == Slot::Check { "wit" } else { "policy.wit" };
     // The host supports no asynchronous functions and no WASI: a policy that calls WASI fails.
-    command.args(["--sync", "--stub-wasi", "--wit", "policy.wit", "--world", &world_name(slot)]);
+    command.args(["--sync", "--stub-wasi", "--wit", wit, "--world", &contract::world(slot)]);
     command.args(["--module-root", ".", "--js", "entry.js", "--output"]).arg(&path);
     for name in ["NODE_OPTIONS", "NODE_PATH"] {
         command.env_remove(name);

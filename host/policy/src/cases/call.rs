@@ -12,9 +12,9 @@ use kernel::round::fact;
 
 use super::file::{self, RoundKeys, Row, RowPresence, TariffKeys, Wide, hex, unhex};
 use super::invalid::InvalidValue;
-use super::simulated_cluster::{LOG_LINES, START_MS};
-use super::{Case, CaseError, CaseResult, INTERVAL_MS, MAX_CALL_MEMBERS};
+use super::{Case, CaseError, CaseResult, INTERVAL_MS, MAX_CALL_MEMBERS, last_lines, row_label};
 use crate::minimize::FailedCall;
+use crate::samples::NOW_MS;
 
 /// The parts of a policy's result that a case can check.
 #[derive(Debug, Default)]
@@ -75,7 +75,7 @@ impl Case {
         }
     }
 
-    /// The inputs of the call; `None` for a case with rounds or records.
+    /// The inputs of the call; `None` for all other kinds of cases.
     ///
     /// # Errors
     /// [`CaseError::Case`] if the config or the settings are invalid, or if the rows do not fit the policy's
@@ -129,7 +129,9 @@ impl Case {
             }
         }
         let value = |row: &Row, name: &String| {
-            let default = if name.ends_with(".presence") { presence::UNKNOWN.into() } else { 0 };
+            // In these columns 0 would mean down or failed.
+            let has_codes = name.ends_with(".presence") || name.ends_with("result");
+            let default = if has_codes { presence::UNKNOWN.into() } else { 0 };
             row.extra.get(name).and_then(toml::Value::as_integer).unwrap_or(default)
         };
         let column = |name: &String| Column {
@@ -162,7 +164,7 @@ impl Case {
             name: self.name().into(),
             differences,
             faults: faults.iter().map(|(round, fault)| format!("round {round}: {fault}")).collect(),
-            log: log.into_iter().rev().take(LOG_LINES).rev().map(|line| line.message).collect(),
+            log: last_lines(log),
             failed_call: failing,
         })
     }
@@ -177,12 +179,11 @@ impl Case {
         let row_bytes = description.memory_bytes as usize;
         let mut out = Vec::new();
         for (at, row) in self.rows().iter().enumerate() {
-            let name = &row.get_ref().name;
-            let label = if name.is_empty() { String::new() } else { format!(" ({name})") };
+            let label = row_label("member", at, &row.get_ref().name);
             let mut compare = |property: &str, expected: Option<String>, got: Option<String>| {
                 let (Some(expected), got) = (expected, got.unwrap_or_else(|| "nothing".into())) else { return };
                 if expected != got {
-                    out.push(format!("member {}{label}: {property} should be {expected}, but is {got}", at + 1));
+                    out.push(format!("{label}: {property} should be {expected}, but is {got}"));
                 }
             };
             compare(
@@ -261,8 +262,8 @@ fn call_policy(inputs: &Inputs, policy: &dyn Policy) -> (Result<CallResult, Faul
             });
             (result, run.log)
         }
-        // Unreachable: `run` rejects cases with members for this slot.
-        Slot::Signing => (Ok(CallResult::default()), Vec::new()),
+        // Unreachable: `run` rejects cases with members for these slots.
+        Slot::Signing | Slot::Check => (Ok(CallResult::default()), Vec::new()),
     }
 }
 
@@ -287,7 +288,7 @@ fn round(keys: Option<&RoundKeys>, population: usize) -> RoundInput {
     let seed = unhex(&keys.seed).and_then(|bytes| bytes.try_into().ok());
     RoundInput {
         number: keys.number.unwrap_or(1),
-        now_ms: keys.now_ms.unwrap_or(START_MS),
+        now_ms: keys.now_ms.unwrap_or(NOW_MS),
         elapsed_ms: keys.elapsed_ms.unwrap_or(interval_ms),
         interval_ms,
         population: population as u32,

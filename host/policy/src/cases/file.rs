@@ -12,6 +12,8 @@ use serde::{Deserialize, Serialize};
 use toml::Spanned;
 
 use super::CaseError;
+use super::invalid::InvalidValue;
+use super::replies::{ReplyRow, RequestKeys};
 
 /// A file of cases.
 #[derive(Clone, Debug, Deserialize)]
@@ -36,8 +38,8 @@ pub(super) struct CaseKeys {
     /// Length of a round, ms. Only with `rounds`.
     pub(super) interval_ms: Option<u64>,
     /// A letter for each member in each round: `+` answered, `-` did not answer, `?` unknown because no super had a
-    /// fair chance to see the member, `m` did not answer during declared maintenance. A round that starts with `!` is
-    /// suspect. `"+- x 5"` means five such rounds.
+    /// fair chance to see the member, `m` did not answer during declared maintenance, `f` answered but failed its check.
+    /// A round that starts with `!` is suspect. `"+- x 5"` means five such rounds.
     #[serde(default)]
     pub(super) rounds: Vec<Spanned<String>>,
     /// State before the first round: one value for all members, or one for each. Only with `rounds`.
@@ -51,7 +53,11 @@ pub(super) struct CaseKeys {
     pub(super) records: Option<Vec<Spanned<RecordRow>>>,
     /// Properties of that batch. Only with `records`.
     pub(super) batch: Option<BatchKeys>,
-    /// The expected results after the last round or the call, with one value for each member or record.
+    /// Replies instead of members, for a check.
+    pub(super) replies: Option<Vec<Spanned<ReplyRow>>>,
+    /// The time of their requests, in ms since 1970. Only with `replies`.
+    pub(super) now_ms: Option<u64>,
+    /// The expected results after the last round or the call, with one value for each member, record or reply.
     pub(super) expect: Expect,
 }
 
@@ -64,6 +70,8 @@ pub(super) struct Start {
     pub(super) class: Option<PerMember<u32>>,
     pub(super) rtt_us: Option<PerMember<u32>>,
     pub(super) data: Option<PerMember<u32>>,
+    /// The value of each check's verdict.
+    pub(super) check_value: Option<PerMember<i64>>,
 }
 
 /// A policy's inputs for one member: the columns of `wit/policy.wit`, with names instead of bits and codes.
@@ -158,6 +166,12 @@ pub(super) struct BatchKeys {
 pub(super) struct Expect {
     /// For records: `sign` or `refuse`.
     pub(super) verdict: Option<Vec<String>>,
+    /// For replies: `passed`, `failed` or `unknown`.
+    pub(super) outcome: Option<Vec<String>>,
+    /// For replies: the value of each verdict.
+    pub(super) value: Option<Vec<i64>>,
+    /// For replies: the request for the seed of every row.
+    pub(super) request: Option<RequestKeys>,
     pub(super) standing: Option<Vec<String>>,
     pub(super) strikes: Option<Vec<u16>>,
     /// Points from all rounds of the case. For one call: the points that the policy returns.
@@ -310,6 +324,25 @@ pub(super) fn unknown_word_text(word: &str, kind: &str, known: &[&str]) -> Strin
     match closest_word(word, known.iter().copied()) {
         Some(closest) => format!("unknown {kind} `{word}`; did you mean `{closest}`? Valid: {list}"),
         None => format!("unknown {kind} `{word}`; valid: {list}"),
+    }
+}
+
+/// The bytes of the keys `body` or `hex`, repeated `times` times; empty if both keys are missing.
+pub(super) fn body_bytes(
+    text: Option<&str>,
+    digits: Option<&str>,
+    times: Option<u32>,
+    limit: usize,
+) -> Result<Vec<u8>, InvalidValue> {
+    let body = match (text, digits) {
+        (Some(_), Some(_)) => return Err(InvalidValue::TwoBodies),
+        (None, Some(digits)) => unhex(digits).ok_or_else(|| InvalidValue::BodyNotHex(digits.into()))?,
+        (text, None) => text.unwrap_or_default().into(),
+    };
+    let times = times.unwrap_or(1) as usize;
+    match body.len().saturating_mul(times) {
+        bytes if bytes <= limit => Ok(body.repeat(times)),
+        bytes => Err(InvalidValue::BodyTooLarge { bytes, limit }),
     }
 }
 

@@ -1,7 +1,5 @@
 //! Values that a case must not have. The case adds its name and the position in the file.
 
-use kernel::base::limits::RECORD_BODY;
-
 use super::file::unknown_word_text;
 
 #[derive(Debug, thiserror::Error)]
@@ -20,14 +18,16 @@ pub(super) enum InvalidValue {
         .expected * 2
     )]
     MemoryLength { found: usize, expected: usize },
-    #[error("a record has either a `body` of text or bytes as `hex`, and not both")]
+    #[error("write either a `body` of text or bytes as `hex`, and not both")]
     TwoBodies,
     #[error("a record needs a `body`, or bytes as `hex`; either may be empty")]
     NoBody,
     #[error("`hex` must have two digits per byte, not `{0}`")]
     BodyNotHex(String),
-    #[error("the body has {0} bytes; the limit is {RECORD_BODY}")]
-    BodyTooLarge(usize),
+    #[error("the body has {bytes} bytes; the limit is {limit}")]
+    BodyTooLarge { bytes: usize, limit: usize },
+    #[error("the check uses {0}, so its replies have no `status` and no `headers`")]
+    NotHttp(&'static str),
     #[error("`{key}` must have 64 hex digits, not `{text}`")]
     NotDigest { key: &'static str, text: String },
 }

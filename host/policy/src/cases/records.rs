@@ -7,10 +7,10 @@ use kernel::policies::decide::{Fault, LogLine, Policy};
 use kernel::records::certificate::Verdict;
 use kernel::records::review::{BatchContext, Review, ReviewedRecord, check_verdicts, judge, verdicts};
 
-use super::file::{self, BatchKeys, Expect, RecordRow, unhex};
+use super::file::{self, BatchKeys, Expect, RecordRow, body_bytes, unhex};
 use super::invalid::InvalidValue;
-use super::simulated_cluster::{LOG_LINES, START_MS};
-use super::{Case, CaseError, CaseResult};
+use super::{Case, CaseError, CaseResult, last_lines, row_label};
+use crate::samples::NOW_MS;
 
 /// Valid values of `expect.verdict`.
 const VERDICTS: [&str; 2] = ["sign", "refuse"];
@@ -73,7 +73,7 @@ impl Case {
         let mut differences: Vec<String> = Vec::new();
         match &codes {
             Ok(codes) => {
-                differences.extend(self.record_faults(&faults));
+                differences.extend(self.batch_fault_differences(&faults));
                 let actual = verdicts(codes, &policy.description().reasons).unwrap_or_default();
                 differences.extend(self.record_differences(&actual));
             }
@@ -83,17 +83,9 @@ impl Case {
             name: self.name().into(),
             differences,
             faults: faults.iter().map(|(input, fault)| format!("{input}: {fault}")).collect(),
-            log: log.into_iter().rev().take(LOG_LINES).rev().map(|line| line.message).collect(),
+            log: last_lines(log),
             // The search for the smallest failed call supports members only.
             failed_call: None,
-        }
-    }
-
-    fn record_faults(&self, faults: &[(String, Fault)]) -> Vec<String> {
-        match self.expected_fault() {
-            Some(kind) if faults.iter().any(|(_, fault)| fault.kind.name() == kind) => Vec::new(),
-            Some(kind) => vec![super::missing_fault_text(kind)],
-            None => faults.iter().map(|(input, fault)| format!("the policy failed with {input}: {fault}")).collect(),
         }
     }
 
@@ -101,8 +93,7 @@ impl Case {
         let expect = &self.keys.expect;
         let mut out = Vec::new();
         for (at, (row, verdict)) in self.records().iter().zip(actual).enumerate() {
-            let name = &row.get_ref().name;
-            let label = if name.is_empty() { String::new() } else { format!(" ({name})") };
+            let label = row_label("record", at, &row.get_ref().name);
             let (word, reason) = match verdict {
                 Verdict::Signed => ("sign", ""),
                 Verdict::Refused(reason) => ("refuse", reason.as_str()),
@@ -111,12 +102,12 @@ impl Case {
                 expect.verdict.as_ref().and_then(|all| all.get(at)).filter(|expected| *expected != word)
             {
                 let why = if reason.is_empty() { String::new() } else { format!(": \"{reason}\"") };
-                out.push(format!("record {}{label}: verdict should be {expected}, but is {word}{why}", at + 1));
+                out.push(format!("{label}: verdict should be {expected}, but is {word}{why}"));
             }
             if let Some(expected) =
                 expect.reason.as_ref().and_then(|all| all.get(at)).filter(|expected| *expected != reason)
             {
-                out.push(format!("record {}{label}: reason should be \"{expected}\", but is \"{reason}\"", at + 1));
+                out.push(format!("{label}: reason should be \"{expected}\", but is \"{reason}\""));
             }
         }
         out
@@ -157,7 +148,7 @@ fn context(keys: Option<&BatchKeys>) -> BatchContext {
     BatchContext {
         batch: keys.number.unwrap_or(1),
         round: keys.round.unwrap_or(1),
-        ordered_ms: keys.ordered_ms.unwrap_or(START_MS),
+        ordered_ms: keys.ordered_ms.unwrap_or(NOW_MS),
         set_size: keys.set_size.unwrap_or(4),
     }
 }
@@ -180,17 +171,10 @@ fn record_input<'a>(at: usize, row: &RecordRow, body: &'a [u8], context: &BatchC
 
 /// The record's body in bytes.
 fn body(row: &RecordRow) -> Result<Vec<u8>, InvalidValue> {
-    let body = match (&row.body, &row.hex) {
-        (Some(_), Some(_)) => return Err(InvalidValue::TwoBodies),
-        (Some(text), None) => text.clone().into_bytes(),
-        (None, Some(digits)) => unhex(digits).ok_or_else(|| InvalidValue::BodyNotHex(digits.clone()))?,
-        (None, None) => return Err(InvalidValue::NoBody),
-    };
-    let times = row.times.unwrap_or(1);
-    match body.len().saturating_mul(times as usize) {
-        bytes if bytes <= RECORD_BODY => Ok(body.repeat(times as usize)),
-        bytes => Err(InvalidValue::BodyTooLarge(bytes)),
+    if row.body.is_none() && row.hex.is_none() {
+        return Err(InvalidValue::NoBody);
     }
+    body_bytes(row.body.as_deref(), row.hex.as_deref(), row.times, RECORD_BODY)
 }
 
 /// 32 bytes: decoded from 64 hex digits, or derived from a name. Only `author` can be a name.

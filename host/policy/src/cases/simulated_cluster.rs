@@ -4,6 +4,9 @@
 use kernel::base::id::{ClusterId, Digest, Genesis, LogIndex, NodeId, ProtocolVersion, RoundId, Seat, Term};
 use kernel::base::limits::CHUNK_BYTES;
 use kernel::base::units::Points;
+use kernel::checks::CheckMode;
+use kernel::checks::report::{CheckColumns, CheckReport};
+use kernel::checks::result::{CheckOutcome, Verdict};
 use kernel::machine::command::{
     AuthMethod, Chunk, Command, CreateCluster, Ip, Join, Operate, Operation, RaiseLevel, Ready, Stage, StartTerm, Super,
 };
@@ -18,18 +21,15 @@ use kernel::policies::columns::DecisionInputs;
 use kernel::policies::decide::{Fault, Policy, Slot};
 use kernel::round::{Bits, GuardResult, Presence, Report, SeatReport, cause, fact, rtt_code};
 
+use super::LOG_LINES;
 use super::file::{PerMember, Start};
 use crate::admit::Admitted;
 use crate::minimize::FailedCall;
+use crate::samples::NOW_MS;
 use crate::sandbox::engine_name;
 
-/// Start of the simulated clock: 2026-01-01, in ms since 1970. It is also the default time of a single call and of a
-/// batch.
-pub(super) const START_MS: u64 = 1_767_225_600_000;
 /// The cluster's only super.
 const FOUNDER: NodeId = NodeId([0xff; 32]);
-/// Maximum number of log lines in a case's result. Later lines replace earlier ones.
-pub(super) const LOG_LINES: usize = 20;
 
 /// The key of a member. Keys ascend, so that members are in the same order as the letters.
 pub(super) fn node(at: usize) -> NodeId {
@@ -59,7 +59,7 @@ impl SimulatedCluster {
     pub(super) fn new() -> Self {
         Self {
             state: State::default(),
-            now_ms: START_MS,
+            now_ms: NOW_MS,
             log: Vec::new(),
             faults: Vec::new(),
             failed_call: None,
@@ -126,6 +126,7 @@ impl SimulatedCluster {
             ip: Ip::V4([127, 0, 0, 1]),
             port: 1,
             rest: None,
+            service: None,
             now_ms: self.now_ms,
         }))
     }
@@ -153,7 +154,7 @@ impl SimulatedCluster {
         slot: Slot,
     ) -> Result<(), RejectedCommand> {
         let presence: Vec<char> = presence.chars().collect();
-        for (at, _) in presence.iter().enumerate().filter(|(_, letter)| **letter == '+') {
+        for (at, _) in presence.iter().enumerate().filter(|(_, letter)| has_answered(**letter)) {
             // A member that is up but not in the queue joins again. While it is banned, the kernel rejects that.
             let queue_state = self.state.members.get(&node(at)).map(|member| member.hot.queue_state);
             if queue_state.is_none_or(QueueState::is_out) {
@@ -167,7 +168,7 @@ impl SimulatedCluster {
         let (ban, reward) = match slot {
             Slot::Ban => (Some(policy), None),
             Slot::Reward => (None, Some(policy)),
-            Slot::Signing => (None, None),
+            Slot::Signing | Slot::Check => (None, None),
         };
         // A failed call without members is replaced by a later one with members, which is more useful.
         let has_useful_call = self.failed_call.as_ref().is_some_and(|failing| !failing.inputs.members.is_empty());
@@ -176,7 +177,7 @@ impl SimulatedCluster {
         let fault = match slot {
             Slot::Ban => settle.ban.answer.fault(),
             Slot::Reward => settle.reward.answer.fault(),
-            Slot::Signing => None,
+            Slot::Signing | Slot::Check => None,
         };
         if let (Some(inputs), Some(fault)) = (inputs, fault) {
             let number = |node: &NodeId| node.0[24..].iter().fold(0_u64, |n, byte| n << 8 | u64::from(*byte));
@@ -208,7 +209,8 @@ impl SimulatedCluster {
         let letters: Vec<(usize, char)> =
             queue.iter().map(index_of).map(|at| (at, presence.get(at).copied().unwrap_or('?'))).collect();
         let value_at = |column: Option<&PerMember<u32>>, at: usize| PerMember::value_at(column, at).unwrap_or_default();
-        let is_up = |letter: char| letter == '+';
+        let mode = self.state.meta.settings.check_mode();
+        let is_enforced = mode == CheckMode::Enforce;
         let members = letters.len();
         Report {
             round: self.state.meta.settled.next(),
@@ -216,20 +218,25 @@ impl SimulatedCluster {
             presence: letters
                 .iter()
                 .map(|(_, letter)| match letter {
-                    '+' => Presence::Up.code(),
+                    'f' if is_enforced => Presence::Down.code(),
+                    '+' | 'f' => Presence::Up.code(),
                     '-' | 'm' => Presence::Down.code(),
                     _ => Presence::Unknown.code(),
                 })
                 .collect(),
             facts: letters
                 .iter()
-                .map(|(_, letter)| if matches!(letter, '-' | 'm') { fact::ABSENT } else { 0 })
+                .map(|(_, letter)| match letter {
+                    '-' | 'm' => fact::ABSENT,
+                    'f' if is_enforced => fact::FAILED_CHECK,
+                    _ => 0,
+                })
                 .collect(),
             pinged: letters.iter().map(|(_, letter)| u8::from(*letter != '?')).collect(),
-            answered: letters.iter().map(|(_, letter)| u8::from(is_up(*letter))).collect(),
+            answered: letters.iter().map(|(_, letter)| u8::from(has_answered(*letter))).collect(),
             data: letters
                 .iter()
-                .map(|(at, letter)| if is_up(*letter) { value_at(start.data.as_ref(), *at).into() } else { 0 })
+                .map(|(at, letter)| if has_answered(*letter) { value_at(start.data.as_ref(), *at).into() } else { 0 })
                 .collect(),
             addresses: Vec::new(),
             return_requests: Bits::zeros(members),
@@ -243,7 +250,11 @@ impl SimulatedCluster {
                 load_rounds: 0,
                 rtt: letters
                     .iter()
-                    .map(|(at, letter)| if is_up(*letter) { rtt_code(value_at(start.rtt_us.as_ref(), *at)) } else { 0 })
+                    .map(
+                        |(at, letter)| {
+                            if has_answered(*letter) { rtt_code(value_at(start.rtt_us.as_ref(), *at)) } else { 0 }
+                        },
+                    )
                     .collect(),
             }],
             guard_result: GuardResult {
@@ -251,6 +262,23 @@ impl SimulatedCluster {
                 partials: 1,
                 ..GuardResult::default()
             },
+            checks: (mode != CheckMode::Off).then(|| Box::new(check_report(mode, &letters, start))),
         }
     }
+}
+
+const fn has_answered(letter: char) -> bool {
+    matches!(letter, '+' | 'f')
+}
+
+/// The checks of a round. `letters` has the index and the letter of each member of the queue.
+fn check_report(mode: CheckMode, letters: &[(usize, char)], start: &Start) -> CheckReport {
+    let mut columns = CheckColumns::unchecked(letters.len());
+    for (position, (at, letter)) in letters.iter().enumerate().filter(|(_, (_, letter))| has_answered(*letter)) {
+        let outcome = if *letter == 'f' { CheckOutcome::Failed } else { CheckOutcome::Passed };
+        let value = PerMember::value_at(start.check_value.as_ref(), *at).unwrap_or_default();
+        columns.set(position, Verdict { outcome, reason: 0, value }.into());
+    }
+    let (seats, nobody) = (vec![(Seat(0), columns)], Bits::zeros(letters.len()));
+    CheckReport { mode, seats, confirmed: nobody.clone(), excused: nobody, ..CheckReport::default() }
 }

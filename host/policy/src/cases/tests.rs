@@ -3,6 +3,7 @@ use super::*;
 const BAN: &[u8] = include_bytes!("../../../../plugins/prebuilt/ban-strikes.wasm");
 const REWARD: &[u8] = include_bytes!("../../../../plugins/prebuilt/reward-flat.wasm");
 const SIGNING: &[u8] = include_bytes!("../../../../plugins/prebuilt/sign-basic.wasm");
+const CHECK: &[u8] = include_bytes!("../../../../plugins/prebuilt/check-http.wasm");
 
 fn run_cases(slot: Slot, text: &str) -> Vec<CaseResult> {
     let engine = Engine::new().unwrap();
@@ -10,6 +11,7 @@ fn run_cases(slot: Slot, text: &str) -> Vec<CaseResult> {
         Slot::Ban => BAN,
         Slot::Reward => REWARD,
         Slot::Signing => SIGNING,
+        Slot::Check => CHECK,
     };
     cases(text).unwrap().iter().map(|case| case.run(&engine, slot, component).unwrap()).collect()
 }
@@ -349,4 +351,74 @@ fn case_for_another_slot_is_rejected() {
     );
     let members = "members = [{ }]\nexpect.strikes = [0]\n";
     assert!(error(Slot::Signing, SIGNING, members).contains("use `records` instead"));
+}
+
+#[test]
+fn a_failed_check_is_a_miss_only_if_checks_are_enforced() {
+    let case = |mode: &str, strikes: u16| {
+        format!(
+            "[[case]]\nname = '{mode}'\nsettings = {{ 'checks.mode' = '{mode}' }}\nrounds = ['+f x 2']\nexpect.strikes = [0, {strikes}]\n"
+        )
+    };
+    for result in run_cases(Slot::Ban, &(case("enforce", 2) + &case("observe", 0))) {
+        assert!(result.passed(), "{result:?}");
+    }
+    assert!(cases(&case("off", 0)).unwrap_err().to_string().contains("`f` and `start.check_value` need checks"));
+}
+
+#[test]
+fn one_call_can_have_the_results_of_checks() {
+    let text = "[[case]]\nname = 'c'\nexpect.fault = 'none'
+        members = [{ facts = ['failed_check'], extra = { 'check.result' = 0, 'check.value' = -5 } }, {}]";
+    let extra = ["check.result", "check.value", "observer.1.check-result"].map(String::from).to_vec();
+    let description = kernel::policies::decide::Description { extra, ..Default::default() };
+    let members = cases(text).unwrap()[0].inputs(Slot::Ban, &description).unwrap().unwrap().members;
+    assert_eq!(members.facts, [kernel::round::fact::FAILED_CHECK, 0]);
+    let columns: Vec<&[i64]> = members.extra.iter().map(|column| column.values.as_slice()).collect();
+    assert_eq!(columns, [[0, 2], [-5, 0], [2, 2]]);
+}
+
+#[test]
+fn replies_are_compared_with_requests_and_verdicts() {
+    let case = |expect: &str| {
+        format!(
+            "[[case]]\nname = 'c'\nconfig = {{ path = '/lastsync', max_age = '6h' }}\nnow_ms = 1_000_000_000
+            replies = [{{ body = '999940' }}, {{ name = 'gone', status = 404 }}]\n{expect}\n"
+        )
+    };
+    let right = case(
+        "expect = { outcome = ['passed', 'failed'], value = [60, 404], reason = ['1 min behind, limit 6 h', 'answered 404'], \
+         request = { method = 'GET', path = '/lastsync', body = '' } }",
+    );
+    let wrong = case("expect = { outcome = ['passed', 'passed'], value = [61, 404], request = { path = '/' } }");
+    let results = run_cases(Slot::Check, &(right + &wrong));
+    assert!(results[0].passed(), "{:?}", results[0]);
+    assert_eq!(
+        results[1].differences,
+        [
+            "reply 1: the request's path should be \"/\", but is \"/lastsync\"",
+            "reply 1: value should be 61, but is 60",
+            "reply 2 (gone): outcome should be passed, but is failed: \"answered 404\"",
+        ]
+    );
+}
+
+#[test]
+fn invalid_cases_with_replies_are_rejected() {
+    for (keys, words) in [
+        ("replies = []\nexpect.fault = 'none'", "`replies` must have 1 to 256 rows"),
+        ("slot = 'check'\nrounds = ['+']\nexpect.fault = 'none'", "a case for a check needs `replies`"),
+        ("replies = [{}]\nrounds = ['+']\nexpect.fault = 'none'", "only one of `replies`"),
+        ("replies = [{ seed = '00' }]\nexpect.fault = 'none'", "`seed` must have 64 hex digits"),
+        ("replies = [{ body = 'x', times = 999_999 }]\nexpect.fault = 'none'", "the limit is 131072"),
+        ("replies = [{}]\nexpect.outcome = ['pased']", "did you mean `passed`?"),
+        ("replies = [{}]\nexpect.value = [1, 2]", "one value for each of the 1 replies"),
+        ("replies = [{}]\nexpect.points = [1]", "for replies use only outcome"),
+        ("replies = [{}]\nexpect.request = {}", "`expect.request` is empty"),
+        ("rounds = ['+']\nexpect.outcome = ['passed']", "are only for `replies`"),
+        ("rounds = ['+']\nnow_ms = 1\nexpect.points = [1]", "`now_ms` is only for `replies`"),
+    ] {
+        let error = cases(&format!("[[case]]\nname = 'c'\n{keys}")).unwrap_err().to_string();
+        assert!(error.contains(words), "{error}\nlacks: {words}");
+    }
 }

@@ -133,6 +133,7 @@ fn policies_for_1_0_0_load_and_return_the_same_results() {
                 format!("{:?}", (reward.points, reward.reasons, reward.memory, tariff, reward.tariff.record_fee_kib))
             }
             Slot::Signing => format!("{:?}", (review_samples(&admitted.policy), &admitted.description.reasons)),
+            Slot::Check => panic!("`pingward:policy@1.0.0` has no world for checks"),
         };
         assert_eq!(Digest::of(result.as_bytes()).to_string(), result_digest, "{name} returned {result}");
     }

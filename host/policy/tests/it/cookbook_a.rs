@@ -112,7 +112,7 @@ fn fuel_each(slot: Slot, component: &[u8], config: &str, rounds: u64) -> u64 {
                     (judgement.standing, judgement.strikes, judgement.memory);
                 run.fuel
             }
-            Slot::Signing => panic!("signing policies have no rounds"),
+            Slot::Signing | Slot::Check => panic!("this slot has no rounds"),
         }
     };
     let mut one = Cluster::new(1, &component.description);

@@ -241,7 +241,7 @@ fn fuel_per_member_is_far_below_the_limit() {
                     let run = component.policy.reward(&call);
                     (run.fuel, run.result.unwrap().memory)
                 }
-                Slot::Signing => panic!("signing policies have no rounds"),
+                Slot::Signing | Slot::Check => panic!("this slot has no rounds"),
             };
         }
         last

@@ -11,9 +11,28 @@ use wit_component::StringEncoding;
 use wit_parser::Resolve;
 
 pub const WIT: &str = include_str!("../../../../wit/policy.wit");
+pub const CHECK_WIT: &str = include_str!("../../../../wit/check/check.wit");
 pub const REWARD_FLAT: &[u8] = include_bytes!("../../../../plugins/prebuilt/reward-flat.wasm");
 pub const SIGN_BASIC: &[u8] = include_bytes!("../../../../plugins/prebuilt/sign-basic.wasm");
 pub const BAN_STRIKES: &[u8] = include_bytes!("../../../../plugins/prebuilt/ban-strikes.wasm");
+
+/// Functions for small guests: `$alloc` returns zeroed bytes, and `$list` stores a pointer and a length.
+pub const ALLOCATOR: &str = r#"
+    (global $heap (mut i32) (i32.const 4096))
+    (func $alloc (param $size i32) (result i32)
+      (local $at i32) (local $missing i32)
+      (local.set $at (i32.and (i32.add (global.get $heap) (i32.const 7)) (i32.const -8)))
+      (global.set $heap (i32.add (local.get $at) (local.get $size)))
+      (local.set $missing
+        (i32.sub (i32.add (i32.shr_u (global.get $heap) (i32.const 16)) (i32.const 1)) (memory.size)))
+      (if (i32.gt_s (local.get $missing) (i32.const 0))
+        (then (if (i32.eq (memory.grow (local.get $missing)) (i32.const -1)) (then unreachable))))
+      (local.get $at))
+    (func (export "cabi_realloc") (param i32 i32 i32) (param $size i32) (result i32)
+      (call $alloc (local.get $size)))
+    (func $list (param $at i32) (param $pointer i32) (param $length i32)
+      (i32.store (local.get $at) (local.get $pointer))
+      (i32.store offset=4 (local.get $at) (local.get $length)))"#;
 
 /// The limits of a new cluster, but with a long timeout, so that tests also pass on a busy machine.
 pub fn limits() -> LimitSettings {
@@ -28,6 +47,15 @@ pub fn engine() -> &'static Engine {
 
 pub fn admit_ban(bytes: &[u8]) -> Result<Admitted, Findings> {
     admit(engine(), Slot::Ban, bytes, "{}", &limits())
+}
+
+#[track_caller]
+pub fn assert_rejected(result: Result<Admitted, Findings>, check: &str, words: &[&str]) {
+    let findings = result.expect_err("it was admitted");
+    assert_eq!((findings.0.len(), findings.0[0].check), (1, check), "{findings}");
+    for word in words {
+        assert!(findings.to_string().contains(word), "{findings}\nlacks: {word}");
+    }
 }
 
 /// Parts of a ban policy. Its strings have fixed addresses: name at 16 (5 bytes), version at 32 (1), schema at 48 (1),

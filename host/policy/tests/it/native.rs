@@ -1,7 +1,10 @@
 //! Runs policies without WebAssembly: the same source, linked natively.
 
+use kernel::checks::exchange::{Reply, Request, Seed};
+use kernel::checks::result::{CheckOutcome, Verdict};
 use kernel::policies::decide::{Call, Judgement, Members, Reward, RoundInput, Tariff};
 use kernel::records::review::{BatchContext, Review, ReviewedRecord};
+use pingward_sdk::check::{Check, export as check};
 use pingward_sdk::{BanPolicy, RewardPolicy, SigningPolicy, export, types};
 
 /// The round as an SDK type.
@@ -74,4 +77,37 @@ pub fn review<P: SigningPolicy>(review: &Review<'_>) -> Result<Vec<u16>, String>
     let BatchContext { batch, round, ordered_ms, set_size } = review.context;
     let context = types::Context { batch, round, ordered_ms, set_size };
     export::review::<P>(review.config, &review.records.iter().map(record).collect::<Vec<_>>(), &context)
+}
+
+/// Builds the requests of a check natively.
+pub fn prepare_checks<C: Check>(config: &str, now_ms: u64, seeds: &[Seed]) -> Vec<Request> {
+    let request = |check::types::Request { method, path, headers, body, reply_bytes, reply_end }| Request {
+        method,
+        path,
+        headers,
+        body,
+        reply_bytes,
+        reply_end,
+    };
+    let seeds: Vec<Vec<u8>> = seeds.iter().map(Vec::from).collect();
+    check::prepare::<C>(config, now_ms, &seeds).unwrap().into_iter().map(request).collect()
+}
+
+/// Judges replies natively.
+pub fn judge_replies<C: Check>(config: &str, replies: &[Reply]) -> Vec<Verdict> {
+    let reply = |Reply { seed, status, headers, body, truncated, sent_us, received_us }| check::types::Reply {
+        seed: seed.into(),
+        status,
+        headers,
+        body,
+        truncated,
+        sent_us,
+        received_us,
+    };
+    let verdict = |check::types::Verdict { outcome, reason, value }| Verdict {
+        outcome: CheckOutcome::from_code(outcome).unwrap(),
+        reason,
+        value,
+    };
+    check::judge::<C>(config, replies.iter().cloned().map(reply).collect()).unwrap().into_iter().map(verdict).collect()
 }

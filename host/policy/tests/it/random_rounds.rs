@@ -93,10 +93,16 @@ impl Cluster {
     pub fn columns(&self, observations: &[Observation], description: &Description) -> Members {
         let population = observations.len();
         let extra = description.extra.iter().map(|name| {
-            let seat: u16 = name.split('.').nth(1).unwrap().parse().unwrap();
+            let seat: u16 = name.strip_prefix("observer.").map_or(0, |rest| rest[..1].parse().unwrap());
             let view = |member: &Observation| i64::from(member.views >> (2 * seat) & 3).min(2);
-            let value =
-                |member: &Observation| if name.ends_with("presence") { view(member) } else { member.rtt_us.into() };
+            let value = |member: &Observation| match name.as_str() {
+                "check.result" => member.presence.into(),
+                "check.reason" => member.class.into(),
+                // Values that are close to each other, as block heights are.
+                "check.value" => 1_000 + i64::from(member.views % 24),
+                _ if name.ends_with("presence") => view(member),
+                _ => member.rtt_us.into(),
+            };
             Column { name: name.to_string(), values: observations.iter().map(value).collect() }
         });
         Members {

@@ -7,7 +7,7 @@ use proptest::prelude::*;
 use wit_component::StringEncoding;
 use wit_parser::Resolve;
 
-use crate::guests::{BAN_STRIKES, SIGN_BASIC, WIT, engine, limits};
+use crate::guests::{ALLOCATOR, BAN_STRIKES, SIGN_BASIC, WIT, assert_rejected, engine, limits};
 use crate::native;
 
 /// Parts of a signing policy in WebAssembly text. `describe` is as in `guests`; `review` gets each argument as a
@@ -30,21 +30,7 @@ impl Signer {
             r#"(module
               (memory (export "memory") 2)
               (data (i32.const 16) "guest") (data (i32.const 32) "1") (data (i32.const 48) "s")
-              (global $heap (mut i32) (i32.const 4096))
-              (func $alloc (param $size i32) (result i32)
-                (local $at i32) (local $missing i32)
-                (local.set $at (i32.and (i32.add (global.get $heap) (i32.const 7)) (i32.const -8)))
-                (global.set $heap (i32.add (local.get $at) (local.get $size)))
-                (local.set $missing
-                  (i32.sub (i32.add (i32.shr_u (global.get $heap) (i32.const 16)) (i32.const 1)) (memory.size)))
-                (if (i32.gt_s (local.get $missing) (i32.const 0))
-                  (then (if (i32.eq (memory.grow (local.get $missing)) (i32.const -1)) (then unreachable))))
-                (local.get $at))
-              (func (export "cabi_realloc") (param i32 i32 i32) (param $size i32) (result i32)
-                (call $alloc (local.get $size)))
-              (func $list (param $at i32) (param $pointer i32) (param $length i32)
-                (i32.store (local.get $at) (local.get $pointer))
-                (i32.store offset=4 (local.get $at) (local.get $length)))
+              {ALLOCATOR}
               (func (export "pingward:policy/signing@1.0.0#describe") (param i32 i32) (result i32)
                 (local $out i32)
                 (local.set $out (call $alloc (i32.const 64)))
@@ -87,15 +73,6 @@ fn prepared(config: &str) -> PreparedPolicy {
 fn records<'a>(bodies: &'a [&'a [u8]]) -> (BatchContext, Vec<ReviewedRecord<'a>>) {
     let (context, sample) = review::sample();
     (context, bodies.iter().map(|body| ReviewedRecord { body, ..sample[0] }).collect())
-}
-
-#[track_caller]
-fn assert_rejected(result: Result<Admitted, Findings>, check: &str, words: &[&str]) {
-    let findings = result.expect_err("it was admitted");
-    assert_eq!((findings.0.len(), findings.0[0].check), (1, check), "{findings}");
-    for word in words {
-        assert!(findings.to_string().contains(word), "{findings}\nlacks: {word}");
-    }
 }
 
 #[test]

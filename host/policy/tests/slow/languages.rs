@@ -8,6 +8,7 @@ use policy::{Admitted, BuildError, BuildOptions, Language, build, project};
 use proptest::prelude::*;
 
 use crate::native;
+use crate::random_replies::compare_with_native;
 use crate::random_rounds::{admitted, check_ban_policy, check_reward_policy, rounds};
 
 const COSMOS_WINDOW: &[u8] = include_bytes!("../../../../plugins/prebuilt/cookbook/cosmos-window.wasm");
@@ -91,13 +92,17 @@ fn invalid_configs_are_rejected_with_the_same_message() {
     assert_eq!(message, refusal(Slot::Reward, RIPE_ATLAS, r#"{"credits_per_minute":7}"#));
 }
 
-/// The template in C; `None` if clang is not installed.
 fn template_in_c(slot: Slot) -> Option<Admitted> {
+    build_template_in_c(slot).map(|component| admitted(slot, &component, "{}"))
+}
+
+/// `None` if clang is not installed.
+fn build_template_in_c(slot: Slot) -> Option<Vec<u8>> {
     let folder = tempfile::tempdir().unwrap();
     let dir = folder.path().join("rule");
     project(&dir, "rule", slot, Language::C).unwrap();
     match build(&dir, None, &BuildOptions::default()) {
-        Ok(built) => Some(admitted(slot, &std::fs::read(built.path).unwrap(), "{}")),
+        Ok(built) => Some(std::fs::read(built.path).unwrap()),
         Err(error @ BuildError::NoTool { .. }) => {
             test_support::skip(&format!("the template in C was not compared with the one in Rust: {error}"));
             None
@@ -141,5 +146,13 @@ fn signing_template_in_c_validates_utf8_as_in_rust() {
             let codes = signing.policy.review(&review).result.unwrap();
             assert_eq!(codes, native::review::<my_signing_rule::Rule>(&review).unwrap(), "{bodies:02x?}");
         }
+    }
+}
+
+#[test]
+fn check_template_in_c_matches_rust() {
+    let Some(component) = build_template_in_c(Slot::Check) else { return };
+    for config in ["{}", r#"{"path":"/health","text":"ö1"}"#] {
+        compare_with_native::<my_check::Rule>(&component, config);
     }
 }

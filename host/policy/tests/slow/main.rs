@@ -14,6 +14,8 @@
 mod guests;
 #[path = "../it/native.rs"]
 mod native;
+#[path = "../it/random_replies.rs"]
+mod random_replies;
 #[path = "../it/random_rounds.rs"]
 mod random_rounds;
 
