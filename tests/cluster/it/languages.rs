@@ -101,7 +101,7 @@ fn invalid_source_folder_is_rejected_with_a_hint() {
         fs::write(here.join(file), text.replace(from, to)).unwrap();
     };
     replace_in("c/pingward.toml", "slot = \"ban\"", "slot = \"bann\"");
-    assert_rejected("c", "set `slot` to \"ban\", \"reward\" or \"signing\"");
+    assert_rejected("c", "set `slot` to \"ban\", \"reward\", \"signing\" or \"check\"");
     replace_in("c/pingward.toml", "slot = \"bann\"", "slots = \"ban\"");
     assert_rejected("c", "unknown field `slots`");
     replace_in("c/pingward.toml", "slots", "slot");
@@ -113,7 +113,7 @@ fn invalid_source_folder_is_rejected_with_a_hint() {
     replace_in("js/package.json", "\"slot\": \"ban\"", "\"slots\": \"ban\"");
     assert_rejected("js", "unknown field `slots`");
     replace_in("js/package.json", "\"slots\": \"ban\"", "\"slot\": null");
-    assert_rejected("js", "set `slot` to \"ban\", \"reward\" or \"signing\"");
+    assert_rejected("js", "set `slot` to \"ban\", \"reward\", \"signing\" or \"check\"");
     replace_in("js/package.json", "\"slot\": null", "\"slot\": \"ban\"");
     fs::rename(here.join("js/rule.js"), here.join("js/entry.js")).unwrap();
     assert_rejected("js", "the name entry.js is reserved");

@@ -10,7 +10,8 @@ use commands::options::values::slot;
 use commands::text::{Columns, pluralize};
 use config::builtin;
 use kernel::machine::settings::Settings;
-use kernel::policies::decide::Slot;
+use kernel::policies::decide::{Fault, Slot};
+use serde_json::json;
 
 use super::fault::explain_fault;
 use super::overrides::SettingOverrides;
@@ -20,12 +21,16 @@ use crate::commands::author::component::{create_engine, read_component, read_con
 ///
 /// Each call runs in a new instance, like a call for a round on a super, or for a batch on a validator. The same limits
 /// apply, except the time limit. Times are medians on this machine; fuel is the same on every machine.
+///
+/// For a check, a call builds the requests and judges replies that consist of the letter x. Nothing is sent, and there is
+/// no default policy to compare with.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward policy bench my-ban.wasm --config '{\"limit\":3}'
-  pingward policy bench my-signing.wasm --records 1 --records 512 --bytes 2048")]
+  pingward policy bench my-signing.wasm --records 1 --records 512 --bytes 2048
+  pingward policy bench my-check.wasm --checks 256 --bytes 65536")]
 pub struct Bench {
-    /// The component file
+    /// The component file, or builtin:NAME
     file: PathBuf,
     /// The policy's slot; the default is the slot that the component was built for
     #[arg(long, value_parser = slot)]
@@ -39,7 +44,10 @@ pub struct Bench {
     /// For signing policies: number of records in a batch; repeat for more measurements. The default is 1, 64 and 512
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=512))]
     records: Vec<u32>,
-    /// For signing policies: bytes of each record's body. The default is 1024
+    /// For checks: number of checks in a batch; repeat for more measurements. The default is 1, 16 and 256
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=256))]
+    checks: Vec<u32>,
+    /// For signing policies and checks: bytes of the body of each record or reply. The default is 1024
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(0..=65_536))]
     bytes: Option<u32>,
     #[command(flatten)]
@@ -58,18 +66,7 @@ impl Bench {
             None => slot_of(&engine, &bytes, &self.file)?,
         };
         let location = self.file.display().to_string();
-        let decides_rounds = slot != Slot::Signing;
-        if decides_rounds && !(self.records.is_empty() && self.bytes.is_none()) {
-            let message = format!("--records and --bytes are for signing policies, but this is a {slot} policy");
-            return Err(Failure::usage(message, "set the number of members with --members"));
-        }
-        if !decides_rounds && !self.members.is_empty() {
-            let message = "--members is for policies that decide rounds, but this is a signing policy";
-            return Err(Failure::usage(
-                message,
-                "set the batch size with --records, and the size of bodies with --bytes",
-            ));
-        }
+        let (unit, sizes) = self.sizes(slot)?;
         // The usual deadline would stop a slow policy, but only a call that finishes can be measured.
         let settings = self.under.settings()?;
         let limits = kernel::policies::decide::LimitSettings { deadline_ms: 60_000, ..settings.policy_limits() };
@@ -81,69 +78,92 @@ impl Bench {
         };
         let admitted = admit(&bytes, &config)?;
         let builtin = builtin::for_slot(slot);
-        let baseline = admit(builtin.component, builtin.config)?;
-        let headings = if decides_rounds {
-            ["members", "ms/call", "ns/member", "fuel/member"]
-        } else {
-            ["records", "ms/call", "ns/record", "fuel/record"]
-        };
-        let mut columns = Columns::new(&[headings.as_slice(), &[builtin.name, "ratio"]].concat());
-        let names = if decides_rounds {
-            ["members", "ns_per_member", "fuel_per_member"]
-        } else {
-            ["records", "ns_per_record", "fuel_per_record"]
-        };
+        let baseline = builtin.map(|builtin| admit(builtin.component, builtin.config)).transpose()?;
+        let units = format!("{unit}s");
+        let (ns_heading, fuel_heading) = (format!("ns/{unit}"), format!("fuel/{unit}"));
+        let mut headings = vec![units.as_str(), "ms/call", &ns_heading, &fuel_heading];
+        headings.extend(builtin.iter().flat_map(|builtin| [builtin.name, "ratio"]));
+        let mut columns = Columns::new(&headings);
+        let (ns, fuel) = (format!("ns_per_{unit}"), format!("fuel_per_{unit}"));
+        let body_bytes = self.bytes.unwrap_or(BENCH_BYTES) as usize;
         let mut measurements = Vec::new();
-        let (named, default_sizes) =
-            if decides_rounds { (&self.members, BENCH_MEMBERS) } else { (&self.records, BENCH_RECORDS) };
-        let sizes = if named.is_empty() { default_sizes.as_slice() } else { named.as_slice() };
-        for population in sizes.iter().copied() {
-            let measure = |admitted: &policy::Admitted, config: &str| {
-                if !decides_rounds {
-                    let batch = (population, self.bytes.unwrap_or(BENCH_BYTES) as usize);
-                    let measured = policy::measure_review(&admitted.policy, config, batch, BENCH_TIME);
-                    return measured.map_err(|fault| {
-                        let records = pluralize(&population, "record", "records");
-                        Failure::plain(format!("with {records}: {fault}")).at(location.clone())
-                    });
+        for size in sizes.iter().copied() {
+            let count = pluralize(&size, unit, &units);
+            let failure = |fault: &Fault| Failure::plain(format!("with {count}: {fault}")).at(location.clone());
+            let measure = |policy: &policy::PreparedPolicy, config: &str| match slot {
+                Slot::Signing => policy::measure_review(policy, config, (size, body_bytes), BENCH_TIME)
+                    .map_err(|fault| failure(&fault)),
+                Slot::Check => policy::measure_check(policy, config, (size, &vec![b'x'; body_bytes]), BENCH_TIME)
+                    .map_err(|fault| failure(&fault)),
+                Slot::Reward | Slot::Ban => {
+                    policy::measure(policy, slot, config, size, BENCH_TIME).map_err(|mut failing| {
+                        failing.inputs.settings = Settings { deadline_ms: limits.deadline_ms, ..settings.clone() };
+                        let printed = self
+                            .output
+                            .explain(&format!("FAULT with {count}\n"))
+                            .and_then(|()| explain_fault(&engine, &bytes, &self.file, &failing, self.output));
+                        printed.err().map_or_else(|| failure(&failing.fault), |error| error.at(location.clone()))
+                    })
                 }
-                policy::measure(&admitted.policy, slot, config, population, BENCH_TIME).map_err(|mut failing| {
-                    failing.inputs.settings = Settings { deadline_ms: limits.deadline_ms, ..settings.clone() };
-                    let members = pluralize(&population, "member", "members");
-                    let printed = self
-                        .output
-                        .explain(&format!("FAULT with {members}\n"))
-                        .and_then(|()| explain_fault(&engine, &bytes, &self.file, &failing, self.output));
-                    let fault = Failure::plain(format!("with {members}: {}", failing.fault));
-                    printed.err().unwrap_or(fault).at(location.clone())
-                })
             };
-            let (own, baseline) = (measure(&admitted, &config)?, measure(&baseline, builtin.config)?);
-            let [size, ns, fuel] = names;
-            measurements.push(serde_json::json!({
-                size: population,
+            let own = measure(&admitted.policy, &config)?;
+            let baseline =
+                baseline.as_ref().zip(builtin).map(|(admitted, builtin)| measure(&admitted.policy, builtin.config));
+            let baseline = baseline.transpose()?;
+            measurements.push(json!({
+                &units: size,
                 "call_ms": own.call.as_secs_f64() * 1_000.0,
-                ns: own.ns_per_member(),
-                fuel: own.fuel_per_member(),
-                "default_policy": { ns: baseline.ns_per_member(), fuel: baseline.fuel_per_member() },
+                &ns: own.ns_per_member(),
+                &fuel: own.fuel_per_member(),
+                "default_policy": baseline.map(|it| json!({ &ns: it.ns_per_member(), &fuel: it.fuel_per_member() })),
             }));
-            columns.row([
-                population.to_string(),
+            let mut row = vec![
+                size.to_string(),
                 format!("{:.3}", own.call.as_secs_f64() * 1_000.0),
                 own.ns_per_member().to_string(),
                 own.fuel_per_member().to_string(),
-                format!("{} ns", baseline.ns_per_member()),
-                format!("{:.2}", own.call.as_secs_f64() / baseline.call.as_secs_f64()),
-            ]);
+            ];
+            if let Some(baseline) = baseline {
+                row.push(format!("{} ns", baseline.ns_per_member()));
+                row.push(format!("{:.2}", own.call.as_secs_f64() / baseline.call.as_secs_f64()));
+            }
+            columns.row(row);
         }
-        let answer = serde_json::json!({
-            "slot": slot.name(), "default_policy": builtin.name, "measurements": measurements,
-        });
+        let default_policy = builtin.map(|builtin| builtin.name);
+        let answer = json!({ "slot": slot.name(), "default_policy": default_policy, "measurements": measurements });
         self.output.print(&answer, |_| columns.text("nothing was measured"))
+    }
+
+    /// What a call of the slot counts, and the counts to measure. Rejects the options of other slots.
+    fn sizes(&self, slot: Slot) -> Result<(&'static str, &[u32]), Failure> {
+        let (unit, named, defaults, hint) = match slot {
+            Slot::Reward | Slot::Ban => {
+                ("member", &self.members, &BENCH_MEMBERS, "set the number of members with --members")
+            }
+            Slot::Signing => {
+                let hint = "set the batch size with --records, and the size of bodies with --bytes";
+                ("record", &self.records, &BENCH_RECORDS, hint)
+            }
+            Slot::Check => {
+                let hint = "set the batch size with --checks, and the size of replies with --bytes";
+                ("check", &self.checks, &BENCH_CHECKS, hint)
+            }
+        };
+        let decides_rounds = Slot::OF_ROUNDS.contains(&slot);
+        let misplaced = [
+            (!self.members.is_empty() && !decides_rounds, "--members is for policies that decide rounds"),
+            (!self.records.is_empty() && slot != Slot::Signing, "--records is for signing policies"),
+            (!self.checks.is_empty() && slot != Slot::Check, "--checks is for checks"),
+            (self.bytes.is_some() && decides_rounds, "--bytes is for signing policies and checks"),
+        ];
+        match misplaced.into_iter().find(|(is_misplaced, _)| *is_misplaced) {
+            Some((_, message)) => Err(Failure::usage(format!("{message}, but this is a {slot} policy"), hint)),
+            None => Ok((unit, if named.is_empty() { defaults } else { named.as_slice() })),
+        }
     }
 }
 
-/// Duration of the measurement for each number of members or records.
+/// Duration of the measurement for each number of members, records or checks.
 const BENCH_TIME: Duration = Duration::from_millis(500);
 
 /// Default numbers of members.
@@ -152,5 +172,8 @@ const BENCH_MEMBERS: [u32; 3] = [100, 10_000, 100_000];
 /// Default numbers of records in a batch.
 const BENCH_RECORDS: [u32; 3] = [1, 64, 512];
 
-/// Default bytes of a record's body.
+/// Default numbers of checks in a batch.
+const BENCH_CHECKS: [u32; 3] = [1, 16, 256];
+
+/// Default bytes of the body of a record or reply.
 const BENCH_BYTES: u32 = 1_024;

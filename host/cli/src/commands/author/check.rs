@@ -6,25 +6,27 @@ use clap::Args;
 use commands::failure::Failure;
 use commands::options::output::OutputOptions;
 use commands::options::values::slot;
-use commands::text::{NONE, pairs};
+use commands::text::pairs;
 use config::{Component, PolicySource, builtin};
 use kernel::machine::settings::Settings;
 use kernel::policies::decide::Slot;
 use policy::FailedCall;
 
 use super::fault::explain_fault;
-use super::inspect::{description_json, join_or_none, memory_text};
+use super::inspect::{description_json, join_or_none, memory_text, reasons_text};
 use super::overrides::SettingOverrides;
 use crate::commands::author::component::{create_engine, read_component, read_config, rejected, slot_of};
 
 /// Check whether nodes would accept a component: prints `ok` and the digests, or each problem with a fix
+///
+/// This command sends nothing. To try a check on a real service, run `pingward check URL --component FILE`.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward policy check my-ban.wasm
   pingward policy check my-ban.wasm --config '{\"ban\":5}'
   pingward policy check my-ban.wasm --slot ban --config config.json")]
 pub struct Check {
-    /// The component file
+    /// The component file, or builtin:NAME
     file: PathBuf,
     /// The policy's slot; the default is the slot that the component was built for
     #[arg(long, value_parser = slot)]
@@ -71,15 +73,14 @@ impl Check {
                     ("config", config),
                     ("config digest", admitted.config_digest.to_string()),
                 ];
-                if slot == Slot::Signing {
-                    // The reasons that authors of refused records see.
-                    let reasons = description.reasons.join("; ");
-                    rows.push(("reasons", if reasons.is_empty() { NONE.into() } else { reasons }));
-                } else {
+                if Slot::OF_ROUNDS.contains(&slot) {
                     rows.extend([
                         ("memory", memory_text(description)),
                         ("extra columns", join_or_none(&description.extra)),
                     ]);
+                } else {
+                    rows.extend(description.transport.map(|transport| ("transport", transport.name().into())));
+                    rows.push(("reasons", reasons_text(description)));
                 }
                 self.output.print(&answer, |_| format!("ok\n{}", pairs(&rows)))
             }

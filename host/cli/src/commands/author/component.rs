@@ -5,7 +5,7 @@ use std::path::Path;
 
 use commands::failure::Failure;
 use commands::files::{read_failure, read_text};
-use config::{input, json};
+use config::{builtin, input, json};
 use kernel::base::limits::COMPONENT_BYTES;
 use kernel::machine::settings::Settings;
 use kernel::policies::decide::Slot;
@@ -31,12 +31,19 @@ pub fn slot_of(engine: &policy::Engine, bytes: &[u8], file: &Path) -> Result<Slo
     let inspected = policy::inspect(engine, bytes, "{}", &limits)
         .map_err(|findings| rejected("nodes would reject this component", &findings).at(location.clone()))?;
     inspected.slot.ok_or_else(|| {
-        let hint = "export the world `reward-policy`, `ban-policy` or `signing-policy` of wit/policy.wit; `pingward policy inspect` shows the exports";
+        let hint = "export the world `reward-policy`, `ban-policy` or `signing-policy` of wit/policy.wit, or `check-policy` of wit/check/check.wit; `pingward policy inspect` shows the exports";
         Failure::new("nodes would reject this component: it exports no policy world", hint).at(location)
     })
 }
 
+/// Reads a component file, or returns the builtin that `builtin:NAME` names.
 pub fn read_component(file: &Path) -> Result<Vec<u8>, Failure> {
+    if let Some(name) = file.to_str().and_then(|text| text.strip_prefix("builtin:")) {
+        return builtin::find(name).map(|builtin| builtin.component.to_vec()).ok_or_else(|| {
+            let names = builtin::ALL.map(|builtin| format!("builtin:{}", builtin.name)).join(", ");
+            Failure::new("there is no such builtin", format!("use one of {names}")).at(file.display().to_string())
+        });
+    }
     input::read_bytes(file, COMPONENT_BYTES as u64).map_err(|error| {
         let hint = if input::is_too_large(&error) {
             "build it in release mode without debug information, as `pingward policy build` does; Python interpreters \
@@ -73,6 +80,12 @@ mod tests {
     #[test]
     fn an_endless_component_is_rejected() {
         assert_eq!(read_component(Path::new("/dev/zero")).unwrap_err().message, "the file has more than 4194304 bytes");
+    }
+
+    #[test]
+    fn a_builtin_is_read_by_its_name() {
+        assert_eq!(read_component(Path::new("builtin:ban-strikes")).unwrap(), builtin::BAN.component);
+        assert!(read_component(Path::new("builtin:http")).unwrap_err().hint.unwrap().contains("builtin:check-http"));
     }
 
     #[test]

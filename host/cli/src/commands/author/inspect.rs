@@ -6,8 +6,9 @@ use clap::Args;
 use commands::failure::Failure;
 use commands::options::output::OutputOptions;
 use commands::text::{NONE, pairs, pluralize};
+use kernel::checks::exchange::Transport;
 use kernel::machine::settings::Settings;
-use kernel::policies::decide::Slot;
+use kernel::policies::decide::{Description, Slot};
 use serde_json::Value;
 
 use crate::commands::author::component::{create_engine, read_component, read_config, rejected};
@@ -17,7 +18,7 @@ use crate::commands::author::component::{create_engine, read_component, read_con
 #[command(after_help = "Example:
   pingward policy inspect my-ban.wasm")]
 pub struct Inspect {
-    /// The component file
+    /// The component file, or builtin:NAME
     file: PathBuf,
     /// The policy's config, which its description may depend on: JSON, or a file with JSON
     #[arg(long, value_name = "JSON|FILE", default_value = "{}")]
@@ -60,7 +61,7 @@ fn inspection_json(inspection: &policy::Inspection) -> Value {
 }
 
 /// A policy's description of itself, with the names of the API's fields.
-pub fn description_json(description: &kernel::policies::decide::Description) -> Value {
+pub fn description_json(description: &Description) -> Value {
     serde_json::json!({
         "name": description.name,
         "version": description.version,
@@ -68,6 +69,7 @@ pub fn description_json(description: &kernel::policies::decide::Description) -> 
         "memory_schema": description.memory_schema,
         "reasons": description.reasons,
         "extra": description.extra,
+        "transport": description.transport.map(Transport::name),
     })
 }
 
@@ -87,6 +89,11 @@ fn inspection_text(inspection: &policy::Inspection) -> String {
         ("revision", known(&inspection.revision)),
     ];
     match &inspection.describe_result {
+        Ok(description @ Description { transport: Some(transport), .. }) => rows.extend([
+            ("describes as", format!("{} {}", description.name, description.version)),
+            ("transport", transport.name().into()),
+            ("reasons", reasons_text(description)),
+        ]),
         Ok(description) => rows.extend([
             ("describes as", format!("{} {}", description.name, description.version)),
             ("memory", memory_text(description)),
@@ -102,7 +109,12 @@ pub fn join_or_none(texts: &[String]) -> String {
     if texts.is_empty() { NONE.into() } else { texts.join(", ") }
 }
 
-pub fn memory_text(description: &kernel::policies::decide::Description) -> String {
+/// The reasons with semicolons between them, because their texts may contain commas.
+pub fn reasons_text(description: &Description) -> String {
+    if description.reasons.is_empty() { NONE.into() } else { description.reasons.join("; ") }
+}
+
+pub fn memory_text(description: &Description) -> String {
     format!(
         "{} per member, schema `{}`",
         pluralize(&description.memory_bytes, "byte", "bytes"),

@@ -17,7 +17,8 @@ use kernel::policies::decide::Slot;
 #[command(after_help = "Examples:
   pingward policy new my-ban-rule --slot ban
   pingward policy new rules/tempo --slot reward --lang c
-  pingward policy new rules/letters --slot signing")]
+  pingward policy new rules/letters --slot signing
+  pingward policy new my-check --slot check --lang js")]
 pub struct New {
     /// The project's folder; its last part is the policy's name
     name: PathBuf,

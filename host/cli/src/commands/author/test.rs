@@ -22,16 +22,17 @@ use crate::commands::author::component::{create_engine, read_component, read_con
 /// Run a policy's test cases, and show where its decisions differ from the expected ones
 ///
 /// Each case is a small cluster whose rounds are settled like real ones, with guardrails and probation. For a signing
-/// policy, each case is a batch of records, which is reviewed as on a validator. Cases are TOML: `policy new` writes
-/// examples, and `pingward policy capture` writes a recorded round as a case. If the policy fails unexpectedly, the
-/// fewest members that cause the fault are shown, and written as a case beside the component.
+/// policy, each case is a batch of records, which is reviewed as on a validator. For a check, each case lists
+/// replies of services, and nothing is sent. Cases are TOML: `policy new` writes examples, and `pingward policy capture`
+/// writes a recorded round as a case. If a reward or ban policy fails unexpectedly, the fewest members that cause the
+/// fault are shown, and written as a case beside the component.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward policy test my-ban-rule/my-ban-rule.wasm
   pingward policy test my-ban.wasm --cases cases.toml
   pingward policy test my-ban.wasm --cases ban-round-812.toml --config '{\"ban\":5}'")]
 pub struct Test {
-    /// The component file
+    /// The component file, or builtin:NAME
     file: PathBuf,
     /// The file with the cases; the default is cases.toml beside the component
     #[arg(long, value_name = "FILE")]
