@@ -18,17 +18,22 @@ pub async fn is_own_address(address: &PeerAddress, node: NodeId, grpc: SocketAdd
     if !grpc.ip().is_unspecified() {
         return resolved.iter().any(|to| to.ip() == grpc.ip());
     }
-    let interfaces: Vec<IpAddr> = match if_addrs::get_if_addrs() {
-        Ok(interfaces) => interfaces.iter().map(if_addrs::Interface::ip).collect(),
-        Err(error) => {
-            tracing::warn!(
-                %error,
-                "cannot read the addresses of this machine; name this super with its key in cluster.supers"
-            );
-            Vec::new()
-        }
-    };
+    let interfaces = interface_ips().unwrap_or_else(|error| {
+        tracing::warn!(
+            %error,
+            "cannot read the addresses of this machine; name this super with its key in cluster.supers"
+        );
+        Vec::new()
+    });
     resolved.iter().any(|to| is_local_ip(to.ip(), &interfaces))
+}
+
+/// The addresses of this machine's interfaces.
+///
+/// # Errors
+/// When the system does not list them.
+pub fn interface_ips() -> std::io::Result<Vec<IpAddr>> {
+    Ok(if_addrs::get_if_addrs()?.iter().map(if_addrs::Interface::ip).collect())
 }
 
 /// The IPv4 address of this machine, if it has exactly one that other machines can use.

@@ -115,7 +115,18 @@ impl Base {
 
     /// The limits of the gRPC listener. They leave enough open files for REST.
     pub fn grpc_limits(&self) -> Limits {
-        Limits::GRPC.capped_to(self.descriptors, Limits::HTTP.connections.min(self.descriptors as usize / 8))
+        Limits::GRPC.capped_to(self.descriptors, self.rest_descriptors())
+    }
+
+    /// The open files that remain for connections with nodes and their services.
+    pub fn peer_descriptors(&self) -> usize {
+        Limits { connections: usize::MAX, ..Limits::GRPC }
+            .capped_to(self.descriptors, self.rest_descriptors())
+            .connections
+    }
+
+    fn rest_descriptors(&self) -> usize {
+        Limits::HTTP.connections.min(self.descriptors as usize / 8)
     }
 
     pub(crate) fn start_rest_listener(&self, rest: TcpListener) {

@@ -19,6 +19,8 @@ use raft::Member;
 use tokio_util::sync::CancellationToken;
 use wire::statements::AuditReport;
 
+use crate::checks::Checker;
+use crate::checks::health::{CheckHealth, CheckWatch};
 use crate::clock_alerts::TimeHealth;
 use crate::group::Group;
 use crate::records::hub::Hub;
@@ -42,6 +44,7 @@ pub struct Alerts {
     group: Group,
     hub: Hub,
     audit_reports: AuditReports,
+    checker: Checker,
     /// Number of supers whose state differs from the majority. Only the leader measures it.
     diverged: Gauge,
     state: Arc<Mutex<AlertState>>,
@@ -51,6 +54,7 @@ struct AlertState {
     /// The last settled round, and when this super first saw it.
     settled: (RoundId, Instant),
     firing: AlertTracker,
+    checks: CheckWatch,
 }
 
 /// The cluster's condition at one moment, as one super knows it.
@@ -93,14 +97,26 @@ pub struct Health {
     pub is_disputed: bool,
     /// Whether this super is excluded, because its state differs from that of the majority.
     pub has_wrong_state: bool,
+    pub checks: CheckHealth,
 }
 
 impl Alerts {
     /// Starts without alerts.
     #[must_use]
-    pub fn new(node: NodeId, group: Group, hub: Hub, audit_reports: AuditReports, diverged: Gauge) -> Self {
-        let state = AlertState { settled: (RoundId(0), Instant::now()), firing: AlertTracker::default() };
-        Self { node, group, hub, audit_reports, diverged, state: Arc::new(Mutex::new(state)) }
+    pub fn new(
+        node: NodeId,
+        group: Group,
+        hub: Hub,
+        audit_reports: AuditReports,
+        checker: Checker,
+        diverged: Gauge,
+    ) -> Self {
+        let state = AlertState {
+            settled: (RoundId(0), Instant::now()),
+            firing: AlertTracker::default(),
+            checks: CheckWatch::default(),
+        };
+        Self { node, group, hub, audit_reports, checker, diverged, state: Arc::new(Mutex::new(state)) }
     }
 
     /// The open alerts, ordered by kind.
@@ -136,6 +152,7 @@ impl Alerts {
                 suspect_rounds: decisions::suspect_rounds(state),
                 unready_policies: decisions::unready_policies(state, self.node),
                 failing_policies: decisions::failing_policies(state),
+                checks: self.lock().checks.update(state, self.checker.latest().as_deref()),
                 ..Health::default()
             }
         });
@@ -284,6 +301,7 @@ impl Health {
             all.push(alert.about(slot));
         }
         all.extend(self.decision_alerts());
+        all.extend(self.checks.alerts.iter().cloned());
         all
     }
 }

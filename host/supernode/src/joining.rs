@@ -1,4 +1,5 @@
-//! The setup service of a super: it describes the cluster, calls nodes back, and admits supers and validators.
+//! The setup service of a super: it describes the cluster, calls nodes back, checks their services on request, and
+//! admits supers and validators.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -19,6 +20,7 @@ use tokio::time::timeout;
 use tonic::{Request, Response, Status};
 use wire::pb;
 
+use crate::checks::trial::Trials;
 use crate::group::{Group, SuperConnector};
 
 /// Any key can ask for a call back, so their number at a time is limited.
@@ -54,18 +56,18 @@ impl ListedNodes {
 }
 
 /// Implements the gRPC service.
-#[derive(Debug)]
 pub struct SetupService {
     group: Group,
     connector: SuperConnector,
     listed: ListedNodes,
     calls_back: Semaphore,
+    trials: Trials,
 }
 
 /// Creates the service.
 #[must_use]
-pub fn server(group: Group, connector: SuperConnector, listed: ListedNodes) -> SetupServer {
-    SetupServer::new(SetupService { group, connector, listed, calls_back: Semaphore::new(CALLS_BACK) })
+pub fn server(group: Group, connector: SuperConnector, listed: ListedNodes, trials: Trials) -> SetupServer {
+    SetupServer::new(SetupService { group, connector, listed, calls_back: Semaphore::new(CALLS_BACK), trials })
         .max_decoding_message_size(REQUEST_BYTES)
 }
 
@@ -73,6 +75,7 @@ wire::service! {
     impl pb::setup_server::Setup => SetupService {
         fn describe(pb::DescribeRequest) -> pb::DescribeAnswer;
         fn admit(pb::AdmitRequest) -> pb::AdmitAnswer;
+        fn check_service(pb::CheckServiceRequest) -> pb::CheckServiceAnswer;
     }
 }
 
@@ -100,6 +103,14 @@ impl SetupService {
             supers: state.meta.seats.iter().map(|row| format!("{}@{}", row.holder.node, row.holder.address)).collect(),
             ..answer
         })))
+    }
+
+    async fn check_service(
+        &self,
+        request: Request<pb::CheckServiceRequest>,
+    ) -> Result<Response<pb::CheckServiceAnswer>, Status> {
+        let (node, from) = caller(&request)?;
+        self.trials.answer(node, from.ip(), request.into_inner()).await.map(Response::new)
     }
 
     async fn admit(&self, request: Request<pb::AdmitRequest>) -> Result<Response<pb::AdmitAnswer>, Status> {

@@ -4,6 +4,7 @@
 //!
 //! - The [`group`] is the replicated state, and the only way to change it.
 //! - [`grpc`] receives the followers' streams, and passes their messages through the [`mailbox`] to the [`rounds`].
+//! - The [`checks`] of the members' services run beside the pings of each round.
 //! - The [`policy_manager`] compiles policies, and proposes new ones. A [`shadow`] tries one without effect.
 //! - [`records`] and [`statements`] are the super's side of the work of validators.
 //! - The [`routes`] of the REST API read all of these through [`SuperPart`]. [`explain`], [`early_warnings`] and
@@ -23,6 +24,7 @@
 #![forbid(unsafe_code)]
 
 pub mod alerts;
+pub mod checks;
 pub mod clock_alerts;
 pub mod connected_followers;
 pub mod early_warnings;

@@ -15,6 +15,7 @@ use prometheus_client::metrics::histogram::Histogram;
 use rest::metrics::{Label, Series, seconds};
 
 use crate::alerts::Health;
+use crate::checks::metrics::CheckMetrics;
 
 /// The result of a ping, or of a message from a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -50,7 +51,7 @@ impl PingOutcome {
 }
 
 /// Two labels with their values.
-type TwoLabels = [(&'static str, &'static str); 2];
+pub(crate) type TwoLabels = [(&'static str, &'static str); 2];
 
 /// Two labels, `node` and `name`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
@@ -74,6 +75,7 @@ pub struct SuperMetrics {
     pub loop_lag_ms: Gauge,
     /// Supers whose state differs from that of the majority, as last seen by the leader.
     pub diverged: Gauge,
+    pub checks: CheckMetrics,
 
     /// Rounds settled since the start of this process.
     pub rounds: Counter,
@@ -120,6 +122,7 @@ impl SuperMetrics {
             refusals: Family::default(),
             loop_lag_ms: Gauge::default(),
             diverged: Gauge::default(),
+            checks: CheckMetrics::default(),
             rounds: Counter::default(),
             round_members: Family::default(),
             suspect_rounds: Family::default(),
@@ -152,7 +155,7 @@ impl SuperMetrics {
             self.standing_changes.get_or_create(&[("to", standing.name())]).inc_by(0);
         }
         // Validators run the signing policy, so a super counts no faults for it.
-        for slot in [Slot::Reward, Slot::Ban] {
+        for slot in [Slot::Reward, Slot::Ban, Slot::Check] {
             for kind in FaultKind::ALL {
                 self.policy_faults.get_or_create(&[("slot", slot.name()), ("kind", kind.name())]).inc_by(0);
             }
@@ -237,6 +240,7 @@ impl SuperMetrics {
         series.add("loop_lag_ms", "Longest delay of the ping loop in the last round, ms", self.loop_lag_ms.clone());
         let lag = ConstGauge::new(self.loop_lag_ms.get() as f64 / 1_000.0);
         series.add_seconds("loop_lag", "Longest delay of the ping loop in the last round", lag);
+        self.checks.add_to(series);
         series.add("rounds", "Rounds settled since the start of this process", self.rounds.clone());
         series.add("round_members", "Members by presence in the last settled round", self.round_members.clone());
         series.add("suspect_rounds", "Suspect rounds by cause", self.suspect_rounds.clone());
@@ -397,10 +401,11 @@ impl Health {
         series.add_seconds("clock_offset", help, offset);
         series.add_seconds("round_interval", "Length of a round", ConstGauge::new(self.interval.as_secs_f64()));
         let held = Family::<Label, Gauge>::default();
-        for slot in Slot::ALL {
+        for slot in Slot::ALL.into_iter().filter(|slot| *slot != Slot::Check) {
             held.get_or_create(&[("slot", slot.name())]).set(self.held_slots.contains(&slot).into());
         }
         series.add("moves_held", "1 while suspensions or bans by a slot's policy wait for an operator", held);
+        self.checks.add_to(series);
         // Validators report only to the leader, so the reports on another super are outdated.
         if self.leads {
             self.add_statement_problems(series);
@@ -419,7 +424,7 @@ impl Health {
     }
 }
 
-fn gauge_value(count: u64) -> i64 {
+pub(crate) fn gauge_value(count: u64) -> i64 {
     i64::try_from(count).unwrap_or(i64::MAX)
 }
 

@@ -9,6 +9,7 @@ use store::Store;
 use tokio::sync::watch;
 
 use crate::alerts::Alerts;
+use crate::checks::Checker;
 use crate::connected_followers::ConnectedFollowers;
 use crate::early_warnings::LatestWarnings;
 use crate::group::Group;
@@ -17,6 +18,7 @@ use crate::metrics::SuperMetrics;
 use crate::policy_manager::PolicyManager;
 use crate::records::hub::Hub;
 use crate::rounds::main_loop::PingOrder;
+use crate::routes::pool::PoolCache;
 use crate::routes::queue_order::QueueOrders;
 use crate::shadow::Shadows;
 use crate::statements::AuditReports;
@@ -39,6 +41,8 @@ pub struct SuperPart {
     pub order: watch::Receiver<PingOrder>,
     /// Compiles policies, and proposes new ones to the group.
     pub policies: PolicyManager,
+    /// Checks the members' services, and has the latest results.
+    pub checks: Checker,
     /// The results of shadow policies.
     pub shadows: Shadows,
     /// The early warnings of the last settled round.
@@ -56,6 +60,7 @@ pub struct SuperPart {
     /// Whether all state is lost at a restart. Acknowledged changes are then not durable.
     pub in_memory: bool,
     pub metrics: Arc<SuperMetrics>,
+    pub pool: PoolCache,
     pub queue_orders: QueueOrders,
     pub statement_trees: StatementTrees,
 }

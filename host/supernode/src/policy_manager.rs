@@ -267,6 +267,11 @@ impl PolicyManager {
         config: &str,
         by: AuthMethod,
     ) -> Result<Result<Staged, Findings>, PolicyError> {
+        // A super of an earlier release could not decode a command that names a newer slot.
+        if !self.inner.group.read(|state| state.has_level(slot.level())) {
+            let what = format!("the slot {slot}: it needs feature level {}; upgrade all supers first", slot.level());
+            return Err(PolicyError::Rejected { step: "staging", reject: Rejection::Malformed { what } });
+        }
         let limits = self.inner.group.read(|state| state.meta.settings.policy_limits());
         let admitted = match self.admit(slot, Arc::clone(&bytes), config.to_string(), limits).await? {
             Ok(admitted) => admitted,

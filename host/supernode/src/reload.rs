@@ -35,6 +35,9 @@ impl SuperPart {
 
     async fn reload_and_log(&self, config: &Config, is_watched: bool) -> Reloaded {
         self.listed.set(config);
+        if self.checks.configure(config) {
+            tracing::info!("the networks or ports of checks changed; they apply from the next round");
+        }
         let is_in_group = self.group.members().is_ok_and(|members| members.len() > 1);
         let reloaded = if is_watched && is_in_group {
             self.policies.apply_file_edits(config).await

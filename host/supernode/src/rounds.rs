@@ -8,4 +8,5 @@ mod hello;
 pub mod leader;
 pub mod main_loop;
 pub mod peers;
+mod services;
 mod walks;

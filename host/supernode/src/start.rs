@@ -32,6 +32,8 @@ use store::{StatementLimits, Store, StoreError};
 use tokio::sync::{mpsc, watch};
 
 use crate::alerts::Alerts;
+use crate::checks::trial::Trials;
+use crate::checks::{self, Checker, CheckerParts};
 use crate::connected_followers::ConnectedFollowers;
 use crate::group::{self, Disks, Group, GroupSetup, StartError, SuperConnector};
 use crate::grpc::stream::AttachService;
@@ -44,6 +46,7 @@ use crate::records::hub::Hub;
 use crate::records::ordering::RecordOrderer;
 use crate::rounds::main_loop::{PingOrder, Supernode, SupernodeParts};
 use crate::rounds::peers::Peers;
+use crate::routes::pool::PoolCache;
 use crate::routes::queue_order::QueueOrders;
 use crate::shadow::{self, Shadows};
 use crate::start::addresses::{ClusterMarker, SuperAddresses};
@@ -123,6 +126,14 @@ async fn start_super(base: Base, options: SuperOptions) -> anyhow::Result<Node> 
     let cache = base.has_folder.then(|| compiler::cache(&config.data_dir, &base.key));
     let policies = PolicyManager::new(group.clone(), node, compiler::engine(options.compiler, cache)?);
     let streams = ConnectedFollowers::default();
+    let checker = Checker::new(CheckerParts {
+        group: group.clone(),
+        policies: policies.clone(),
+        streams: streams.clone(),
+        engine: checks::Engine::new(metrics.checks.in_flight.clone()),
+        descriptors: base.peer_descriptors(),
+    });
+    checker.configure(config);
     let info = announce::own_info(config.role, &config.name, base.rest_address);
     let announced = AnnouncedNodes::of_super(node, info.clone());
     let (order_sender, order) = watch::channel(PingOrder::default());
@@ -131,7 +142,8 @@ async fn start_super(base: Base, options: SuperOptions) -> anyhow::Result<Node> 
     let (warnings_sender, warnings) = watch::channel(Arc::default());
     let hub = Hub::new(group.clone(), node);
     let audit_reports = statements::AuditReports::default();
-    let alerts = Alerts::new(node, group.clone(), hub.clone(), audit_reports.clone(), metrics.diverged.clone());
+    let alerts =
+        Alerts::new(node, group.clone(), hub.clone(), audit_reports.clone(), checker.clone(), metrics.diverged.clone());
     let statements =
         statements::service::server(group.clone(), Arc::clone(&store), audit_reports.clone(), base.tasks.draining());
     let shadow_runner = Box::new(shadow::ShadowRunner {
@@ -150,6 +162,7 @@ async fn start_super(base: Base, options: SuperOptions) -> anyhow::Result<Node> 
         announced: announced.clone(),
         order,
         policies: policies.clone(),
+        checks: checker.clone(),
         shadows,
         warnings: warnings.clone(),
         public_inputs: config.public_inputs,
@@ -161,6 +174,7 @@ async fn start_super(base: Base, options: SuperOptions) -> anyhow::Result<Node> 
         in_memory,
         node,
         metrics: Arc::clone(&metrics),
+        pool: PoolCache::default(),
         queue_orders: QueueOrders::default(),
         statement_trees: StatementTrees::default(),
     });
@@ -198,7 +212,8 @@ async fn start_super(base: Base, options: SuperOptions) -> anyhow::Result<Node> 
     base.tasks.spawn("validators", validators);
     let records = grpc::records::server(record_orderer, hub, group.clone(), Arc::new(base.key.clone()), announced);
     let clock = group.clone();
-    let setup = setup::server(group.clone(), connector.clone(), listed);
+    let setup =
+        setup::server(group.clone(), connector.clone(), listed, Trials::new(checker.clone(), config.name.clone()));
     let services = Services {
         followers: AttachService::new(mailbox_tx),
         nodes: NodeServices::default().with(records).with(statements).with(setup).with_time(move || clock.now_ms()),
@@ -242,6 +257,7 @@ async fn start_super(base: Base, options: SuperOptions) -> anyhow::Result<Node> 
         group: group.clone(),
         peers: Peers::new(group.clone(), Arc::new(connector)),
         policies: policies.clone(),
+        checker,
         streams,
         order: order_sender,
         warnings,
@@ -481,6 +497,7 @@ fn log_start(config: &Config, part: &SuperPart, grpc: SocketAddr, rest: SocketAd
         });
         match active {
             Some((policy, name, config)) => tracing::info!(slot = slot.name(), %policy, name, config, "policy active"),
+            None if slot == Slot::Check => {}
             None => tracing::warn!(slot = slot.name(), "no active policy; the slot is neutral"),
         }
     }

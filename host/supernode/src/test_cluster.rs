@@ -144,7 +144,8 @@ impl TestCluster {
 
     pub fn join(&mut self, node: NodeId) -> bool {
         let (name, version, software) = (self.name(&node), ProtocolVersion::OURS, "1".into());
-        let join = Join { node, name, version, software, ip: Ip::V4([127, 0, 0, 1]), port: 1, rest: None, now_ms: 0 };
+        let ip = Ip::V4([127, 0, 0, 1]);
+        let join = Join { node, name, version, software, ip, port: 1, rest: None, now_ms: 0, service: None };
         self.apply(Command::Join(join)).is_some()
     }
 
@@ -174,7 +175,7 @@ impl TestCluster {
                 refused: 0,
                 grace_until: RoundId(0),
                 load_rounds: 0,
-                rtt: vec![250; queue.len()],
+                rtt: queue.iter().map(|node| if seen(node) == Presence::Up { 250 } else { 0 }).collect(),
             }],
             ..Report::default()
         };

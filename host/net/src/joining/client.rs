@@ -6,12 +6,14 @@ use std::time::Duration;
 use config::{PeerAddress, parse_address};
 use futures_util::future::BoxFuture;
 use kernel::base::id::{ClusterId, NodeId, VersionRange};
+use kernel::checks::service::Service;
 use kernel::supers::permits::{Applicant, TrustedRole};
 use tokio::net::TcpListener;
 use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 use tonic::transport::Channel;
 use tonic::{Code, Response, Status};
+use wire::convert::checks::write_service;
 use wire::pb;
 
 use crate::cluster_time::system_time_ms;
@@ -25,6 +27,8 @@ use crate::tls;
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(4);
 /// Covers a call back.
 const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(15);
+/// Covers the time limit of a check.
+const CHECK_TIMEOUT: Duration = Duration::from_secs(45);
 /// Covers three changes of the group.
 const ADMIT_TIMEOUT: Duration = Duration::from_secs(75);
 
@@ -126,6 +130,18 @@ impl SetupClient {
         secret: &[u8],
     ) -> BoxFuture<'_, Result<(), SetupError>> {
         Box::pin(self.admit(pb::AdmitRequest { check_only: true, ..admit_request(cluster, applicant, secret) }))
+    }
+
+    /// Asks the super to check this node's service now.
+    ///
+    /// # Errors
+    /// [`SetupError`].
+    pub fn check_service(
+        &mut self,
+        service: Option<&Service>,
+    ) -> BoxFuture<'_, Result<pb::CheckServiceAnswer, SetupError>> {
+        let request = pb::CheckServiceRequest { service: service.cloned().map(write_service) };
+        Box::pin(await_answer(CHECK_TIMEOUT, self.client.check_service(request)))
     }
 
     pub(super) async fn admit(&mut self, request: pb::AdmitRequest) -> Result<(), SetupError> {

@@ -28,6 +28,7 @@ use tokio::time::timeout;
 
 use crate::StartOptions;
 
+mod checks;
 mod cluster;
 mod http;
 mod large_messages;

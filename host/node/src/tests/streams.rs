@@ -202,6 +202,7 @@ fn hello() -> FromFollower {
         software: "0".into(),
         port: 7101,
         rest: None,
+        service: None,
     })
 }
 
@@ -339,7 +340,7 @@ async fn a_node_that_does_not_read_loses_its_stream_and_its_connection(transport
         wallet: Points(0),
         until: None,
     };
-    let message = ToFollower::Status(FollowerStatus { status, until_ms: None, warning: None });
+    let message = ToFollower::Status(FollowerStatus { status, until_ms: None, warning: None, checks: None });
     while attached.out.send(message.clone()).is_ok() {
         tokio::task::yield_now().await;
     }

@@ -8,6 +8,7 @@ use kernel::machine::state::State;
 use kernel::policies::decide::Slot;
 
 use super::Health;
+use crate::checks::health::SUSPECT_HINT;
 
 /// Faults in a row from which a policy counts as failing. Fewer are often caused by a busy machine.
 const FAILING_CALLS: u32 = 3;
@@ -73,11 +74,13 @@ pub(super) fn failing_policies(state: &State) -> Vec<FailingPolicy> {
 impl Health {
     pub(super) fn decision_alerts(&self) -> Vec<Alert> {
         let suspect = self.suspect_rounds.map(|rounds| {
-            Alert::new(
-                "rounds_suspect",
-                format!("the last {rounds} rounds were suspect, so nodes that are down are not judged"),
-                "`pingward rounds` shows the cause; if the missing nodes are really gone, `pingward rounds accept`",
-            )
+            let summary = format!("the last {rounds} rounds were suspect, so nodes that are down are not judged");
+            let hint = if self.checks.mostly_fails() {
+                SUSPECT_HINT
+            } else {
+                "`pingward rounds` shows the cause; if the missing nodes are really gone, `pingward rounds accept`"
+            };
+            Alert::new("rounds_suspect", summary, hint)
         });
         let unready = self.unready_policies.iter().map(|UnreadyPolicy { slot, policy, node_name, reason, .. }| {
             let summary = format!("the {slot} policy {policy} cannot run on {node_name}: {reason}");

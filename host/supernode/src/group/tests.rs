@@ -37,6 +37,7 @@ fn join(seed: u16, group: &Group) -> Command {
         port: seed,
         rest: None,
         now_ms: group.now_ms(),
+        service: None,
     })
 }
 

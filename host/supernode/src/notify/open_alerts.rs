@@ -9,6 +9,7 @@ use api::view::Alert;
 use serde::{Deserialize, Serialize};
 
 use crate::alerts::ALERT_DELAY;
+use crate::checks::health::{LASTING_ROUNDS, ROUND_ALERTS};
 
 /// Alerts that each super reports, because there is no leader or the leader cannot know of them.
 const OWN_ALERTS: [&str; 3] = ["no_majority", "no_rounds", "clock_off"];
@@ -44,14 +45,14 @@ pub(super) struct OpenAlerts {
     open: Vec<OpenAlert>,
     /// The leader at the last update, and since when it has been the same.
     leader: Option<(Leader, Instant)>,
-    /// Whether a round was settled since this process started.
-    has_seen_round: bool,
+    /// Rounds that were settled since this process started.
+    rounds_seen: u32,
 }
 
 impl OpenAlerts {
     /// Continues with the alerts of the previous process run.
     pub const fn new(open: Vec<OpenAlert>) -> Self {
-        Self { open, leader: None, has_seen_round: false }
+        Self { open, leader: None, rounds_seen: 0 }
     }
 
     pub fn open(&self) -> &[OpenAlert] {
@@ -59,7 +60,7 @@ impl OpenAlerts {
     }
 
     pub const fn note_round(&mut self) {
-        self.has_seen_round = true;
+        self.rounds_seen = self.rounds_seen.saturating_add(1);
     }
 
     /// Compares the open alerts with those that are firing. Returns the kind and text of each notification to send.
@@ -69,8 +70,11 @@ impl OpenAlerts {
         let is_up_to_date = now.duration_since(since) >= DETECTION_TIME;
         let mut changes = Vec::new();
         self.open.retain(|open| {
-            // A super that has just started needs several rounds to notice that they are late.
-            let is_unknown = !is_up_to_date || open.code == "no_rounds" && !self.has_seen_round;
+            // A super that has just started needs several rounds to notice that they are late, or that checks have
+            // a problem.
+            let is_unknown = !is_up_to_date
+                || open.code == "no_rounds" && self.rounds_seen == 0
+                || ROUND_ALERTS.contains(&open.code.as_str()) && self.rounds_seen <= LASTING_ROUNDS;
             if is_unknown || firing.iter().any(|alert| open.is(alert)) {
                 return true;
             }

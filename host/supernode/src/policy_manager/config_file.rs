@@ -10,7 +10,8 @@ use std::time::Duration;
 
 use config::{Component, Config, PolicySource, builtin};
 use kernel::base::id::Digest;
-use kernel::machine::command::{AuthMethod, Operation, SettingChange};
+use kernel::machine::command::{AuthMethod, Command, Operation, RaiseLevel, SettingChange};
+use kernel::machine::features::FeatureLevel;
 use kernel::machine::state::State;
 use kernel::policies::decide::Slot;
 
@@ -38,6 +39,7 @@ impl PolicyManager {
         if self.inner.group.members()?.len() > 1 {
             return self.compare_file(config).await;
         }
+        self.raise_level_for_checks(config).await?;
         if !self.inner.group.read(State::follows_file) {
             // The cluster does not know the last content of the file. So only differences from the content that this
             // process read before count as changes. There are none if this is the first read since the start.
@@ -59,6 +61,18 @@ impl PolicyManager {
             self.stage_builtin(*slot).await?;
         }
         Ok(ReloadResult { slots, settings, settings_refused })
+    }
+
+    /// The feature level normally rises after the first round, which is too late for a file that configures checks. The
+    /// only super of a group needs no reports to know what all supers support.
+    async fn raise_level_for_checks(&self, config: &Config) -> Result<(), PolicyError> {
+        let has_checks = config.policies.contains_key(&Slot::Check)
+            || config.configured_settings.iter().any(|(key, _)| key.starts_with("checks."));
+        if has_checks && !self.inner.group.read(|state| state.has_level(Slot::Check.level())) {
+            let raise = RaiseLevel { level: FeatureLevel::NEWEST, now_ms: self.inner.group.now_ms() };
+            self.propose("raising the feature level", Command::RaiseLevel(raise)).await?;
+        }
+        Ok(())
     }
 
     /// Applies the edits of the config file since this process last read it, in a group of any size. Other supers may
@@ -238,7 +252,7 @@ impl PolicyManager {
     /// Stages the slot's builtin policy with its default config, if that was not done before. An automatic rollback
     /// ends with this policy, so its config must not come from the config file, which may be the cause of the faults.
     async fn stage_builtin(&self, slot: Slot) -> Result<(), PolicyError> {
-        let builtin = builtin::for_slot(slot);
+        let Some(builtin) = builtin::for_slot(slot) else { return Ok(()) };
         let source =
             PolicySource { component: Component::Builtin(builtin.name.to_owned()), config: builtin.config.to_owned() };
         let Ok(bytes) = self.read_source(&source).await? else { return Ok(()) };

@@ -482,6 +482,7 @@ async fn wait_for_change(
                 | ClusterEvent::Owner { .. }
                 | ClusterEvent::Leader { .. }
                 | ClusterEvent::Disconnect(_)
+                | ClusterEvent::Checked(_)
                 | ClusterEvent::Changed(_) => {}
             },
             Err(RecvError::Lagged(_)) => return Ok(()),

@@ -90,11 +90,11 @@ impl Supernode {
 
     /// Handles a change of the applied state.
     pub(super) fn handle_applied(&mut self) {
-        let (timing, version, accept, welcome_content) = self.group.read(|state| {
+        let (timing, version, level, accept, welcome_content) = self.group.read(|state| {
             self.queues.store(state);
             let (meta, settings) = (&state.meta, &state.meta.settings);
             let accept = settings.accept_versions.to_string();
-            (Timing::of(settings), meta.settings_version, accept, WelcomeContent::of(state))
+            (Timing::of(settings), meta.settings_version, meta.level, accept, WelcomeContent::of(state))
         });
         let before = std::mem::replace(&mut self.welcome_content, welcome_content);
         if before != welcome_content {
@@ -114,6 +114,9 @@ impl Supernode {
             if std::mem::replace(&mut self.accepted_versions, accept.clone()) != accept {
                 self.close_outdated();
             }
+        }
+        if std::mem::replace(&mut self.level, level) != level {
+            self.commit_services();
         }
         self.open_pending();
     }
@@ -217,7 +220,7 @@ impl Supernode {
     }
 
     /// Runs `work` in a separate task that ends when the node drains: otherwise its retries could delay the shutdown.
-    fn spawn_until_drain(&self, task_name: &'static str, work: impl Future<Output = ()> + Send + 'static) {
+    pub(super) fn spawn_until_drain(&self, task_name: &'static str, work: impl Future<Output = ()> + Send + 'static) {
         let draining = self.tasks.draining();
         self.tasks.spawn_connection(task_name, async move {
             tokio::select! {

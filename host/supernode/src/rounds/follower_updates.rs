@@ -2,8 +2,12 @@
 //!
 //! Each super derives this from its own applied state; no other node sends it. See `protocol.md#standing`.
 
+use std::sync::Arc;
+
 use kernel::base::id::{NodeId, RoundId};
 use kernel::base::standing::Standing;
+use kernel::checks::CheckMode;
+use kernel::checks::report::CheckedRound;
 use kernel::machine::state::State;
 use kernel::members::{HelloRejection, Member, QueueState};
 use kernel::settlement::ban::Ban;
@@ -11,12 +15,15 @@ use net::cluster_time::system_time_ms;
 use wire::message::{FollowerStatus, ToFollower, Welcome};
 
 use super::hello::welcome;
+use crate::checks::own_checks;
 use crate::early_warnings::EarlyWarnings;
 use crate::rounds::main_loop::Supernode;
 
 /// Maximum number of followers that are notified in one step. Between steps, the loop checks the mailbox and the
 /// deadlines.
 const MAX_UPDATES_PER_TICK: usize = 256;
+/// How long statuses wait for the event with the checks, µs. It follows the settlement at once, but may be lost.
+const CHECKS_WAIT_US: u64 = 100_000;
 
 /// What to do with a follower's stream.
 enum StreamAction {
@@ -42,15 +49,35 @@ impl Supernode {
         // The notification about the settlement includes the policy change.
         self.pending_policy_changes.clear();
         self.leader_due_us = self.leader_rounds.as_ref().map(|_| self.now_us());
+        if self.group.read(State::check_mode) == CheckMode::Off {
+            self.checker.set_latest(None);
+        } else if self.checker.latest().is_none_or(|checked| checked.round < round) {
+            self.awaiting_checks_us = Some(self.now_us().saturating_add(CHECKS_WAIT_US));
+        }
+        self.commit_services();
+    }
+
+    /// Handles the merged checks of a settled round.
+    pub(super) fn handle_checked(&mut self, checked: &Arc<CheckedRound>) {
+        let (mode, settled) = self.group.read(|state| (state.check_mode(), state.meta.settled));
+        self.checker.set_latest((mode != CheckMode::Off).then(|| Arc::clone(checked)));
+        if checked.round >= settled {
+            self.awaiting_checks_us = None;
+        }
+    }
+
+    pub(super) fn can_send_statuses(&self) -> bool {
+        !self.pending_statuses.is_empty() && self.awaiting_checks_us.is_none()
     }
 
     /// Notifies the next followers of the settlement.
     pub(super) fn send_next_statuses(&mut self) {
         let nodes: Vec<NodeId> =
             self.pending_statuses.drain(..self.pending_statuses.len().min(MAX_UPDATES_PER_TICK)).collect();
-        let warnings = self.warnings.borrow().clone();
-        let actions: Vec<StreamAction> =
-            self.group.read(|state| nodes.iter().map(|node| stream_action(state, &warnings, node)).collect());
+        let (warnings, checked) = (self.warnings.borrow().clone(), self.checker.latest());
+        let actions: Vec<StreamAction> = self
+            .group
+            .read(|state| nodes.iter().map(|node| stream_action(state, &warnings, checked.as_deref(), node)).collect());
         let (welcome, now_us) = (self.changed_welcome(&nodes), self.now_us());
         for (node, action) in nodes.iter().zip(actions) {
             match action {
@@ -106,8 +133,9 @@ impl Supernode {
     /// Closes the streams of nodes that have left the queue.
     pub(super) fn close_departed(&mut self, nodes: &[NodeId]) {
         let warnings = self.warnings.borrow().clone();
-        let actions: Vec<(NodeId, StreamAction)> =
-            self.group.read(|state| nodes.iter().map(|node| (*node, stream_action(state, &warnings, node))).collect());
+        let actions: Vec<(NodeId, StreamAction)> = self
+            .group
+            .read(|state| nodes.iter().map(|node| (*node, stream_action(state, &warnings, None, node))).collect());
         for (node, action) in actions {
             match action {
                 StreamAction::Close(refusal) => self.close(&node, refusal),
@@ -129,7 +157,12 @@ impl Supernode {
     }
 }
 
-fn stream_action(state: &State, warnings: &EarlyWarnings, node: &NodeId) -> StreamAction {
+fn stream_action(
+    state: &State,
+    warnings: &EarlyWarnings,
+    checked: Option<&CheckedRound>,
+    node: &NodeId,
+) -> StreamAction {
     let Some(member) = state.members.get(node) else { return StreamAction::Close(None) };
     if member.retirement().is_some() {
         return StreamAction::Close(Some(HelloRejection::Retired));
@@ -152,7 +185,8 @@ fn stream_action(state: &State, warnings: &EarlyWarnings, node: &NodeId) -> Stre
     match state.member_status(node) {
         Some(status) => {
             let until_ms = status.until.map(|until| state.round_end_ms(until));
-            StreamAction::SendStatus(Box::new(FollowerStatus { status, until_ms, warning: warnings.text(state, node) }))
+            let (warning, checks) = (warnings.text(state, node), own_checks(state, checked, node));
+            StreamAction::SendStatus(Box::new(FollowerStatus { status, until_ms, warning, checks }))
         }
         None => StreamAction::Close(None),
     }

@@ -1,12 +1,11 @@
 //! Answers the hello of a follower with a welcome or a refusal. The kernel decides whether the follower may attach, and
 //! whether a join must be committed first.
 
-use std::net::IpAddr;
 use std::time::Duration;
 
 use kernel::base::id::{Digest, LogIndex, NodeId};
 use kernel::base::limits::{BACKOFF_MS, REFUSED_WAIT_MS};
-use kernel::machine::command::{Command, Ip, Join};
+use kernel::machine::command::{Command, Join};
 use kernel::machine::outcome::{Rejection, Reply};
 use kernel::machine::state::State;
 use kernel::members::{Hello, HelloRejection};
@@ -138,6 +137,7 @@ impl Supernode {
                 welcome_version: self.welcome_version,
             };
             self.followers.attach(node, link, self.group.now_ms());
+            self.note_service(node, hello.service);
             self.handle_attached(&node);
         }
     }
@@ -173,13 +173,11 @@ impl Supernode {
             name: hello.name.clone(),
             version: hello.version,
             software: hello.software.clone(),
-            ip: match attach.ip.to_canonical() {
-                IpAddr::V4(ip) => Ip::V4(ip.octets()),
-                IpAddr::V6(ip) => Ip::V6(ip.octets()),
-            },
+            ip: attach.ip.to_canonical().into(),
             port: hello.port,
             rest: hello.rest.clone(),
             now_ms: self.group.now_ms(),
+            service: hello.service.clone(),
         };
         Hello {
             join,
@@ -254,7 +252,9 @@ fn policies(state: &State) -> Policies {
         let text = |text: Option<&String>| text.cloned().unwrap_or_default();
         PolicyName { digest, name: text(row.map(|row| &row.name)), version: text(row.map(|row| &row.version)) }
     };
-    let slots = Slot::ALL.into_iter().map(|slot| {
+    // Most clusters have no check. The slot is sent once it has been used, so that followers also see it become empty.
+    let is_used = |slot: &Slot| *slot != Slot::Check || state.policies.values().any(|row| row.slot == *slot);
+    let slots = Slot::ALL.into_iter().filter(is_used).map(|slot| {
         let row = &state.slot(slot).row;
         let scheduled = row.scheduled.map(|scheduled| ScheduledPolicy {
             policy: scheduled.policy.map(name),

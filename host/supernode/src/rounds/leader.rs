@@ -35,7 +35,7 @@ use crate::policy_manager::PolicyManager;
 use crate::rounds::main_loop::{PendingSettlement, Supernode, TaskResult};
 
 /// Stack size of the thread that runs policies: the guest's stack, the engine's frames, and a reserve.
-const STACK_BYTES: usize = 8 << 20;
+pub(crate) const STACK_BYTES: usize = 8 << 20;
 /// How long a leader that has not compiled the active policies waits for another super to take leadership, in rounds.
 const UNPREPARED_INTERVALS: u64 = 2;
 /// Wait before a rejected settlement is retried, µs.
@@ -348,7 +348,7 @@ impl Policy for TimedPolicy<'_> {
 }
 
 /// Logs a line that a policy wrote.
-fn log(slot: Slot, line: &LogLine) {
+pub(crate) fn log(slot: Slot, line: &LogLine) {
     let (slot, message) = (slot.name(), &line.message);
     match line.level {
         0 => tracing::trace!(target: "policy", slot, message),

@@ -10,13 +10,16 @@
 //! leader.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
 use api::events::Events;
 use kernel::base::id::{NodeId, ProtocolVersion, RoundId, Term};
+use kernel::checks::service::Service;
 use kernel::machine::command::{Command, Leave, ReportOutdated};
+use kernel::machine::features::FeatureLevel;
 use kernel::machine::outcome::{ClusterEvent, Rejection, Reply};
 use kernel::members::HelloRejection;
 use kernel::round::OpenRound;
@@ -35,6 +38,7 @@ use super::follower_links::FollowerLinks;
 use super::hello::WelcomeContent;
 use super::peers::Peers;
 use super::walks::OpenWalk;
+use crate::checks::Checker;
 use crate::connected_followers::ConnectedFollowers;
 use crate::early_warnings::LatestWarnings;
 use crate::group::{Applied, Group, GroupError, Leadership};
@@ -62,6 +66,7 @@ pub struct SupernodeParts {
     pub peers: Peers,
     /// The policies that are compiled here.
     pub policies: PolicyManager,
+    pub checker: Checker,
     /// The connected followers, published for other tasks.
     pub streams: ConnectedFollowers,
     /// The ping order of the last settled round, published for other tasks.
@@ -96,6 +101,7 @@ pub struct Supernode {
     pub(super) group: Group,
     pub(super) peers: Peers,
     pub(super) policies: PolicyManager,
+    pub(super) checker: Checker,
     pub(super) metrics: Arc<SuperMetrics>,
     pub(super) events: Events,
     pub(super) tasks: Tasks,
@@ -112,13 +118,14 @@ pub struct Supernode {
     /// Whether this machine's clock was off at the last settlement. A clock that stays off is logged only once.
     pub(super) clock_was_off: Arc<AtomicBool>,
     /// Zero of the loop's clock.
-    started: Instant,
+    pub(super) started: Instant,
     /// The time at which the loop was last due to wake up, µs. The loop's lag is measured from it.
     wake_due_us: u64,
     pub(super) lag_us: u64,
     /// The timing of the active settings.
     pub(super) timing: Timing,
     pub(super) settings_version: u64,
+    pub(super) level: FeatureLevel,
     pub(super) accepted_versions: String,
     /// Increases whenever the content of a welcome changes. `welcome_content` is the current content.
     pub(super) welcome_version: u64,
@@ -149,11 +156,16 @@ pub struct Supernode {
     pub(super) excluded_members: u64,
     /// Followers that must still be notified of the last settlement.
     pub(super) pending_statuses: VecDeque<NodeId>,
+    /// Until when their statuses wait for the checks of that settlement, µs.
+    pub(super) awaiting_checks_us: Option<u64>,
     pub(super) warnings: LatestWarnings,
     /// Missing followers whose status waits for the early warnings of the last settlement.
     pub(super) awaiting_warnings: Vec<NodeId>,
     /// Followers that must still be notified of a policy change.
     pub(super) pending_policy_changes: VecDeque<NodeId>,
+    /// The services of attached followers that the state lacks.
+    pub(super) uncommitted_services: BTreeMap<NodeId, Service>,
+    pub(super) is_committing_services: bool,
 }
 
 /// A settlement in progress.
@@ -168,6 +180,8 @@ pub(super) enum TaskResult {
     Joined { attach: Box<AttachRequest>, reply: Result<Result<Reply, Rejection>, GroupError> },
     /// A settlement succeeded or failed.
     Settled { round: RoundId, reply: Result<Result<Reply, Rejection>, GroupError> },
+    /// The joins with services were answered.
+    CommittedServices { has_progress: bool },
 }
 
 impl Supernode {
@@ -189,6 +203,7 @@ impl Supernode {
             lag_us: 0,
             timing,
             settings_version,
+            level: parts.group.read(|state| state.meta.level),
             accepted_versions,
             welcome_version: 0,
             welcome_content,
@@ -204,6 +219,7 @@ impl Supernode {
             group: parts.group,
             peers: parts.peers,
             policies: parts.policies,
+            checker: parts.checker,
             metrics: parts.metrics,
             events: parts.events,
             tasks: parts.tasks,
@@ -226,9 +242,12 @@ impl Supernode {
             settling: None,
             excluded_members: 0,
             pending_statuses: VecDeque::new(),
+            awaiting_checks_us: None,
             warnings: parts.warnings,
             awaiting_warnings: Vec::new(),
             pending_policy_changes: VecDeque::new(),
+            uncommitted_services: BTreeMap::new(),
+            is_committing_services: false,
         }
     }
 
@@ -241,6 +260,8 @@ impl Supernode {
         let mut cluster_events = self.group.events();
         let mut applied = self.group.applied();
         let mut leadership = self.group.leadership();
+        let checks_ended = self.checker.ended();
+        let mut checks_end = pin!(checks_ended.notified());
         let mut settled = applied.borrow_and_update().settled;
         self.handle_leadership(*leadership.borrow_and_update());
         loop {
@@ -276,7 +297,9 @@ impl Supernode {
                     None => anyhow::bail!("the gRPC server has ended"),
                 },
                 Ok(()) = self.warnings.changed() => self.pending_statuses.extend(self.awaiting_warnings.drain(..)),
-                () = std::future::ready(()), if !self.pending_statuses.is_empty() => self.send_next_statuses(),
+                // `tick` sends the report.
+                () = &mut checks_end => checks_end.set(checks_ended.notified()),
+                () = std::future::ready(()), if self.can_send_statuses() => self.send_next_statuses(),
                 () = std::future::ready(()), if !self.pending_policy_changes.is_empty() => {
                     self.send_next_policy_changes();
                 }
@@ -295,6 +318,7 @@ impl Supernode {
 
     /// Waits for the settlement in progress; no other one starts.
     async fn finish(mut self) {
+        self.walks.clear();
         let deadline = tokio::time::sleep(SETTLEMENT_TIMEOUT);
         tokio::pin!(deadline);
         while self.settling.is_some() {
@@ -319,8 +343,8 @@ impl Supernode {
 
     /// When the loop must wake up, even if no message arrives.
     fn due_us(&self) -> u64 {
-        let walks = self.walks.iter().filter_map(|open_walk| open_walk.walk.next_due_us());
-        walks.chain(self.leader_due_us).fold(self.availability_due_us, u64::min)
+        let walks = self.walks.iter().filter_map(OpenWalk::due_us);
+        walks.chain(self.leader_due_us).chain(self.awaiting_checks_us).fold(self.availability_due_us, u64::min)
     }
 
     /// Reads the clock, then all waiting messages, and then checks deadlines: an answer that has arrived is not late.
@@ -346,10 +370,11 @@ impl Supernode {
                 // A follower that does not read loses its stream and misses its turn.
                 let _sent = self.followers.ping(&node, Ping { round, term, nonce }, now_us);
             }
-            if open_walk.walk.is_over() && !open_walk.is_reported {
+            if open_walk.is_ready_to_report() {
                 self.finish_walk(at);
             }
         }
+        self.awaiting_checks_us.take_if(|until_us| *until_us <= now_us);
         if self.leader_due_us.is_some_and(|due_us| due_us <= now_us) {
             self.run_leader_steps();
         }
@@ -470,6 +495,7 @@ impl Supernode {
     }
 
     fn handle_detached(&mut self, node: &NodeId) {
+        self.uncommitted_services.remove(node);
         self.count_streams();
         for open_walk in &mut self.walks {
             open_walk.walk.detach(node);
@@ -491,6 +517,7 @@ impl Supernode {
     fn handle_cluster_event(&mut self, event: &ClusterEvent) {
         match event {
             ClusterEvent::Disconnect(nodes) => self.close_departed(nodes),
+            ClusterEvent::Checked(checked) => self.handle_checked(checked),
             ClusterEvent::Round(_)
             | ClusterEvent::Moved(_)
             | ClusterEvent::Claimed { .. }
@@ -509,6 +536,7 @@ impl Supernode {
         match done {
             TaskResult::Joined { attach, reply } => self.handle_joined(attach, reply),
             TaskResult::Settled { round, reply } => self.handle_settle_reply(round, reply),
+            TaskResult::CommittedServices { has_progress } => self.handle_committed_services(has_progress),
         }
     }
 

@@ -7,6 +7,7 @@ use kernel::base::id::{NodeId, RoundId, Term};
 use kernel::round::OpenRound;
 use kernel::round::walk::{Timing, Walk, WalkStart, expected_members, holdings_digest_after};
 
+use crate::checks::RunningChecks;
 use crate::metrics::PingOutcome;
 use crate::rounds::main_loop::{PingOrder, Supernode};
 
@@ -20,6 +21,19 @@ pub(super) struct OpenWalk {
     pub(super) walk: Walk,
     pub(super) leader: NodeId,
     pub(super) is_reported: bool,
+    /// `None` if the round has no checks, and once they are reported.
+    checks: Option<RunningChecks>,
+}
+
+impl OpenWalk {
+    /// When the loop must act for this walk next, µs; `None` once it is reported.
+    pub(super) fn due_us(&self) -> Option<u64> {
+        self.walk.next_due_us().or_else(|| self.checks.as_ref().map(RunningChecks::deadline_us))
+    }
+
+    pub(super) fn is_ready_to_report(&self) -> bool {
+        !self.is_reported && self.walk.is_over() && self.checks.as_ref().is_none_or(RunningChecks::is_over)
+    }
 }
 
 impl Supernode {
@@ -52,6 +66,7 @@ impl Supernode {
                 holdings_digest_after(state, &open),
             )
         });
+        let checks = self.checker.start(&open, &queue, secret, self.started, self.gate.open_connections());
         let now_us = self.now_us();
         let mut walk = Walk::new(WalkStart {
             cluster,
@@ -79,15 +94,19 @@ impl Supernode {
         while self.orders.len() > MAX_ORDERS {
             self.orders.pop_front();
         }
-        self.walks.push_back(OpenWalk { walk, leader, is_reported: false });
+        self.walks.push_back(OpenWalk { walk, leader, is_reported: false, checks });
     }
 
     /// Shortens the open walks if a shorter interval is active or scheduled.
     pub(super) fn shorten_walks(&mut self) {
         let (now_us, shortest) = (self.now_us(), self.group.read(Timing::shortest));
-        let shortened =
-            self.walks.iter_mut().filter_map(|open_walk| open_walk.walk.shorten(now_us, &shortest).then_some(()));
-        if shortened.count() > 0 && self.leader_rounds.is_some() {
+        let end_us = now_us.saturating_add(shortest.interval_us);
+        let mut is_shortened = false;
+        for open_walk in &mut self.walks {
+            is_shortened |= open_walk.walk.shorten(now_us, &shortest);
+            is_shortened |= open_walk.checks.as_mut().is_some_and(|checks| checks.shorten(end_us));
+        }
+        if is_shortened && self.leader_rounds.is_some() {
             self.leader_due_us = Some(now_us);
         }
     }
@@ -107,6 +126,16 @@ impl Supernode {
                 member.is_some_and(|member| member.profile.address.as_deref() == Some(address))
             })
         });
+        partial.checks = open_walk.checks.take().map(RunningChecks::finish);
+        if let Some(checks) = &partial.checks {
+            self.metrics.checks.count(&checks.columns);
+            if let Some(fault) = &checks.fault {
+                tracing::warn!(
+                    round = partial.open.round.0, policy = %checks.policy, kind = fault.kind.name(), fault.message,
+                    "check component failed; the affected checks do not count"
+                );
+            }
+        }
         if self.availability.note_walk_end(open_walk.walk.lost_followers()) {
             self.open_since_ms = self.group.now_ms().max(self.open_since_ms + 1);
             tracing::info!(

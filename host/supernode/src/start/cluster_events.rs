@@ -7,10 +7,12 @@ use api::view::cause_names;
 use config::text::capture_hint;
 use kernel::base::id::Digest;
 use kernel::machine::outcome::ClusterEvent;
+use kernel::policies::decide::Slot;
 use kernel::round::cause;
 use tokio::sync::broadcast::error::RecvError;
 use tokio_util::sync::CancellationToken;
 
+use crate::checks::health::SUSPECT_HINT;
 use crate::group::Group;
 use crate::metrics::SuperMetrics;
 
@@ -67,6 +69,10 @@ fn count_cluster_event(event: &ClusterEvent, metrics: &SuperMetrics) {
                 }
                 if let Some(fault) = &slot.fault {
                     metrics.count_policy_fault(slot.slot, fault.kind);
+                    // A super logs the faults of its own checks when it reports them.
+                    if slot.slot == Slot::Check {
+                        continue;
+                    }
                     let policy = slot.policy.as_ref().map(Digest::to_string).unwrap_or_default();
                     let hint = capture_hint(slot.slot, record.round);
                     tracing::warn!(
@@ -115,6 +121,7 @@ fn count_cluster_event(event: &ClusterEvent, metrics: &SuperMetrics) {
         }
         ClusterEvent::Validators { version } => tracing::info!(version, "the set of validators changed"),
         ClusterEvent::AskOperator { .. }
+        | ClusterEvent::Checked(_)
         | ClusterEvent::Owner { .. }
         | ClusterEvent::Claimed { .. }
         | ClusterEvent::Leader { .. }
@@ -126,7 +133,9 @@ fn count_cluster_event(event: &ClusterEvent, metrics: &SuperMetrics) {
 
 /// A remedy for suspect rounds, by the cause of the last one.
 const fn suspect_hint(causes: u8) -> &'static str {
-    if causes & cause::MISSING != 0 {
+    if causes & cause::CHECKS != 0 {
+        SUSPECT_HINT
+    } else if causes & cause::MISSING != 0 {
         "many nodes are missing. If they are really gone, run `pingward rounds accept`"
     } else if causes & cause::LAG != 0 {
         "this machine is too slow for its rounds. Give it more CPU time, or make rounds longer with `pingward cluster \

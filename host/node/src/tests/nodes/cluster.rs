@@ -10,6 +10,7 @@ use kernel::round::Presence;
 use super::*;
 
 mod alerts;
+mod checks;
 mod divergence;
 mod policies;
 

@@ -53,16 +53,16 @@ async fn next_statement(node: &Node) -> RoundId {
     until(node, "a statement", |state| Some(state.meta.statement?.round).filter(|round| *round > settled)).await
 }
 
-fn backup(node: &Node) -> Vec<u8> {
+pub(super) fn backup(node: &Node) -> Vec<u8> {
     let (_, spool) = node.context().part::<SuperPart>().unwrap().store.snapshot(&SpoolLocation::memory()).unwrap();
     spool.read(0, 1 << 30).unwrap()
 }
 
 /// Audits stores, and compiles each policy only once.
-struct Auditing(TempDir);
+pub(super) struct Auditing(TempDir);
 
 impl Auditing {
-    fn new() -> Self {
+    pub(super) fn new() -> Self {
         Self(tempfile::tempdir().unwrap())
     }
 
@@ -79,7 +79,7 @@ impl Auditing {
         crate::audit::audit(store, engine, &mut |_, _| ())
     }
 
-    fn backup(&self, backup: &[u8]) -> Result<AuditResult, AuditError> {
+    pub(super) fn backup(&self, backup: &[u8]) -> Result<AuditResult, AuditError> {
         self.store(&self.open(backup)?)
     }
 }

@@ -1,7 +1,7 @@
 //! Tests a super's main loop alone. The tests send the messages that followers and other supers would send.
 
 use kernel::base::id::{ClusterId, Digest, Genesis, Seat};
-use kernel::machine::command::{AuthMethod, Chunk, CreateCluster, Operate, Operation, Ready, Stage, Super};
+use kernel::machine::command::{AuthMethod, Chunk, CreateCluster, Ip, Join, Operate, Operation, Ready, Stage, Super};
 use kernel::machine::settings::Settings;
 use kernel::policies::decide::{Description, Slot};
 use net::listen::Limits;
@@ -12,6 +12,7 @@ use tokio::time::timeout;
 use wire::message::{Hello, Policies as SentPolicies, RefusalMessage, Role, ScheduledKind, SlotPolicies, Welcome};
 
 use super::*;
+use crate::checks::{self, CheckerParts};
 use crate::group::{self, Disks};
 use crate::mailbox::FollowerSender;
 
@@ -41,13 +42,23 @@ async fn rig() -> (Rig, Supernode) {
     let (group, _) = group::open_single(&disks, store, create_cluster, Arc::clone(&metrics), &tasks).await.unwrap();
     let (mailbox_sender, mailbox) = mpsc::channel(4 * MAX_MESSAGES_PER_TICK);
     let (other_supers, super_messages) = mpsc::channel(1);
+    let (policies, streams) =
+        (PolicyManager::new(group.clone(), key.id(), Engine::new().unwrap()), ConnectedFollowers::default());
+    let checker = Checker::new(CheckerParts {
+        group: group.clone(),
+        policies: policies.clone(),
+        streams: streams.clone(),
+        engine: checks::Engine::default(),
+        descriptors: 0,
+    });
     let supernode = Supernode::new(SupernodeParts {
         warnings: watch::channel(Arc::default()).1,
         peers: Peers::new(group.clone(), Arc::new(group::SuperConnector::none())),
-        policies: PolicyManager::new(group.clone(), key.id(), Engine::new().unwrap()),
+        policies,
+        checker,
         key,
         group: group.clone(),
-        streams: ConnectedFollowers::default(),
+        streams,
         events: Events::new(1),
         order: watch::channel(PingOrder::default()).0,
         gate: Gate::new(Limits::GRPC, Counter::default()),
@@ -80,6 +91,7 @@ fn hello(stream: u64) -> Client {
             software: String::new(),
             port: 7101,
             rest: None,
+            service: None,
         },
         ip: [127, 0, 0, 1].into(),
         source_port: 7101,
@@ -98,7 +110,7 @@ impl Rig {
             let is_done = || {
                 let (level, index) = self.group.read(|state| (state.meta.level, state.meta.applied));
                 let applied = self.group.applied().borrow().index;
-                level == kernel::machine::features::FeatureLevel::NEWEST && applied == index
+                level == FeatureLevel::NEWEST && applied == index
             };
             while !is_done() {
                 // A message from an unknown stream wakes the loop up, so that it checks the round again.
@@ -223,6 +235,37 @@ async fn a_full_mailbox_does_not_starve_results() {
     rig.mailbox.send(FollowerEvent::Detached { stream: StreamId(1), node: FOLLOWER }).await.unwrap();
     rig.tasks.spawn("loop", supernode.run());
     assert!(timeout(HANG_TIMEOUT, welcome).await.unwrap().is_ok_and(|welcome| welcome.is_ok()));
+    rig.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_service_of_an_attached_follower_is_committed_when_the_level_rises() {
+    let (rig, mut supernode) = rig().await;
+    let service = Service::new(8080, "/debian", "").unwrap();
+    let join = Join {
+        node: FOLLOWER,
+        name: "f".into(),
+        version: ProtocolVersion::OURS,
+        software: String::new(),
+        ip: Ip::V4([127, 0, 0, 1]),
+        port: 7101,
+        rest: None,
+        now_ms: rig.group.now_ms(),
+        service: Some(service.clone()),
+    };
+    rig.propose(Command::Join(join)).await;
+    let declared = || rig.group.read(|state| state.members[&FOLLOWER].profile.declared_service().cloned());
+    assert_eq!(declared(), None);
+    supernode.note_service(FOLLOWER, Some(service.clone()));
+    rig.run(supernode).await;
+    let mut applied = rig.group.applied();
+    let committed = async {
+        while declared().is_none() {
+            applied.changed().await.unwrap();
+        }
+    };
+    timeout(HANG_TIMEOUT, committed).await.unwrap();
+    assert_eq!(declared(), Some(service));
     rig.end().await;
 }
 

@@ -18,7 +18,7 @@ const MISBEHAVE: &[u8] = include_bytes!("../../../../../../tests/misbehave/misbe
 
 impl TestCluster {
     async fn stage(&self, at: usize, config: &str) -> Digest {
-        self.stage_component(at, builtin::for_slot(Slot::Ban).component, config).await
+        self.stage_component(at, builtin::BAN.component, config).await
     }
 
     async fn stage_component(&self, at: usize, component: &[u8], config: &str) -> Digest {

@@ -1,0 +1,192 @@
+//! A super's checks of the members' services. The rules are in [`kernel::checks`].
+//!
+//! The main loop starts the checks of a round with its walk, and adds their results to its partial report. The `engine`
+//! carries them out on its own threads. A member can ask for a [`trial`]. [`health`] has the alerts.
+//!
+//! Invariant: nothing here makes the main loop wait for a service or for a component.
+
+mod driver;
+mod engine;
+pub mod health;
+pub mod metrics;
+pub mod trial;
+
+use std::net::IpAddr;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Instant;
+
+use config::Config;
+use kernel::base::id::{Digest, NodeId, Seat};
+use kernel::checks::CheckMode;
+use kernel::checks::filter::Filter;
+use kernel::checks::report::CheckedRound;
+use kernel::checks::result::CheckResult;
+use kernel::checks::target::Targets;
+use kernel::checks::walk::{CONCURRENT_CHECKS, CheckWalk};
+use kernel::machine::state::State;
+use kernel::policies::decide::Policy;
+use kernel::round::OpenRound;
+use tokio::sync::Notify;
+use wire::message::{CheckLine, OwnChecks};
+
+pub use engine::{Engine, Job, RunningChecks};
+
+use crate::connected_followers::ConnectedFollowers;
+use crate::group::Group;
+use crate::policy_manager::PolicyManager;
+
+/// Concurrent checks that are allowed even if followers use all connections. They use the node's reserve of open files.
+const MIN_CONCURRENT_CHECKS: usize = 32;
+
+/// Starts the checks of one super, and stores the latest results of the cluster. Clones share both.
+#[derive(Clone)]
+pub struct Checker {
+    inner: Arc<Inner>,
+}
+
+struct Inner {
+    parts: CheckerParts,
+    filter: Mutex<Filter>,
+    latest: Mutex<Option<Arc<CheckedRound>>>,
+    ended: Arc<Notify>,
+    /// The code that a test runs in place of a component.
+    #[cfg(feature = "testing")]
+    stand_in: Mutex<Option<(Digest, Arc<dyn Policy>)>>,
+}
+
+/// The parts of a super that its checks use.
+pub struct CheckerParts {
+    pub group: Group,
+    pub policies: PolicyManager,
+    pub streams: ConnectedFollowers,
+    pub engine: Engine,
+    /// Open files that the connections of nodes and the checks share.
+    pub descriptors: usize,
+}
+
+impl Checker {
+    /// Starts with the default filter.
+    #[must_use]
+    pub fn new(parts: CheckerParts) -> Self {
+        let inner = Inner {
+            parts,
+            filter: Mutex::default(),
+            latest: Mutex::default(),
+            ended: Arc::default(),
+            #[cfg(feature = "testing")]
+            stand_in: Mutex::default(),
+        };
+        Self { inner: Arc::new(inner) }
+    }
+
+    /// Takes the allowed networks and ports from a config. Returns whether they changed.
+    pub fn configure(&self, config: &Config) -> bool {
+        let mut filter = config.check_filter.clone();
+        // Behind a router, the public address of this machine is on none of its interfaces.
+        filter.own.extend(config.advertise.as_ref().and_then(|address| address.host.parse::<IpAddr>().ok()));
+        std::mem::replace(&mut *lock(&self.inner.filter), filter.clone()) != filter
+    }
+
+    /// The checks of the last settled round; `None` while checks are off, and from a start until the next settlement.
+    #[must_use]
+    pub fn latest(&self) -> Option<Arc<CheckedRound>> {
+        lock(&self.inner.latest).clone()
+    }
+
+    pub fn set_latest(&self, checked: Option<Arc<CheckedRound>>) {
+        *lock(&self.inner.latest) = checked;
+    }
+
+    /// Is notified whenever the checks of a round have all their results.
+    pub(crate) fn ended(&self) -> Arc<Notify> {
+        Arc::clone(&self.inner.ended)
+    }
+
+    /// Starts the checks of a walk; `None` if the round has none. `zero` is that of the caller's clock, and
+    /// `connections` is the number of open connections of nodes.
+    pub(crate) fn start(
+        &self,
+        open: &OpenRound,
+        queue: &Arc<[NodeId]>,
+        secret: [u8; 16],
+        zero: Instant,
+        connections: usize,
+    ) -> Option<RunningChecks> {
+        let parts = &self.inner.parts;
+        let (plan, targets, component) = parts.group.read(|state| {
+            let plan = state.check_plan(open.round)?;
+            let component = self.component(state, &plan.policy);
+            Some((plan, Targets::of(state, queue), component))
+        })?;
+        let group = parts.group.clone();
+        Some(parts.engine.start(Job {
+            walk: CheckWalk::new(plan, open, Arc::clone(queue), targets, secret, elapsed_us(zero)),
+            zero,
+            component,
+            streams: parts.streams.clone(),
+            filter: self.filter(),
+            concurrency: concurrency(parts.descriptors, connections),
+            is_clock_off: Arc::new(move || group.stamp().off_ms.is_some()),
+            ended: self.ended(),
+        }))
+    }
+
+    /// Simulates a defect of a component that its admission did not find.
+    #[cfg(feature = "testing")]
+    pub fn set_stand_in(&self, policy: Digest, stand_in: Arc<dyn Policy>) {
+        *lock(&self.inner.stand_in) = Some((policy, stand_in));
+    }
+
+    fn filter(&self) -> Filter {
+        lock(&self.inner.filter).clone()
+    }
+
+    /// The compiled component with the cluster's limits; `None` if it cannot run here.
+    fn component(&self, state: &State, policy: &Digest) -> Option<Arc<dyn Policy>> {
+        #[cfg(feature = "testing")]
+        if let Some((_, stand_in)) = lock(&self.inner.stand_in).clone().filter(|(replaced, _)| replaced == policy) {
+            return Some(stand_in);
+        }
+        let policies = &self.inner.parts.policies;
+        Some(Arc::new(policies.prepared(policy)?.with_limits(policies.limits(state.meta.settings.policy_limits()))))
+    }
+}
+
+/// The limit of concurrent checks. They take only half of the unused descriptors, so that more followers can connect.
+fn concurrency(descriptors: usize, connections: usize) -> usize {
+    (descriptors.saturating_sub(connections) / 2).clamp(MIN_CONCURRENT_CHECKS, CONCURRENT_CHECKS)
+}
+
+/// The checks of one member in the last settled round, for its status; `None` while checks are off.
+pub(crate) fn own_checks(state: &State, latest: Option<&CheckedRound>, node: &NodeId) -> Option<OwnChecks> {
+    let Some(checked) = latest.filter(|checked| checked.round == state.meta.settled) else {
+        let mode = Some(state.check_mode()).filter(|mode| *mode != CheckMode::Off)?;
+        return Some(OwnChecks { is_enforced: mode == CheckMode::Enforce, lines: Vec::new() });
+    };
+    let policy = checked.checks.policy.and_then(|policy| state.policies.get(&policy));
+    let reasons = policy.map_or(&[][..], |row| &row.description.reasons);
+    let results = checked.queue.binary_search(node).into_iter().flat_map(|at| checked.checks.by_seat(at));
+    let lines = results.map(|(seat, result)| check_line(super_name(state, seat), result, reasons));
+    Some(OwnChecks { is_enforced: checked.checks.mode == CheckMode::Enforce, lines: lines.collect() })
+}
+
+fn check_line(observer: String, result: CheckResult, reasons: &[String]) -> CheckLine {
+    let CheckResult { verdict, duration_us } = result;
+    CheckLine { observer, outcome: verdict.outcome, text: verdict.text(reasons), duration_us }
+}
+
+fn super_name(state: &State, seat: Seat) -> String {
+    let row = state.meta.seats.iter().find(|row| row.seat == seat);
+    row.map_or_else(|| format!("seat {}", seat.0), |row| row.holder.display_name())
+}
+
+fn elapsed_us(zero: Instant) -> u64 {
+    u64::try_from(zero.elapsed().as_micros()).unwrap_or(u64::MAX)
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(test)]
+mod tests;

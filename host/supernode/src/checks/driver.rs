@@ -1,0 +1,268 @@
+//! The task that carries out the checks of one round: it prepares requests, starts exchanges, and has replies judged.
+//!
+//! A call of a component costs much more than one request or verdict, so both are made in batches.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use kernel::checks::exchange::{BATCH_BYTES, BATCH_CHECKS, Judged, Reply, Request, Seed, Transport};
+use kernel::checks::filter::Filter;
+use kernel::checks::result::{CheckResult, HostReason, Verdict};
+use kernel::checks::service::Endpoint;
+use kernel::checks::walk::DueCheck;
+use probe::{Exchange, Prober};
+use prometheus_client::metrics::gauge::Gauge;
+use tokio::sync::Notify;
+use tokio::task::{JoinSet, spawn_blocking};
+use tokio_util::sync::CancellationToken;
+
+use super::engine::{Component, Job, SharedWalk, with_own_addresses};
+use crate::connected_followers::ConnectedFollowers;
+
+/// Checks that are due within this time start together, which saves wake-ups, µs. At most 1/32 of the timeout.
+const TICK_US: u64 = 4_000;
+/// How long a reply waits for others to share its batch, µs. At most 1/16 of the timeout.
+const BATCH_WAIT_US: u64 = 50_000;
+/// Most bytes of the replies that wait for the component. Further checks are void.
+const WAITING_BYTES: usize = 16 * BATCH_BYTES;
+/// An older request is prepared again, because it may contain the time, µs.
+const REQUEST_AGE_US: u64 = 1_000_000;
+/// Fewest requests that are prepared at once.
+const MIN_REQUESTS: usize = 4;
+
+pub(super) struct Driver {
+    walk: SharedWalk,
+    transport: Transport,
+    timeout_us: u64,
+    component: Option<Component>,
+    streams: ConnectedFollowers,
+    filter: Arc<Filter>,
+    prober: Prober,
+    in_flight: Gauge,
+    concurrency: usize,
+    is_clock_off: Arc<dyn Fn() -> bool + Send + Sync>,
+    ended: Arc<Notify>,
+    requests: PreparedRequests,
+    exchanges: JoinSet<(u32, Exchange, OpenExchange)>,
+    waiting: WaitingReplies,
+    /// At most one batch at a time.
+    judging: JoinSet<(Vec<Answered>, Judged)>,
+    /// Cancelled when this task ends, because a thread cannot be aborted.
+    stopped: CancellationToken,
+}
+
+#[derive(Default)]
+struct PreparedRequests {
+    by_position: BTreeMap<u32, Result<Request, HostReason>>,
+    prepared_us: u64,
+    /// Number of checks that became due since then.
+    due: usize,
+}
+
+/// A check that got a reply.
+struct Answered {
+    position: u32,
+    duration_us: u32,
+    at_us: u64,
+}
+
+#[derive(Default)]
+struct WaitingReplies {
+    replies: VecDeque<(Answered, Reply)>,
+    bytes: usize,
+}
+
+/// Counts an exchange until its result is taken, or its task is aborted.
+struct OpenExchange(Gauge);
+
+impl OpenExchange {
+    fn within(limit: usize, in_flight: &Gauge) -> Option<Self> {
+        let (before, open) = (in_flight.inc(), Self(in_flight.clone()));
+        usize::try_from(before).is_ok_and(|before| before < limit).then_some(open)
+    }
+}
+
+impl Drop for OpenExchange {
+    fn drop(&mut self) {
+        self.0.dec();
+    }
+}
+
+impl Driver {
+    pub(super) fn new(job: Job, prober: Prober, in_flight: Gauge) -> (SharedWalk, Self) {
+        let plan = job.walk.plan().clone();
+        let walk = SharedWalk::new(job.walk, job.zero);
+        let driver = Self {
+            walk: walk.clone(),
+            transport: plan.transport,
+            timeout_us: plan.timeout_us,
+            component: job.component.map(|policy| Component { policy, config: plan.config.into() }),
+            streams: job.streams,
+            filter: Arc::new(job.filter),
+            prober,
+            in_flight,
+            concurrency: job.concurrency,
+            is_clock_off: job.is_clock_off,
+            ended: job.ended,
+            requests: PreparedRequests::default(),
+            exchanges: JoinSet::new(),
+            waiting: WaitingReplies::default(),
+            judging: JoinSet::new(),
+            stopped: CancellationToken::new(),
+        };
+        (walk, driver)
+    }
+
+    pub(super) async fn run(mut self) {
+        let _stop = self.stopped.clone().drop_guard();
+        self.filter = Arc::new(with_own_addresses(Filter::clone(&self.filter)));
+        let mut tick_us = self.walk.now_us();
+        let mut timer = pin!(tokio::time::sleep(Duration::ZERO));
+        while !self.walk.is_over() {
+            let wake = self.walk.instant(self.batch_due_us().map_or(tick_us, |due_us| due_us.min(tick_us))).into();
+            if timer.deadline() != wake {
+                timer.as_mut().reset(wake);
+            }
+            // A check whose task panics gets no result, and is void.
+            tokio::select! {
+                biased;
+                () = &mut timer => {}
+                Some(judged) = self.judging.join_next() => if let Ok((checks, judged)) = judged {
+                    self.record_batch(&checks, judged);
+                },
+                Some(ended) = self.exchanges.join_next() => if let Ok((position, exchange, _open)) = ended {
+                    self.receive(position, exchange);
+                },
+            }
+            let now_us = self.walk.now_us();
+            if self.batch_due_us().is_some_and(|due_us| due_us <= now_us) {
+                self.judge_batch();
+            }
+            if tick_us <= now_us {
+                let (due, next_us) = self.walk.with(|walk| (walk.tick(now_us), walk.next_due_us()));
+                tick_us = next_us.max(now_us + TICK_US.min(self.timeout_us / 32));
+                self.begin(due).await;
+            }
+        }
+        self.ended.notify_one();
+    }
+
+    async fn begin(&mut self, due: Vec<DueCheck>) {
+        self.requests.due += due.len();
+        let mut checks = Vec::with_capacity(due.len());
+        for check in due {
+            match self.streams.read(|all| all.get(&check.node).map(|stream| stream.ip)) {
+                Some(source) => {
+                    let target = self.walk.with(|walk| walk.begin(check.position, source));
+                    checks.extend(target.map(|target| (check, target.endpoint)));
+                }
+                None => self.walk.with(|walk| walk.skip(check.position)),
+            }
+        }
+        if checks.is_empty() {
+            return;
+        }
+        let ready = match self.component.clone() {
+            None => Err(HostReason::NotPrepared),
+            Some(_) if (self.is_clock_off)() => Err(HostReason::WrongClock),
+            Some(component) => {
+                self.prepare(component, checks.iter().map(|(check, _)| *check).collect()).await;
+                Ok(())
+            }
+        };
+        for (check, endpoint) in checks {
+            if let Err(reason) = ready.and_then(|()| self.start_exchange(check, endpoint)) {
+                self.record(check.position, reason.into(), 0);
+            }
+        }
+    }
+
+    /// Prepares the requests of these checks and of the next ones, unless they exist. If the component is slow, the
+    /// next tick is late, so the walk knows that this super was delayed.
+    async fn prepare(&mut self, component: Component, mut checks: Vec<DueCheck>) {
+        let (now_us, requests) = (self.walk.now_us(), &self.requests);
+        let is_fresh = now_us.saturating_sub(requests.prepared_us) <= REQUEST_AGE_US;
+        if is_fresh && checks.iter().all(|check| requests.by_position.contains_key(&check.position)) {
+            return;
+        }
+        // The size follows the rate of checks, so that few requests expire unused.
+        let ahead = (2 * requests.due).clamp(MIN_REQUESTS, BATCH_CHECKS).saturating_sub(checks.len());
+        self.walk.with(|walk| checks.extend(walk.upcoming().take(ahead)));
+        self.requests = PreparedRequests { prepared_us: now_us, ..PreparedRequests::default() };
+        for batch in checks.chunks(BATCH_CHECKS) {
+            let (component, seeds) = (component.clone(), batch.iter().map(|check| check.seed).collect::<Vec<Seed>>());
+            let positions = batch.iter().map(|check| check.position);
+            match spawn_blocking(move || component.prepare(&seeds)).await {
+                Ok(Ok(requests)) => self.requests.by_position.extend(positions.zip(requests.into_iter().map(Ok))),
+                Ok(Err(fault)) => {
+                    self.walk.with(|walk| walk.note_fault(fault));
+                    self.requests.by_position.extend(positions.map(|position| (position, Err(HostReason::Fault))));
+                }
+                Err(_) => {}
+            }
+        }
+    }
+
+    fn start_exchange(&mut self, check: DueCheck, endpoint: Endpoint) -> Result<(), HostReason> {
+        let request = self.requests.by_position.remove(&check.position).unwrap_or(Err(HostReason::Busy))?;
+        let open = OpenExchange::within(self.concurrency, &self.in_flight).ok_or(HostReason::Busy)?;
+        let (prober, filter, transport) = (self.prober.clone(), Arc::clone(&self.filter), self.transport);
+        let timeout = Duration::from_micros(self.timeout_us);
+        self.exchanges.spawn(async move {
+            let exchange = prober.exchange(transport, &endpoint, Some(&filter), check.seed, &request, timeout).await;
+            (check.position, exchange, open)
+        });
+        Ok(())
+    }
+
+    fn receive(&mut self, position: u32, Exchange { reply, duration_us }: Exchange) {
+        match reply {
+            Ok(reply) if self.waiting.bytes + reply.bytes() <= WAITING_BYTES => {
+                self.waiting.bytes += reply.bytes();
+                self.waiting.replies.push_back((Answered { position, duration_us, at_us: self.walk.now_us() }, reply));
+            }
+            Ok(_) => self.record(position, HostReason::Busy.into(), duration_us),
+            Err(verdict) => self.record(position, verdict, duration_us),
+        }
+    }
+
+    /// When the next batch is judged; `None` if no reply waits, or the component is busy.
+    fn batch_due_us(&self) -> Option<u64> {
+        let (oldest, _) = self.waiting.replies.front().filter(|_| self.judging.is_empty())?;
+        let is_full = self.waiting.replies.len() >= BATCH_CHECKS || self.waiting.bytes >= BATCH_BYTES;
+        Some(oldest.at_us + if is_full { 0 } else { BATCH_WAIT_US.min(self.timeout_us / 16) })
+    }
+
+    fn judge_batch(&mut self) {
+        let Some(component) = self.component.clone() else { return };
+        let (mut checks, mut replies, mut bytes) = (Vec::new(), Vec::new(), 0);
+        while replies.len() < BATCH_CHECKS
+            && let Some((check, reply)) =
+                self.waiting.replies.pop_front_if(|(_, reply)| bytes + reply.bytes() <= BATCH_BYTES)
+        {
+            bytes += reply.bytes();
+            checks.push(check);
+            replies.push(reply);
+        }
+        self.waiting.bytes -= bytes;
+        let stopped = self.stopped.clone();
+        self.judging.spawn_blocking(move || (checks, component.judge(&replies, || !stopped.is_cancelled())));
+    }
+
+    fn record_batch(&self, checks: &[Answered], judged: Judged) {
+        if let Some(fault) = judged.fault {
+            self.walk.with(|walk| walk.note_fault(fault));
+        }
+        // The clock may have been set during these exchanges.
+        let void = (self.is_clock_off)().then(|| HostReason::WrongClock.into());
+        for (check, verdict) in checks.iter().zip(judged.verdicts) {
+            self.record(check.position, void.unwrap_or(verdict), check.duration_us);
+        }
+    }
+
+    fn record(&self, position: u32, verdict: Verdict, duration_us: u32) {
+        self.walk.with(|walk| walk.record(position, CheckResult { verdict, duration_us }));
+    }
+}

@@ -1,0 +1,208 @@
+//! The threads on which checks run.
+//!
+//! They belong to a runtime of their own, so that handshakes and replies never queue before a ping. The runtime
+//! starts with the first check. Components run on its threads for blocking work.
+
+use std::io;
+use std::sync::{Arc, Mutex, Once};
+use std::time::{Duration, Instant};
+
+use kernel::base::id::{RoundId, Term};
+use kernel::checks::exchange::{self, Reply, Request, Seed};
+use kernel::checks::filter::Filter;
+use kernel::checks::report::PartialChecks;
+use kernel::checks::target::Targets;
+use kernel::checks::walk::CheckWalk;
+use kernel::policies::decide::{Fault, Policy, Slot};
+use kernel::round::OpenRound;
+use net::cluster_time::system_time_ms;
+use probe::Prober;
+use prometheus_client::metrics::gauge::Gauge;
+use tokio::runtime::{Builder, Handle, Runtime};
+use tokio::sync::Notify;
+use tokio_util::task::AbortOnDropHandle;
+
+use super::driver::Driver;
+use super::{elapsed_us, lock};
+use crate::connected_followers::ConnectedFollowers;
+use crate::rounds::leader::{STACK_BYTES, log};
+
+/// Most threads for exchanges. They are at most half of the cores, which leaves the others to the pings.
+const MAX_WORKERS: usize = 4;
+
+/// Carries out checks.
+#[derive(Default)]
+pub struct Engine {
+    runtime: Mutex<Option<Runtime>>,
+    pub(super) prober: Prober,
+    /// The open exchanges of all rounds.
+    in_flight: Gauge,
+}
+
+/// The checks of one round.
+pub struct Job {
+    pub walk: CheckWalk,
+    /// Zero of the walk's clock.
+    pub zero: Instant,
+    /// `None` if the component is not compiled here.
+    pub component: Option<Arc<dyn Policy>>,
+    pub streams: ConnectedFollowers,
+    /// The engine adds the addresses of this machine.
+    pub filter: Filter,
+    /// Most exchanges at a time, together with those of other rounds.
+    pub concurrency: usize,
+    pub is_clock_off: Arc<dyn Fn() -> bool + Send + Sync>,
+    /// Is notified when the walk is over.
+    pub ended: Arc<Notify>,
+}
+
+impl Engine {
+    /// `in_flight` counts the open exchanges.
+    #[must_use]
+    pub fn new(in_flight: Gauge) -> Self {
+        Self { runtime: Mutex::default(), prober: Prober::new(), in_flight }
+    }
+
+    /// Starts the checks of a round, and returns at once.
+    #[must_use]
+    pub fn start(&self, job: Job) -> RunningChecks {
+        let (streams, end_us) = (job.streams.clone(), job.walk.end_us());
+        let (walk, driver) = Driver::new(job, self.prober.clone(), self.in_flight.clone());
+        let task = self.spawn(driver.run());
+        let task =
+            task.inspect_err(|error| tracing::warn!(%error, "cannot start the checks of a round; they are void"));
+        RunningChecks { walk, streams, deadline_us: end_us, _task: task.ok() }
+    }
+
+    pub(super) fn spawn<T: Send + 'static>(
+        &self,
+        work: impl Future<Output = T> + Send + 'static,
+    ) -> io::Result<AbortOnDropHandle<T>> {
+        Ok(AbortOnDropHandle::new(self.handle()?.spawn(work)))
+    }
+
+    fn handle(&self) -> io::Result<Handle> {
+        let mut runtime = lock(&self.runtime);
+        if let Some(runtime) = &*runtime {
+            return Ok(runtime.handle().clone());
+        }
+        let cores = std::thread::available_parallelism().map_or(1, usize::from);
+        let mut builder = Builder::new_multi_thread();
+        builder.worker_threads((cores / 2).clamp(1, MAX_WORKERS)).thread_name("checks").thread_stack_size(STACK_BYTES);
+        Ok(runtime.insert(builder.enable_all().build()?).handle().clone())
+    }
+}
+
+impl Drop for Engine {
+    fn drop(&mut self) {
+        // A plain drop would wait for running components, which is not allowed in a task.
+        if let Some(runtime) = lock(&self.runtime).take() {
+            runtime.shutdown_background();
+        }
+    }
+}
+
+/// The checks of a round while they run. Dropping this cancels them.
+pub struct RunningChecks {
+    walk: SharedWalk,
+    streams: ConnectedFollowers,
+    deadline_us: u64,
+    _task: Option<AbortOnDropHandle<()>>,
+}
+
+impl RunningChecks {
+    /// Until when the partial report may wait for these checks, µs.
+    #[must_use]
+    pub const fn deadline_us(&self) -> u64 {
+        self.deadline_us
+    }
+
+    /// Moves the deadline to an earlier time. Returns `false` if it is early enough.
+    pub fn shorten(&mut self, deadline_us: u64) -> bool {
+        let is_earlier = deadline_us < self.deadline_us;
+        self.deadline_us = self.deadline_us.min(deadline_us);
+        is_earlier
+    }
+
+    /// Whether there is no reason to wait any longer.
+    #[must_use]
+    pub fn is_over(&self) -> bool {
+        self.walk.now_us() >= self.deadline_us || self.walk.is_over()
+    }
+
+    /// Ends the checks at once. Those without a result are void, whatever their task is doing.
+    #[must_use]
+    pub fn finish(self) -> PartialChecks {
+        let now_us = self.walk.now_us();
+        // The task may still run for a moment. It finds a walk without members, which is over.
+        let walk = self.walk.with(|walk| {
+            let open = OpenRound { round: RoundId(0), term: Term(0), base: RoundId(0) };
+            let empty = CheckWalk::new(walk.plan().clone(), &open, Arc::default(), Targets::default(), [0; 16], now_us);
+            std::mem::replace(walk, empty)
+        });
+        walk.finish(now_us, |node| self.streams.is_connected(node))
+    }
+}
+
+/// A walk that its task changes and the main loop finishes. No lock is held during I/O or a call of the component.
+#[derive(Clone)]
+pub(super) struct SharedWalk {
+    walk: Arc<Mutex<CheckWalk>>,
+    zero: Instant,
+}
+
+impl SharedWalk {
+    pub(super) fn new(walk: CheckWalk, zero: Instant) -> Self {
+        Self { walk: Arc::new(Mutex::new(walk)), zero }
+    }
+
+    pub(super) fn with<T>(&self, change: impl FnOnce(&mut CheckWalk) -> T) -> T {
+        change(&mut lock(&self.walk))
+    }
+
+    pub(super) fn now_us(&self) -> u64 {
+        elapsed_us(self.zero)
+    }
+
+    pub(super) fn instant(&self, at_us: u64) -> Instant {
+        self.zero + Duration::from_micros(at_us)
+    }
+
+    pub(super) fn is_over(&self) -> bool {
+        let now_us = self.now_us();
+        self.with(|walk| walk.is_over(now_us))
+    }
+}
+
+/// A component with its config. Its calls block the thread.
+#[derive(Clone)]
+pub(super) struct Component {
+    pub(super) policy: Arc<dyn Policy>,
+    pub(super) config: Arc<str>,
+}
+
+impl Component {
+    pub(super) fn prepare(&self, seeds: &[Seed]) -> Result<Vec<Request>, Fault> {
+        let run = exchange::prepare(&*self.policy, &self.config, system_time_ms(), seeds);
+        run.log.iter().for_each(|line| log(Slot::Check, line));
+        run.result
+    }
+
+    pub(super) fn judge(&self, replies: &[Reply], has_time: impl FnMut() -> bool) -> exchange::Judged {
+        let judged = exchange::judge_each(&*self.policy, &self.config, replies, has_time);
+        judged.log.iter().for_each(|line| log(Slot::Check, line));
+        judged
+    }
+}
+
+/// Adds the current addresses of this machine to a filter.
+pub(super) fn with_own_addresses(mut filter: Filter) -> Filter {
+    static WARNING: Once = Once::new();
+    match net::addresses::interface_ips() {
+        Ok(ips) => filter.own.extend(ips),
+        Err(error) => WARNING.call_once(|| {
+            tracing::warn!(%error, "cannot read the addresses of this machine; checks may dial its public ones");
+        }),
+    }
+    filter
+}

@@ -1,0 +1,224 @@
+//! Alerts and series about the checks of the whole cluster.
+//!
+//! They follow from the settled results, so every super has them, and the leader reports the trouble of any super.
+
+use std::collections::BTreeMap;
+
+use api::view::Alert;
+use kernel::base::id::{RoundId, Seat};
+use kernel::checks::CheckMode;
+use kernel::checks::report::{CheckColumns, CheckReport, CheckedRound};
+use kernel::checks::result::{CheckOutcome, HostReason, Verdict};
+use kernel::machine::state::State;
+use kernel::policies::decide::Slot;
+use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::gauge::Gauge;
+use rest::metrics::{Label, Series};
+
+use super::super_name;
+use crate::metrics::gauge_value;
+
+/// Rounds in a row that must have a problem before it is reported.
+pub(crate) const LASTING_ROUNDS: u32 = 2;
+/// A super has many void checks if they are at least its checks divided by this.
+const VOID_DIVISOR: usize = 4;
+
+const NO_COMPONENT: &str = "check_missing";
+const VOID: &str = "checks_void";
+const DISAGREEMENT: &str = "checks_disagree";
+const FAULTS: &str = "check_faults";
+const EMPTY_POOL: &str = "pool_empty";
+/// The alerts that a super can raise only after it has seen [`LASTING_ROUNDS`] rounds.
+pub(crate) const ROUND_ALERTS: [&str; 4] = [VOID, DISAGREEMENT, FAULTS, EMPTY_POOL];
+
+/// The advice for suspect rounds in which most checks fail.
+pub(crate) const SUSPECT_HINT: &str = "most checks fail at once; `pingward explain NODE` shows why. Check the origin \
+    of the services, and the supers' clocks and firewalls. If the check is wrong, run `pingward policy rollback \
+    check`; if the services are really broken, `pingward rounds accept`";
+
+const OUTCOMES: [CheckOutcome; 3] = [CheckOutcome::Passed, CheckOutcome::Failed, CheckOutcome::Unknown];
+
+/// The condition of the cluster's checks.
+#[derive(Clone, Debug, Default)]
+pub struct CheckHealth {
+    mode: CheckMode,
+    /// Members by merged outcome in the last round, in the order of [`OUTCOMES`].
+    members: Option<[usize; 3]>,
+    pool_members: Option<usize>,
+    pub alerts: Vec<Alert>,
+}
+
+/// Evaluates each checked round once, and counts for how many rounds each problem has lasted.
+#[derive(Debug, Default)]
+pub struct CheckWatch {
+    round: RoundId,
+    members: Option<[usize; 3]>,
+    pool_members: Option<usize>,
+    problems: Vec<(Alert, u32)>,
+}
+
+impl CheckWatch {
+    pub fn update(&mut self, state: &State, latest: Option<&CheckedRound>) -> CheckHealth {
+        let mode = state.check_mode();
+        match latest.filter(|_| mode != CheckMode::Off) {
+            Some(checked) if checked.round != self.round => self.evaluate(state, checked),
+            Some(_) => {}
+            None => *self = Self::default(),
+        }
+        let row = &state.slot(Slot::Check).row;
+        let has_component = row.active.is_some() || row.scheduled.is_some_and(|next| next.policy.is_some());
+        let lasting = self.problems.iter().filter(|(_, rounds)| *rounds >= LASTING_ROUNDS);
+        let missing = (mode != CheckMode::Off && !has_component).then(|| no_component(mode));
+        let alerts = missing.into_iter().chain(lasting.map(|(alert, _)| alert.clone())).collect();
+        CheckHealth { mode, members: self.members, pool_members: self.pool_members, alerts }
+    }
+
+    fn evaluate(&mut self, state: &State, checked: &CheckedRound) {
+        let (checks, pool_members) = (&checked.checks, state.pool().len());
+        let merged: Vec<CheckOutcome> = (0..checked.queue.len()).map(|at| checks.outcome(at)).collect();
+        let members = OUTCOMES.map(|outcome| merged.iter().filter(|other| **other == outcome).count());
+        let mut problems = Vec::new();
+        for (seat, columns) in &checks.seats {
+            problems.extend(many_void(state, *seat, columns));
+            problems.extend(disagreement(state, checks, *seat, columns, merged.len()));
+        }
+        problems.extend(faults(checks));
+        if pool_members == 0 && checks.policy.is_some() && !merged.is_empty() {
+            problems.push(empty_pool(members));
+        }
+        let with_rounds = |alert: Alert| {
+            let before = self.problems.iter().find(|(other, _)| other.is_same_problem(&alert));
+            (alert, before.map_or(1, |(_, rounds)| rounds.saturating_add(1)))
+        };
+        let problems = problems.into_iter().map(with_rounds).collect();
+        *self = Self { round: checked.round, members: Some(members), pool_members: Some(pool_members), problems };
+    }
+}
+
+fn no_component(mode: CheckMode) -> Alert {
+    let effect = if mode == CheckMode::Enforce { "no member counts as up" } else { "nothing is checked" };
+    Alert::new(
+        NO_COMPONENT,
+        format!("checks.mode is {mode}, but the slot `check` has no component, so {effect}"),
+        "stage one with `pingward policy stage check builtin:check-http` and activate it, or run `pingward cluster set \
+         checks.mode off`",
+    )
+}
+
+fn many_void(state: &State, seat: Seat, columns: &CheckColumns) -> Option<Alert> {
+    // Faults have their own alert, and a replacement is no trouble.
+    let has_cause = |verdict: &Verdict| {
+        let reason = HostReason::from_code(verdict.reason).filter(|_| verdict.outcome == CheckOutcome::Unknown);
+        reason.is_some_and(|reason| ![HostReason::Fault, HostReason::Replaced].contains(&reason))
+    };
+    let void: Vec<Verdict> = columns.results().map(|result| result.verdict).filter(has_cause).collect();
+    let all = columns.results().count();
+    let verdict = commonest(&void).filter(|_| void.len() * VOID_DIVISOR >= all)?;
+    let name = super_name(state, seat);
+    let cures = [
+        (
+            HostReason::AddressNotAllowed,
+            "if the members are in a private network, add it to `checks.allow_networks` in that super's config, and \
+             reload it",
+        ),
+        (HostReason::NoRoute, "give that super a route to the members' addresses, also for IPv6"),
+        (HostReason::Unresolved, "check that super's resolver, and the names of the approved endpoints"),
+        (
+            HostReason::Busy,
+            "give that super more CPU time and open files, or run `pingward cluster set` for a longer \
+             round.interval_ms or a shorter checks.timeout_ms",
+        ),
+        (HostReason::WrongClock, "`pingward status` on that super shows which time is wrong"),
+        (HostReason::NoAuthorities, "install `ca-certificates` on that super or set SSL_CERT_FILE, and restart it"),
+    ];
+    let cure = cures.into_iter().find(|(reason, _)| reason.code() == verdict.reason);
+    let summary =
+        format!("{} of {all} checks by {name} do not count; commonest reason: {}", void.len(), verdict.text(&[]));
+    Some(Alert::new(VOID, summary, cure.map_or("see the log of that super", |(_, cure)| cure)).about(name))
+}
+
+/// A super that fails at least two, and more than half, of the members that other supers pass.
+fn disagreement(state: &State, checks: &CheckReport, seat: Seat, columns: &CheckColumns, len: usize) -> Option<Alert> {
+    let passes_elsewhere = |at: &usize| {
+        checks.by_seat(*at).any(|(other, result)| other != seat && result.verdict.outcome == CheckOutcome::Passed)
+    };
+    let mut verdicts: Vec<Verdict> =
+        (0..len).filter(passes_elsewhere).filter_map(|at| Some(columns.get(at)?.verdict)).collect();
+    let shared = verdicts.len();
+    verdicts.retain(|verdict| verdict.outcome == CheckOutcome::Failed);
+    let failed = verdicts.len();
+    let verdict = commonest(&verdicts).filter(|_| failed >= 2 && 2 * failed > shared)?;
+    let row = checks.policy.and_then(|policy| state.policies.get(&policy));
+    let reason = verdict.text(row.map_or(&[][..], |row| &row.description.reasons));
+    let example = if reason.is_empty() { reason } else { format!("; commonest reason: {reason}") };
+    let name = super_name(state, seat);
+    let summary = format!("{failed} of {shared} services that pass at other supers fail at {name}{example}");
+    let hint =
+        "check that super's clock, firewall and `checks.allow_ports`; `pingward check URL` there tries a service";
+    Some(Alert::new(DISAGREEMENT, summary, hint).about(name))
+}
+
+/// Faults on a minority of the replies. They cause no rollback, so the members with such replies would stay unknown.
+fn faults(checks: &CheckReport) -> Option<Alert> {
+    let results = checks.seats.iter().flat_map(|(_, columns)| columns.results());
+    let faults = results.filter(|result| result.verdict.reason == HostReason::Fault.code()).count();
+    (faults > 0 && checks.fault.is_none()).then(|| {
+        Alert::new(
+            FAULTS,
+            format!("the check component fails on some replies; checks that did not count in the last round: {faults}"),
+            "the supers' logs have the fault; correct the component, so that it judges every reply",
+        )
+    })
+}
+
+fn empty_pool([passed, failed, unknown]: [usize; 3]) -> Alert {
+    Alert::new(
+        EMPTY_POOL,
+        format!("the pool is empty; members in the last round: {passed} passed, {failed} failed, {unknown} unknown"),
+        "`pingward explain NODE` shows why a member is not in the pool",
+    )
+}
+
+/// A verdict with the reason that most verdicts have.
+fn commonest(verdicts: &[Verdict]) -> Option<Verdict> {
+    let mut by_reason = BTreeMap::new();
+    for verdict in verdicts {
+        by_reason.entry(verdict.reason).or_insert((0_usize, *verdict)).0 += 1;
+    }
+    by_reason.into_values().max_by_key(|(count, _)| *count).map(|(_, verdict)| verdict)
+}
+
+impl CheckHealth {
+    /// Whether checks are enforced, and more members failed than passed in the last round.
+    #[must_use]
+    pub fn mostly_fails(&self) -> bool {
+        self.mode == CheckMode::Enforce && self.members.is_some_and(|[passed, failed, _]| failed > passed)
+    }
+
+    pub fn add_to(&self, series: &mut Series) {
+        let modes = CheckMode::NAMES.map(|name| (name, usize::from(name == self.mode.name())));
+        series.add("checks_mode", "1 for the value of the setting checks.mode", gauges("mode", modes));
+        if self.mode == CheckMode::Off {
+            return;
+        }
+        series.add_gauge("pool_members", "Members in the pool after the last round", self.pool_members);
+        if let Some(members) = self.members {
+            let members = gauges("outcome", OUTCOMES.map(CheckOutcome::name).into_iter().zip(members));
+            series.add("check_members", "Members by the merged outcome of their checks in the last round", members);
+        }
+        let count = |code| (code, self.alerts.iter().filter(|alert| alert.code == code).count());
+        let problems = gauges("kind", ROUND_ALERTS.into_iter().chain([NO_COMPONENT]).map(count));
+        series.add("check_problems", "Problems of the checks, by the code of their alert", problems);
+    }
+}
+
+fn gauges(label: &'static str, values: impl IntoIterator<Item = (&'static str, usize)>) -> Family<Label, Gauge> {
+    let family = Family::<Label, Gauge>::default();
+    for (name, value) in values {
+        family.get_or_create(&[(label, name)]).set(gauge_value(value as u64));
+    }
+    family
+}
+
+#[cfg(test)]
+mod tests;

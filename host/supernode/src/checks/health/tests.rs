@@ -1,0 +1,89 @@
+use kernel::base::id::Digest;
+use kernel::machine::settings::Settings;
+
+use super::*;
+use crate::test_cluster::TestCluster;
+
+const PASSED: Verdict = Verdict { outcome: CheckOutcome::Passed, reason: 0, value: 0 };
+
+/// A cluster of four members whose slot has a component.
+fn state(mode: &str) -> State {
+    let mut state = TestCluster::new(Settings::default(), 4).state;
+    state.meta.settings.set("checks.mode", mode).unwrap();
+    let [.., check] = &mut state.slots;
+    check.row.active = Some(Digest::of(b"check"));
+    state
+}
+
+/// A round with the verdicts of each seat.
+fn round(state: &State, number: u64, seats: &[[Verdict; 4]]) -> CheckedRound {
+    let columns = |verdicts: &[Verdict; 4]| {
+        let mut columns = CheckColumns::unchecked(4);
+        verdicts.iter().enumerate().for_each(|(at, verdict)| columns.set(at, (*verdict).into()));
+        columns
+    };
+    let seats = (0..).map(Seat).zip(seats.iter().map(columns)).collect();
+    let checks = CheckReport { policy: state.slot(Slot::Check).row.active, seats, ..CheckReport::default() };
+    CheckedRound { round: RoundId(number), queue: state.queue.clone(), is_suspect: false, checks }
+}
+
+/// The alerts after two such rounds, without that about the pool, which is always empty here.
+fn alerts(seats: &[[Verdict; 4]]) -> Vec<Alert> {
+    let (state, mut watch) = (state("observe"), CheckWatch::default());
+    watch.update(&state, Some(&round(&state, 1, seats)));
+    let mut alerts = watch.update(&state, Some(&round(&state, 2, seats))).alerts;
+    assert_eq!(alerts.pop().unwrap().code, EMPTY_POOL);
+    alerts
+}
+
+#[test]
+fn a_problem_is_an_alert_from_its_second_round_until_checks_are_off() {
+    let (state, mut watch) = (state("enforce"), CheckWatch::default());
+    let [first, second] = [1, 2].map(|number| round(&state, number, &[[HostReason::Refused.with(80); 4]]));
+    assert_eq!(watch.update(&state, Some(&first)).alerts, []);
+    assert_eq!(watch.update(&state, Some(&first)).alerts, [], "the same round counts once");
+    let health = watch.update(&state, Some(&second));
+    assert_eq!(health.alerts[0].summary, "the pool is empty; members in the last round: 0 passed, 4 failed, 0 unknown");
+    assert!(health.mostly_fails());
+    assert_eq!(watch.update(&self::state("off"), Some(&second)).alerts, []);
+}
+
+#[test]
+fn an_empty_slot_is_an_alert_only_while_checks_are_on() {
+    for (mode, expected) in [("off", &[][..]), ("enforce", &[NO_COMPONENT])] {
+        let mut state = state(mode);
+        let [.., check] = &mut state.slots;
+        check.row.active = None;
+        let alerts = CheckWatch::default().update(&state, None).alerts;
+        assert_eq!(alerts.iter().map(|alert| &*alert.code).collect::<Vec<_>>(), expected);
+    }
+}
+
+#[test]
+fn void_checks_name_their_commonest_reason_and_its_cure() {
+    let private = HostReason::AddressNotAllowed.into();
+    let found = alerts(&[[private, HostReason::Busy.into(), private, PASSED], [PASSED; 4]]);
+    assert_eq!(found.len(), 1);
+    assert!(
+        found[0].summary.starts_with("3 of 4 checks by super-1 do not count; commonest reason: the address is private")
+    );
+    assert!(found[0].hint.contains("`checks.allow_networks`"));
+    assert_eq!(alerts(&[[HostReason::Replaced.into(); 4]]), []);
+}
+
+#[test]
+fn a_super_is_named_only_if_it_fails_most_of_what_others_pass() {
+    let refused = HostReason::Refused.with(80);
+    assert_eq!(alerts(&[[refused, refused, PASSED, PASSED], [PASSED; 4]]), []);
+    assert_eq!(alerts(&[[refused; 4]; 2]), []);
+    let found = alerts(&[[refused; 4], [PASSED, PASSED, PASSED, refused]]);
+    let summary =
+        "3 of 3 services that pass at other supers fail at super-1; commonest reason: connection refused on port 80";
+    assert_eq!(found.iter().map(|alert| &alert.summary).collect::<Vec<_>>(), [summary]);
+}
+
+#[test]
+fn faults_on_a_few_replies_are_an_alert() {
+    let found = alerts(&[[HostReason::Fault.into(), PASSED, PASSED, PASSED]]);
+    assert_eq!(found.iter().map(|alert| &*alert.code).collect::<Vec<_>>(), [FAULTS]);
+}

@@ -1,0 +1,177 @@
+//! Checks one member's service on request, for `pingward doctor`. A trial changes nothing.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::sync::Mutex;
+use std::time::{Duration, Instant};
+
+use kernel::base::id::NodeId;
+use kernel::checks::exchange::{Seed, Transport};
+use kernel::checks::filter::Filter;
+use kernel::checks::result::{CheckResult, HostReason, Verdict};
+use kernel::checks::service::{Endpoint, Service};
+use kernel::policies::decide::Slot;
+use probe::{Exchange, Prober};
+use tokio::sync::Semaphore;
+use tokio::task::spawn_blocking;
+use tonic::Status;
+use wire::convert::checks::{read_service, write_line};
+use wire::pb;
+
+use super::engine::{Component, with_own_addresses};
+use super::{Checker, check_line, lock};
+
+const WINDOW: Duration = Duration::from_secs(60);
+/// Most trials of one key in a window.
+const TRIALS_PER_KEY: u32 = 6;
+/// Most keys with trials in a window.
+const KEYS: usize = 256;
+const CONCURRENT_TRIALS: usize = 16;
+
+/// Answers the call `CheckService`.
+pub struct Trials {
+    checker: Checker,
+    /// The display name of this super.
+    name: String,
+    limit: Mutex<RateLimit>,
+    running: Semaphore,
+}
+
+impl Trials {
+    #[must_use]
+    pub fn new(checker: Checker, name: String) -> Self {
+        let limit = Mutex::new(RateLimit::new(Instant::now()));
+        Self { checker, name, limit, running: Semaphore::new(CONCURRENT_TRIALS) }
+    }
+
+    /// Checks the service of the caller, whose connection comes from `source`.
+    pub(crate) async fn answer(
+        &self,
+        node: NodeId,
+        source: IpAddr,
+        request: pb::CheckServiceRequest,
+    ) -> Result<pb::CheckServiceAnswer, Status> {
+        let service = request.service.map(read_valid_service).transpose()?;
+        let group = &self.checker.inner.parts.group;
+        if !group.read(|state| state.members.get(&node).is_some()) {
+            return Err(Status::permission_denied("supers check only members; start the node, so that it joins"));
+        }
+        let _permit = self.running.try_acquire().map_err(|_| Status::resource_exhausted("the super is busy; retry"))?;
+        lock(&self.limit).admit(node, Instant::now())?;
+        let (mode, planned) = group.read(|state| {
+            let planned = state.active(Slot::Check).and_then(|(policy, row)| {
+                let component = self.checker.component(state, &policy);
+                let trial = Trial {
+                    transport: row.description.transport?,
+                    component: component.map(|policy| Component { policy, config: row.config.as_str().into() }),
+                    timeout: Duration::from_millis(state.meta.settings.check_timeout_ms()),
+                };
+                Some((trial, state.trial_endpoint(&node, service.as_ref(), source), row.description.reasons.clone()))
+            });
+            (state.check_mode().name().to_owned(), planned)
+        });
+        let Some((trial, endpoint, reasons)) = planned else {
+            return Ok(pb::CheckServiceAnswer { mode, ..pb::CheckServiceAnswer::default() });
+        };
+        let (url, result) = match endpoint {
+            Ok(endpoint) => (format!("{}://{endpoint}", trial.transport.name()), self.run(trial, endpoint).await),
+            Err(verdict) => (String::new(), Err(verdict)),
+        };
+        let result = result.unwrap_or_else(CheckResult::from);
+        let line = write_line(check_line(self.name.clone(), result, &reasons));
+        Ok(pb::CheckServiceAnswer { mode, endpoint: url, result: Some(line), reason: result.verdict.reason.into() })
+    }
+
+    async fn run(&self, trial: Trial, endpoint: Endpoint) -> Result<CheckResult, Verdict> {
+        let parts = &self.checker.inner.parts;
+        if parts.group.stamp().off_ms.is_some() {
+            return Err(HostReason::WrongClock.into());
+        }
+        let work = trial.run(parts.engine.prober.clone(), self.checker.filter(), endpoint);
+        parts.engine.spawn(work).map_err(busy)?.await.map_err(busy)?
+    }
+}
+
+fn read_valid_service(service: pb::Service) -> Result<Service, Status> {
+    let service = read_service(service).map_err(|error| Status::invalid_argument(error.to_string()))?;
+    service.check().map_err(|error| Status::invalid_argument(format!("the service is invalid: {error}")))?;
+    Ok(service)
+}
+
+struct Trial {
+    transport: Transport,
+    component: Option<Component>,
+    timeout: Duration,
+}
+
+impl Trial {
+    async fn run(self, prober: Prober, filter: Filter, endpoint: Endpoint) -> Result<CheckResult, Verdict> {
+        let component = self.component.ok_or(HostReason::NotPrepared)?;
+        let (preparing, filter, mut seed) = (component.clone(), with_own_addresses(filter), Seed::default());
+        getrandom::fill(&mut seed).map_err(busy)?;
+        let requests = spawn_blocking(move || preparing.prepare(&[seed])).await.map_err(busy)?;
+        let request = requests.ok().and_then(|mut requests| requests.pop()).ok_or(HostReason::Fault)?;
+        let Exchange { reply, duration_us } =
+            prober.exchange(self.transport, &endpoint, Some(&filter), seed, &request, self.timeout).await;
+        let verdict = match reply {
+            Ok(reply) => {
+                let mut judged = spawn_blocking(move || component.judge(&[reply], || true)).await.map_err(busy)?;
+                judged.verdicts.pop().ok_or(HostReason::Fault)?
+            }
+            Err(verdict) => verdict,
+        };
+        Ok(CheckResult { verdict, duration_us })
+    }
+}
+
+fn busy<E>(_: E) -> Verdict {
+    HostReason::Busy.into()
+}
+
+/// The trials of each key in the current window.
+struct RateLimit {
+    since: Instant,
+    trials: BTreeMap<NodeId, u32>,
+}
+
+impl RateLimit {
+    const fn new(now: Instant) -> Self {
+        Self { since: now, trials: BTreeMap::new() }
+    }
+
+    fn admit(&mut self, node: NodeId, now: Instant) -> Result<(), Status> {
+        if now.duration_since(self.since) >= WINDOW {
+            *self = Self::new(now);
+        }
+        let problem = match self.trials.get(&node) {
+            Some(trials) if *trials >= TRIALS_PER_KEY => format!("a node may ask for {TRIALS_PER_KEY} checks a minute"),
+            None if self.trials.len() >= KEYS => "too many nodes ask for checks".to_owned(),
+            Some(_) | None => {
+                *self.trials.entry(node).or_default() += 1;
+                return Ok(());
+            }
+        };
+        let seconds = WINDOW.saturating_sub(now.duration_since(self.since)).as_millis().div_ceil(1_000);
+        Err(Status::resource_exhausted(format!("{problem}; retry in {seconds} s")))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn trials_are_limited_for_each_key_and_for_all_keys_until_the_window_ends() {
+        let start = Instant::now();
+        let (mut limit, later) = (RateLimit::new(start), start + Duration::from_secs(20));
+        let (first, other) = (NodeId([0; 32]), NodeId(std::array::from_fn(|at| at as u8)));
+        (0..TRIALS_PER_KEY).for_each(|_| limit.admit(first, start).unwrap());
+        assert_eq!(
+            limit.admit(first, later).unwrap_err().message(),
+            "a node may ask for 6 checks a minute; retry in 40 s"
+        );
+        (1..KEYS).for_each(|key| limit.admit(NodeId([key as u8; 32]), later).unwrap());
+        assert!(limit.admit(other, later).unwrap_err().message().starts_with("too many nodes"));
+        assert!(limit.admit(first, start + WINDOW).is_ok() && limit.admit(other, start + WINDOW).is_ok());
+    }
+}

@@ -1,0 +1,63 @@
+//! Commits the services of followers that connected before the cluster had the feature level for them.
+
+use kernel::base::id::NodeId;
+use kernel::checks::service::Service;
+use kernel::machine::command::{Command, Join};
+use kernel::policies::decide::Slot;
+
+use super::main_loop::{Supernode, TaskResult};
+
+/// Most joins that are proposed at a time, so that they delay no settlement.
+const MAX_JOINS: usize = 256;
+
+impl Supernode {
+    /// Notes the service in the hello of a follower that has attached.
+    pub(super) fn note_service(&mut self, node: NodeId, service: Option<Service>) {
+        let is_stored = |service: &Service| {
+            self.group
+                .read(|state| state.members.get(&node).is_some_and(|m| m.profile.declared_service() == Some(service)))
+        };
+        match service.filter(|service| service.check().is_ok() && !is_stored(service)) {
+            Some(service) => self.uncommitted_services.insert(node, service),
+            None => self.uncommitted_services.remove(&node),
+        };
+    }
+
+    /// Proposes joins with the services that the state lacks.
+    pub(super) fn commit_services(&mut self) {
+        if self.uncommitted_services.is_empty() || self.is_committing_services {
+            return;
+        }
+        let now_ms = self.group.now_ms();
+        let joins: Vec<Command> = self.group.read(|state| {
+            if !state.has_level(Slot::Check.level()) {
+                return Vec::new();
+            }
+            // A follower with two supers gets its service from either of them.
+            self.uncommitted_services.retain(|node, service| state.needs_service(node, Some(service)));
+            let join = |(node, service): (&NodeId, &Service)| {
+                let last = state.members.get(node)?.join(*node, now_ms);
+                Some(Command::Join(Join { service: Some(service.clone()), ..last }))
+            };
+            self.uncommitted_services.iter().filter_map(join).take(MAX_JOINS).collect()
+        });
+        if joins.is_empty() {
+            return;
+        }
+        self.is_committing_services = true;
+        let (group, results) = (self.group.clone(), self.results_tx.clone());
+        self.spawn_until_drain("committing services", async move {
+            let has_progress = group.propose_many(joins).await.iter().any(|reply| matches!(reply, Ok(Ok(_))));
+            // The receiver is gone when the node has stopped.
+            let _gone = results.send(TaskResult::CommittedServices { has_progress }).await;
+        });
+    }
+
+    /// Continues with the next services. If no join was accepted, the next settlement causes a retry.
+    pub(super) fn handle_committed_services(&mut self, has_progress: bool) {
+        self.is_committing_services = false;
+        if has_progress {
+            self.commit_services();
+        }
+    }
+}
