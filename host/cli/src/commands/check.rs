@@ -1,0 +1,165 @@
+//! `check`: carries out one check from this machine, with the same code as a super.
+
+mod report;
+mod url;
+
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use std::time::Duration;
+
+use clap::Args;
+use commands::block_on;
+use commands::failure::Failure;
+use commands::options::duration::duration_ms;
+use commands::options::output::OutputOptions;
+use commands::text::note;
+use kernel::base::id::Digest;
+use kernel::checks::exchange::{self, Seed, Transport};
+use kernel::checks::result::CheckOutcome;
+use kernel::machine::settings::Settings;
+use kernel::policies::decide::{Evaluation, Slot};
+use net::cluster_time::system_time_ms;
+use probe::Prober;
+use serde_json::{Map, Value};
+
+use self::report::Report;
+use self::url::{HTTP_CHECK, ServiceUrl, TCP_CHECK};
+use super::author::component::{create_engine, read_component, read_config, rejected, slot_of};
+
+/// Try a check on a service from this machine, without a node; the exit code is 0 only if it passes
+///
+/// The request and the verdict are those of a super. Unlike a super, this command dials any address and port.
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  pingward check https://mirror.example.org/debian --config '{\"path\":\"/lastsync\",\"max_age\":\"6h\"}'
+  pingward check tcp://192.0.2.7:6379 --config '{\"send\":\"PING\\r\\n\",\"expect\":\"+PONG\"}'
+  pingward check ntp://time.example.org
+  pingward check udp://192.0.2.7:53 --component my-check.wasm")]
+pub struct Options {
+    /// The service: SCHEME://HOST[:PORT][/PREFIX], with the scheme http, https, tcp, tls, udp or ntp. The prefix comes
+    /// before the check's own path, like `service.path`
+    url: String,
+    /// The check: a component file, or builtin:NAME. The default is check-http, check-tcp or check-ntp, by the scheme
+    #[arg(long, value_name = "FILE")]
+    component: Option<PathBuf>,
+    /// The check's config: JSON, or a file with JSON
+    #[arg(long, value_name = "JSON|FILE", default_value = "{}")]
+    config: String,
+    /// The name for the header Host and for TLS, like `service.name`; the default is the URL's host
+    #[arg(long)]
+    name: Option<String>,
+    /// The time limit, like `checks.timeout_ms`
+    #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = duration_ms)]
+    timeout: u64,
+    /// Repeat the request of an earlier run, which printed this seed; the default is a random one
+    #[arg(long, value_name = "HEX", value_parser = seed)]
+    seed: Option<Seed>,
+    #[command(flatten)]
+    output: OutputOptions,
+}
+
+impl Options {
+    pub fn run(self) -> Result<ExitCode, Failure> {
+        let url = ServiceUrl::parse(&self.url, self.name.as_deref().unwrap_or_default())?;
+        let component = self.component.unwrap_or_else(|| url.default_component().into());
+        let config = with_tls(read_config(&self.config)?, &component, url.transport);
+        let check = admit(&component, &config)?;
+        url.require_transport(check.description.transport.unwrap_or(url.transport))?;
+        let seed = self.seed.map_or_else(random_seed, Ok)?;
+
+        let requests =
+            finish_call("prepare", exchange::prepare(&check.policy, &config, system_time_ms(), &[seed]), seed)?;
+        let request = requests.into_iter().next().unwrap_or_default();
+        let (prober, timeout) = (Prober::new(), Duration::from_millis(self.timeout));
+        let exchange =
+            block_on(async { Ok(prober.exchange(url.transport, &url.endpoint, None, seed, &request, timeout).await) })?;
+        let verdict = match &exchange.reply {
+            Ok(reply) => {
+                let judged = exchange::judge(&check.policy, &config, std::slice::from_ref(reply));
+                finish_call("judge", judged, seed)?.first().copied().unwrap_or_default()
+            }
+            Err(verdict) => *verdict,
+        };
+
+        let report = Report { url, description: check.description, config, seed, request, exchange, verdict };
+        self.output.print(&report.json(), |_| report.text())?;
+        if let Some(hint) = report.hint() {
+            note(&hint);
+        }
+        Ok(if verdict.outcome == CheckOutcome::Passed { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    }
+}
+
+fn seed(text: &str) -> Result<Seed, &'static str> {
+    text.parse().map(|digest: Digest| digest.0).map_err(|_| "a seed has 64 hex digits")
+}
+
+fn seed_text(seed: Seed) -> String {
+    seed.iter().map(|byte| format!("{byte:02x}")).collect()
+}
+
+fn random_seed() -> Result<Seed, Failure> {
+    let mut seed = Seed::default();
+    getrandom::fill(&mut seed).map_err(|error| Failure::new(format!("cannot draw a seed: {error}"), "set --seed"))?;
+    Ok(seed)
+}
+
+/// Lets the URL's scheme turn on TLS in a builtin check, unless its config has that key.
+fn with_tls(config: String, component: &Path, transport: Transport) -> String {
+    let has_key = [HTTP_CHECK, TCP_CHECK].map(Path::new).contains(&component);
+    match serde_json::from_str::<Map<String, Value>>(&config) {
+        Ok(mut keys) if has_key && matches!(transport, Transport::Https | Transport::Tls) => {
+            keys.entry("tls").or_insert(true.into());
+            config::json::canonical(&Value::from(keys).to_string()).unwrap_or(config)
+        }
+        Ok(_) | Err(_) => config,
+    }
+}
+
+fn admit(component: &Path, config: &str) -> Result<policy::Admitted, Failure> {
+    let (bytes, engine) = (read_component(component)?, create_engine()?);
+    policy::admit(&engine, Slot::Check, &bytes, config, &Settings::default().policy_limits()).map_err(|findings| {
+        let failure = match slot_of(&engine, &bytes, component) {
+            Ok(slot) if slot != Slot::Check => Failure::usage(
+                format!("this is a {slot} policy, not a check"),
+                "leave out --component, or create a check with `pingward policy new NAME --slot check`",
+            ),
+            Ok(_) | Err(_) => rejected("nodes would reject this check", &findings),
+        };
+        failure.at(component.display().to_string())
+    })
+}
+
+/// Shows the log of a call, and returns its result.
+fn finish_call<T>(function: &str, call: Evaluation<T>, seed: Seed) -> Result<T, Failure> {
+    call.log.iter().for_each(|line| note(&format!("the check logged: {}", line.message)));
+    call.result.map_err(|fault| {
+        let hint = format!("on a super this check would not count; repeat it with --seed {}", seed_text(seed));
+        Failure::new(format!("fault in the check's `{function}`: {fault}"), hint)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_scheme_turns_on_tls_only_in_a_builtin_whose_config_does_not_decide() {
+        for (config, component, transport, expected) in [
+            (r#"{"path":"/a"}"#, HTTP_CHECK, Transport::Https, r#"{"path":"/a","tls":true}"#),
+            ("{}", TCP_CHECK, Transport::Tls, r#"{"tls":true}"#),
+            ("{}", HTTP_CHECK, Transport::Http, "{}"),
+            (r#"{"tls":false}"#, HTTP_CHECK, Transport::Https, r#"{"tls":false}"#),
+            ("{}", "my-check.wasm", Transport::Https, "{}"),
+        ] {
+            assert_eq!(with_tls(config.into(), Path::new(component), transport), expected);
+        }
+    }
+
+    #[test]
+    fn a_seed_is_read_as_it_is_shown() {
+        let drawn = random_seed().unwrap();
+        assert_eq!(seed(&seed_text(drawn)), Ok(drawn));
+        assert!(seed("0123").is_err());
+    }
+}

@@ -1,0 +1,201 @@
+//! Shows the result of a check, with its request and the beginning of its reply.
+
+use api::view::CheckView;
+use commands::text::{pairs, pluralize};
+use kernel::base::id::Seat;
+use kernel::checks::exchange::{Reply, Request, Seed};
+use kernel::checks::filter::DEFAULT_PORTS;
+use kernel::checks::result::{CheckOutcome, CheckResult, HostReason, Verdict};
+use kernel::policies::decide::Description;
+use probe::Exchange;
+use serde_json::{Value, json};
+
+use super::seed_text;
+use super::url::ServiceUrl;
+
+/// Most bytes of a body that the text shows.
+const SHOWN_BYTES: usize = 64;
+
+pub struct Report {
+    pub url: ServiceUrl,
+    pub description: Description,
+    pub config: String,
+    pub seed: Seed,
+    pub request: Request,
+    pub exchange: Exchange,
+    pub verdict: Verdict,
+}
+
+impl Report {
+    fn view(&self) -> CheckView {
+        let result = CheckResult { verdict: self.verdict, duration_us: self.exchange.duration_us };
+        let mut view = CheckView::of(Seat(0), None, result, &self.description.reasons);
+        // These texts speak of the super, and here there is none.
+        if HostReason::from_code(self.verdict.reason).is_some_and(|reason| reason.outcome() == CheckOutcome::Unknown) {
+            view.text = view.text.map(|text| text.replace("the super", "this machine").replace("approved ", ""));
+        }
+        view
+    }
+
+    /// The fields of the result have the names that they have in the API.
+    pub fn json(&self) -> Value {
+        let (view, request) = (self.view(), &self.request);
+        let reply = self.exchange.reply.as_ref().ok().map(|reply| {
+            json!({
+                "status": Some(reply.status).filter(|status| *status != 0),
+                "headers": reply.headers,
+                "bytes": reply.body.len(),
+                "truncated": reply.truncated,
+            })
+        });
+        json!({
+            "outcome": view.outcome,
+            "reason_code": view.reason_code,
+            "reason": view.reason,
+            "text": view.text,
+            "value": view.value,
+            "duration_us": view.duration_us,
+            "name": self.description.name,
+            "version": self.description.version,
+            "config": serde_json::from_str::<Value>(&self.config).unwrap_or_default(),
+            "transport": self.url.transport.name(),
+            "seed": seed_text(self.seed),
+            "request": {
+                "method": Some(&request.method).filter(|method| !method.is_empty()),
+                "url": self.url.with_path(&request.path),
+                "headers": request.headers,
+                "bytes": request.body.len(),
+            },
+            "reply": reply,
+        })
+    }
+
+    pub fn text(&self) -> String {
+        let (request, Description { name, version, .. }) = (&self.request, &self.description);
+        let target = format!("{} {}", request.method, self.url.with_path(&request.path));
+        let mut rows = vec![("request", target.trim_start().to_owned())];
+        let server_name = &self.url.endpoint.service.name;
+        rows.extend((!server_name.is_empty()).then(|| ("", format!("host: {server_name}"))));
+        rows.extend(request.headers.iter().map(|(name, value)| ("", format!("{name}: {value}"))));
+        rows.extend((!request.body.is_empty()).then(|| ("", body_text(&request.body, false))));
+        rows.extend(self.exchange.reply.as_ref().ok().and_then(|reply| Some(("reply", self.reply_text(reply)?))));
+        rows.extend([
+            ("value", self.verdict.value.to_string()),
+            ("check", format!("{name} {version}")),
+            ("config", self.config.clone()),
+            ("seed", seed_text(self.seed)),
+        ]);
+        format!("{}\n{}", self.view().summary(), pairs(&rows))
+    }
+
+    /// `None` if the check asked for nothing.
+    fn reply_text(&self, reply: &Reply) -> Option<String> {
+        let status = self.url.transport.is_http().then(|| format!("status {}", reply.status));
+        let body = (self.request.reply_bytes > 0).then(|| body_text(&reply.body, reply.truncated));
+        status.into_iter().chain(body).reduce(|status, body| format!("{status}, {body}"))
+    }
+
+    /// What the user should know beside the result.
+    pub fn hint(&self) -> Option<String> {
+        let (service, reason) = (&self.url.endpoint.service, HostReason::from_code(self.verdict.reason));
+        let reply = self.exchange.reply.as_ref().ok();
+        let redirect = reply.filter(|reply| (300..400).contains(&reply.status));
+        let location = redirect.and_then(|reply| reply.headers.iter().find(|(name, _)| name == "location"));
+        if self.verdict.outcome == CheckOutcome::Passed {
+            let port = service.port;
+            let is_allowed = DEFAULT_PORTS.iter().any(|ports| ports.contains(&port));
+            (!is_allowed).then(|| format!("a super checks port {port} only if its `checks.allow_ports` names it"))
+        } else if reason == Some(HostReason::CertificateName) {
+            Some("--name sets the name for this command".into())
+        } else if matches!(reason, Some(HostReason::CertificateUntrusted | HostReason::NoAuthorities)) {
+            Some(
+                "for a private authority, set SSL_CERT_FILE to the file with its certificate, here and on the supers"
+                    .into(),
+            )
+        } else if let Some((_, location)) = location {
+            Some(format!("the service redirects to {location:.200}"))
+        } else if reply.is_some_and(|reply| reply.status == 404) && self.request.path == "/" && !service.path.is_empty()
+        {
+            let path = &service.path;
+            Some(format!(
+                "the URL's path is a prefix; to request a file, move it to the config: {{\"path\":\"{path}\"}}"
+            ))
+        } else {
+            None
+        }
+    }
+}
+
+/// The size and the first bytes: as text if they are UTF-8 without control characters, and otherwise in hex.
+fn body_text(body: &[u8], truncated: bool) -> String {
+    let size = format!("{}{}", if truncated { "the first " } else { "" }, pluralize(&body.len(), "byte", "bytes"));
+    if body.is_empty() {
+        return size;
+    }
+    let shown = body.get(..SHOWN_BYTES).unwrap_or(body);
+    let more = if shown.len() < body.len() { "…" } else { "" };
+    let text = shown.utf8_chunks().next().map_or("", |chunk| chunk.valid());
+    // The limit may have split a character.
+    let is_text = text.len() + if more.is_empty() { 0 } else { 3 } >= shown.len();
+    if is_text && !text.contains(|c: char| c.is_control() && !c.is_ascii_whitespace()) {
+        format!("{size}: {}{more}", text.replace('\r', "\\r").replace('\n', "\\n"))
+    } else {
+        format!("{size} in hex: {}{more}", shown.iter().map(|byte| format!("{byte:02x}")).collect::<String>())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn report(url: &str, reply: Result<Reply, Verdict>, outcome: CheckOutcome) -> Report {
+        let judged = Verdict { outcome, reason: 1, value: reply.as_ref().map_or(0, |reply| reply.status.into()) };
+        let (name, version, reasons) = ("mine".into(), "1.0".into(), vec!["answered {number}".into()]);
+        Report {
+            url: ServiceUrl::parse(url, "").unwrap(),
+            description: Description { name, version, reasons, ..Description::default() },
+            config: "{}".into(),
+            seed: [0xab; 32],
+            request: Request { method: "GET".into(), path: "/".into(), reply_bytes: 99, ..Request::default() },
+            verdict: reply.as_ref().err().copied().unwrap_or(judged),
+            exchange: Exchange { reply, duration_us: 1_200 },
+        }
+    }
+
+    #[test]
+    fn a_failure_shows_its_reason_the_request_and_a_likely_cause() {
+        let reply = Reply { status: 404, body: "no\n".into(), ..Reply::default() };
+        let report = report("http://a.example/lastsync", Ok(reply), CheckOutcome::Failed);
+        let expected = "failed: answered 404 (1.2 ms)\nrequest  GET http://a.example:80/lastsync/\n\
+                        reply    status 404, 3 bytes: no\\n\nvalue    404\ncheck    mine 1.0\nconfig   {}\nseed     abab";
+        assert!(report.text().starts_with(expected), "{}", report.text());
+        assert!(report.hint().unwrap().ends_with(r#"{"path":"/lastsync"}"#));
+        let json = report.json();
+        assert_eq!(
+            (&json["outcome"], &json["value"], &json["reply"]["bytes"]),
+            (&json!("failed"), &json!(404), &json!(3))
+        );
+    }
+
+    #[test]
+    fn the_trouble_of_this_machine_names_no_super() {
+        for reason in [HostReason::Unresolved, HostReason::NoRoute, HostReason::NoAuthorities, HostReason::Busy] {
+            let text = report("http://a.example", Err(reason.into()), CheckOutcome::Unknown).text();
+            assert!(text.starts_with("unknown: this machine") && !text.contains("approved"), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_pass_on_a_port_that_supers_refuse_has_a_hint() {
+        let hint = |url| report(url, Ok(Reply::default()), CheckOutcome::Passed).hint();
+        assert_eq!(hint("http://a.example:8080"), None);
+        assert!(hint("http://a.example:81").unwrap().contains("checks.allow_ports"));
+    }
+
+    #[test]
+    fn a_body_cannot_control_the_terminal() {
+        assert_eq!(body_text(b"\x1b[2J", false), "4 bytes in hex: 1b5b324a");
+        assert_eq!(body_text(b"a\xff", true), "the first 2 bytes in hex: 61ff");
+        assert_eq!(body_text("€".repeat(30).as_bytes(), false), format!("90 bytes: {}…", "€".repeat(21)));
+    }
+}

@@ -1,0 +1,137 @@
+//! The URL that names a service.
+
+use commands::failure::Failure;
+use kernel::checks::exchange::Transport;
+use kernel::checks::service::{Endpoint, ServiceError};
+
+pub const HTTP_CHECK: &str = "builtin:check-http";
+pub const TCP_CHECK: &str = "builtin:check-tcp";
+const NTP_CHECK: &str = "builtin:check-ntp";
+
+/// Each scheme with its transport and its default port.
+const SCHEMES: [(&str, Transport, Option<u16>); 6] = [
+    ("http", Transport::Http, Some(80)),
+    ("https", Transport::Https, Some(443)),
+    ("tcp", Transport::Tcp, None),
+    ("tls", Transport::Tls, None),
+    ("udp", Transport::Udp, None),
+    ("ntp", Transport::Udp, Some(123)),
+];
+
+const FORM: &str =
+    "write SCHEME://HOST[:PORT][/PREFIX] with http, https, tcp, tls, udp or ntp, and an IPv6 address in brackets";
+const OWN_PATH: &str =
+    "the URL has only the prefix; put the rest into the check's config, such as {\"path\":\"/a?b=1\"}";
+
+#[derive(Debug)]
+pub struct ServiceUrl {
+    pub transport: Transport,
+    pub endpoint: Endpoint,
+}
+
+impl ServiceUrl {
+    /// `name` is the one for `Host` and TLS, and may be empty.
+    pub fn parse(text: &str, name: &str) -> Result<Self, Failure> {
+        let (scheme, rest) = text.split_once("://").ok_or_else(|| Failure::usage("the URL has no scheme", FORM))?;
+        let known = SCHEMES.into_iter().find(|(known, ..)| known.eq_ignore_ascii_case(scheme));
+        let (scheme, transport, default_port) =
+            known.ok_or_else(|| Failure::usage(format!("no check uses the scheme `{scheme}`"), FORM))?;
+        if rest.contains(['?', '#']) {
+            return Err(Failure::usage("the URL has a query or a fragment", OWN_PATH));
+        }
+        let (address, prefix) = rest.split_once('/').unwrap_or((rest, ""));
+        if address.contains('@') {
+            let hint = "set a header in the check's config instead, such as {\"headers\":{\"authorization\":\"…\"}}";
+            return Err(Failure::usage("the URL has a user name", hint));
+        }
+        if !transport.is_http() && !prefix.is_empty() {
+            return Err(Failure::usage(format!("a check over {scheme} has no path"), "remove the path from the URL"));
+        }
+        let has_port = address.contains(':') && !address.ends_with(']');
+        let address = match default_port {
+            _ if has_port => address.to_owned(),
+            Some(port) => format!("{address}:{port}"),
+            None => return Err(Failure::usage("the URL has no port", format!("write {scheme}://HOST:PORT"))),
+        };
+        let endpoint = Endpoint::parse(&format!("{address}/{prefix}"), name).map_err(|error| match error {
+            ServiceError::Endpoint => Failure::usage("the URL's host is neither a DNS name nor an IP address", FORM),
+            ServiceError::Port => Failure::usage(error.to_string(), FORM),
+            ServiceError::Path => Failure::usage(error.to_string(), OWN_PATH),
+            ServiceError::Name => Failure::usage(error.to_string(), "correct --name, or leave it out"),
+        })?;
+        Ok(Self { transport, endpoint })
+    }
+
+    pub const fn default_component(&self) -> &'static str {
+        match self.transport {
+            Transport::Http | Transport::Https => HTTP_CHECK,
+            Transport::Tcp | Transport::Tls => TCP_CHECK,
+            Transport::Udp => NTP_CHECK,
+        }
+    }
+
+    /// A super uses the transport of the check. With another one, a pass here would mean nothing.
+    pub fn require_transport(&self, of_check: Transport) -> Result<(), Failure> {
+        if of_check == self.transport {
+            return Ok(());
+        }
+        let (wanted, named) = (of_check.name(), self.transport.name());
+        Err(Failure::usage(
+            format!("the check uses {wanted} with this config, but the URL is for {named}"),
+            format!("begin the URL with {wanted}://, or change --component or --config"),
+        ))
+    }
+
+    /// The URL of a request with this path.
+    pub fn with_path(&self, path: &str) -> String {
+        format!("{}://{}{path}", self.transport.name(), self.endpoint)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_scheme_gives_the_transport_the_port_and_the_check() {
+        for (text, full, component) in [
+            ("http://a.example", "http://a.example:80", HTTP_CHECK),
+            ("HTTPS://A.example/debian/", "https://a.example:443/debian", HTTP_CHECK),
+            ("http://[::1]/", "http://[::1]:80", HTTP_CHECK),
+            ("tcp://[::1]:22", "tcp://[::1]:22", TCP_CHECK),
+            ("tls://192.0.2.1:853/", "tls://192.0.2.1:853", TCP_CHECK),
+            ("ntp://a.example", "udp://a.example:123", NTP_CHECK),
+            ("udp://a.example:1123", "udp://a.example:1123", NTP_CHECK),
+        ] {
+            let url = ServiceUrl::parse(text, "").unwrap();
+            assert_eq!((url.with_path("").as_str(), url.default_component()), (full, component));
+        }
+    }
+
+    #[test]
+    fn a_wrong_url_is_a_usage_error_that_names_the_part() {
+        for (text, name, part) in [
+            ("a.example:80", "", "no scheme"),
+            ("ftp://a.example", "", "`ftp`"),
+            ("tcp://a.example", "", "no port"),
+            ("tcp://a.example:1/b", "", "no path"),
+            ("http://a.example:0", "", "port must"),
+            ("http://a.example/b?c", "", "query"),
+            ("http://a.example/../b", "", "path must"),
+            ("http://user:secret@a.example", "", "user name"),
+            ("http://::1", "", "host"),
+            ("http://", "", "host"),
+            ("http://a.example", "a b", "name must"),
+        ] {
+            let failure = ServiceUrl::parse(text, name).unwrap_err();
+            assert!(failure.is_usage_error && failure.message.contains(part), "{text}: {failure}");
+        }
+    }
+
+    #[test]
+    fn a_check_with_another_transport_is_refused() {
+        let url = ServiceUrl::parse("http://a.example", "").unwrap();
+        assert_eq!(url.require_transport(Transport::Http), Ok(()));
+        assert!(url.require_transport(Transport::Https).unwrap_err().hint.unwrap().contains("https://"));
+    }
+}
