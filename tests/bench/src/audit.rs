@@ -47,8 +47,7 @@ pub(crate) struct Options {
 
 /// Runs the benchmark. Returns whether the target was met.
 pub(crate) fn run(options: &Options) -> Result<bool> {
-    let policies =
-        DefaultPolicies::with_ban_config(config::builtin::for_slot(kernel::policies::decide::Slot::Ban).config)?;
+    let policies = DefaultPolicies::with_ban_config(config::builtin::BAN.config)?;
     let dir = tempfile::tempdir_in(&options.dir)
         .with_context(|| format!("making a directory in {}", options.dir.display()))?;
     let store = Store::open(&Disk::file(dir.path().join("state.redb")), u64::MAX)?;
@@ -179,6 +178,7 @@ impl Network {
             }
         }
         PartialReport {
+            checks: None,
             cluster: meta.cluster.to_string(),
             open: OpenRound { round: RoundId(round), term: meta.term, base: meta.settled },
             seat: Seat(0),

@@ -249,6 +249,7 @@ impl SimulatedObserver {
             return_requests: Bits::zeros(members),
             seats: vec![seat],
             guard_result: GuardResult { partials: 1, trusted_up: u32::try_from(members)?, ..GuardResult::default() },
+            checks: None,
         };
         let partial = PartialReport {
             cluster,
@@ -270,6 +271,7 @@ impl SimulatedObserver {
             spread_ms: 4_000,
             level: kernel::machine::features::FeatureLevel::NEWEST,
             holdings_digest: None,
+            checks: None,
         };
         let payload = minicbor::to_vec(&partial)?;
         let signed = SignedPartialReport { signer: self.signer, payload, signature: Signature([0; 64]) };
@@ -295,6 +297,7 @@ pub(crate) fn join(number: u32, now_ms: u64) -> Join {
         port: 7_101,
         rest: Some("127.0.0.1:8081".into()),
         now_ms,
+        service: None,
     }
 }
 

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::io::{Read as _, Write as _};
-use std::net::SocketAddr;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::process::{Child, Stdio};
 use std::sync::Arc;
@@ -19,6 +19,7 @@ use config::PeerAddress;
 use config::text::pluralize;
 use follower::metrics::FollowerMetrics;
 use follower::role::{FollowerFaults, FollowerSettings, FollowerView, run as run_follower};
+use kernel::checks::service::Service;
 use net::keys::NodeKey;
 use net::known_peers::KnownPeers;
 use net::network_faults::NetworkFaults;
@@ -105,17 +106,23 @@ pub(crate) fn run(options: &Options) -> Result<bool> {
     Ok(print(options, &measured))
 }
 
-fn measure(options: &Options, group: &[SuperProcess], follower_processes: Vec<FollowerProcess>) -> Result<Measurement> {
+/// Waits until `count` followers are members, and each has been pinged. Returns how long they needed to join.
+pub(crate) fn wait_for_first_turns(first: &SuperProcess, count: u64, round_ms: u64) -> Result<Duration> {
     let started = Instant::now();
-    let first = group.first().context("no super")?;
-    until(ATTACH_TIMEOUT, "all followers are members", || Ok(first.members()? >= options.count))?;
-    println!("{} followers are members after {:.1} s", options.count, started.elapsed().as_secs_f64());
-    let ready = first.settled()? + FIRST_TURNS;
+    until(ATTACH_TIMEOUT, "all followers are members", || Ok(first.members()? >= count))?;
+    let (joining, ready) = (started.elapsed(), first.settled()? + FIRST_TURNS);
     until(
-        ATTACH_TIMEOUT + Duration::from_millis(FIRST_TURNS * 2 * options.round_ms),
+        ATTACH_TIMEOUT + Duration::from_millis(FIRST_TURNS * 2 * round_ms),
         "all members have had their first turn",
         || Ok(first.settled()? >= ready),
     )?;
+    Ok(joining)
+}
+
+fn measure(options: &Options, group: &[SuperProcess], follower_processes: Vec<FollowerProcess>) -> Result<Measurement> {
+    let first = group.first().context("no super")?;
+    let joining = wait_for_first_turns(first, options.count, options.round_ms)?;
+    println!("{} followers were members after {:.1} s", options.count, joining.as_secs_f64());
 
     let cpu = || group.iter().map(SuperProcess::cpu_seconds).collect::<Result<Vec<_>>>();
     let pongs = || {
@@ -163,9 +170,14 @@ pub(crate) struct FollowerProcess {
 
 impl FollowerProcess {
     pub(crate) fn start(count: u64, group: &[SuperProcess]) -> Result<Self> {
+        Self::with_services(count, group, 0)
+    }
+
+    /// Unless `port` is 0, each follower connects from its [`own_address`], and declares a service on that port.
+    pub(crate) fn with_services(count: u64, group: &[SuperProcess], port: u16) -> Result<Self> {
         let supers: Vec<_> = group.iter().map(|process| process.grpc.to_string()).collect();
         let child = std::process::Command::new(std::env::current_exe()?)
-            .env(AS_FOLLOWERS, format!("{count} {} {}", SuperProcess::CLUSTER, supers.join(" ")))
+            .env(AS_FOLLOWERS, format!("{count} {port} {} {}", SuperProcess::CLUSTER, supers.join(" ")))
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .spawn()?;
@@ -198,10 +210,17 @@ impl Drop for FollowerProcess {
     }
 }
 
-/// Runs followers until standard input ends. `arguments` contains the number of followers, the cluster and the supers.
+/// An address on loopback that only the follower with this number uses.
+pub(crate) fn own_address(number: u32) -> IpAddr {
+    Ipv4Addr::from_bits(Ipv4Addr::new(127, 1, 0, 0).to_bits() + number).into()
+}
+
+/// Runs followers until standard input ends. `arguments` contains the number of followers, the port of their services, the
+/// cluster and the supers.
 pub(crate) fn run_followers(arguments: &str) -> Result<()> {
     let mut words = arguments.split(' ');
     let count: u64 = words.next().context("no count")?.parse()?;
+    let port: u16 = words.next().context("no port")?.parse()?;
     let cluster = words.next().context("no cluster")?;
     let supers = words.map(|address| {
         let address: SocketAddr = address.parse()?;
@@ -219,7 +238,7 @@ pub(crate) fn run_followers(arguments: &str) -> Result<()> {
         let events = Events::new(0);
         let mut tasks = JoinSet::new();
         let starting = Arc::new(Semaphore::new(STARTING));
-        for _ in 0..count {
+        for number in 0..u32::try_from(count)? {
             let (view, mut watched) = watch::channel(FollowerView::default());
             tasks.spawn(count_losses(watched.clone(), Arc::clone(&lost), stop.clone()));
             let permit = Arc::clone(&starting).acquire_owned().await?;
@@ -227,7 +246,12 @@ pub(crate) fn run_followers(arguments: &str) -> Result<()> {
                 let _has_ended = watched.wait_for(FollowerView::is_attached).await.is_err();
                 drop(permit);
             });
-            let follower = run_follower(follower(cluster, &supers, &events)?, view, stop.clone());
+            let mut settings = follower(cluster, &supers, &events)?;
+            if port != 0 {
+                (settings.connect_from, settings.service) =
+                    (Some(own_address(number)), Some(Service::new(port, "", "")?));
+            }
+            let follower = run_follower(settings, view, stop.clone());
             tasks.spawn(async move {
                 if let Err(error) = follower.await {
                     eprintln!("a follower failed: {error}");
@@ -263,6 +287,8 @@ fn follower(cluster: &str, supers: &[PeerAddress], events: &Events) -> Result<Fo
         connect_port: 0,
         connect_from: None,
         address: String::new(),
+        service: None,
+        health: None,
         rest: None,
         stop_at_first_failure: false,
         network_faults: NetworkFaults::default(),

@@ -189,6 +189,7 @@ fn join(number: u16) -> Command {
         // Joins from loopback addresses are not limited per network.
         ip: Ip::V4([127, 0, high, low]),
         port: 7_000,
+        service: None,
         rest: None,
         now_ms: NOW_MS,
     })

@@ -7,6 +7,7 @@
 //! cargo run --release --bin bench --features bench/scripts -- rules
 //! cargo run --release --bin bench -- load
 //! cargo run --release --bin bench -- backtest
+//! cargo run --release --bin bench -- checks
 //! cargo run --release --bin bench -- commits
 //! cargo run --release --bin bench -- absent
 //! cargo run --release --bin bench -- records
@@ -22,6 +23,7 @@
 mod absent;
 mod audit;
 mod backtest;
+mod checks;
 mod clients;
 mod cluster;
 mod commits;
@@ -73,6 +75,8 @@ enum Command {
     Explain(explain::Options),
     /// Measure a backtest of a month under four policies, with one thread and with all cores.
     Backtest(backtest::Options),
+    /// Measure the processor time of checks beside the blackbox exporter, and of whole rounds with and without checks.
+    Checks(checks::Options),
     /// Measure commits per second of three supers over loopback, proposed on the leader and on another super.
     Commits(commits::Options),
     /// Stop one of three supers while the others settle rounds, and measure how long it needs to catch up.
@@ -101,6 +105,9 @@ fn main() -> anyhow::Result<ExitCode> {
     if let Ok(arguments) = std::env::var(followers::AS_FOLLOWERS) {
         return followers::run_followers(&arguments).map(|()| ExitCode::SUCCESS);
     }
+    if let Ok(arguments) = std::env::var(checks::AS_ENGINE) {
+        return checks::run_engine(&arguments).map(|()| ExitCode::SUCCESS);
+    }
     let met = run(Cli::parse().command)?;
     Ok(if met { ExitCode::SUCCESS } else { ExitCode::from(MISSED) })
 }
@@ -115,6 +122,7 @@ fn run(command: Command) -> anyhow::Result<bool> {
         Command::Load => load::run()?,
         Command::Explain(options) => explain::run(&options)?,
         Command::Backtest(options) => backtest::run(&options)?,
+        Command::Checks(options) => checks::run(&options)?,
         Command::Commits(options) => commits::run(&options)?,
         Command::Absent(options) => absent::run(&options)?,
         Command::Records(options) => records::run(&options)?,

@@ -38,6 +38,8 @@ pub(crate) struct Round {
     pub(crate) up: u64,
     pub(crate) down: u64,
     pub(crate) unknown: u64,
+    /// Members whose service passed its check.
+    pub(crate) passed: u64,
 }
 
 impl SuperProcess {
@@ -50,13 +52,18 @@ impl SuperProcess {
         for number in 1..=supers {
             let dir = dir.join(format!("super-{number}"));
             std::fs::create_dir(&dir)?;
-            let process = Self::start(binary, &dir, round_ms, number, group.first().map(|first| first.grpc))?;
+            let process = Self::start(binary, &dir, round_ms, number, group.first().map(|first| first.grpc), "")?;
             if let Some(first) = group.first() {
                 first.add_member(&process)?;
             }
             group.push(process);
         }
         Ok(group)
+    }
+
+    /// Starts a single super, whose config ends with these sections.
+    pub(crate) fn alone(binary: Option<&Path>, dir: &Path, round_ms: u64, sections: &str) -> Result<Self> {
+        Self::start(binary, dir, round_ms, 1, None, sections)
     }
 
     /// Adds a waiting super to the group and promotes it to a voter.
@@ -82,7 +89,14 @@ impl SuperProcess {
         Ok(())
     }
 
-    fn start(binary: Option<&Path>, dir: &Path, round_ms: u64, number: u16, first: Option<SocketAddr>) -> Result<Self> {
+    fn start(
+        binary: Option<&Path>,
+        dir: &Path,
+        round_ms: u64,
+        number: u16,
+        first: Option<SocketAddr>,
+        sections: &str,
+    ) -> Result<Self> {
         let (grpc, rest) = (free_address()?, free_address()?);
         let config = dir.join("node.toml");
         let (super_address, cluster) = (first.unwrap_or(grpc), Self::CLUSTER);
@@ -92,7 +106,7 @@ impl SuperProcess {
                 "[node]\nrole = \"super\"\nname = \"super-{number}\"\n\n[listen]\ngrpc = \"{grpc}\"\nrest = \"{rest}\"\n\n\
                  [cluster]\nid = \"{cluster}\"\nsupers = [\"{super_address}\"]\n\n\
                  [round]\ninterval_ms = {round_ms}\nrequire_declared_port = true\n\n\
-                 [guardrails]\njoins_round = 1000000\n"
+                 [guardrails]\njoins_round = 1000000\n\n{sections}"
             ),
         )?;
         let binary = binary.map_or_else(std::env::current_exe, |path| Ok(path.to_owned()))?;
@@ -165,6 +179,7 @@ impl SuperProcess {
                         up: number("up")?,
                         down: number("down")?,
                         unknown: number("unknown")?,
+                        passed: item.pointer("/checks/passed").and_then(Value::as_u64).unwrap_or(0),
                     });
                 }
             }

@@ -1,0 +1,80 @@
+//! Measures the processor time of checks: a super's engine in turn with the blackbox exporter, and then whole rounds of a
+//! super with real followers.
+
+mod engine;
+mod peers;
+mod rounds;
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+use clap::Args;
+
+use self::engine::EngineProcess;
+pub(crate) use self::engine::{AS_ENGINE, run_engine};
+use self::peers::{Exporter, Nginx};
+use crate::figures::{Samples, print_target};
+
+/// The check of a mirror: it reads a time from a small file, and compares its age with a limit.
+const PATH: &str = "/lastsync";
+const MAX_AGE: &str = "6h";
+
+/// Options of the benchmark.
+#[derive(Debug, Args)]
+pub(crate) struct Options {
+    /// Number of members.
+    #[arg(long, default_value_t = 10_000, value_parser = clap::value_parser!(u32).range(1..=15_000))]
+    members: u32,
+    /// Length of a round, ms.
+    #[arg(long, default_value_t = 10_000, value_parser = clap::value_parser!(u64).range(100..))]
+    round_ms: u64,
+    /// Number of measured rounds for each figure.
+    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..))]
+    rounds: u32,
+    /// Path of the pingward binary of an earlier release, to compare its rounds with those of `checks.mode = "off"`.
+    #[arg(long)]
+    baseline: Option<PathBuf>,
+}
+
+/// Runs the benchmark. Returns whether all targets were met.
+pub(crate) fn run(options: &Options) -> Result<bool> {
+    let (Some(nginx), Some(exporter)) = (peers::find("nginx"), peers::find("prometheus-blackbox-exporter")) else {
+        ensure!(std::env::var_os("CI").is_none(), "nginx or prometheus-blackbox-exporter is missing, and CI is set");
+        eprintln!("SKIPPED: checks were not measured: .ci/install provides nginx and prometheus-blackbox-exporter");
+        return Ok(true);
+    };
+    let dir = tempfile::tempdir()?;
+    let nginx = Nginx::start(&nginx, dir.path(), options.members)?;
+    let mut met = compare_engines(options, &nginx, &exporter, dir.path())?;
+    met &= rounds::run(options, nginx.http.port(), dir.path())?;
+    Ok(met)
+}
+
+fn compare_engines(options: &Options, nginx: &Nginx, exporter: &Path, dir: &Path) -> Result<bool> {
+    let exporter = Exporter::start(exporter, dir)?;
+    println!("{} members, rounds of {} ms; processor time of the checking process", options.members, options.round_ms);
+    let mut met = true;
+    for (scheme, address, target) in [("http", nginx.http, 0.25), ("https", nginx.https, 0.5)] {
+        let mut engine = EngineProcess::start(options, scheme, address, dir)?;
+        let (url, time) = (format!("{scheme}://{address}{PATH}"), Duration::from_millis(options.round_ms / 2));
+        let (mut ours, mut theirs, mut passed) = (Samples::default(), Samples::default(), 0);
+        // The first turn loads the authorities, and grows the heaps.
+        engine.round()?;
+        exporter.probe(&url, time / 5)?;
+        for _ in 0..options.rounds {
+            let round = engine.round()?;
+            ours.push(round.cpu / round.passed.max(1));
+            passed += round.passed;
+            theirs.push(exporter.probe(&url, time)?);
+        }
+        let (ours, theirs) = (ours.ms(50) * 1_000.0, theirs.ms(50) * 1_000.0);
+        println!("\n{scheme}, median µs per check");
+        println!("  {:<46} {ours:>8.0}", "pingward, with prepare and judge");
+        println!("  {:<46} {theirs:>8.0}", "blackbox exporter");
+        let missing = options.members * options.rounds - passed;
+        met &= print_target(&format!("{scheme}: time against the exporter"), ours / theirs, target, "x");
+        met &= print_target(&format!("{scheme}: checks that did not pass"), missing.into(), 0.0, "");
+    }
+    Ok(met)
+}
