@@ -1,6 +1,6 @@
 //! The command `demo`.
 
-use crate::support::{Process, get, try_get, until, wait_for_round};
+use crate::support::{Process, get, run_ok, try_get, until, wait_for_round};
 
 fn start(folder: &std::path::Path, more: &[&str]) -> (Process, String) {
     let mut arguments = vec!["demo", "--rest", "127.0.0.1:0"];
@@ -31,7 +31,7 @@ fn demo_shows_ban_return_and_penalty() {
 fn demo_with_a_duration_ends_with_a_summary() {
     let folder = tempfile::tempdir().unwrap();
     let arguments = ["demo", "--rest", "127.0.0.1:0", "--validators", "0", "--duration", "1"];
-    let printed = crate::support::run_ok(folder.path(), &arguments);
+    let printed = run_ok(folder.path(), &arguments);
     assert!(printed.lines().last().unwrap().starts_with("summary "), "{printed}");
 }
 
@@ -89,6 +89,53 @@ fn console_commands_work() {
     demo.type_line("quit");
     assert!(demo.wait_for_exit().success());
     assert!(count > 8);
+}
+
+/// Types a command, and waits for lines with these texts, in any order.
+fn type_and_wait(demo: &mut Process, typed: &str, wanted: &[&str]) {
+    let from = demo.printed().len();
+    demo.type_line(typed);
+    for text in wanted {
+        demo.wait_for_line_after(from, &format!("`{text}` after `{typed}`"), |line| line.contains(text));
+    }
+}
+
+#[test]
+fn the_pool_follows_break_and_repair_also_for_a_guest() {
+    let folder = tempfile::tempdir().unwrap();
+    let never_ban = r#"ban={"warn":1,"suspend":900,"ban":901}"#;
+    let (mut demo, api) =
+        start(folder.path(), &["--followers", "3", "--flaky", "0", "--validators", "0", "--policy-config", never_ban]);
+    let wait_for_pool = |wanted: &[&str]| {
+        until(&format!("the pool {wanted:?}"), || {
+            let pool = try_get(&api, "/v1/pool")?;
+            let mut names: Vec<_> = pool["entries"].as_array()?.iter().filter_map(|one| one["name"].as_str()).collect();
+            names.sort_unstable();
+            (names == wanted).then_some(())
+        });
+    };
+    wait_for_pool(&["follower-1", "follower-2", "follower-3"]);
+
+    let failure = "follower-2 failed: 3 days behind, limit 6 h";
+    type_and_wait(&mut demo, "break follower-2", &[failure, "removed follower-2", "follower-2 good -> warned"]);
+    wait_for_pool(&["follower-1", "follower-3"]);
+    let node = get(&api, "/v1/nodes?name=follower-2")["nodes"][0].take();
+    assert!(node["connected"] == true && node["in_pool"] == false, "{node}");
+    type_and_wait(&mut demo, "pool", &["no: 3 days behind, limit 6 h"]);
+    type_and_wait(&mut demo, "break follower-2", &["is broken already"]);
+    type_and_wait(&mut demo, "break super-1", &["super-1 has no mirror"]);
+    type_and_wait(&mut demo, "repair follower-2", &["follower-2 passed", "added follower-2"]);
+
+    // A follower without a service would fail the enforced check, if the demo gave it no mirror.
+    let admin = demo.wait_for_line("the operator's token", |line| line.contains("token is "));
+    std::fs::write(folder.path().join("admin.token"), admin.rsplit(' ').next().unwrap()).unwrap();
+    let token = run_ok(folder.path(), &["token", "create", "follower", "--api", &api, "--token-file", "admin.token"]);
+    let _guest =
+        Process::start("guest", folder.path(), &["join", token.trim(), "--dir", "guest", "--rest", "127.0.0.1:0"]);
+    wait_for_pool(&["follower-1", "follower-2", "follower-3", "guest"]);
+    type_and_wait(&mut demo, "break guest", &["guest failed: 3 days behind", "removed guest"]);
+    demo.type_line("quit");
+    assert!(demo.wait_for_exit().success());
 }
 
 #[test]

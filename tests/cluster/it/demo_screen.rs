@@ -114,6 +114,9 @@ fn the_screen_works_at_80_by_24_and_after_a_resize() {
     window.wait_for_two_more_rounds();
     window.wait_for(&[&access, "killed follower-3"]);
 
+    window.press(&["break follower-12", "Enter"]);
+    window.wait_for(&[&access, "\npool: ", "follower-12 failed: 3 days behind, limit 6 h", "broken"]);
+
     window.tmux(&["set-buffer", "restart nobody\nheal\nhel"]);
     window.tmux(&["paste-buffer"]);
     window.wait_for(&["there is no node `nobody`", "the network had no faults", "\n> hel\n"]);

@@ -7,7 +7,7 @@ use std::time::Duration;
 use clap::Args;
 use commands::options::logs::Logs;
 use commands::options::values::slot;
-use config::{Component, PolicySource, builtin, json};
+use config::{PolicySource, json};
 use kernel::base::limits::{SEATS, VALIDATORS};
 use kernel::machine::settings::Settings;
 use kernel::policies::decide::Slot;
@@ -23,14 +23,15 @@ const MAX_FOLLOWERS: i64 = 2_000;
 
 /// Run a whole cluster in this process, and watch its policies work
 ///
-/// The cluster has supers, followers, and validators that sign a stream of users' records. Flaky followers play a
-/// script: they stop answering, are warned, suspended and banned, and return on probation after the ban. Then they
-/// claim more than they earned, and at last the right amount. Everything is real except the disks, which are in memory
-/// unless you set --data-dir. The first line shows the address of the REST API.
+/// The cluster has supers, followers, and validators that sign a stream of users' records. Each follower serves a
+/// mirror over HTTP, and is up only if the supers find that mirror fresh. Flaky followers play a script: they stop
+/// answering, are warned, suspended and banned, and return on probation after the ban. Then they claim more than they
+/// earned, and at last the right amount. Everything is real except the disks, which are in memory unless you set
+/// --data-dir. The first line shows the address of the REST API.
 #[derive(Debug, Args)]
-#[command(after_help = "The demo reads commands from standard input: kill NAME, restart NAME, lag NAME 300ms,
-partition A,B|C, heal, overclaim NAME, swap SLOT FILE|builtin:NAME [JSON], accept rounds|SLOT, rollback SLOT, status,
-help, quit.
+#[command(after_help = "The demo reads commands from standard input: kill NAME, restart NAME, break NAME,
+repair NAME, pool, lag NAME 300ms, partition A,B|C, heal, overclaim NAME, swap SLOT FILE|builtin:NAME [JSON],
+accept rounds|SLOT, rollback SLOT, status, help, quit.
 
 Examples:
   pingward demo
@@ -62,7 +63,7 @@ pub struct Demo {
     /// Stop after S seconds
     #[arg(long, value_name = "S", value_parser = clap::value_parser!(u64).range(1..=31_536_000))]
     duration: Option<u64>,
-    /// Use another policy for a slot (`reward`, `ban` or `signing`): a .wasm file or builtin:NAME; repeatable
+    /// Use another policy for a slot (`reward`, `ban`, `signing` or `check`): a .wasm file or builtin:NAME; repeatable
     #[arg(long = "policy", value_name = "SLOT=FILE", value_parser = policy)]
     policies: Vec<(Slot, PolicySource)>,
     /// Use another config for a slot's policy: JSON, or @FILE with JSON; repeatable
@@ -107,9 +108,10 @@ impl Demo {
             }
         }
         // Hide warnings that are normal in the demo: flaky followers are rejected, record streams to killed supers are
-        // retried, and new supers ask an operator to add them to the group, which the demo does itself.
-        let default_filter =
-            "warn,follower::role=error,validator::super_streams=error,supernode::start::addresses=error";
+        // retried, and new supers ask an operator to add them to the group, which the demo does itself. Failed checks
+        // have their own lines.
+        let default_filter = "warn,follower::role=error,follower::checks=error,\
+            validator::super_streams=error,supernode::start::addresses=error";
         let _flush_guard = self.logs.start(default_filter)?;
         let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
         let runtime = runtime.map_err(|error| {
@@ -146,8 +148,7 @@ impl Demo {
             if let Some((_, source)) = policies.iter_mut().find(|(named, _)| named == slot) {
                 source.config.clone_from(config);
             } else {
-                let component = Component::Builtin(builtin::for_slot(*slot).name.into());
-                policies.push((*slot, PolicySource { component, config: config.clone() }));
+                policies.push((*slot, PolicySource { config: config.clone(), ..demo::default_source(*slot) }));
             }
         }
         Ok(Options {
@@ -196,7 +197,7 @@ mod tests {
         let file = dir.path().join("reward.json");
         std::fs::write(&file, "{ \"b\": 1, \"a\": 2 }").unwrap();
         let line = format!(
-            "--policy ban=my.wasm --policy-config ban={{\"warn\":9}} --policy-config reward=@{}",
+            "--policy ban=my.wasm --policy-config ban={{\"warn\":9}} --policy-config reward=@{} --policy-config check={{}}",
             file.display()
         );
         let policies: Vec<(Slot, String, String)> = options(&line)
@@ -207,11 +208,8 @@ mod tests {
             .collect();
         let expected = [
             (Slot::Ban, "my.wasm".to_owned(), r#"{"warn":9}"#.to_owned()),
-            (
-                Slot::Reward,
-                Component::Builtin(builtin::for_slot(Slot::Reward).name.into()).to_string(),
-                r#"{"a":2,"b":1}"#.to_owned(),
-            ),
+            (Slot::Reward, "builtin:reward-flat".to_owned(), r#"{"a":2,"b":1}"#.to_owned()),
+            (Slot::Check, "builtin:check-http".to_owned(), "{}".to_owned()),
         ];
         assert_eq!(policies, expected);
     }
@@ -223,10 +221,10 @@ mod tests {
             ("--validators 65", "0..=64"),
             ("--flaky 9", "--flaky 9 is more than 8 followers"),
             ("--policy ban=a --policy ban=b", "names the slot ban twice"),
-            ("--policy dance=a", "the slots are `reward`, `ban` and `signing`"),
+            ("--policy dance=a", "the slots are `reward`, `ban`"),
             ("--policy ban", "write SLOT=FILE"),
             ("--policy-config ban", "write SLOT=JSON"),
-            ("--policy-config dance={}", "the slots are `reward`, `ban` and `signing`"),
+            ("--policy-config dance={}", "the slots are `reward`, `ban`"),
             ("--policy-config ban={", "this is not JSON"),
             ("--policy-config ban=@nowhere.json", "nowhere.json: "),
             ("--policy-config ban={} --policy-config ban={}", "names the slot ban twice"),

@@ -2,9 +2,11 @@
 
 mod fault;
 mod member;
+mod services;
 mod show;
 
-use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::collections::BTreeMap;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener};
 use std::path::Path;
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
@@ -12,21 +14,26 @@ use std::time::Duration;
 use api::problem::Problem;
 use config::{Component, PolicySource, Role, builtin, json, nearest};
 use kernel::base::id::NodeId;
+use kernel::checks::filter::Network;
 use kernel::machine::command::{Amount, AuthMethod, Command, Operate, Operation};
 use kernel::machine::outcome::{ClusterEvent, Reply};
 use kernel::machine::state::State;
 use kernel::policies::decide::Slot;
 use kernel::records::validators::Validator;
 use member::DemoNode;
+use net::listen::{Gate, Limits};
 use net::network_faults::NetworkFaults;
 use node::StartOptions;
+use prometheus_client::metrics::counter::Counter;
 use records::RecordsPart;
 use supernode::SuperPart;
-use supernode::group::Group;
+use supernode::group::{Applied, Group};
 use supernode::policy_manager::{ProposalResult, describe_memory_reset};
 use tokio::sync::broadcast::Receiver;
+use tokio::sync::watch;
 
 use super::Options;
+use super::mirror::Mirror;
 use crate::client::{ApiClient, claim};
 use crate::failure::Failure;
 use crate::text::pluralize;
@@ -44,6 +51,11 @@ pub const MAX_LAG: Duration = Duration::from_secs(60);
 /// Config of the ban policy. Four misses lead to a ban of five rounds, so fifteen rounds show the whole script of a
 /// flaky follower.
 const BAN_CONFIG: &str = r#"{"ban":4,"ban_rounds":5,"suspend":2,"warn":1}"#;
+/// The check, and its config: a mirror must have been updated within six hours.
+const CHECK: &str = "check-http";
+const CHECK_CONFIG: &str = r#"{"max_age":"6h","path":"/lastsync"}"#;
+/// The address of all mirrors, and the only special address that the supers may check.
+const LOOPBACK: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 /// Number of followers that start at the same time. Each start needs processor time for a certificate and TLS
 /// handshakes.
 const CONCURRENT_STARTS: usize = 32;
@@ -53,6 +65,9 @@ pub struct Cluster {
     supers: Vec<DemoNode>,
     validators: Vec<DemoNode>,
     followers: Vec<DemoNode>,
+    /// The mirrors of followers and guests. A mirror keeps running when its follower is killed.
+    mirrors: BTreeMap<NodeId, Mirror>,
+    mirror_gate: Arc<Gate>,
     flaky_count: usize,
     round_ms: u64,
     network_faults: NetworkFaults,
@@ -70,6 +85,9 @@ impl Cluster {
             supers: Vec::new(),
             validators: Vec::new(),
             followers: Vec::new(),
+            mirrors: BTreeMap::new(),
+            // A rejected connection would be a failed check, so the mirrors accept as many as a super does.
+            mirror_gate: Gate::new(Limits::GRPC, Counter::default()),
             flaky_count: flaky,
             round_ms: options.round_ms,
             network_faults,
@@ -104,7 +122,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Starts a super with the demo's policies and round length. Returns its gRPC address.
+    /// Starts a super with the demo's policies and settings. Returns its gRPC address.
     async fn start_prepared_super(&mut self, mut member: DemoNode, options: &Options) -> Result<String, Failure> {
         member.config.public_addresses = true;
         member.config.policies = policies(options);
@@ -115,6 +133,9 @@ impl Cluster {
             .set("round.interval_ms", &interval)
             .map_err(|error| Failure::usage(format!("--round-ms {interval}: {error}"), "1000 is the default"))?;
         member.config.configured_settings.push(("round.interval_ms".into(), interval));
+        member.config.settings.set("checks.mode", "enforce").map_err(|error| Failure::plain(error.to_string()))?;
+        member.config.configured_settings.push(("checks.mode".into(), "enforce".into()));
+        member.config.check_filter.networks = vec![Network { address: LOOPBACK, prefix: 32 }];
         member.start().await?;
         if let Some(node) = &member.node {
             // After a restart, the super must have the same addresses, so that the other nodes find it.
@@ -173,6 +194,7 @@ impl Cluster {
                 DemoNode::new(Role::Follower, &format!("follower-{number}"), options, &self.network_faults)?;
             member.config.supers = self.supers.iter().map(DemoNode::address).collect();
             member.config.rest = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
+            member.config.service = Some(self.start_service(member.key.id()).await?);
             self.followers.push(member);
         }
         for batch in self.followers.chunks_mut(CONCURRENT_STARTS) {
@@ -245,6 +267,11 @@ impl Cluster {
     pub fn events(&self) -> Option<(NodeId, Receiver<Arc<ClusterEvent>>)> {
         let source = self.preferred_super()?;
         Some((source.key.id(), source.super_part()?.group.events()))
+    }
+
+    /// Watches the log of the preferred super. `None` while no super runs.
+    pub fn applied(&self) -> Option<watch::Receiver<Applied>> {
+        self.super_part().map(|part| part.group.applied())
     }
 
     /// Key of the super whose events should be shown.
@@ -345,7 +372,7 @@ impl Cluster {
         }
     }
 
-    fn no_super_runs(&self) -> Failure {
+    pub fn no_super_runs(&self) -> Failure {
         let first = self.supers.first().map_or(FOUNDER, DemoNode::name);
         Failure::new("no super runs", format!("`restart {first}` first"))
     }
@@ -372,25 +399,25 @@ impl Cluster {
 }
 
 /// The default policies with the demo's config, replaced by those in the options.
-fn policies(options: &Options) -> std::collections::BTreeMap<Slot, PolicySource> {
-    let default = Slot::ALL.into_iter().map(|slot| {
-        let builtin = builtin::for_slot(slot);
-        (
-            slot,
-            PolicySource {
-                component: Component::Builtin(builtin.name.into()),
-                config: default_config(slot, builtin.name).into(),
-            },
-        )
-    });
+fn policies(options: &Options) -> BTreeMap<Slot, PolicySource> {
+    let default = Slot::ALL.into_iter().map(|slot| (slot, default_source(slot)));
     default.chain(options.policies.iter().cloned()).collect()
 }
 
-fn default_config(slot: Slot, builtin: &str) -> &'static str {
-    match (slot, builtin::find(builtin)) {
-        (Slot::Ban, Some(found)) if found.name == builtin::for_slot(Slot::Ban).name => BAN_CONFIG,
-        (Slot::Reward | Slot::Ban | Slot::Signing, Some(found)) => found.config,
-        (Slot::Reward | Slot::Ban | Slot::Signing, None) => "{}",
+/// The policy of a slot that the options do not name.
+pub fn default_source(slot: Slot) -> PolicySource {
+    let name = builtin::for_slot(slot).map_or(CHECK, |builtin| builtin.name);
+    PolicySource { component: Component::Builtin(name.into()), config: default_config(slot, name).into() }
+}
+
+fn default_config(slot: Slot, name: &str) -> &'static str {
+    let is_default = builtin::for_slot(slot).map_or(CHECK, |builtin| builtin.name) == name;
+    match slot {
+        Slot::Ban if is_default => BAN_CONFIG,
+        Slot::Check if is_default => CHECK_CONFIG,
+        Slot::Reward | Slot::Ban | Slot::Signing | Slot::Check => {
+            builtin::find(name).map_or("{}", |found| found.config)
+        }
     }
 }
 
@@ -458,6 +485,8 @@ mod tests {
     fn a_builtin_policy_without_config_gets_the_demos_config() {
         let ban = source(Slot::Ban, "builtin:ban-strikes", None).unwrap();
         assert_eq!(ban.config, BAN_CONFIG);
+        assert_eq!(source(Slot::Check, "builtin:check-http", None).unwrap().config, CHECK_CONFIG);
+        assert_ne!(source(Slot::Check, "builtin:check-tcp", None).unwrap().config, CHECK_CONFIG);
         let file = source(Slot::Ban, "my.wasm", Some("{ \"b\": 1, \"a\": 2 }")).unwrap();
         assert_eq!((file.component.to_string().as_str(), file.config.as_str()), ("my.wasm", r#"{"a":2,"b":1}"#));
         assert_eq!(source(Slot::Ban, "my.wasm", None).unwrap().config, "{}");

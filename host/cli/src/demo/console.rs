@@ -15,23 +15,28 @@ const LINE_BYTES: u64 = 64 << 10;
 pub const MAX_QUEUED_COMMANDS: usize = 16;
 
 /// The text of `help`. With one more line for an error, it just fits on a screen of 80 × 24.
-pub const HELP: &str =
-    "  kill NAME                           kills the node as with kill -9; a follower is warned, suspended, then banned
-  restart NAME                        starts the node again with its key and disk
-  lag NAME 300ms                      delays all messages from and to the node; 0ms ends the delay
-  partition A,B|C                     cuts the network between A,B and C; a single side is cut off from all others
-  heal                                ends all partitions and delays
-  overclaim NAME                      makes the node claim too much: it gets nothing, and pays a penalty
-  swap SLOT FILE|builtin:NAME [JSON]  replaces the `reward`, `ban` or `signing` policy; JSON is the new config
-  accept rounds|SLOT                  accepts the loss of missing nodes, or the paused decisions of a slot
-  rollback SLOT                       returns to the previous policy
-  status                              shows the table of all nodes
-  help                                shows this list
-  quit                                ends the demo";
+pub const HELP: &str = "  kill NAME           kills the node as with kill -9; a follower is soon banned
+  restart NAME        starts the node again with its key and disk
+  break NAME          makes the follower's mirror stale; its node keeps running
+  repair NAME         makes the mirror fresh again
+  pool                lists the mirrors, and whether they may get traffic
+  lag NAME 300ms      delays all messages from and to the node; 0ms ends that
+  partition A,B|C     cuts the network between A,B and C; a single side is cut off from all others
+  heal                ends all partitions and delays
+  overclaim NAME      claims too much: the node gets nothing but a penalty
+  swap SLOT FILE      replaces the `reward`, `ban`, `signing` or `check` policy; FILE may be builtin:NAME, and a config in JSON may follow
+  accept rounds|SLOT  accepts the loss of nodes, or a slot's paused decisions
+  rollback SLOT       returns to the previous policy
+  status              shows the table of all nodes
+  help                shows this list
+  quit                ends the demo";
 
-const COMMANDS: [&str; 12] = [
+const COMMANDS: [&str; 15] = [
     "kill",
     "restart",
+    "break",
+    "repair",
+    "pool",
     "lag",
     "partition",
     "heal",
@@ -50,6 +55,12 @@ pub enum ConsoleCommand {
     Kill(String),
     /// Start a node again.
     Restart(String),
+    /// Make a follower's mirror stale.
+    Break(String),
+    /// Make a follower's mirror fresh.
+    Repair(String),
+    /// List the pool.
+    Pool,
     /// Delay a node's messages.
     Lag {
         /// The node's name.
@@ -127,6 +138,9 @@ pub fn parse(line: &str) -> Option<Result<ConsoleCommand, String>> {
     Some(match word {
         "kill" => with_name(ConsoleCommand::Kill),
         "restart" => with_name(ConsoleCommand::Restart),
+        "break" => with_name(ConsoleCommand::Break),
+        "repair" => with_name(ConsoleCommand::Repair),
+        "pool" => without_arguments(ConsoleCommand::Pool),
         "lag" => lag(&rest),
         "partition" => partition(&rest),
         "heal" => without_arguments(ConsoleCommand::Heal),
@@ -208,6 +222,9 @@ mod tests {
         for line in [
             "kill super-1",
             "restart a",
+            "break a",
+            "repair a",
+            "pool",
             "lag a 300ms",
             "partition a,b|c",
             "heal",
@@ -253,11 +270,12 @@ mod tests {
         assert_eq!(parse("  \n"), None);
         for (line, expected) in [
             ("kill", "write `kill NAME`"),
+            ("break", "write `break NAME`"),
             ("kill a b", "write `kill NAME`"),
-            ("swap dance a.wasm", "the slots are `reward`, `ban` and `signing`"),
+            ("swap dance a.wasm", "the slots are `reward`, `ban`"),
             ("swap ban", "write `swap SLOT FILE`"),
             ("accept", "write `accept rounds`"),
-            ("accept dance", "the slots are `reward`, `ban` and `signing`"),
+            ("accept dance", "the slots are `reward`, `ban`"),
             ("rollback", "write `rollback SLOT`"),
             ("quit now", "`quit` takes no arguments"),
             ("kil a", "did you mean `kill`?"),

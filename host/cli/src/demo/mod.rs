@@ -1,13 +1,16 @@
 //! A whole cluster in one process. Some followers misbehave, to show the policies at work.
 //!
 //! Everything is real: the nodes use gRPC over TLS on loopback, the policies are the same components as on a cluster of
-//! many machines, and claims go through the REST API. Only the disks are in memory, unless there is a data folder.
+//! many machines, and claims go through the REST API. Each follower has a mirror, which the supers check over HTTP. Only
+//! the disks are in memory, unless there is a data folder.
 //!
-//! The screen shows only data that any client can get from a super. Only the script of the flaky followers and the
-//! console change the cluster.
+//! The screen shows only data that any client can get from a super. Only the script of the flaky followers, the
+//! console, and the approval of mirrors for guests change the cluster.
 
 mod cluster;
 mod console;
+mod mirror;
+mod pool;
 mod screen;
 mod script;
 mod tally;
@@ -20,7 +23,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cluster::Cluster;
-pub use cluster::source;
+pub use cluster::{default_source, source};
 use config::PolicySource;
 use console::{Commands, ConsoleCommand};
 use kernel::base::id::NodeId;
@@ -28,11 +31,14 @@ use kernel::machine::command::Operation;
 use kernel::machine::outcome::ClusterEvent;
 use kernel::policies::decide::Slot;
 use policy::Compiler;
-use screen::Screen;
+use pool::PoolWatch;
+use screen::{Screen, Status};
 use script::{FlakyFollower, FollowerState, ScriptStep};
+use supernode::group::Applied;
 use tally::Tally;
 use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::RecvError;
+use tokio::sync::watch;
 use tokio::task::JoinSet;
 use user::User;
 
@@ -96,6 +102,7 @@ pub async fn run(options: Options) -> Result<(), Failure> {
         cluster,
         screen: Screen::default(),
         tally: Tally::default(),
+        pool: PoolWatch::default(),
         swaps: JoinSet::new(),
         user: User::new()?,
     };
@@ -124,6 +131,7 @@ struct Demo {
     cluster: Cluster,
     screen: Screen,
     tally: Tally,
+    pool: PoolWatch,
     flaky: Vec<FlakyFollower>,
     /// Policies that are being checked and compiled, while the screen and the script continue.
     swaps: JoinSet<Result<String, Failure>>,
@@ -133,21 +141,27 @@ struct Demo {
 
 impl Demo {
     async fn run_events(&mut self) -> Result<(), Failure> {
-        let mut commands = self.screen.open(&self.cluster.greeting(), self.cluster.status())?;
-        let mut events = self.cluster.events();
+        let mut commands = self.screen.open(&self.cluster.greeting(), self.status())?;
+        let (mut events, mut applied) = (self.cluster.events(), self.cluster.applied());
         let mut redraw = tokio::time::interval(REDRAW);
         loop {
             // Switch to the events of another super when the leader changes or when this super is killed.
             if events.as_ref().map(|(source, _)| *source) != self.cluster.event_source() {
-                events = self.cluster.events();
+                (events, applied) = (self.cluster.events(), self.cluster.applied());
             }
             tokio::select! {
                 event = next_event(&mut events) => match event {
                     Ok(event) => self.handle_event(&event).await?,
                     // The table still shows the result of missed events.
                     Err(RecvError::Lagged(_)) => {}
-                    Err(RecvError::Closed) => events = self.cluster.events(),
+                    Err(RecvError::Closed) => (events, applied) = (self.cluster.events(), self.cluster.applied()),
                 },
+                // A join has no event, and a guest needs its mirror before its first round opens.
+                () = next_entry(&mut applied) => {
+                    for line in Box::pin(self.cluster.serve_guests()).await {
+                        self.screen.print_event(&line)?;
+                    }
+                }
                 command = next_command(&mut commands) => match command {
                     Some(Ok(ConsoleCommand::Quit)) => return Ok(()),
                     Some(Ok(command)) => {
@@ -175,8 +189,13 @@ impl Demo {
     }
 
     async fn handle_event(&mut self, event: &Arc<ClusterEvent>) -> Result<(), Failure> {
-        let tally = &mut self.tally;
-        let lines = self.cluster.read(|state| tally.record(event, state));
+        let lines = self.cluster.read(|state| {
+            if let ClusterEvent::Checked(round) = &**event {
+                self.pool.record(round, state)
+            } else {
+                self.tally.record(event, state)
+            }
+        });
         for line in lines.into_iter().flatten() {
             self.screen.print_event(&line)?;
         }
@@ -252,6 +271,11 @@ impl Demo {
         let outcome = match command {
             ConsoleCommand::Kill(name) => self.cluster.kill(&name).await,
             ConsoleCommand::Restart(name) => self.cluster.restart(&name).await,
+            ConsoleCommand::Break(name) => self.cluster.break_mirror(&name),
+            ConsoleCommand::Repair(name) => self.cluster.repair_mirror(&name),
+            ConsoleCommand::Pool => {
+                self.cluster.read(|state| self.pool.list(state)).ok_or_else(|| self.cluster.no_super_runs())
+            }
             ConsoleCommand::Lag { name, delay } => self.cluster.lag(&name, delay),
             ConsoleCommand::Partition(sides) => self.cluster.partition(&sides),
             ConsoleCommand::Heal => Ok(self.cluster.heal()),
@@ -272,7 +296,7 @@ impl Demo {
             ConsoleCommand::Accept(None) => self.cluster.operate(Operation::AcceptRound).await,
             ConsoleCommand::Accept(Some(slot)) => self.cluster.operate(Operation::AcceptMoves(slot)).await,
             ConsoleCommand::Rollback(slot) => self.cluster.operate(Operation::Rollback(slot)).await,
-            ConsoleCommand::Status => Ok(self.screen.status_text(&self.cluster.status())),
+            ConsoleCommand::Status => Ok(self.screen.status_text(&self.status())),
             ConsoleCommand::Help => Ok(console::HELP.to_string()),
             ConsoleCommand::Quit => Ok(String::new()),
         };
@@ -280,7 +304,13 @@ impl Demo {
     }
 
     fn draw(&self) -> Result<(), Failure> {
-        self.screen.draw(|| self.cluster.status())
+        self.screen.draw(|| self.status())
+    }
+
+    fn status(&self) -> Status {
+        let mut status = self.cluster.status();
+        status.details.extend(self.cluster.read(|state| self.pool.headline(state)).flatten());
+        status
     }
 }
 
@@ -308,6 +338,16 @@ async fn next_event(
         Some((_, events)) => events.recv().await,
         None => std::future::pending().await,
     }
+}
+
+/// Waits until the super has applied another entry of the log. Never returns for a super that has stopped.
+async fn next_entry(applied: &mut Option<watch::Receiver<Applied>>) {
+    if let Some(applied) = applied
+        && applied.changed().await.is_ok()
+    {
+        return;
+    }
+    std::future::pending().await
 }
 
 /// Ctrl-C and SIGTERM.

@@ -5,6 +5,7 @@ use kernel::base::id::NodeId;
 use kernel::base::standing::Standing;
 use kernel::machine::outcome::{ClusterEvent, Move, MoveCause, RoundRecord};
 use kernel::machine::state::State;
+use kernel::policies::decide::Slot;
 use kernel::records::order::Batch;
 
 use crate::client::printable;
@@ -82,8 +83,8 @@ impl Tally {
                 vec![format!("owner       {}: {}", event.name.unwrap_or_else(|| node.short()), event.what)]
             }
             ClusterEvent::Sealed(batch) => self.sealed(batch, state),
-            // A change of standing has its own line, and a record is shown when it is sealed.
-            ClusterEvent::Disconnect(_) | ClusterEvent::Ordered(_) => Vec::new(),
+            // A change of standing has its own line, a record is shown when it is sealed, and `PoolWatch` shows checks.
+            ClusterEvent::Disconnect(_) | ClusterEvent::Ordered(_) | ClusterEvent::Checked(_) => Vec::new(),
         }
     }
 
@@ -114,7 +115,9 @@ impl Tally {
         )];
         for part in &record.slots {
             if let Some(fault) = &part.fault {
-                lines.push(format!("fault       the {} policy failed, {fault}: using the neutral decision", part.slot));
+                let effect =
+                    if part.slot == Slot::Check { "these checks do not count" } else { "using the neutral decision" };
+                lines.push(format!("fault       the {} policy failed, {fault}: {effect}", part.slot));
             }
         }
         if record.deferred + record.held > 0 {

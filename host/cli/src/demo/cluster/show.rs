@@ -7,6 +7,7 @@ use kernel::policies::decide::Slot;
 use supernode::SuperPart;
 
 use super::{ADMIN_TOKEN, Cluster, DemoNode, FOUNDER};
+use crate::demo::mirror::Mirror;
 use crate::demo::screen::{Row, Status, token_file};
 use crate::text::pluralize;
 
@@ -99,8 +100,10 @@ impl Cluster {
 
     /// The table's rows, one for each follower.
     fn rows(&self) -> Vec<Row> {
-        let all = self.read(|state| self.followers.iter().map(|member| row(member, Some(state))).collect());
-        all.unwrap_or_else(|| self.followers.iter().map(|member| row(member, None)).collect())
+        let rows = |state: Option<&State>| {
+            self.followers.iter().map(|member| row(member, self.mirrors.get(&member.key.id()), state)).collect()
+        };
+        self.read(|state| rows(Some(state))).unwrap_or_else(|| rows(None))
     }
 }
 
@@ -150,7 +153,7 @@ fn super_line(member: &DemoNode, members: &[raft::Member], leader: Option<NodeId
     format!("{name:<12} {role:<8} round {settled}   {} attached{lag}{unreachable}", part.streams.count())
 }
 
-fn row(follower: &DemoNode, state: Option<&State>) -> Row {
+fn row(follower: &DemoNode, mirror: Option<&Mirror>, state: Option<&State>) -> Row {
     let id = follower.key.id();
     let member = state.and_then(|state| state.members.get(&id));
     let wallet = state.and_then(|state| state.wallets.get(&id)).map_or(0, |wallet| wallet.balance.0);
@@ -159,6 +162,9 @@ fn row(follower: &DemoNode, state: Option<&State>) -> Row {
         notes.push("killed".into());
     } else if follower.faults.current().offline {
         notes.push("silent".into());
+    }
+    if mirror.is_some_and(Mirror::is_broken) {
+        notes.push("broken".into());
     }
     if let Some(member) = member {
         if member.hot.standing == Standing::Banned {

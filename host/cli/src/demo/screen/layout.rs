@@ -10,7 +10,7 @@ use super::wrap::{text_width, truncate, wrap};
 use super::{Status, table};
 
 const PROMPT: &str = "> ";
-const PLACEHOLDER: &str = "type a command, such as `kill follower-1` or `help`; Ctrl-C quits";
+const PLACEHOLDER: &str = "type a command, such as `break follower-1` or `help`; Ctrl-C quits";
 
 /// The size of a window in terminal cells.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

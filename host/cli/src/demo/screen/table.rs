@@ -32,7 +32,7 @@ pub struct Row {
     pub penalties: i64,
     /// Round-trip time, µs; 0 = unknown.
     pub rtt_us: u32,
-    /// Other facts: `killed`, `silent`, the end of a ban.
+    /// Other facts: `killed`, `silent`, `broken`, the end of a ban.
     pub note: String,
 }
 
