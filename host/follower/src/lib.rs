@@ -2,7 +2,7 @@
 //!
 //! [`start()`] connects the parts. [`role`] keeps a stream to each observing super, answers its pings, and publishes what
 //! the supers report as a [`role::FollowerView`]. The API ([`FollowerPart`]), the [`metrics`] and the notifications
-//! ([`notify`]) only read that view.
+//! ([`notify`]) only read that view. [`health`] runs the owner's command that decides whether pings are answered.
 //!
 //! A Rust service can run a follower in its own process with [`start_node`]; `examples/embed.rs` shows how.
 //!
@@ -19,6 +19,8 @@
 )]
 #![forbid(unsafe_code)]
 
+mod checks;
+pub mod health;
 pub mod metrics;
 pub mod notify;
 mod part;

@@ -4,12 +4,14 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use kernel::base::standing::Standing;
+use kernel::checks::result::CheckOutcome;
 use kernel::members::HelloRejection;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use rest::metrics::{Label, Series};
 
+use crate::checks;
 use crate::role::FollowerView;
 
 /// The metrics that a follower updates while it works. Clones share them.
@@ -19,6 +21,8 @@ pub struct FollowerMetrics {
     pub pings_answered: Counter,
     /// Settled rounds in which this node was attached, but the supers got no answer.
     pub rounds_missed: Counter,
+    /// Runs of the health command that failed.
+    pub health_failures: Counter,
     refusals: Family<Label, Counter>,
     /// When the last ping arrived, and how long a round was then.
     last_ping: Arc<Mutex<Option<(Instant, Duration)>>>,
@@ -68,6 +72,22 @@ impl FollowerMetrics {
         let help = "Points in the wallet of this node";
         series.add_gauge("follower_wallet_points", help, status.map(|status| status.wallet.0));
         series.add("follower_refusals", "Refusals by supers, by code", self.refusals.clone());
+        if let Some(health) = &view.health {
+            let help = "1 if the last run of the health command passed; otherwise this node answers no pings";
+            series.add_gauge("follower_healthy", help, Some(u32::from(health.is_passing())));
+            let help = "Runs of the health command that failed or timed out";
+            series.add("follower_health_failures", help, self.health_failures.clone());
+        }
+        if let Some(own) = view.checks() {
+            let results = Family::<Label, Gauge>::default();
+            for outcome in [CheckOutcome::Passed, CheckOutcome::Failed, CheckOutcome::Unknown] {
+                results.get_or_create(&[("result", outcome.name())]).set(i64::from(outcome == checks::outcome(own)));
+            }
+            let help = "1 for the result of the checks of this node's service in the last round, 0 for the others";
+            series.add("follower_check_result", help, results);
+            let help = "1 if this node is up only when its service passes the checks";
+            series.add_gauge("follower_checks_enforced", help, Some(u32::from(own.is_enforced)));
+        }
     }
 }
 

@@ -4,19 +4,84 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use api::notify::condition::Condition;
-use api::notify::{Sink, Subject};
+use api::notify::{Kind, Notification, Sink, Subject};
 use kernel::base::id::NodeId;
 use kernel::base::standing::Standing;
+use kernel::checks::result::CheckOutcome;
 use kernel::members::HelloRejection;
 use net::cluster_time::system_time_ms;
 use net::json_file::JsonFile;
+use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
+use crate::checks;
+use crate::health::Health;
 use crate::role::{FollowerView, RejectionInfo};
 
 /// A follower without a super for this time is offline. A restart of a super takes less.
 const OFFLINE_AFTER: Duration = Duration::from_secs(60);
+
+/// What the follower has reported.
+#[derive(Default, Serialize, Deserialize)]
+struct Reported {
+    #[serde(flatten)]
+    condition: Condition,
+    #[serde(default)]
+    service: ServiceAlerts,
+}
+
+/// The alerts about the service that are not resolved.
+#[derive(Default, Serialize, Deserialize)]
+struct ServiceAlerts {
+    is_unhealthy: bool,
+    fails_checks: bool,
+}
+
+impl ServiceAlerts {
+    /// A result that is missing or unknown neither begins nor ends an alert.
+    fn update(&mut self, view: &FollowerView, subject: Subject<'_>) -> Vec<Notification> {
+        let mut all = Vec::new();
+        let mut change = |is_open: &mut bool, kind, predicate: &str, why: Option<String>| {
+            if std::mem::replace(is_open, kind == Kind::Alert) != *is_open {
+                all.push(subject.notification(kind, predicate, why.as_deref()));
+            }
+        };
+        match &view.health {
+            Some(Health::Failing(failure)) => {
+                change(&mut self.is_unhealthy, Kind::Alert, "answers no pings", Some(failure.to_string()));
+            }
+            Some(Health::Passing { .. }) => change(&mut self.is_unhealthy, Kind::Resolved, "is healthy again", None),
+            None if view.is_attached() => change(&mut self.is_unhealthy, Kind::Resolved, "answers pings again", None),
+            Some(Health::Pending) | None => {}
+        }
+        match view.checks().map(|own| (checks::outcome(own), own)) {
+            Some((CheckOutcome::Failed, own)) => {
+                let effect = if own.is_enforced { "and does not count as up" } else { "which are not enforced" };
+                let predicate = format!("fails the checks of its service, {effect}");
+                change(&mut self.fails_checks, Kind::Alert, &predicate, Some(checks::reasons(own)));
+            }
+            Some((CheckOutcome::Passed, _)) => {
+                change(&mut self.fails_checks, Kind::Resolved, "passes the checks of its service again", None);
+            }
+            None if view.status.is_some() => {
+                change(&mut self.fails_checks, Kind::Resolved, "is no longer checked", None)
+            }
+            Some((CheckOutcome::Unknown, _)) | None => {}
+        }
+        all
+    }
+}
+
+/// A policy says only that the node was down. This adds what the node knows about the cause.
+fn with_cause(reason: &str, view: &FollowerView) -> String {
+    let failed_checks = || view.checks().filter(|own| own.is_enforced).and_then(checks::failure);
+    match view.health.as_ref().and_then(Health::problem).or_else(failed_checks) {
+        Some(cause) if reason.is_empty() => cause,
+        Some(cause) => format!("{reason}; {cause}"),
+        None => reason.into(),
+    }
+}
 
 /// Reports changes of the follower's condition until the follower ends. The reported condition is stored in `file`, so
 /// that a restart neither repeats a problem nor hides its end.
@@ -27,15 +92,15 @@ pub async fn run(
     mut views: watch::Receiver<FollowerView>,
     sink: Sink,
 ) {
-    let (mut file, mut condition) = JsonFile::open::<Condition>(file);
+    let (mut file, mut reported) = JsonFile::open::<Reported>(file);
     let mut offline_at = None;
     let mut last_status = None;
     loop {
         let (view, now) = (views.borrow_and_update().clone(), Instant::now());
-        let mut next = condition.clone();
+        let mut next = reported.condition.clone();
         // After a ban, the view still has the status from before it, so only a new status counts.
         if let Some(report) = view.status.as_ref().filter(|_| view.status != last_status) {
-            (next.standing, next.reason) = (report.status.standing, Some(report.status.reason.clone()));
+            (next.standing, next.reason) = (report.status.standing, Some(with_cause(&report.status.reason, &view)));
             (next.until_ms, next.warning) = (report.until_ms, report.warning.clone());
         }
         let mut has_contact = view.is_attached();
@@ -43,7 +108,8 @@ pub async fn run(
         if let Some(RejectionInfo { refusal: HelloRejection::Banned { until_ms, reason, .. }, retry_ms, .. }) =
             &view.refused
         {
-            (next.standing, next.reason, next.until_ms) = (Standing::Banned, Some(reason.clone()), Some(*until_ms));
+            let reason = Some(with_cause(reason, &view));
+            (next.standing, next.reason, next.until_ms) = (Standing::Banned, reason, Some(*until_ms));
             // A banned follower waits for its next attempt. It has lost contact only if that attempt fails.
             has_contact |= view.failed.is_none();
             let wait = Duration::from_millis(retry_ms.saturating_sub(system_time_ms()));
@@ -56,9 +122,10 @@ pub async fn run(
         next.offline =
             offline_at.and_then(|at| next.offline.take().or_else(|| (at <= now).then(|| offline_cause(&view))));
         let subject = Subject { node, name: Some(&name), time_ms: system_time_ms() };
-        next.changes_since(&condition, subject).into_iter().for_each(&*sink);
-        (condition, last_status) = (next, view.status);
-        file.store(&condition).await;
+        reported.service.update(&view, subject).into_iter().for_each(&*sink);
+        next.changes_since(&reported.condition, subject).into_iter().for_each(&*sink);
+        (reported.condition, last_status) = (next, view.status);
+        file.store(&reported).await;
         let wake_at = offline_at.filter(|at| *at > now);
         tokio::select! {
             changed = views.changed() => if changed.is_err() { return; },
@@ -71,5 +138,74 @@ fn offline_cause(view: &FollowerView) -> String {
     let refused = view.refused.as_ref().filter(|refused| !matches!(refused.refusal, HelloRejection::Banned { .. }));
     let refused = refused.map(|refused| &refused.explanation);
     let refused = refused.map(|explanation| format!("{}; {}", explanation.what, explanation.remedy));
-    refused.or_else(|| view.failed.clone()).unwrap_or_else(|| "no super answers".into())
+    let unhealthy = || view.health.as_ref().and_then(Health::problem);
+    refused.or_else(|| view.failed.clone()).or_else(unhealthy).unwrap_or_else(|| "no super answers".into())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::{Arc, mpsc};
+
+    use kernel::base::id::RoundId;
+    use kernel::base::units::Points;
+    use kernel::machine::outcome::MemberStatus;
+    use kernel::round::Presence;
+    use wire::message::FollowerStatus;
+
+    use super::*;
+    use crate::checks::tests::enforced;
+    use crate::health::HealthFailure;
+
+    const NODE: NodeId = NodeId([0; 32]);
+
+    fn checked(standing: Standing, outcome: CheckOutcome) -> FollowerView {
+        let status = MemberStatus {
+            node: NODE,
+            round: RoundId(1),
+            presence: Presence::from(outcome),
+            standing,
+            reason: "missed 2".into(),
+            earned: Points::ZERO,
+            wallet: Points::ZERO,
+            until: None,
+        };
+        let checks = Some(enforced(&[(outcome, "answered 404")]));
+        let status = Some(FollowerStatus { status, until_ms: None, warning: None, checks });
+        FollowerView { status, ..FollowerView::default() }
+    }
+
+    #[tokio::test]
+    async fn each_problem_of_the_service_and_its_end_are_reported_once_across_restarts() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("notified.json");
+        // The file of a release without checks.
+        let old = r#"{"standing":"warned","is_retired":false,"is_silenced_by_ban":false}"#;
+        std::fs::write(&file, old).unwrap();
+        let health = |health| FollowerView { health: Some(health), ..FollowerView::default() };
+        let failing = || health(Health::Failing(HealthFailure::TimedOut { limit_ms: 100 }));
+        let cause = "answered 404 (super-1)";
+        for (view, expected) in [
+            (failing(), Some("answers no pings: the health command did not end within 100 ms".into())),
+            (health(Health::Pending), None),
+            (failing(), None),
+            (health(Health::Passing { data: None }), Some("is healthy again".into())),
+            (
+                checked(Standing::Warned, CheckOutcome::Failed),
+                Some(format!("fails the checks of its service, and does not count as up: {cause}")),
+            ),
+            (checked(Standing::Warned, CheckOutcome::Unknown), None),
+            (
+                checked(Standing::Suspended, CheckOutcome::Failed),
+                Some(format!("is suspended and not paid: missed 2; the service fails its checks: {cause}")),
+            ),
+            (checked(Standing::Suspended, CheckOutcome::Passed), Some("passes the checks of its service again".into())),
+        ] {
+            let (sent, received) = mpsc::channel();
+            let sink: Sink = Arc::new(move |notification| sent.send(notification.text).unwrap());
+            let (_, views) = watch::channel(view);
+            run(NODE, "attic".into(), Some(file.clone()), views, sink).await;
+            let expected = expected.map(|text: String| format!("attic (00000000) {text}"));
+            assert_eq!(Vec::from_iter(received), Vec::from_iter(expected));
+        }
+    }
 }

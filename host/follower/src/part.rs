@@ -6,7 +6,7 @@ use std::time::Instant;
 use api::directory::Directory;
 use api::problem::Problem;
 use api::view::{self, OwnStatus};
-use api::view::{Check, Status};
+use api::view::{Check, HealthView, MemberChecks, ServiceView, Status};
 use axum::Json;
 use axum::response::{IntoResponse as _, Response};
 use config::Role;
@@ -19,6 +19,7 @@ use rest::records::RecordReader;
 use rest::{Answer, App, Part, Routes};
 use tokio::sync::watch;
 
+use crate::checks;
 use crate::metrics::FollowerMetrics;
 use crate::role::{FollowerView, RejectionInfo};
 
@@ -58,7 +59,11 @@ impl Part for FollowerPart {
             (Some(problem), false) => Some(problem.detail),
             (None, false) => Some(view.failed.clone().unwrap_or_else(|| "not connected to a super yet".into())),
         };
-        Box::pin(std::future::ready(Ok(vec![Check::required("attached", why), self.records.check()])))
+        // The health comes first, because it can be the reason why the node is not attached.
+        let mut all = Vec::from_iter(view.health.as_ref().map(|health| Check::required("health", health.problem())));
+        all.extend([Check::required("attached", why), self.records.check()]);
+        all.extend(view.checks().map(|own| Check::optional("service", checks::failure(own))));
+        Box::pin(std::future::ready(Ok(all)))
     }
 
     fn add_series<'a>(self: Arc<Self>, _: &'a App, series: &'a mut Series) -> Answer<'a, ()> {
@@ -97,6 +102,9 @@ fn follower_status(part: &FollowerPart, common: Status) -> Status {
         retry_ms: follower.refused.as_ref().map(|refused| refused.retry_ms),
         failed: follower.failed.clone(),
         clock_off_ms: follower.clock_off_ms,
+        service: follower.service.as_ref().map(ServiceView::from),
+        checks: last_status.and_then(|last| Some(MemberChecks::own(last.status.round, last.checks.as_ref()?))),
+        health: follower.health.as_ref().map(HealthView::from),
     };
     // A banned node receives no status, so the rejection is newer than the last status.
     if let Some(HelloRejection::Banned { until_ms, reason, .. }) =

@@ -21,6 +21,7 @@ use config::PeerAddress;
 use futures_util::future::try_join_all;
 use kernel::base::id::{ClusterId, NodeId, ProtocolVersion};
 use kernel::base::random::Random;
+use kernel::checks::service::Service;
 use kernel::members::HelloRejection;
 use net::keys::NodeKey;
 use net::known_peers::{KnownPeers, KnownPeersError};
@@ -29,8 +30,9 @@ use net::platform::Platform;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
-use wire::message::{FollowerStatus, SUPERS};
+use wire::message::{FollowerStatus, OwnChecks, SUPERS};
 
+use crate::health::Health;
 use crate::metrics::FollowerMetrics;
 
 mod absence;
@@ -74,6 +76,10 @@ pub struct FollowerSettings {
     pub address: String,
     /// Its own REST address, which its hello contains.
     pub rest: Option<String>,
+    /// The service that its hello declares.
+    pub service: Option<Service>,
+    /// The latest result of the health command; `None` = the follower answers every ping.
+    pub health: Option<watch::Receiver<Health>>,
     /// Whether the follower stops at the first refusal or failure.
     pub stop_at_first_failure: bool,
     /// Simulated network faults, for the demo and for tests.
@@ -110,6 +116,10 @@ pub struct FollowerView {
     /// The difference between this machine's clock and the super's, ms; negative: this clock is behind. `None` if the
     /// difference is small.
     pub clock_off_ms: Option<i64>,
+    /// The service that it declares.
+    pub service: Option<Service>,
+    /// The latest result of the health command; `None` if there is no such command.
+    pub health: Option<Health>,
 }
 
 impl server::SuperLinks for FollowerView {
@@ -123,6 +133,12 @@ impl FollowerView {
     #[must_use]
     pub fn is_attached(&self) -> bool {
         self.supers.iter().any(|link| link.attached)
+    }
+
+    /// The last reported checks of its service; `None` if checks are off.
+    #[must_use]
+    pub fn checks(&self) -> Option<&OwnChecks> {
+        self.status.as_ref()?.checks.as_ref()
     }
 }
 
@@ -246,6 +262,8 @@ pub async fn run(
     view.send_modify(|view| {
         view.cluster = settings.known.cluster();
         view.supers = selector.links();
+        view.service.clone_from(&settings.service);
+        view.health = settings.health.as_ref().map(|health| health.borrow().clone());
     });
     let dialer = dial::Dialer {
         key: settings.key.clone(),
@@ -263,18 +281,28 @@ pub async fn run(
         selector_changes: watch::Sender::new(()),
         port: watch::Sender::new(port),
         absence: Mutex::default(),
+        check_log: Mutex::default(),
         missed_pings: AtomicU32::new(0),
     });
     // One link for each possible super. The selector limits how many of them dial. If one link fails, this function
     // returns and drops the others.
     let mut links = try_join_all((0..SUPERS).map(|_| link::run(Arc::clone(&shared))));
+    let mut health = shared.settings.health.clone();
     loop {
         tokio::select! {
             biased;
+            Some(latest) = next_health(health.as_mut()) => shared.view.send_modify(|view| view.health = Some(latest)),
             Ok(()) = changes.changed() => {
                 shared.update_selector(|selector| selector.update_addresses(&shared.settings.known));
             }
             ended = &mut links => return ended.map(drop),
         }
     }
+}
+
+/// Waits for a change of the health. Returns `None` if there will be none.
+async fn next_health(health: Option<&mut watch::Receiver<Health>>) -> Option<Health> {
+    let health = health?;
+    health.changed().await.ok()?;
+    Some(health.borrow_and_update().clone())
 }

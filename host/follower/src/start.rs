@@ -18,6 +18,7 @@ use storing::start_records;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
+use crate::health::{self, Health};
 use crate::role::{FollowerError, FollowerFaults, FollowerView, PreparedFollower};
 use crate::{FollowerPart, notify};
 
@@ -67,6 +68,11 @@ async fn start_follower(base: Base, options: FollowerOptions) -> anyhow::Result<
     settings.stop_at_first_failure = base.options.stop_at_first_failure;
     settings.faults = options.faults;
     let (events, metrics) = (settings.events.clone(), settings.metrics.clone());
+    let monitoring = config.health.command.clone().map(|command| {
+        let (sender, receiver) = watch::channel(Health::Pending);
+        settings.health = Some(receiver);
+        health::monitor(command, config.health.clone(), sender, metrics.health_failures.clone())
+    });
     let (view_tx, follower_view) = watch::channel(FollowerView::default());
     let records =
         start_records(&base, options.records, dialer, &follower.directory_cache, folder, follower_view.clone());
@@ -80,6 +86,9 @@ async fn start_follower(base: Base, options: FollowerOptions) -> anyhow::Result<
     if let Some(sink) = notifications {
         let notifying = notify::run(node, context.name.clone(), notified, follower_view.clone(), sink);
         tasks.spawn("notifications", infallible(run_until(draining.clone(), notifying)));
+    }
+    if let Some(monitoring) = monitoring {
+        tasks.spawn("the health command", infallible(run_until(draining.clone(), monitoring)));
     }
     tasks.spawn("events", infallible(publish_status_changes(follower_view, events, draining.clone())));
     let (following, node_tasks) = (follower.run(view_tx, draining), tasks.clone());
@@ -112,7 +121,7 @@ async fn publish_status_changes(
         let status = follower_view.borrow_and_update().status.clone();
         if let Some(report) = status.filter(|report| last_round != Some(report.status.round)) {
             last_round = Some(report.status.round);
-            events.publish_status(system_time_ms(), &report.status, report.until_ms, report.warning.as_deref());
+            events.publish_status(system_time_ms(), &report);
         }
     }
 }

@@ -20,6 +20,8 @@ use super::super_selector::{Next, SuperSelector};
 use super::super_stream::{self, StreamEnd};
 use super::waits::Waits;
 use super::{FollowerError, FollowerSettings, FollowerView, RejectionInfo, messages};
+use crate::checks::CheckLog;
+use crate::health::Health;
 
 /// The state that all links of a follower share.
 pub struct SharedState {
@@ -37,6 +39,7 @@ pub struct SharedState {
     pub port: watch::Sender<u16>,
     /// Since when no super pings this node, and which reasons were logged.
     pub absence: Mutex<Absence>,
+    pub check_log: Mutex<CheckLog>,
     /// How often in a row the follower reconnected because no ping arrived.
     pub missed_pings: AtomicU32,
 }
@@ -113,9 +116,23 @@ impl SharedState {
         self.settings.platform.time_ms()
     }
 
-    /// How long the follower has been running, s: the `data` of its pongs.
-    pub fn uptime_s(&self) -> u64 {
-        self.started.elapsed().as_secs()
+    /// The `data` of a pong: the number of the health command, or else how long the follower has been running, s.
+    /// `None` if the follower must not answer.
+    pub fn pong_data(&self) -> Option<u64> {
+        match self.settings.health.as_ref().map(|health| health.borrow()).as_deref() {
+            Some(Health::Passing { data: Some(data) }) => Some(*data),
+            Some(Health::Passing { data: None }) | None => Some(self.started.elapsed().as_secs()),
+            Some(Health::Pending | Health::Failing(_)) => None,
+        }
+    }
+
+    /// Waits for the first pass of the health command. A node that has said goodbye gets neither strikes nor points until
+    /// its next hello, so its service may take any time to start.
+    async fn until_first_pass(&self) {
+        if let Some(mut health) = self.settings.health.clone() {
+            // The sender is dropped only when the node stops.
+            let _has_passed = health.wait_for(Health::is_passing).await.is_ok();
+        }
     }
 
     pub fn waits(&self) -> Waits {
@@ -145,6 +162,11 @@ impl SharedState {
 
 /// Runs one link until the follower stops. If `stop_at_first_failure` is set, it returns the first failure.
 pub async fn run(shared: Arc<SharedState>) -> Result<(), FollowerError> {
+    tokio::select! {
+        biased;
+        () = shared.stop.cancelled() => return Ok(()),
+        () = shared.until_first_pass() => {}
+    }
     loop {
         let faults = &shared.settings.faults;
         tokio::select! {

@@ -215,7 +215,7 @@ mod tests {
             wallet: Points(0),
             until: Some(RoundId(9)),
         };
-        let report = FollowerStatus { status, until_ms: Some(0), warning: None };
+        let report = FollowerStatus { status, until_ms: Some(0), warning: None, checks: None };
         assert_eq!(
             describe_standing(&report),
             "suspended, pinged and not paid: missed 3 in a row; earliest return after round 9, about \

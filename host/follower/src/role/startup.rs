@@ -58,6 +58,8 @@ impl PreparedFollower {
                 connect_from: None,
                 address: config.address.clone(),
                 rest: None,
+                service: config.service.clone(),
+                health: None,
                 stop_at_first_failure: false,
                 network_faults: dialer.network_faults,
                 events: Events::new(platform.time_ms()),

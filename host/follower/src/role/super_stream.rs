@@ -1,5 +1,6 @@
 //! A follower's stream to a super, from the hello to its end.
 
+use std::sync::PoisonError;
 use std::time::Duration;
 
 use config::PeerAddress;
@@ -21,6 +22,7 @@ use super::absence::PauseDetector;
 use super::link::SharedState;
 use super::messages;
 use super::transport::{Transport, TransportError};
+use crate::checks;
 
 /// Capacity of the channel for messages to the super.
 const OUTBOUND_CAPACITY: usize = 16;
@@ -128,6 +130,7 @@ fn hello(shared: &SharedState, port: u16) -> Hello {
         software: version::SOFTWARE.to_owned(),
         port: faults.port.unwrap_or(port),
         rest: settings.rest.clone(),
+        service: settings.service.clone(),
     }
 }
 
@@ -292,15 +295,13 @@ impl SuperStream<'_> {
     fn answer(&self, ping: Ping) {
         let settings = &self.shared.settings;
         let faults = settings.faults.current();
-        if faults.mute {
-            return;
-        }
+        let Some(data) = self.shared.pong_data().filter(|_| !faults.mute) else { return };
         let is_answered = self.send(FromFollower::Pong(Pong {
             round: ping.round,
             term: ping.term,
             nonce: ping.nonce,
             version: faults.version.unwrap_or(version::OURS),
-            data: self.shared.uptime_s(),
+            data,
             address: settings.address.clone(),
         }));
         if is_answered {
@@ -325,6 +326,11 @@ impl SuperStream<'_> {
             return;
         }
         let (at, earned, wallet) = (status.round.0, status.earned.0, status.wallet.0);
+        self.shared
+            .check_log
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .report(status.round, report.checks.as_ref());
         if status.standing != last_standing {
             let text = messages::describe_standing(&report);
             if status.standing.is_excluded() || status.standing == Standing::Warned {
@@ -345,7 +351,12 @@ impl SuperStream<'_> {
         self.shared.view.send_modify(|view| {
             // Each attached super reports the same round, so count it only once.
             let last = view.status.as_ref().map(|last| last.status.round);
-            if report.status.presence == Presence::Down && last.is_none_or(|last| last < report.status.round) {
+            let has_failed =
+                report.checks.as_ref().is_some_and(|own| own.is_enforced && checks::failure(own).is_some());
+            if report.status.presence == Presence::Down
+                && !has_failed
+                && last.is_none_or(|last| last < report.status.round)
+            {
                 self.shared.settings.metrics.rounds_missed.inc();
             }
             view.status = Some(report);

@@ -4,11 +4,13 @@ use std::sync::Arc;
 
 use api::events::Events;
 use config::PeerAddress;
+use follower::health::{Health, HealthFailure};
 use follower::metrics::FollowerMetrics;
 use follower::role::*;
 use kernel::base::id::{ClusterId, Digest, Genesis, LogIndex, NodeId, ProtocolVersion, RoundId};
 use kernel::base::standing::Standing;
 use kernel::base::units::Points;
+use kernel::checks::service::Service;
 use kernel::machine::outcome::MemberStatus;
 use kernel::members::HelloRejection;
 use kernel::policies::decide::Slot;
@@ -51,6 +53,8 @@ fn settings(seed: u8, to: PeerAddress) -> FollowerSettings {
         connect_from: None,
         address: "here:1".into(),
         rest: Some("127.0.0.1:8081".into()),
+        service: None,
+        health: None,
         stop_at_first_failure: false,
         network_faults: NetworkFaults::default(),
         platform: net::platform::system(),
@@ -86,7 +90,7 @@ fn status(round: u64, standing: Standing, until: Option<u64>) -> FollowerStatus 
         wallet: Points(0),
         until: until.map(RoundId),
     };
-    FollowerStatus { status, until_ms: None, warning: None }
+    FollowerStatus { status, until_ms: None, warning: None, checks: None }
 }
 
 async fn start_stub() -> StubSuper {
@@ -152,6 +156,48 @@ async fn answered_pings_and_missed_rounds_are_counted_once() {
     }
     follower.wait_for_view(|view| view.status.as_ref().is_some_and(|last| last.status.round == RoundId(9))).await;
     assert_eq!((metrics.pings_answered.get(), metrics.rounds_missed.get()), (1, 2));
+}
+
+#[tokio::test]
+async fn a_follower_connects_once_it_is_healthy_and_then_stays_connected() {
+    let mut stub = start_stub().await;
+    let failing = Health::Failing(HealthFailure::TimedOut { limit_ms: 1 });
+    let ((health, receiver), service) = (watch::channel(Health::Pending), Service::new(80, "/debian", "").ok());
+    let settings =
+        FollowerSettings { health: Some(receiver), service: service.clone(), ..settings(2, stub.peer(None)) };
+    let metrics = settings.metrics.clone();
+    let mut follower = start(settings);
+    health.send_replace(failing.clone());
+    follower.wait_for_view(|view| view.health.as_ref() == Some(&failing)).await;
+    health.send_replace(Health::Passing { data: Some(812) });
+    let attach = stub.hello().await;
+    assert_eq!(attach.hello.service, service);
+    attach.answer.send(Ok(welcome())).unwrap();
+
+    health.send_replace(failing);
+    attach.out.send(ToFollower::Ping(ping(41))).unwrap();
+    // The status follows the ping on the stream, so the ping is handled when the status shows.
+    attach.out.send(ToFollower::Status(status(7, Standing::Good, None))).unwrap();
+    follower.wait_for_view(|view| view.status.is_some()).await;
+    assert_eq!(metrics.pings_answered.get(), 0);
+
+    health.send_replace(Health::Passing { data: Some(813) });
+    attach.out.send(ToFollower::Ping(ping(42))).unwrap();
+    let FromFollower::Pong(pong) = stub.message().await else { panic!("no pong") };
+    assert_eq!((pong.nonce, pong.data), (42, 813));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_follower_that_has_never_been_healthy_dials_nobody_and_can_stop() {
+    let stub = start_stub().await;
+    let (_health, receiver) = watch::channel(Health::Failing(HealthFailure::TimedOut { limit_ms: 1 }));
+    let settings =
+        FollowerSettings { health: Some(receiver), stop_at_first_failure: true, ..settings(2, stub.peer(None)) };
+    let follower = start(settings);
+    // The stub welcomes nobody, so an attempt would have failed and ended the follower in this time.
+    tokio::time::sleep(std::time::Duration::from_secs(3_600)).await;
+    follower.stop.cancel();
+    follower.task.await.unwrap().unwrap();
 }
 
 #[tokio::test]

@@ -1,0 +1,87 @@
+//! The health command, with which a follower tests its own service. See `docs/owners.md#health-command`.
+//!
+//! A task runs the command and publishes the latest [`Health`]. The role only reads that value, so no ping waits for a
+//! command, and the simulation starts no process.
+
+mod runner;
+
+use api::notify::condition::is_new_warning;
+use api::view::HealthView;
+use config::{CommandLine, HealthConfig};
+use prometheus_client::metrics::counter::Counter;
+pub use runner::{HealthFailure, HealthRunner};
+use tokio::sync::watch;
+use tokio::time::sleep;
+
+/// The latest result of the health command.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub enum Health {
+    /// The first run has not ended.
+    #[default]
+    Pending,
+    Passing {
+        /// The number that the command printed.
+        data: Option<u64>,
+    },
+    Failing(HealthFailure),
+}
+
+impl Health {
+    #[must_use]
+    pub const fn is_passing(&self) -> bool {
+        matches!(self, Self::Passing { .. })
+    }
+
+    /// Why the follower answers no pings; `None` if it answers.
+    #[must_use]
+    pub fn problem(&self) -> Option<String> {
+        match self {
+            Self::Pending => Some("the health command has not ended yet".into()),
+            Self::Passing { .. } => None,
+            Self::Failing(failure) => Some(failure.to_string()),
+        }
+    }
+}
+
+impl From<&Health> for HealthView {
+    fn from(health: &Health) -> Self {
+        let data = if let Health::Passing { data } = health { *data } else { None };
+        Self { ok: health.is_passing(), why: health.problem(), data }
+    }
+}
+
+/// Runs the command again and again, and logs each change of its result.
+pub(crate) async fn monitor(
+    command: CommandLine,
+    config: HealthConfig,
+    health: watch::Sender<Health>,
+    failures: Counter,
+) {
+    tracing::info!(%command, "running the health command; connecting as soon as it passes");
+    let mut runner = HealthRunner::new(command, config.timeout);
+    let (mut has_passed, mut logged_failure) = (false, None::<String>);
+    loop {
+        let latest = match runner.run().await {
+            Ok(data) => {
+                if logged_failure.take().is_some() || !has_passed {
+                    tracing::info!(data, "the health command passes; answering pings");
+                }
+                has_passed = true;
+                Health::Passing { data }
+            }
+            Err(failure) => {
+                failures.inc();
+                let why = failure.to_string();
+                // The command's output may contain a time or a count that changes with each run.
+                if is_new_warning(&why, logged_failure.as_deref()) {
+                    let effect = if has_passed { "answering no pings" } else { "not connecting" };
+                    tracing::warn!(why, "{effect} until the health command passes");
+                    logged_failure = Some(why);
+                }
+                Health::Failing(failure)
+            }
+        };
+        health.send_if_modified(|health| std::mem::replace(health, latest) != *health);
+        sleep(config.interval).await;
+    }
+}
