@@ -15,7 +15,8 @@ use api::view::to_json;
 use body::{RequestBody, form};
 use change::no_answer;
 use futures_util::future::{BoxFuture, LocalBoxFuture};
-use http::{Method, Uri};
+use http::header::{ACCEPT, ETAG, IF_NONE_MATCH};
+use http::{Method, StatusCode, Uri};
 use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
 use kernel::base::limits::{REASON_BYTES, STAGE_S};
@@ -42,6 +43,9 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 const UPLOAD_TIMEOUT: Duration = Duration::from_secs(90);
 /// Deadline for uploading and compiling a component. It is longer than the node's own, whose error has more details.
 const STAGE_TIMEOUT: Duration = UPLOAD_TIMEOUT.saturating_add(Duration::from_secs(STAGE_S));
+
+/// An answer with its `ETag`, if it has one.
+pub type TaggedAnswer = (Value, Option<String>);
 
 /// A client for one node's API.
 #[derive(Clone, Debug)]
@@ -135,12 +139,35 @@ impl ApiClient {
 
     /// Reads a route. The answer is what the node sent, including fields that this release does not know.
     pub fn get<'a>(&'a self, route: &'a str) -> BoxFuture<'a, Result<Value, Failure>> {
+        Box::pin(async move { self.request_json(Method::GET, &self.with_level(route), None, RESPONSE_TIMEOUT).await })
+    }
+
+    /// Like [`Self::get`], but returns `None` if the answer still has this `etag`.
+    pub fn get_if_changed<'a>(
+        &'a self,
+        route: &'a str,
+        etag: Option<&'a str>,
+    ) -> BoxFuture<'a, Result<Option<TaggedAnswer>, Failure>> {
         Box::pin(async move {
-            let route_with_level = self
-                .read_level
-                .map(|read| format!("{route}{}read={read}", if route.contains('?') { '&' } else { '?' }));
-            self.request_json(Method::GET, route_with_level.as_deref().unwrap_or(route), None, RESPONSE_TIMEOUT).await
+            let route = self.with_level(route);
+            let mut headers = vec![(ACCEPT, "application/json")];
+            headers.extend(etag.map(|etag| (IF_NONE_MATCH, etag)));
+            let exchange = async {
+                let response = self.send_with_headers(Method::GET, &route, None, &headers).await?;
+                let status = response.status();
+                if status == StatusCode::NOT_MODIFIED {
+                    return Ok(None);
+                }
+                let etag = response.headers().get(ETAG).and_then(|etag| etag.to_str().ok()).map(Into::into);
+                Ok(Some((parse_response(status.as_u16(), &collect(response).await?)?, etag)))
+            };
+            within(RESPONSE_TIMEOUT, exchange).await.map_err(|failure| failure.at(self.location(&Method::GET, &route)))
         })
+    }
+
+    fn with_level(&self, route: &str) -> String {
+        let separator = if route.contains('?') { '&' } else { '?' };
+        self.read_level.map_or_else(|| route.into(), |read| format!("{route}{separator}read={read}"))
     }
 
     /// Sends a change as JSON to a route. If the answer is lost, the request is repeated: the change is made once.
@@ -190,14 +217,7 @@ impl ApiClient {
             let bytes = collect(response).await?;
             parse_response(status.as_u16(), &bytes)
         };
-        match timeout(time_limit, exchange).await {
-            Ok(answer) => answer.map_err(|failure| failure.at(location)),
-            Err(_) => Err(no_answer(
-                format!("no answer within {} s", time_limit.as_secs()),
-                "the node is overloaded or stopped: check its log; it may still carry out the request",
-            )
-            .at(location)),
-        }
+        within(time_limit, exchange).await.map_err(|failure| failure.at(location))
     }
 
     /// Opens a stream of server-sent events. Returns as soon as the node has accepted the request.
@@ -263,6 +283,15 @@ impl ApiClient {
                 .map_err(|failure: Failure| if failure.location.is_some() { failure } else { failure.at(location) })
         })
     }
+}
+
+async fn within<T>(time_limit: Duration, exchange: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
+    timeout(time_limit, exchange).await.unwrap_or_else(|_| {
+        Err(no_answer(
+            format!("no answer within {} s", time_limit.as_secs()),
+            "the node is overloaded or stopped: check its log; it may still carry out the request",
+        ))
+    })
 }
 
 /// Text from another node, made safe for a terminal and cut to a maximum length.

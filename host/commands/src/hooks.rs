@@ -72,7 +72,7 @@ impl fmt::Display for Hook {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Webhook(webhook) => write!(f, "webhook {}", webhook.url),
-            Self::Command(command) => write!(f, "command {}", command.program),
+            Self::Command(command) => write!(f, "command {}", command.0),
         }
     }
 }

@@ -36,6 +36,7 @@
 
 pub mod client;
 mod entry;
+pub mod external;
 pub mod failure;
 pub mod files;
 mod hooks;

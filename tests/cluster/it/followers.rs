@@ -5,7 +5,7 @@ use std::path::Path;
 use rustix::process::Signal;
 
 use crate::support::{
-    Process, Site, find_member, free_port, get, last_round, run_err, until, wait_for_round, wait_for_standing,
+    Process, Site, find_member, free_port, get, last_round, run, run_err, until, wait_for_round, wait_for_standing,
 };
 
 /// Changes a line of a site's config.
@@ -45,6 +45,39 @@ fn follower_returns_automatically_after_a_lifted_ban() {
     site.run_ok(&["bans", "lift", "victim", "--reason", "it was the power"]);
     wait_until_paid(&site, "victim");
     wait_for_standing(&site.api, "victim", "good");
+}
+
+#[test]
+fn owner_learns_why_the_health_command_or_the_service_fails() {
+    let folder = tempfile::tempdir().unwrap();
+    let config = "[checks]\nmode = \"observe\"\nallow_networks = [\"127.0.0.1\"]\n\
+                  [policy.check]\ncomponent = \"builtin:check-tcp\"\n\
+                  [policy.ban]\nconfig = { warn = 200, suspend = 220, ban = 240, ban_rounds = 1 }\n";
+    let site = Site::of_super(folder.path(), "super-1", 500, config);
+    let _super = site.start();
+    let (follower, port) = (Site::of_follower(folder.path(), "mirror", &site), free_port());
+    let service =
+        format!("[service]\nport = {port}\n[follower]\nhealth_command = [\"cat\", \"ok\"]\nhealth_interval_ms = 100\n");
+    edit(&follower, "[follower]\n", &service);
+    let (process, ok) = (follower.start(), follower.folder.join("ok"));
+    let doctor = || String::from_utf8(run(&follower.folder, &["doctor"]).stdout).unwrap();
+    process.wait_for_line("why it waits", |line| line.contains("not connecting") && line.contains("code 1: cat"));
+    std::fs::write(&ok, "812").unwrap();
+    wait_until_paid(&site, "mirror");
+
+    let refused = format!("connection refused on port {port} (super-1)");
+    process.wait_for_line("the super's reason", |line| line.contains(&refused));
+    let findings = doctor();
+    assert!(findings.contains("its data is 812") && findings.contains("hint: start the service"), "{findings}");
+    let _service = std::net::TcpListener::bind(("127.0.0.1", port)).unwrap();
+    until("the check to pass", || (get(&follower.api, "/v1/status")["checks"]["outcome"] == "passed").then_some(()));
+
+    std::fs::remove_file(&ok).unwrap();
+    process.wait_for_line("that it is silent", |line| line.contains("answering no pings"));
+    assert!(run_err(&follower.folder, &["health"]).1.contains("the health command exited with code 1"));
+    until("a miss", || find_member(&site.api, "mirror").filter(|m| m["presence"] == "down" && m["connected"] == true));
+    std::fs::write(&ok, "").unwrap();
+    wait_until_paid(&site, "mirror");
 }
 
 #[test]

@@ -5,7 +5,7 @@ use std::sync::Once;
 
 use bytes::Bytes;
 use http::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HOST, LOCATION};
-use http::{Method, Request, Response};
+use http::{HeaderName, Method, Request, Response};
 use http_body_util::Full;
 use hyper::body::Incoming;
 use hyper::client::conn::http1;
@@ -29,12 +29,25 @@ impl ApiClient {
         body: Option<RequestBody>,
         accept: &str,
     ) -> Result<Response<Incoming>, Failure> {
+        self.send_with_headers(method, route, body, &[(ACCEPT, accept)]).await
+    }
+
+    pub(super) async fn send_with_headers(
+        &self,
+        method: Method,
+        route: &str,
+        body: Option<RequestBody>,
+        headers: &[(HeaderName, &str)],
+    ) -> Result<Response<Incoming>, Failure> {
         let path = match &self.target {
             Target::Tcp { prefix, .. } => format!("{prefix}{route}"),
             Target::Unix(_) => route.to_string(),
         };
         let host = self.target.authority();
-        let mut request = Request::builder().method(method).uri(path).header(HOST, host).header(ACCEPT, accept);
+        let mut request = Request::builder().method(method).uri(path).header(HOST, host);
+        for (name, value) in headers {
+            request = request.header(name, *value);
+        }
         if let Some(token) = &self.token {
             request = request.header(AUTHORIZATION, format!("Bearer {token}"));
         }

@@ -4,6 +4,7 @@ use config::{self, PeerAddress, Role};
 use kernel::base::id::NodeId;
 use kernel::base::limits::REASON_BYTES;
 use kernel::base::plain;
+use kernel::checks::service::{Service, ServiceError};
 
 use crate::failure::Failure;
 
@@ -14,15 +15,31 @@ pub fn reason(text: &str) -> Result<String, String> {
     }
 }
 
+/// Parses the prefix of a service's paths.
+pub fn service_path(text: &str) -> Result<String, ServiceError> {
+    Service::new(1, text, "").map(|service| service.path)
+}
+
+/// Parses the DNS name of a service.
+pub fn server_name(text: &str) -> Result<String, ServiceError> {
+    Service::new(1, "", text).map(|service| service.name)
+}
+
 /// Parses a slot's name on the command line.
 pub fn slot(text: &str) -> Result<kernel::policies::decide::Slot, String> {
     text.parse().map_err(|error: kernel::policies::decide::UnknownSlot| error.to_string())
 }
 
-/// Rejects the signing slot for commands about rounds: its policy runs when records arrive.
+/// Rejects the slots that decide no rounds, for commands about rounds.
 pub fn require_round_slot(slot: kernel::policies::decide::Slot) -> Result<(), Failure> {
     if kernel::policies::decide::Slot::OF_ROUNDS.contains(&slot) {
         return Ok(());
+    }
+    if slot == kernel::policies::decide::Slot::Check {
+        return Err(Failure::usage(
+            "a check judges the replies of services, which are not stored, so it has no rounds to replay",
+            "try it on one service with `pingward check URL`, or on all members while checks.mode is `observe`",
+        ));
     }
     Err(Failure::usage(
         format!(

@@ -6,6 +6,7 @@ use api::events::{EventKind, WarningEvent};
 use api::view::{MoveView, RoundSummary};
 use clap::Args;
 use clap::builder::PossibleValuesParser;
+use futures_util::future::BoxFuture;
 use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
 use serde_json::{Value, json};
@@ -134,7 +135,12 @@ impl EventReader {
         Self { body, parser: Parser::default() }
     }
 
-    pub(crate) async fn next(&mut self) -> Result<Option<Event>, Failure> {
+    /// The next event; `None` at the end of the stream. Dropping the future loses no event.
+    pub fn next(&mut self) -> BoxFuture<'_, Result<Option<Event>, Failure>> {
+        Box::pin(self.read_event())
+    }
+
+    async fn read_event(&mut self) -> Result<Option<Event>, Failure> {
         loop {
             if let Some(event) = self.parser.event()? {
                 return Ok(Some(event));

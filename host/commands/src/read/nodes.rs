@@ -1,10 +1,13 @@
 //! `pingward nodes`: shows the nodes of the network and their standing.
 
-use api::request::{ClassBody, Reason, RemoveAbsentBody};
+mod set;
+
+use api::request::{Reason, RemoveAbsentBody};
 use api::view::{self, NodeDetail, NodeView, Removed};
 use clap::{Args, Subcommand};
 use http::Method;
 use serde::de::IgnoredAny;
+use set::SetNode;
 
 use crate::block_on;
 use crate::client::ApiClient;
@@ -14,10 +17,11 @@ use crate::options::output::Format;
 use crate::options::resolve;
 use crate::options::source::{PageOptions, ReadOptions};
 use crate::options::values::reason;
+use crate::read::checks;
 use crate::read::figures::known_figures;
 use crate::text::{Columns, NONE, duration_text, field, note, pairs, pluralize, print, rtt, short, time};
 
-/// Show the nodes, or one of them with its strikes, ban and warning; set a node's class, or remove nodes
+/// Show the nodes, or one of them with its strikes, ban and checks; set a node's class or endpoint, or remove nodes
 #[derive(Debug, Args)]
 #[command(
     args_conflicts_with_subcommands = true,
@@ -66,7 +70,7 @@ pub struct Nodes {
 
 #[derive(Debug, Subcommand)]
 enum NodesChange {
-    Set(SetClass),
+    Set(SetNode),
     Remove(RemoveNodes),
 }
 
@@ -224,6 +228,8 @@ fn sorted_nodes_text(nodes: &[NodeView], sort: Option<&str>) -> String {
         ["uptime_day_percent", "failures_7d", "down_6h_percent", sort.unwrap_or_default().trim_start_matches('-')];
     let figures = known_figures(nodes, |name| shown.contains(&name));
     let mut headings = vec!["name", "key", "role", "standing", "stream", "last pong", "rtt"];
+    let has_checks = nodes.iter().any(|node| node.check.is_some());
+    headings.extend(has_checks.then_some("check"));
     headings.extend(figures.iter().map(|figure| figure.heading));
     let mut columns = Columns::new(&headings);
     for node in nodes {
@@ -242,7 +248,8 @@ fn sorted_nodes_text(nodes: &[NodeView], sort: Option<&str>) -> String {
             duration_text(node.last_answer_ago_ms),
             rtt(node.rtt_us),
         ];
-        columns.row(cells.into_iter().chain(figures.iter().map(|figure| field(&figure.text(node)))));
+        let check = has_checks.then(|| field(&node.check.as_ref().map(|check| check.outcome.clone())));
+        columns.row(cells.into_iter().chain(check).chain(figures.iter().map(|figure| field(&figure.text(node)))));
     }
     columns.text("no nodes")
 }
@@ -271,6 +278,7 @@ pub fn node_text(detail: &NodeDetail) -> String {
         ("earned", field(&detail.earned)),
         ("warning", field(&detail.warning)),
     ];
+    rows.extend(checks::node_rows(detail));
     let figures = known_figures(std::slice::from_ref(node), |_| true);
     rows.extend(figures.into_iter().map(|figure| (figure.heading, field(&figure.text(node)))));
     if let Some(accepted) = &node.outdated {
@@ -303,33 +311,6 @@ pub fn node_text(detail: &NodeDetail) -> String {
         rows.push(("ban reason", field(&ban.reason)));
     }
     pairs(&rows)
-}
-
-/// Set a node's class, a number that policies can use
-#[derive(Debug, Args)]
-#[command(after_help = "Example:
-  pingward nodes set follower-1 --class 2 --reason \"new hardware\"")]
-pub struct SetClass {
-    /// The node's key, at least 8 digits of it, or its name
-    node: String,
-    /// The new class
-    #[arg(long, value_name = "N")]
-    class: u32,
-    /// Reason, stored in the change log
-    #[arg(long, value_parser = reason, default_value = "set by hand")]
-    reason: String,
-    #[command(flatten)]
-    admin: AdminOptions,
-}
-
-impl SetClass {
-    pub(crate) async fn run(self) -> Result<(), Failure> {
-        let api = self.admin.client()?;
-        let node = resolve::node(&api, &self.node).await?;
-        let body = ClassBody { class: self.class, reason: self.reason };
-        let message = |_: &IgnoredAny| format!("{node} has class {}", self.class);
-        self.admin.send_change(&api, (Method::PUT, &format!("/v1/nodes/{node}/class")), &body, message).await
-    }
 }
 
 #[cfg(test)]

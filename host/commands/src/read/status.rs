@@ -3,6 +3,7 @@
 use api::view::{self, ComingRule, GroupStatus, OwnStatus, RulesView, SlotRules};
 use clap::Args;
 
+use super::checks;
 use super::nodes::{connected_first, nodes_text};
 use crate::client::decode;
 use crate::failure::Failure;
@@ -91,6 +92,9 @@ fn follower_rows(own: &OwnStatus, settled: Option<u64>) -> Rows {
         ("warning", field(&own.warning)),
         ("returns", time(own.earliest_return)),
     ];
+    rows.extend(own.health.as_ref().map(|health| ("health", checks::health_text(health))));
+    rows.extend(own.service.as_ref().map(|service| ("service", checks::service_text(service))));
+    rows.extend(own.checks.iter().flat_map(checks::result_rows));
     rows.extend(policy_rows(own.rules.as_ref(), settled));
     rows.push(("attached to", field(&own.connected_to)));
     if let Some(refused) = &own.refused {
@@ -113,6 +117,7 @@ fn super_rows(group: &GroupStatus) -> Rows {
         ("validators", format!("{}, {} connected", group.validators, field(&group.validators_connected))),
         ("records", field(&group.records)),
     ];
+    rows.extend(group.service_checks.iter().flat_map(checks::cluster_rows));
     if !group.refused_by.is_empty() {
         rows.push(("limited", format!("{}: too low, so a policy's decisions are rejected", field(&group.refused_by))));
     }
@@ -125,8 +130,12 @@ fn super_rows(group: &GroupStatus) -> Rows {
 /// The active policy of each slot, and below it the scheduled one.
 fn policy_rows(rules: Option<&RulesView>, settled: Option<u64>) -> Rows {
     let slots = rules.map_or([None; 3], |rules| [&rules.reward, &rules.ban, &rules.signing].map(Option::as_ref));
+    // Most clusters leave the slot `check` empty.
+    let check =
+        rules.and_then(|rules| rules.check.as_ref()).filter(|slot| slot.active.is_some() || slot.scheduled.is_some());
+    let slots = slots.into_iter().chain(check.map(Some));
     let mut rows = Vec::new();
-    for (name, slot) in ["reward policy", "ban policy", "signing policy"].into_iter().zip(slots) {
+    for (name, slot) in ["reward policy", "ban policy", "signing policy", "check policy"].into_iter().zip(slots) {
         let Some(SlotRules { active, scheduled }) = slot else {
             rows.push((name, NONE.into()));
             continue;

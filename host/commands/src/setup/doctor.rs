@@ -3,6 +3,7 @@
 mod data_files;
 mod files;
 mod network;
+mod service;
 mod system;
 
 use std::fs::Permissions;
@@ -12,7 +13,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Args;
-use config::{self, Config};
+use config::{self, Config, Role};
 use serde::Serialize;
 use serde_json::json;
 
@@ -22,10 +23,11 @@ use crate::options::output::{Format, OutputOptions};
 use crate::text::{is_yes, note, pluralize, write_note};
 use crate::{block_on, renaming};
 
-/// Check a node and its machine: file modes, data files, disk, limits, ports, clock and versions
+/// Check a node and its machine: file modes, data files, disk, limits, ports, clock, versions and service
 ///
-/// The node may be running or not. A super calls back to check that its port can be reached from outside. The command
-/// changes nothing but file modes, and shows these changes first. The exit code is 1 if a problem remains.
+/// The node may be running or not. A super calls back to check that its port can be reached from outside. For a
+/// follower, the command runs the health command, and asks a super to check the service now. It changes nothing but file
+/// modes, and shows these changes first. The exit code is 1 if a problem remains.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward doctor --config follower-1/node.toml
@@ -98,10 +100,15 @@ impl Doctor {
         self.repair(&config);
         let mut findings =
             vec![Finding::ok("config", format!("{}, a {} of `{}`", config.name, config.role, config.cluster_id))];
-        findings.extend(config.warnings.iter().map(|warning| Finding::warning("config", warning, "remove the key")));
+        findings.extend(
+            config.warnings.iter().map(|warning| Finding::warning("config", warning, "correct or remove the key")),
+        );
         findings.extend(files::check(&config));
         findings.extend(data_files::check(&config));
         findings.extend(system::check(&config).await);
+        if config.role == Role::Follower {
+            findings.extend(service::check_health(&config).await);
+        }
         findings.extend(network::check(&config).await?);
 
         let count = |verdict| findings.iter().filter(|finding| finding.verdict == verdict).count();

@@ -8,6 +8,7 @@ use clap::Args;
 use config::{self, Config, PeerAddress, Role, parse_address, template};
 use futures_util::future::join_all;
 use kernel::base::id::is_name;
+use kernel::checks::service::Service;
 use net::files::write_new;
 use net::keys::NodeKey;
 use serde_json::{Value, json};
@@ -17,7 +18,7 @@ use crate::block_on;
 use crate::client::printable;
 use crate::failure::Failure;
 use crate::options::output::OutputOptions;
-use crate::options::values::{assignment, role};
+use crate::options::values::{assignment, role, server_name, service_path};
 use crate::program::Program;
 use crate::text::{note, pairs};
 
@@ -37,6 +38,7 @@ const DEFAULT_CLUSTER: &str = "lab";
   pingward init --role super --dir super-1
   pingward init --dir follower-1
   pingward init --role follower --dir f --rest 127.0.0.1:8090 --connect-port 7190 --super 10.0.0.1:7001
+  pingward init --dir follower-2 --service-port 443 --service-path /debian --service-name mirror.example.org
   pingward init --role super --dir lab --set round.interval_ms=1000")]
 pub struct Init {
     /// The node's role; the default is the role in the name of its folder
@@ -75,9 +77,26 @@ pub struct NodeOptions {
     /// Source port of a follower; 0 = any free port
     #[arg(long, value_name = "PORT")]
     pub connect_port: Option<u16>,
+    /// Port of a follower's service, which supers check at the address from which the follower connects
+    #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..))]
+    service_port: Option<u16>,
+    /// Prefix for the paths of HTTP checks, such as /debian
+    #[arg(long, value_name = "PATH", requires = "service_port", value_parser = service_path)]
+    service_path: Option<String>,
+    /// DNS name of the service, for the header Host and for TLS
+    #[arg(long, value_name = "NAME", requires = "service_port", value_parser = server_name)]
+    service_name: Option<String>,
     /// Set any other config key, with its value as in the file; repeatable
     #[arg(long = "set", value_name = "SECTION.KEY=VALUE", value_parser = assignment)]
     set: Vec<(String, String)>,
+}
+
+impl NodeOptions {
+    /// The service that the options declare.
+    pub fn service(&self) -> Option<Service> {
+        let [path, name] = [&self.service_path, &self.service_name].map(|text| text.as_deref().unwrap_or_default());
+        Service::new(self.service_port?, path, name).ok()
+    }
 }
 
 /// Everything that the files of a new node depend on.
@@ -222,6 +241,12 @@ impl NewNode {
         if self.role != Role::Follower && self.options.connect_port.is_some() {
             return Err(Failure::usage("only a follower takes --connect-port", "leave it out"));
         }
+        if self.role != Role::Follower && self.options.service_port.is_some() {
+            return Err(Failure::usage("only a follower takes --service-port", "leave it out"));
+        }
+        values.extend(self.options.service_port.map(|port| ("service.port", port.to_string())));
+        values.extend(self.options.service_path.as_deref().map(|path| ("service.path", quoted(path))));
+        values.extend(self.options.service_name.as_deref().map(|name| ("service.name", quoted(name))));
         match self.role {
             Role::Super => {
                 values.insert("listen.grpc", quoted(self.options.grpc.as_deref().unwrap_or("127.0.0.1:7001")));
@@ -373,6 +398,19 @@ mod tests {
         let mut wrong = init(Role::Super, dir.path());
         wrong.node.connect_port = Some(1);
         assert!(wrong.plan(&PROGRAM).unwrap().text().unwrap_err().is_usage_error);
+    }
+
+    #[test]
+    fn only_a_follower_declares_a_service() {
+        let node = NodeOptions {
+            service_port: Some(443),
+            service_path: service_path("debian/").ok(),
+            service_name: server_name("Mirror.example.org").ok(),
+            ..NodeOptions::default()
+        };
+        let config = |role| Init { node: node.clone(), ..init(role, Path::new("")) }.plan(&PROGRAM).unwrap().config();
+        assert_eq!(config(Role::Follower).unwrap().service, Service::new(443, "/debian", "mirror.example.org").ok());
+        assert!(config(Role::Super).unwrap_err().is_usage_error);
     }
 
     #[test]

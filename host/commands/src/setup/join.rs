@@ -40,6 +40,7 @@ const TOKEN_HINT: &str = "ask the cluster's operator for a token from `pingward 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward join TOKEN --dir my-node
+  pingward join TOKEN --dir my-mirror --service-port 80 --service-path /debian
   pingward join --from-file token.txt --advertise ward.example.org:7201 --no-run")]
 pub struct Join {
     /// The token; other users of this machine can see it in the list of processes
@@ -62,6 +63,7 @@ pub struct Join {
 impl Join {
     pub fn run(self, program: &Program) -> Result<(), Failure> {
         let file = self.node.dir.join("node.toml");
+        let service = self.node.service();
         let config = match self.read_token() {
             Ok(token) => {
                 program.require_role(token.role)?;
@@ -73,6 +75,9 @@ impl Join {
                 config
             }
         };
+        if service.is_some() && service != config.service {
+            note(&format!("note: ignoring --service-port and its options; edit [service] in {}", file.display()));
+        }
         if !self.no_run {
             return run::run_node(program, config, &self.logs, Options::default());
         }

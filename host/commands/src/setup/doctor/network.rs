@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use api::directory::Directory;
-use api::view::Status;
+use api::view::{ServiceView, Status};
 use config::{Config, PeerAddress, Role};
 use futures_util::future::join_all;
 use kernel::base::id::{NodeId, ProtocolVersion};
@@ -17,7 +17,7 @@ use tokio::net::TcpListener;
 use tokio::time::timeout;
 
 use super::super::health::local_api;
-use super::{Finding, Verdict};
+use super::{Finding, Verdict, service};
 use crate::client::{ApiClient, decode};
 use crate::failure::Failure;
 use crate::text::format_duration;
@@ -41,7 +41,7 @@ pub(super) async fn check(config: &Config) -> Result<Vec<Finding>, Failure> {
     let (mut findings, mut supers) = (removed_supers(config, &known), known.supers());
     let api = local_api(config)?;
     // A running node answers a call back with its own key, so the check needs that key.
-    let running = timeout(NODE_TIMEOUT, check_running(&api, own_key.as_ref().map(NodeKey::id))).await;
+    let running = timeout(NODE_TIMEOUT, check_running(config, &api, own_key.as_ref().map(NodeKey::id))).await;
     let can_answer = if running.is_err() {
         findings.push(Finding::problem(
             "node",
@@ -89,7 +89,7 @@ fn removed_supers(config: &Config, known: &KnownPeers) -> Vec<Finding> {
 }
 
 /// `None` if the node does not run. Another node may answer on its port.
-async fn check_running(api: &ApiClient, node: Option<NodeId>) -> Option<Vec<Finding>> {
+async fn check_running(config: &Config, api: &ApiClient, node: Option<NodeId>) -> Option<Vec<Finding>> {
     if let Err(failure) = api.download("/startupz", &mut |_| Ok(())).await
         && failure.code.as_deref() == Some("not_ready")
     {
@@ -106,6 +106,11 @@ async fn check_running(api: &ApiClient, node: Option<NodeId>) -> Option<Vec<Find
         Ok(_) => Finding::ok("node", "it is running and ready"),
         Err(failure) => Finding::problem("node", format!("it is not ready: {}", failure.message), "see its log"),
     }];
+    // A super checks the service of the config on request, but in rounds the one that the node declares.
+    if status.own.is_some_and(|own| own.service != config.service.as_ref().map(ServiceView::from)) {
+        let detail = "the running node declares another service than its config";
+        findings.push(Finding::warning("service", detail, "restart the node"));
+    }
     let alerts = status.group.into_iter().flat_map(|group| group.alerts);
     findings.extend(alerts.map(|alert| Finding::warning("node", alert.summary, alert.hint)));
     let running = status.version;
@@ -144,16 +149,18 @@ async fn check_supers(
     };
     let answers: Vec<Result<_, SetupError>> = join_all(supers.iter().map(ask)).await;
     let has_contact = answers.iter().any(|answer| matches!(answer, Ok(Some(_)) | Err(SetupError::Unsupported)));
-    let (mut findings, mut clock) = (Vec::new(), None);
+    let (mut findings, mut clock, mut answering) = (Vec::new(), None, Vec::new());
     let advertised = match config.advertise.as_ref().filter(|_| call_back.is_some()) {
         Some(address) => Some(Advertised::resolve(address, config.role, key.id()).await),
         None => None,
     };
-    for (to, answer) in supers.iter().map(host_port).zip(answers) {
+    for (peer, answer) in supers.iter().zip(answers) {
+        let to = host_port(peer);
         match answer {
             Ok(None) => {}
             Ok(Some((description, port))) => {
                 clock.get_or_insert((description.clock_ahead_ms, description.suspected_offset_ms));
+                answering.push(peer.clone());
                 findings.push(judge_super(&to, &config.cluster_id, &description));
                 let follower_port = Some(port).filter(|_| config.role == Role::Follower);
                 let mismatch = advertised.as_ref().and_then(|advertised| advertised.judge(&to, &description));
@@ -177,6 +184,9 @@ async fn check_supers(
         },
         judge_clock,
     ));
+    if config.role == Role::Follower {
+        findings.extend(service::ask_supers(config, key, known, &answering).await);
+    }
     findings
 }
 

@@ -1,0 +1,102 @@
+//! The rows about a service and its checks, for `nodes NODE` and `status`.
+
+use api::view::{ChecksStatus, HealthView, MemberChecks, NodeDetail, ServiceView};
+
+use crate::text::{field, pluralize};
+
+type Rows = Vec<(&'static str, String)>;
+
+/// No rows for a node without a service in a cluster without checks.
+pub(super) fn node_rows(detail: &NodeDetail) -> Rows {
+    let node = &detail.node;
+    let mut rows = Vec::new();
+    if let Some(endpoint) = &node.endpoint {
+        let origin = if detail.endpoint_approved { "approved by an operator" } else { "declared by the node" };
+        rows.push(("endpoint", format!("{endpoint}, {origin}")));
+    }
+    rows.extend(detail.server_name.clone().map(|name| ("server name", name)));
+    if node.endpoint.is_some() || detail.checks.is_some() {
+        rows.push(("in the pool", field(&node.in_pool)));
+    }
+    rows.extend(detail.checks.iter().flat_map(result_rows));
+    rows
+}
+
+pub(super) fn result_rows(checks: &MemberChecks) -> Rows {
+    let effect = match (checks.mode == "enforce", checks.excused == Some(true)) {
+        (true, true) => "enforced, without a strike in this round",
+        (true, false) => "enforced",
+        (false, _) => "not enforced",
+    };
+    let mut rows = vec![("checks", format!("{} in round {}, {effect}", checks.outcome, checks.round))];
+    rows.extend(checks.supers.iter().map(|check| ("", format!("{} {}", check.observer, check.summary()))));
+    rows
+}
+
+pub(super) fn service_text(service: &ServiceView) -> String {
+    let path = service.path.as_ref().map(|path| format!(", path {path}")).unwrap_or_default();
+    let name = service.name.as_ref().map(|name| format!(", name {name}")).unwrap_or_default();
+    format!("port {}{path}{name}", service.port)
+}
+
+pub(super) fn health_text(health: &HealthView) -> String {
+    match (&health.why, health.data) {
+        (Some(why), _) => format!("answering no pings: {why}"),
+        (None, Some(data)) => format!("passes, with data {data}"),
+        (None, None) => "passes".into(),
+    }
+}
+
+pub(super) fn cluster_rows(checks: &ChecksStatus) -> Rows {
+    let policy = checks.policy_name.as_deref().unwrap_or("no component");
+    let counts = checks
+        .last
+        .as_ref()
+        .map(|last| format!(": {} passed, {} failed, {} unknown", last.passed, last.failed, last.unknown));
+    vec![
+        ("checks", format!("{}, with {policy}{}", checks.mode, counts.unwrap_or_default())),
+        ("pool", pluralize(&checks.pool, "endpoint", "endpoints")),
+    ]
+}
+
+#[cfg(test)]
+mod tests {
+    use api::view::{CheckView, NodeView};
+
+    use super::*;
+    use crate::text::pairs;
+    use crate::text::testing::check;
+
+    #[test]
+    fn a_node_shows_its_endpoint_and_the_result_of_each_super() {
+        assert_eq!(node_rows(&NodeDetail::default()), []);
+        let result = |observer: &str, text: &str| CheckView {
+            observer: observer.into(),
+            outcome: "failed".into(),
+            text: Some(text.into()),
+            ..CheckView::default()
+        };
+        let supers = vec![result("super-1", "answered 404"), result("super-2", "\u{1b}[2J")];
+        let detail = NodeDetail {
+            node: NodeView { endpoint: Some("192.0.2.1:80/debian".into()), ..NodeView::default() },
+            checks: Some(MemberChecks {
+                round: 7,
+                mode: "enforce".into(),
+                outcome: "failed".into(),
+                excused: None,
+                supers,
+            }),
+            ..NodeDetail::default()
+        };
+        check(
+            &pairs(&node_rows(&detail)),
+            "
+endpoint     192.0.2.1:80/debian, declared by the node
+in the pool  no
+checks       failed in round 7, enforced
+             super-1 failed: answered 404
+             super-2 failed: \\u001b[2J
+",
+        );
+    }
+}

@@ -1,0 +1,202 @@
+//! Checks a follower's service: with its health command, and from a super.
+
+use api::view::CheckView;
+use config::{CommandLine, Config, PeerAddress};
+use follower::health::{HealthFailure, HealthRunner};
+use kernel::checks::CheckMode;
+use kernel::checks::result::{CheckOutcome, HostReason};
+use net::dial::host_port;
+use net::joining::client::{SetupClient, SetupError};
+use net::keys::NodeKey;
+use net::known_peers::KnownPeers;
+use wire::convert::checks::read_line;
+use wire::pb::CheckServiceAnswer;
+
+use super::{Finding, Verdict};
+
+pub(super) async fn check_health(config: &Config) -> Option<Finding> {
+    let command = config.health.command.clone()?;
+    Some(match HealthRunner::new(command, config.health.timeout).run().await {
+        Ok(Some(data)) => Finding::ok("health", format!("the health command passes, and its data is {data}")),
+        Ok(None) => Finding::ok("health", "the health command passes"),
+        Err(failure) => {
+            let hint = match failure {
+                HealthFailure::CannotRun(_) => format!("correct follower.health_command: {}", CommandLine::START_HINT),
+                HealthFailure::Ended { .. } => "repair the service; the node answers no pings until then".into(),
+                HealthFailure::TimedOut { .. } => "repair the service, or raise follower.health_timeout_ms".into(),
+            };
+            Finding::problem("health", failure.to_string(), hint)
+        }
+    })
+}
+
+/// Asks one super after the other to check the service, until one has a result that counts. A node without a service
+/// gets a finding only if the cluster expects one.
+pub(super) async fn ask_supers(
+    config: &Config,
+    key: &NodeKey,
+    known: &KnownPeers,
+    supers: &[PeerAddress],
+) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for to in supers {
+        let asked =
+            async { SetupClient::connect(key, known, to, 0).await?.check_service(config.service.as_ref()).await };
+        let (address, answer) = (host_port(to), asked.await);
+        let (finding, is_final) = match answer {
+            Ok(answer)
+                if config.service.is_none() && answer.mode == CheckMode::Off.name() && answer.endpoint.is_empty() =>
+            {
+                return Vec::new();
+            }
+            Ok(answer) => judge(&address, answer),
+            Err(_) if config.service.is_none() => continue,
+            Err(error) => describe_error(&address, &error),
+        };
+        if is_final {
+            // Another super's trouble does not harm a node that this one can check.
+            findings.retain(|_| finding.verdict != Verdict::Ok);
+            findings.push(finding);
+            break;
+        }
+        findings.push(finding);
+    }
+    findings
+}
+
+/// The finding, and whether other supers would give the same.
+fn describe_error(address: &str, error: &SetupError) -> (Finding, bool) {
+    match error {
+        SetupError::Unsupported => (Finding::ok("service", format!("{address} runs a release without checks")), false),
+        SetupError::Refused(_) => {
+            let detail = "not checked, because supers check only members";
+            (Finding::warning("service", detail, "the node becomes a member when it first connects"), true)
+        }
+        SetupError::Failed(_) => {
+            (Finding::warning("service", format!("not checked by {address}: {error}"), "retry in a minute"), false)
+        }
+    }
+}
+
+/// The finding, and whether it is about the service and not about the super.
+fn judge(address: &str, answer: CheckServiceAnswer) -> (Finding, bool) {
+    let line = match answer.result.map(read_line) {
+        Some(Ok(line)) => line,
+        Some(Err(malformed)) => return describe_error(address, &SetupError::Failed(format!("it sent {malformed}"))),
+        None if answer.mode == CheckMode::Off.name() => {
+            return (Finding::ok("service", "the cluster does not check services"), true);
+        }
+        None => {
+            let detail = format!("checks.mode is `{}`, but the cluster has no check component", answer.mode);
+            return (Finding::warning("service", detail, "tell the operator"), true);
+        }
+    };
+    let target = if answer.endpoint.is_empty() { "this node" } else { &answer.endpoint };
+    let detail = format!("{address} checked {target}; {}", CheckView::from(&line).summary());
+    let hint = advice(u16::try_from(answer.reason).ok().and_then(HostReason::from_code), line.outcome);
+    match line.outcome {
+        CheckOutcome::Passed => (Finding::ok("service", detail), true),
+        CheckOutcome::Failed if answer.mode == CheckMode::Enforce.name() => {
+            (Finding::problem("service", detail, hint), true)
+        }
+        CheckOutcome::Failed => {
+            (Finding::warning("service", detail, format!("{hint}. The cluster does not enforce checks")), true)
+        }
+        CheckOutcome::Unknown => (Finding::warning("service", detail, hint), false),
+    }
+}
+
+/// `reason` is `None` for a verdict of the component.
+const fn advice(reason: Option<HostReason>, outcome: CheckOutcome) -> &'static str {
+    let Some(reason) = reason else {
+        return match outcome {
+            CheckOutcome::Failed => {
+                "the super reaches the service, but rejects its reply: repair it, or correct service.path and service.name"
+            }
+            CheckOutcome::Passed | CheckOutcome::Unknown => {
+                "the check cannot judge the reply; tell the operator if that lasts"
+            }
+        };
+    };
+    match reason {
+        HostReason::NoService => "write the port of the service under [service], and restart the node",
+        HostReason::PortNotAllowed => "move the service, or ask the operator to add the port to checks.allow_ports",
+        HostReason::EndpointTaken => "each node needs a service of its own: change service.port",
+        HostReason::Refused => {
+            "start the service, let it listen on that address and not only on 127.0.0.1, and check service.port"
+        }
+        HostReason::Unreachable | HostReason::Timeout => {
+            "open or forward that port; if the service has another address, ask the operator to approve it as the endpoint"
+        }
+        HostReason::Closed | HostReason::Tls | HostReason::NotHttp => {
+            "check that service.port is the port for the protocol that the cluster checks, and see the service's log"
+        }
+        HostReason::CertificateExpired => "renew the certificate, and reload the service",
+        HostReason::CertificateName => "set service.name to a name in the certificate, and restart the node",
+        HostReason::CertificateUntrusted => "use a certificate from a public authority, and serve its whole chain",
+        HostReason::AddressNotAllowed => {
+            "ask the operator to add this network to checks.allow_networks, or to approve a public endpoint"
+        }
+        HostReason::NoRoute | HostReason::Unresolved => {
+            "ask the operator to check the endpoint and the super's network"
+        }
+        HostReason::Busy
+        | HostReason::Fault
+        | HostReason::NotPrepared
+        | HostReason::WrongClock
+        | HostReason::NoAuthorities
+        | HostReason::Replaced => "this is the super's trouble and causes no strike; tell the operator if it lasts",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use config::Role;
+    use wire::convert::checks::write_line;
+    use wire::message::CheckLine;
+
+    use super::*;
+
+    fn answer(mode: CheckMode, outcome: CheckOutcome, reason: u16, text: &str) -> CheckServiceAnswer {
+        let line = CheckLine { observer: "super-1".into(), outcome, text: text.into(), duration_us: 0 };
+        let endpoint = "http://192.0.2.1:80".into();
+        CheckServiceAnswer { mode: mode.name().into(), endpoint, result: Some(write_line(line)), reason: reason.into() }
+    }
+
+    #[test]
+    fn only_an_enforced_failure_is_a_problem() {
+        let verdict = |mode, outcome| judge("a:1", answer(mode, outcome, 1, "")).0.verdict;
+        assert_eq!(verdict(CheckMode::Enforce, CheckOutcome::Failed), Verdict::Problem);
+        assert_eq!(verdict(CheckMode::Observe, CheckOutcome::Failed), Verdict::Warning);
+        assert_eq!(verdict(CheckMode::Enforce, CheckOutcome::Unknown), Verdict::Warning);
+        assert_eq!(verdict(CheckMode::Enforce, CheckOutcome::Passed), Verdict::Ok);
+        assert_eq!(describe_error("a:1", &SetupError::Unsupported).0.verdict, Verdict::Ok);
+    }
+
+    #[test]
+    fn the_advice_follows_the_cause() {
+        let failed = |reason, text| judge("a:1", answer(CheckMode::Enforce, CheckOutcome::Failed, reason, text)).0;
+        let stale = failed(2, "3 days behind");
+        assert_eq!(stale.detail, "a:1 checked http://192.0.2.1:80; failed: 3 days behind");
+        assert!(stale.hint.unwrap().contains("rejects its reply"));
+        assert!(failed(HostReason::Refused.code(), "").hint.unwrap().starts_with("start the service"));
+    }
+
+    #[tokio::test]
+    async fn the_health_command_runs() {
+        let mut config = Config::in_memory(Role::Follower, "f", Path::new(""));
+        assert!(check_health(&config).await.is_none());
+        for (words, verdict, text) in [
+            (&["echo", "7"][..], Verdict::Ok, "its data is 7"),
+            (&["false"], Verdict::Problem, "exited with code 1"),
+            (&["echo 7"], Verdict::Problem, "each argument separately"),
+        ] {
+            let words: Vec<String> = words.iter().map(ToString::to_string).collect();
+            config.health.command = CommandLine::new(&words, Path::new(""));
+            let finding = check_health(&config).await.unwrap();
+            assert!(finding.verdict == verdict && finding.text().contains(text), "{finding:?}");
+        }
+    }
+}
