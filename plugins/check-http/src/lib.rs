@@ -64,8 +64,8 @@ reasons! {
         Status: "answered {number}",
         Redirect: "answered {number}, a redirect, which checks do not follow",
         Compressed: "the body is compressed, although the request did not ask for that",
-        NoText: format!("the body lacks \"{}\"", excerpt(&rule.contains)),
-        NoTextAtStart: format!("the first 64 KiB of the body lack \"{}\"", excerpt(&rule.contains)),
+        NoText: format!("the body lacks {}", rule.required_text()),
+        NoTextAtStart: format!("the first 64 KiB of the body lack {}", rule.required_text()),
         NoNumber: rule.no_number_text(),
         Number: "reported {number}",
         Age: rule.max_age.map_or("{seconds} behind".into(), |limit| format!("{{seconds}} behind, limit {limit}")),
@@ -110,6 +110,10 @@ impl Reasons for FileReason {
 }
 
 impl Http {
+    fn required_text(&self) -> String {
+        if self.contains.is_empty() { "the required text".into() } else { format!("\"{}\"", excerpt(&self.contains)) }
+    }
+
     fn no_number_text(&self) -> String {
         let what = if self.max_age.is_some() { "a Unix time or an RFC 3339 time" } else { "a number" };
         match &self.number {

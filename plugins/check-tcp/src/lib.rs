@@ -21,9 +21,15 @@ reasons! {
     /// Reasons for a verdict.
     enum Why of rule: &Tcp {
         Connected: "accepted the connection",
-        Expected: format!("the reply begins with \"{}\"", excerpt(&rule.expect)),
-        Unexpected: format!("the reply does not begin with \"{}\"", excerpt(&rule.expect)),
+        Expected: format!("the reply begins with {}", rule.expected_text()),
+        Unexpected: format!("the reply does not begin with {}", rule.expected_text()),
         NoReply: "closed the connection without a reply",
+    }
+}
+
+impl Tcp {
+    fn expected_text(&self) -> String {
+        if self.expect.is_empty() { "the expected text".into() } else { format!("\"{}\"", excerpt(&self.expect)) }
     }
 }
 

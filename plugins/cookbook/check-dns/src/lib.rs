@@ -32,7 +32,7 @@ const TYPES: [(&str, Type); 8] = [
 pub struct Dns {
     name: Name,
     kind: (&'static str, Type),
-    code: (&'static str, u8),
+    code: u8,
     /// As in the config, and as in a record.
     answer: Option<(String, Data)>,
     authoritative: bool,
@@ -43,11 +43,11 @@ reasons! {
     enum Why of rule: &Dns {
         Expected: "gave the expected answer",
         Serial: "serial {number}",
-        NoError: format!("answered NOERROR instead of {}", rule.code.0),
-        ServerFailure: format!("answered SERVFAIL instead of {}", rule.code.0),
-        NoSuchName: format!("answered NXDOMAIN instead of {}", rule.code.0),
-        Refused: format!("answered REFUSED instead of {}", rule.code.0),
-        OtherCode: format!("answered with code {{number}} instead of {}", rule.code.0),
+        NoError: "answered with the unexpected code NOERROR",
+        ServerFailure: "answered with the unexpected code SERVFAIL",
+        NoSuchName: "answered with the unexpected code NXDOMAIN",
+        Refused: "answered with the unexpected code REFUSED",
+        OtherCode: "answered with the unexpected code {number}",
         NotAuthoritative: "the answer is not authoritative",
         NoRecord: match &rule.answer {
             Some((text, _)) => format!("the answer has no {} record \"{}\"", rule.kind.0, excerpt(text)),
@@ -94,9 +94,10 @@ impl Policy for Dns {
         let name = Name::parse(&name).ok_or_else(|| {
             format!("`name` is \"{}\"; it must be a domain name in ASCII, such as \"example.org\"", excerpt(&name))
         })?;
-        let (kind, code) = (word(config, "type", "SOA", &TYPES)?, word(config, "code", "NOERROR", &CODES)?);
+        let kind = word(config, "type", "SOA", &TYPES)?;
+        let (_, code) = word(config, "code", "NOERROR", &CODES)?;
         let answer = match config.optional_string("answer")? {
-            Some(_) if code.1 != NO_ERROR => return Err("`answer` needs the `code` NOERROR".into()),
+            Some(_) if code != NO_ERROR => return Err("`answer` needs the `code` NOERROR".into()),
             Some(text) => Some((text.clone(), parse_answer(&text, kind.1)?)),
             None => None,
         };
@@ -127,7 +128,7 @@ impl Check for Dns {
             return Verdict::failed(Why::Truncated);
         }
         match response.code {
-            code if code == self.code.1 => {}
+            code if code == self.code => {}
             NO_ERROR => return Verdict::failed(Why::NoError),
             SERVER_FAILURE => return Verdict::failed(Why::ServerFailure),
             NO_SUCH_NAME => return Verdict::failed(Why::NoSuchName),

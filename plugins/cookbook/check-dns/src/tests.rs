@@ -78,13 +78,13 @@ fn a_record_of_another_name_counts_only_after_an_alias() {
 #[test]
 fn the_code_must_be_the_expected_one() {
     let with = |bits: u16| response(AUTHORITATIVE | bits, Type::Soa, &[]);
-    assert_eq!(trial("").judge(&with(2)), (Failed, "answered SERVFAIL instead of NOERROR", 0));
-    assert_eq!(trial("").judge(&with(9)), (Failed, "answered with code {number} instead of NOERROR", 9));
+    assert_eq!(trial("").judge(&with(2)), (Failed, "answered with the unexpected code SERVFAIL", 0));
+    assert_eq!(trial("").judge(&with(9)), (Failed, "answered with the unexpected code {number}", 9));
     let header_only = Reply::bytes([0, 0, 0x80, 5, 0, 0, 0, 0, 0, 0, 0, 0]);
-    assert_eq!(trial("").judge(&header_only), (Failed, "answered REFUSED instead of NOERROR", 0));
+    assert_eq!(trial("").judge(&header_only), (Failed, "answered with the unexpected code REFUSED", 0));
     let absent = trial(r#","code":"NXDOMAIN""#);
     assert_eq!(absent.judge(&with(3)).0, Passed);
-    assert_eq!(absent.judge(&soa()), (Failed, "answered NOERROR instead of NXDOMAIN", 0));
+    assert_eq!(absent.judge(&soa()), (Failed, "answered with the unexpected code NOERROR", 0));
     assert!(matches!(absent.judge(&with(0x203)), (Failed, reason, 0) if reason.starts_with("the server truncated")));
 }
 
