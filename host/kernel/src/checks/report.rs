@@ -226,6 +226,15 @@ impl CheckReport {
         faults > judged
     }
 
+    /// Whether the member's own reply has left a check without a result. A member can cause that, so it must not keep the
+    /// member in the pool, as a super's trouble does.
+    pub(crate) fn is_inconclusive(&self, at: usize) -> bool {
+        self.by_seat(at).any(|(_, CheckResult { verdict, .. })| match HostReason::from_code(verdict.reason) {
+            Some(reason) => reason == HostReason::Fault && self.fault.is_none(),
+            None => verdict.outcome == CheckOutcome::Unknown,
+        })
+    }
+
     pub(crate) fn is_well_formed(&self, len: usize) -> bool {
         self.confirmed.is_well_formed(len)
             && self.excused.is_well_formed(len)

@@ -204,7 +204,8 @@ pub struct ServiceData {
     /// The last settled round when the endpoint last changed.
     #[n(2)]
     pub since: RoundId,
-    /// Whether this endpoint passed its last check that had a result in a trusted round; `None` before the first.
+    /// Whether this endpoint passed its last check that had a result in a trusted round; `None` before the first, and
+    /// after a reply that permitted no judgement.
     #[n(3)]
     pub has_passed: Option<bool>,
     /// Number of trusted rounds in which it has failed since it last passed, up to the number that can be

@@ -56,13 +56,14 @@ impl State {
         let queued = self.members.iter_mut().filter(|(_, member)| member.hot.queue_state.is_queued());
         for (at, (node, member)) in queued.enumerate() {
             let Some(data) = member.profile.service.as_deref() else { continue };
-            let failed_rounds = match checks.outcome(at) {
+            let (has_passed, failed_rounds) = match checks.outcome(at) {
+                CheckOutcome::Unknown if checks.is_inconclusive(at) => (None, data.failed_rounds),
                 CheckOutcome::Unknown => continue,
-                CheckOutcome::Passed => 0,
-                CheckOutcome::Failed if checks.excused.get(at) => data.failed_rounds.saturating_add(1),
-                CheckOutcome::Failed => EXCUSED_ROUNDS,
+                CheckOutcome::Passed => (Some(checks.confirmed.get(at)), 0),
+                CheckOutcome::Failed if checks.excused.get(at) => (Some(false), data.failed_rounds.saturating_add(1)),
+                CheckOutcome::Failed => (Some(false), EXCUSED_ROUNDS),
             };
-            let has_passed = if data.since < checks.base { Some(checks.confirmed.get(at)) } else { data.has_passed };
+            let has_passed = if data.since < checks.base { has_passed } else { data.has_passed };
             if (data.has_passed, data.failed_rounds) != (has_passed, failed_rounds) {
                 let change = |_: &mut _, data: &mut ServiceData| {
                     (data.has_passed, data.failed_rounds) = (has_passed, failed_rounds)

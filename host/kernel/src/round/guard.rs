@@ -70,12 +70,17 @@ impl SeatChecks {
     /// Whether a member is down only by the checks of supers at which nearly all checks fail. Such a super may have a
     /// wrong clock or a firewall. As long as other supers check its members too, it does no harm, and rounds stay trusted.
     fn has_doubtful_failure(&self, report: &Report) -> bool {
-        let is_doubtful =
-            |(_, (passed, failed)): &(u8, (u32, u32))| *failed > 1 && nearly_all(*failed, passed + failed);
-        let doubtful = (0..SEATS).zip(self.0).filter(is_doubtful).fold(0, |bits, (seat, _)| bits | bit(Seat(seat)));
+        let having = |test: fn(u32, u32) -> bool| {
+            let seats = (0..SEATS).zip(self.0).filter(|(_, (passed, failed))| test(*passed, *failed));
+            seats.fold(0, |bits, (seat, _)| bits | bit(Seat(seat)))
+        };
+        let doubtful = having(|passed, failed| failed > 1 && nearly_all(failed, passed + failed));
+        // A super at which no check has passed cannot vouch for a doubtful one.
+        let reliable = having(|passed, _| passed > 0) & !doubtful;
         let Some(checks) = report.enforced_checks().filter(|_| doubtful != 0) else { return false };
-        let mut failed = report.facts.iter().enumerate().filter(|(_, facts)| *facts & fact::FAILED_CHECK != 0);
-        failed.any(|(at, _)| checks.seats_with(CheckOutcome::Failed, at) & !doubtful == 0)
+        let failed = report.facts.iter().enumerate().filter(|(_, facts)| *facts & fact::FAILED_CHECK != 0);
+        let mut seats = failed.map(|(at, _)| checks.seats_with(CheckOutcome::Failed, at));
+        seats.any(|seats| seats & doubtful != 0 && seats & reliable == 0)
     }
 }
 

@@ -49,6 +49,7 @@ fn a_super_that_fails_most_checks_makes_the_round_suspect_only_where_no_other_de
         assert_eq!(merged("enforce", &seats).guard_result.causes, causes, "{seats:?}");
         assert_eq!(merged("observe", &seats).guard_result.causes, 0, "{seats:?}");
     }
+    assert_eq!(merged("enforce", &["ffffff", "f-----", "-ppppp"]).guard_result.causes, cause::CHECKS);
 }
 
 #[test]

@@ -61,6 +61,14 @@ fn unconfirmed_failures_leave_the_pool_and_are_excused_twice() {
 }
 
 #[test]
+fn a_reply_that_cannot_be_judged_gives_no_strike_and_no_place_in_the_pool() {
+    let mut world = World::with_checks("enforce", "ABC");
+    world.check_round("ppp");
+    world.check_round("tpp");
+    assert_eq!((world.pooled(), world.state.members[&node("A")].hot.strikes), ("BC".into(), 0));
+}
+
+#[test]
 fn a_goodbye_or_a_ban_leaves_the_pool_at_once() {
     let mut world = World::with_checks("enforce", "ABC");
     world.check_round("ppp");
