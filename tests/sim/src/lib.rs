@@ -33,6 +33,7 @@ mod follower;
 mod net;
 mod operator;
 mod real;
+mod services;
 mod supers;
 mod world;
 
@@ -64,6 +65,8 @@ pub enum PlantedBug {
     /// The leader excuses a member's absence only if a super that pinged it last is in its grace period. Members that
     /// are still reconnecting after an earlier grace period count as down.
     ShortGrace,
+    /// Supers report every failed check as confirmed, so an outage of all services causes strikes at its ends.
+    ConfirmedFailures,
     /// A follower loses its files at each restart, and then knows only the supers of its config.
     LostFiles,
     /// Disks confirm a sync without writing.
@@ -91,6 +94,8 @@ pub enum Scenario {
     Failovers,
     /// 100,000 rounds of a small cluster with changing supers, to check that log and state do not grow.
     Long,
+    /// Followers provide services, and checks are enforced. Services, their origin, the check and supers fail.
+    Services,
 }
 
 impl Scenario {

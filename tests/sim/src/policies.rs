@@ -1,5 +1,6 @@
 //! Native policies of the simulated cluster: strikes for misses, and ten points per round for members that are up.
 
+use kernel::checks::exchange::Transport;
 use kernel::policies::decide::{Call, Description, Evaluation, Judgement, Policy, Reward, Tariff, flag, presence};
 
 /// Points for a round.
@@ -9,7 +10,7 @@ pub const STRIKES: [u16; 3] = [2, 3, 5];
 /// Length of a ban in rounds.
 const BAN_ROUNDS: u32 = 8;
 
-/// A native policy for the ban slot or the reward slot.
+/// A native policy.
 #[derive(Clone, Debug)]
 pub enum NativePolicy {
     /// For the ban slot. A member that is down gets a strike, and a member that is up loses all strikes. If it is
@@ -17,6 +18,8 @@ pub enum NativePolicy {
     Strikes(Description),
     /// For the reward slot. Each member that is up gets [`POINTS`].
     Flat(Description),
+    /// For the slot `check`. The module `services` gives its verdicts.
+    Check(Description),
 }
 
 impl NativePolicy {
@@ -34,6 +37,7 @@ impl NativePolicy {
         match name.split(' ').next() {
             Some("strikes") => Some(Self::Strikes(description(4))),
             Some("flat") => Some(Self::Flat(description(0))),
+            Some("check") => Some(Self::Check(Description { transport: Some(Transport::Udp), ..description(0) })),
             _ => None,
         }
     }
@@ -42,7 +46,7 @@ impl NativePolicy {
 impl Policy for NativePolicy {
     fn description(&self) -> &Description {
         match self {
-            Self::Strikes(description) | Self::Flat(description) => description,
+            Self::Strikes(description) | Self::Flat(description) | Self::Check(description) => description,
         }
     }
 

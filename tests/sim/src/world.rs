@@ -19,6 +19,7 @@ use crate::operator::Operator;
 use crate::oracle::Oracle;
 use crate::raft::{Id, Message};
 use crate::real::RealRaft;
+use crate::services::Services;
 use crate::supers::{START_MS, Super};
 use crate::{MS, Micros, Options, RunResult, Scenario};
 
@@ -107,6 +108,7 @@ pub(crate) struct World {
     /// Supers by key.
     pub(crate) by_key: BTreeMap<NodeId, Id>,
     pub(crate) plan: Plan,
+    pub(crate) services: Services,
     pub(crate) operator: Operator,
     pub(crate) oracle: Oracle,
     pub(crate) counts: BTreeMap<&'static str, u64>,
@@ -137,6 +139,7 @@ impl World {
             folders: data_folders(),
             by_key: BTreeMap::new(),
             plan,
+            services: Services::default(),
             operator: Operator::default(),
             oracle: Oracle::default(),
             counts: BTreeMap::new(),

@@ -22,6 +22,12 @@ fn a_run_with_the_real_raft_keeps_all_invariants() {
 }
 
 #[test]
+fn a_run_with_checks_of_services_keeps_all_invariants() {
+    let result = check(Options { scenario: Scenario::Services, length_us: 60 * S, ..Options::default() });
+    assert!(result.counts.get("checks passed") > Some(&1_000), "{:#?}", result.counts);
+}
+
+#[test]
 fn the_oracle_detects_a_deliberate_bug() {
     let options = Options { bug: PlantedBug::SettledTwice, ..Options::default() };
     let mut violations = (0..10).filter_map(|seed| run_seed(seed, options).violation);

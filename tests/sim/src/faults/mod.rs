@@ -6,6 +6,7 @@ mod followers;
 use std::collections::BTreeSet;
 
 use kernel::base::random::Random;
+use kernel::checks::CheckMode;
 use kernel::machine::command::Command;
 use kernel::machine::settings::Settings;
 use kernel::policies::decide::Slot;
@@ -14,6 +15,7 @@ use crate::net::NetworkQuality;
 use crate::raft::{Id, Payload};
 use crate::random::Draw as _;
 use crate::real::MembershipChange;
+use crate::services::{RIGHT_CHECK, WRONG_CHECK};
 use crate::supers::ProcessState;
 use crate::world::{Event, World};
 use crate::{MS, Micros, Options, S, Scenario};
@@ -59,9 +61,18 @@ pub enum FaultKind {
     Outage,
     /// A super's address drops the packets of all followers, while the other supers reach it.
     DroppedPackets,
+    /// A follower's service hangs, or gives wrong replies.
+    BrokenService,
+    /// All services give wrong replies.
+    BrokenOrigin,
+    /// The operator activates a check that fails all services, and later the right one.
+    WrongCheck,
+    /// A super cannot reach any service: it has no route, or its packets are dropped.
+    NoRoute,
 }
 
 impl FaultKind {
+    /// The kinds that need no services.
     pub const ALL: [Self; 19] = [
         Self::Kill,
         Self::Power,
@@ -107,6 +118,10 @@ impl FaultKind {
             Self::DamagedStore => "damaged stores",
             Self::Outage => "outages",
             Self::DroppedPackets => "addresses that drop packets",
+            Self::BrokenService => "broken services",
+            Self::BrokenOrigin => "broken origins",
+            Self::WrongCheck => "wrong checks",
+            Self::NoRoute => "supers without route",
         }
     }
 
@@ -114,7 +129,13 @@ impl FaultKind {
     const fn affects_followers(self) -> bool {
         matches!(
             self,
-            Self::Death | Self::Unresponsive | Self::Path | Self::Restart | Self::Maintenance | Self::DamagedFile
+            Self::Death
+                | Self::Unresponsive
+                | Self::Path
+                | Self::Restart
+                | Self::Maintenance
+                | Self::DamagedFile
+                | Self::BrokenService
         )
     }
 }
@@ -186,6 +207,12 @@ impl Plan {
                 (supers, followers, interval_us, gap_us) = (5, 20, S, S);
                 default_length_us = 200 * S;
             }
+            Scenario::Services => {
+                use FaultKind::{BrokenOrigin, Clock, Kill, Maintenance, NoRoute, Pause, Restart, Swap, WrongCheck};
+                kinds.retain(|kind| matches!(kind, Kill | Pause | Restart | Maintenance | Swap));
+                kinds.extend([FaultKind::BrokenService, random.one_of(&[BrokenOrigin, WrongCheck, NoRoute, Clock])]);
+                (supers, gap_us, default_length_us) = (3, 5 * interval_us, 300 * S);
+            }
             Scenario::Long => {
                 kinds = vec![FaultKind::Kill, FaultKind::Power, FaultKind::Group, FaultKind::Swap, FaultKind::Death];
                 (supers, followers, interval_us, gap_us) = (3, 5, S, 100 * S);
@@ -200,10 +227,13 @@ impl Plan {
             moves_bp: 10_000,
             moves_rounds: 1,
             joins_group_round: 100,
+            checks_mode: if options.scenario == Scenario::Services { CheckMode::Enforce as u64 } else { 0 },
             observers: match options.scenario {
                 Scenario::Paths | Scenario::ShortRounds => 2,
                 Scenario::Failovers => 1,
-                Scenario::Randomized | Scenario::Real | Scenario::Long => random.one_of(&[1, 2, 2]),
+                Scenario::Randomized | Scenario::Real | Scenario::Long | Scenario::Services => {
+                    random.one_of(&[1, 2, 2])
+                }
             },
             ..Settings::default()
         };
@@ -257,6 +287,10 @@ impl World {
         let mut length_us = self.random.duration_around(self.plan.length_us);
         if kind == FaultKind::Pause && self.random.coin() {
             length_us = self.random.below(400 * MS);
+        }
+        // An outage that hits only one check looks like a fault of that service.
+        if self.has_services() && matches!(kind, FaultKind::BrokenOrigin | FaultKind::NoRoute | FaultKind::Clock) {
+            length_us += self.interval_us;
         }
         let mut cuts = BTreeSet::new();
         if kind == FaultKind::Partition {
@@ -313,6 +347,15 @@ impl World {
                 }
             }
             FaultKind::DroppedPackets => self.drop_packets(id, true),
+            FaultKind::BrokenService => {
+                self.mark_faulty(at);
+                self.services.broken.entry(at).or_default().push((self.now_us, flag));
+            }
+            FaultKind::BrokenOrigin => self.services.origin += 1,
+            FaultKind::WrongCheck => {
+                self.activate_check(WRONG_CHECK);
+            }
+            FaultKind::NoRoute => self.services.routes.entry(id).or_default().push(flag),
             FaultKind::DamagedStore if self.supers[usize::from(id)].process_ref().is_some() && self.can_replace(id) => {
                 self.operator.damaged = Some(id);
                 // No power cut: after one, a flipped bit in the last commit looks like an interrupted write.
@@ -361,6 +404,19 @@ impl World {
                 }
             }
             FaultKind::DroppedPackets => self.drop_packets(id, false),
+            FaultKind::BrokenService => {
+                self.services.broken.entry(at).or_default().pop();
+                self.unmark_faulty(at);
+            }
+            FaultKind::BrokenOrigin => self.services.origin -= 1,
+            // A proposal can be lost, so the operator repeats it until the right check decides.
+            FaultKind::WrongCheck if !self.activate_check(RIGHT_CHECK) => {
+                return self.schedule(self.now_us + 3 * self.interval_us, Event::End(Box::new(fault)));
+            }
+            FaultKind::WrongCheck => {}
+            FaultKind::NoRoute => {
+                self.services.routes.entry(id).or_default().pop();
+            }
             FaultKind::DamagedStore => self.request_change(MembershipChange::Remove(id)),
             FaultKind::Group | FaultKind::Swap | FaultKind::Maintenance => {}
             FaultKind::Death | FaultKind::Unresponsive | FaultKind::Restart | FaultKind::DamagedFile => {
@@ -395,6 +451,21 @@ impl World {
             ProcessState::Up(_) | ProcessState::Paused(..) | ProcessState::Down { .. } | ProcessState::Retired => None,
         };
         self.supers.iter().enumerate().filter_map(leads).max().map(|(_, id)| id)
+    }
+
+    /// Proposes to activate a check. Returns whether it is active already, with no other one scheduled.
+    fn activate_check(&mut self, component: &[u8]) -> bool {
+        let Some(leader) = self.leader() else { return false };
+        let state = &self.supers[usize::from(leader)].process_ref().expect("it leads").state;
+        let (seats, now_ms) = (state.meta.seats.iter().map(|row| row.seat.0), state.meta.stamp_ms);
+        let (policy, commands) = crate::supers::stage(Slot::Check, component, seats, now_ms);
+        let row = &state.slot(Slot::Check).row;
+        let is_active = row.active == Some(policy) && row.scheduled.is_none();
+        for command in commands.into_iter().chain([crate::supers::activate(Slot::Check, policy, now_ms)]) {
+            self.propose(leader, Payload::Command(command));
+        }
+        self.drive(leader);
+        is_active
     }
 
     /// Activates a random version of a policy, or rolls back to the previous policy.

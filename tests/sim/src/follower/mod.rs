@@ -17,6 +17,7 @@ use config::{Config, Role};
 use follower::role::{FollowerView, PreparedFollower};
 use kernel::base::id::NodeId;
 use kernel::base::random::mix;
+use kernel::checks::service::Service;
 use kernel::members::owner::maintenance::Window;
 use machine::Machine;
 use net::dial::Dialer;
@@ -147,6 +148,7 @@ async fn run_role(
 impl World {
     /// Creates the followers. Most of them start at the beginning.
     pub(crate) fn create_followers(&mut self) {
+        let service = self.has_services().then(|| Service { port: 123, ..Service::default() });
         let config =
             Config { cluster_id: CLUSTER.into(), ..Config::in_memory(Role::Follower, "", self.folders.path()) };
         for at in 0..self.plan.followers {
@@ -161,7 +163,11 @@ impl World {
             self.followers.push(Follower {
                 node: key.id(),
                 key,
-                config: Config { data_dir: self.folders.path().join(at.to_string()), ..config.clone() },
+                config: Config {
+                    data_dir: self.folders.path().join(at.to_string()),
+                    service: service.clone(),
+                    ..config.clone()
+                },
                 machine: Arc::new(Machine::new(self.begin, self.random.next_u64())),
                 process: None,
                 owner: Owner::default(),

@@ -16,6 +16,7 @@ use super::{CLUSTER, Disk, DiskContents, ProcessState, START_MS, Super};
 use crate::MS;
 use crate::policies::NativePolicy;
 use crate::raft::{Config, Id, Log, Snapshot};
+use crate::services::RIGHT_CHECK;
 use crate::world::World;
 
 impl World {
@@ -42,7 +43,8 @@ impl World {
             }),
             Command::RaiseLevel(RaiseLevel { level: FeatureLevel::NEWEST, now_ms }),
         ];
-        for (slot, bytes) in [(Slot::Ban, &b"strikes 1"[..]), (Slot::Reward, b"flat 1")] {
+        let check = self.has_services().then_some((Slot::Check, RIGHT_CHECK));
+        for (slot, bytes) in [(Slot::Ban, &b"strikes 1"[..]), (Slot::Reward, b"flat 1")].into_iter().chain(check) {
             let seats = 0..supers.len() as u8;
             let (policy, staging) = stage(slot, bytes, seats, now_ms);
             commands.extend(staging);

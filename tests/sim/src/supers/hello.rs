@@ -31,6 +31,11 @@ pub(super) struct PendingHello {
     pub(super) hello: Hello,
 }
 
+/// The address from which a follower connects.
+pub(super) const fn source(follower: usize) -> Ip {
+    Ip::V4([10, (follower / 8) as u8, 0, follower as u8])
+}
+
 impl Super {
     /// The directory of a state, signed by this super.
     pub(super) fn directory(&self, state: &State, now_ms: u64) -> SuperMessage {
@@ -87,10 +92,11 @@ impl World {
             name: hello.name.clone(),
             version: hello.version,
             software: hello.software.clone(),
-            ip: Ip::V4([10, (from / 8) as u8, 0, *from as u8]),
+            ip: source(*from),
             port: hello.port,
             rest: hello.rest.clone(),
             now_ms: 0,
+            service: hello.service.clone(),
         };
         members::Hello {
             join,
@@ -174,7 +180,12 @@ fn status(state: &State, node: &NodeId) -> Result<FollowerStatus, Option<HelloRe
         return Err(Some(HelloRejection::Banned { until, until_ms: state.round_end_ms(until), reason: reason.into() }));
     }
     let status = state.member_status(node).filter(|_| !member.hot.queue_state.is_out()).ok_or(None)?;
-    Ok(FollowerStatus { until_ms: status.until.map(|until| state.round_end_ms(until)), status, warning: None })
+    Ok(FollowerStatus {
+        until_ms: status.until.map(|until| state.round_end_ms(until)),
+        status,
+        warning: None,
+        checks: None,
+    })
 }
 
 fn welcome(state: &State, wall_ms: u64) -> ToFollower {

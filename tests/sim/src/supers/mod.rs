@@ -7,6 +7,7 @@ pub(crate) use creation::{activate, stage};
 pub(crate) use replica::Replica;
 
 mod apply;
+mod checks;
 mod creation;
 mod hello;
 mod process;
@@ -89,6 +90,7 @@ pub(crate) struct Super {
 #[derive(Debug)]
 struct ActiveWalk {
     walk: Walk,
+    checks: Option<checks::ActiveChecks>,
     leader: Id,
 }
 
@@ -279,6 +281,7 @@ impl World {
         self.apply(id);
         self.update_availability(id);
         self.open_pending(id);
+        self.advance_checks(id);
         self.advance_walks(id);
         self.advance_leader(id);
         self.resend(id);
@@ -312,7 +315,9 @@ impl World {
         let (now_us, interval_us) = (self.now_us, self.interval_us);
         let sup = &mut self.supers[usize::from(id)];
         let ProcessState::Up(process) = &sup.process_state else { return };
-        let walks = process.walks.iter().filter_map(|active| active.walk.next_due_us());
+        let walks = process.walks.iter().flat_map(|active| {
+            active.walk.next_due_us().into_iter().chain(active.checks.as_ref().map(checks::ActiveChecks::due_us))
+        });
         let settled = process.state.meta.settled;
         let lead = process.lead.as_ref().and_then(|lead| lead.next_due_us(settled));
         let availability = process.availability.due_us(interval_us);

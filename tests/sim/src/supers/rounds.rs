@@ -8,6 +8,7 @@ use kernel::round::walk::{Timing, Walk, WalkStart, expected_members, holdings_di
 use kernel::round::{OpenRound, PartialReport, Presence, Report, fact};
 use wire::message::{Ping, ToFollower};
 
+use super::checks::ActiveChecks;
 use super::{ActiveWalk, ProcessState};
 use crate::net::{PeerMessage, SuperMessage};
 use crate::policies::NativePolicy;
@@ -89,6 +90,7 @@ impl World {
         let node = self.supers[usize::from(id)].node;
         let process = self.supers[usize::from(id)].process_mut().expect("it runs");
         let Some(seat) = process.seat(node).filter(|row| row.takes_part(&open)).map(|row| row.seat) else { return };
+        let checks = ActiveChecks::start(&process.state, &open, &queue, start.1, now_us);
         let mut walk = Walk::new(WalkStart {
             cluster: process.state.meta.cluster.to_string(),
             open,
@@ -111,7 +113,7 @@ impl World {
         }
         process.excused.retain(|_, until_us| *until_us > now_us);
         process.excused.keys().for_each(|node| walk.excuse_member(node));
-        process.walks.push_back(ActiveWalk { walk, leader });
+        process.walks.push_back(ActiveWalk { walk, checks, leader });
     }
 
     /// Updates whether this super accepts followers. If it stops accepting them, it also disconnects all followers.
@@ -157,7 +159,7 @@ impl World {
             .into_iter()
             .filter_map(|(open, ping)| process.attached.get(&ping.node).map(|to| (*to, open, ping.nonce)))
             .collect();
-        while let Some(at) = find_finished_walk(walks_of(&self.supers[usize::from(id)])) {
+        while let Some(at) = find_finished_walk(walks_of(&self.supers[usize::from(id)]), now_us) {
             self.report(id, at);
         }
         for ((to, stream), open, nonce) in sent {
@@ -168,6 +170,7 @@ impl World {
 
     /// Sends the signed partial report of a walk to the leader.
     fn report(&mut self, id: Id, at: usize) {
+        let (now_us, bug) = (self.now_us, self.options.bug);
         let sup = &mut self.supers[usize::from(id)];
         let key = sup.key.clone();
         let process = sup.process_mut().expect("it runs");
@@ -176,6 +179,11 @@ impl World {
         if process.availability.note_walk_end(active.walk.lost_followers()) {
             // This super was cut off. A new opening time starts a grace period, in which its followers reconnect.
             process.open_since_ms += 1;
+        }
+        partial.checks =
+            active.checks.map(|checks| checks.walk.finish(now_us, |node| process.attached.contains_key(node)));
+        if let Some(checks) = partial.checks.as_mut().filter(|_| bug == PlantedBug::ConfirmedFailures) {
+            checks.unconfirmed.clear();
         }
         partial.open_since_ms = process.open_since_ms;
         process.carry = active.walk.carry();
@@ -279,8 +287,10 @@ fn walks_of(sup: &super::Super) -> &std::collections::VecDeque<ActiveWalk> {
     &sup.process_ref().expect("it runs").walks
 }
 
-fn find_finished_walk(walks: &std::collections::VecDeque<ActiveWalk>) -> Option<usize> {
-    walks.iter().position(|active| active.walk.is_over())
+fn find_finished_walk(walks: &std::collections::VecDeque<ActiveWalk>, now_us: Micros) -> Option<usize> {
+    walks.iter().position(|active| {
+        active.walk.is_over() && active.checks.as_ref().is_none_or(|checks| checks.walk.is_over(now_us))
+    })
 }
 
 /// Applies the leader's deliberate bugs to a report.
@@ -310,6 +320,7 @@ fn apply_bug(bug: PlantedBug, mut report: Report, state: &kernel::machine::state
         PlantedBug::Nothing
         | PlantedBug::NoQuorum
         | PlantedBug::SettledTwice
+        | PlantedBug::ConfirmedFailures
         | PlantedBug::LostFiles
         | PlantedBug::LyingDisk
         | PlantedBug::LocalRead

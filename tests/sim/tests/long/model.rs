@@ -63,6 +63,21 @@ fn supers_that_fail_in_quick_succession_cause_no_strike() {
 }
 
 #[test]
+fn a_broken_origin_a_wrong_check_and_a_faulty_super_cause_no_strike() {
+    let options = Options { scenario: Scenario::Services, ..Options::default() };
+    let all = run_seeds(0..12, options, |_| false);
+    assert_no_violation(&all, "--services ");
+    let faults = ["broken origins", "wrong checks", "supers without route", "clock jumps"].map(|name| (name, 5));
+    assert_counts(&all, &faults);
+    assert_counts(&all, &[("checks timed out", 500), ("failures excused", 50), ("broken and out of the pool", 500)]);
+    assert_detected(
+        Options { bug: PlantedBug::ConfirmedFailures, ..options },
+        0..12,
+        &["was up, and is down in round"],
+    );
+}
+
+#[test]
 fn runs_are_deterministic() {
     for seed in [1, 8] {
         let options = Options { logs_events: true, length_us: 120 * S, ..Options::default() };
