@@ -14,13 +14,14 @@ use std::sync::{Arc, Mutex, PoisonError};
 use config::text::capture_hint;
 use kernel::base::id::{Digest, NodeId, RoundId};
 use kernel::base::standing::Standing;
-use kernel::machine::outcome::{ChangeLogEntry, ClusterEvent, MemberStatus, Move};
+use kernel::machine::outcome::{ChangeLogEntry, ClusterEvent, Move};
 use kernel::machine::state::State;
 use kernel::policies::decide::Slot;
 use kernel::records::order::Batch;
 use kernel::replay::shadow::RoundDifference;
 use serde::Serialize;
 use tokio::sync::watch;
+use wire::message::FollowerStatus;
 
 use crate::announced_policies::PolicyChange;
 use crate::view;
@@ -242,7 +243,7 @@ impl Events {
             ClusterEvent::Policy { slot, policy, kind, round, detail } => {
                 let name =
                     policy.and_then(|digest| state.policies.get(&digest)).map(|row| row.description.name.clone());
-                let hint = (*kind == "fault").then(|| capture_hint(*slot, *round));
+                let hint = (*kind == "fault" && *slot != Slot::Check).then(|| capture_hint(*slot, *round));
                 let data = PolicyEvent {
                     time_ms: now_ms,
                     slot: slot.name().into(),
@@ -291,8 +292,9 @@ impl Events {
                 };
                 self.publish(EventKind::Record, now_ms, data);
             }
-            // The `standing` event gives the reason for a closed stream. Records are reported when they are sealed.
-            ClusterEvent::Disconnect(_) | ClusterEvent::Ordered(_) => {}
+            // The `standing` event gives the reason for a closed stream. Records are reported when they are sealed, and
+            // the `round` event counts the checks.
+            ClusterEvent::Disconnect(_) | ClusterEvent::Ordered(_) | ClusterEvent::Checked(_) => {}
         }
     }
 
@@ -374,7 +376,8 @@ impl Events {
     }
 
     /// Publishes a follower's own standing after a settlement.
-    pub fn publish_status(&self, time_ms: u64, status: &MemberStatus, until_ms: Option<u64>, warning: Option<&str>) {
+    pub fn publish_status(&self, time_ms: u64, report: &FollowerStatus) {
+        let status = &report.status;
         let data = OwnRoundEvent {
             time_ms,
             round: status.round.0,
@@ -383,8 +386,9 @@ impl Events {
             reason: view::non_empty(&status.reason),
             earned: status.earned.0,
             wallet: status.wallet.0,
-            warning: warning.map(Into::into),
-            earliest_return: until_ms,
+            warning: report.warning.clone(),
+            earliest_return: report.until_ms,
+            checks: report.checks.as_ref().map(|checks| view::MemberChecks::own(status.round, checks)),
         };
         self.publish(EventKind::Round, time_ms, data);
     }

@@ -102,6 +102,20 @@ pub struct ClassBody {
     pub reason: String,
 }
 
+/// The endpoint at which supers check a member, and which the pool publishes.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct EndpointBody {
+    /// `HOST:PORT` or `HOST:PORT/PATH`. The host is a DNS name or an IP address, with IPv6 in brackets.
+    pub endpoint: String,
+    /// The name for the header `Host` and for TLS; the default is the host.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub server_name: Option<String>,
+    /// Reason for the change log, at most 200 bytes.
+    #[serde(default)]
+    pub reason: String,
+}
+
 /// Settings to change, either all or none.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]

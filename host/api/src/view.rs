@@ -4,6 +4,7 @@
 //! that the client may not see. Times are whole ms since 1970, points are whole numbers, nodes and wallets are 64 hex
 //! digits.
 
+mod checks;
 mod cluster;
 mod decisions;
 pub mod explanation;
@@ -28,6 +29,10 @@ mod validators;
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
+pub use checks::{
+    ApprovedEndpoint, CheckView, ChecksStatus, HealthView, MemberChecks, PoolEntryView, PoolState, PoolView,
+    RoundChecks, ServiceView,
+};
 pub use cluster::{MemberChanged, MemberView, Members, PermitView, Permits};
 pub use decisions::{
     Accepted, Banned, Changed, Compensated, CompensationDryRun, DryRunLine, EffectiveFrom, Rewound, SettingsChanged,

@@ -3,6 +3,8 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use crate::view::MemberChecks;
+
 /// The standing of a follower after a settled round.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 pub struct OwnRoundEvent {
@@ -24,6 +26,8 @@ pub struct OwnRoundEvent {
     pub warning: Option<String>,
     /// Estimated earliest return from a suspension or ban, ms since 1970.
     pub earliest_return: Option<u64>,
+    /// The checks of its service; null if checks are off.
+    pub checks: Option<MemberChecks>,
 }
 
 /// An early warning.
@@ -107,7 +111,7 @@ pub struct RecordEvent {
 pub struct PolicyEvent {
     /// Time of the event, ms since 1970.
     pub time_ms: u64,
-    /// `reward`, `ban` or `signing`.
+    /// `reward`, `ban`, `signing` or `check`.
     pub slot: String,
     /// Digest of the policy; null if the slot is neutral.
     pub policy: Option<String>,

@@ -72,7 +72,7 @@ impl Condition {
         let is_excused = is_silenced_by_ban || is_in_maintenance;
         let silent_ms = node.last_answer_ago_ms.filter(|ms| Duration::from_millis(*ms) >= offline_after);
         let offline = match silent_ms {
-            _ if presence == Some("up") => None,
+            _ if presence == Some("up") || node.answered => None,
             Some(ms) if is_silent && !is_excused => Some(format!("its last answer was {} ago", format_duration(ms))),
             None if node.last_answer_ago_ms.is_none() && presence == Some("down") && !is_excused => {
                 Some("it has never answered".into())
@@ -91,7 +91,7 @@ impl Condition {
             standing,
             reason: detail.reason.clone(),
             until_ms: detail.earliest_return,
-            warning: detail.warning.clone(),
+            warning: detail.warning.clone().or_else(|| node.check.as_ref()?.warning()),
             offline,
             answer,
             is_retired: node.retired,

@@ -218,10 +218,19 @@ codes! {
     TooManyMembers "too_many_members" 409 "too many members for one answer",
         "the round has more members than one answer can list", "name the members that you need in `nodes`";
     UnknownSlot "unknown_slot" 404 "there is no such slot",
-        "the slots are `reward`, `ban` and `signing`", "use one of them";
+        "the slots are `reward`, `ban`, `signing` and `check`", "use one of them";
     NotOfRounds "not_of_rounds" 409 "the slot decides no rounds",
         "its policy runs on validators when records arrive: it decided no round, so there is none to replay",
         "test a signing policy on your own records: `pingward policy test` and `pingward policy check` need no node";
+    NotReplayable "not_replayable" 409 "a check cannot be simulated or replayed",
+        "it judges the replies of services, and replies are not stored",
+        "try it on one service with `pingward check URL`; to try it on all members, activate it while checks.mode is `observe`";
+    BadEndpoint "bad_endpoint" 400 "the endpoint is invalid",
+        "its host, port, path or server name has the wrong form",
+        "write it like mirror.example.org:443/debian, 192.0.2.1:123 or [2001:db8::1]:80";
+    EndpointTaken "endpoint_taken" 409 "another member has that endpoint",
+        "an operator approved the same host and port for another member",
+        "withdraw that approval first: `pingward nodes set NODE --endpoint none`";
     UnknownPolicy "unknown_policy" 404 "there is no such policy in the slot",
         "no policy with this digest is staged or in use", "GET /v1/policies lists them";
     NothingToRollBack "nothing_to_roll_back" 409 "the slot has no previous policy",

@@ -47,7 +47,7 @@ impl From<Rejection> for Problem {
             Rejection::UnknownNode => Self::of(Code::UnknownNode),
             Rejection::WrongRole => Self::new(
                 Code::WrongRole,
-                "a super cannot be banned, compensated or assigned a class, and a key can have only one role",
+                "a super cannot be banned, compensated or assigned a class or an endpoint, and a key can have only one role",
             )
             .hint("name a follower, or use another key: GET /v1/nodes shows each node's role"),
             Rejection::Banned { until, reason } => {
@@ -138,6 +138,11 @@ impl From<Rejection> for Problem {
                 Self::new(Code::TooEarly, format!("the earliest round is {earliest}")).with("earliest", earliest.0)
             }
             Rejection::BadChunk { received, why } => Self::new(Code::BadChunk, why).with("received", received),
+            Rejection::EndpointTaken { node } => {
+                Self::new(Code::EndpointTaken, format!("this host and port are approved for the node {node}"))
+                    .with("node", node.to_string())
+                    .hint(format!("withdraw that approval first: `pingward nodes set {} --endpoint none`", node.short()))
+            }
             Rejection::NothingSettled => Self::of(Code::NothingSettled),
             Rejection::NoPolicy => Self::of(Code::NoPolicy),
             Rejection::NoValidators => Self::of(Code::NoValidators),

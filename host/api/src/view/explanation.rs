@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
 
-use super::{FaultView, MaintenanceWindow, MoveView, ReliabilityView, RoundSummary};
+use super::{FaultView, MaintenanceWindow, MemberChecks, MoveView, ReliabilityView, RoundSummary};
 
 /// What was seen and decided about a member in a round, and what comes next.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
@@ -22,10 +22,12 @@ pub struct Explanation {
     /// What the supers saw; null if the member was not in the queue, or if this is no longer stored.
     pub seen: Option<SeenView>,
     /// The member's presence in up to 30 stored rounds that end with this one, oldest first: `up`, `down`, `unknown`,
-    /// `suspect` (down in a round that did not count) or `out` (not in the queue).
+    /// `failed` (down by its check), `suspect` (down in a round that did not count) or `out` (not in the queue).
     pub recent: Vec<Cow<'static, str>>,
     /// The last round up to this one in which the member was up; null if none is known.
     pub last_up_round: Option<u64>,
+    /// The component that checked its service; null if there was none, or if `seen` is null.
+    pub check_policy: Option<PolicyPart>,
     /// The ban policy's part; null if there was none, or if `seen` is null.
     pub ban_policy: Option<PolicyPart>,
     /// What the ban policy asked for. Guardrails and probation may have led to another standing.
@@ -62,10 +64,12 @@ pub struct Explanation {
 pub struct SeenView {
     /// `up` or `down`; null if it had no fair chance to answer.
     pub presence: Option<Cow<'static, str>>,
-    /// `absent`, `missed`, `late`, `stale_nonce`, `out_of_turn`, `malformed`, `flood`, `unconfirmed`.
+    /// `absent`, `missed`, `late`, `stale_nonce`, `out_of_turn`, `malformed`, `flood`, `unconfirmed`, `failed_check`.
     pub facts: Vec<Cow<'static, str>>,
     /// The observation of each super.
     pub supers: Vec<SightingView>,
+    /// The checks of its service; null if checks were off.
+    pub checks: Option<MemberChecks>,
 }
 
 /// The observation of one super.
@@ -143,6 +147,10 @@ pub struct Situation {
     #[serde(default)]
     #[schema(required = true)]
     pub retired: bool,
+    /// Whether its endpoint is in the pool; null if checks are off.
+    pub in_pool: Option<bool>,
+    /// Its checks in the last settled round; null if there were none.
+    pub checks: Option<MemberChecks>,
     /// The active or next maintenance window; null if there is none.
     pub maintenance: Option<MaintenanceWindow>,
     /// Status of the owner's latest objection: `open`, `accepted` or `rejected`; null if there is none.

@@ -10,7 +10,7 @@ use kernel::round::{Presence, cause};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{HistoryLinks, name_of, non_empty, nonzero_round, operator_name};
+use super::{HistoryLinks, MemberChecks, RoundChecks, name_of, non_empty, nonzero_round, operator_name};
 
 /// A settled round in a list.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
@@ -23,14 +23,16 @@ pub struct RoundSummary {
     pub time_ms: u64,
     /// Whether the guard distrusted the observations; no strikes are given in a suspect round.
     pub suspect: bool,
-    /// Why the round is suspect: `many_missing`, `lag`, `leader_change`, `disagreement`, `cut_off`.
+    /// Why the round is suspect: `many_missing`, `lag`, `leader_change`, `disagreement`, `cut_off`, `checks`.
     pub causes: Vec<Cow<'static, str>>,
-    /// Number of members that answered.
+    /// Number of members that answered, and passed their check if checks were enforced.
     pub up: u32,
-    /// Number of members that had a fair chance to answer, but did not.
+    /// Number of members that had a fair chance to answer but did not, or that failed an enforced check.
     pub down: u32,
     /// Number of members that had no fair chance to answer.
     pub unknown: u32,
+    /// The checks of services; null if they were off.
+    pub checks: Option<RoundChecks>,
     /// Points issued in this round.
     pub issued: i64,
     /// Number of changes of standing.
@@ -57,6 +59,8 @@ pub struct Digests {
     pub reward: Option<String>,
     /// Digest of the ban policy.
     pub ban: Option<String>,
+    /// Digest of the check; null also if checks were off.
+    pub check: Option<String>,
 }
 
 impl RoundSummary {
@@ -77,12 +81,13 @@ impl RoundSummary {
             up,
             down,
             unknown,
+            checks: record.checks.as_ref().map(RoundChecks::from),
             issued: record.issued.0,
             moves: record.moves,
             deferred: record.deferred,
             held: record.held,
             clamped: record.clamped,
-            policies: Digests { reward: digest(Slot::Reward), ban: digest(Slot::Ban) },
+            policies: Digests { reward: digest(Slot::Reward), ban: digest(Slot::Ban), check: digest(Slot::Check) },
             settings_version: record.settings_version,
             digest: record.digest.to_string(),
         }
@@ -95,7 +100,7 @@ pub struct RoundView {
     /// The same fields as in the list of rounds.
     #[serde(flatten)]
     pub summary: RoundSummary,
-    /// The numbers from which the guard derives every cause except `cut_off`.
+    /// The numbers from which the guard derives every cause except `cut_off` and `checks`.
     pub marks: MarksView,
     /// What each slot did in this round.
     pub slots: Vec<SlotPart>,
@@ -125,7 +130,7 @@ pub struct MarksView {
 /// What a slot did in a round.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct SlotPart {
-    /// `reward` or `ban`.
+    /// `reward`, `ban` or `check`.
     pub slot: Cow<'static, str>,
     /// Digest of the active policy; null if the slot had none.
     pub policy: Option<String>,
@@ -135,7 +140,7 @@ pub struct SlotPart {
     pub input: Option<String>,
     /// Why the policy failed; null if it did not. After a failure, the neutral decision applies.
     pub fault: Option<FaultView>,
-    /// Fuel that the call used; null if the policy was not called.
+    /// Fuel that the call used; null if the policy was not called, and for a check, which each super runs itself.
     pub fuel: Option<u64>,
 }
 
@@ -182,7 +187,7 @@ impl SlotPart {
                 .fault
                 .as_ref()
                 .map(|fault| FaultView { kind: fault.kind.name().into(), message: fault.message.clone() }),
-            fuel: part.called.then_some(part.fuel),
+            fuel: (part.called && part.slot != Slot::Check).then_some(part.fuel),
         }
     }
 }
@@ -202,12 +207,14 @@ pub struct RoundMember {
     pub points: Option<i64>,
     /// Reason code of the reward policy, 0 = none; null if there was no decision.
     pub reason_code: Option<u16>,
+    /// The checks of its service; null if checks were off, or if they are no longer stored.
+    pub checks: Option<MemberChecks>,
 }
 
 impl RoundMember {
     /// The member at a position of the round's columns; `None` if there is none.
     #[must_use]
-    pub fn at(record: &RoundRecord, at: usize, state: &State) -> Option<Self> {
+    pub fn at(record: &RoundRecord, at: usize, checks: Option<MemberChecks>, state: &State) -> Option<Self> {
         let number = record.members.get(at)?;
         let node = state.numbers.get(number);
         Some(Self {
@@ -217,6 +224,7 @@ impl RoundMember {
             presence: record.presence.get(at).and_then(|code| Presence::from_code(*code).name()),
             points: record.points.get(at).copied(),
             reason_code: record.reasons.get(at).copied(),
+            checks,
         })
     }
 }

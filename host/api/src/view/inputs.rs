@@ -8,6 +8,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
 
+use super::MemberChecks;
+
 /// The input and the answer of a policy in a round. They are rebuilt from history; their digest matches the one in the
 /// round's settlement.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
@@ -124,6 +126,9 @@ pub struct InputRow {
     pub memory: String,
     /// Values of the extra columns, in the order of their names.
     pub extra: Vec<i64>,
+    /// The checks of its service; null if checks were off. The policy saw them only through `presence`, `facts` and
+    /// `extra`.
+    pub checks: Option<MemberChecks>,
     /// The policy's answer; null if it returned none.
     pub answer: Option<RowAnswer>,
     /// The policy's memory of the member after the call, hex; null if the policy returned none.

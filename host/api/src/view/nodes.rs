@@ -7,14 +7,13 @@ use kernel::base::id::{NodeId, RoundId};
 use kernel::base::standing::Standing;
 use kernel::machine::state::State;
 use kernel::members::{Member, QueueState};
-use kernel::round::Presence;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use wire::records::NodeInfo;
 
 use super::{
-    MaintenanceWindow, ObjectionView, PageLinks, ReliabilityColumns, RetirementView, format_ip, non_empty,
-    nonzero_round,
+    CheckView, MaintenanceWindow, MemberChecks, ObjectionView, PageLinks, ReliabilityColumns, RetirementView,
+    ServiceView, format_ip, non_empty, nonzero_round,
 };
 
 /// What this super observes of a node at the moment, in addition to the replicated state.
@@ -36,6 +35,17 @@ pub struct NodeObservation {
     pub shows_addresses: bool,
     /// The protocol versions that the cluster accepts, if the node supports none of them.
     pub accepted_versions: Option<String>,
+    /// Whether its endpoint is in the pool.
+    pub in_pool: bool,
+    /// Its latest checks.
+    pub checks: Option<MemberChecks>,
+}
+
+impl NodeObservation {
+    /// The pool is public, so its endpoints are no secret.
+    const fn shows_endpoint(&self) -> bool {
+        self.shows_addresses || self.in_pool
+    }
 }
 
 /// A member's position in the queue, as of the last settled round.
@@ -103,22 +113,36 @@ pub struct NodeView {
     #[serde(default)]
     #[schema(required = true)]
     pub retired: bool,
-    /// `up` or `down` in the last settled round; null if it had no fair chance to answer.
+    /// `up` or `down` in the last settled round; null if it had no fair chance to answer. If checks are enforced, a node
+    /// that answered and failed its check is `down`.
     pub presence: Option<Cow<'static, str>>,
+    /// Whether it answered a ping in the last settled round. If it is `down` nevertheless, it failed its check.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub answered: bool,
     /// The last settled round when it first joined; null for a super, or if no round was settled yet.
     pub joined_round: Option<u64>,
     /// When its last pong arrived at this super, ms since 1970.
     pub last_pong_ms: Option<u64>,
     /// Round-trip time, µs.
     pub rtt_us: Option<u32>,
-    /// Time since it last answered a super, ms; estimated if it has no stream to this one. Null for a super, or if it
-    /// never answered.
+    /// Time since it last answered a super, ms; estimated if it has no stream to this one. For a node that failed checks
+    /// before it fell silent, the estimate begins when it was last up. Null for a super, or if there is no such time.
     pub last_answer_ago_ms: Option<u64>,
     /// Uptimes and forecast.
     #[serde(flatten)]
     pub reliability: ReliabilityColumns,
     /// The accepted range of protocol versions, if the node is excluded because of its version; otherwise null.
     pub outdated: Option<String>,
+    /// Where its service is: `host:port` with the prefix of paths. Null if it has none, or if it is not in the pool and
+    /// the client may not see addresses.
+    pub endpoint: Option<String>,
+    /// Whether its endpoint is in the pool.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub in_pool: bool,
+    /// One of its latest checks that has the merged outcome; null if no super checked it.
+    pub check: Option<CheckView>,
 }
 
 /// Estimates when a round was or will be settled, ms since 1970; rounds can be late.
@@ -149,6 +173,7 @@ impl NodeView {
             queued: hot.queue_state.is_queued(),
             retired: member.retirement().is_some(),
             presence: hot.presence.name().filter(|_| hot.queue_state.is_queued()).map(Cow::from),
+            answered: member.has_answered(),
             joined_round: nonzero_round(profile.joined),
             last_pong_ms: observation.last_pong_ms,
             rtt_us: observation.rtt_us.or(settled_rtt),
@@ -156,6 +181,9 @@ impl NodeView {
                 .map(|at| observation.now_ms.saturating_sub(at)),
             reliability: ReliabilityColumns::of(member, state),
             outdated: observation.accepted_versions.clone(),
+            endpoint: profile.endpoint().filter(|_| observation.shows_endpoint()).map(|endpoint| endpoint.to_string()),
+            in_pool: observation.in_pool,
+            check: observation.checks.as_ref().and_then(MemberChecks::deciding).cloned(),
         }
     }
 }
@@ -164,16 +192,19 @@ impl NodeView {
 /// answered.
 #[must_use]
 pub fn last_answer_ms(member: &Member, observation: &NodeObservation, state: &State) -> Option<u64> {
-    let last_up = member.hot.last_up;
-    observation.last_pong_ms.or_else(|| nonzero_round(last_up).map(|_| estimated_ms(last_up, state)))
+    let round = match member.profile.without_service_since {
+        None => member.hot.last_up,
+        Some(_) if member.has_answered() => state.meta.settled,
+        // It answered until it left the queue, although its checks failed.
+        Some(_) => member.hot.left_at,
+    };
+    observation.last_pong_ms.or_else(|| nonzero_round(round).map(|_| estimated_ms(round, state)))
 }
 
 /// Whether a member has a stream to this super, or answered another one in the last settled round.
 #[must_use]
 pub fn is_connected(member: &Member, observation: &NodeObservation) -> bool {
-    let hot = &member.hot;
-    let is_up = hot.queue_state.is_queued() && hot.presence == Presence::Up;
-    observation.connected || is_up && hot.last_pinged_by & observation.other_seats != 0
+    observation.connected || member.has_answered() && member.hot.last_pinged_by & observation.other_seats != 0
 }
 
 /// A super, a validator or a bootstrap node.
@@ -212,12 +243,16 @@ pub fn other_view(node: &NodeId, other: OtherNode<'_>, observation: &NodeObserva
         queued: false,
         retired: false,
         presence: None,
+        answered: false,
         joined_round: None,
         last_pong_ms: None,
         rtt_us: None,
         last_answer_ago_ms: None,
         reliability: ReliabilityColumns::default(),
         outdated: None,
+        endpoint: None,
+        in_pool: false,
+        check: None,
     }
 }
 
@@ -288,6 +323,16 @@ pub struct NodeDetail {
     pub group: Option<u32>,
     /// State in the queue: `out`, `entering`, `queued`, `leaving`, `outdated`; null for a super.
     pub place: Option<Cow<'static, str>>,
+    /// The service that its follower declares; null if there is none, or if `endpoint` is null.
+    pub service: Option<ServiceView>,
+    /// Whether an operator approved `endpoint`. It then replaces the declared service.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub endpoint_approved: bool,
+    /// The name that checks send in the header `Host` and in TLS; null if there is none, or if `endpoint` is null.
+    pub server_name: Option<String>,
+    /// Its latest checks; null if checks are off, if it was not in the queue, or if this super has just started.
+    pub checks: Option<MemberChecks>,
 }
 
 impl NodeDetail {
@@ -311,6 +356,7 @@ impl NodeDetail {
             over: ban.is_over,
             missing: member.is_missing_despite_ban(&state.meta),
         });
+        let endpoint = profile.endpoint().filter(|_| observation.shows_endpoint());
         Self {
             node: NodeView::of(node, member, observation, state),
             strikes: Some(hot.strikes),
@@ -337,6 +383,10 @@ impl NodeDetail {
             class: Some(profile.class),
             group: Some(profile.network_group),
             place: Some(queue_state(hot.queue_state).into()),
+            service: profile.declared_service().filter(|_| endpoint.is_some()).map(ServiceView::from),
+            endpoint_approved: profile.approved_endpoint().is_some(),
+            server_name: endpoint.as_ref().and_then(|endpoint| endpoint.server_name()).map(Into::into),
+            checks: observation.checks.clone(),
         }
     }
 
@@ -366,6 +416,10 @@ impl NodeDetail {
             class: None,
             group: None,
             place: None,
+            service: None,
+            endpoint_approved: false,
+            server_name: None,
+            checks: None,
         }
     }
 }

@@ -23,7 +23,7 @@ pub struct PoliciesView {
     pub slots: Slots,
 }
 
-/// The three slots of the cluster.
+/// The slots of the cluster.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct Slots {
     /// The slot of the policy that decides the points for a round, and the tariff.
@@ -32,6 +32,10 @@ pub struct Slots {
     pub ban: SlotView,
     /// The slot of the policy that decides whether a record is signed or refused.
     pub signing: SlotView,
+    /// The slot of the component that checks the services of members. It is empty until an operator fills it.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub check: SlotView,
 }
 
 impl Slots {
@@ -42,6 +46,7 @@ impl Slots {
             Slot::Reward => &self.reward,
             Slot::Ban => &self.ban,
             Slot::Signing => &self.signing,
+            Slot::Check => &self.check,
         }
     }
 }
@@ -57,7 +62,8 @@ impl PoliciesView {
     #[must_use]
     pub fn of(state: &State, rounds: &[RoundRecord]) -> Self {
         let view = |slot| SlotView::of(slot, state, rounds);
-        Self { slots: Slots { reward: view(Slot::Reward), ban: view(Slot::Ban), signing: view(Slot::Signing) } }
+        let [reward, ban, signing, check] = [Slot::Reward, Slot::Ban, Slot::Signing, Slot::Check].map(view);
+        Self { slots: Slots { reward, ban, signing, check } }
     }
 }
 
@@ -119,6 +125,8 @@ pub struct PolicyView {
     pub memory_bytes: u32,
     /// Name of the memory's format. Memory survives a switch between policies with the same schema and size.
     pub memory_schema: Option<String>,
+    /// How a check reaches a service: `http`, `https`, `tcp`, `tls` or `udp`. Null in other slots.
+    pub transport: Option<Cow<'static, str>>,
     /// `active`, `previous`, `scheduled`, `shadow` or `staged`.
     pub state: Cow<'static, str>,
     /// Whether it is built into the binary; the cluster reverts to it as a last resort.
@@ -262,6 +270,7 @@ impl PolicyView {
             version: non_empty(&row.description.version),
             memory_bytes: row.description.memory_bytes,
             memory_schema: non_empty(&row.description.memory_schema),
+            transport: row.description.transport.map(|transport| transport.name().into()),
             state: state_name.into(),
             builtin: state.slot(row.slot).row.builtin == Some(*digest),
             replicas: replicas(row, state),

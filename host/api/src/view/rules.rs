@@ -19,6 +19,8 @@ pub struct RulesView {
     pub ban: Option<SlotRules>,
     /// The slot of the policy that decides whether a record is signed or refused.
     pub signing: Option<SlotRules>,
+    /// The slot of the component that checks the services of members.
+    pub check: Option<SlotRules>,
 }
 
 /// The policies of a slot.
@@ -66,7 +68,12 @@ impl RulesView {
     #[must_use]
     pub fn of(known: &KnownPolicies) -> Self {
         let slot = |slot| known.slot(slot).map(SlotRules::of);
-        Self { reward: slot(Slot::Reward), ban: slot(Slot::Ban), signing: slot(Slot::Signing) }
+        Self {
+            reward: slot(Slot::Reward),
+            ban: slot(Slot::Ban),
+            signing: slot(Slot::Signing),
+            check: slot(Slot::Check),
+        }
     }
 }
 

@@ -8,7 +8,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
 
-use super::RulesView;
+use super::{ChecksStatus, HealthView, MemberChecks, RulesView, ServiceView};
 use crate::problem::ProblemView;
 
 /// The status of a node.
@@ -156,6 +156,8 @@ pub struct GroupStatus {
     // Older releases do not send this field.
     #[schema(value_type = usize)]
     pub validators_connected: Option<usize>,
+    /// The checks of services; null if `checks.mode` is `off`.
+    pub service_checks: Option<ChecksStatus>,
     /// Problems that need an operator.
     #[serde(default)]
     #[schema(required = true)]
@@ -217,6 +219,12 @@ pub struct OwnStatus {
     pub failed: Option<String>,
     /// Deviation of this machine's clock from the cluster's time, ms; negative if it is behind. Null if it is small.
     pub clock_off_ms: Option<i64>,
+    /// The service that its config declares; null if there is none.
+    pub service: Option<ServiceView>,
+    /// The checks of its service in the last settled round; null if checks are off.
+    pub checks: Option<MemberChecks>,
+    /// The result of `follower.health_command`; null if there is no such command.
+    pub health: Option<HealthView>,
 }
 
 /// A check of one condition that a node needs for its work.

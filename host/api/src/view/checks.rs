@@ -1,0 +1,308 @@
+//! Services, their checks, and the pool as JSON.
+
+use std::borrow::Cow;
+use std::net::IpAddr;
+
+use kernel::base::id::{NodeId, RoundId, Seat};
+use kernel::checks::CheckMode;
+use kernel::checks::report::{CheckCounts, CheckReport, CheckedRound};
+use kernel::checks::result::{CheckOutcome, CheckResult, HostReason};
+use kernel::checks::service::{Endpoint, Host, Service};
+use kernel::machine::state::State;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+use wire::message::{CheckLine, OwnChecks};
+
+use super::{name_of, non_empty};
+
+/// One super's check of a member's service.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct CheckView {
+    /// The super's display name, or its seat if the name is not known.
+    pub observer: String,
+    /// The super's seat; null on a follower.
+    pub seat: Option<u8>,
+    /// `passed`, `failed`, or `unknown` if the check does not count.
+    pub outcome: Cow<'static, str>,
+    /// The reason's code: up to 1,000 from the check component, above that from the super. Null if there is no reason,
+    /// and on a follower.
+    pub reason_code: Option<u16>,
+    /// The name of a reason from the super, such as `refused`, `timeout` or `no_route`; otherwise null.
+    pub reason: Option<Cow<'static, str>>,
+    /// The reason with its value and limit, such as `3 days behind, limit 6 h`; null if there is none.
+    pub text: Option<String>,
+    /// The check's number, such as an age or a block height; 0 if it has none. Null on a follower.
+    pub value: Option<i64>,
+    /// Time from connecting to the end of the reply, µs; null if there was no exchange.
+    pub duration_us: Option<u32>,
+}
+
+impl CheckView {
+    /// Describes a result. `name` is that of the super, and `reasons` are the texts of the component that checked.
+    #[must_use]
+    pub fn of(seat: Seat, name: Option<String>, result: CheckResult, reasons: &[String]) -> Self {
+        let CheckResult { verdict, duration_us } = result;
+        Self {
+            observer: name.unwrap_or_else(|| format!("seat {}", seat.0)),
+            seat: Some(seat.0),
+            outcome: verdict.outcome.name().into(),
+            reason_code: Some(verdict.reason).filter(|code| *code != 0),
+            reason: HostReason::from_code(verdict.reason).map(|reason| reason.name().into()),
+            text: non_empty(&verdict.text(reasons)),
+            value: Some(verdict.value),
+            duration_us: Some(duration_us).filter(|us| *us > 0),
+        }
+    }
+
+    /// A sentence for the node's owner; `None` unless the check failed.
+    #[must_use]
+    pub fn warning(&self) -> Option<String> {
+        let text = self.text.as_ref().map(|text| format!(": {text}")).unwrap_or_default();
+        (self.outcome == CheckOutcome::Failed.name()).then(|| format!("its service failed the check{text}"))
+    }
+
+    /// Outcome, reason and duration in one line, such as `failed: answered 404 (1.2 ms)`.
+    #[must_use]
+    pub fn summary(&self) -> String {
+        let text = self.text.as_ref().map(|text| format!(": {text}")).unwrap_or_default();
+        let duration = self.duration_us.map(|us| format!(" ({:.1} ms)", f64::from(us) / 1_000.0)).unwrap_or_default();
+        format!("{}{text}{duration}", self.outcome)
+    }
+}
+
+impl From<&CheckLine> for CheckView {
+    fn from(line: &CheckLine) -> Self {
+        Self {
+            observer: line.observer.clone(),
+            outcome: line.outcome.name().into(),
+            text: non_empty(&line.text),
+            duration_us: Some(line.duration_us).filter(|us| *us > 0),
+            ..Self::default()
+        }
+    }
+}
+
+/// The checks of one member in a round.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct MemberChecks {
+    /// The round.
+    pub round: u64,
+    /// `enforce` if a failed check made the member down; `observe` if only policies could read the result.
+    pub mode: Cow<'static, str>,
+    /// `passed` if it passed the check of any super, `failed` if it failed all, and otherwise `unknown`.
+    pub outcome: Cow<'static, str>,
+    /// Whether an enforced failure did not count, because the checks next to it did not show that only this service was
+    /// broken. Null on a follower.
+    pub excused: Option<bool>,
+    /// The check of each super that the member was connected to.
+    pub supers: Vec<CheckView>,
+}
+
+impl MemberChecks {
+    /// Describes the results of the supers. `name` returns the name of the super on a seat.
+    #[must_use]
+    pub fn of(
+        (round, mode, is_excused): (RoundId, CheckMode, bool),
+        results: &[(Seat, CheckResult)],
+        name: impl Fn(Seat) -> Option<String>,
+        reasons: &[String],
+    ) -> Self {
+        let outcome = CheckOutcome::merge(results.iter().map(|(_, result)| result.verdict.outcome));
+        let supers = results.iter().map(|(seat, result)| CheckView::of(*seat, name(*seat), *result, reasons)).collect();
+        Self {
+            round: round.0,
+            mode: mode.name().into(),
+            outcome: outcome.name().into(),
+            excused: Some(is_excused),
+            supers,
+        }
+    }
+
+    /// A member's part of a round that was just settled; `None` if it was not in the queue.
+    #[must_use]
+    pub fn latest(node: &NodeId, checked: &CheckedRound, state: &State) -> Option<Self> {
+        Some(Self::at(checked.round, &checked.checks, checked.queue.binary_search(node).ok()?, state))
+    }
+
+    /// The checks of the member at a position of a report. `state` must have the supers and the policies of that round.
+    #[must_use]
+    pub fn at(round: RoundId, checks: &CheckReport, at: usize, state: &State) -> Self {
+        let policy = checks.policy.and_then(|policy| state.policies.get(&policy));
+        let reasons = policy.map_or(&[][..], |row| &row.description.reasons);
+        let name = |seat| name_of(state, &state.meta.seats.iter().find(|row| row.seat == seat)?.holder.node);
+        Self::of((round, checks.mode, checks.excused.get(at)), &checks.by_seat(at).collect::<Vec<_>>(), name, reasons)
+    }
+
+    /// The checks that a follower received with its standing after `round`.
+    #[must_use]
+    pub fn own(round: RoundId, own: &OwnChecks) -> Self {
+        let mode = if own.is_enforced { CheckMode::Enforce } else { CheckMode::Observe };
+        Self {
+            round: round.0,
+            mode: mode.name().into(),
+            outcome: CheckOutcome::merge(own.lines.iter().map(|line| line.outcome)).name().into(),
+            excused: None,
+            supers: own.lines.iter().map(CheckView::from).collect(),
+        }
+    }
+
+    /// The first check that has the merged outcome; `None` if no super checked the member.
+    #[must_use]
+    pub fn deciding(&self) -> Option<&CheckView> {
+        self.supers.iter().find(|check| check.outcome == self.outcome)
+    }
+}
+
+/// The checks of all members in a round.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct RoundChecks {
+    /// `observe` or `enforce`.
+    pub mode: Cow<'static, str>,
+    /// Number of members that passed the check of a super.
+    pub passed: u32,
+    /// Number of members that failed all checks.
+    pub failed: u32,
+    /// Number of members that were not checked, or whose checks do not count.
+    pub unknown: u32,
+}
+
+impl From<&CheckCounts> for RoundChecks {
+    fn from(&CheckCounts { mode, passed, failed, unknown }: &CheckCounts) -> Self {
+        Self { mode: mode.name().into(), passed, failed, unknown }
+    }
+}
+
+/// The state of the cluster's checks.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct ChecksStatus {
+    /// `observe` or `enforce`.
+    pub mode: Cow<'static, str>,
+    /// Name of the active check component; null if the slot `check` is empty, so that nobody is checked.
+    pub policy_name: Option<String>,
+    /// The results of the last settled round; null if it had no checks, or if this super has just started.
+    pub last: Option<RoundChecks>,
+    /// Number of endpoints in the pool.
+    pub pool: usize,
+}
+
+/// A service as a follower declares it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct ServiceView {
+    /// The port.
+    pub port: u16,
+    /// The prefix of HTTP paths, such as `/debian`; null if there is none.
+    pub path: Option<String>,
+    /// The name for the header `Host` and for TLS; null if there is none.
+    pub name: Option<String>,
+}
+
+impl From<&Service> for ServiceView {
+    fn from(service: &Service) -> Self {
+        Self { port: service.port, path: non_empty(&service.path), name: non_empty(&service.name) }
+    }
+}
+
+/// The endpoint that an operator approved for a member.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct ApprovedEndpoint {
+    /// Public key of the member.
+    pub node: String,
+    /// `host:port` with the prefix of paths; null after a withdrawal.
+    pub endpoint: Option<String>,
+    /// The name for the header `Host` and for TLS; null if there is none.
+    pub server_name: Option<String>,
+}
+
+/// The result of a follower's `health_command`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct HealthView {
+    /// Whether the last run succeeded. Otherwise the follower answers no pings.
+    pub ok: bool,
+    /// Why the last run failed; null if it succeeded.
+    pub why: Option<String>,
+    /// The number that the command printed, which pongs carry as `data`; null if it printed none.
+    pub data: Option<u64>,
+}
+
+/// Whether a list of the pool can be used.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum PoolState {
+    /// The list is up to date.
+    Current,
+    /// `checks.mode` is `off`, so the list is empty.
+    Off,
+    /// This super has no leader, or has settled no round for too long. The list is the last one that it knows.
+    Stale,
+}
+
+impl PoolState {
+    /// The name in JSON and in the header `Pingward-Pool`.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Current => "current",
+            Self::Off => "off",
+            Self::Stale => "stale",
+        }
+    }
+}
+
+/// The checked endpoints that may get traffic.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct PoolView {
+    /// `current`; `off` if `checks.mode` is `off`; `stale` if this super has no leader, or has settled no round for too
+    /// long.
+    pub state: PoolState,
+    /// The last settled round, 0 before the first.
+    pub round: u64,
+    /// Time of its settlement, ms since 1970; null before the first round.
+    pub settled_ms: Option<u64>,
+    /// The last round that was not suspect; null if there was none. Later rounds have changed no result in the pool.
+    pub trusted_round: Option<u64>,
+    /// How the active check reaches the services: `http`, `https`, `tcp`, `tls` or `udp`; null if there is no check.
+    pub transport: Option<Cow<'static, str>>,
+    /// The endpoints, ordered by the members' public keys.
+    pub entries: Vec<PoolEntryView>,
+}
+
+/// An endpoint in the pool.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct PoolEntryView {
+    /// The member's public key.
+    pub node: String,
+    /// Display name; null if it has none. Its owner chooses the text.
+    pub name: Option<String>,
+    /// Class that the operator assigned.
+    pub class: u32,
+    /// `host:port`, with an IPv6 address in brackets.
+    pub address: String,
+    /// An IP address without brackets, or a DNS name that an operator approved.
+    pub host: String,
+    /// The port.
+    pub port: u16,
+    /// The prefix of HTTP paths, such as `/debian`; null if there is none.
+    pub path: Option<String>,
+    /// The name that checks send in the header `Host` and in TLS; null if they send only the address.
+    pub server_name: Option<String>,
+}
+
+impl PoolEntryView {
+    /// Describes a member's endpoint. `name` may be empty.
+    #[must_use]
+    pub fn new(node: &NodeId, name: &str, class: u32, endpoint: &Endpoint) -> Self {
+        Self {
+            node: node.to_string(),
+            name: non_empty(name),
+            class,
+            address: endpoint.address(),
+            host: match &endpoint.host {
+                Host::Ip(ip) => IpAddr::from(*ip).to_string(),
+                Host::Name(name) => name.clone(),
+            },
+            port: endpoint.service.port,
+            path: non_empty(&endpoint.service.path),
+            server_name: endpoint.server_name().map(Into::into),
+        }
+    }
+}
