@@ -1,9 +1,10 @@
-//! Explains the decisions about a member. [`stored`] reads history, this file builds the JSON, and [`sentences`] puts
-//! it into words.
+//! Explains the decisions about a member. [`stored`] reads history, this file builds the JSON, and [`sentences`] and
+//! [`checks`] put it into words.
 //!
 //! Invariants: every cause that is named was recorded by the settlement. No past state is rebuilt, so an old round takes no longer than a new one. The state is never locked while
 //! the disk is read.
 
+mod checks;
 mod sentences;
 mod stored;
 #[cfg(test)]
@@ -13,10 +14,12 @@ use api::view::explanation::{
     Explanation, OthersHit, PolicyPart, SeenView, SightingView, Situation, ThresholdView, VerdictView,
 };
 use api::view::{
-    FaultView, MaintenanceWindow, MoveView, ReliabilityView, RoundSummary, name_of, non_empty, nonzero_round,
+    FaultView, MaintenanceWindow, MemberChecks, MoveView, ReliabilityView, RoundSummary, name_of, non_empty,
+    nonzero_round,
 };
-use kernel::base::id::{NodeId, RoundId};
+use kernel::base::id::{Digest, NodeId, RoundId};
 use kernel::base::standing::Standing;
+use kernel::checks::CheckMode;
 use kernel::machine::outcome::Move;
 use kernel::machine::state::State;
 use kernel::members::Member;
@@ -26,7 +29,8 @@ use kernel::replay::outlook::Outlook;
 use kernel::round::{Presence, fact};
 use kernel::settlement::grounds::{Grounds, PingResult, Sighting};
 use store::{Store, StoreError};
-use stored::StoredRound;
+pub use stored::{StoredChecks, has_failed_check};
+use stored::{StoredRound, read_latest_grounds, reasons_of};
 
 use crate::early_warnings::EarlyWarnings;
 use crate::group::Group;
@@ -87,10 +91,19 @@ pub fn explain(
     let is_suspect = stored.record.as_ref().is_some_and(|record| record.guard_result.is_suspect());
     let seen_by_policy = stored.grounds.as_ref().filter(|grounds| !is_suspect || grounds.presence == Presence::Up);
     let verdict = seen_by_policy.and_then(|grounds| grounds.verdict);
-    let ban_policy = stored.grounds.as_ref().map(|_| verdict.map_or(0, |verdict| verdict.reason));
-    let ban_policy = ban_policy.map(|reason| policy_part(store, &stored, Slot::Ban, reason)).transpose()?.flatten();
-    let reward_policy = stored.reward.map(|(_, reason)| policy_part(store, &stored, Slot::Reward, reason));
-    let reward_policy = reward_policy.transpose()?.flatten();
+    let part = |slot, reason: Option<u16>| {
+        let policy = stored.policy(slot).zip(reason);
+        policy.map(|(digest, reason)| policy_part(store, &stored, (slot, digest), reason)).transpose()
+    };
+    let ban_policy = part(Slot::Ban, stored.grounds.as_ref().map(|_| verdict.map_or(0, |verdict| verdict.reason)))?;
+    let reward_policy = part(Slot::Reward, stored.reward.map(|(_, reason)| reason))?;
+    let check_policy = part(Slot::Check, Some(0))?;
+    let checks = member_checks(cluster, store, stored.round, stored.grounds.as_ref())?;
+    let latest_checks = if stored.round == settled {
+        checks.clone()
+    } else {
+        member_checks(cluster, store, settled, read_latest_grounds(cluster, store, &member, settled)?.as_ref())?
+    };
     // The answer of a policy that failed a check is stored, but had no effect.
     let verdict = verdict.filter(|_| ban_policy.as_ref().is_some_and(|part| part.fault.is_none()));
     let mut explanation = cluster.read_state(|state| {
@@ -100,9 +113,10 @@ pub fn explain(
             name: non_empty(&member.profile.name),
             round: stored.round.0,
             summary: stored.record.as_ref().map(RoundSummary::of),
-            seen: stored.grounds.as_ref().map(|grounds| seen(grounds, state)),
+            seen: stored.grounds.as_ref().map(|grounds| seen(grounds, checks, state)),
             recent: stored.recent.into_iter().map(Into::into).collect(),
             last_up_round: nonzero_round(stored.last_up),
+            check_policy,
             ban_policy,
             verdict: verdict.map(|verdict| VerdictView {
                 standing: verdict.standing.name().into(),
@@ -122,6 +136,9 @@ pub fn explain(
             now: Situation {
                 warning: warnings.text(state, &node),
                 held: stored.last_held.filter(|_| is_still_held(&member, state)).map(|held| held.name().into()),
+                checks: latest_checks,
+                in_pool: (state.check_mode() != CheckMode::Off)
+                    .then(|| state.pool().iter().any(|entry| *entry.node == node)),
                 ..situation(&member, settled, outlook, state)
             },
             reliability: ReliabilityView::of(state.members.get(&node).unwrap_or(&member), state),
@@ -133,13 +150,17 @@ pub fn explain(
     Ok(explanation)
 }
 
-fn policy_part(store: &Store, stored: &StoredRound, slot: Slot, reason: u16) -> Result<Option<PolicyPart>, StoreError> {
+fn policy_part(
+    store: &Store,
+    stored: &StoredRound,
+    (slot, digest): (Slot, Digest),
+    reason: u16,
+) -> Result<PolicyPart, StoreError> {
     let part = stored.record.as_ref().and_then(|record| record.slot_record(slot));
-    let Some(digest) = part.map_or_else(|| stored.deciding_policy(), |part| part.policy) else { return Ok(None) };
     let row = store.past_policy(digest)?;
     let description = row.as_ref().map(|row| &row.description);
     let fault = part.and_then(|part| part.fault.as_ref());
-    Ok(Some(PolicyPart {
+    Ok(PolicyPart {
         policy: digest.to_string(),
         name: description.and_then(|description| non_empty(&description.name)),
         version: description.and_then(|description| non_empty(&description.version)),
@@ -148,10 +169,30 @@ fn policy_part(store: &Store, stored: &StoredRound, slot: Slot, reason: u16) -> 
             .filter(|_| fault.is_none())
             .and_then(|description| non_empty(description.reason_text(reason))),
         fault: fault.map(|fault| FaultView { kind: fault.kind.name().into(), message: fault.message.clone() }),
-    }))
+    })
 }
 
-fn seen(grounds: &Grounds, state: &State) -> SeenView {
+/// The checks in a member's part of a round, with the texts of the component that was active then.
+fn member_checks(
+    cluster: &impl ReadState,
+    store: &Store,
+    round: RoundId,
+    grounds: Option<&Grounds>,
+) -> Result<Option<MemberChecks>, StoreError> {
+    let Some(Grounds { checks: Some(checks), sightings, .. }) = grounds else { return Ok(None) };
+    let reasons = reasons_of(store, checks.policy)?;
+    let mut view = cluster.read_state(|state| {
+        let name = |seat| name_of(state, &sightings.iter().find(|sighting| sighting.seat == seat)?.observer?);
+        MemberChecks::of((round, checks.mode, checks.is_excused), &checks.results, name, &reasons)
+    });
+    // The record of a ban has the texts itself, because it can outlive the component's description.
+    for (check, text) in view.supers.iter_mut().zip(&checks.texts) {
+        check.text = non_empty(text);
+    }
+    Ok(Some(view))
+}
+
+fn seen(grounds: &Grounds, checks: Option<MemberChecks>, state: &State) -> SeenView {
     let sighting = |sighting: &Sighting| SightingView {
         seat: sighting.seat.0,
         node: sighting.observer.map(|node| node.to_string()),
@@ -169,6 +210,7 @@ fn seen(grounds: &Grounds, state: &State) -> SeenView {
         presence: grounds.presence.name().map(Into::into),
         facts: facts.map(|(_, name)| name.into()).collect(),
         supers: grounds.sightings.iter().map(sighting).collect(),
+        checks,
     }
 }
 
@@ -192,6 +234,8 @@ fn situation(member: &Member, settled: RoundId, outlook: &Outlook, state: &State
         reason: non_empty(&member.profile.reason),
         out: hot.queue_state.is_out(),
         retired: member.retirement().is_some(),
+        in_pool: None,
+        checks: None,
         maintenance: MaintenanceWindow::next(member, state.meta.stamp_ms, state),
         objection: member.objection().map(Objection::status).map(Into::into),
         may_object: member.may_object(&state.meta),

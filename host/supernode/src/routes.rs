@@ -12,6 +12,7 @@ mod bans;
 pub mod claims;
 mod cluster;
 mod conditions;
+mod endpoints;
 mod entries;
 mod excerpt;
 mod explain;
@@ -29,6 +30,7 @@ pub mod owner;
 mod path;
 mod permits;
 mod policies;
+pub mod pool;
 mod queue;
 pub mod queue_order;
 mod records;
@@ -54,6 +56,7 @@ use std::sync::Arc;
 use api::problem::{Code, Problem};
 use kernel::machine::features::FeatureLevel;
 use kernel::machine::state::State;
+use kernel::policies::decide::Slot;
 use rest::capacity::{ReadLimiter, blocking};
 use rest::input::ReadLevel;
 use rest::{Route, store_failed};
@@ -71,6 +74,7 @@ pub const ROUTES: &[Route<App>] = &[
     || routes!(node_removal::remove_absent),
     || routes!(nodes::moves),
     || routes!(explain::explain),
+    || routes!(pool::pool),
     || routes!(rewards::rewards),
     || routes!(forecast::node_forecast),
     || routes!(forecast::network_forecast),
@@ -114,6 +118,7 @@ pub const ROUTES: &[Route<App>] = &[
     || routes!(operate::rollback),
     || routes!(operate::compensate),
     || routes!(operate::class),
+    || routes!(endpoints::approve_endpoint, endpoints::withdraw_endpoint),
     || routes!(settings::settings, operate::set),
     || routes!(operate::preview),
     || routes!(settings::setting_keys),
@@ -185,6 +190,11 @@ impl App {
         let is_supported = self.read(Freshness::LOCAL, has_level).await?.body
             || self.read(self.await_linearizable().await?, has_level).await?.body;
         if is_supported { Ok(()) } else { Err(Problem::of(code)) }
+    }
+
+    /// Fails unless all supers know a slot.
+    async fn require_slot(&self, slot: Slot) -> Result<(), Problem> {
+        self.require_level(slot.level(), Code::Unsupported).await
     }
 
     /// Reads a few rows of the state. This runs on a blocking thread, because a commit locks the state until its data

@@ -221,6 +221,8 @@ fn pattern(place: Place<'_>, name: &str) -> Option<&'static str> {
         (Place::Route, "digest") => PATH_DIGEST,
         (Place::Route, "key") | (Place::Field("AccountView"), "key") => ACCOUNT,
         (Place::Route, _) => return None,
+        (Place::Field("ServiceView" | "PoolEntryView"), "path") => return None,
+        (Place::Field("Digests"), "check") => DIGEST,
         (Place::Field("ClaimPayload" | "TransferPayload"), "to") => KEY,
         (Place::Field(_), "node" | "nodes" | "author" | "keyid" | "leader" | "validator" | "collector" | "seed") => KEY,
         (

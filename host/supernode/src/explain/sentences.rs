@@ -1,11 +1,13 @@
 //! An explanation in sentences for the node's owner. They say nothing that the JSON does not contain.
 
 use api::view::MoveView;
-use api::view::explanation::{Explanation, OthersHit, Paragraph, PolicyPart, SightingView, Situation};
+use api::view::explanation::{Explanation, OthersHit, Paragraph, PolicyPart, SeenView, SightingView, Situation};
 use config::text::{format_utc, pluralize, rounds};
 use kernel::operator::preview::format_duration;
 use kernel::settlement::exceptions::Exception;
 use kernel::settlement::judge::BAN_DEFERRED;
+
+use super::checks;
 
 /// Number of other bans that are named.
 const NAMED_BANS: usize = 5;
@@ -20,6 +22,7 @@ pub(super) fn paragraphs(explanation: &Explanation, exceptions: &[Exception]) ->
     let paragraphs = [
         ("Now".into(), now(explanation)),
         (format!("What was seen in round {}{time}", explanation.round), seen(explanation)),
+        (format!("Checks of the service in round {}", explanation.round), checks::in_round(explanation)),
         ("What was decided".into(), decided(explanation, exceptions)),
         ("Uptime".into(), explanation.reliability.sentences()),
         ("What you can do".into(), remedies(explanation)),
@@ -95,28 +98,33 @@ fn now(explanation: &Explanation) -> Vec<String> {
              this lasts until an operator runs `pingward rounds accept`."
         )),
     });
+    text.extend(checks::now(now, explanation.round));
     text.extend(now.warning.as_ref().map(|warning| format!("Warning: {warning}.")));
     text.extend(thresholds(now));
     text
 }
 
 fn thresholds(now: &Situation) -> Vec<String> {
-    const IF_AWAY: &str = "If it missed every round from now on";
+    let (if_away, miss) = if checks::is_enforced(now.checks.as_ref()) {
+        ("If it were down in every round from now on", "be down for")
+    } else {
+        ("If it missed every round from now on", "miss")
+    };
     let steps = now.thresholds.iter().map(|step| {
         format!("{} after {} ({})", step.standing, rounds(step.misses.into()), format_duration(step.in_ms))
     });
     let mut text = Vec::new();
     if !now.thresholds.is_empty() {
-        text.push(format!("{IF_AWAY}, it would be {}.", enumerate(steps)));
+        text.push(format!("{if_away}, it would be {}.", enumerate(steps)));
     } else if now.rounds_ahead > 0 && now.held_ahead.is_none() {
-        text.push(format!("It can miss at least {} without a worse standing.", rounds(now.rounds_ahead.into())));
+        text.push(format!("It can {miss} at least {} without a worse standing.", rounds(now.rounds_ahead.into())));
     }
     if let Some(held) = now.held_ahead.as_ref().filter(|_| now.held_ahead != now.held) {
-        text.push(format!("{IF_AWAY}, the ban policy would want it {held}; that would wait for an operator."));
+        text.push(format!("{if_away}, the ban policy would want it {held}; that would wait for an operator."));
     }
     if now.suspect_ahead && now.suspect_rounds == 0 {
         let round = now.round.saturating_add(now.rounds_ahead.into()).saturating_add(1);
-        text.push(format!("{IF_AWAY}, too many members would be missing: round {round} would be suspect."));
+        text.push(format!("{if_away}, too many members would be missing: round {round} would be suspect."));
     }
     text
 }
@@ -130,30 +138,31 @@ fn seen(explanation: &Explanation) -> Vec<String> {
         };
         return vec![why.into()];
     };
+    let has_answered = checks::has_answered(seen);
     let mut text = vec![match seen.presence.as_deref() {
+        Some("down") if has_answered => "The node was down: it answered, but its service failed the check.".into(),
+        None if has_answered => "The node answered, but the round counts neither for nor against it.".into(),
         Some(presence) => format!("The node was {presence}."),
         None => "No super had a fair chance to see the node. That does not count as a miss.".into(),
     }];
     text.extend(seen.facts.iter().filter_map(|fact| fact_sentence(fact)).map(String::from));
-    let was_absent = seen.facts.iter().any(|fact| fact == "absent");
-    text.extend(seen.supers.iter().map(|one| sighting(one, was_absent)));
+    text.extend(seen.supers.iter().map(|one| sighting(one, seen)));
     if let Some(last) = explanation.last_up_round.filter(|last| *last < explanation.round) {
-        text.push(format!("Its last answer was in round {last}, {} earlier.", rounds(explanation.round - last)));
+        let what = if seen.checks.is_some() { "It was last up" } else { "Its last answer was" };
+        text.push(format!("{what} in round {last}, {} earlier.", rounds(explanation.round - last)));
     }
     let recent = explanation.recent.iter().skip_while(|word| **word == "out");
     let strip: String = recent
-        .map(|word| {
-            if *word == "up" {
-                '+'
-            } else if *word == "down" {
-                'x'
-            } else {
-                '.'
-            }
+        .map(|word| match word.as_ref() {
+            "up" => '+',
+            "down" => 'x',
+            "failed" => 'c',
+            _ => '.',
         })
         .collect();
     if strip.len() > 1 {
-        text.push(format!("The {} rounds up to this one: {strip} (+ up, x down, . not counted)", strip.len()));
+        let failed = if strip.contains('c') { " c failed check," } else { "" };
+        text.push(format!("The {} rounds up to this one: {strip} (+ up, x down,{failed} . not counted)", strip.len()));
     }
     if let Some(all) = &explanation.summary {
         text.push(format!("All members: {} up, {} down, {} unknown.", all.up, all.down, all.unknown));
@@ -173,12 +182,14 @@ fn fact_sentence(fact: &str) -> Option<&'static str> {
     })
 }
 
-fn sighting(sighting: &SightingView, was_absent: bool) -> String {
+fn sighting(sighting: &SightingView, seen: &SeenView) -> String {
+    let was_absent = seen.facts.iter().any(|fact| fact == "absent");
     let name = sighting.name.clone().unwrap_or_else(|| format!("The super on seat {}", sighting.seat));
     match (sighting.result.as_ref(), sighting.rtt_us) {
         ("answered", Some(us)) => format!("{name} got an answer after {:.1} ms.", f64::from(us) / 1_000.0),
         ("answered", None) => format!("{name} got an answer."),
         ("missed", _) => format!("{name} sent a ping and got no answer in time."),
+        ("not_pinged", _) if checks::has_answered(seen) => format!("{name} sent no ping that counted."),
         ("not_pinged", _) if was_absent => format!("{name} had no connection to the node."),
         ("not_pinged", _) => format!("{name} had no connection to the node, or its ping did not count."),
         _ => format!("{name} sent no report."),
@@ -189,7 +200,7 @@ fn decided(explanation: &Explanation, exceptions: &[Exception]) -> Vec<String> {
     let mut text = Vec::new();
     let suspect = explanation.summary.as_ref().filter(|summary| summary.suspect);
     if let Some(summary) = suspect {
-        let causes = enumerate(summary.causes.iter().map(|cause| cause_words(cause).into()));
+        let causes = enumerate(summary.causes.iter().map(|cause| cause_words(cause, is_enforced(explanation)).into()));
         text.push(format!("Nobody got a strike, because the observations could not be trusted: {causes}."));
     }
     let has_answered = |part: &&PolicyPart| explanation.verdict.is_some() || part.fault.is_some();
@@ -199,6 +210,9 @@ fn decided(explanation: &Explanation, exceptions: &[Exception]) -> Vec<String> {
             let strikes = pluralize(&verdict.strikes, "strike", "strikes");
             let reason = because(part.reason.as_ref());
             text.push(format!("Its verdict was {}, with {strikes}{reason}", verdict.standing));
+            if explanation.seen.as_ref().is_some_and(|seen| seen.facts.iter().any(|fact| fact == "failed_check")) {
+                text.push("For policies, a failed check is a missed round.".into());
+            }
             text.extend(exceptions.iter().filter_map(|exception| exception_sentences(*exception).0).map(String::from));
         }
     }
@@ -216,14 +230,21 @@ fn payment(explanation: &Explanation, exceptions: &[Exception]) -> Vec<String> {
     let verb = if points < 0 { "lost" } else { "got" };
     // The policy's reason explains the points that it asked for, not their absence.
     let reason = part.reason.as_ref().filter(|_| !exceptions.contains(&Exception::PointsWithheld));
-    text.push(format!("The node {verb} {amount}{}", because(reason)));
+    let is_up = explanation.seen.as_ref().is_some_and(|seen| seen.presence.as_deref() == Some("up"));
+    // A policy that knows nothing of checks says of such a node that it did not answer.
+    let lacks_service = !is_up && explanation.seen.as_ref().is_some_and(checks::has_answered);
+    text.push(if lacks_service && points == 0 && part.fault.is_none() {
+        "The node got 0 points, because it passed no check.".into()
+    } else {
+        format!("The node {verb} {amount}{}", because(reason))
+    });
     if part.fault.is_some() {
         return text;
     }
     text.extend(exceptions.iter().filter_map(|exception| exception_sentences(*exception).1).map(String::from));
-    let is_up = explanation.seen.as_ref().is_some_and(|seen| seen.presence.as_deref() == Some("up"));
     if !is_up && explanation.summary.as_ref().is_some_and(|summary| summary.suspect) {
-        text.push("In a suspect round, only nodes that answered are paid.".into());
+        let condition = if is_enforced(explanation) { "answered and passed their check" } else { "answered" };
+        text.push(format!("In a suspect round, only nodes that {condition} are paid."));
     }
     let is_return = |moved: &MoveView| is_automatic(moved) && moved.from == "suspended" && moved.to != "banned";
     if points == 0 && explanation.moves.iter().any(is_return) {
@@ -272,18 +293,30 @@ const fn exception_sentences(exception: Exception) -> (Option<&'static str>, Opt
     }
 }
 
-fn cause_words(cause: &str) -> &str {
+fn is_enforced(explanation: &Explanation) -> bool {
+    checks::is_enforced(explanation.seen.as_ref().and_then(|seen| seen.checks.as_ref()))
+}
+
+fn cause_words(cause: &str, has_enforced_checks: bool) -> &str {
     match cause {
+        "many_missing" if has_enforced_checks => "many members were down at once",
         "many_missing" => "many members were missing at once",
         "lag" => "the supers were late",
         "leader_change" => "the leader had changed",
         "disagreement" => "the supers disagreed",
         "cut_off" => "a super may have been cut off",
+        "checks" => "most checks of a super failed, which may be its own fault",
         other => other,
     }
 }
 
 fn policy(slot: &str, part: &PolicyPart) -> Vec<String> {
+    let fault = part.fault.as_ref().map(|fault| format!("It failed ({}), so it changed nothing.", fault.kind));
+    [policy_sentence(&format!("{slot} policy"), part)].into_iter().chain(fault).collect()
+}
+
+/// Names a policy with its config. `role` is what it was, such as `ban policy`.
+pub(super) fn policy_sentence(role: &str, part: &PolicyPart) -> String {
     let digest = format!("({})", label(None, part.policy.trim_start_matches("sha256:")));
     let name: Vec<&str> = part.name.iter().chain(&part.version).chain([&digest]).map(String::as_str).collect();
     let config = match part.config.as_ref().map(ToString::to_string) {
@@ -292,8 +325,7 @@ fn policy(slot: &str, part: &PolicyPart) -> Vec<String> {
         Some(config) if config.len() > CONFIG_CHARS => " with a long config, which the JSON output has".into(),
         Some(config) => format!(" with the config {config}"),
     };
-    let fault = part.fault.as_ref().map(|fault| format!("It failed ({}), so it changed nothing.", fault.kind));
-    [format!("The {slot} policy was {}{config}.", name.join(" "))].into_iter().chain(fault).collect()
+    format!("The {role} was {}{config}.", name.join(" "))
 }
 
 /// Describes a change of standing. `said` is a reason that needs no repetition.
@@ -333,6 +365,7 @@ fn others(others: &OthersHit) -> String {
 
 fn remedies(explanation: &Explanation) -> Vec<String> {
     let (now, mut text) = (&explanation.now, Vec::new());
+    text.extend(checks::remedy(explanation));
     if let Some(status) = &now.objection {
         let key = label(None, &explanation.node);
         text.push(format!("The last objection is {status}. To read it, run `pingward objections {key}`."));

@@ -2,10 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use kernel::base::id::{Digest, LogIndex, MemberNumber, NodeId, RoundId};
+use api::view::{MemberChecks, name_of};
+use kernel::base::id::{Digest, LogIndex, MemberNumber, NodeId, RoundId, Seat};
 use kernel::base::standing::Standing;
+use kernel::checks::report::CheckReport;
 use kernel::machine::outcome::{Move, MoveCause, RoundRecord};
+use kernel::machine::state::State;
 use kernel::members::Member;
+use kernel::policies::decide::Slot;
 use kernel::round::Presence;
 use kernel::settlement::exceptions::Exception;
 use kernel::settlement::grounds::{Grounds, Hits};
@@ -71,7 +75,7 @@ impl StoredRound {
         let ban = of_round().find(|ban| ban.grounds.is_some());
         let grounds = match (ban, row) {
             (Some(ban), _) => ban.grounds.clone(),
-            (None, Some((record, at))) => Some(read_grounds(cluster, store, record, node, at)?),
+            (None, Some((record, at))) => Some(read_grounds(cluster, store, record, at)?),
             (None, None) => None,
         };
         let reward = row.map(|(record, at)| {
@@ -109,10 +113,100 @@ impl StoredRound {
         })
     }
 
+    /// The policy that had a slot in this round.
+    pub fn policy(&self, slot: Slot) -> Option<Digest> {
+        if slot == Slot::Check {
+            return self.grounds.as_ref()?.checks.as_ref()?.policy;
+        }
+        let part = self.record.as_ref().and_then(|record| record.slot_record(slot));
+        part.map_or_else(|| self.deciding_policy(), |part| part.policy)
+    }
+
     /// The ban policy that changed the member's standing in this round.
-    pub fn deciding_policy(&self) -> Option<Digest> {
+    fn deciding_policy(&self) -> Option<Digest> {
         self.moves.iter().find_map(|moved| if let MoveCause::Policy(policy) = moved.by { Some(policy) } else { None })
     }
+}
+
+/// The checks of all members in a stored round.
+pub struct StoredChecks {
+    round: RoundId,
+    report: Box<CheckReport>,
+    keys: RoundKeys,
+    observers: Vec<(Seat, NodeId)>,
+    reasons: Vec<String>,
+}
+
+impl StoredChecks {
+    /// `None` if the round had no checks, or if they are no longer stored.
+    pub fn read(cluster: &impl ReadState, store: &Store, record: &RoundRecord) -> Result<Option<Self>, StoreError> {
+        if record.checks.is_none() {
+            return Ok(None);
+        }
+        let Some((settle, keys)) = store.settlement(record.round)?.zip(RoundKeys::read(cluster, store, record)?) else {
+            return Ok(None);
+        };
+        let observers = settle.observers();
+        let Some(report) = settle.report.checks else { return Ok(None) };
+        Ok(Some(Self { round: record.round, reasons: reasons_of(store, report.policy)?, report, keys, observers }))
+    }
+
+    /// The checks of the member that has the position `at` in the record.
+    pub fn of(&self, at: usize, state: &State) -> Option<MemberChecks> {
+        let at = self.keys.position(at)?;
+        let results: Vec<_> = self.report.by_seat(at).collect();
+        let name = |seat| name_of(state, &self.observers.iter().find(|(other, _)| *other == seat)?.1);
+        Some(MemberChecks::of(
+            (self.round, self.report.mode, self.report.excused.get(at)),
+            &results,
+            name,
+            &self.reasons,
+        ))
+    }
+}
+
+/// The keys of a round's members. A record is sorted by number, and a settlement by key.
+struct RoundKeys {
+    by_number: Vec<NodeId>,
+    sorted: Vec<NodeId>,
+}
+
+impl RoundKeys {
+    /// `None` if a key is lost, because its member was removed below feature level 3.
+    fn read(cluster: &impl ReadState, store: &Store, record: &RoundRecord) -> Result<Option<Self>, StoreError> {
+        let known: Vec<Option<NodeId>> = cluster
+            .read_state(|state| record.members.iter().map(|number| state.numbers.get(number).copied()).collect());
+        let removed = record.members.iter().zip(&known).filter(|(_, key)| key.is_none()).map(|(number, _)| *number);
+        let mut removed = store.past_members(&removed.collect::<Vec<_>>())?.into_iter();
+        let keys: Option<Vec<NodeId>> = known.into_iter().map(|key| key.or_else(|| removed.next()?)).collect();
+        Ok(keys.map(|by_number| {
+            let mut sorted = by_number.clone();
+            sorted.sort_unstable();
+            Self { by_number, sorted }
+        }))
+    }
+
+    /// The position in the settlement of the member that has the position `at` in the record.
+    fn position(&self, at: usize) -> Option<usize> {
+        self.sorted.binary_search(self.by_number.get(at)?).ok()
+    }
+}
+
+/// The texts of a policy's reason codes.
+pub(super) fn reasons_of(store: &Store, policy: Option<Digest>) -> Result<Vec<String>, StoreError> {
+    let row = policy.map(|policy| store.past_policy(policy)).transpose()?.flatten();
+    Ok(row.map(|row| row.description.reasons).unwrap_or_default())
+}
+
+/// A member's part of the last settled round; `None` unless it was in the queue and the round had checks.
+pub(super) fn read_latest_grounds(
+    cluster: &impl ReadState,
+    store: &Store,
+    member: &Member,
+    settled: RoundId,
+) -> Result<Option<Grounds>, StoreError> {
+    let Some(record) = store.round(settled)?.filter(|record| record.checks.is_some()) else { return Ok(None) };
+    row_of(&record, &[member.profile.number]).map(|at| read_grounds(cluster, store, &record, at)).transpose()
 }
 
 /// The position before all changes of standing of a round.
@@ -125,25 +219,12 @@ fn read_grounds(
     cluster: &impl ReadState,
     store: &Store,
     record: &RoundRecord,
-    node: NodeId,
     at: usize,
 ) -> Result<Grounds, StoreError> {
-    // A record is sorted by number and a settlement by key. The position there is the number of smaller keys.
-    let (mut smaller, mut removed) = (0, Vec::new());
-    cluster.read_state(|state| {
-        for number in &record.members {
-            match state.numbers.get(number) {
-                Some(key) => smaller += usize::from(*key < node),
-                None => removed.push(*number),
-            }
-        }
-    });
-    let removed: Option<Vec<NodeId>> = store.past_members(&removed)?.into_iter().collect();
-    let position = removed.map(|keys| smaller + keys.iter().filter(|key| **key < node).count());
+    let position = RoundKeys::read(cluster, store, record)?.and_then(|keys| keys.position(at));
     Ok(match (store.settlement(record.round)?, position) {
         (Some(settle), Some(position)) => Grounds::of(&settle, position, &settle.observers()),
-        // The keys of members that were removed below feature level 3 are lost, and with them the position.
-        _ => Grounds { presence: presence(record, at), facts: 0, sightings: Vec::new(), verdict: None },
+        _ => Grounds { presence: presence(record, at), facts: 0, sightings: Vec::new(), verdict: None, checks: None },
     })
 }
 
@@ -159,6 +240,11 @@ fn row_of(record: &RoundRecord, numbers: &[MemberNumber]) -> Option<usize> {
     numbers.iter().find_map(|number| record.members.binary_search(number).ok())
 }
 
+/// Whether a member answered in a round, and was down by its check.
+pub fn has_failed_check(record: &RoundRecord, number: MemberNumber) -> bool {
+    record.failed_checks.as_ref().is_some_and(|failed| failed.binary_search(&number).is_ok())
+}
+
 fn presence(record: &RoundRecord, at: usize) -> Presence {
     record.presence.get(at).copied().map_or(Presence::Unknown, Presence::from_code)
 }
@@ -170,6 +256,7 @@ fn read_recent(store: &Store, numbers: &[MemberNumber], last: RoundId) -> Result
         recent.push(match row_of(&record, numbers).map(|at| presence(&record, at)) {
             None => "out",
             Some(Presence::Down) if record.guard_result.is_suspect() => "suspect",
+            Some(Presence::Down) if numbers.iter().any(|number| has_failed_check(&record, *number)) => "failed",
             Some(presence) => presence.name().unwrap_or("unknown"),
         });
     }

@@ -11,7 +11,6 @@ use kernel::machine::features::FeatureLevel;
 use rest::access::OperatorAuth;
 use rest::idempotency::IdempotencyKey;
 use rest::tag::{IfNoneMatch, Tag, TagList};
-use serde::Serialize;
 
 use super::App;
 use super::response::ReadResponse;
@@ -40,7 +39,10 @@ impl<T> Tagged<T> {
     }
 }
 
-impl<T: Serialize> IntoResponse for Tagged<T> {
+impl<T> IntoResponse for Tagged<T>
+where
+    ReadResponse<T>: IntoResponse,
+{
     fn into_response(self) -> Response {
         let mut response = self.read.into_response();
         if self.unchanged {

@@ -2,7 +2,9 @@
 //! Rebuilding takes seconds of CPU time, so only operators can request it, unless `rest.public_inputs` is set.
 
 use api::problem::{Code, Problem};
-use api::view::{FaultSaid, InputRow, InputsView, JudgedView, PaidView, RowAnswer, TariffView, hex, non_empty};
+use api::view::{
+    FaultSaid, InputRow, InputsView, JudgedView, MemberChecks, PaidView, RowAnswer, TariffView, hex, non_empty,
+};
 use axum::extract::{FromRequestParts, State};
 use axum::http::request::Parts;
 use kernel::base::id::{Digest, NodeId, RoundId};
@@ -30,6 +32,8 @@ const MAX_MEMBERS: usize = 10_000;
 const MAX_BYTES: usize = 14 << 20;
 /// Estimated bytes per member without the policy's memory, which is included twice (before and after the call) in hex.
 const ROW_BYTES: usize = 400;
+/// Estimated bytes of one super's check of a member, with the longest text.
+const CHECK_BYTES: usize = 450;
 
 /// Parameters of the request for a policy's input.
 #[derive(Clone, Debug, Deserialize, IntoParams)]
@@ -191,7 +195,9 @@ fn rebuild(
         let detail = format!("{missing} was not in the queue in round {round}");
         return Ok(RebuildResult::Problem(Problem::new(Code::UnknownNode, detail).hint("name members of that round")));
     }
-    let max_members = MAX_BYTES / (ROW_BYTES + 4 * row.description.memory_bytes as usize);
+    let checking_seats = settle.report.checks.as_ref().map_or(0, |checks| checks.seats.len());
+    let max_members =
+        MAX_BYTES / (ROW_BYTES + 4 * row.description.memory_bytes as usize + checking_seats * CHECK_BYTES);
     if let Some(skip) = skip {
         positions = positions.into_iter().skip(skip as usize).take(max_members.min(MAX_MEMBERS)).collect();
     }
@@ -303,6 +309,12 @@ impl RebuiltCall<'_> {
             flags: of(&m.flags, at),
             memory: memory(&self.inputs.memory),
             extra: m.extra.iter().map(|column| of(&column.values, at)).collect(),
+            checks: self
+                .settle
+                .report
+                .checks
+                .as_ref()
+                .map(|checks| MemberChecks::at(self.settle.round, checks, at, self.state)),
             answer,
             memory_after: after.map(|after| memory(after)),
         }
@@ -319,7 +331,7 @@ impl RebuiltCall<'_> {
                 Answer::Columns(columns) => &columns.delta,
                 Answer::Fault(_) | Answer::NotCalled => return None,
             },
-            Slot::Signing => return None,
+            Slot::Signing | Slot::Check => return None,
         };
         let change = inflate_delta(delta, self.inputs.memory.len())?;
         Some(self.inputs.memory.iter().zip(change).map(|(before, change)| before ^ change).collect())

@@ -115,7 +115,7 @@ impl Row<'_> {
 
     /// Describes the node.
     pub fn view(self, node: &NodeId, observations: &Observations, state: &Cluster) -> NodeView {
-        let observation = observations.of_node(node, state);
+        let observation = observations.with_service(node, state);
         match self {
             Self::Member(member) => NodeView::of(node, member, &observation, state),
             Self::Other(other) => other_view(node, other, &observation),

@@ -31,7 +31,7 @@ pub async fn node(
     let observations = Observations::read(&app, caller)?;
     let warnings = app.part.warnings.borrow().clone();
     let detail = app.read(app.await_freshness(query.level()).await?, move |state| {
-        let observation = observations.of_node(&node, state);
+        let observation = observations.with_service(&node, state);
         let other = || observations.others(state).remove(&node);
         match state.members.get(&node) {
             Some(member) => Ok((

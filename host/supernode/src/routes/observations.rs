@@ -1,17 +1,20 @@
 //! What this super observes about nodes at the moment. It is not part of the replicated state.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use api::problem::Problem;
-use api::view::{NodeObservation, OtherNode};
+use api::view::{MemberChecks, NodeObservation, OtherNode};
 use config::Role;
 use kernel::base::id::NodeId;
+use kernel::checks::report::CheckedRound;
 use kernel::machine::state::State as Cluster;
 use kernel::members::Member;
 use rest::access::Caller;
 use wire::records::NodeInfo;
 
 use super::App;
+use super::pool::PoolCache;
 use crate::connected_followers::ConnectedFollowers;
 
 /// Live data of this super about all nodes.
@@ -31,6 +34,9 @@ pub struct Observations {
     pub now_ms: u64,
     /// Whether the client may see addresses.
     pub shows_addresses: bool,
+    /// The checks of the last settled round.
+    pub checked: Option<Arc<CheckedRound>>,
+    pub pool: PoolCache,
 }
 
 impl Observations {
@@ -51,6 +57,8 @@ impl Observations {
             announced: part.announced.current(),
             now_ms: part.group.now_ms(),
             shows_addresses: app.shows_addresses(caller),
+            checked: part.checks.latest(),
+            pool: part.pool.clone(),
         })
     }
 
@@ -87,7 +95,15 @@ impl Observations {
             same_key: stream.and_then(|stream| stream.same_key),
             shows_addresses: self.shows_addresses,
             accepted_versions: state.members.get(node).and_then(|member| version_mismatch(state, member)),
+            in_pool: false,
+            checks: None,
         }
+    }
+
+    /// Like [`Self::of_node`], with the member's checks and its place in the pool. Filters and orders do not need these.
+    pub fn with_service(&self, node: &NodeId, state: &Cluster) -> NodeObservation {
+        let checks = self.checked.as_deref().and_then(|checked| MemberChecks::latest(node, checked, state));
+        NodeObservation { in_pool: self.pool.of(state).contains(node), checks, ..self.of_node(node, state) }
     }
 }
 

@@ -33,7 +33,7 @@ use super::{App, unexpected_reply};
 use crate::routes::conditions::ChangeAuthor;
 use crate::routes::path::PathParam;
 
-async fn propose_operation(
+pub(super) async fn propose_operation(
     app: &App,
     by: ChangeAuthor,
     reason: String,
@@ -120,6 +120,7 @@ pub async fn accept_policy(
     PathParam(slot): PathParam<Slot>,
     JsonBody(body): JsonBody<Reason>,
 ) -> Result<ChangeResponse<SlotAccepted>, Problem> {
+    app.require_slot(slot).await?;
     let reply = propose_operation(&app, by, body.reason, Operation::AcceptMoves(slot)).await?;
     let Reply::Done = reply else { return Err(unexpected_reply(&reply)) };
     Ok(ChangeResponse(StatusCode::OK, SlotAccepted { slot: slot.name() }))
@@ -129,7 +130,7 @@ pub async fn accept_policy(
 ///
 /// A second rollback gets the answer of the first. Only an activation brings back a policy that was rolled back.
 #[utoipa::path(post, path = "/v1/policies/{slot}/rollback", tag = "operator", request_body = Reason,
-    params(("slot" = String, Path, description = "`reward`, `ban` or `signing`"),
+    params(("slot" = String, Path, description = "`reward`, `ban`, `signing` or `check`"),
         ("If-Match" = Option<String>, Header, description = "Tag of the read that the change is based on; an outdated tag gives 412 `changed`")),
     responses((status = 202, body = EffectiveFrom)), security(("token" = [])))]
 pub async fn rollback(
@@ -138,6 +139,7 @@ pub async fn rollback(
     PathParam(slot): PathParam<Slot>,
     JsonBody(body): JsonBody<Reason>,
 ) -> Result<ChangeResponse<EffectiveFrom>, Problem> {
+    app.require_slot(slot).await?;
     schedule_change(&app, by, body.reason, Operation::Rollback(slot)).await
 }
 
@@ -368,7 +370,7 @@ fn require_text(field: &str, text: &str) -> Result<(), Problem> {
 
 /// Returns an error that names the first node that is not a member. The kernel would reject the change without naming
 /// the node. A repeated request gets its first answer, even if the member was forgotten since.
-async fn require_members(app: &App, key: Option<Digest>, nodes: Vec<NodeId>) -> Result<(), Problem> {
+pub(super) async fn require_members(app: &App, key: Option<Digest>, nodes: Vec<NodeId>) -> Result<(), Problem> {
     let missing = app.read(app.await_linearizable().await?, move |state| {
         if key.is_some_and(|key| state.answered_request(&key).is_some()) {
             return None;

@@ -73,15 +73,18 @@ impl PathValue for Slot {
     }
 }
 
-/// Rejects the signing slot on routes about rounds, because its policy decides no rounds.
+/// Rejects the slots whose policies decide no rounds, on routes that simulate or replay rounds.
 ///
 /// # Errors
-/// `not_of_rounds`.
+/// `not_of_rounds`, `not_replayable`.
 pub fn require_round_slot(slot: Slot) -> Result<(), Problem> {
-    if Slot::OF_ROUNDS.contains(&slot) {
-        return Ok(());
+    match slot {
+        Slot::Reward | Slot::Ban => Ok(()),
+        Slot::Signing => {
+            Err(Problem::new(Code::NotOfRounds, "the signing policy decides no rounds: it runs when records arrive"))
+        }
+        Slot::Check => Err(Problem::of(Code::NotReplayable)),
     }
-    Err(Problem::new(Code::NotOfRounds, format!("the {slot} policy decides no rounds: it runs when records arrive")))
 }
 
 impl PathValue for String {

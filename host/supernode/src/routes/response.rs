@@ -1,7 +1,7 @@
 //! Responses with a body and the freshness of the data.
 
 use axum::Json;
-use axum::http::{HeaderValue, StatusCode};
+use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use kernel::base::id::LogIndex;
 use kernel::machine::state::State;
@@ -67,6 +67,32 @@ impl Freshness {
 impl<T: Serialize> IntoResponse for ReadResponse<T> {
     fn into_response(self) -> Response {
         let mut response = Json(self.body).into_response();
+        self.freshness.set_header(self.applied, &mut response);
+        response
+    }
+}
+
+/// A body that is serialised already, because it is too long for the threads that serve requests.
+#[derive(Clone, Debug)]
+pub struct Rendered {
+    content_type: &'static str,
+    pub bytes: Vec<u8>,
+}
+
+impl Rendered {
+    pub fn json(view: &impl Serialize) -> Self {
+        // Views are plain structs with string keys, so serialising them cannot fail.
+        Self { content_type: "application/json", bytes: serde_json::to_vec(view).unwrap_or_default() }
+    }
+
+    pub const fn text(text: String) -> Self {
+        Self { content_type: "text/plain; charset=utf-8", bytes: text.into_bytes() }
+    }
+}
+
+impl IntoResponse for ReadResponse<Rendered> {
+    fn into_response(self) -> Response {
+        let mut response = ([(header::CONTENT_TYPE, self.body.content_type)], self.body.bytes).into_response();
         self.freshness.set_header(self.applied, &mut response);
         response
     }

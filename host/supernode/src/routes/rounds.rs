@@ -7,11 +7,12 @@ use kernel::base::id::RoundId;
 use rest::input::{QueryParams, ReadQuery};
 use rest::paging::{HISTORY_PAGE, ListQuery, MAX_PAGE_ITEMS, history_links, page_links};
 use serde::Serialize;
-use store::{Direction, Page, Seek};
+use store::{Direction, Page, Seek, Store};
 use utoipa::ToSchema;
 
 use super::App;
 use super::response::ReadResponse;
+use crate::explain::StoredChecks;
 use crate::routes::path::PathParam;
 
 /// Lists settled rounds.
@@ -72,7 +73,7 @@ pub struct RoundMembers {
     pub links: PageLinks,
 }
 
-/// Lists the members of a settled round, with their presence and points.
+/// Lists the members of a settled round, with their presence, checks and points.
 #[utoipa::path(get, path = "/v1/rounds/{round}/members", operation_id = "round_members", tag = "read", params(("round" = u64, Path, description = "Round number"), ListQuery),
     responses((status = 200, body = RoundMembers)))]
 pub async fn members(
@@ -82,29 +83,31 @@ pub async fn members(
 ) -> Result<ReadResponse<RoundMembers>, Problem> {
     // The position in this list is a member's number. `RoundId` parses any whole number.
     let (limit, seek) = (query.limit(MAX_PAGE_ITEMS)?, query.seek::<RoundId>()?);
-    let found = app.history(
-        app.await_freshness(query.level()).await?,
-        move |store| store.round(round),
-        move |found, state| {
-            let record = found.ok_or_else(|| unknown_round(round, state.meta.settled))?;
-            let numbers = &record.members;
-            let (range, has_others) = match seek {
-                None => (0..numbers.len(), false),
-                Some(Seek::After(last)) => {
-                    let start = numbers.partition_point(|number| u64::from(number.0) <= last.0);
-                    (start..numbers.len(), start > 0)
-                }
-                Some(Seek::Before(first)) => {
-                    let end = numbers.partition_point(|number| u64::from(number.0) < first.0);
-                    (0..end, end < numbers.len())
-                }
-            };
-            let direction = seek.map_or(Direction::Forward, |seek| seek.direction());
-            let members = direction.take(range.filter_map(|at| RoundMember::at(&record, at, state)), limit + 1);
-            let number = |member: &RoundMember| RoundId(member.number.into());
-            let page = Page::new(members, limit, direction, has_others, number);
-            Ok(RoundMembers { round: round.0, links: page_links(&page), members: page.items })
-        },
-    );
+    let group = app.part.group.clone();
+    let read_round = move |store: &Store| {
+        let Some(record) = store.round(round)? else { return Ok(None) };
+        Ok(Some((StoredChecks::read(&group, store, &record)?, record)))
+    };
+    let found = app.history(app.await_freshness(query.level()).await?, read_round, move |found, state| {
+        let (checks, record) = found.ok_or_else(|| unknown_round(round, state.meta.settled))?;
+        let numbers = &record.members;
+        let (range, has_others) = match seek {
+            None => (0..numbers.len(), false),
+            Some(Seek::After(last)) => {
+                let start = numbers.partition_point(|number| u64::from(number.0) <= last.0);
+                (start..numbers.len(), start > 0)
+            }
+            Some(Seek::Before(first)) => {
+                let end = numbers.partition_point(|number| u64::from(number.0) < first.0);
+                (0..end, end < numbers.len())
+            }
+        };
+        let direction = seek.map_or(Direction::Forward, |seek| seek.direction());
+        let member = |at| RoundMember::at(&record, at, checks.as_ref().and_then(|checks| checks.of(at, state)), state);
+        let members = direction.take(range.filter_map(member), limit + 1);
+        let number = |member: &RoundMember| RoundId(member.number.into());
+        let page = Page::new(members, limit, direction, has_others, number);
+        Ok(RoundMembers { round: round.0, links: page_links(&page), members: page.items })
+    });
     found.await?.transpose()
 }

@@ -16,6 +16,7 @@ use utoipa::{IntoParams, ToSchema};
 
 use super::App;
 use super::response::ReadResponse;
+use crate::explain::has_failed_check;
 use crate::routes::path::PathParam;
 
 /// Maximum number of rounds in a series. A day has 8,640 rounds of the default length.
@@ -54,9 +55,9 @@ pub struct RoundBucket {
     pub rounds: u64,
     /// Number of suspect rounds.
     pub suspect_rounds: u64,
-    /// Members that answered.
+    /// Members that were up.
     pub up: u64,
-    /// Members that had a fair chance to answer, but did not.
+    /// Members that had a fair chance to answer but did not, or that failed an enforced check.
     pub down: u64,
     /// Members that had no fair chance to answer.
     pub unknown: u64,
@@ -137,6 +138,8 @@ pub struct NodeRound {
     pub queued: bool,
     /// `up` or `down`; null if the member was not in the queue, or had no fair chance to answer.
     pub presence: Option<&'static str>,
+    /// Whether it answered, and was down because its service failed the check.
+    pub failed_check: bool,
     /// Points that it gained or lost; null if there was no decision.
     pub points: Option<i64>,
 }
@@ -170,6 +173,7 @@ pub async fn node_rounds(
                 suspect: record.guard_result.is_suspect(),
                 queued: at.is_some(),
                 presence: at.and_then(|at| Presence::from_code(*record.presence.get(at)?).name()),
+                failed_check: has_failed_check(&record, number),
                 points: at.and_then(|at| record.points.get(at).copied()),
             });
         }

@@ -61,7 +61,7 @@ pub async fn changes(
     .await
 }
 
-/// The settings that are numbers or booleans: all except `cluster.accept_versions`.
+/// The settings that are numbers, booleans or words: all except `cluster.accept_versions`.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 pub struct SettingKeys {
     /// One entry for each setting.
@@ -81,6 +81,9 @@ pub struct SettingKeyView {
     pub max: u64,
     /// The value of a new cluster.
     pub default: u64,
+    /// The values of a setting that is a word, such as `checks.mode`; otherwise empty. `min`, `max` and `default` are then
+    /// positions in this list.
+    pub words: Vec<&'static str>,
 }
 
 /// Lists the meaning, bounds and default of the settings.
@@ -92,6 +95,7 @@ pub async fn setting_keys() -> Json<SettingKeys> {
         min: key.min,
         max: key.max,
         default: key.default,
+        words: key.words.to_vec(),
     };
     Json(SettingKeys { settings: Settings::KEYS.iter().map(view).collect() })
 }

@@ -27,6 +27,7 @@ impl Part for SuperPart {
             "/v1/status",
             "/v1/followers/queue",
             "/v1/nodes",
+            "/v1/pool",
             "/v1/rewards",
             "/v1/forecast",
             "/v1/bans",

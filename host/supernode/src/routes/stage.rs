@@ -56,7 +56,7 @@ pub struct StageBody {
 #[into_params(parameter_in = Query)]
 pub struct StageQuery {
     /// Do not stage the policy: simulate it on the last 100 rounds, and return how its decisions differ. Not available
-    /// in the signing slot, which decides no rounds.
+    /// in the slots `signing` and `check`.
     #[serde(default)]
     pub dry_run: bool,
 }
@@ -65,7 +65,7 @@ pub struct StageQuery {
 ///
 /// Every super then compiles and tests it; `GET /v1/policies` shows the progress.
 #[utoipa::path(post, path = STAGE_ROUTE, tag = "operator",
-    params(("slot" = String, Path, description = "`reward`, `ban` or `signing`"), StageQuery),
+    params(("slot" = String, Path, description = "`reward`, `ban`, `signing` or `check`"), StageQuery),
     request_body(content = StageBody, content_type = "multipart/form-data"),
     responses((status = 201, body = StagedView), (status = 200, description = "`dry_run`: nothing was staged", body = DryRunView),
         (status = 422, description = "not_admitted: `findings` lists the errors and their fixes")),
@@ -91,6 +91,7 @@ async fn stage_policy(
     config: &str,
     by: AuthMethod,
 ) -> Result<StagedView, Problem> {
+    app.require_slot(slot).await?;
     let staged = app.part.policies.stage_candidate(slot, component, config, by).await?;
     let staged = staged.map_err(|findings| not_admitted(&findings))?;
     let view = app.read(super::response::Freshness::LOCAL, move |state| {
@@ -202,7 +203,7 @@ impl core::convert::From<PolicyError> for Problem {
 /// The earliest round is two after the last settled one, or later if `guardrails.notice_rounds` is higher. A majority
 /// of the supers must have acknowledged the policy.
 #[utoipa::path(post, path = "/v1/policies/{slot}/activate", tag = "operator", request_body = ActivateBody,
-    params(("slot" = String, Path, description = "`reward`, `ban` or `signing`"),
+    params(("slot" = String, Path, description = "`reward`, `ban`, `signing` or `check`"),
         ("If-Match" = Option<String>, Header, description = "Tag of the read that the change is based on; an outdated tag gives 412 `changed`")),
     responses((status = 202, body = EffectiveFrom), (status = 409, description = "`policy_not_ready`, `too_early`")),
     security(("token" = [])))]
@@ -212,6 +213,7 @@ pub async fn activate(
     PathParam(slot): PathParam<Slot>,
     JsonBody(body): JsonBody<ActivateBody>,
 ) -> Result<ChangeResponse<EffectiveFrom>, Problem> {
+    app.require_slot(slot).await?;
     let policy = find_policy(&app, ("digest", Code::BadJson), &body.digest).await?;
     let round = body.round.map(RoundId);
     let operation = match body.emergency {

@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use api::problem::Problem;
-use api::view::{self, Check, GroupStatus, NetworkForecast, Status};
+use api::view::{self, Check, ChecksStatus, GroupStatus, NetworkForecast, RoundChecks, Status};
 use axum::response::{IntoResponse as _, Response};
+use kernel::checks::CheckMode;
 use kernel::policies::decide::Slot;
 use rest::capacity::blocking;
 use rest::metrics::Series;
@@ -21,6 +22,8 @@ pub(super) async fn status(app: &App, common: Status) -> Result<Response, Proble
     let alert_source = part.alerts.clone();
     let (health, alerts) = blocking(move || (alert_source.health(), alert_source.firing())).await?;
     let (voters, voters_answering) = health.voters();
+    let (checked, pool) = (part.checks.latest(), part.pool.clone());
+    let last_checks = checked.map(|checked| RoundChecks::from(&checked.checks.counts()));
     let read = app.read(Freshness::LOCAL, move |state| {
         let meta = &state.meta;
         let settled = view::nonzero_round(meta.settled);
@@ -58,6 +61,12 @@ pub(super) async fn status(app: &App, common: Status) -> Result<Response, Proble
                 voters: Some(voters),
                 voters_answering,
                 validators_connected: Some(health.validators.iter().filter(|(_, connected)| *connected).count()),
+                service_checks: (state.check_mode() != CheckMode::Off).then(|| ChecksStatus {
+                    mode: state.check_mode().name().into(),
+                    policy_name: state.active(Slot::Check).map(|(_, row)| row.description.name.clone()),
+                    last: last_checks,
+                    pool: pool.of(state).len(),
+                }),
                 alerts,
             }),
             ..common

@@ -5,15 +5,19 @@ use supernode::group::Disks;
 
 use super::rig::{Rig, RigOptions, key};
 
-fn path(follower: u8, query: &str) -> String {
+pub fn path(follower: u8, query: &str) -> String {
     format!("/v1/nodes/{}/explain{query}", key(follower).id())
 }
 
-fn assert_says(explanation: &Value, sentences: &[&str]) {
-    let all: Vec<_> =
-        explanation["text"].as_array().unwrap().iter().flat_map(|p| p["sentences"].as_array().unwrap()).collect();
-    for sentence in sentences {
-        assert!(all.iter().any(|text| text.as_str().unwrap().contains(sentence)), "{sentence}: {all:#?}");
+pub fn sentences(explanation: &Value) -> Vec<&str> {
+    let all = explanation["text"].as_array().unwrap().iter().flat_map(|p| p["sentences"].as_array().unwrap());
+    all.map(|sentence| sentence.as_str().unwrap()).collect()
+}
+
+pub fn assert_says(explanation: &Value, expected: &[&str]) {
+    let all = sentences(explanation);
+    for sentence in expected {
+        assert!(all.iter().any(|text| text.contains(sentence)), "{sentence}: {all:#?}");
     }
 }
 

@@ -15,7 +15,7 @@ use super::pair::{pair, with_timeout};
 use super::rig::{Answer, Rig, TOKEN, ask, key};
 
 /// Sends an operator's request with an idempotency key.
-async fn send(router: &Router, idempotency_key: &str, (method, path): (&str, &str), body: &Value) -> Answer {
+pub async fn send(router: &Router, idempotency_key: &str, (method, path): (&str, &str), body: &Value) -> Answer {
     let request = Request::builder().method(method).uri(path).header("authorization", format!("Bearer {TOKEN}"));
     let request = request.header("idempotency-key", idempotency_key).body(Body::from(body.to_string())).unwrap();
     with_timeout(ask(router, request)).await

@@ -17,6 +17,8 @@ use follower::role::FollowerView;
 use kernel::base::id::{ClusterId, Genesis, LogIndex, RoundId};
 use kernel::base::standing::Standing;
 use kernel::base::units::Points;
+use kernel::checks::report::CheckColumns;
+use kernel::checks::result::HostReason;
 use kernel::machine::outcome::MemberStatus;
 use kernel::policies::decide::{FaultKind, LimitSettings, Slot};
 use kernel::records::validators::{Validator, Validators};
@@ -51,7 +53,11 @@ const ALL_ROLES: [&str; 10] = [
     "pingward_request_seconds",
     "pingward_requests_total",
 ];
-const SUPER: [&str; 51] = [
+const SUPER: [&str; 55] = [
+    "pingward_check_seconds",
+    "pingward_checks_in_flight",
+    "pingward_checks_mode",
+    "pingward_checks_total",
     "pingward_claims_total",
     "pingward_clock_offset_seconds",
     "pingward_commit_commands",
@@ -216,6 +222,9 @@ async fn a_super_exports_its_own_metrics() {
     metrics.count_limited_decisions("held", 2);
     metrics.count_shadow_round(Slot::Reward, 4, 0, true);
     metrics.count_claim("paid");
+    let mut checks = CheckColumns::unchecked(1);
+    checks.set(0, HostReason::Refused.with(80).into());
+    metrics.checks.count(&checks);
     let text = assert_metrics(&rig.router, &[&SUPER]).await;
     assert!(text.contains("\npingward_history_max_bytes 67108864\n"), "{text}");
     assert!(WITH_VALIDATORS.iter().all(|name| !text.contains(name)), "there are no validators: {text}");
@@ -244,7 +253,7 @@ async fn a_follower_exports_its_own_metrics_and_no_unknown_values() {
         wallet: Points(3),
         until: Some(RoundId(20)),
     };
-    let status = Some(FollowerStatus { status, until_ms: Some(5_000), warning: None });
+    let status = Some(FollowerStatus { status, until_ms: Some(5_000), warning: None, checks: None });
     let metrics = FollowerMetrics::default();
     metrics.count_refusal("busy");
     metrics.record_ping(Instant::now(), Duration::from_secs(3_600));

@@ -1,6 +1,7 @@
 //! Tests of the API, mostly without a socket: every route, every error, and that errors have no effect.
 
 mod backup;
+mod checks;
 mod claims;
 mod cluster;
 mod console;

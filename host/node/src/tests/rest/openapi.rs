@@ -10,6 +10,7 @@ use axum::http::Request;
 use kernel::base::id::{Digest, RoundId, Term};
 use kernel::base::standing::Standing;
 use kernel::base::units::Points;
+use kernel::checks::result::CheckOutcome;
 use kernel::machine::command::Amount;
 use kernel::machine::outcome::{Claimed, ClusterEvent, MemberStatus};
 use kernel::members::owner::OwnerChange;
@@ -19,6 +20,7 @@ use kernel::replay::shadow::RoundDifference;
 use kernel::round::Presence;
 use serde_json::{Value, json};
 use test_support::openapi::{check_value, described_content, schema};
+use wire::message::{CheckLine, FollowerStatus, OwnChecks};
 
 use super::rig::{Rig, key};
 use crate::tests::description::{openapi, openapi_text};
@@ -50,6 +52,9 @@ async fn the_description_is_served_and_has_all_released_routes() {
         "GET /v1/followers/queue",
         "GET /v1/nodes",
         "GET /v1/nodes/{node}",
+        "GET /v1/pool",
+        "PUT /v1/nodes/{node}/endpoint",
+        "DELETE /v1/nodes/{node}/endpoint",
         "GET /v1/rewards",
         "POST /v1/claims",
         "GET /v1/accounts/{key}",
@@ -337,7 +342,14 @@ async fn the_data_of_every_event_matches_its_schema() {
         wallet: Points(0),
         until: None,
     };
-    rig.events.publish_status(5, &status, None, None);
+    let line = CheckLine {
+        observer: "super-1".into(),
+        outcome: CheckOutcome::Failed,
+        text: "answered 404".into(),
+        duration_us: 9,
+    };
+    let checks = Some(OwnChecks { is_enforced: true, lines: vec![line] });
+    rig.events.publish_status(5, &FollowerStatus { status, until_ms: None, warning: None, checks });
     let kind = PolicyChangeKind::Cancelled;
     rig.events.publish_policy_change(5, &PolicyChange { slot: Slot::Ban, policy: None, round: None, kind });
 

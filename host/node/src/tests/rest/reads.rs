@@ -16,6 +16,7 @@ use store::Seek;
 use supernode::connected_followers::ConnectedFollowers;
 use supernode::routes::node_list::{NodesQuery, page};
 use supernode::routes::observations::Observations;
+use supernode::routes::pool::PoolCache;
 use wire::message::{FollowerStatus, PolicyName, ScheduledPolicy, SlotPolicies};
 
 use super::rig::{Rig, TOKEN, ask, follower, key};
@@ -310,6 +311,8 @@ async fn a_filtered_page_reads_a_limited_number_of_rows_and_has_a_next() {
         announced: BTreeMap::new(),
         now_ms: 0,
         shows_addresses: false,
+        checked: None,
+        pool: PoolCache::default(),
     };
     for (name, role, count) in [
         (Some("zzz"), None, 0),
@@ -401,7 +404,7 @@ async fn a_follower_shows_its_status_and_names_a_super_for_other_routes() {
         wallet: Points(3),
         until: Some(RoundId(20)),
     };
-    let own = FollowerStatus { status: member_status, until_ms: Some(5_000), warning: None };
+    let own = FollowerStatus { status: member_status, until_ms: Some(5_000), warning: None, checks: None };
     let suspended = follower(FollowerView { status: Some(own), ..FollowerView::default() });
     let status = ask(&suspended, get("/v1/status")).await.json();
     assert_eq!(
@@ -429,7 +432,8 @@ async fn a_follower_shows_the_policies_that_it_received() {
         "digest": format!("sha256:{}", "09".repeat(32)), "name": "new", "version": "2", "round": 22,
         "notice_rounds": 12, "notice_ms": 6_000, "kind": null,
     });
-    let rules = json!({ "reward": null, "ban": { "active": null, "scheduled": coming }, "signing": null });
+    let rules =
+        json!({ "reward": null, "ban": { "active": null, "scheduled": coming }, "signing": null, "check": null });
     assert_eq!(status["rules"], rules, "the reward slot is unknown, and the ban slot is neutral");
 }
 

@@ -19,6 +19,7 @@ use kernel::machine::command::{
 use kernel::machine::features::FeatureLevel;
 use kernel::machine::outcome::{ClusterEvent, Reply};
 use kernel::machine::settings::Settings;
+use kernel::machine::state::State;
 use kernel::policies::columns::DecisionInputs;
 use kernel::policies::decide::{Call, Description, Evaluation, Judgement, Policy, Reward, Slot, Tariff, presence};
 use kernel::round::{Bits, Report, SeatReport};
@@ -38,6 +39,7 @@ use rest::{App, Context, Part, Routers, create_routers};
 use serde_json::Value;
 use store::Store;
 use supernode::alerts::Alerts;
+use supernode::checks::{Checker, CheckerParts};
 use supernode::connected_followers::ConnectedFollowers;
 use supernode::group::{Disks, Group};
 use supernode::metrics::SuperMetrics;
@@ -152,21 +154,20 @@ impl Rig {
         let app = App { response_timeout: Duration::from_millis(20), ..App::new(context, admin) };
         let rig = Self { router: tcp, socket, app, part, notices: group.events(), group, events, order, _tasks: tasks };
         if is_created {
-            for slot in Slot::ALL {
-                rig.install(slot).await;
+            for slot in [Slot::Reward, Slot::Ban, Slot::Signing] {
+                rig.install(slot, "{\"level\":3}", NativePolicy.description().clone()).await;
             }
         }
         rig
     }
 
-    async fn install(&self, slot: Slot) {
+    /// Stages and activates a policy whose component cannot run.
+    pub async fn install(&self, slot: Slot, config: &str, description: Description) {
         let bytes = slot.name().as_bytes().to_vec();
         let (component, now_ms) = (Digest::of(&bytes), self.group.now_ms());
         let size = u32::try_from(bytes.len()).unwrap();
         self.propose(Command::Chunk(Chunk { component, size, offset: 0, bytes })).await;
-        let config = "{\"level\":3}".to_string();
-        let description = NativePolicy.description().clone();
-        let by = AuthMethod::File;
+        let (config, by) = (config.into(), AuthMethod::File);
         let staged = Command::Stage(Stage { slot, component, config, description, by, now_ms });
         let Reply::Staged { policy, .. } = self.propose(staged).await else { panic!("not staged") };
         self.propose(Command::Ready(Ready { seat: Seat(0), policy })).await;
@@ -200,6 +201,7 @@ impl Rig {
                 ip: Ip::V4([127, 0, 0, n]),
                 port: 7_100 + u16::from(n),
                 rest: None,
+                service: None,
                 now_ms: self.group.now_ms(),
             };
             self.propose(Command::Join(join)).await;
@@ -215,11 +217,16 @@ impl Rig {
 
     /// Like [`Rig::settle`], at a time in ms since 1970.
     pub async fn settle_at(&mut self, down: &[u8], now_ms: u64) -> RoundId {
+        self.settle_with(down, now_ms, |_, _| {}).await
+    }
+
+    /// Like [`Rig::settle_at`], with a change of the report.
+    pub async fn settle_with(&mut self, down: &[u8], now_ms: u64, change: impl FnOnce(&mut Report, &State)) -> RoundId {
         let down: Vec<NodeId> = down.iter().map(|n| key(*n).id()).collect();
         let decision = self.group.read(|state| {
             let queue = &state.queue;
             let up = |node: &NodeId| if down.contains(node) { presence::DOWN } else { presence::UP };
-            let report = Report {
+            let mut report = Report {
                 round: state.meta.settled.next(),
                 term: state.meta.term,
                 presence: queue.iter().map(up).collect(),
@@ -236,10 +243,11 @@ impl Rig {
                     refused: 0,
                     grace_until: RoundId(0),
                     load_rounds: 0,
-                    rtt: vec![250; queue.len()],
+                    rtt: queue.iter().map(|node| if down.contains(node) { 0 } else { 250 }).collect(),
                 }],
                 ..Report::default()
             };
+            change(&mut report, state);
             DecisionInputs::gather(state, report, Vec::new(), now_ms)
         });
         let settle = decision.run(Some(&NativePolicy), Some(&NativePolicy), "native").0;
@@ -255,6 +263,9 @@ impl Rig {
     /// Publishes events. In a real node, a task does this.
     pub fn publish(&mut self) {
         while let Ok(notice) = self.notices.try_recv() {
+            if let ClusterEvent::Checked(checked) = &*notice {
+                self.part.checks.set_latest(Some(Arc::clone(checked)));
+            }
             self.group.read(|state| self.events.publish_cluster_event(&notice, state));
         }
     }
@@ -304,23 +315,41 @@ pub fn super_context(name: &str, part: Arc<SuperPart>) -> Context {
 }
 
 pub fn super_part(node: NodeId, group: Group, store: Arc<Store>, order: watch::Receiver<PingOrder>) -> SuperPart {
+    let (policies, streams) =
+        (PolicyManager::new(group.clone(), node, policy::Engine::new().unwrap()), ConnectedFollowers::default());
+    let checker = Checker::new(CheckerParts {
+        group: group.clone(),
+        policies: policies.clone(),
+        streams: streams.clone(),
+        engine: Default::default(),
+        descriptors: 1_024,
+    });
     SuperPart {
         node,
+        checks: checker.clone(),
+        pool: Default::default(),
         metrics: participating_metrics(),
         queue_orders: Default::default(),
         statement_trees: Default::default(),
         listed: Default::default(),
-        policies: PolicyManager::new(group.clone(), node, policy::Engine::new().unwrap()),
+        policies,
         shadows: Shadows::default(),
         warnings: watch::channel(Arc::default()).1,
         public_inputs: false,
-        alerts: Alerts::new(node, group.clone(), Hub::new(group.clone(), node), Default::default(), Gauge::default()),
+        alerts: Alerts::new(
+            node,
+            group.clone(),
+            Hub::new(group.clone(), node),
+            Default::default(),
+            checker,
+            Gauge::default(),
+        ),
         audit_reports: Default::default(),
         hub: Hub::new(group.clone(), node),
         key: Arc::new(key(1)),
         group,
         store,
-        streams: ConnectedFollowers::default(),
+        streams,
         announced: AnnouncedNodes::default(),
         order,
         in_memory: true,

@@ -3,7 +3,6 @@
 use axum::body::Body;
 use axum::http::{Request, StatusCode};
 use config::builtin;
-use kernel::policies::decide::Slot;
 use serde_json::{Value, json};
 
 use super::rig::{Answer, Rig, TOKEN};
@@ -33,7 +32,7 @@ async fn upload(rig: &Rig, path: &str, parts: Parts<'_>) -> Answer {
 }
 
 fn strikes() -> &'static [u8] {
-    builtin::for_slot(Slot::Ban).component
+    builtin::BAN.component
 }
 
 async fn staged(rig: &Rig, config: &str) -> Value {
@@ -143,10 +142,33 @@ async fn an_emergency_skips_the_notice_period_and_is_marked() {
 }
 
 #[tokio::test]
+async fn a_check_is_staged_activated_and_rolled_back_but_cannot_be_simulated() {
+    let rig = Rig::new().await.with_followers(1).await;
+    let parts = [("component", builtin::find("check-ntp").unwrap().component)];
+    let before = rig.fingerprint();
+    assert_eq!(upload(&rig, "/v1/policies/check", &parts).await.code(), "unsupported");
+    assert_eq!(rig.fingerprint(), before);
+
+    rig.raise_level().await;
+    let digest = json!({ "digest": upload(&rig, "/v1/policies/check", &parts).await.json()["digest"] });
+    for answer in [
+        upload(&rig, "/v1/policies/check?dry_run=true", &parts).await,
+        rig.operate("POST", "/v1/policies/check/shadow", &digest).await,
+        rig.operate("GET", "/v1/rounds/1/inputs?slot=check", &json!({})).await,
+    ] {
+        assert!(answer.code() == "not_replayable" && answer.text.contains("`observe`"), "{}", answer.text);
+    }
+    assert_eq!(rig.operate("POST", "/v1/policies/check/activate", &digest).await.status, StatusCode::ACCEPTED);
+    let slot = async || rig.read("/v1/policies").await["slots"]["check"].clone();
+    assert_eq!(slot().await["scheduled"]["policy"]["transport"], "udp");
+    assert_eq!(rig.operate("POST", "/v1/policies/check/rollback", &json!({})).await.status, StatusCode::ACCEPTED);
+    assert_eq!(slot().await["scheduled"], Value::Null);
+}
+
+#[tokio::test]
 async fn a_signing_policy_is_staged_but_cannot_be_simulated() {
     let rig = Rig::new().await.with_followers(1).await;
-    let parts: [(&str, &[u8]); 2] =
-        [("component", builtin::for_slot(Slot::Signing).component), ("config", br#"{"json":true}"#)];
+    let parts: [(&str, &[u8]); 2] = [("component", builtin::SIGNING.component), ("config", br#"{"json":true}"#)];
     let none = upload(&rig, "/v1/policies/signing?dry_run=true", &parts).await;
     assert_eq!((none.status, none.code().as_str()), (StatusCode::CONFLICT, "not_of_rounds"));
     assert_eq!(rig.read("/v1/policies").await["slots"]["signing"]["staged"], json!([]));

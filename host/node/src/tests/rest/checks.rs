@@ -1,0 +1,325 @@
+//! Checks of services in the API: the pool, approved endpoints, and the results in nodes, rounds and explanations.
+
+use axum::body::Body;
+use axum::http::{Request, StatusCode};
+use kernel::base::id::{RoundId, Seat};
+use kernel::checks::CheckMode;
+use kernel::checks::exchange::Transport;
+use kernel::checks::report::{CheckColumns, CheckReport};
+use kernel::checks::result::{CheckOutcome, CheckResult, HostReason, Verdict};
+use kernel::checks::service::Service;
+use kernel::machine::command::{Command, Join, Operation};
+use kernel::policies::decide::{Description, Slot};
+use kernel::round::{Bits, Presence, fact, guard};
+use serde_json::{Value, json};
+use supernode::group::Disks;
+
+use super::explain::{assert_says, path, sentences};
+use super::idempotency::send;
+use super::rig::{Answer, Rig, RigOptions, key};
+
+const NOT_FOUND: Verdict = Verdict { outcome: CheckOutcome::Failed, reason: 1, value: 404 };
+const STALE: Verdict = Verdict { outcome: CheckOutcome::Failed, reason: 2, value: 3 * 86_400 };
+
+impl Rig {
+    /// Six followers that serve on port 80 of their own addresses, and have passed.
+    async fn with_services(mode: &str, options: RigOptions) -> Self {
+        let mut rig = Self::with_options(&Disks::memory(), options).await.with_followers(6).await;
+        rig.raise_level().await;
+        for node in (1..=6).map(|n| key(n).id()) {
+            let join = rig.group.read(|state| state.members[&node].join(node, 0));
+            rig.propose(Command::Join(Join { service: Service::new(80, "/debian", "").ok(), ..join })).await;
+        }
+        rig.install_check("6 h").await;
+        rig.set_mode(mode).await;
+        rig.settle_checks(&[]).await;
+        rig
+    }
+
+    async fn install_check(&self, limit: &str) {
+        let reasons = vec!["answered {number}".into(), format!("{{seconds}} behind, limit {limit}")];
+        let (name, version, transport) = ("fresh".into(), "1".into(), Some(Transport::Http));
+        let description = Description { name, version, reasons, transport, ..Description::default() };
+        self.install(Slot::Check, &json!({ "max_age": limit }).to_string(), description).await;
+    }
+
+    async fn set_mode(&mut self, mode: &str) {
+        let answer = self.operate("PUT", "/v1/settings", &json!({ "settings": { "checks.mode": mode } })).await;
+        assert_eq!(answer.status, StatusCode::ACCEPTED, "{}", answer.text);
+        self.settle_checks(&[]).await;
+    }
+
+    /// Settles a round in which all followers answer, and pass unless they have another verdict.
+    async fn settle_checks(&mut self, verdicts: &[(u8, Verdict)]) -> RoundId {
+        self.settle_excusing(verdicts, false).await
+    }
+
+    async fn settle_excusing(&mut self, verdicts: &[(u8, Verdict)], excuses: bool) -> RoundId {
+        self.settle_with(&[], self.group.now_ms(), |report, state| {
+            let (mode, len) = (state.check_mode(), state.queue.len());
+            if mode == CheckMode::Off {
+                return;
+            }
+            let (mut columns, mut confirmed, mut excused) =
+                (CheckColumns::unchecked(len), Bits::zeros(len), Bits::zeros(len));
+            for (at, node) in state.queue.iter().enumerate() {
+                let passed = Verdict { outcome: CheckOutcome::Passed, ..Verdict::default() };
+                let verdict =
+                    verdicts.iter().find(|(n, _)| key(*n).id() == *node).map_or(passed, |(_, verdict)| *verdict);
+                columns.set(at, CheckResult { verdict, duration_us: 2_000 });
+                match (verdict.outcome, mode) {
+                    (CheckOutcome::Passed, _) => confirmed.set(at),
+                    (_, CheckMode::Off | CheckMode::Observe) => {}
+                    (CheckOutcome::Failed, _) if !excuses => {
+                        (report.presence[at], report.facts[at]) = (Presence::Down.code(), fact::FAILED_CHECK);
+                    }
+                    (outcome, _) => {
+                        report.presence[at] = Presence::Unknown.code();
+                        if outcome == CheckOutcome::Failed {
+                            excused.set(at);
+                        }
+                    }
+                }
+            }
+            let (policy, base, seats) =
+                (state.slot(Slot::Check).row.active, state.meta.settled, vec![(Seat(0), columns)]);
+            let checks = CheckReport { mode, policy, base, seats, confirmed, excused, ..CheckReport::default() };
+            report.checks = Some(Box::new(checks));
+            report.guard_result = guard::evaluate(report, state);
+        })
+        .await
+    }
+
+    async fn pool_lines(&self, query: &str) -> Vec<String> {
+        let text = self.get(&format!("/v1/pool?format=lines{query}")).await.text;
+        assert!(text.is_empty() || text.ends_with('\n'), "{text}");
+        let mut lines: Vec<String> = text.lines().map(Into::into).collect();
+        lines.sort();
+        lines
+    }
+
+    async fn get_unless(&self, path: &str, known: &Answer) -> Answer {
+        self.ask(Request::get(path).header("if-none-match", &known.headers["etag"]).body(Body::empty()).unwrap()).await
+    }
+}
+
+fn node_path(follower: u8, more: &str) -> String {
+    format!("/v1/nodes/{}{more}", key(follower).id())
+}
+
+fn row_of(rows: &Value, follower: u8) -> Value {
+    rows.as_array().unwrap().iter().find(|row| row["node"] == key(follower).id().to_string()).unwrap().clone()
+}
+
+#[tokio::test]
+async fn the_pool_lists_the_services_that_passed_in_every_format() {
+    let mut rig = Rig::with_services("observe", RigOptions::default()).await;
+    rig.decide(Operation::SetClass { node: key(3).id(), class: 7 }).await;
+    let round = rig.settle_checks(&[(1, NOT_FOUND), (2, STALE)]).await;
+    assert_eq!(rig.pool_lines("").await, [3, 4, 5, 6].map(|n| format!("127.0.0.{n}:80")));
+
+    let (pool, node) = (rig.read("/v1/pool?class=7").await, key(3).id().to_string());
+    assert_eq!(json!([pool["state"], pool["round"], pool["transport"]]), json!(["current", round.0, "http"]));
+    let entry = json!({
+        "node": node, "name": "follower-3", "class": 7, "address": "127.0.0.3:80", "host": "127.0.0.3", "port": 80,
+        "path": "/debian", "server_name": null,
+    });
+    assert_eq!(pool["entries"], json!([entry]));
+    let labels = json!({
+        "__meta_pingward_node": node, "__meta_pingward_name": "follower-3", "__meta_pingward_class": "7",
+        "__meta_pingward_path": "/debian",
+    });
+    let targets = rig.read("/v1/pool?class=7&format=http_sd").await;
+    assert_eq!(targets, json!([{ "targets": ["127.0.0.3:80"], "labels": labels }]));
+    assert_eq!(rig.read("/v1/pool?class=8&format=http_sd").await, json!([]));
+    for query in ["format=nginx", "class=-1", "limit=5"] {
+        assert_eq!(rig.get(&format!("/v1/pool?{query}")).await.code(), "bad_query");
+    }
+}
+
+#[tokio::test]
+async fn the_tag_of_the_pool_changes_only_with_the_selected_entries() {
+    let mut rig = Rig::with_services("observe", RigOptions::default()).await;
+    rig.decide(Operation::SetClass { node: key(3).id(), class: 7 }).await;
+    let (all, class) = (rig.get("/v1/pool").await, rig.get("/v1/pool?class=7").await);
+    rig.settle_checks(&[]).await;
+    let again = rig.get_unless("/v1/pool", &all).await;
+    assert_eq!((again.status, again.text.as_str()), (StatusCode::NOT_MODIFIED, ""));
+    assert_eq!(again.headers["etag"], all.headers["etag"]);
+    assert_eq!(rig.get_unless("/v1/pool?format=lines", &all).await.status, StatusCode::OK);
+
+    rig.settle_checks(&[(1, NOT_FOUND)]).await;
+    assert_eq!(rig.get_unless("/v1/pool", &all).await.json()["entries"].as_array().unwrap().len(), 5);
+    assert_eq!(rig.get_unless("/v1/pool?class=7", &class).await.status, StatusCode::NOT_MODIFIED);
+}
+
+#[tokio::test]
+async fn a_client_can_tell_an_empty_pool_from_one_that_is_off() {
+    let mut rig = Rig::with_services("observe", RigOptions::default()).await;
+    rig.settle_checks(&[1, 2, 3, 4, 5, 6].map(|n| (n, NOT_FOUND))).await;
+    let empty = rig.get("/v1/pool").await;
+    assert_eq!(json!([empty.json()["state"], empty.json()["entries"]]), json!(["current", []]));
+    rig.set_mode("off").await;
+    let off = rig.get_unless("/v1/pool", &empty).await.json();
+    assert_eq!(json!([off["state"], off["entries"]]), json!(["off", []]));
+    assert_eq!(rig.get("/v1/pool?format=lines").await.headers["pingward-pool"], "off");
+    assert_eq!(rig.read("/v1/status").await["service_checks"], Value::Null);
+}
+
+#[tokio::test]
+async fn an_operator_approves_and_withdraws_an_endpoint() {
+    let mut rig = Rig::with_services("observe", RigOptions::default()).await;
+    let (first, second) = (node_path(1, "/endpoint"), node_path(2, "/endpoint"));
+    let body = json!({ "endpoint": "Mirror.example.org:443/pub/", "reason": "behind a proxy" });
+    for _ in 0..2 {
+        let approved = send(&rig.router, "one", ("PUT", &first), &body).await.json();
+        assert_eq!(
+            json!([approved["endpoint"], approved["server_name"]]),
+            json!(["mirror.example.org:443/pub", "mirror.example.org"])
+        );
+    }
+    let changes = rig.read("/v1/changes").await;
+    let logged = changes["changes"].as_array().unwrap().iter().filter(|change| change["reason"] == "behind a proxy");
+    assert_eq!(logged.count(), 1);
+    assert_eq!(rig.pool_lines("").await.len(), 5, "the new endpoint has not passed yet");
+
+    let before = rig.fingerprint();
+    for (path, body, code, detail) in [
+        (&second, json!({ "endpoint": "https://example.org" }), "bad_endpoint", "endpoint: write HOST:PORT"),
+        (&second, json!({ "endpoint": "example.org:80", "server_name": "a;b" }), "bad_endpoint", "server_name: "),
+        (&node_path(9, "/endpoint"), body.clone(), "unknown_node", "neither a member"),
+    ] {
+        let answer = rig.operate("PUT", path, &body).await;
+        assert!(answer.code() == code && answer.text.contains(detail), "{}", answer.text);
+    }
+    assert_eq!(rig.fingerprint(), before);
+    assert_eq!(rig.operate("PUT", &second, &body).await.code(), "endpoint_taken");
+
+    for _ in 0..2 {
+        rig.settle_checks(&[]).await;
+    }
+    assert!(rig.pool_lines("").await.contains(&"mirror.example.org:443".into()));
+    assert_eq!(rig.read(&node_path(1, "")).await["endpoint_approved"], true);
+    assert_eq!(rig.operate("DELETE", &first, &json!({})).await.json()["endpoint"], Value::Null);
+    assert_eq!(rig.operate("GET", &node_path(1, ""), &json!({})).await.json()["endpoint"], "127.0.0.1:80/debian");
+}
+
+#[tokio::test]
+async fn nothing_about_checks_enters_the_log_before_all_supers_can_read_it() {
+    let rig = Rig::new().await.with_followers(1).await;
+    let before = rig.fingerprint();
+    for (method, path, body) in [
+        ("PUT", node_path(1, "/endpoint"), json!({ "endpoint": "example.org:80" })),
+        ("DELETE", node_path(1, "/endpoint"), json!({})),
+        ("POST", "/v1/policies/check/activate".into(), json!({ "digest": "0".repeat(64) })),
+        ("POST", "/v1/policies/check/rollback".into(), json!({})),
+        ("POST", "/v1/policies/check/accept".into(), json!({})),
+    ] {
+        assert_eq!(rig.operate(method, &path, &body).await.code(), "unsupported", "{path}");
+    }
+    assert_eq!(rig.fingerprint(), before);
+}
+
+#[tokio::test]
+async fn the_mode_is_a_word_and_its_preview_counts_the_members_that_it_would_hit() {
+    let mut rig = Rig::with_services("observe", RigOptions::default()).await;
+    rig.settle_checks(&[(1, NOT_FOUND), (2, STALE)]).await;
+    assert_eq!(rig.read("/v1/settings").await["settings"]["checks.mode"], "observe");
+    let keys = rig.read("/v1/settings/keys").await;
+    let mode = keys["settings"].as_array().unwrap().iter().find(|key| key["name"] == "checks.mode").unwrap();
+    assert_eq!(mode["words"], json!(["off", "observe", "enforce"]));
+    let preview = async |mode: &str| {
+        rig.operate("POST", "/v1/settings/preview", &json!({ "settings": { "checks.mode": mode } })).await
+    };
+    assert_eq!(preview("enforce").await.json()["warnings"][0]["members"], 2);
+    let refused = preview("on").await;
+    assert!(refused.code() == "bad_setting" && refused.text.contains("observe"), "{}", refused.text);
+}
+
+#[tokio::test]
+async fn nodes_rounds_and_inputs_show_the_same_check() {
+    let mut rig = Rig::with_services("enforce", RigOptions { public_inputs: true, ..RigOptions::default() }).await;
+    let round = rig.settle_checks(&[(2, STALE), (3, HostReason::NoRoute.into())]).await;
+    let node = rig.read(&node_path(2, "")).await;
+    let duration_us = node["check"]["duration_us"].as_u64().unwrap();
+    assert!((1_900..2_100).contains(&duration_us), "{duration_us}");
+    let check = json!({
+        "observer": "super-1", "seat": 0, "outcome": "failed", "reason_code": 2, "reason": null,
+        "text": "3 days behind, limit 6 h", "value": 259_200, "duration_us": duration_us,
+    });
+    let checks =
+        json!({ "round": round.0, "mode": "enforce", "outcome": "failed", "excused": false, "supers": [check] });
+    assert_eq!(node["checks"], checks);
+    // This rig stores no signed reports, from which history has the keys of the supers.
+    let mut stored = checks.clone();
+    stored["supers"][0]["observer"] = "seat 0".into();
+    assert_eq!(row_of(&rig.read(&format!("/v1/rounds/{round}/members")).await["members"], 2)["checks"], stored);
+    let input = row_of(&rig.read(&format!("/v1/rounds/{round}/inputs?slot=ban")).await["members"], 2);
+    assert_eq!((&input["checks"], &input["facts"]), (&checks, &json!(fact::FAILED_CHECK)));
+    assert_eq!(rig.read(&node_path(2, "/rounds?limit=1")).await["rounds"][0]["failed_check"], true);
+
+    // Only the pool makes an endpoint public.
+    let nodes = rig.read("/v1/nodes").await["nodes"].clone();
+    let parts = |n| ["presence", "answered", "in_pool", "endpoint"].map(|field| row_of(&nodes, n)[field].clone());
+    assert_eq!(
+        json!([parts(1), parts(2)]),
+        json!([["up", true, true, "127.0.0.1:80/debian"], ["down", true, false, null]])
+    );
+    assert_eq!((&node["service"], &row_of(&nodes, 3)["check"]["reason"]), (&Value::Null, &json!("no_route")));
+
+    let counts = json!({ "mode": "enforce", "passed": 4, "failed": 1, "unknown": 1 });
+    assert_eq!(rig.read("/v1/rounds?limit=1").await["rounds"][0]["checks"], counts);
+    let status = json!({ "mode": "enforce", "policy_name": "fresh", "last": counts, "pool": 5 });
+    assert_eq!(rig.read("/v1/status").await["service_checks"], status);
+}
+
+#[tokio::test]
+async fn a_ban_for_failed_checks_is_explained_with_the_limit_of_that_time() {
+    let mut rig = Rig::with_services("enforce", RigOptions { history_bytes: 30_000, ..RigOptions::default() }).await;
+    rig.settle_checks(&[(1, NOT_FOUND)]).await;
+    let round = rig.settle_checks(&[(1, STALE)]).await;
+    let lasting = [
+        "The node was down: it answered, but its service failed the check.",
+        "super-1's check failed after 2.0 ms: 3 days behind, limit 6 h.",
+        "with the config {\"max_age\":\"6 h\"}.",
+        "It was last up in round",
+        "run `pingward doctor`",
+    ];
+    let fresh = rig.read(&path(1, "")).await;
+    assert_says(&fresh, &lasting);
+    assert_says(&fresh, &["++cc (+ up, x down, c failed check, . not counted)", "5 passed, 1 failed, 0 unknown."]);
+    assert_says(&fresh, &["The node got 0 points, because it passed no check."]);
+    for wrong in ["no answer", "no connection", "last answer"] {
+        assert!(!sentences(&fresh).join(" ").contains(wrong), "{wrong}: {fresh:#}");
+    }
+
+    rig.install_check("1 h").await;
+    while rig.get(&format!("/v1/rounds/{round}")).await.status == StatusCode::OK {
+        rig.settle_checks(&[]).await;
+    }
+    let old = rig.read(&path(1, "")).await;
+    assert_eq!((&old["seen"], &old["check_policy"]), (&fresh["seen"], &fresh["check_policy"]));
+    assert_says(&old, &lasting);
+}
+
+#[tokio::test]
+async fn a_failure_without_a_strike_is_explained() {
+    let mut rig = Rig::with_services("observe", RigOptions::default()).await;
+    let observed = rig.settle_checks(&[(1, NOT_FOUND)]).await;
+    let first = ["The node was up.", "failed after 2.0 ms: answered 404.", "did not make the node down"];
+    assert_says(&rig.read(&path(1, "")).await, &first);
+    rig.set_mode("enforce").await;
+
+    rig.settle_excusing(&[(1, STALE), (2, HostReason::Busy.into())], true).await;
+    let neutral = "The node answered, but the round counts neither for nor against it.";
+    assert_says(&rig.read(&path(1, "")).await, &[neutral, "no strike yet", "Its service is not in the pool."]);
+    let void = "'s check did not count: the super was overloaded or delayed.";
+    assert_says(&rig.read(&path(2, "")).await, &[neutral, void, "Its service is in the pool."]);
+    let earlier = rig.read(&path(1, &format!("?round={observed}"))).await;
+    assert_says(&earlier, &first);
+    assert_says(&earlier, &["In round 6, ", "'s check failed after 2.0 ms: 3 days behind"]);
+
+    rig.settle_checks(&[1, 2, 3, 4, 5, 6].map(|n| (n, STALE))).await;
+    let suspect = ["down at once", "most checks of a super failed", "stays in the pool", "only if the service passes"];
+    assert_says(&rig.read(&path(3, "")).await, &suspect);
+}

@@ -1,0 +1,98 @@
+//! The checks of a member's service in sentences.
+
+use api::view::explanation::{Explanation, SeenView, Situation};
+use api::view::{CheckView, MemberChecks};
+
+use super::sentences::policy_sentence;
+
+/// Whether a failed check made the member down.
+pub(super) fn is_enforced(checks: Option<&MemberChecks>) -> bool {
+    checks.is_some_and(|checks| checks.mode == "enforce")
+}
+
+/// Whether the member answered a ping in a round with checks. Its presence alone does not tell.
+pub(super) fn has_answered(seen: &SeenView) -> bool {
+    seen.checks.is_some() && seen.supers.iter().any(|sighting| sighting.result == "answered")
+}
+
+/// The checks of the explained round.
+pub(super) fn in_round(explanation: &Explanation) -> Vec<String> {
+    let Some(checks) = explanation.seen.as_ref().and_then(|seen| seen.checks.as_ref()) else { return Vec::new() };
+    let Some(policy) = &explanation.check_policy else {
+        return vec!["The slot `check` was empty, so no service was checked.".into()];
+    };
+    let mut text = results(checks);
+    if let Some(all) = explanation.summary.as_ref().and_then(|summary| summary.checks.as_ref()) {
+        text.push(format!("All services: {} passed, {} failed, {} unknown.", all.passed, all.failed, all.unknown));
+    }
+    text.push(policy_sentence("check", policy));
+    text
+}
+
+/// The member's place in the pool, and its latest checks unless they are those of the explained round.
+pub(super) fn now(now: &Situation, explained_round: u64) -> Vec<String> {
+    let Some(in_pool) = now.in_pool else { return Vec::new() };
+    let outcome = now.checks.as_ref().map(|checks| checks.outcome.as_ref());
+    let pool = match (in_pool, outcome) {
+        (true, Some("failed")) if now.suspect_rounds > 0 => {
+            "Its service stays in the pool, because suspect rounds do not change the pool."
+        }
+        (true, _) => "Its service is in the pool.",
+        (false, Some("passed")) if now.standing != "suspended" && now.standing != "banned" => {
+            "Its service is not in the pool. That needs a trusted round in which it passes at its published endpoint, \
+             and no maintenance."
+        }
+        (false, _) => "Its service is not in the pool.",
+    };
+    let mut text = Vec::new();
+    // The reason of a policy can promise that the next answer helps.
+    if is_enforced(now.checks.as_ref()) && outcome == Some("failed") {
+        text.push("Checks are enforced, so an answer counts only if the service passes too.".into());
+    }
+    text.push(pool.to_string());
+    if let Some(checks) = now.checks.as_ref().filter(|checks| checks.round != explained_round) {
+        text.extend(checks.supers.iter().map(|check| format!("In round {}, {}", checks.round, sentence(check))));
+    }
+    text
+}
+
+/// What the owner can do about a service that failed in the last round, or failed before it left the queue.
+pub(super) fn remedy(explanation: &Explanation) -> Option<String> {
+    let explained = explanation.seen.as_ref().and_then(|seen| seen.checks.as_ref());
+    let latest = explanation.now.checks.as_ref().or(explained).filter(|_| explanation.now.in_pool.is_some())?;
+    (latest.outcome == "failed" && !explanation.now.retired)
+        .then(|| "After a repair, run `pingward doctor` on the node's machine: a super then checks the service.".into())
+}
+
+fn results(checks: &MemberChecks) -> Vec<String> {
+    if checks.supers.is_empty() {
+        return vec!["No super checked the service.".into()];
+    }
+    let has_failure = checks.supers.iter().any(|check| check.outcome == "failed");
+    let consequence = match checks.outcome.as_ref() {
+        "passed" if has_failure => Some("One passed check is enough."),
+        "unknown" if has_failure => Some("The failure does not count, because the other check might have passed."),
+        "failed" if checks.excused == Some(true) => Some(
+            "The failure gives no strike yet, because the checks next to it did not show that only this service was \
+             broken. Further failures will count.",
+        ),
+        "failed" if !is_enforced(Some(checks)) => Some(
+            "Checks were only observed, so the failure did not make the node down. It would if the operator enforced \
+             them, and policies can read the result already.",
+        ),
+        _ => None,
+    };
+    checks.supers.iter().map(sentence).chain(consequence.map(String::from)).collect()
+}
+
+fn sentence(check: &CheckView) -> String {
+    let outcome = match check.outcome.as_ref() {
+        "unknown" => "did not count",
+        outcome => outcome,
+    };
+    let duration = check.duration_us.map(|us| format!(" after {:.1} ms", f64::from(us) / 1_000.0)).unwrap_or_default();
+    let value = check.value.filter(|value| *value != 0).map(|value| format!(", with the value {value}"));
+    let detail = check.text.as_ref().map(|text| format!(": {text}")).or(value).unwrap_or_default();
+    let duration = if check.outcome == "unknown" { "" } else { &duration };
+    format!("{}'s check {outcome}{duration}{detail}.", check.observer)
+}
