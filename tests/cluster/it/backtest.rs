@@ -1,5 +1,7 @@
 //! `pingward policy backtest` on a trace, and on the rounds and records of a running super.
 
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::net::TcpListener;
 use std::path::Path;
 
 use serde_json::{Value, json};
@@ -86,4 +88,57 @@ fn policies_are_tried_on_the_rounds_and_records_of_a_super() {
     let result = backtest(&site.folder, &[r#"builtin:sign-basic={"max_bytes":4}"#]);
     assert!(result["records"].as_u64() > Some(0), "{result}");
     assert_eq!(result["candidates"][0]["verdicts"]["newly_refused"], result["records"]);
+}
+
+/// Starts a web server on loopback whose every answer is this block height, and returns its port.
+fn serve_height(height: u32) -> u16 {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let port = listener.local_addr().unwrap().port();
+    std::thread::spawn(move || {
+        for mut stream in listener.incoming().flatten() {
+            if BufReader::new(&stream).lines().map_while(Result::ok).any(|line| line.is_empty()) {
+                let _client_may_be_gone = write!(stream, "HTTP/1.1 200 OK\r\nconnection: close\r\n\r\n{height}");
+            }
+        }
+    });
+    port
+}
+
+#[test]
+fn thresholds_of_a_policy_are_compared_on_the_stored_results_of_checks() {
+    let folder = tempfile::tempdir().unwrap();
+    let (site, file) =
+        (Site::of_super(folder.path(), "super-1", 1_000, ""), component("plugins/prebuilt/cookbook/rpc-lag.wasm"));
+    site.add_config(&format!(
+        "[checks]\nmode = 'observe'\nallow_networks = ['127.0.0.1/32']\n\
+         [policy.check]\ncomponent = 'builtin:check-http'\nconfig = {{ number = 'body' }}\n\
+         [policy.reward]\ncomponent = '{file}'\nconfig = {{}}\n"
+    ));
+    let _super = site.start();
+    let _followers = [("first", 1_000), ("second", 1_000), ("behind", 993)].map(|(name, height)| {
+        let follower = Site::of_follower(folder.path(), name, &site);
+        follower.add_config(&format!("[service]\nport = {}\n", serve_height(height)));
+        follower.start()
+    });
+    let round = until("a round in which all passed", || {
+        let rounds = get(&site.api, "/v1/rounds")["rounds"].as_array()?.clone();
+        let is_complete = |round: &&Value| round["checks"]["passed"] == 3 && round["up"] == 3 && round["issued"] == 250;
+        rounds.iter().find(is_complete)?["round"].as_u64()
+    })
+    .to_string();
+
+    let [mild, strict] = [r#"{"grace":7}"#, r#"{"max_lag":6}"#].map(|config| format!("{file}={config}"));
+    let result = backtest(&site.folder, &[&mild, &strict, "--since", &round, "--until", &round]);
+    let points = [0, 1].map(|at| result["candidates"][at]["with_guard"]["points"].as_i64());
+    assert_eq!(points, [Some(300), Some(200)], "{result}");
+
+    // Both commands fail if a decision differs from the recorded one.
+    site.run_ok(&["policy", "capture", "--slot", "reward", "--round", &round, "--component", &file]);
+    let text =
+        site.run_ok(&["explain", "behind", "--round", &round, "--reproduce", "decision.json", "--config", "node.toml"]);
+    assert!(text.contains("super-1's check passed") && text.contains("993"), "{text}");
+    assert!(run_ok(&site.folder, &["explain", "--replay", "decision.json"]).contains("50 points"));
+
+    let (_, error) = run_err(&site.folder, &["policy", "backtest", "builtin:check-http"]);
+    assert!(error.contains("which are not stored") && error.contains("`observe`"), "{error}");
 }

@@ -20,14 +20,16 @@ use std::sync::Arc;
 
 use candidates::{Candidate, Library};
 use clap::Args;
+use commands::client::printable;
 use commands::failure::Failure;
 use commands::options::admin::AdminOptions;
 use commands::options::duration::duration_ms;
 use commands::options::values::assignment;
-use commands::text::note;
+use commands::text::{note, pluralize};
 use document::Document;
 pub use dry_run::{DryRun, dry_run};
 use history::History;
+use kernel::machine::command::Command;
 use kernel::policies::decide::Slot;
 use kernel::replay::backtest::{Score, Step, Trial};
 use kernel::replay::simulation::Rules;
@@ -144,7 +146,11 @@ impl Backtest {
             None => Trial::recorded(state.clone(), score.clone()),
         };
         let plan = runner::Plan { rounds: history.rounds(), threads: self.threads, compares_guard: true };
-        let trials = plan.run(policies.iter().map(trial).collect(), &mut history, &library)?;
+        let mut unchecked_rounds = 0;
+        let mut steps =
+            history.by_ref().inspect(|step| unchecked_rounds += u64::from(step.as_ref().is_ok_and(is_unchecked)));
+        let trials = plan.run(policies.iter().map(trial).collect(), &mut steps, &library)?;
+        note_missing_checks(&policies, unchecked_rounds, "choose rounds with checks with --since and --until");
         let source = Source::History { cluster: state.meta.cluster.to_string(), first_round: history.first_round() };
         Ok(Box::new(Report::new(source, policies, &trials, self.accept)))
     }
@@ -165,7 +171,7 @@ impl Backtest {
             let hint = "use the history of a super instead: --config FILE";
             return Err(Failure::usage("a signing policy judges records, and a trace has none", hint));
         }
-        let defaults = [library.default_policy(Slot::Reward)?, library.default_policy(Slot::Ban)?];
+        let defaults = library.default_policies()?;
         let rounds = file.trace.rounds.len();
         let score = self.empty_score(rounds as u64, settings.interval_ms);
         let trial = |policy: &Option<Candidate>| {
@@ -177,6 +183,7 @@ impl Backtest {
         let plan = runner::Plan { rounds: rounds as u64, threads: self.threads, compares_guard: true };
         let mut steps = (0..rounds).map(|_| Ok(Step::TraceRound));
         let trials = plan.run(policies.iter().map(trial).collect(), &mut steps, &library)?;
+        note_missing_checks(&policies, rounds as u64, "use the history of a super instead of a trace");
         let source = Source::Trace { file: Box::new(file), settings: self.set.clone() };
         Ok(Box::new(Report::new(source, policies, &trials, self.accept)))
     }
@@ -212,6 +219,18 @@ impl Backtest {
 
 fn has_signing_policy(policies: &[Option<Candidate>]) -> bool {
     policies.iter().flatten().any(|policy| policy.slot() == Slot::Signing)
+}
+
+fn is_unchecked(step: &Step) -> bool {
+    matches!(step, Step::Entry(_, command) if matches!(&**command, Command::Settle(settle) if settle.report.checks.is_none()))
+}
+
+/// Without this note, a policy that had no results to read would look mild or harsh for no visible reason.
+fn note_missing_checks(policies: &[Option<Candidate>], unchecked_rounds: u64, advice: &str) {
+    if let Some(policy) = policies.iter().flatten().find(|policy| policy.reads_checks() && unchecked_rounds > 0) {
+        let (label, rounds) = (printable(&policy.label), pluralize(&unchecked_rounds, "round", "rounds"));
+        note(&format!("{label} reads the results of checks, but {rounds} had none, so they were unknown; {advice}"));
+    }
 }
 
 /// Checks before the long work that the report can be written, and that it replaces only an earlier report.

@@ -337,7 +337,7 @@ fn case_toml(view: &InputsView, inputs: &Inputs, names: &[String]) -> Result<Str
             written.expected = Expected::Paid(&reward, &view.reasons);
             Ok(written.text())
         }
-        Slot::Signing => Err("a signing policy decides no rounds".into()),
+        slot @ (Slot::Signing | Slot::Check) => Err(format!("a {slot} policy decides no rounds")),
     }
 }
 

@@ -1,7 +1,7 @@
 //! `rounds`: shows settled rounds, and accepts the loss of nodes.
 
 use api::request::Reason;
-use api::view::{self, Accepted, RoundView};
+use api::view::{self, Accepted, RoundChecks, RoundView};
 use clap::{Args, Subcommand};
 use commands::failure::Failure;
 use commands::options::admin::AdminOptions;
@@ -58,10 +58,12 @@ enum RoundsChange {
 }
 
 fn rounds_text(answer: &view::Rounds) -> String {
-    let mut columns =
-        Columns::new(&["round", "time", "up", "down", "unknown", "issued", "moves", "suspect", "reward", "ban"]);
+    let mut titles = vec!["round", "time", "up", "down", "unknown", "issued", "moves", "suspect", "reward", "ban"];
+    let has_checks = answer.rounds.iter().any(|round| round.checks.is_some());
+    titles.extend(has_checks.then_some("checks"));
+    let mut columns = Columns::new(&titles);
     for round in &answer.rounds {
-        columns.row([
+        let cells = [
             field(&round.round),
             time(round.time_ms),
             field(&round.up),
@@ -72,7 +74,9 @@ fn rounds_text(answer: &view::Rounds) -> String {
             if round.suspect { field(&round.causes) } else { "no".into() },
             short(&round.policies.reward),
             short(&round.policies.ban),
-        ]);
+        ];
+        let checks = has_checks.then(|| round.checks.as_ref().map_or_else(|| NONE.into(), checks_text));
+        columns.row(cells.into_iter().chain(checks));
     }
     match &answer.links.ends_at {
         Some(end) => columns.text(&format!("the last settled round is {end}")),
@@ -80,8 +84,12 @@ fn rounds_text(answer: &view::Rounds) -> String {
     }
 }
 
+fn checks_text(RoundChecks { mode, passed, failed, unknown }: &RoundChecks) -> String {
+    format!("{passed} passed, {failed} failed, {unknown} unknown ({})", field(mode))
+}
+
 fn round_text(RoundView { summary: round, slots, .. }: &RoundView) -> String {
-    let mut text = pairs(&[
+    let mut rows = vec![
         ("round", field(&round.round)),
         ("term", field(&round.term)),
         ("settled", time(round.time_ms)),
@@ -96,7 +104,9 @@ fn round_text(RoundView { summary: round, slots, .. }: &RoundView) -> String {
         ),
         ("settings version", field(&round.settings_version)),
         ("digest", field(&round.digest)),
-    ]);
+    ];
+    rows.extend(round.checks.as_ref().map(|checks| ("checks", checks_text(checks))));
+    let mut text = pairs(&rows);
     let mut columns = Columns::new(&["slot", "policy", "called", "fuel", "fault"]);
     for part in slots {
         let fault = part.fault.as_ref();
@@ -171,5 +181,12 @@ round  time                  up  down  unknown  issued  moves  suspect  reward  
         let text = round_text(&decode(&round).unwrap());
         assert!(text.contains("up / down / unknown          3 / 1 / 0\n"), "{text}");
         assert!(text.contains(&format!("reward  {digest}  yes     12000  trap: my own words\n")), "{text}");
+
+        let mut checked = round.clone();
+        checked["checks"] = json!({ "mode": "enforce", "passed": 3, "failed": 1, "unknown": 0 });
+        let counts = "  3 passed, 1 failed, 0 unknown (enforce)\n";
+        let list = rounds_text(&decode(&json!({ "rounds": [round, checked] })).unwrap());
+        assert!(list.contains("ban  checks\n") && list.contains("-    -\n") && list.ends_with(counts), "{list}");
+        assert!(round_text(&decode(&checked).unwrap()).contains(counts));
     }
 }

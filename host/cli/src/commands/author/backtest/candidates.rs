@@ -6,6 +6,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use commands::client::ApiClient;
 use commands::failure::Failure;
+use commands::options::values::require_round_slot;
 use config::builtin;
 use kernel::base::id::{Digest, RoundId};
 use kernel::machine::settings::Settings;
@@ -39,6 +40,11 @@ impl Candidate {
         (self.digest, &self.row)
     }
 
+    /// Whether it requests an extra column with results of checks.
+    pub fn reads_checks(&self) -> bool {
+        self.row.description.extra.iter().any(|name| name.starts_with("check.") || name.contains(".check-"))
+    }
+
     pub fn json(&self) -> Value {
         let PolicyRow { slot, description, config, .. } = &self.row;
         json!({
@@ -62,6 +68,11 @@ pub fn number_equal_labels(policies: &mut [Option<Candidate>]) {
             policy.label = format!("{}#{}", policy.label, count(at + 1));
         }
     }
+}
+
+/// Rejects the slot `check`. The policies of all other slots can run on stored data.
+pub fn require_replayable(slot: Slot) -> Result<(), Failure> {
+    if slot == Slot::Signing { Ok(()) } else { require_round_slot(slot) }
 }
 
 /// The compiled policies.
@@ -91,7 +102,8 @@ impl Library {
         };
         let admitted = if let Some(name) = name.strip_prefix("builtin:") {
             let builtin = builtin::find(name).ok_or_else(|| {
-                let names = builtin::ALL.map(|builtin| builtin.name).join(", ");
+                let candidates = builtin::ALL.iter().filter(|builtin| builtin.slot != Slot::Check);
+                let names = candidates.map(|builtin| builtin.name).collect::<Vec<_>>().join(", ");
                 Failure::usage(format!("there is no builtin policy `{name}`"), format!("use one of {names}"))
             })?;
             self.admit(builtin.slot, builtin.component, config.as_deref().unwrap_or(builtin.config))
@@ -102,13 +114,15 @@ impl Library {
         admitted.map_err(|failure| failure.at(text))
     }
 
-    pub fn default_policy(&self, slot: Slot) -> Result<Candidate, Failure> {
-        let builtin = builtin::for_slot(slot);
-        self.admit(slot, builtin.component, builtin.config)
+    /// The default reward and ban policies.
+    pub fn default_policies(&self) -> Result<[Candidate; 2], Failure> {
+        let [reward, ban] = [builtin::REWARD, builtin::BAN].map(|one| self.admit(one.slot, one.component, one.config));
+        Ok([reward?, ban?])
     }
 
     /// Checks a component as a super does.
     pub fn admit(&self, slot: Slot, bytes: &[u8], config: &str) -> Result<Candidate, Failure> {
+        require_replayable(slot)?;
         let admitted = policy::admit(&self.engine, slot, bytes, config, &self.limits).map_err(|findings| {
             let failure = rejected(&format!("nodes would reject this component for the {slot} slot"), &findings);
             Failure { code: Some("not_admitted".into()), ..failure }

@@ -8,7 +8,7 @@ use kernel::replay::backtest::{Score, Trial};
 use kernel::replay::simulation::Rules;
 use serde_json::Value;
 
-use super::candidates::Library;
+use super::candidates::{Library, require_replayable};
 use super::history::{History, no_rounds};
 use super::runner::Plan;
 use super::{HOUR_MS, PeriodOptions, Results as _, signing};
@@ -29,6 +29,7 @@ pub fn dry_run(
     (component, config): (&[u8], &str),
     period: PeriodOptions,
 ) -> Result<DryRun, Failure> {
+    require_replayable(slot)?;
     let can_ask_super = slot != Slot::Signing && !period.is_given();
     let mut history = match History::open(api, &period.filter()) {
         Ok(None) if can_ask_super => return Ok(DryRun::AskSuper),
