@@ -36,7 +36,9 @@ impl PolicyManager {
         let _guard = self.inner.change_lock.lock().await;
         let content = self.read_file_content(config).await?;
         let last = self.inner.last_file.lock().unwrap_or_else(PoisonError::into_inner).replace(content.clone());
-        if self.inner.group.members()?.len() > 1 {
+        // A super that joins also sees a group of one for a moment: the founder, in the first entries of the log.
+        let replica = self.inner.group.replica();
+        if self.inner.group.members()?.iter().any(|member| Some(member.replica) != replica) {
             return self.compare_file(config).await;
         }
         self.raise_level_for_checks(config).await?;
