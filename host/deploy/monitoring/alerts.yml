@@ -163,6 +163,58 @@ groups:
         annotations:
           summary: "The {{ $labels.slot }} policy wants to suspend or ban more members than the guardrails allow."
           description: "`pingward policy accept {{ $labels.slot }}` if the policy is right, otherwise `pingward policy rollback {{ $labels.slot }}`."
+  - name: pingward-checks
+    rules:
+      - alert: PingwardCheckMissing
+        expr: |-
+          max by (cluster) ((pingward_check_problems{kind="check_missing"} and on (cluster, instance) pingward_leading == 1)) > 0
+        for: 5m
+        keep_firing_for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Checks are on, but the slot `check` has no component."
+          description: "Activate one (checks.md), or `pingward cluster set checks.mode off`."
+      - alert: PingwardChecksVoid
+        expr: |-
+          max by (cluster) ((pingward_check_problems{kind="checks_void"} and on (cluster, instance) pingward_leading == 1)) > 0
+        for: 5m
+        keep_firing_for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A quarter or more of a super's checks do not count, because of its own trouble."
+          description: "`pingward status` names the super, the reason and the cure."
+      - alert: PingwardChecksDisagree
+        expr: |-
+          max by (cluster) ((pingward_check_problems{kind="checks_disagree"} and on (cluster, instance) pingward_leading == 1)) > 0
+        for: 5m
+        keep_firing_for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A super fails most of the services that other supers pass."
+          description: "`pingward status` names it. Check its clock, its firewall and `checks.allow_ports`."
+      - alert: PingwardCheckFaults
+        expr: |-
+          max by (cluster) ((pingward_check_problems{kind="check_faults"} and on (cluster, instance) pingward_leading == 1)) > 0
+        for: 5m
+        keep_firing_for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The check component fails on the replies of some members, so these are not judged."
+          description: "The logs of the supers have the fault. Correct the component."
+      - alert: PingwardPoolEmpty
+        expr: |-
+          max by (cluster) ((pingward_check_problems{kind="pool_empty"} and on (cluster, instance) pingward_leading == 1)) > 0
+        for: 2m
+        keep_firing_for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The cluster has members and checks them, but the pool is empty."
+          description: "`pingward explain NODE` shows why a member is not in the pool."
   - name: pingward-validators-and-statements
     rules:
       - alert: PingwardValidatorsMissing
@@ -268,6 +320,26 @@ groups:
         annotations:
           summary: "In the last 15 minutes, {{ $labels.instance }} was attached, but the supers got no answer. Strikes follow."
           description: "Check the load and the network of its machine."
+      - alert: PingwardFollowerServiceFails
+        expr: |-
+          pingward_follower_check_result{result="failed"} == 1
+        for: 2m
+        keep_firing_for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The service of {{ $labels.instance }} fails the checks of the supers."
+          description: "`pingward explain NODE` shows the reason. After a repair, `pingward doctor` asks for a check."
+      - alert: PingwardFollowerUnhealthy
+        expr: |-
+          pingward_follower_healthy == 0
+        for: 1m
+        keep_firing_for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The health command of {{ $labels.instance }} fails, so the node answers no pings."
+          description: "Its log has the reason. Repair the service, or correct `follower.health_command`."
       - alert: PingwardFollowerWarned
         expr: |-
           pingward_follower_standing{standing="warned"} == 1

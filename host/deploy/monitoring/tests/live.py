@@ -6,6 +6,7 @@ The arguments are the command that runs pingward.
 import json
 import re
 import signal
+import socket
 import subprocess
 import sys
 import tempfile
@@ -21,7 +22,9 @@ from rules import HEALTHY
 ANY_PORT = "127.0.0.1:0"
 TIMEOUT_SECONDS = 60
 # The alerts that a busy machine or its disk can cause.
-DEPENDS_ON_MACHINE = re.compile("Disk|SlowCommits|SuspectRounds|PolicyFaults|LeaderFlapping|MissesRounds")
+DEPENDS_ON_MACHINE = re.compile("Disk|SlowCommits|SuspectRounds|PolicyFaults|LeaderFlapping|MissesRounds|ChecksVoid")
+ALLOW_LOOPBACK = '--set=checks.allow_networks=["127.0.0.1/32"]'
+CHECKS = ["--set=checks.mode=observe", "--set=policy.check.component=builtin:check-tcp", ALLOW_LOOPBACK]
 BAN_POLICY = FOLDER.parent.parent / "config/assets/policies/ban-strikes.wasm"
 
 
@@ -31,6 +34,8 @@ class Lab:
     def __init__(self, program, folder):
         self.program, self.folder = program, folder
         self.processes, self.keys = {}, {}
+        # The check only connects, and the system accepts that many connections without this program.
+        self.services = [socket.create_server(("127.0.0.1", 0), backlog=4096) for _ in range(2)]
 
     def run(self, *arguments):
         """Runs a command of pingward, and returns its output."""
@@ -131,9 +136,16 @@ def start_cluster(lab):
     """Starts the nodes, and uses the features that have panels."""
     # Nobody is suspended or banned for a missed ping, because the machine may be busy.
     lenient = "policy.ban.config={warn = 200, suspend = 201, ban = 202}"
-    lab.start_node("super-1", "--set=round.interval_ms=500", "--set=statements.rounds=4", f"--set={lenient}")
+    lab.start_node("super-1", "--set=round.interval_ms=500", "--set=statements.rounds=4", f"--set={lenient}", *CHECKS)
+    ports = [f"--set=service.port={service.getsockname()[1]}" for service in lab.services]
+    options = {
+        "super-2": [ALLOW_LOOPBACK],
+        "super-3": [ALLOW_LOOPBACK],
+        "follower-1": [ports[0], '--set=follower.health_command=["true"]'],
+        "follower-2": [ports[1]],
+    }
     for name in ["super-2", "super-3", "validator-1", "follower-1", "follower-2", "bootstrap-1"]:
-        lab.start_node(name, f'--set=cluster.supers=["{lab.peer("super-1")}"]')
+        lab.start_node(name, f'--set=cluster.supers=["{lab.peer("super-1")}"]', *options.get(name, []))
     for name in ["super-2", "super-3"]:
         lab.operate("cluster", "add", lab.peer(name))
     lab.start_prometheus()
@@ -210,6 +222,9 @@ def check_cluster(lab):
     lab.expect_alert("FollowerBanned", alertstate="firing", instance=lab.address("follower-2"))
     lab.expect_alert("PolicyFaults", alertstate="firing", slot="reward")
     check_panels(lab)
+    lab.services[0].close()
+    lab.expect_alert("FollowerServiceFails", instance=lab.address("follower-1"))
+    lab.expect_alert("PoolEmpty")
 
     for name in ["super-1", "validator-1", "bootstrap-1"]:
         lab.kill(name)

@@ -64,7 +64,8 @@ fn count_cluster_event(event: &ClusterEvent, metrics: &SuperMetrics) {
                 metrics.count_limited_decisions(kind, decisions);
             }
             for slot in &record.slots {
-                if slot.called {
+                // The record of a round does not have the calls of checks.
+                if slot.called && slot.slot != Slot::Check {
                     metrics.count_policy_call(slot.slot, slot.fuel);
                 }
                 if let Some(fault) = &slot.fault {
