@@ -1,6 +1,7 @@
 //! The console in a real browser, over plain HTTP.
 
 mod browser;
+mod checks;
 mod tab;
 
 use std::path::Path;
@@ -43,11 +44,15 @@ fn api_of(api: &str, name: &str) -> String {
 fn console_shows_and_changes_a_running_demo() {
     let Some(mut tab) = Tab::start() else { return };
     let folder = tempfile::tempdir().unwrap();
-    let (_demo, api) = start_demo(folder.path());
+    let (mut demo, api) = start_demo(folder.path());
     every_screen_fits_a_phone(&mut tab, &api);
     nodes_are_found_by_keyboard(&mut tab, &api);
     policy_is_changed(&mut tab, &api, &folder.path().join("data/super-1"));
     setting_is_changed(&mut tab, &api);
+    checks::a_broken_service_is_shown_everywhere(&mut tab, &api, &mut demo);
+    checks::mode_is_changed(&mut tab, &api);
+    checks::endpoint_is_approved_and_withdrawn(&mut tab, &api, &mut demo);
+    checks::a_wrong_check_is_rolled_back(&mut tab, &api);
     proof_is_checked(&mut tab, &api, folder.path());
     paths_and_large_numbers_agree_with_the_kernel(
         &mut tab,
@@ -66,6 +71,8 @@ fn every_screen_fits_a_phone(tab: &mut Tab, api: &str) {
         (api, "nodes", ROW, "validator-4"),
         (api, &node, "#explanation", "follower-1 is"),
         (api, "policies/reward", ".card", "points_per_round"),
+        (api, "policies/check", ".card", "/lastsync"),
+        (api, "pool", "td", "follower-1"),
         (api, "supers", "td", "leader"),
         (api, "records", "td", "signed"),
         (api, "settings", ".setting", "Length of a round"),
@@ -221,9 +228,13 @@ fn console_shows_a_ban_live_and_reconnects() {
     tab.open(&site.api, "");
     tab.see(".notice", "No follower has joined yet");
     let follower = Site::of_follower(folder.path(), "follower-1", &site);
-    let _follower = follower.start();
+    let _follower = start_after_a_failing_health_command(&mut tab, &follower);
+    tab.open(&site.api, "policies");
+    tab.see(".slots", "Signing");
+    tab.wait_for("!/Pool|Check/.test(document.querySelector('#app').textContent)");
     tab.open(&site.api, "nodes");
     tab.see(ROW, "follower-1");
+    tab.wait_for("!document.querySelector('.reason')");
     tab.assert_no_problems(&[]);
 
     process.kill();
@@ -258,6 +269,20 @@ fn console_shows_a_ban_live_and_reconnects() {
     tab.open(&api, "");
     tab.see("td", &site.grpc);
     tab.assert_no_problems(&[]);
+}
+
+/// Starts a follower whose health command fails at first, and passes once its page has shown why.
+fn start_after_a_failing_health_command(tab: &mut Tab, follower: &Site) -> Process {
+    let (config, healthy) = (follower.folder.join("node.toml"), follower.folder.join("healthy"));
+    let command = json!(["sh", "-c", format!("test -e {} || {{ echo '{MARKUP}' >&2; exit 1; }}", healthy.display())]);
+    let text = std::fs::read_to_string(&config).unwrap();
+    std::fs::write(&config, format!("{text}health_command = {command}\nhealth_interval_ms = 200\n")).unwrap();
+    let process = follower.start();
+    tab.open(&follower.api, "");
+    tab.see(".notice:has(q)", "answers no pings");
+    tab.see(".notice q", MARKUP);
+    std::fs::write(healthy, "").unwrap();
+    process
 }
 
 #[test]

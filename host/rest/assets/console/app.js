@@ -10,11 +10,13 @@ import { Loaded, Notice, Page } from "./parts/basics.js";
 import { Shell } from "./parts/shell.js";
 
 // `screen` and `detail` are files in `screens`. `detail` shows one item, as in `#/nodes/KEY`.
+// A section with `isListed` is in the navigation only if that function accepts the node's status.
 const RECORDS = { path: "records", title: "Records", screen: "records", detail: "record" };
 const SECTIONS = {
   super: [
     { path: "", title: "Network", screen: "network" },
     { path: "nodes", title: "Nodes", screen: "nodes", detail: "node" },
+    { path: "pool", title: "Pool", screen: "pool", isListed: (status) => status?.service_checks },
     { path: "policies", title: "Policies", screen: "policies", detail: "policies" },
     { path: "supers", title: "Supers", screen: "group" },
     RECORDS,

@@ -14,6 +14,7 @@ const CAUSES = {
   lag: "The supers were late: check their load.",
   leader_change: "The leader changed.",
   disagreement: "The supers disagree about many nodes: check their networks.",
+  checks: "Nearly all checks of a super fail at once: test the check's config, and that super's clock and firewall.",
 };
 
 export const alertNotice = ({ code, summary, hint }) =>
@@ -44,11 +45,15 @@ export const objectionNotice = (objection) => html`
   <//>`;
 
 function Suspect({ rounds }) {
-  const causes = useResource("v1/rounds?limit=1").data?.rounds[0]?.causes ?? [];
-  const hint = [...causes.map((cause) => CAUSES[cause] ?? cause), "No node gets a strike meanwhile."].join(" ");
+  const { causes = [], checks } = useResource("v1/rounds?limit=1").data?.rounds[0] ?? {};
+  const failed = checks?.mode === "enforce" && checks.failed > 0 ? [`Checks failed for ${count(checks.failed, "node")}.`] : [];
+  // Nodes that fail an enforced check count as missing too, although they answer.
+  const shown = causes.filter((cause) => cause !== "many_missing" || !causes.includes("checks"));
+  const hint = [...shown.map((cause) => CAUSES[cause] ?? cause), ...failed, "No node gets a strike meanwhile."].join(" ");
   const title = rounds === 1 ? "The last round is suspect" : `The last ${rounds} rounds are suspect`;
   return html`<${Notice} tone="warn" title=${title} hint=${hint}>
-    ${causes.includes("many_missing") && actionButton(acceptLoss)}
+    ${failed.length > 0 && html`<a href="#/nodes?sort=check">Show the reasons</a>`}
+    ${causes.some((cause) => ["many_missing", "checks"].includes(cause)) && actionButton(acceptLoss)}
   <//>`;
 }
 

@@ -6,7 +6,7 @@ import { NONE, capitalize, nodeName } from "../lib/format.js";
 const TONES = {
   good: ["good", "up", "ready", "signed", "passed", "connected", "active", "leader"],
   warn: ["warned", "waiting", "ordered", "suspect", "not checked"],
-  severe: ["suspended"],
+  severe: ["suspended", "check failed"],
   bad: ["banned", "down", "failed", "refused", "disconnected"],
   info: ["probation", "scheduled", "shadow", "staged"],
 };

@@ -57,6 +57,54 @@ export const answerObjection = (node, accept) => ({
   }),
 });
 
+export const approveEndpoint = (node) => ({
+  label: "Approve an endpoint",
+  title: `Approve an endpoint for ${nodeName(node)}`,
+  fields: html`
+    <p>Supers then check this endpoint instead of the node's own address, and the pool publishes it.</p>
+    <label>
+      Endpoint, such as mirror.example.org:443/debian
+      <input name="endpoint" defaultValue=${node.endpoint} autocapitalize="off" autocomplete="off" spellcheck=${false} required />
+    </label>
+    <label>
+      Server name for HTTP and TLS, if it is not the endpoint's host
+      <input name="name" defaultValue=${node.endpoint?.startsWith(`${node.server_name}:`) ? "" : node.server_name}
+        autocapitalize="off" autocomplete="off" spellcheck=${false} />
+    </label>`,
+  async preview(values) {
+    const [endpoint, name] = [values.endpoint.trim(), values.name.trim() || undefined];
+    const now = await get(`v1/nodes/${node.node}`);
+    const facts = { Node: nodeName(now), Key: code(now.node), From: code(now.endpoint) ?? "none", To: code(endpoint) };
+    return {
+      effect: html`<${Facts} of=${{ ...facts, "Server name": code(name) }} />
+        <p>Make sure that the node's owner runs this service. A new endpoint enters the pool when it passes a check.</p>`,
+      async apply(reason, key) {
+        const done = await send("PUT", `v1/nodes/${node.node}/endpoint`, { endpoint, server_name: name, reason }, { key });
+        return `Supers check ${nodeName(node)} at ${done.endpoint}.`;
+      },
+    };
+  },
+});
+
+export const withdrawEndpoint = (node) => ({
+  label: "Withdraw",
+  title: `Withdraw the approved endpoint of ${nodeName(node)}`,
+  isHarmful: true,
+  async preview() {
+    const { endpoint, service } = await get(`v1/nodes/${node.node}`);
+    const next = service
+      ? `They check port ${service.port} at the node's own address instead.`
+      : "The node declares no service of its own, so its checks will fail.";
+    return {
+      effect: await describeNode(node.node, `Supers no longer check ${endpoint}. ${next}`),
+      async apply(reason, key) {
+        await send("DELETE", `v1/nodes/${node.node}/endpoint`, { reason }, { key });
+        return "The approval is withdrawn.";
+      },
+    };
+  },
+});
+
 export const confirmTime = {
   label: "Confirm the time",
   title: "Confirm that the cluster's time is right",
@@ -81,10 +129,12 @@ export const acceptLoss = {
       get("v1/rounds?limit=1"),
       get("v1/nodes?role=follower&connected=false&sort=last_answer_ago_ms&limit=100"),
     ]);
+    const failed = rounds[0].checks?.mode === "enforce" ? rounds[0].checks.failed : 0;
     const names = nodes.filter((node) => node.queued).map(nodeName);
     return {
       effect: html`<p>The ban policy judges all nodes again. ${count(rounds[0].down, "missing node")} can get strikes.</p>
-        ${names.length > 0 && html`<p>Not connected: ${names.join(", ")}${next && " and others"}.</p>`}`,
+        ${names.length > 0 && html`<p>Not connected: ${names.join(", ")}${next && " and others"}.</p>`}
+        ${failed > 0 && html`<p>Checks failed for ${count(failed, "node")}. If the check itself is wrong, roll it back instead.</p>`}`,
       async apply(reason, key) {
         const { round, up } = await send("POST", "v1/rounds/accept", { reason }, { key });
         return `Round ${round} is trusted, with ${count(up, "node")} up.`;

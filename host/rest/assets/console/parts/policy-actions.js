@@ -11,8 +11,15 @@ import { Table } from "./table.js";
 const MAX_COMPONENT_BYTES = 4 << 20;
 /** Longer than the node waits for its compiler. */
 const COMPILE_TIMEOUT_MS = 660_000;
-const SIGNING_EFFECT =
-  "A signing policy judges new records only. `pingward policy stage signing FILE --dry-run` tries it on stored ones.";
+/** What the slots that decide no rounds show instead of a dry run. */
+const WITHOUT_DRY_RUN = {
+  signing: "A signing policy judges new records only. `pingward policy stage signing FILE --dry-run` tries it on stored ones.",
+  check:
+    "A check has no dry run, because replies are not stored. `pingward check URL` tries it on one service. " +
+    "While `checks.mode` is `observe`, it runs on all nodes without making any of them down.",
+};
+
+export const decidesRounds = (slot) => !Object.hasOwn(WITHOUT_DRY_RUN, slot);
 
 const download = async (policy) => (await request(`v1/history/components/${policy.component}`)).blob();
 
@@ -24,7 +31,7 @@ async function upload(path, component, config) {
 }
 
 async function dryRun(slot, component, config) {
-  if (slot === "signing") return html`<p>${withCode(SIGNING_EFFECT)}</p>`;
+  if (!decidesRounds(slot)) return html`<p>${withCode(WITHOUT_DRY_RUN[slot])}</p>`;
   const { differences } = await upload(`v1/policies/${slot}?dry_run=true`, component, config);
   return html`<${Differences} report=${differences} />`;
 }

@@ -43,8 +43,9 @@ function SignInButton() {
 
 export function Shell({ role, name, sections, current, children }) {
   const node = useStore(status);
+  const isListed = (section) => section === current || !section.isListed || section.isListed(node.data);
   const link = (section) =>
-    html`<a href="#/${section.path}" aria-current=${section === current && "page"}>${section.title}</a>`;
+    html`<a key=${section.path} href="#/${section.path}" aria-current=${section === current && "page"}>${section.title}</a>`;
   return html`
     <header>
       <button class="skip" onClick=${() => document.querySelector("main").focus()}>Skip to content</button>
@@ -52,7 +53,7 @@ export function Shell({ role, name, sections, current, children }) {
         <img src=${new URL("console/icon.svg", ROOT).href} alt="" width="28" height="28" />
         <span><strong>pingward</strong><small>${name || role}</small></span>
       </a>
-      <nav aria-label="Screens">${sections.map(link)}</nav>
+      <nav aria-label="Screens">${sections.filter(isListed).map(link)}</nav>
       <div class="actions">
         <${ConnectionState} error=${node.error} />
         <${Select} label="Theme" value=${useStore(theme)} options=${THEMES} onChange=${theme.set} />

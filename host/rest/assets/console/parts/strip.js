@@ -3,8 +3,13 @@
 import { html, useState } from "../vendor/preact.js";
 import { count, time } from "../lib/format.js";
 import { STANDINGS, empty, toneOf } from "./basics.js";
+import { CHECK_FAILED } from "./checks.js";
 
-const presenceOf = (round) => (round.queued === false ? "not pinged" : (round.presence ?? "unknown"));
+function presenceOf(round) {
+  if (round.queued === false) return "not pinged";
+  return round.presence === "down" && round.failed_check ? CHECK_FAILED : (round.presence ?? "unknown");
+}
+
 const presenceMark = (word) => html`<i class="presence" data-is=${word}></i>`;
 const standingMark = (word) => html`<i class="standing ${toneOf(word)}">${word !== "good" && word?.[0]}</i>`;
 
@@ -33,6 +38,8 @@ export function Strip({ rounds, selected, onSelect }) {
   const [pointed, setPointed] = useState(null);
   if (rounds.length === 0) return empty("No round has been settled for this node yet.");
   const current = rounds.find(({ round }) => round === (pointed ?? selected)) ?? rounds.at(-1);
+  const hasFailedCheck = rounds.some((round) => presenceOf(round) === CHECK_FAILED);
+  const presences = ["up", "down", hasFailedCheck && CHECK_FAILED, "unknown", "not pinged"].filter(Boolean);
   const cell = (round) => html`
     <button key=${round.round} class=${round.suspect ? "suspect" : ""} tabindex=${round === current ? 0 : -1}
       aria-label=${describe(round)} aria-current=${round.round === selected}
@@ -45,7 +52,7 @@ export function Strip({ rounds, selected, onSelect }) {
       onKeyDown=${moveFocus} onPointerLeave=${() => setPointed(null)}>${rounds.map(cell)}</div>
     <p>${describe(current)}</p>
     <div class="legend" aria-hidden="true">
-      ${["up", "down", "unknown", "not pinged"].map((word) => html`<span>${presenceMark(word)}${word}</span>`)}
+      ${presences.map((word) => html`<span>${presenceMark(word)}${word}</span>`)}
       ${STANDINGS.map((word) => html`<span>${standingMark(word)}${word}</span>`)}
       ${rounds.some((round) => round.suspect) && html`<span><i class="suspect"></i>suspect round</span>`}
     </div>`;

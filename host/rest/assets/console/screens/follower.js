@@ -6,6 +6,7 @@ import { capitalize, count, duration, nodeName, number, percent, policyName, sho
 import { useResource } from "../lib/resource.js";
 import { Card, Facts, Loaded, Notice, Page, Stat, badge, code, toneOf } from "../parts/basics.js";
 import { Chart } from "../parts/chart.js";
+import { CheckTable, checkNotice } from "../parts/checks.js";
 import { storageNotice } from "../parts/record-list.js";
 import { Strip } from "../parts/strip.js";
 
@@ -21,11 +22,13 @@ const STANDING_TEXTS = {
   banned: ["Your node is banned", "It earns nothing. Keep it running: it reconnects when the ban is over."],
 };
 
+const isDownByCheck = ({ checks }) => checks?.mode === "enforce" && checks.outcome === "failed";
+
 /** A follower has no history, but it stores its latest events. Rounds without an event are filled in as unknown. */
 async function readRounds(path) {
   const lines = (await (await request(path)).text()).split("\n").filter((line) => line.startsWith("data:"));
   const reported = lines.map((line) => JSON.parse(line.slice("data:".length))).filter((event) => event.round);
-  const byRound = new Map(reported.map((event) => [event.round, event]));
+  const byRound = new Map(reported.map((event) => [event.round, { ...event, failed_check: isDownByCheck(event) }]));
   const last = reported.at(-1)?.round ?? 0;
   const numbers = Array.from({ length: ROUNDS }, (_, at) => last - ROUNDS + 1 + at);
   return numbers.filter((round) => round >= reported[0]?.round).map((round) => byRound.get(round) ?? { round });
@@ -33,21 +36,30 @@ async function readRounds(path) {
 
 function Problems({ status }) {
   const { standing, refused, clock_off_ms: offMs } = status;
-  const [title, advice] = STANDING_TEXTS[standing] ?? [];
+  const isUnhealthy = status.health?.ok === false;
+  const [title, usualAdvice] = STANDING_TEXTS[standing] ?? [];
+  const advice = isUnhealthy || isDownByCheck(status) ? "Repair your service, and keep the node running." : usualAdvice;
   const back = status.earliest_return ? ` It can return at about ${time(status.earliest_return)}.` : "";
   const isConnected = status.connected_to.length > 0;
   const notices = [
+    isUnhealthy &&
+      html`<${Notice} tone="bad" title="Your node answers no pings, because its health command does not pass"
+      quote=${status.health.why} hint=${"The node answers again as soon as `follower.health_command` succeeds."} />`,
+    checkNotice(status.checks, "Your service"),
     title && html`<${Notice} tone=${toneOf(standing)} title=${title} quote=${status.reason} hint=${advice + back} />`,
     refused &&
       refused.code !== standing &&
       html`<${Notice} tone="bad" title="A super refuses your node" quote=${refused.detail} hint=${refused.hint} />`,
     !isConnected &&
       !refused &&
+      !(isUnhealthy && !status.failed) &&
       standing !== "banned" &&
       html`<${Notice} tone="bad" title="Your node is not connected to a super" quote=${status.failed}
       hint=${"Check the network, and `cluster.supers` in its config. The figures below may be old."} />`,
     isConnected &&
       status.presence === "down" &&
+      !isUnhealthy &&
+      !isDownByCheck(status) &&
       html`<${Notice} tone="warn" title="Your node missed the last round" />`,
     status.warning && html`<${Notice} tone="warn" title=${capitalize(status.warning)} />`,
     offMs &&
@@ -64,7 +76,14 @@ function Problems({ status }) {
 function policyFact([slot, rules]) {
   const next = rules?.scheduled;
   const change = next && html`<p>${badge("scheduled")} ${policyName(next)} from round ${next.round}</p>`;
-  return [`${capitalize(slot)} policy`, rules && html`${policyName(rules.active)}${change}`];
+  // Most clusters have no check.
+  const isShown = rules && (slot !== "check" || rules.active?.digest || next);
+  return [`${capitalize(slot)} policy`, isShown ? html`${policyName(rules.active)}${change}` : null];
+}
+
+function Service({ status: { service, checks } }) {
+  const facts = { Port: service?.port ?? html`none: set ${code("service.port")}`, Path: code(service?.path), Name: code(service?.name) };
+  return html`<${Card} title="Your service"><${Facts} of=${facts} /><${CheckTable} checks=${checks} /><//>`;
 }
 
 export default function Follower({ status }) {
@@ -75,6 +94,7 @@ export default function Follower({ status }) {
     "Connected to": status.connected_to.map((address) => address.split("@").at(-1)).join(", ") || "no super",
     Cluster: code(status.cluster),
     ...Object.fromEntries(Object.entries(status.rules ?? {}).map(policyFact)),
+    "Health command": status.health && badge(status.health.ok ? "passed" : "failed"),
     Version: status.version,
     "Running for": duration(status.uptime_ms),
   };
@@ -97,6 +117,7 @@ export default function Follower({ status }) {
       <${Loaded} from=${rounds}>${() => html`<${Strip} rounds=${all} />`}<//>
       <p class="muted">Rounds without a connection are unknown here. The console of a super shows how they counted.</p>
     <//>
+    ${status.checks && html`<${Service} status=${status} />`}
     <${Card} title="Points">
       <${Loaded} from=${rounds}>${() => html`<${Chart} rows=${all.filter((round) => round.time_ms)} lines=${POINTS} />`}<//>
     <//>

@@ -33,6 +33,7 @@ function Stats({ status }) {
   const round = useResource("v1/rounds?limit=1", { gapMs: 500 }).data?.rounds[0];
   const treasury = useResource("v1/accounts/treasury").data;
   const uptime = useResource("v1/forecast", { gapMs: 60_000 }).data?.uptime.find(({ period }) => period === "day");
+  const checks = status.service_checks;
   return html`<div class="stats">
     <${Stat} label="Nodes up" value=${number(round?.up)}
       note=${round && `${number(round.down)} down, ${number(round.unknown)} unknown`} />
@@ -40,6 +41,11 @@ function Stats({ status }) {
     <${Stat} label="Points issued" value=${number(treasury && 0 - treasury.balance)}
       note=${round && `${number(round.issued)} in the last round`} />
     <${Stat} label="Median uptime" value=${percent(uptime?.median_percent)} note="over the last day" />
+    ${
+      checks &&
+      html`<${Stat} label=${html`<a href="#/pool">Pool</a>`} value=${number(checks.pool)}
+      note="checks: ${checks.mode}${checks.last?.failed ? `, ${number(checks.last.failed)} failed` : ""}" />`
+    }
   </div>`;
 }
 

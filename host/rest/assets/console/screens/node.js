@@ -2,14 +2,15 @@
 
 import { html } from "../vendor/preact.js";
 import { ROOT, get } from "../lib/api.js";
-import { actor, capitalize, count, nodeName, number, percent, roundTrip, time } from "../lib/format.js";
+import { actor, capitalize, count, nodeName, number, percent, roundTrip, short, time } from "../lib/format.js";
 import { useResource } from "../lib/resource.js";
 import { setQuery } from "../lib/router.js";
 import { objectionNotice } from "../parts/attention.js";
-import { Card, Facts, Loaded, Notice, Page, Stat, badge, code, connection, toneOf } from "../parts/basics.js";
+import { Card, Facts, Loaded, Notice, Page, Stat, badge, code, connection, empty, toneOf } from "../parts/basics.js";
 import { Chart } from "../parts/chart.js";
+import { CheckTable, checkNotice } from "../parts/checks.js";
 import { actionButton } from "../parts/dialog.js";
-import { ban, liftBan } from "../parts/node-actions.js";
+import { approveEndpoint, ban, liftBan, withdrawEndpoint } from "../parts/node-actions.js";
 import { Strip } from "../parts/strip.js";
 import { History, Table } from "../parts/table.js";
 
@@ -65,6 +66,7 @@ function Notices({ node }) {
     ? "The ban is over. The node returns on probation when it connects."
     : node.earliest_return && `It can return at about ${time(node.earliest_return)}.`;
   return html`
+    ${checkNotice(node.checks, "Its service")}
     ${node.warning && html`<${Notice} tone="warn" title=${capitalize(node.warning)} />`}
     ${
       standing !== "good" &&
@@ -80,7 +82,24 @@ function Notices({ node }) {
     }`;
 }
 
-function Member({ node, round }) {
+function Service({ node }) {
+  const actions = [actionButton(approveEndpoint(node)), node.endpoint_approved && actionButton(withdrawEndpoint(node))];
+  const source = node.endpoint_approved ? "approved by an operator" : "declared by the node";
+  // Outside of the pool, an endpoint is as private as the node's address.
+  const missing = node.ip ? "none: the node declares no service" : "not shown; sign in to see it, if there is one";
+  const facts = {
+    Endpoint: node.endpoint ? html`${code(node.endpoint)} <span class="muted">${source}</span>` : missing,
+    "Server name": code(node.server_name),
+    "In the pool": node.in_pool ? html`<a href="#/pool?q=${short(node.node)}">yes</a>` : "no",
+  };
+  const unchecked = node.queued ? "This super has no result yet." : "It is not checked while it is not pinged.";
+  return html`<${Card} title="Service" actions=${actions}>
+    <${Facts} of=${facts} />
+    ${node.checks ? html`<${CheckTable} checks=${node.checks} />` : empty(unchecked)}
+  <//>`;
+}
+
+function Member({ node, round, hasChecks }) {
   const path = `v1/nodes/${node.node}`;
   const history = useResource(path, { load: readRounds, gapMs: 1_000 });
   const forecast = useResource(`${path}/forecast`, { gapMs: 30_000 });
@@ -101,6 +120,7 @@ function Member({ node, round }) {
     <${Card} title="Latest rounds" actions=${html`<span class="muted">Select a round to explain it</span>`}>
       <${Loaded} from=${history}>${() => html`<${Strip} rounds=${rounds} selected=${round} onSelect=${explain} />`}<//>
     <//>
+    ${hasChecks && html`<${Service} node=${node} />`}
     <${Explanation} node=${node} round=${round} />
     <${Card} title="Changes of standing">
       <${History} path="${path}/moves" field="moves" columns=${MOVE_COLUMNS} none="History has no change of its standing." />
@@ -118,7 +138,7 @@ function Member({ node, round }) {
     </div>`;
 }
 
-export default function Node({ item, query }) {
+export default function Node({ status, item, query }) {
   const resource = useResource(`v1/nodes/${item}`, { gapMs: 500 });
   const node = resource.data;
   if (!node) return html`<${Page} title="Node"><${Loaded} from=${resource} /><a href="#/nodes">Show all nodes</a><//>`;
@@ -139,7 +159,9 @@ export default function Node({ item, query }) {
     Class: node.class,
   };
   return html`<${Page} title=${nodeName(node)} about=${code(node.node)} actions=${actions}>
-    <${Loaded} from=${resource}>${() => isMember && html`<${Member} node=${node} round=${Number(query.round) || null} />`}<//>
+    <${Loaded} from=${resource}>
+      ${() => isMember && html`<${Member} node=${node} round=${Number(query.round) || null} hasChecks=${status.service_checks} />`}
+    <//>
     <${Card} title="Details"><${Facts} of=${facts} /><//>
   <//>`;
 }

@@ -2,22 +2,27 @@
 
 import { html, useLayoutEffect, useMemo, useRef, useState } from "../vendor/preact.js";
 import { NONE, count, nodeName, number, percent, roundTrip, short, time } from "../lib/format.js";
-import { reload } from "../lib/live.js";
+import { reload, status } from "../lib/live.js";
 import { MAX_NODES, useFreshRows, useNodeList } from "../lib/node-list.js";
 import { setQuery } from "../lib/router.js";
 import { Loaded, Notice, Page, STANDINGS, Search, Select, badge, empty, nodeLink } from "../parts/basics.js";
+import { CHECK_FAILED } from "../parts/checks.js";
 
 /** The height of a row in `components.css`, px. */
 const ROW_HEIGHT = 40;
 /** Rows above and below the view. They also let the Tab key move through the whole table. */
 const SPARE_ROWS = 6;
 const ROLES = ["follower", "super", "validator", "bootstrap"];
+const OUTCOMES = ["failed", "unknown", "passed"];
 const compareTexts = new Intl.Collator("en", { numeric: true }).compare;
+
+const hasChecks = () => Boolean(status.get().data?.service_checks);
 
 function presenceOf(node) {
   if (node.role !== "follower") return node.connected ? "up" : "down";
   if (node.retired) return "retired";
-  return node.queued ? (node.presence ?? "unknown") : "not pinged";
+  if (!node.queued) return "not pinged";
+  return node.presence === "down" && node.answered ? CHECK_FAILED : (node.presence ?? "unknown");
 }
 
 const field = (title, name, format, style) => ({
@@ -35,11 +40,19 @@ const COLUMNS = {
     value: (node) => node.standing && STANDINGS.indexOf(node.standing),
   },
   presence: { title: "Presence", value: presenceOf, cell: (node) => badge(presenceOf(node)) },
+  check: {
+    title: "Check",
+    style: "wide reason",
+    value: ({ check }) => check && OUTCOMES.indexOf(check.outcome),
+    cell: ({ check }) => html`<span title=${check?.text}>${badge(check?.outcome)} ${check?.text}</span>`,
+  },
   uptime: field("Uptime, day", "uptime_day_percent", percent, "wide number"),
   risk: field("Risk, 24 h", "down_24h_percent", percent, "wide number"),
   rtt: field("Round trip", "rtt_us", roundTrip, "wide number"),
   version: field("Version", "software", (text) => text ?? NONE, "wide number"),
 };
+
+const shownColumns = () => Object.keys(COLUMNS).filter((name) => name !== "check" || hasChecks());
 
 /** Nodes without a value come last in both directions. Equal nodes stay in their order. */
 function sortNodes(nodes, sort) {
@@ -74,10 +87,10 @@ function Heading({ name, sort }) {
 function Row({ node, index }) {
   const build = () => html`
     <div role="row" aria-rowindex=${index + 2} style=${{ top: `${index * ROW_HEIGHT}px` }}>
-      ${Object.values(COLUMNS).map(({ style, cell }) => html`<div role="cell" class=${style}>${cell(node)}</div>`)}
+      ${shownColumns().map((name) => html`<div role="cell" class=${COLUMNS[name].style}>${COLUMNS[name].cell(node)}</div>`)}
     </div>`;
   // Scrolling builds only the rows that come into view. Nodes change in place, so their values are compared.
-  return useMemo(build, [index, ...Object.values(node)]);
+  return useMemo(build, [index, hasChecks(), ...Object.values(node)]);
 }
 
 /** A row keeps its element while it is in view. After a jump, the new rows reuse the elements of the old ones. */
@@ -98,10 +111,10 @@ function NodeTable({ rows, total, sort, query }) {
   const firstKey = useFirstKey(first, shown.length);
   const row = (node, at) => html`<${Row} key=${firstKey + at} node=${node} index=${first + at} />`;
   return html`
-    <div class="node-table" ref=${scroller} role="table" aria-label="Nodes" aria-rowcount=${rows.length + 1} tabindex="0"
-      onScroll=${(event) => setTopRow(Math.floor(event.target.scrollTop / ROW_HEIGHT))}>
+    <div class="node-table ${hasChecks() ? "has-checks" : ""}" ref=${scroller} role="table" aria-label="Nodes"
+      aria-rowcount=${rows.length + 1} tabindex="0" onScroll=${(event) => setTopRow(Math.floor(event.target.scrollTop / ROW_HEIGHT))}>
       <div role="row" aria-rowindex="1">
-        ${Object.keys(COLUMNS).map((name) => html`<${Heading} name=${name} sort=${sort} />`)}
+        ${shownColumns().map((name) => html`<${Heading} name=${name} sort=${sort} />`)}
       </div>
       <div role="rowgroup" style=${{ height: `${rows.length * ROW_HEIGHT}px` }}>${shown.map(row)}</div>
     </div>`;

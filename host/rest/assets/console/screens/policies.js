@@ -4,18 +4,21 @@ import { html } from "../vendor/preact.js";
 import { capitalize, compact, count, nodeName, policyName, short } from "../lib/format.js";
 import { useResource } from "../lib/resource.js";
 import { heldNotice } from "../parts/attention.js";
-import { Card, Facts, Loaded, Page, badge, code, empty, nodeLink } from "../parts/basics.js";
+import { Card, Facts, Loaded, Notice, Page, badge, code, empty, nodeLink } from "../parts/basics.js";
 import { Chart, meanLine } from "../parts/chart.js";
 import { actionButton } from "../parts/dialog.js";
 import { Differences } from "../parts/differences.js";
-import { activate, rollBack, shadow, stage } from "../parts/policy-actions.js";
+import { activate, decidesRounds, rollBack, shadow, stage } from "../parts/policy-actions.js";
 import { Table } from "../parts/table.js";
 
 const SLOTS = {
   ban: "who is warned, suspended and banned",
   reward: "points and fees",
   signing: "which records validators sign",
+  check: "whether the service of a node works",
 };
+const NO_CHECK =
+  "No service is checked. Stage a component here, or a built-in one with `pingward policy stage check builtin:check-http`.";
 const FAULT_COLUMNS = { Round: (fault) => fault.round, Kind: (fault) => fault.kind, Message: (fault) => fault.message };
 
 const readiness = (replicas) =>
@@ -24,17 +27,18 @@ const readiness = (replicas) =>
   ${replicas.map((replica) => html`<span>${nodeName(replica)} ${badge(replica.state)} ${replica.why}</span>`)}
 </div>`;
 
-function Policy({ policy, state, note, actions, children }) {
+function Policy({ policy, state, note, actions, none = "The slot is neutral: it decides nothing.", children }) {
   const title = html`${badge(state)} ${policy ? (policy.name ?? "Unnamed") : "No policy"} ${policy?.version}`;
   const facts = policy && {
     Digest: code(short(policy.digest)),
+    Transport: policy.transport?.toUpperCase(),
     Config: html`<pre>${JSON.stringify(policy.config, null, 1).replace(/\n\s*/g, " ")}</pre>`,
     Supers: readiness(policy.replicas),
     Validators: readiness(policy.validators),
   };
   return html`<${Card} title=${title} actions=${actions}>
     ${note && html`<p>${note}</p>`}
-    ${policy ? html`<${Facts} of=${facts} />` : empty("The slot is neutral: it decides nothing.")}
+    ${policy ? html`<${Facts} of=${facts} />` : empty(none)}
     ${children}
   <//>`;
 }
@@ -57,7 +61,6 @@ function Cost({ slot, members }) {
 
 function Slot({ slot, view, status }) {
   const { active, scheduled, previous } = view;
-  const decidesRounds = slot !== "signing";
   const activateButton = (policy) => actionButton(activate(slot, policy), policy.builtin ? "" : "primary");
   const previousAction = previous && view.rolled_back ? activateButton(previous) : actionButton(rollBack(slot));
   const cause = scheduled?.returned ? ", because the active policy failed too often" : "";
@@ -65,10 +68,18 @@ function Slot({ slot, view, status }) {
     policy,
   ) => html`<${Policy} key=${policy.digest} policy=${policy} state=${policy.builtin ? "built in" : "staged"}
     note=${policy.builtin && "The cluster returns to this policy as a last resort."}
-    actions=${[decidesRounds && actionButton(shadow(slot, policy)), activateButton(policy)]} />`;
+    actions=${[decidesRounds(slot) && actionButton(shadow(slot, policy)), activateButton(policy)]} />`;
   return html`
     ${view.held && heldNotice(slot)}
-    <${Policy} policy=${active} state="active" />
+    ${
+      slot === "check" &&
+      active &&
+      !status.service_checks &&
+      html`<${Notice} tone="info" title="Checks are off, so this policy does not run">
+      <a href="#/settings?q=checks.mode">Turn checks on</a>
+    <//>`
+    }
+    <${Policy} policy=${active} state="active" none=${slot === "check" ? NO_CHECK : undefined} />
     ${
       scheduled &&
       html`<${Policy} policy=${scheduled.policy} state="scheduled"
@@ -83,7 +94,7 @@ function Slot({ slot, view, status }) {
     ${view.staged.toSorted((a, b) => a.builtin - b.builtin).map(candidate)}
     ${previous && html`<${Policy} policy=${previous} state="previous" actions=${previousAction} />`}
     <div class="columns">
-      ${decidesRounds && html`<${Cost} slot=${slot} members=${status.queue} />`}
+      ${decidesRounds(slot) && html`<${Cost} slot=${slot} members=${status.queue} />`}
       <${Card} title="Faults">
         <${Table} rows=${view.faults} columns=${FAULT_COLUMNS} none="No fault in the last 10 rounds." />
         <p class="muted">${count(view.faults_total, "fault")} since the cluster was created.</p>
@@ -111,11 +122,15 @@ export default function Policies({ status, item }) {
   const slot = Object.hasOwn(SLOTS, item) ? item : "ban";
   const policies = useResource("v1/policies", { gapMs: 500 });
   const actions = policies.data && actionButton(stage(slot, policies.data.slots[slot].active), "primary");
+  const isListed = (name, view) =>
+    name !== "check" || name === slot || status.service_checks || view.active || view.scheduled || view.staged.length > 0;
   return html`<${Page} title="Policies" about="The ${slot} policy decides ${SLOTS[slot]}." actions=${actions}>
     <${Loaded} from=${policies}>
       ${({ slots }) => html`
         <nav class="slots" aria-label="Slots">
-          ${Object.keys(SLOTS).map((name) => html`<${SlotLink} slot=${name} view=${slots[name]} isCurrent=${name === slot} />`)}
+          ${Object.keys(SLOTS)
+            .filter((name) => isListed(name, slots[name]))
+            .map((name) => html`<${SlotLink} slot=${name} view=${slots[name]} isCurrent=${name === slot} />`)}
         </nav>
         <${Slot} slot=${slot} view=${slots[slot]} status=${status} />`}
     <//>

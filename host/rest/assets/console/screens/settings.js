@@ -11,7 +11,11 @@ import { actionButton } from "../parts/dialog.js";
 const VERSIONS = { name: "cluster.accept_versions", meaning: "protocol versions with which followers may join" };
 const show = (value) => (typeof value === "number" ? number(value) : String(value));
 
-function inputFor({ min, max, default: initial }, value) {
+function inputFor({ min, max, default: initial, words = [] }, value) {
+  if (words.length > 0) {
+    const option = (word) => html`<option defaultSelected=${word === value}>${word}</option>`;
+    return html`<label>New value<select name="text">${words.map(option)}</select></label>`;
+  }
   if (typeof value === "string")
     return html`<label>New value<input name="text" defaultValue=${value} required /></label>`;
   if (typeof value === "boolean") {
@@ -34,7 +38,7 @@ const change = (setting, current) => ({
     const { warnings } = await send("POST", "v1/settings/preview", { settings });
     return {
       effect: html`<${Facts} of=${{ From: show(data.settings[setting.name]), To: show(value) }} />
-        ${warnings.map(({ text }) => html`<${Notice} tone="warn" title=${capitalize(text)} />`)}
+        ${warnings.map(({ text }) => html`<${Notice} tone="warn" title=${withCode(capitalize(text))} />`)}
         ${warnings.length === 0 && html`<p>It applies to the whole cluster. The super has no warning about any node.</p>`}`,
       async apply(reason, key) {
         const done = await send("PUT", "v1/settings", { settings, reason }, { key, tag });
@@ -48,7 +52,8 @@ function Setting({ setting, view }) {
   const value = view.settings[setting.name];
   const next = (setting === VERSIONS && view.next_versions) || view.next;
   const nextValue = next?.accept_versions ?? next?.settings[setting.name] ?? value;
-  const initial = typeof value === "boolean" ? Boolean(setting.default) : (setting.default ?? value);
+  const initial =
+    typeof value === "boolean" ? Boolean(setting.default) : (setting.words?.[setting.default] ?? setting.default ?? value);
   return html`<div class="setting">
     <div><span class="mono">${setting.name}</span><p class="muted">${withCode(capitalize(setting.meaning))}</p></div>
     <div class="number">

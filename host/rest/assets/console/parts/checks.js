@@ -1,0 +1,44 @@
+// The checks of a node's service, for the screens of supers and followers.
+
+import { html } from "../vendor/preact.js";
+import { NONE, roundTrip } from "../lib/format.js";
+import { Notice, badge } from "./basics.js";
+import { Table } from "./table.js";
+
+/** Replaces the presence `down` if an enforced check is the cause. */
+export const CHECK_FAILED = "check failed";
+
+export const MODE_EFFECTS = {
+  observe: "Checks are observed: a failed check keeps a node out of the pool, but does not make it down.",
+  enforce: "Checks are enforced: a node is up only if it answers and passes a check.",
+};
+
+const EXCUSED = "This failure gives no strike, because no passed checks around it show that only this service is broken.";
+
+const COLUMNS = {
+  Super: (check) => check.observer,
+  Outcome: (check) => badge(check.outcome),
+  Reason: (check) => check.text ?? NONE,
+  Duration: (check) => html`<span class="nowrap">${roundTrip(check.duration_us)}</span>`,
+};
+
+/** Each super's check in one round. */
+export const CheckTable = ({ checks }) => html`
+  <${Table} rows=${checks.supers} columns=${COLUMNS} none="No super checked it in round ${checks.round}." />
+  <p class="muted">As of round ${checks.round}. ${checks.excused ? EXCUSED : MODE_EFFECTS[checks.mode]}</p>`;
+
+/** A notice if the checks failed, or if they all ran and none counts. `subject` begins the title. */
+export function checkNotice(checks, subject) {
+  const deciding = checks?.supers.find(({ outcome }) => outcome === checks.outcome);
+  if (!deciding || checks.outcome === "passed") return null;
+  if (checks.outcome === "unknown") {
+    return html`<${Notice} tone="info" title="${subject} could not be checked" quote=${deciding.text}
+      hint="This check counts neither for nor against the node." />`;
+  }
+  const isEnforced = checks.mode === "enforce";
+  const hint = isEnforced
+    ? "While its checks fail, a node is not paid, stays out of the pool, and can get strikes."
+    : "While its checks fail, a node stays out of the pool. It is still up, because checks are not enforced.";
+  return html`<${Notice} tone=${isEnforced ? "bad" : "warn"} title="${subject} failed its check" quote=${deciding.text}
+    hint=${hint} />`;
+}

@@ -1,0 +1,98 @@
+// The checked endpoints that may get traffic.
+
+import { html } from "../vendor/preact.js";
+import { ROOT } from "../lib/api.js";
+import { NONE, count, number } from "../lib/format.js";
+import { useResource } from "../lib/resource.js";
+import { setQuery } from "../lib/router.js";
+import { Card, Facts, Loaded, Notice, Page, Search, Select, Stat, code, nodeLink } from "../parts/basics.js";
+import { MODE_EFFECTS } from "../parts/checks.js";
+import { Table } from "../parts/table.js";
+
+/** More rows would slow the page down. The search finds the others. */
+const MAX_ROWS = 100;
+/** The pool comes in one answer, so the pause between two reads grows with it: 30 s at 10,000 endpoints. */
+const GAP_MS_PER_ENTRY = 3;
+const MIN_GAP_MS = 1_000;
+const FORMATS = { json: "JSON", http_sd: "Prometheus (http_sd)", lines: "One address per line" };
+const COLUMNS = {
+  Node: nodeLink,
+  Endpoint: (entry) => code(entry.address + (entry.path ?? "")),
+  "Server name": (entry) => entry.server_name ?? NONE,
+  Class: (entry) => entry.class,
+};
+const compareTexts = new Intl.Collator("en", { numeric: true }).compare;
+
+function StateNotice({ pool, status }) {
+  if (pool.state === "off") {
+    return html`<${Notice} tone="info" title="Checks are off, so the pool is empty">
+      <a href="#/policies/check">Choose a check</a><a href="#/settings?q=checks.mode">Turn checks on</a>
+    <//>`;
+  }
+  if (pool.state === "stale") {
+    return html`<${Notice} tone="warn" title="This list may be out of date"
+      hint="This super has no leader, or settles no rounds. The list is that of round ${pool.round}." />`;
+  }
+  return (
+    status.suspect_rounds > 0 &&
+    html`<${Notice} tone="warn" title="Suspect rounds do not change the pool"
+      hint="It has the results of round ${number(pool.trusted_round)}, even for nodes that have failed since." />`
+  );
+}
+
+function Stats({ size, last }) {
+  const failed = last?.failed > 0 ? html`<a href="#/nodes?sort=check">Show the reasons</a>` : "in the last round";
+  return html`<div class="stats">
+    <${Stat} label="In the pool" value=${number(size)} note=${size === 1 ? "endpoint" : "endpoints"} />
+    <${Stat} label="Checks passed" value=${number(last?.passed)} note="in the last round" />
+    <${Stat} label="Checks failed" value=${number(last?.failed)} note=${failed} />
+    <${Stat} label="Unknown" value=${number(last?.unknown)} note="no check that counts" />
+  </div>`;
+}
+
+function Endpoints({ entries, search, wantedClass }) {
+  const text = search.trim().toLowerCase();
+  const isFound = (entry) =>
+    entry.node.startsWith(text) ||
+    [entry.name, entry.address, entry.server_name].some((field) => field?.toLowerCase().includes(text));
+  const rows = entries
+    .filter((entry) => (!wantedClass || String(entry.class) === wantedClass) && isFound(entry))
+    .sort((a, b) => compareTexts(a.name ?? a.node, b.name ?? b.node));
+  const none = entries.length > 0 ? "No endpoint matches." : "The pool is empty.";
+  return html`<${Card} title="Endpoints">
+    <${Table} rows=${rows.slice(0, MAX_ROWS)} columns=${COLUMNS} rowKey=${(entry) => entry.node} none=${none} />
+    ${rows.length > MAX_ROWS && html`<p class="muted">And ${count(rows.length - MAX_ROWS, "other")}: search to find one.</p>`}
+  <//>`;
+}
+
+function Uses({ wantedClass }) {
+  const [parameter, option] = wantedClass ? [`&class=${wantedClass}`, ` --class ${wantedClass}`] : ["", ""];
+  const link = ([format, title]) => html`<a href=${new URL(`v1/pool?format=${format}${parameter}`, ROOT).href}>${title}</a>`;
+  const facts = {
+    "Read it": html`<div class="inline-list">${Object.entries(FORMATS).map(link)}</div>`,
+    "Feed nginx": code(`pingward pool watch${option} --out pool.conf --format nginx -- nginx -s reload`),
+  };
+  return html`<${Card} title="Use the pool"><${Facts} of=${facts} /><//>`;
+}
+
+export default function Pool({ status, query }) {
+  const pool = useResource("v1/pool", { gapMs: ({ entries }) => Math.max(MIN_GAP_MS, entries.length * GAP_MS_PER_ENTRY) });
+  const checks = status.service_checks;
+  // The class becomes part of a command that people copy, so the address cannot put other text there.
+  const [search, wantedClass] = [query.q ?? "", /^\d{1,10}$/.test(query.class) ? query.class : ""];
+  const classes = new Set([...(pool.data?.entries ?? []).map((entry) => String(entry.class)), wantedClass]);
+  const options = [...classes.add("")].sort(compareTexts).map((name) => [name, name ? `Class ${name}` : "Any class"]);
+  const actions = html`
+    <${Search} label="Name, key or address" value=${search} onInput=${(event) => setQuery({ q: event.target.value })} />
+    <${Select} label="Filter by class" value=${wantedClass} options=${options} onChange=${(name) => setQuery({ class: name })} />`;
+  const about = `The endpoints that may get traffic. ${MODE_EFFECTS[checks?.mode] ?? ""}`;
+  return html`<${Page} title="Pool" about=${about} actions=${actions}>
+    <${Loaded} from=${pool}>
+      ${(data) => html`
+        <${StateNotice} pool=${data} status=${status} />
+        ${checks && html`<${Stats} size=${data.entries.length} last=${checks.last} />`}
+        <${Endpoints} entries=${data.entries} search=${search} wantedClass=${wantedClass} />
+        <${Uses} wantedClass=${wantedClass} />`}
+    <//>
+  <//>`;
+}
