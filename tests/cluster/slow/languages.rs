@@ -1,5 +1,4 @@
-//! Builds new projects in C and JavaScript with the real tools: their test cases, reproducible builds, and compiler
-//! errors.
+//! Builds new projects with the real tools: their test cases, reproducible builds, and compiler errors.
 
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -8,8 +7,8 @@ use std::process::Command;
 
 use crate::support::{run, run_err, run_ok};
 
-const PROJECTS: [(&str, &str); 3] =
-    [("ban", "my-ban-rule"), ("reward", "my-reward-rule"), ("signing", "my-signing-rule")];
+const PROJECTS: [(&str, &str); 4] =
+    [("ban", "my-ban-rule"), ("reward", "my-reward-rule"), ("signing", "my-signing-rule"), ("check", "my-check")];
 
 /// The tools of the cookbook's policy in JavaScript, if `.ci/install` has installed them.
 fn javascript_tools() -> Option<PathBuf> {
@@ -45,6 +44,30 @@ fn project_passes_its_cases(folder: &Path, language: &str, prepare: &dyn Fn(&Pat
     built.to_vec()
 }
 
+/// Replaces the source of the check with one that uses the whole SDK, and runs its cases.
+fn sdk_carries_every_field_of_a_check(folder: &Path, file: &str, source: &str) {
+    fs::write(folder.join("my-check").join(file), source).unwrap();
+    fs::write(folder.join("my-check/cases.toml"), include_str!("languages/echo.toml")).unwrap();
+    run_ok(folder, &["policy", "build", "my-check"]);
+    run_ok(folder, &["policy", "test", "my-check/my-check.wasm"]);
+}
+
+#[test]
+fn check_in_rust_passes_its_cases() {
+    let folder = tempfile::tempdir().unwrap();
+    run_ok(folder.path(), &["policy", "new", "my-check", "--slot", "check"]);
+    // This folder outlives the test, so the SDK's macros are compiled only once.
+    let done = run(folder.path(), &["policy", "build", "my-check", "--target-dir", env!("CARGO_TARGET_TMPDIR")]);
+    let stderr = String::from_utf8_lossy(&done.stderr);
+    if stderr.contains("lacks the target") {
+        test_support::skip("checks in Rust were not built: run rustup target add wasm32-unknown-unknown");
+        return;
+    }
+    assert!(done.status.success(), "{stderr}");
+    let output = run_ok(folder.path(), &["policy", "test", "my-check/my-check.wasm"]);
+    assert!(output.contains("all as expected"), "{output}");
+}
+
 #[test]
 fn project_in_c_passes_its_cases_and_builds_reproducibly() {
     if !is_installed("clang") || !is_installed("wasm-ld") {
@@ -56,6 +79,7 @@ fn project_in_c_passes_its_cases_and_builds_reproducibly() {
     fs::create_dir_all(&deeper).unwrap();
     let first = project_passes_its_cases(folder.path(), "c", &|_| {});
     assert_eq!(first, project_passes_its_cases(&deeper, "c", &|_| {}));
+    sdk_carries_every_field_of_a_check(folder.path(), "rule.c", include_str!("languages/echo.c"));
 
     let rule = folder.path().join("my-ban-rule/rule.c");
     let text = fs::read_to_string(&rule).unwrap();
@@ -78,6 +102,7 @@ fn project_in_javascript_passes_its_cases_and_errors_have_a_position() {
     let prepare = |project: &Path| symlink(&tools, project.join("node_modules")).unwrap();
     let built = project_passes_its_cases(folder.path(), "js", &prepare);
     assert!(built.iter().all(|component| component.len() < 2 << 20));
+    sdk_carries_every_field_of_a_check(folder.path(), "rule.js", include_str!("languages/echo.js"));
 
     let rule = folder.path().join("my-ban-rule/rule.js");
     let text = fs::read_to_string(&rule).unwrap();
