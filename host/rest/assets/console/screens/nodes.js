@@ -33,7 +33,7 @@ const field = (title, name, format, style) => ({
 });
 const COLUMNS = {
   name: { title: "Node", value: nodeName, cell: nodeLink },
-  key: field("Key", "node", short, "wide mono"),
+  key: field("Key", "node", short, "wide mono optional"),
   role: field("Role", "role", String, "wide"),
   standing: {
     ...field("Standing", "standing", badge),
@@ -47,7 +47,7 @@ const COLUMNS = {
     cell: ({ check }) => html`<span title=${check?.text}>${badge(check?.outcome)} ${check?.text}</span>`,
   },
   uptime: field("Uptime, day", "uptime_day_percent", percent, "wide number"),
-  risk: field("Risk, 24 h", "down_24h_percent", percent, "wide number"),
+  risk: field("Risk, 24 h", "down_24h_percent", percent, "wide number optional"),
   rtt: field("Round trip", "rtt_us", roundTrip, "wide number"),
   version: field("Version", "software", (text) => text ?? NONE, "wide number"),
 };
