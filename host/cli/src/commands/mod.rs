@@ -2,8 +2,10 @@
 //! that start with `commands::` lead to the crate `pingward-commands`, which has the others.
 
 mod author;
+mod check;
 mod demo;
 mod operator;
+mod pool;
 mod read;
 
 use std::process::ExitCode;
@@ -73,6 +75,8 @@ enum Command {
     Queue(read::queue::Queue),
     Nodes(commands::read::nodes::Nodes),
     Explain(read::explain::Explain),
+    Pool(pool::Pool),
+    Check(check::Options),
     Rewards(read::rewards::Rewards),
     Bans(operator::bans::Bans),
     Rounds(read::rounds::Rounds),
@@ -131,6 +135,8 @@ impl Command {
             Self::Queue(read) => block_on(read.run()).map(done),
             Self::Nodes(read) => read.run().map(done),
             Self::Explain(explain) => block_on(explain.run()).map(done),
+            Self::Pool(pool) => block_on(pool.run()).map(done),
+            Self::Check(check) => check.run(),
             Self::Rewards(read) => block_on(read.run()).map(done),
             Self::Bans(read) => block_on(read.run()).map(done),
             Self::Rounds(read) => block_on(read.run()).map(done),
@@ -257,6 +263,9 @@ mod tests {
         assert_usage_error("pingward validators add 10.0.0.2:7201", "@host:port");
         assert_usage_error("pingward cluster add 10.0.0.2:7001", "@host:port");
         assert_usage_error("pingward nodes --read now", "linearizable");
+        assert_usage_error("pingward pool watch --out f --format hosts --name a.org", "--port");
+        assert_usage_error("pingward pool watch --out f --format nginx --path /a;b", "like /debian");
+        assert_usage_error("pingward pool watch --out f --format haproxy --backend a#b", "letters");
     }
 
     #[test]
@@ -277,6 +286,10 @@ mod tests {
             "nodes --open --standing warned",
             "nodes --open=false --after 00",
             "nodes set follower-1 --class 3",
+            "pool --class 2 --read local",
+            "pool watch --out pool.conf --format nginx --min 2 --api a:1 --api b:1 -- nginx -s reload",
+            "pool watch --out hosts --format hosts --name pool.example.org --port 123 --once",
+            "policy stage check builtin:check-http --config {}",
             "rewards",
             "bans",
             "bans add follower-1 --rounds 5 --reason test",

@@ -1,0 +1,88 @@
+//! `pingward pool`: shows the checked endpoints, or keeps them in a file for a load balancer or DNS server.
+
+mod file;
+mod format;
+mod publisher;
+mod source;
+mod watch;
+
+use api::view::{PoolState, PoolView};
+use clap::{Args, Subcommand};
+use commands::failure::Failure;
+use commands::options::source::ReadOptions;
+use commands::text::{Columns, field, pluralize, short};
+
+const OFF: &str = "checks are off";
+const OFF_HINT: &str = "turn them on with `pingward cluster set checks.mode observe`";
+const STALE: &str = "the super has no leader, or settles no rounds";
+const STALE_HINT: &str = "`pingward status` shows why";
+
+/// Show the members whose service passes its checks and may get traffic; keep them in a file for a load balancer
+#[derive(Debug, Args)]
+#[command(
+    args_conflicts_with_subcommands = true,
+    after_help = "Examples:
+  pingward pool
+  pingward pool --class 2 --output json
+  pingward pool watch --out /etc/nginx/pool.conf --format nginx -- nginx -s reload"
+)]
+pub struct Pool {
+    /// Show only members of this class
+    #[arg(long, value_name = "N")]
+    class: Option<u32>,
+    #[command(flatten)]
+    source: ReadOptions,
+    #[command(subcommand)]
+    command: Option<Command>,
+}
+
+#[derive(Debug, Subcommand)]
+enum Command {
+    Watch(Box<watch::Watch>),
+}
+
+impl Pool {
+    pub async fn run(self) -> Result<(), Failure> {
+        if let Some(Command::Watch(watch)) = self.command {
+            return watch.run().await;
+        }
+        let answer = self.source.api()?.get(&route(self.class)).await?;
+        self.source.output().show(&answer, |pool| pool_text(pool, self.class))
+    }
+}
+
+fn route(class: Option<u32>) -> String {
+    class.map_or_else(|| "/v1/pool".into(), |class| format!("/v1/pool?class={class}"))
+}
+
+fn pool_text(pool: &PoolView, class: Option<u32>) -> String {
+    let remark = match (pool.state, pool.trusted_round) {
+        (PoolState::Off, _) => return format!("the pool is empty, because {OFF}; {OFF_HINT}\n"),
+        (PoolState::Stale, _) => format!("this list may be old: {STALE}; {STALE_HINT}\n"),
+        (PoolState::Current, Some(trusted)) if trusted < pool.round => {
+            format!("the results are those of round {trusted}, because later rounds were suspect\n")
+        }
+        (PoolState::Current, _) => String::new(),
+    };
+    let scope = class.map(|class| format!(" of class {class}")).unwrap_or_default();
+    if pool.entries.is_empty() {
+        let hint = "`pingward explain NODE` shows a member's checks";
+        return format!("no member{scope} is in the pool after round {}; {hint}\n{remark}", pool.round);
+    }
+    let mut columns = Columns::new(&["name", "key", "class", "address", "path", "server name"]);
+    for entry in &pool.entries {
+        columns.row([
+            field(&entry.name),
+            short(&entry.node),
+            field(&entry.class),
+            field(&entry.address),
+            field(&entry.path),
+            field(&entry.server_name),
+        ]);
+    }
+    let members = pluralize(&pool.entries.len(), "member", "members");
+    format!("{}{members}{scope} after round {}\n{remark}", columns.text(""), pool.round)
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,124 @@
+//! Reads the pool from the supers whenever it may have changed.
+//!
+//! An event only causes a read, and reads are linearizable. So a missed event or a super that is behind cannot bring
+//! back an old list.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+use api::view::{PoolState, PoolView};
+use commands::client::{ApiClient, decode};
+use commands::failure::Failure;
+use commands::read::events::EventReader;
+use net::retry::RetryDelay;
+use tokio::sync::watch::Sender;
+use tokio::time::{sleep, timeout};
+
+use super::{STALE, STALE_HINT};
+
+const EVENTS: &str = "/v1/events?kinds=round,ban,change,owner,settings";
+/// Longest time between two reads. It limits the delay if a stream is silently lost, or a proxy buffers it.
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
+/// Shortest time between two reads. A settlement can cause many events.
+const READ_PAUSE: Duration = Duration::from_millis(20);
+/// Time after which a super that does not answer is given up for the next one.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
+/// Range of the waits after all supers have failed, or a stream has ended.
+const RETRY: RetryDelay = RetryDelay::new(Duration::from_millis(100), Duration::from_secs(2));
+
+/// The pool, or why no super has a current one.
+pub type Reading = Result<Arc<PoolView>, Failure>;
+
+pub struct Source {
+    /// The first one is in use.
+    apis: Vec<ApiClient>,
+    route: String,
+    /// The last answer of the super in use, with its `ETag`.
+    known: Option<(Arc<PoolView>, String)>,
+}
+
+impl Source {
+    pub const fn new(apis: Vec<ApiClient>, route: String) -> Self {
+        Self { apis, route, known: None }
+    }
+
+    /// Asks the supers in turn, beginning with the one that answered last.
+    pub async fn read(&mut self) -> Reading {
+        let mut reading = Err(Failure::usage("no super is named", "add --api URL"));
+        for api in self.apis.clone() {
+            let silent = || Failure::new(format!("{} does not answer", api.address()), "check that super's log");
+            reading = timeout(ANSWER_TIMEOUT, self.read_from(&api)).await.unwrap_or_else(|_| Err(silent()));
+            if reading.is_ok() {
+                break;
+            }
+            self.known = None;
+            self.apis.rotate_left(1);
+        }
+        reading
+    }
+
+    async fn read_from(&mut self, api: &ApiClient) -> Reading {
+        let etag = self.known.as_ref().map(|(_, etag)| etag.as_str());
+        let Some((answer, etag)) = api.get_if_changed(&self.route, etag).await? else {
+            let unasked = || Failure::new("the answer is 304 without a condition", "check the proxy").at(api.address());
+            return self.known.as_ref().map(|(pool, _)| pool.clone()).ok_or_else(unasked);
+        };
+        let pool = Arc::new(decode::<PoolView>(&answer)?);
+        if pool.state == PoolState::Stale {
+            return Err(Failure::new(STALE, STALE_HINT).at(api.address()));
+        }
+        self.known = etag.map(|etag| (pool.clone(), etag));
+        Ok(pool)
+    }
+
+    /// Sends every reading, also an unchanged one.
+    pub async fn follow(mut self, readings: Sender<Option<Reading>>) -> Infallible {
+        let mut retry = RETRY;
+        let mut stream: Option<(String, EventReader)> = None;
+        loop {
+            let reading = self.read().await;
+            let api = self.apis.first().filter(|_| reading.is_ok());
+            readings.send_replace(Some(reading));
+            stream = match (api, stream) {
+                (Some(api), Some((address, mut events))) if address == api.address() => {
+                    let is_open = wait_for_events(&mut events).await;
+                    if is_open {
+                        retry.reset();
+                    } else {
+                        sleep(retry.after_failure()).await;
+                    }
+                    is_open.then_some((address, events))
+                }
+                (api, _) => {
+                    // The next read follows at once, and sees the changes that happened before the subscription.
+                    let stream = subscribe(api).await;
+                    if stream.is_none() {
+                        sleep(retry.after_failure()).await;
+                    }
+                    stream
+                }
+            };
+        }
+    }
+}
+
+async fn subscribe(api: Option<&ApiClient>) -> Option<(String, EventReader)> {
+    let api = api?;
+    let body = timeout(POLL_INTERVAL, api.stream(EVENTS)).await.ok()?.ok()?;
+    Some((api.address(), EventReader::new(body)))
+}
+
+/// Waits for an event or the next poll, and skips the events that follow closely. Returns whether the stream is open.
+async fn wait_for_events(events: &mut EventReader) -> bool {
+    let Ok(mut event) = timeout(POLL_INTERVAL, events.next()).await else { return true };
+    let mut pause = std::pin::pin!(sleep(READ_PAUSE));
+    while matches!(event, Ok(Some(_))) {
+        tokio::select! {
+            biased;
+            () = &mut pause => return true,
+            next = events.next() => event = next,
+        }
+    }
+    false
+}

@@ -1,0 +1,206 @@
+//! `pingward pool watch`: keeps the pool in a file, and runs a command after each change.
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use clap::Args;
+use commands::client::{ApiClient, DEFAULT_URL};
+use commands::failure::Failure;
+use commands::options::duration::duration_ms;
+use commands::options::logs::Logs;
+use commands::options::output::{Format, OutputOptions};
+use commands::options::source::ReadLevel;
+use commands::text::{pluralize, print};
+use config::CommandLine;
+use net::retry::RetryDelay;
+use serde_json::json;
+use tokio::signal::unix::{SignalKind, signal};
+use tokio::sync::watch::{Receiver, channel};
+use tokio::time::{Instant, sleep_until};
+
+use super::format::Layout;
+use super::publisher::{Obstacle, Publisher, Update};
+use super::source::{Reading, Source};
+
+/// Range of the waits before a failed command runs again.
+const RETRY: RetryDelay = RetryDelay::new(Duration::from_secs(1), Duration::from_secs(30));
+
+/// Keep the pool in a file for a load balancer or DNS server, and run a command after each change
+///
+/// The file is replaced atomically, and only if its content changes. The old file stays while too few members are left,
+/// checks are off, or no super has a current list. A failed command is retried, also after a restart of this one.
+///
+/// A balancer sends the same path and name to all its servers. So the file has only the members that were checked with
+/// those of --path and --name. This command needs no token.
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  pingward pool watch --out /etc/nginx/pool.conf --format nginx --min 2 -- nginx -s reload
+  pingward pool watch --out /etc/haproxy/conf.d/pool.cfg --format haproxy --path /debian -- systemctl reload haproxy
+  pingward pool watch --out /etc/dnsmasq.hosts/pool --format hosts --name time.example.org --port 123")]
+pub struct Watch {
+    /// The file to replace; for a symbolic link, its target is replaced
+    #[arg(long, value_name = "FILE")]
+    out: PathBuf,
+    #[command(flatten)]
+    layout: Layout,
+    /// Keep the old file while the new one would have fewer members
+    #[arg(long, value_name = "N", default_value_t = 1)]
+    min: usize,
+    /// List only members of this class
+    #[arg(long, value_name = "N")]
+    class: Option<u32>,
+    /// Update the file once; the exit code is 1 if the old file stays or the command fails
+    #[arg(long)]
+    once: bool,
+    /// Kill the command after this time
+    #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = duration_ms)]
+    timeout: u64,
+    /// URL of a super's REST API; with several, the next one is used when one fails
+    #[arg(long, value_name = "URL", default_value = DEFAULT_URL, env = "PINGWARD_API")]
+    api: Vec<String>,
+    #[command(flatten)]
+    output: OutputOptions,
+    #[command(flatten)]
+    logs: Logs,
+    /// The program that reloads the file, and its arguments; no shell is involved
+    #[arg(last = true, value_name = "COMMAND")]
+    command: Vec<String>,
+}
+
+impl Watch {
+    pub async fn run(self) -> Result<(), Failure> {
+        let client = |url: &String| Ok(ApiClient::url(url)?.with_read_level(Some(ReadLevel::Linearizable.name())));
+        let apis = self.api.iter().map(client).collect::<Result<_, Failure>>()?;
+        let source = Source::new(apis, super::route(self.class));
+        let publisher = Publisher {
+            out: self.out,
+            layout: self.layout,
+            min: self.min,
+            command: CommandLine::new(&self.command, Path::new("")),
+            time_limit: Duration::from_millis(self.timeout),
+            omitted: BTreeMap::new(),
+        };
+        // A wrong path is an error now, and not only when the pool has members.
+        publisher.file()?;
+        let _flush_guard = self.logs.start("info")?;
+        let listen = |kind| signal(kind).map_err(|error| Failure::plain(format!("cannot handle signals: {error}")));
+        let (mut terminate, mut interrupt) = (listen(SignalKind::terminate())?, listen(SignalKind::interrupt())?);
+        let watcher = Watcher::new(publisher, self.output.output);
+        tokio::select! {
+            result = Box::pin(watcher.run(source, self.once)) => return result,
+            _ = terminate.recv() => {}
+            _ = interrupt.recv() => {}
+        }
+        if self.once { Err(Failure::new("interrupted", "run this command again")) } else { Ok(()) }
+    }
+}
+
+struct Watcher {
+    publisher: Publisher,
+    format: Format,
+    /// The obstacle that was logged last, until it ends.
+    obstacle: Option<Obstacle>,
+    /// When the failed command runs again.
+    retry_at: Option<Instant>,
+    retry: RetryDelay,
+}
+
+impl Watcher {
+    const fn new(publisher: Publisher, format: Format) -> Self {
+        Self { publisher, format, obstacle: None, retry_at: None, retry: RETRY }
+    }
+
+    async fn run(mut self, mut source: Source, once: bool) -> Result<(), Failure> {
+        if once {
+            let update = self.publisher.update(source.read().await);
+            if let Ok(update) = update {
+                self.print(update);
+            }
+            // An earlier run may have left a reload, which is due even if the file stays.
+            self.publisher.reload().await?;
+            let stays = |failure: Failure| Failure {
+                message: format!("the file is unchanged: {}", failure.message),
+                ..failure
+            };
+            return update.map(drop).map_err(|(_, failure)| stays(failure));
+        }
+        // The two run side by side, so that a super that hangs delays no retry of the command.
+        let (sender, receiver) = channel(None);
+        tokio::select! {
+            never = source.follow(sender) => match never {},
+            never = self.publish(receiver) => match never {},
+        }
+    }
+
+    async fn publish(&mut self, mut readings: Receiver<Option<Reading>>) -> Infallible {
+        let mut is_first = true;
+        loop {
+            let is_due = tokio::select! {
+                biased;
+                _ = readings.changed() => {
+                    let reading = readings.borrow_and_update().clone();
+                    let update = reading.and_then(|reading| self.update(reading));
+                    let news = update.filter(|update| std::mem::take(&mut is_first) || update.is_changed);
+                    news.inspect(|update| self.print(*update)).is_some() || self.retry_at.is_none()
+                }
+                () = sleep_until(self.retry_at.unwrap_or_else(Instant::now)), if self.retry_at.is_some() => true,
+            };
+            if is_due {
+                self.reload().await;
+            }
+        }
+    }
+
+    fn update(&mut self, reading: Reading) -> Option<Update> {
+        let update = self.publisher.update(reading);
+        let before = std::mem::replace(&mut self.obstacle, update.as_ref().err().map(|(obstacle, _)| *obstacle));
+        match &update {
+            _ if before == self.obstacle => {}
+            Ok(update) => tracing::info!(members = update.members, "the file follows the pool again"),
+            Err((_, failure)) => {
+                let (hint, at) = (failure.hint.as_deref(), failure.location.as_deref());
+                tracing::warn!(reason = failure.message, at, hint, "keeping the old file");
+            }
+        }
+        update.ok()
+    }
+
+    async fn reload(&mut self) {
+        let has_failed_before = self.retry_at.take().is_some();
+        match self.publisher.reload().await {
+            Ok(has_run) => {
+                self.retry.reset();
+                if has_run && has_failed_before {
+                    tracing::info!("the command succeeded");
+                }
+            }
+            Err(failure) => {
+                self.retry_at = Some(Instant::now() + self.retry.after_failure());
+                if !has_failed_before {
+                    let hint = failure.hint.as_deref();
+                    tracing::warn!(error = failure.message, hint, "the command failed; retrying until it succeeds");
+                }
+            }
+        }
+    }
+
+    fn print(&self, Update { round, members, is_changed }: Update) {
+        let file = self.publisher.out.display().to_string();
+        let line = match self.format {
+            Format::Json => {
+                json!({ "round": round, "file": file, "members": members, "changed": is_changed }).to_string()
+            }
+            Format::Table => {
+                let members = pluralize(&members, "member", "members");
+                let action = if is_changed { format!("wrote {file}") } else { format!("{file} is up to date") };
+                format!("round {round}: {action}, with {members}")
+            }
+        };
+        // The file must follow the pool even if the output is closed or its disk is full.
+        if let Err(failure) = print(&format!("{line}\n")) {
+            tracing::warn!(error = failure.message, "cannot print");
+        }
+    }
+}
