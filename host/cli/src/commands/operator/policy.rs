@@ -116,7 +116,9 @@ fn list_text(answer: &PoliciesView) -> String {
         for fault in &row.faults {
             let (round, kind, message) = (fault.round, field(&fault.kind), field(&fault.message));
             remarks.push_str(&format!("{slot}: fault in round {round}, {kind}: {message}\n"));
-            remarks.push_str(&format!("  {}\n", capture_hint(slot, RoundId(round))));
+            if slot != Slot::Check {
+                remarks.push_str(&format!("  {}\n", capture_hint(slot, RoundId(round))));
+            }
         }
         if row.held {
             remarks.push_str(&format!(

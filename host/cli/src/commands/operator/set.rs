@@ -3,13 +3,14 @@
 use std::io::IsTerminal as _;
 
 use api::request::SetBody;
-use api::view::{SettingsChanged, SettingsPreview, Warning};
+use api::view::{SettingsChanged, SettingsPreview, Status, Warning};
 use clap::Args;
 use commands::client::{ApiClient, decode};
 use commands::failure::Failure;
 use commands::options::admin::AdminOptions;
 use commands::options::values::reason;
 use commands::text::{field, format_duration, is_yes, note};
+use config::schema::{Scope, schema};
 use http::Method;
 use kernel::machine::settings::Settings;
 
@@ -20,11 +21,12 @@ use kernel::machine::settings::Settings;
 /// shows the number of affected members, and asks for confirmation if it runs in a terminal.
 ///
 /// `pingward config show` lists the keys. You can set `cluster.accept_versions` and the keys of the sections round,
-/// guard, guardrails, policy_limits, records and forecast. Keys for a single node, such as `records.keep`, are set in
-/// its config file.
+/// guard, checks, guardrails, policy_limits, records and forecast. Keys for a single node, such as `records.keep` and
+/// `checks.allow_networks`, are set in its config file.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward cluster set round.interval_ms 5000 --reason \"faster answers\"
+  pingward cluster set checks.mode enforce
   pingward cluster set cluster.accept_versions \">=0.1, <0.3\"")]
 pub struct Set {
     /// The key, as in the config file: section.name
@@ -43,6 +45,10 @@ pub struct Set {
 
 impl Set {
     pub async fn run(self) -> Result<(), Failure> {
+        if schema().iter().any(|key| key.name == self.key && key.scope == Scope::Node) {
+            let message = format!("{} is a setting of a single node, not of the cluster", self.key);
+            return Err(Failure::usage(message, "set it in the config file of each node"));
+        }
         // Reject unknown keys and malformed values before any request. Only the cluster can check the value against its
         // other settings.
         Settings::default().set_unchecked(&self.key, &self.value).map_err(|error| {
@@ -50,6 +56,7 @@ impl Set {
         })?;
         let key = Settings::full_name(&self.key);
         let api = self.admin.client()?;
+        require_support(&api, key).await?;
         let body = SetBody { settings: [(key.into(), self.value.as_str().into())].into(), reason: self.reason };
         let warnings = warnings(&api, &body).await;
         warnings.iter().for_each(|warning| note(warning));
@@ -63,6 +70,17 @@ impl Set {
         let message = |answer: &SettingsChanged| change_text(key, &self.value, answer);
         self.admin.send_change(&api, (Method::PUT, "/v1/settings"), &body, message).await
     }
+}
+
+/// Refuses a key that not all supers know. A super of an earlier release would only answer that it does not exist.
+async fn require_support(api: &ApiClient, name: &str) -> Result<(), Failure> {
+    let Some(key) = Settings::KEYS.iter().find(|key| key.name == name && key.level().0 > 0) else { return Ok(()) };
+    let status = api.read::<Status>("/v1/status").await.ok();
+    if status.and_then(|status| status.group).is_some_and(|group| group.feature_level < key.level().0) {
+        let message = format!("{name} cannot be set while a super runs an older release");
+        return Err(Failure::new(message, "update all supers, then retry after the next round"));
+    }
+    Ok(())
 }
 
 /// Warnings about the change's effects on members, one line each. Empty if the request fails: an older super does not

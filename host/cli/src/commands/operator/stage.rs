@@ -19,6 +19,7 @@ use http::Method;
 use kernel::base::id::IdPrefix;
 use kernel::base::limits::{CANDIDATES, COMPILE_S, STAGE_S};
 use kernel::base::text::trim_copied;
+use kernel::checks::CheckMode;
 use kernel::policies::decide::Slot;
 use serde::de::IgnoredAny;
 use supernode::policy_manager::describe_memory_reset;
@@ -37,12 +38,13 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward policy stage ban my-ban.wasm --config '{\"ban\":5}' --wait
-  pingward policy stage ban my-ban.wasm --dry-run      # only compare decisions over the stored history")]
+  pingward policy stage ban my-ban.wasm --dry-run      # only compare decisions over the stored history
+  pingward policy stage check builtin:check-http --config '{\"path\":\"/lastsync\",\"max_age\":\"6h\"}'")]
 pub struct Stage {
     /// The policy's slot
     #[arg(value_parser = slot)]
     slot: Slot,
-    /// The component file
+    /// The component file, or `builtin:NAME`
     file: PathBuf,
     /// The policy's config: JSON, or a file with JSON
     #[arg(long, value_name = "JSON|FILE", default_value = "{}")]
@@ -105,12 +107,22 @@ fn memory_text(answer: &EffectiveFrom) -> String {
     describe_memory_reset(answer.memory_empty, answer.strikes_reset)
 }
 
+/// What an active check does in the cluster's mode; `None` if the mode cannot be read.
+async fn mode_text(api: &ApiClient) -> Option<&'static str> {
+    let status: api::view::Status = api.read("/v1/status").await.ok()?;
+    Some(match status.group?.service_checks {
+        None => "checks are off: `pingward cluster set checks.mode observe` starts them",
+        Some(checks) if checks.mode == CheckMode::Enforce.name() => "a member that fails it is down",
+        Some(_) => "its results are only observed",
+    })
+}
+
 fn staged_text(answer: &StagedView) -> String {
     let replicas = &answer.replicas;
     let ready = replicas.iter().filter(|replica| replica.state == "ready").count();
     let supers = pluralize(&replicas.len(), "super", "supers");
     let digest = field(&answer.digest);
-    let rows = [
+    let mut rows = vec![
         ("staged", format!("{} {} for the {} slot", field(&answer.name), field(&answer.version), field(&answer.slot))),
         ("digest", digest.clone()),
         (
@@ -119,6 +131,7 @@ fn staged_text(answer: &StagedView) -> String {
         ),
         ("ready", format!("{ready} of {supers}; see the others with `pingward policy status`")),
     ];
+    rows.retain(|(name, _)| *name != "memory" || answer.slot != Slot::Check.name());
     let removed = answer.removed.as_ref().map(|removed| {
         format!(
             "removed: {} ({}), the oldest candidate; a slot has at most {CANDIDATES}\n",
@@ -288,9 +301,10 @@ impl Activate {
         let (slot, digest) = find_policy(&api, &self.digest).await?;
         let body =
             ActivateBody { digest: digest.clone(), round: self.round, emergency: self.emergency, reason: self.reason };
+        let mode = if slot == Slot::Check { mode_text(&api).await } else { None };
         let message = |answer: &EffectiveFrom| {
-            let round = field(&answer.round);
-            format!("{digest} decides the {slot} slot from round {round} on; {}", memory_text(answer))
+            let effect = mode.map_or_else(|| memory_text(answer), Into::into);
+            format!("{digest} decides the {slot} slot from round {} on; {effect}", field(&answer.round))
         };
         self.admin.send_change(&api, (Method::POST, &format!("/v1/policies/{slot}/activate")), &body, message).await
     }

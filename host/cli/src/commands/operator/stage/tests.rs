@@ -105,6 +105,15 @@ fn a_shadows_differences_are_shown() {
 }
 
 #[test]
+fn a_staged_check_has_neither_memory_nor_a_shadow() {
+    let mentions = |slot: &'static str| {
+        let text = staged_text(&StagedView { slot: slot.into(), ..StagedView::default() });
+        ["memory", "shadow", "activate"].map(|word| text.contains(word))
+    };
+    assert_eq!((mentions("ban"), mentions("check")), ([true; 3], [false, false, true]));
+}
+
+#[test]
 fn staging_shows_which_candidate_was_removed() {
     let mut answer = StagedView { slot: "ban".into(), ..StagedView::default() };
     assert!(!staged_text(&answer).contains("removed"));
