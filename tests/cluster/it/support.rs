@@ -430,6 +430,13 @@ impl Site {
         site
     }
 
+    /// Appends sections to the config.
+    #[allow(dead_code, reason = "only some of the test programs use it")]
+    pub fn add_config(&self, sections: &str) {
+        let file = self.folder.join("node.toml");
+        std::fs::write(&file, std::fs::read_to_string(&file).unwrap() + sections).unwrap();
+    }
+
     /// Adds a validator to the set, with a command on this super.
     pub fn add_validator(&self, validator: &Self) {
         let key = run_ok(&validator.folder, &["key", "show", "node.key"]);

@@ -10,6 +10,7 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use serde_json::Value;
 
 use crate::event_source::{Connection, EventSource};
+use crate::programs::find_program;
 use crate::support::{Process, Site, TIMEOUT, free_port, try_get, until, wait_for_round};
 
 const STREAM: &str = "/v1/events?kinds=settings";
@@ -28,14 +29,6 @@ impl Drop for Program {
         let _ = self.0.kill();
         let _ = self.0.wait();
     }
-}
-
-/// The path of the first installed program, if any.
-fn find_program(names: &[&str]) -> Option<PathBuf> {
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    // Users who are not root often lack this folder in their path.
-    let folders: Vec<PathBuf> = std::env::split_paths(&path).chain(["/usr/sbin".into()]).collect();
-    names.iter().flat_map(|name| folders.iter().map(move |folder| folder.join(name))).find(|file| file.is_file())
 }
 
 fn start_super(parent: &Path) -> (Site, Process) {

@@ -22,11 +22,17 @@ mod strikes;
 #[allow(dead_code, reason = "these tests do not use all of its functions")]
 mod support;
 
+mod address_filter;
 mod claims;
 mod console;
 mod event_streams;
 mod faults_command;
 mod languages;
+mod manual;
+mod mirrors;
 mod policies;
+mod programs;
 mod readme;
 mod super_faults;
+mod time_servers;
+mod web_server;

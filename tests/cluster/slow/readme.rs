@@ -8,15 +8,14 @@
 //! The pages use pingward's default ports. If the machine allows it, the shell therefore gets its own network
 //! namespace.
 
-use std::collections::BTreeMap;
-use std::io::{BufRead as _, BufReader, Write as _};
 use std::os::unix::fs::symlink;
-use std::path::{Path, PathBuf};
-use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
+use std::path::Path;
+use std::process::Command;
 
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::Signal;
 use serde_json::Value;
 
+use crate::manual::{Shell, blocks, in_network_namespace, repository};
 use crate::support::{program, until};
 
 /// The pages, in the order in which they are read.
@@ -47,144 +46,13 @@ fn pages(repository: &Path) -> String {
     texts.chain([last]).collect::<Vec<_>>().join("\n")
 }
 
-fn repository() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").canonicalize().unwrap()
-}
-
-/// A fenced block: its language and its lines. A line that ends with `\` is joined with the next one.
-struct Block {
-    language: String,
-    lines: Vec<String>,
-}
-
-fn blocks(page: &str) -> Vec<Block> {
-    let mut blocks: Vec<Block> = Vec::new();
-    let mut open = false;
-    for line in page.lines() {
-        match line.strip_prefix("```") {
-            Some(language) => {
-                open = !open;
-                if open {
-                    blocks.push(Block { language: language.to_string(), lines: Vec::new() });
-                }
-            }
-            None if open => {
-                let lines = &mut blocks.last_mut().unwrap().lines;
-                match lines.last_mut().filter(|last| last.ends_with('\\')) {
-                    Some(last) => *last = format!("{} {}", last.trim_end_matches('\\').trim_end(), line.trim()),
-                    None => lines.push(line.to_string()),
-                }
-            }
-            None => {}
-        }
-    }
-    assert!(!open, "a fenced block is not closed");
-    blocks
-}
-
-/// The shell that runs the commands of the pages.
-struct Shell {
-    child: Child,
-    stdin: ChildStdin,
-    stdout: BufReader<ChildStdout>,
-    /// Background processes by command line.
-    background: BTreeMap<String, Pid>,
-}
-
-impl Shell {
-    /// Starts a shell in `folder`, with `programs` in its `PATH`, and in its own network namespace if possible.
-    fn start(folder: &Path, programs: &Path) -> Self {
-        let probe = ["unshare", "-rn", "sh", "-c", "ip link set lo up"];
-        let has_namespace = Command::new(probe[0]).args(&probe[1..]).output().is_ok_and(|done| done.status.success());
-        let mut command = if has_namespace {
-            let mut command = Command::new("unshare");
-            command.args(["-rn", "sh", "-c", "ip link set lo up && exec bash --norc"]);
-            command
-        } else {
-            eprintln!("cannot create a network namespace: pingward's default ports must be free on this machine");
-            let mut command = Command::new("bash");
-            command.arg("--norc");
-            command
-        };
-        let path = std::env::var("PATH").unwrap_or_default();
-        let mut child = command
-            .current_dir(folder)
-            .env("PATH", format!("{}:{path}", programs.display()))
-            .env("NO_COLOR", "1")
-            // The build of this test has already fetched all packages that the commands need.
-            .env("CARGO_NET_OFFLINE", "true")
-            .env_remove("CARGO_TARGET_DIR")
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .spawn()
-            .unwrap();
-        let (stdin, stdout) = (child.stdin.take().unwrap(), BufReader::new(child.stdout.take().unwrap()));
-        Self { child, stdin, stdout, background: BTreeMap::new() }
-    }
-
-    /// Runs a command line. Returns its exit code and its output.
-    fn run_line(&mut self, line: &str) -> (i32, String) {
-        writeln!(self.stdin, "{{ {line}\n}} 2>&1 </dev/null\necho \"__ended $?\"").unwrap();
-        let mut printed = String::new();
-        loop {
-            let mut line = String::new();
-            assert!(self.stdout.read_line(&mut line).unwrap() > 0, "the shell ended; it printed:\n{printed}");
-            match line.rsplit_once("__ended ") {
-                Some((rest, code)) => {
-                    printed.push_str(rest);
-                    return (code.trim().parse().unwrap(), printed);
-                }
-                None => printed.push_str(&line),
-            }
-        }
-    }
-
-    /// Runs a command line that must succeed. Returns its output.
-    fn run_ok(&mut self, line: &str) -> String {
-        let (code, printed) = self.run_line(line);
-        assert_eq!(code, 0, "`{line}` ended with {code}:\n{printed}");
-        printed
-    }
-
-    /// Runs a command that must succeed. Returns its output as JSON.
-    fn json(&mut self, line: &str) -> Value {
-        serde_json::from_str(&self.run_ok(&format!("{line} --output json"))).unwrap()
-    }
-
-    /// Starts a command line in the background.
-    fn start_background(&mut self, line: &str) {
-        let log = format!("log-{}", self.background.len());
-        let pid = self.run_ok(&format!("{line} >{log} 2>&1 & echo $!; disown"));
-        let pid = Pid::from_raw(pid.trim().parse().unwrap()).unwrap();
-        self.background.insert(line.to_string(), pid);
-    }
-
-    /// Runs a demo until its policy suspends a follower. Returns its exit code and its output. The duration on the page
-    /// is replaced, because a busy machine may need longer.
-    fn run_demo(&mut self, line: &str) -> (i32, String) {
-        self.run_ok(&format!("{} >demo.log 2>&1 & demo=$!", line.replace("--duration 20", "--duration 300")));
-        until("a suspension in the demo", || self.run_line("cat demo.log").1.find("-> suspended"));
-        let (code, _) = self.run_line("kill $demo; wait $demo");
-        (code, self.run_ok("cat demo.log"))
-    }
-
-    /// Sends a signal to the background process whose command line contains `part`. Returns its process ID.
-    fn send_signal(&self, part: &str, signal: Signal) -> i32 {
-        let (_, pid) = self.background.iter().find(|(line, _)| line.contains(part)).unwrap();
-        kill_process(*pid, signal).unwrap();
-        pid.as_raw_nonzero().get()
-    }
-}
-
-impl Drop for Shell {
-    fn drop(&mut self) {
-        for pid in self.background.values() {
-            // Ignore errors, because some of the processes have already ended.
-            let _ = kill_process(*pid, Signal::KILL);
-        }
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
+/// Runs a demo until its policy suspends a follower. Returns its exit code and its output. The duration on the page
+/// is replaced, because a busy machine may need longer.
+fn run_demo(shell: &mut Shell, line: &str) -> (i32, String) {
+    shell.run_ok(&format!("{} >demo.log 2>&1 & demo=$!", line.replace("--duration 20", "--duration 300")));
+    until("a suspension in the demo", || shell.run_line("cat demo.log").1.find("-> suspended"));
+    let (code, _) = shell.run_line("kill $demo; wait $demo");
+    (code, shell.run_ok("cat demo.log"))
 }
 
 /// Sets the keys of a `toml` block in a config file from `pingward init`, which contains all keys as comments.
@@ -323,7 +191,13 @@ fn all_commands_in_the_docs_work() {
             symlink(entry.path(), checkout.join(entry.file_name())).unwrap();
         }
     }
-    let mut shell = Shell::start(&checkout, &programs);
+    let bash = in_network_namespace(&[], "bash --norc").unwrap_or_else(|| {
+        eprintln!("cannot create a network namespace: pingward's default ports must be free on this machine");
+        let mut command = Command::new("bash");
+        command.arg("--norc");
+        command
+    });
+    let mut shell = Shell::start(bash, &checkout, &programs);
     let has_curl = shell.run_line("curl --version").0 == 0;
     // Whether Rust can compile policies to WebAssembly on this machine.
     let mut has_wasm_target = true;
@@ -379,7 +253,7 @@ fn all_commands_in_the_docs_work() {
             }
             prepare_for(&mut shell, line);
             let (code, printed) =
-                if line.starts_with("pingward demo") { shell.run_demo(line) } else { shell.run_line(line) };
+                if line.starts_with("pingward demo") { run_demo(&mut shell, line) } else { shell.run_line(line) };
             if line.starts_with("pingward policy build") && printed.contains("rustup target add") {
                 has_wasm_target = false;
                 skipped.push(line.to_string());

@@ -53,6 +53,8 @@ impl Followers {
                 connect_from: from.get(number % from.len().max(1)).copied(),
                 address: String::new(),
                 rest: None,
+                service: None,
+                health: None,
                 stop_at_first_failure: false,
                 network_faults: dialer.network_faults.clone(),
                 platform: net::platform::system(),

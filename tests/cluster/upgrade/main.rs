@@ -12,16 +12,69 @@
 #[path = "../it/support.rs"]
 #[allow(dead_code, reason = "this test does not use all of its functions")]
 mod support;
+#[path = "../slow/web_server.rs"]
+mod web_server;
 
+use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use kernel::machine::features::FeatureLevel;
 
-use crate::support::{Process, Site, find_member, get, last_round, program, run, try_get, until, wait_for_round};
+use crate::support::{
+    Process, Site, find_member, get, last_round, program, run, run_err, try_get, until, until_event, wait_for_round,
+};
+use crate::web_server::WebServer;
 
-fn start(program: &Path, site: &Site) -> Process {
-    Process::spawn(&site.name, &site.folder, Command::new(program).arg("run"), Stdio::piped())
+fn start(with: &Path, site: &Site) -> Process {
+    let mut command = Command::new(with);
+    // An earlier release would refuse this key in the config file.
+    if with == program() && site.name.starts_with("super") {
+        command.env("PINGWARD_CHECKS__ALLOW_NETWORKS", "127.0.0.1");
+    }
+    Process::spawn(&site.name, &site.folder, command.arg("run"), Stdio::piped())
+}
+
+fn wait_for_points(api: &str) {
+    for name in ["old", "new"] {
+        let earned = || find_member(api, name)?["earned"].as_i64();
+        let before = until("the follower", earned);
+        until("more points", || earned().filter(|now| *now > before));
+    }
+}
+
+fn assert_checks_are_refused(site: &Site, service: &WebServer) {
+    let approval = format!("nodes set old --endpoint {}", service.address);
+    for line in ["cluster set checks.mode observe", "policy stage check builtin:check-http", &approval] {
+        // While the group elects a leader, the answer is another error.
+        until(&format!("`{line}` to ask for an upgrade"), || {
+            run_err(&site.folder, &line.split(' ').collect::<Vec<_>>()).1.contains("update all supers").then_some(())
+        });
+    }
+}
+
+/// The follower `new` has declared its service since before the upgrade. The follower `old` cannot declare one.
+fn turn_checks_on(site: &Site, declared: &WebServer) {
+    let api = &site.api;
+    let wait_for_pool = |size: usize| {
+        let pool = || try_get(api, "/v1/pool").filter(|pool| pool["entries"].as_array().unwrap().len() == size);
+        until_event(api, &format!("a pool of {size}"), pool)
+    };
+    assert_eq!(declared.connections(), 0);
+    site.run_ok(&["policy", "stage", "check", "builtin:check-http", "--wait"]);
+    site.run_ok(&["policy", "activate", "check-http"]);
+    site.run_ok(&["cluster", "set", "checks.mode", "observe"]);
+    assert_eq!(wait_for_pool(1)["entries"][0]["address"], declared.address.to_string());
+    wait_for_points(api);
+
+    let approved = WebServer::start(Ipv4Addr::LOCALHOST, "200 OK");
+    site.run_ok(&["nodes", "set", "old", "--endpoint", &approved.address.to_string()]);
+    wait_for_pool(2);
+    site.run_ok(&["cluster", "set", "checks.mode", "enforce"]);
+    until_event(api, "an enforced check", || {
+        find_member(api, "old").filter(|old| old["checks"]["mode"] == "enforce" && old["presence"] == "up")
+    });
+    wait_for_points(api);
 }
 
 fn start_group(old: &Path, sites: &[Site; 3]) -> Vec<Process> {
@@ -51,24 +104,24 @@ fn a_group_works_with_mixed_releases_and_changes_its_format_after_the_last_upgra
     let (folder, new) = (tempfile::tempdir().unwrap(), program());
     let sites = ["super-0", "super-1", "super-2"].map(|name| Site::of_super(folder.path(), name, 1_000, ""));
     let mut running = start_group(&old, &sites);
-    let _followers = [("old", &old), ("new", &new)]
-        .map(|(name, with)| start(with, &Site::of_follower(folder.path(), name, &sites[0])));
+    let service = WebServer::start(Ipv4Addr::LOCALHOST, "200 OK");
+    let followers = ["old", "new"].map(|name| Site::of_follower(folder.path(), name, &sites[0]));
+    followers[1].add_config(&format!("[service]\nport = {}\n", service.address.port()));
+    let _followers = [start(&old, &followers[0]), start(&new, &followers[1])];
     let mut replace = |at: usize, with: &Path| {
         let api = &sites[at].api;
         running.remove(at).stop();
         running.insert(at, start(with, &sites[at]));
         until("the restarted super", || try_get(api, "/readyz"));
         wait_for_round(api, last_round(api) + 3);
-        for name in ["old", "new"] {
-            let earned = || find_member(api, name)?["earned"].as_i64();
-            let before = until("the follower", earned);
-            until("more points", || earned().filter(|now| *now > before));
-        }
+        wait_for_points(api);
         get(api, "/v1/status")["feature_level"].as_u64()
     };
     let newest = Some(u64::from(FeatureLevel::NEWEST.0));
     assert!(replace(2, &new) < newest);
+    assert_checks_are_refused(&sites[2], &service);
     assert!(replace(0, &new) < newest);
+    assert_checks_are_refused(&sites[0], &service);
     // While one super is old, an upgraded one can go back.
     replace(0, &old);
     replace(0, &new);
@@ -77,6 +130,7 @@ fn a_group_works_with_mixed_releases_and_changes_its_format_after_the_last_upgra
     until("the newest level", || {
         try_get(api, "/v1/status").filter(|status| status["feature_level"].as_u64() == newest)
     });
+    turn_checks_on(&sites[0], &service);
     assert_eq!(get(api, "/v1/bans")["bans"], serde_json::json!([]));
     assert!(sites[0].run_ok(&["audit"]).contains("confirmed: no"));
 

@@ -1,0 +1,148 @@
+//! Reads the fenced blocks of the manual, and types their commands into a shell.
+
+use std::collections::BTreeMap;
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::path::{Path, PathBuf};
+use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
+
+use rustix::process::{Pid, Signal, kill_process};
+use serde_json::Value;
+
+pub fn repository() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").canonicalize().unwrap()
+}
+
+/// A fenced block: its language and its lines. A line that ends with `\` is joined with the next one, and a
+/// here-document is part of its command.
+pub struct Block {
+    pub language: String,
+    pub lines: Vec<String>,
+}
+
+pub fn blocks(page: &str) -> Vec<Block> {
+    let mut blocks: Vec<Block> = Vec::new();
+    let mut open = false;
+    for line in page.lines() {
+        match line.strip_prefix("```") {
+            Some(language) => {
+                open = !open;
+                if open {
+                    blocks.push(Block { language: language.to_string(), lines: Vec::new() });
+                }
+            }
+            None if open => {
+                let lines = &mut blocks.last_mut().unwrap().lines;
+                match lines.last_mut() {
+                    Some(last) if last.contains("<<'END'") && !last.ends_with("\nEND") => *last += &format!("\n{line}"),
+                    Some(last) if last.ends_with('\\') => {
+                        *last = format!("{} {}", last.trim_end_matches('\\').trim_end(), line.trim());
+                    }
+                    _ => lines.push(line.to_string()),
+                }
+            }
+            None => {}
+        }
+    }
+    assert!(!open, "a fenced block is not closed");
+    blocks
+}
+
+/// A command that runs `program` in a new network namespace, which has only loopback; `None` if the machine does not
+/// allow that. `options` are further options of `unshare`.
+pub fn in_network_namespace(options: &[&str], program: &str) -> Option<Command> {
+    let command = |arguments: &str| {
+        let mut command = Command::new("unshare");
+        command.arg("-rn").args(options).args([
+            "sh",
+            "-c",
+            &format!("ip link set lo up && exec {program} {arguments}"),
+        ]);
+        command
+    };
+    // Without input, a shell ends at once.
+    command("</dev/null").output().is_ok_and(|done| done.status.success()).then(|| command(""))
+}
+
+/// The shell that runs the commands of the pages.
+pub struct Shell {
+    child: Child,
+    stdin: ChildStdin,
+    stdout: BufReader<ChildStdout>,
+    /// Background processes by command line.
+    background: BTreeMap<String, Pid>,
+}
+
+impl Shell {
+    /// Starts the shell of `command` in `folder`, with `programs` in its `PATH`.
+    pub fn start(mut command: Command, folder: &Path, programs: &Path) -> Self {
+        let path = std::env::var("PATH").unwrap_or_default();
+        let mut child = command
+            .current_dir(folder)
+            .env("PATH", format!("{}:{path}", programs.display()))
+            .env("NO_COLOR", "1")
+            // The build of this test has already fetched all packages that the commands need.
+            .env("CARGO_NET_OFFLINE", "true")
+            .env_remove("CARGO_TARGET_DIR")
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .spawn()
+            .unwrap();
+        let (stdin, stdout) = (child.stdin.take().unwrap(), BufReader::new(child.stdout.take().unwrap()));
+        Self { child, stdin, stdout, background: BTreeMap::new() }
+    }
+
+    /// Runs a command line. Returns its exit code and its output.
+    pub fn run_line(&mut self, line: &str) -> (i32, String) {
+        writeln!(self.stdin, "{{ {line}\n}} 2>&1 </dev/null\necho \"__ended $?\"").unwrap();
+        let mut printed = String::new();
+        loop {
+            let mut line = String::new();
+            assert!(self.stdout.read_line(&mut line).unwrap() > 0, "the shell ended; it printed:\n{printed}");
+            match line.rsplit_once("__ended ") {
+                Some((rest, code)) => {
+                    printed.push_str(rest);
+                    return (code.trim().parse().unwrap(), printed);
+                }
+                None => printed.push_str(&line),
+            }
+        }
+    }
+
+    /// Runs a command line that must succeed. Returns its output.
+    pub fn run_ok(&mut self, line: &str) -> String {
+        let (code, printed) = self.run_line(line);
+        assert_eq!(code, 0, "`{line}` ended with {code}:\n{printed}");
+        printed
+    }
+
+    /// Runs a command that must succeed. Returns its output as JSON.
+    pub fn json(&mut self, line: &str) -> Value {
+        serde_json::from_str(&self.run_ok(&format!("{line} --output json"))).unwrap()
+    }
+
+    /// Starts a command line in the background.
+    pub fn start_background(&mut self, line: &str) {
+        let log = format!("log-{}", self.background.len());
+        let pid = self.run_ok(&format!("{line} >{log} 2>&1 & echo $!; disown"));
+        let pid = Pid::from_raw(pid.trim().parse().unwrap()).unwrap();
+        self.background.insert(line.to_string(), pid);
+    }
+
+    /// Sends a signal to the background process whose command line contains `part`. Returns its process ID.
+    pub fn send_signal(&self, part: &str, signal: Signal) -> i32 {
+        let (_, pid) = self.background.iter().find(|(line, _)| line.contains(part)).unwrap();
+        kill_process(*pid, signal).unwrap();
+        pid.as_raw_nonzero().get()
+    }
+}
+
+impl Drop for Shell {
+    fn drop(&mut self) {
+        for pid in self.background.values() {
+            // Ignore errors, because some of the processes have already ended.
+            let _ = kill_process(*pid, Signal::KILL);
+        }
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+    }
+}

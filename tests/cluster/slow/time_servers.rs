@@ -1,0 +1,135 @@
+//! A pool of time servers: three supers observe chrony, and the cookbook's `ntp-pool` scores the results.
+
+use std::net::{Ipv4Addr, UdpSocket};
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+use serde_json::Value;
+
+use crate::manual::repository;
+use crate::programs::find_program;
+use crate::support::{Process, Site, find_member, free_port, last_round, run, until, until_event, wait_for_round};
+
+fn output_of(command: &mut Command) -> String {
+    String::from_utf8(command.output().unwrap().stdout).unwrap().trim().into()
+}
+
+fn free_udp_port() -> u16 {
+    until("a free UDP port", || Some(free_port()).filter(|port| UdpSocket::bind((Ipv4Addr::LOCALHOST, *port)).is_ok()))
+}
+
+/// Serves the time that the process sees. It has no sources, and with `-x` it never touches the machine's clock.
+fn start_chrony(command: &mut Command, site: &Site, port: u16) -> Process {
+    let config = format!(
+        "port {port}\nbindaddress 127.0.0.1\nallow 127.0.0.1\nlocal stratum 2\ncmdport 0\nbindcmdaddress /\npidfile {}\n",
+        site.folder.join("chrony.pid").display()
+    );
+    std::fs::write(site.folder.join("chrony.conf"), config).unwrap();
+    let user = output_of(Command::new("id").arg("-un"));
+    command.args(["-x", "-d", "-4", "-U", "-u", &user, "-f", "chrony.conf"]);
+    Process::spawn("chronyd", &site.folder, command, Stdio::piped())
+}
+
+fn start_supers(parent: &Path) -> ([Site; 3], Vec<Process>) {
+    let config = format!(
+        "observers = 3\n[checks]\nallow_networks = [\"127.0.0.1\"]\n\
+         [policy.ban]\ncomponent = {:?}\nconfig = {{ observers = 3, listed = 3 }}\n",
+        repository().join("plugins/prebuilt/cookbook/ntp-pool.wasm").to_str().unwrap()
+    );
+    let sites = ["super-1", "super-2", "super-3"].map(|name| Site::of_super(parent, name, 1_000, &config));
+    let group = format!("{:?}\nauto_join = true\nheartbeat_ms = 200", sites.each_ref().map(|site| &site.grpc));
+    for site in &sites {
+        let file = site.folder.join("node.toml");
+        let text = std::fs::read_to_string(&file).unwrap();
+        std::fs::write(file, text.replace(&format!("[{:?}]", site.grpc), &group)).unwrap();
+    }
+    // No super answers before all have started.
+    let running = sites.iter().map(|site| Process::start(&site.name, &site.folder, &["run"])).collect();
+    until("three voters", || {
+        let group = run(&sites[0].folder, &["cluster", "members", "--output", "json"]).stdout;
+        let group: Value = serde_json::from_slice(&group).ok()?;
+        (group["members"].as_array()?.iter().filter(|member| member["state"] == "voter").count() == 3).then_some(())
+    });
+    (sites, running)
+}
+
+/// Waits for a round in which all three supers report this outcome for a member, with `reason` in their texts.
+fn wait_for_checks(api: &str, name: &str, outcome: &str, reason: &str) -> Value {
+    until_event(api, &format!("three supers to report `{reason}` for {name}"), || {
+        let member = find_member(api, name)?;
+        let agrees = |check: &&Value| check["outcome"] == outcome && check["text"].to_string().contains(reason);
+        (member["checks"]["supers"].as_array()?.iter().filter(agrees).count() == 3).then_some(member)
+    })
+}
+
+#[test]
+fn only_the_right_time_server_is_paid_and_listed() {
+    let (Some(chronyd), Some(faketime)) = (find_program(&["chronyd"]), find_program(&["faketime"])) else {
+        test_support::skip("time servers were not checked, because chrony or faketime is missing: run .ci/install");
+        return;
+    };
+    let folder = tempfile::tempdir().unwrap();
+    let (supers, mut running) = start_supers(folder.path());
+    let (site, api) = (&supers[1], &supers[1].api);
+    let [right, wrong, missing] =
+        ["right", "wrong", "missing"].map(|name| Site::of_follower(folder.path(), name, site));
+    let ports = [(); 3].map(|()| free_udp_port());
+    // The program faketime would be chrony's parent, and killing it would leave chrony running.
+    let library = output_of(Command::new(faketime).args(["-f", "+0", "printenv", "LD_PRELOAD"]));
+    let _servers = [
+        start_chrony(&mut Command::new(&chronyd), &right, ports[0]),
+        start_chrony(Command::new(&chronyd).env("LD_PRELOAD", library).env("FAKETIME", "+5"), &wrong, ports[1]),
+    ];
+    for (follower, port) in [&right, &wrong, &missing].into_iter().zip(ports) {
+        follower.add_config(&format!("[service]\nport = {port}\n"));
+        running.push(follower.start());
+    }
+
+    site.run_ok(&["policy", "stage", "check", "builtin:check-ntp", "--wait"]);
+    let activated = site.run_ok(&["policy", "activate", "check-ntp"]);
+    assert!(activated.contains("checks are off"), "{activated}");
+    site.run_ok(&["cluster", "set", "checks.mode", "observe"]);
+    wait_for_checks(api, "right", "passed", "");
+    wait_for_checks(api, "missing", "failed", "refused");
+    let offset_us = wait_for_checks(api, "wrong", "failed", "off, limit 100 ms")["check"]["value"].as_i64().unwrap();
+    assert!((4_000_000..6_000_000).contains(&offset_us), "{offset_us}");
+
+    // Observing changes no standing.
+    for name in ["right", "wrong", "missing"] {
+        until_event(api, &format!("points for {name}"), || {
+            find_member(api, name)?["earned"].as_i64().filter(|n| *n > 0)
+        });
+    }
+    let enforced = run(&site.folder, &["cluster", "set", "checks.mode", "enforce"]);
+    let warning = String::from_utf8_lossy(&enforced.stderr);
+    assert!(enforced.status.success() && warning.contains("2 of 3 members"), "{warning}");
+    let earned = |name| until(name, || find_member(api, name)?["earned"].as_i64());
+    for name in ["wrong", "missing"] {
+        until_event(api, &format!("the suspension of {name}"), || {
+            find_member(api, name).filter(|member| member["standing"] == "suspended")
+        });
+    }
+    let before = ["right", "wrong", "missing"].map(earned);
+    wait_for_round(api, last_round(api) + 2);
+    until_event(api, "more points for the right server", || (earned("right") > before[0]).then_some(()));
+    assert_eq!(["wrong", "missing"].map(earned), before[1..]);
+    assert!(site.run_ok(&["audit"]).contains("confirmed: no difference"));
+
+    // The DNS server's file follows the pool, also after the loss of the super that it was read from.
+    let apis = supers.each_ref().map(|site| format!("--api {}", site.api)).join(" ");
+    let line =
+        format!("pool watch --out hosts --format hosts --name time.test --port {} --class 0 --min 0 {apis}", ports[0]);
+    let _watch = Process::start("watch", folder.path(), &line.split(' ').collect::<Vec<_>>());
+    let wait_for_hosts = |expected: &[&str]| {
+        until(&format!("the hosts {expected:?}"), || {
+            let text = std::fs::read_to_string(folder.path().join("hosts")).ok()?;
+            text.lines().skip(1).eq(expected.iter().copied()).then_some(())
+        });
+    };
+    wait_for_hosts(&["127.0.0.1 time.test # right"]);
+    running.remove(0).kill();
+    until("a change without the first super", || {
+        run(&site.folder, &["nodes", "set", "right", "--class", "1"]).status.success().then_some(())
+    });
+    wait_for_hosts(&[]);
+}

@@ -1,0 +1,35 @@
+//! A web server on loopback that gives one answer to every request, and counts its connections.
+
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+/// It runs until the tests end, so that no other program gets its port while a super still checks it.
+pub struct WebServer {
+    pub address: SocketAddr,
+    connections: Arc<AtomicUsize>,
+}
+
+impl WebServer {
+    /// `head` is the status, such as `200 OK`, with any further headers.
+    pub fn start(ip: Ipv4Addr, head: &str) -> Self {
+        let listener = TcpListener::bind((ip, 0)).unwrap();
+        let server = Self { address: listener.local_addr().unwrap(), connections: Arc::default() };
+        let (connections, answer) =
+            (server.connections.clone(), format!("HTTP/1.1 {head}\r\ncontent-length: 0\r\n\r\n"));
+        std::thread::spawn(move || {
+            for mut stream in listener.incoming().flatten() {
+                connections.fetch_add(1, Ordering::SeqCst);
+                if BufReader::new(&stream).lines().map_while(Result::ok).any(|line| line.is_empty()) {
+                    let _client_may_be_gone = stream.write_all(answer.as_bytes());
+                }
+            }
+        });
+        server
+    }
+
+    pub fn connections(&self) -> usize {
+        self.connections.load(Ordering::SeqCst)
+    }
+}
