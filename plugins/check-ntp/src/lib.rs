@@ -77,7 +77,7 @@ impl Packet {
 
 /// A Unix time in µs as an NTP timestamp. Its seconds wrap around in 2036, and every 136 years after that.
 const fn timestamp(unix_us: u64) -> u64 {
-    (unix_us / 1_000_000 + UNIX_EPOCH) << 32 | ((unix_us % 1_000_000) << 32) / 1_000_000
+    ((unix_us / 1_000_000 + UNIX_EPOCH) << 32) | (((unix_us % 1_000_000) << 32) / 1_000_000)
 }
 
 /// `later - earlier` in µs, rounded. It is right across a wrap-around if the two are less than 68 years apart.

@@ -61,7 +61,7 @@ impl Watch {
             route.push_str(&self.kinds.join(","));
         }
         let mut reader = EventReader::new(api.stream(&route).await?);
-        while let Some(event) = reader.next().await? {
+        while let Some(event) = reader.next_event().await? {
             let text = match self.source.output.output {
                 Format::Json => format!("{}\n", json!({ "id": event.id, "event": event.kind, "data": event.data })),
                 Format::Table => line(&event.kind, &event.data),
@@ -136,7 +136,7 @@ impl EventReader {
     }
 
     /// The next event; `None` at the end of the stream. Dropping the future loses no event.
-    pub fn next(&mut self) -> BoxFuture<'_, Result<Option<Event>, Failure>> {
+    pub fn next_event(&mut self) -> BoxFuture<'_, Result<Option<Event>, Failure>> {
         Box::pin(self.read_event())
     }
 

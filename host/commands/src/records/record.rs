@@ -299,7 +299,7 @@ impl Watch {
         let complete_author = self.author.as_ref().filter(|author| author.digits().len() == 64);
         query.extend(complete_author.map(|author| format!("author={}", author.digits())));
         let mut events = EventReader::new(api.stream(&format!("/v1/records/watch?{}", query.join("&"))).await?);
-        while let Some(Event { id, kind, data }) = events.next().await? {
+        while let Some(Event { id, kind, data }) = events.next_event().await? {
             if kind == "lagged" {
                 let RecordsLaggedEvent { ends_at, hint } = decode(&data)?;
                 note(&match ends_at {

@@ -111,13 +111,13 @@ async fn subscribe(api: Option<&ApiClient>) -> Option<(String, EventReader)> {
 
 /// Waits for an event or the next poll, and skips the events that follow closely. Returns whether the stream is open.
 async fn wait_for_events(events: &mut EventReader) -> bool {
-    let Ok(mut event) = timeout(POLL_INTERVAL, events.next()).await else { return true };
+    let Ok(mut event) = timeout(POLL_INTERVAL, events.next_event()).await else { return true };
     let mut pause = std::pin::pin!(sleep(READ_PAUSE));
     while matches!(event, Ok(Some(_))) {
         tokio::select! {
             biased;
             () = &mut pause => return true,
-            next = events.next() => event = next,
+            next = events.next_event() => event = next,
         }
     }
     false

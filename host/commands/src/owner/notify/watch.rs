@@ -192,7 +192,7 @@ impl Watcher {
             let resolved = self.reported.end_outage(system_time_ms());
             self.report(Vec::from_iter(resolved)).await;
             let next_reading = Instant::now() + (self.offline_after / 2).clamp(MIN_PAUSE, MAX_PAUSE);
-            while let Ok(event) = timeout_at(next_reading, events.next()).await {
+            while let Ok(event) = timeout_at(next_reading, events.next_event()).await {
                 let event = event?.ok_or_else(|| Failure::plain("the super closed the stream"))?;
                 let node = node_of(&event);
                 if let Some(node) = node.filter(|node| self.reported.watches(node)) {
