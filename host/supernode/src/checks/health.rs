@@ -68,7 +68,9 @@ impl CheckWatch {
         let row = &state.slot(Slot::Check).row;
         let has_component = row.active.is_some() || row.scheduled.is_some_and(|next| next.policy.is_some());
         let lasting = self.problems.iter().filter(|(_, rounds)| *rounds >= LASTING_ROUNDS);
-        let missing = (mode != CheckMode::Off && !has_component).then(|| no_component(mode));
+        // A new cluster compiles the component of its config file before its first round.
+        let has_begun = state.meta.settled > RoundId(0);
+        let missing = (mode != CheckMode::Off && !has_component && has_begun).then(|| no_component(mode));
         let alerts = missing.into_iter().chain(lasting.map(|(alert, _)| alert.clone())).collect();
         CheckHealth { mode, members: self.members, pool_members: self.pool_members, alerts }
     }

@@ -49,9 +49,10 @@ fn a_problem_is_an_alert_from_its_second_round_until_checks_are_off() {
 }
 
 #[test]
-fn an_empty_slot_is_an_alert_only_while_checks_are_on() {
-    for (mode, expected) in [("off", &[][..]), ("enforce", &[NO_COMPONENT])] {
+fn an_empty_slot_is_an_alert_only_while_checks_are_on_and_rounds_have_begun() {
+    for (mode, settled, expected) in [("off", 1, &[][..]), ("enforce", 0, &[]), ("enforce", 1, &[NO_COMPONENT])] {
         let mut state = state(mode);
+        state.meta.settled = RoundId(settled);
         let [.., check] = &mut state.slots;
         check.row.active = None;
         let alerts = CheckWatch::default().update(&state, None).alerts;
