@@ -25,6 +25,7 @@ use net::listen::{Gate, Limits};
 use net::network_faults::NetworkFaults;
 use node::StartOptions;
 use prometheus_client::metrics::counter::Counter;
+use raft::ChangeError;
 use records::RecordsPart;
 use supernode::SuperPart;
 use supernode::group::{Applied, Group};
@@ -106,18 +107,26 @@ impl Cluster {
             let address = Box::pin(self.start_prepared_super(member, options)).await?;
             let failed = |why: String| Failure::new(format!("{name} cannot join: {why}"), "start the demo again");
             let group = self.group().ok_or_else(|| failed("no super runs".into()))?;
-            // With an existing data folder, the super may be a member already.
-            if !group.has_member(&key) {
-                group.add(key, address).await.map_err(|error| failed(error.to_string()))?;
-            }
             let joining = tokio::time::timeout(JOIN_TIMEOUT, async {
+                // With an existing data folder, the super may be a member already.
+                while !group.has_member(&key) {
+                    match group.add(key, address.clone()).await {
+                        Ok(_) => break,
+                        // The promotion of the super before it may not have ended on the leader.
+                        Err(ChangeError::Refused { code, .. }) if code == "busy" => {
+                            tokio::time::sleep(JOIN_RETRY).await
+                        }
+                        Err(error) => return Err(failed(error.to_string())),
+                    }
+                }
                 // The super must catch up first.
                 while let Err(error) = group.promote(key).await {
                     tracing::debug!(%error, "super is not a voter yet");
                     tokio::time::sleep(JOIN_RETRY).await;
                 }
+                Ok(())
             });
-            joining.await.map_err(|_| failed(format!("it did not catch up within {} s", JOIN_TIMEOUT.as_secs())))?;
+            joining.await.map_err(|_| failed(format!("it did not catch up within {} s", JOIN_TIMEOUT.as_secs())))??;
         }
         Ok(())
     }
