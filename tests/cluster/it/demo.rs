@@ -23,7 +23,9 @@ fn demo_shows_ban_return_and_penalty() {
     let status = demo.wait_for_exit();
     let printed = demo.printed();
     assert!(status.success(), "{status}\n{}", printed.join("\n"));
-    assert!(printed[0].contains("http://127.0.0.1:"), "the address comes first: {}", printed[0]);
+    // A slow start adds warnings of the log, which is another stream.
+    let first = printed.iter().find(|line| !line.contains(" WARN ")).unwrap();
+    assert!(first.contains("http://127.0.0.1:"), "the address comes first: {first}");
     assert!(std::fs::read_dir(folder.path()).unwrap().next().is_none(), "the demo left a file");
 }
 

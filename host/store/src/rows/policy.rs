@@ -39,7 +39,8 @@ mod tests {
 
     fn any(draw: &mut Draw) -> PolicyRow {
         PolicyRow {
-            slot: draw.one_of(&Slot::ALL),
+            // The digest of the encoding is that of the released slots.
+            slot: draw.one_of(&[Slot::Reward, Slot::Ban, Slot::Signing]),
             component: draw.digest(),
             config: draw.text(),
             config_digest: draw.digest(),

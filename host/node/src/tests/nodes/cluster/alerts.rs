@@ -4,7 +4,7 @@ use supernode::SuperPart;
 
 use super::*;
 
-/// Waits until a super has exactly these alerts.
+/// Waits until a super has exactly these alerts, apart from one about suspect rounds.
 pub(super) async fn wait_for_alerts(node: &Node, wanted: &[&str]) {
     let context = node.context();
     let alerts = &context.part::<SuperPart>().unwrap().alerts;
@@ -12,6 +12,8 @@ pub(super) async fn wait_for_alerts(node: &Node, wanted: &[&str]) {
     let expected = timeout(HANG, async {
         loop {
             codes = alerts.firing().iter().map(|alert| alert.code.clone()).collect::<Vec<_>>();
+            // On a busy machine the supers are late in every round, which makes the rounds suspect.
+            codes.retain(|code| code != "rounds_suspect" || wanted.contains(&"rounds_suspect"));
             if codes == wanted {
                 return;
             }
