@@ -36,7 +36,7 @@ use super::author::component::{create_engine, read_component, read_config, rejec
   pingward check ntp://time.example.org
   pingward check udp://192.0.2.7:53 --component my-check.wasm")]
 pub struct Options {
-    /// The service: SCHEME://HOST[:PORT][/PREFIX], with the scheme http, https, tcp, tls, udp or ntp. The prefix comes
+    /// The service: `SCHEME://HOST[:PORT][/PREFIX]`, with the scheme http, https, tcp, tls, udp or ntp. The prefix comes
     /// before the check's own path, like `service.path`
     url: String,
     /// The check: a component file, or builtin:NAME. The default is check-http, check-tcp or check-ntp, by the scheme
