@@ -61,6 +61,17 @@ fn unconfirmed_failures_leave_the_pool_and_are_excused_twice() {
 }
 
 #[test]
+fn a_pass_in_a_suspect_round_restores_the_excuses_but_not_the_place_in_the_pool() {
+    let mut world = World::with_checks("enforce", "ABCDEF");
+    world.check_round("pppppp");
+    world.check_round("fppppp");
+    world.check_round("pfffff");
+    assert_eq!((world.state.meta.suspect, world.pooled()), (true, "BCDEF".into()));
+    world.check_round("uppppp");
+    assert_eq!(world.state.members[&node("A")].hot.presence.code(), 2);
+}
+
+#[test]
 fn a_reply_that_cannot_be_judged_gives_no_strike_and_no_place_in_the_pool() {
     let mut world = World::with_checks("enforce", "ABC");
     world.check_round("ppp");
