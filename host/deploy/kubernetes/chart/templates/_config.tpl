@@ -29,7 +29,11 @@ rolling restart while the group changes. Running supers reload the lists, and ad
   {{- $_ := set $config "cluster" (omit $config.cluster "supers" "validators" "accept_versions") }}
 {{- end }}
 {{- if eq .role "super" }}
+  {{- $filter := pick ($config.checks | default dict) "allow_networks" "allow_ports" }}
   {{- $config = pick $config "node" "listen" "cluster" "notify" "rest" "history" }}
+  {{- if $filter }}
+    {{- $_ := set $config "checks" $filter }}
+  {{- end }}
 {{- end }}
 {{- toJson $config | sha256sum }}
 {{- end }}
