@@ -205,6 +205,13 @@ fn all_commands_in_the_docs_work() {
     for block in blocks(&page) {
         match block.language.as_str() {
             "sh" => {}
+            "toml" if !block.lines[0].starts_with("[policy.") => {
+                // These are settings of a follower, whose service does not exist here.
+                shell.run_ok("cp follower-1/node.toml follower-1/example.toml");
+                write_config(&sandbox.path().join("lab/follower-1/example.toml"), &block.lines);
+                shell.run_ok("pingward config check follower-1/example.toml");
+                continue;
+            }
             "toml" => {
                 if has_wasm_target {
                     write_config(&sandbox.path().join("lab/super-1/node.toml"), &block.lines);
