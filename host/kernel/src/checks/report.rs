@@ -320,7 +320,9 @@ impl Report {
                 let (Some(checks), Some(at)) = (&partial.checks, to_base(at)) else { return false };
                 checks.columns.get(at).is_some() && checks.unconfirmed.binary_search(&(at as u32)).is_err()
             };
-            let has_excuse = member.profile.service.as_ref().is_some_and(|data| data.failed_rounds < EXCUSED_ROUNDS);
+            // The end of an outage also hits members that have recovered during it, unseen and without excuses left.
+            let data = member.profile.service.as_ref();
+            let has_excuse = data.is_some_and(|data| data.failed_rounds < EXCUSED_ROUNDS || state.meta.suspect);
             if has_excuse && !partials.iter().any(confirms) {
                 (*presence, *facts) = (Presence::Unknown.code(), *facts & !fact::FAILED_CHECK);
                 checks.excused.set(at);

@@ -30,7 +30,9 @@ impl State {
             fuel: 0,
         });
         self.store_answers(report, fx);
-        self.store_results(checks, is_suspect, fx);
+        if !is_suspect {
+            self.store_results(checks, fx);
+        }
         if fx.mode == Mode::Stored {
             let (round, queue) = (report.round, self.queue.clone());
             let checked = CheckedRound { round, queue, is_suspect, checks: checks.clone() };
@@ -50,14 +52,11 @@ impl State {
         }
     }
 
-    fn store_results(&mut self, checks: &CheckReport, is_suspect: bool, fx: &mut Effects) {
+    fn store_results(&mut self, checks: &CheckReport, fx: &mut Effects) {
         let queued = self.members.iter_mut().filter(|(_, member)| member.hot.queue_state.is_queued());
         for (at, (node, member)) in queued.enumerate() {
             let Some(data) = member.profile.service.as_deref() else { continue };
             let (has_passed, failed_rounds) = match checks.outcome(at) {
-                // A pass is certain in any round. The end of the outage may still hit the member, which needs its excuses then.
-                CheckOutcome::Passed if is_suspect => (data.has_passed, 0),
-                CheckOutcome::Failed | CheckOutcome::Unknown if is_suspect => continue,
                 CheckOutcome::Unknown if checks.is_inconclusive(at) => (None, data.failed_rounds),
                 CheckOutcome::Unknown => continue,
                 CheckOutcome::Passed => (Some(checks.confirmed.get(at)), 0),

@@ -61,14 +61,14 @@ fn unconfirmed_failures_leave_the_pool_and_are_excused_twice() {
 }
 
 #[test]
-fn a_pass_in_a_suspect_round_restores_the_excuses_but_not_the_place_in_the_pool() {
+fn an_unconfirmed_failure_is_always_excused_after_a_suspect_round() {
     let mut world = World::with_checks("enforce", "ABCDEF");
     world.check_round("pppppp");
-    world.check_round("fppppp");
-    world.check_round("pfffff");
-    assert_eq!((world.state.meta.suspect, world.pooled()), (true, "BCDEF".into()));
-    world.check_round("uppppp");
-    assert_eq!(world.state.members[&node("A")].hot.presence.code(), 2);
+    let rounds = ["fppppp", "uuuuuu", "uppppp", "uppppp"].map(|letters| {
+        world.check_round(letters);
+        (world.state.members[&node("A")].hot.presence.code(), world.state.meta.suspect)
+    });
+    assert_eq!(rounds, [(0, false), (0, true), (2, false), (0, false)]);
 }
 
 #[test]
