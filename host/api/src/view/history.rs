@@ -59,7 +59,8 @@ pub struct Digests {
     pub reward: Option<String>,
     /// Digest of the ban policy.
     pub ban: Option<String>,
-    /// Digest of the check; null also if checks were off.
+    /// Digest of the check; absent if there was none, or checks were off.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub check: Option<String>,
 }
 

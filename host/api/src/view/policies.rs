@@ -32,10 +32,15 @@ pub struct Slots {
     pub ban: SlotView,
     /// The slot of the policy that decides whether a record is signed or refused.
     pub signing: SlotView,
-    /// The slot of the component that checks the services of members. It is empty until an operator fills it.
-    #[serde(default)]
-    #[schema(required = true)]
+    /// The slot of the component that checks the services of members; absent while it is empty.
+    #[serde(default, skip_serializing_if = "SlotView::is_empty")]
     pub check: SlotView,
+}
+
+impl SlotView {
+    fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
 }
 
 impl Slots {

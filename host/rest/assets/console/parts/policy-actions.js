@@ -11,6 +11,11 @@ import { Table } from "./table.js";
 const MAX_COMPONENT_BYTES = 4 << 20;
 /** Longer than the node waits for its compiler. */
 const COMPILE_TIMEOUT_MS = 660_000;
+const EMPTY_SLOT = { active: null, previous: null, shadow: null, scheduled: null, staged: [], faults: [], faults_total: 0 };
+
+/** A slot of `/v1/policies`, which leaves out the slot `check` while it is empty. */
+export const slotOf = (policies, slot) => policies.slots[slot] ?? EMPTY_SLOT;
+
 /** What the slots that decide no rounds show instead of a dry run. */
 const WITHOUT_DRY_RUN = {
   signing: "A signing policy judges new records only. `pingward policy stage signing FILE --dry-run` tries it on stored ones.",
@@ -49,12 +54,12 @@ function DryRun({ slot, policy, component, config = JSON.stringify(policy.config
 async function readSlot(slot) {
   const first = await getTagged("v1/policies");
   const digests = ({ data }) =>
-    ["active", "previous", "scheduled"].map((part) => data.slots[slot][part]?.digest).join();
+    ["active", "previous", "scheduled"].map((part) => slotOf(data, slot)[part]?.digest).join();
   async function readTag() {
     const latest = await getTagged("v1/policies");
     return digests(latest) === digests(first) ? latest.tag : first.tag;
   }
-  return { view: first.data.slots[slot], readTag };
+  return { view: slotOf(first.data, slot), readTag };
 }
 
 function checkJson(config) {

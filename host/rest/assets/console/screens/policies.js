@@ -8,7 +8,7 @@ import { Card, Facts, Loaded, Notice, Page, badge, code, empty, nodeLink } from 
 import { Chart, meanLine } from "../parts/chart.js";
 import { actionButton } from "../parts/dialog.js";
 import { Differences } from "../parts/differences.js";
-import { activate, decidesRounds, rollBack, shadow, stage } from "../parts/policy-actions.js";
+import { activate, decidesRounds, rollBack, shadow, slotOf, stage } from "../parts/policy-actions.js";
 import { Table } from "../parts/table.js";
 
 const SLOTS = {
@@ -121,18 +121,18 @@ function SlotLink({ slot, view, isCurrent }) {
 export default function Policies({ status, item }) {
   const slot = Object.hasOwn(SLOTS, item) ? item : "ban";
   const policies = useResource("v1/policies", { gapMs: 500 });
-  const actions = policies.data && actionButton(stage(slot, policies.data.slots[slot].active), "primary");
+  const actions = policies.data && actionButton(stage(slot, slotOf(policies.data, slot).active), "primary");
   const isListed = (name, view) =>
     name !== "check" || name === slot || status.service_checks || view.active || view.scheduled || view.staged.length > 0;
   return html`<${Page} title="Policies" about="The ${slot} policy decides ${SLOTS[slot]}." actions=${actions}>
     <${Loaded} from=${policies}>
-      ${({ slots }) => html`
+      ${(data) => html`
         <nav class="slots" aria-label="Slots">
           ${Object.keys(SLOTS)
-            .filter((name) => isListed(name, slots[name]))
-            .map((name) => html`<${SlotLink} slot=${name} view=${slots[name]} isCurrent=${name === slot} />`)}
+            .filter((name) => isListed(name, slotOf(data, name)))
+            .map((name) => html`<${SlotLink} slot=${name} view=${slotOf(data, name)} isCurrent=${name === slot} />`)}
         </nav>
-        <${Slot} slot=${slot} view=${slots[slot]} status=${status} />`}
+        <${Slot} slot=${slot} view=${slotOf(data, slot)} status=${status} />`}
     <//>
   <//>`;
 }
