@@ -1,9 +1,15 @@
 //! Signed payloads in DSSE envelopes, in their JSON form with base64.
 
+use std::ops::RangeInclusive;
+
 use base64::Engine as _;
 use base64::alphabet;
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
+use kernel::base::id::{NodeId, ParseIdError, Signature};
+use kernel::signed::Proof;
 use serde::{Deserialize, Serialize};
+
+use crate::problem::{Code, Problem};
 
 const LENIENT: GeneralPurposeConfig =
     GeneralPurposeConfig::new().with_decode_padding_mode(DecodePaddingMode::Indifferent);
@@ -33,6 +39,53 @@ pub struct EnvelopeSignature {
     pub keyid: String,
     /// Base64 of the signature.
     pub sig: String,
+}
+
+impl Envelope {
+    /// Decodes the payload and the signatures, and verifies nothing. `signatures` is the number that the type needs.
+    ///
+    /// # Errors
+    /// `bad_envelope`, `wrong_type` or `weak_key`.
+    pub fn to_proof(&self, payload_type: &str, signatures: RangeInclusive<usize>) -> Result<Proof, Problem> {
+        if !signatures.contains(&self.signatures.len()) {
+            let expected = match signatures.into_inner() {
+                (1, 1) => "exactly one".into(),
+                (min, max) if min == max => format!("exactly {min}"),
+                (min, max) => format!("{min} to {max}"),
+            };
+            return Err(bad_envelope(format!("signatures: expected {expected}, got {}", self.signatures.len())));
+        }
+        if self.payload_type != payload_type {
+            let detail = format!("payloadType is `{}`, this route expects `{payload_type}`", self.payload_type);
+            return Err(Problem::new(Code::WrongType, detail).with("payload_type", payload_type));
+        }
+        let payload = from_base64(&self.payload).ok_or_else(|| bad_envelope("payload: not valid base64"))?;
+        let signatures = self.signatures.iter().enumerate().map(|(at, signature)| signature.decode(at));
+        Ok(Proof { payload, signatures: signatures.collect::<Result<_, _>>()? })
+    }
+}
+
+impl EnvelopeSignature {
+    /// `at` is its position in the envelope, for messages.
+    fn decode(&self, at: usize) -> Result<(NodeId, Signature), Problem> {
+        let invalid = |why: &str| bad_envelope(format!("signatures[{at}].{why}"));
+        let bytes = from_base64(&self.sig).ok_or_else(|| invalid("sig: not valid base64"))?;
+        let bytes = bytes.try_into().map_err(|_| invalid("sig: an ed25519 signature has 64 bytes"))?;
+        if self.keyid.is_empty() {
+            return Err(invalid(
+                "keyid is missing: it must be the signer's public key, because other nodes do not know who signed",
+            ));
+        }
+        let signer = NodeId::parse(&self.keyid).map_err(|error| {
+            let code = if error == ParseIdError::WeakKey { Code::WeakKey } else { Code::BadEnvelope };
+            Problem::new(code, format!("signatures[{at}].keyid: {error}"))
+        })?;
+        Ok((signer, Signature(bytes)))
+    }
+}
+
+fn bad_envelope(detail: impl Into<String>) -> Problem {
+    Problem::new(Code::BadEnvelope, detail)
 }
 
 /// Decodes base64. DSSE allows the standard and the URL-safe alphabet, with or without padding.

@@ -64,7 +64,8 @@ pub enum EventKind {
     Settings,
     /// An operator or the cluster itself changed something else.
     Change,
-    /// An owner declared or ended maintenance, retired a node or objected to a ban, or an operator answered.
+    /// An owner declared or ended maintenance, retired a node, changed one of its keys or objected to a ban, or an
+    /// operator answered.
     Owner,
     /// Several rounds in a row were suspect: an operator should check whether the missing nodes are really gone.
     Suspect,

@@ -1,8 +1,77 @@
 //! The payloads that the owner of a key signs, and sends in an [`Envelope`](crate::envelope::Envelope).
+//!
+//! Clients write these types. Only [`kernel::signed`] decides what a payload means, because every replica must agree.
 
-use kernel::machine::command::Amount;
+use std::ops::RangeInclusive;
+
+use axum::http::Method;
+use config::json_input::parse_object;
+use kernel::base::envelope;
+use kernel::base::limits::APPROVERS;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
+
+/// A type of signed payload, and the route that accepts it.
+#[derive(Clone, Debug)]
+pub struct PayloadKind {
+    /// The value of `payloadType` in its envelope.
+    pub payload_type: &'static str,
+    /// The method of its route.
+    pub method: Method,
+    /// The path of its route.
+    pub path: &'static str,
+    /// Number of signatures that its envelope needs.
+    pub signatures: RangeInclusive<usize>,
+    /// Describes an invalid payload, with the path of the field. The kernel's message has only line and column.
+    pub(crate) describe_error: fn(&[u8]) -> Option<String>,
+}
+
+impl PayloadKind {
+    /// The kind with this `payloadType`.
+    #[must_use]
+    pub fn find(payload_type: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|kind| kind.payload_type == payload_type)
+    }
+}
+
+/// A payload that people sign.
+pub trait Payload: Serialize + DeserializeOwned {
+    /// Its type and its route.
+    const KIND: PayloadKind;
+}
+
+macro_rules! payloads {
+    ($($payload:ident $payload_type:ident $method:ident $path:literal $signatures:expr;)*) => {
+        $(impl Payload for $payload {
+            const KIND: PayloadKind = PayloadKind {
+                payload_type: envelope::$payload_type,
+                method: Method::$method,
+                path: $path,
+                signatures: $signatures,
+                describe_error: |bytes| parse_object::<Self>(bytes).err().map(|error| error.to_string()),
+            };
+        })*
+
+        impl PayloadKind {
+            /// All kinds.
+            pub const ALL: [Self; [$($path),*].len()] = [$($payload::KIND),*];
+        }
+    };
+}
+
+payloads! {
+    ClaimPayload CLAIM_TYPE POST "/v1/claims" 1..=1;
+    TransferPayload TRANSFER_TYPE POST "/v1/transfers" 1..=1;
+    MaintenancePayload MAINTENANCE_TYPE POST "/v1/maintenance" 1..=1;
+    MaintenanceEndPayload MAINTENANCE_END_TYPE POST "/v1/maintenance/end" 1..=1;
+    ObjectionPayload OBJECTION_TYPE POST "/v1/objections" 1..=1;
+    RetirementPayload RETIREMENT_TYPE POST "/v1/retirements" 1..=1;
+    OwnerPayload OWNER_TYPE POST "/v1/owners" 2..=2;
+    KeyReplacementPayload KEY_REPLACEMENT_TYPE POST "/v1/key-replacements" 2..=2;
+    ApprovalPayload APPROVAL_TYPE POST "/v1/approvals" 1..=APPROVERS;
+    ApproversPayload APPROVERS_TYPE PUT "/v1/approvers" 1..=APPROVERS;
+}
 
 /// The payload of a claim, type `application/vnd.pingward.claim+json`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
@@ -10,10 +79,13 @@ use utoipa::ToSchema;
 pub struct ClaimPayload {
     /// The cluster, as `id#genesis` from `GET /v1/status`.
     pub cluster: String,
-    /// Must be above the last sequence that this key used for claims; `next_sequence` of its account is valid.
+    /// Must be above the last sequence of the node's claims; `next_sequence` of the node's account is valid.
     pub sequence: u64,
     /// Time of expiry, ms since 1970; at most 24 hours ahead.
     pub expires_ms: u64,
+    /// The node, 64 hex digits; the default is the signer. An owner key must name it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub node: Option<String>,
     /// Number of points, at least 1, or `"all"` for all earned points. `"all"` is never an over-claim.
     pub amount: ClaimAmount,
     /// The wallet to credit, 64 hex digits; the default is the signer's own.
@@ -61,10 +133,14 @@ pub struct TransferPayload {
 pub struct MaintenancePayload {
     /// The cluster, as `id#genesis` from `GET /v1/status`.
     pub cluster: String,
-    /// Must be at least `next_owner_sequence` of `GET /v1/nodes/{node}`.
+    /// Must be at least `next_owner_sequence` of `GET /v1/nodes/{node}`; if the owner key signs,
+    /// `next_owner_key_sequence`.
     pub sequence: u64,
     /// Time of expiry, ms since 1970; at most 24 hours ahead.
     pub expires_ms: u64,
+    /// The node, 64 hex digits; the default is the signer. An owner key must name it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub node: Option<String>,
     /// Start of the window, ms since 1970; from one round to 90 days ahead. The default is one round ahead.
     pub start_ms: Option<u64>,
     /// End of the window, ms since 1970; only with `start_ms`.
@@ -79,10 +155,14 @@ pub struct MaintenancePayload {
 pub struct MaintenanceEndPayload {
     /// The cluster, as `id#genesis` from `GET /v1/status`.
     pub cluster: String,
-    /// Must be at least `next_owner_sequence` of `GET /v1/nodes/{node}`.
+    /// Must be at least `next_owner_sequence` of `GET /v1/nodes/{node}`; if the owner key signs,
+    /// `next_owner_key_sequence`.
     pub sequence: u64,
     /// Time of expiry, ms since 1970; at most 24 hours ahead.
     pub expires_ms: u64,
+    /// The node, 64 hex digits; the default is the signer. An owner key must name it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub node: Option<String>,
     /// Start of the window to end, ms since 1970. The default is the first window that is not over.
     pub start_ms: Option<u64>,
 }
@@ -93,10 +173,14 @@ pub struct MaintenanceEndPayload {
 pub struct ObjectionPayload {
     /// The cluster, as `id#genesis` from `GET /v1/status`.
     pub cluster: String,
-    /// Must be at least `next_owner_sequence` of `GET /v1/nodes/{node}`.
+    /// Must be at least `next_owner_sequence` of `GET /v1/nodes/{node}`; if the owner key signs,
+    /// `next_owner_key_sequence`.
     pub sequence: u64,
     /// Time of expiry, ms since 1970; at most 24 hours ahead.
     pub expires_ms: u64,
+    /// The node, 64 hex digits; the default is the signer. An owner key must name it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub node: Option<String>,
     /// Why the decision is wrong: one public line of at most 1,000 bytes.
     pub reason: String,
 }
@@ -107,20 +191,94 @@ pub struct ObjectionPayload {
 pub struct RetirementPayload {
     /// The cluster, as `id#genesis` from `GET /v1/status`.
     pub cluster: String,
-    /// Must be at least `next_owner_sequence` of `GET /v1/nodes/{node}`.
+    /// Must be at least `next_owner_sequence` of `GET /v1/nodes/{node}`; if the owner key signs,
+    /// `next_owner_key_sequence`.
     pub sequence: u64,
     /// Time of expiry, ms since 1970; at most 24 hours ahead.
     pub expires_ms: u64,
+    /// The node, 64 hex digits; the default is the signer. An owner key must name it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub node: Option<String>,
     /// Why the node is retired: one public line of at most 200 bytes.
     #[serde(default)]
     pub reason: String,
 }
 
-impl From<ClaimAmount> for Amount {
-    fn from(amount: ClaimAmount) -> Self {
-        match amount {
-            ClaimAmount::Exactly(points) => Self::Exactly(points),
-            ClaimAmount::All(All::All) => Self::All,
-        }
-    }
+/// The payload that gives a node an owner key, type `application/vnd.pingward.owner+json`.
+///
+/// Two keys sign it: the current owner, which at first is the node's own key, and the new owner.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct OwnerPayload {
+    /// The cluster, as `id#genesis` from `GET /v1/status`.
+    pub cluster: String,
+    /// Must be at least `next_owner_sequence` of `GET /v1/nodes/{node}`; if the owner key signs,
+    /// `next_owner_key_sequence`.
+    pub sequence: u64,
+    /// Time of expiry, ms since 1970; at most 24 hours ahead.
+    pub expires_ms: u64,
+    /// The node, 64 hex digits.
+    pub node: String,
+    /// Public key of the new owner, 64 hex digits.
+    pub owner: String,
+}
+
+/// The payload that replaces a node's key, type `application/vnd.pingward.key-replacement+json`.
+///
+/// Two keys sign it: the owner key and the new key.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct KeyReplacementPayload {
+    /// The cluster, as `id#genesis` from `GET /v1/status`.
+    pub cluster: String,
+    /// Must be at least `next_owner_key_sequence` of `GET /v1/nodes/{node}`.
+    pub sequence: u64,
+    /// Time of expiry, ms since 1970; at most 24 hours ahead.
+    pub expires_ms: u64,
+    /// The node's current key, 64 hex digits.
+    pub node: String,
+    /// Its new key, 64 hex digits.
+    pub new_key: String,
+}
+
+/// The payload that approves a policy, type `application/vnd.pingward.approval+json`. Each of its signers approves.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ApprovalPayload {
+    /// The cluster, as `id#genesis` from `GET /v1/status`.
+    pub cluster: String,
+    /// Latest time to submit it, ms since 1970; at most 7 days ahead. A submitted approval does not expire.
+    pub expires_ms: u64,
+    /// `reward`, `ban`, `signing` or `check`.
+    pub slot: String,
+    /// The `digest` of the staged policy, which covers its component and its config.
+    pub policy: String,
+}
+
+/// The payload that replaces the list of approvers, type `application/vnd.pingward.approvers+json`.
+///
+/// As many current approvers sign it as a policy needs. If there are none, the new list's own keys and threshold apply.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ApproversPayload {
+    /// The cluster, as `id#genesis` from `GET /v1/status`.
+    pub cluster: String,
+    /// Time of expiry, ms since 1970; at most 7 days ahead.
+    pub expires_ms: u64,
+    /// Must be `next_version` of `GET /v1/approvers`.
+    pub version: u64,
+    /// Number of keys that must approve a policy; 0, with an empty list, ends the need for approvals.
+    pub threshold: u32,
+    /// The approvers, at most 16.
+    pub keys: Vec<ApproverKey>,
+}
+
+/// An approver in a signed list.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ApproverKey {
+    /// Name of the key's holder: at most 32 characters of a-z, 0-9 and `-`.
+    pub name: String,
+    /// Public key, 64 hex digits.
+    pub key: String,
 }

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use utoipa::ToSchema;
 
+mod access;
 mod codes;
 mod convert;
 mod owner;
@@ -175,6 +176,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     use kernel::members::HelloRejection;
+    use kernel::members::admission::AdmissionError;
 
     use super::*;
 
@@ -203,6 +205,11 @@ mod tests {
             HelloRejection::Banned { until: kernel::base::id::RoundId(9), until_ms: 9_000, reason: "5 misses".into() },
             HelloRejection::PortMismatch { declared: 1, seen: 2 },
             HelloRejection::PortTaken,
+            HelloRejection::NotAdmitted(AdmissionError::NotInvited),
+            HelloRejection::NotAdmitted(AdmissionError::UnknownInvitation),
+            HelloRejection::NotAdmitted(AdmissionError::UsedInvitation),
+            HelloRejection::NotAdmitted(AdmissionError::Expelled),
+            HelloRejection::NotAdmitted(AdmissionError::Replaced(kernel::base::id::NodeId([1; 32]))),
             HelloRejection::Busy { retry_ms: 5 },
             HelloRejection::Full { what: "the queue".into(), retry_ms: 5 },
             HelloRejection::SlowDown { retry_ms: 5 },

@@ -4,9 +4,12 @@
 
 use std::collections::BTreeMap;
 
+use kernel::operator::names::OperatorRole;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
+
+use crate::envelope::Envelope;
 
 /// The reason for a change.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
@@ -181,6 +184,8 @@ pub enum PermitRole {
     Super,
     /// A validator.
     Validator,
+    /// A follower: the permit is an invitation.
+    Follower,
 }
 
 /// A new permit.
@@ -193,6 +198,23 @@ pub struct IssuePermit {
     pub role: PermitRole,
     /// How long the permit is valid, ms; at most 30 days.
     pub valid_ms: u64,
+    /// Number of keys that an invitation admits; the default is 1. Only for `follower`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(minimum = 1)]
+    pub uses: Option<u32>,
+    /// The class of a new member; the default is 0. Only for `follower`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub class: Option<u32>,
+    /// The key that owns the points of a new member, 64 hex digits. Only for `follower`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub owner: Option<String>,
+    /// The approved endpoint of a new member, `HOST:PORT` or `HOST:PORT/PATH`. It needs the role `admin`. Only for
+    /// `follower`, with one use.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub endpoint: Option<String>,
+    /// With `endpoint`: the name for the header `Host` and for TLS; the default is the host.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub server_name: Option<String>,
     /// Reason for the change log, at most 200 bytes.
     #[serde(default)]
     pub reason: String,
@@ -204,6 +226,97 @@ pub struct IssuePermit {
 pub struct RevokePermit {
     /// SHA-256 of its secret, as in the list of permits.
     pub digest: String,
+    /// Reason for the change log, at most 200 bytes.
+    #[serde(default)]
+    pub reason: String,
+}
+
+/// The terms under which a key may join.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct AdmitBody {
+    /// The class of a new member; the default is 0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub class: Option<u32>,
+    /// The key that owns the points of a new member, 64 hex digits.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub owner: Option<String>,
+    /// The approved endpoint of a new member, `HOST:PORT` or `HOST:PORT/PATH`. It needs the role `admin`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub endpoint: Option<String>,
+    /// With `endpoint`: the name for the header `Host` and for TLS; the default is the host.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub server_name: Option<String>,
+    /// Reason for the change log, at most 200 bytes.
+    #[serde(default)]
+    pub reason: String,
+}
+
+/// The reason for an expulsion.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ExpelBody {
+    /// Reason for the change log and the node's owner, at most 200 bytes.
+    pub reason: String,
+}
+
+/// What an operator may do. Each role includes those before it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum RoleName {
+    /// Reads everything, including backups, history and addresses.
+    Auditor,
+    /// Also handles bans, objections, classes and invitations.
+    Operator,
+    /// Does the rest.
+    Admin,
+}
+
+impl From<RoleName> for OperatorRole {
+    fn from(role: RoleName) -> Self {
+        match role {
+            RoleName::Auditor => Self::Auditor,
+            RoleName::Operator => Self::Operator,
+            RoleName::Admin => Self::Admin,
+        }
+    }
+}
+
+impl From<OperatorRole> for RoleName {
+    fn from(role: OperatorRole) -> Self {
+        match role {
+            OperatorRole::Auditor => Self::Auditor,
+            OperatorRole::Operator => Self::Operator,
+            OperatorRole::Admin => Self::Admin,
+        }
+    }
+}
+
+/// A new named operator.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct AddOperator {
+    /// Name for the change log: at most 32 characters of a-z, 0-9 and `-`.
+    pub name: String,
+    /// What the operator may do.
+    pub role: RoleName,
+    /// SHA-256 of a new random token, over the text that follows `Bearer `.
+    pub digest: String,
+    /// How long the token is valid, ms; the default is until it is revoked.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(minimum = 1)]
+    pub valid_ms: Option<u64>,
+    /// Reason for the change log, at most 200 bytes.
+    #[serde(default)]
+    pub reason: String,
+}
+
+/// An envelope with a new list of approvers.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct SetApprovers {
+    /// The signed ApproversPayload.
+    #[serde(flatten)]
+    pub envelope: Envelope,
     /// Reason for the change log, at most 200 bytes.
     #[serde(default)]
     pub reason: String,

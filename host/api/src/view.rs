@@ -4,6 +4,7 @@
 //! that the client may not see. Times are whole ms since 1970, points are whole numbers, nodes and wallets are 64 hex
 //! digits.
 
+mod approvals;
 mod checks;
 mod cluster;
 mod decisions;
@@ -11,8 +12,10 @@ pub mod explanation;
 mod forecast_fit;
 mod history;
 mod inputs;
+mod keys;
 mod ledger;
 mod nodes;
+mod operators;
 mod owner;
 mod paging;
 mod policies;
@@ -29,6 +32,7 @@ mod validators;
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
+pub use approvals::{ApprovalsView, ApproverView, ApproversView, PolicyApproved};
 pub use checks::{
     ApprovedEndpoint, CheckView, ChecksStatus, HealthView, MemberChecks, PoolEntryView, PoolState, PoolView,
     RoundChecks, ServiceView,
@@ -40,18 +44,20 @@ pub use decisions::{
 };
 pub use forecast_fit::{ForecastFit, HorizonScore, ScoredConstants};
 pub use history::{
-    BanView, Bans, ChangeView, FaultView, MarksView, MoveView, RoundMember, RoundSummary, RoundView, Rounds, SlotPart,
-    cause_names,
+    BanView, Bans, ChangeView, Changes, FaultView, MarksView, MoveView, RoundMember, RoundSummary, RoundView, Rounds,
+    SlotPart, cause_names,
 };
 pub use inputs::{FaultSaid, InputRow, InputsView, JudgedView, PaidView, RowAnswer, TariffView, hex};
 use kernel::base::id::{NodeId, RoundId};
 use kernel::machine::command::{AuthMethod, Ip};
 use kernel::machine::state::State;
+pub use keys::{FormerKey, KeyView, Keys, Ownership, TermsView, current_key, successor};
 pub use ledger::{AccountView, Entries, EntryView, Paid, RewardView, Rewards, TransferDone};
 pub use nodes::{
     BanNow, NodeDetail, NodeObservation, NodeView, Nodes, OtherNode, Outdated, Queue, QueueEntry, Removed,
     is_connected, last_answer_ms, other_view,
 };
+pub use operators::{OperatorView, Operators, WhoAmI};
 pub use owner::{
     MaintenanceList, MaintenanceView, MaintenanceWindow, NextMaintenance, ObjectionView, Objections, OwnerEvent,
     RetirementView,
@@ -72,7 +78,7 @@ use serde_json::Value;
 pub use shadow::{DiffersView, ShadowFault, ShadowOf, ShadowRound, ShadowStatus, ShadowView, SumsView};
 pub use staging::{DryRunView, RemovedView, StagedView};
 pub use statements::{HoldingView, StatementView, StatementsView, ValidatorProgress};
-pub use status::{Alert, Check, GroupStatus, OwnStatus, Ready, RecordsStatus, Status, ValidatorStatus};
+pub use status::{Alert, Check, ForgeryView, GroupStatus, OwnStatus, Ready, RecordsStatus, Status, ValidatorStatus};
 pub use validators::{UnsealedView, ValidatorView, ValidatorsView};
 
 /// Converts a view to a JSON value.
@@ -93,10 +99,12 @@ pub const fn nonzero_round(round: RoundId) -> Option<u64> {
     if round.0 == 0 { None } else { Some(round.0) }
 }
 
-/// The display name of a member or super; `None` if it has none or is unknown.
+/// The display name of a member or super; `None` if it has none or is unknown. History names a member by the key of its
+/// time, so a replaced key has the name of its successor.
 #[must_use]
 pub fn name_of(state: &State, node: &NodeId) -> Option<String> {
-    let member = state.members.get(node).map(|member| member.profile.name.as_str());
+    let member = state.members.get(node).or_else(|| state.members.get(&current_key(node, state)));
+    let member = member.map(|member| member.profile.name.as_str());
     let seat = || state.meta.seats.iter().find(|row| row.holder.node == *node).map(|row| row.holder.name.as_str());
     member.or_else(seat).and_then(non_empty)
 }

@@ -8,11 +8,13 @@ mod response;
 mod signed;
 pub(crate) mod tls;
 
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use api::view::to_json;
 use body::{RequestBody, form};
+pub(crate) use change::is_outcome_unknown;
 use change::no_answer;
 use futures_util::future::{BoxFuture, LocalBoxFuture};
 use http::header::{ACCEPT, ETAG, IF_NONE_MATCH};
@@ -26,7 +28,8 @@ use response::{collect, parse_response};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-pub use signed::{SigningContext, account, claim, transfer};
+pub use signed::{SigningContext, account, claim};
+pub(crate) use signed::{claim_payload, unless_private, with_sequence};
 use tls::Tls;
 use tokio::time::timeout;
 
@@ -53,6 +56,8 @@ pub struct ApiClient {
     target: Target,
     tls: Tls,
     token: Option<String>,
+    /// Sent only after the node has asked for a token.
+    spare_token: Option<String>,
     read_level: Option<&'static str>,
 }
 
@@ -95,18 +100,35 @@ impl ApiClient {
             target: Target::Tcp { is_tls, host, port: uri.port_u16().unwrap_or(default_port), prefix },
             tls: Tls::default(),
             token: None,
+            spare_token: None,
             read_level: None,
         })
     }
 
-    /// Creates a client over the node's admin socket.
-    pub fn socket(path: &Path) -> Self {
-        Self { target: Target::Unix(path.into()), tls: Tls::default(), token: None, read_level: None }
+    /// Creates a client for a port with TLS on this machine. It checks no certificate, so never give it a token.
+    pub(crate) fn own_tls_port(address: SocketAddr) -> Result<Self, Failure> {
+        Ok(Self { tls: Tls::for_own_node()?, ..Self::url(&format!("https://{address}"))? })
     }
 
-    /// Sends this admin token with every request.
+    /// Creates a client over the node's admin socket.
+    pub fn socket(path: &Path) -> Self {
+        Self {
+            target: Target::Unix(path.into()),
+            tls: Tls::default(),
+            token: None,
+            spare_token: None,
+            read_level: None,
+        }
+    }
+
+    /// Sends this operator's token with every request.
     pub fn with_token(self, token: String) -> Self {
         Self { token: Some(token), ..self }
+    }
+
+    /// Repeats a request with this token if the node asks for one.
+    pub(crate) fn with_spare_token(self, spare_token: Option<String>) -> Self {
+        Self { spare_token, ..self }
     }
 
     /// Sets the read level. `None` = the node's default.

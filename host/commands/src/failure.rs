@@ -86,6 +86,16 @@ impl Failure {
         self
     }
 
+    /// A fact for programs, such as a field of the API's problem.
+    pub fn fact(&self, name: &str) -> Option<&Value> {
+        self.more.as_ref()?.get(name)
+    }
+
+    /// Whether the API's error code is this one.
+    pub fn has_code(&self, code: &str) -> bool {
+        self.code.as_deref() == Some(code)
+    }
+
     /// The failure with the field names of the API's problems. `where` is the route or the file.
     pub fn to_json(&self) -> Value {
         let mut problem = self.more.as_deref().cloned().unwrap_or_default();

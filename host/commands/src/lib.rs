@@ -8,6 +8,7 @@
 //! |---|---|
 //! | [`setup`] | `init`, `join`, `run`, `doctor` and other commands for a node on this machine |
 //! | [`owner`] | `claim`, `maintenance`, `object` and other commands for the owner of a follower |
+//! | [`signed`] | how every signed request is built and sent; `sign` and `submit` for those in files |
 //! | [`read`] | `status`, `nodes`, `explain` and `events` |
 //! | [`records`] | `record`, `statement`, `verify` and `validators` |
 //! | [`options`] | options that several commands have, such as `--api` and `--output` |
@@ -47,6 +48,7 @@ pub mod read;
 pub mod records;
 pub mod renaming;
 pub mod setup;
+pub mod signed;
 pub mod text;
 pub mod version;
 

@@ -9,4 +9,6 @@ pub mod output;
 pub mod owner;
 pub mod resolve;
 pub mod source;
+pub mod terms;
+pub mod token;
 pub mod values;

@@ -1,8 +1,10 @@
-//! Commands for the owner of a follower. Those that change something sign their request with the node's key.
+//! Commands for the owner of a follower. Those that change something sign their request with the node's key, or with
+//! its owner key.
 
 pub mod accounts;
 pub mod claim;
 mod export;
+pub mod keys;
 pub mod maintenance;
 pub mod notify;
 pub mod object;

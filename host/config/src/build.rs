@@ -20,7 +20,7 @@ use super::value::{Value, from_toml, parse_address};
 use super::web::parse_network;
 use super::{
     CommandLine, Component, Config, HealthConfig, NotifyConfig, PeerAddress, PolicySource, RecordsConfig, Role,
-    Storage, WebhookUrl,
+    Storage, TlsFiles, WebhookUrl,
 };
 
 type Values = BTreeMap<&'static str, (Value, SourceLocation)>;
@@ -129,6 +129,9 @@ impl ConfigBuilder<'_> {
             },
             connect_port: u16::try_from(number(values, "follower.connect_port")).unwrap_or_default(),
             address: text("follower.address"),
+            tls: self.tls(),
+            public_reads: get(values, "rest.public") != Some(Value::Switch(false)),
+            admin_token: get(values, "rest.admin_token") != Some(Value::Switch(false)),
             public_inputs: get(values, "rest.public_inputs") == Some(Value::Switch(true)),
             public_addresses: get(values, "rest.public_addresses") == Some(Value::Switch(true)),
             allowed_origins: texts(values, "rest.allowed_origins"),
@@ -233,6 +236,21 @@ impl ConfigBuilder<'_> {
     /// The location that sets a key; the whole file if the key is not set.
     fn location(&self, name: &str) -> SourceLocation {
         self.values.get(name).map_or_else(|| SourceLocation::File(self.file.into()), |(_, location)| location.clone())
+    }
+
+    fn tls(&mut self) -> Option<TlsFiles> {
+        let (cert, key) = (text(self.values, "rest.tls_cert"), text(self.values, "rest.tls_key"));
+        let (given, missing) = match (cert.is_empty(), key.is_empty()) {
+            (false, false) => return Some(TlsFiles { cert: self.folder.join(cert), key: self.folder.join(key) }),
+            (true, true) => return None,
+            (false, true) => ("rest.tls_cert", "rest.tls_key"),
+            (true, false) => ("rest.tls_key", "rest.tls_cert"),
+        };
+        if self.is_unreported(missing) {
+            let hint = "TLS needs the certificate and its private key; if one file has both, name it twice";
+            self.problem(&self.location(given), format!("`{given}` needs `{missing}`"), hint);
+        }
+        None
     }
 
     /// Checks keys against each other.

@@ -185,6 +185,14 @@ impl Default for RecordsConfig {
     }
 }
 
+/// The PEM files with which the REST address serves TLS.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TlsFiles {
+    /// The certificate and its chain.
+    pub cert: PathBuf,
+    pub key: PathBuf,
+}
+
 /// A node's config. Every value is ready to use: paths are resolved, addresses parsed, bounds checked.
 #[derive(Clone, Debug)]
 pub struct Config {
@@ -232,7 +240,13 @@ pub struct Config {
     pub connect_port: u16,
     /// The address that a follower's pongs report; empty = its REST address.
     pub address: String,
-    /// Whether everyone may see ip, port and address of nodes, or only admins.
+    /// Set if `rest` serves TLS. The files are not read here.
+    pub tls: Option<TlsFiles>,
+    /// Whether reads need no token.
+    pub public_reads: bool,
+    /// Whether the token in `data_dir/admin.token` is accepted.
+    pub admin_token: bool,
+    /// Whether everyone may see ip, port and address of nodes, or only operators.
     pub public_addresses: bool,
     /// Whether anonymous readers get the inputs and components of policies.
     pub public_inputs: bool,
@@ -288,6 +302,9 @@ impl Config {
             health: HealthConfig::default(),
             connect_port: 0,
             address: String::new(),
+            tls: None,
+            public_reads: true,
+            admin_token: true,
             public_addresses: false,
             public_inputs: false,
             allowed_origins: Vec::new(),
@@ -305,6 +322,14 @@ impl Config {
 }
 
 impl Config {
+    /// Takes the settings of the REST address that a reload applies from `new`.
+    pub fn adopt_access(&mut self, new: &Self) {
+        self.admin_token = new.admin_token;
+        if self.tls.is_some() && new.tls.is_some() {
+            self.tls.clone_from(&new.tls);
+        }
+    }
+
     /// The node settings whose value differs in `new`. Changes to them apply only after a restart.
     #[must_use]
     pub fn changed_node_settings(&self, new: &Self) -> Vec<&'static str> {
@@ -339,6 +364,10 @@ impl Config {
             ("notify.command", self.notify.command == new.notify.command),
             ("notify.kinds", self.notify.kinds == new.notify.kinds),
             ("cluster.bootstrap", self.bootstrap == new.bootstrap),
+            // A reload replaces a certificate, but does not switch TLS on or off.
+            ("rest.tls_cert", self.tls.is_some() == new.tls.is_some()),
+            ("rest.tls_key", self.tls.is_some() == new.tls.is_some()),
+            ("rest.public", self.public_reads == new.public_reads),
             ("rest.public_addresses", self.public_addresses == new.public_addresses),
             ("rest.public_inputs", self.public_inputs == new.public_inputs),
             ("rest.allowed_origins", self.allowed_origins == new.allowed_origins),

@@ -195,6 +195,7 @@ pub const fn is_text(kind: Kind) -> bool {
         Kind::Word(_)
         | Kind::Name
         | Kind::Path
+        | Kind::OptionalPath
         | Kind::Webhook
         | Kind::Listen
         | Kind::Printable(_)

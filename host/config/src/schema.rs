@@ -18,6 +18,8 @@ pub enum Kind {
     Name,
     /// A path, relative to the config file's folder.
     Path,
+    /// Empty, or a path.
+    OptionalPath,
     /// `ip:port` to listen on.
     Listen,
     /// A list of `host:port` or `<64 hex>@host:port`.
@@ -67,7 +69,7 @@ impl Kind {
         match self {
             Self::Word(words) => words.iter().map(|word| format!("\"{word}\"")).collect::<Vec<_>>().join(", "),
             Self::Name => "a name: 1 to 32 characters of a-z, 0-9 and -".into(),
-            Self::Path => "a path as text".into(),
+            Self::Path | Self::OptionalPath => "a path as text".into(),
             Self::Listen => "an address to listen on, such as \"127.0.0.1:7001\"".into(),
             Self::Addresses => {
                 "a list of addresses, such as [\"10.0.0.1:7001\"] or [\"<64 hex>@10.0.0.1:7001\"]".into()
@@ -461,11 +463,35 @@ fn build() -> Vec<ConfigKey> {
         "kinds of notifications to send, such as [\"banned\", \"objection\", \"alert\"]; empty = all",
     );
     node(
+        "rest.tls_cert".into(),
+        Kind::OptionalPath,
+        "\"\"",
+        ALL,
+        "PEM file with the certificate of `listen.rest` and its chain, relative to this file; empty = no TLS. A reload \
+         reads it again",
+    );
+    node("rest.tls_key".into(), Kind::OptionalPath, "\"\"", ALL, "PEM file with the private key of that certificate");
+    node(
+        "rest.public".into(),
+        Kind::Switch,
+        "true",
+        ALL,
+        "answer reads without a token; false = only health checks, the console's files and signed requests",
+    );
+    node(
+        "rest.admin_token".into(),
+        Kind::Switch,
+        "true",
+        ALL,
+        "accept the token in data_dir/admin.token, which has all rights; false = only the admin socket and, on a \
+         super, named operators. A reload applies it",
+    );
+    node(
         "rest.public_addresses".into(),
         Kind::Switch,
         "false",
         SUPER,
-        "show nodes' ip, port and address to everyone; false = to admins only",
+        "show nodes' ip, port and address to everyone; false = to operators only",
     );
     node(
         "rest.public_inputs".into(),
@@ -473,7 +499,7 @@ fn build() -> Vec<ConfigKey> {
         "false",
         SUPER,
         "give everyone the components of policies and their inputs for all members, as `explain --reproduce` needs \
-         them; false = admins only. A request can take seconds of processor time",
+         them; false = operators only. A request can take seconds of processor time",
     );
     node(
         "rest.allowed_origins".into(),

@@ -421,12 +421,15 @@ fn every_changed_node_setting_is_reported() {
             "notify.webhook" => "\"https://chat.example.org/a\"",
             "notify.command" | "notify.kinds" | "follower.health_command" => "[\"test\"]",
             "rest.public_addresses" | "rest.public_inputs" => "true",
+            "rest.public" => "false",
+            "rest.tls_cert" => "\"a.pem\"\ntls_key = \"b.pem\"",
+            "rest.tls_key" => "\"a.pem\"\ntls_cert = \"b.pem\"",
             "rest.allowed_origins" => "[\"https://dash.example.org\"]",
             "rest.trusted_proxies" => "[\"10.0.0.5\"]",
             "cluster.heartbeat_ms" => "100",
             "cluster.auto_join" => "true\nsupers = [\"127.0.0.1:7001\"]",
             // A reload applies them.
-            "cluster.validators" | "checks.allow_networks" | "checks.allow_ports" => continue,
+            "cluster.validators" | "checks.allow_networks" | "checks.allow_ports" | "rest.admin_token" => continue,
             "history.max_bytes" | "history.statements_max_bytes" => "2000000000",
             "history.statements_days" => "30",
             _ => "\"other\"",
@@ -438,6 +441,25 @@ fn every_changed_node_setting_is_reported() {
         let after = after.unwrap_or_else(|error| panic!("{key}: {error}"));
         assert!(before.changed_node_settings(&after).contains(&key), "{key}");
     }
+}
+
+#[test]
+fn tls_needs_both_files_and_a_reload_does_not_switch_it() {
+    let with = |keys: &str| read(&format!("[node]\nrole = \"super\"\n[rest]\n{keys}"));
+    let plain = with("tls_cert = \"\"").unwrap();
+    assert_eq!((&plain.tls, plain.public_reads, plain.admin_token), (&None, true, true));
+    for (given, missing) in [("tls_cert", "tls_key"), ("tls_key", "tls_cert")] {
+        let error = with(&format!("{given} = \"a.pem\"")).unwrap_err().to_string();
+        assert!(error.contains(&format!("`rest.{given}` needs `rest.{missing}`")), "{error}");
+    }
+    let mut running = with("tls_cert = \"a.pem\"\ntls_key = \"/b.pem\"").unwrap();
+    assert_eq!(running.tls, Some(TlsFiles { cert: "lab/a.pem".into(), key: "/b.pem".into() }));
+    let renewed = with("tls_cert = \"c.pem\"\ntls_key = \"c.pem\"\nadmin_token = false").unwrap();
+    assert!(running.changed_node_settings(&renewed).is_empty());
+    running.adopt_access(&renewed);
+    assert_eq!((&running.tls, running.admin_token), (&renewed.tls, false));
+    running.adopt_access(&plain);
+    assert_eq!(running.tls, renewed.tls);
 }
 
 #[test]

@@ -122,6 +122,7 @@ pub fn from_toml(kind: Kind, value: &Spanned<DeValue<'_>>) -> Result<Value, Vec<
             | Kind::Word(_)
             | Kind::Name
             | Kind::Path
+            | Kind::OptionalPath
             | Kind::Webhook
             | Kind::Listen
             | Kind::Printable(_)
@@ -205,6 +206,7 @@ pub fn from_text(kind: Kind, text: &str) -> Result<Value, (String, String)> {
         Kind::Word(_)
         | Kind::Name
         | Kind::Path
+        | Kind::OptionalPath
         | Kind::Webhook
         | Kind::Listen
         | Kind::Printable(_)
@@ -263,6 +265,7 @@ fn number_value(kind: Kind, number: i128) -> Result<Value, (String, String)> {
         Kind::Word(_)
         | Kind::Name
         | Kind::Path
+        | Kind::OptionalPath
         | Kind::Webhook
         | Kind::Listen
         | Kind::Addresses
@@ -296,6 +299,7 @@ fn text_value(kind: Kind, text: &str) -> Result<Value, (String, String)> {
         }
         Kind::Name if text.is_empty() || is_name(text) => Ok(Value::Text(text.into())),
         Kind::Path if !text.is_empty() => Ok(Value::Text(text.into())),
+        Kind::OptionalPath => Ok(Value::Text(text.into())),
         Kind::Printable(longest) if text.len() <= longest && text.bytes().all(|b| (b' '..=b'~').contains(&b)) => {
             Ok(Value::Text(text.into()))
         }

@@ -111,6 +111,17 @@ groups:
         annotations:
           summary: "A super has computed another state than the others."
           description: "The leader's log names the super. Replace it (operations.md#replace-a-super)."
+      - alert: PingwardForgedCommand
+        expr: |-
+          # Every super counts, because the leader may be the forger.
+          max by (cluster, node, name) (pingward_forged_commands) > 0
+        for: 1m
+        keep_firing_for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The super {{ $labels.name }} has proposed a request that its author had not signed. The others have refused it."
+          description: "Treat its machine and key as stolen: `pingward cluster remove {{ $labels.node }}`."
       - alert: PingwardSlowCommits
         expr: |-
           histogram_quantile(0.99, rate(pingward_commit_seconds_bucket[5m])) > 0.82
@@ -163,6 +174,16 @@ groups:
         annotations:
           summary: "The {{ $labels.slot }} policy wants to suspend or ban more members than the guardrails allow."
           description: "`pingward policy accept {{ $labels.slot }}` if the policy is right, otherwise `pingward policy rollback {{ $labels.slot }}`."
+      - alert: PingwardPolicyUnapproved
+        expr: |-
+          max by (cluster, slot) (pingward_policy_unapproved) == 1
+        for: 1h
+        keep_firing_for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The {{ $labels.slot }} policy in a super's config file lacks approvals, so the previous one still decides."
+          description: "`pingward status` on that super names the digest and the approvers; they run `pingward policy approve`."
   - name: pingward-checks
     rules:
       - alert: PingwardCheckMissing

@@ -8,7 +8,7 @@ use clap::{CommandFactory as _, Parser, Subcommand};
 use commands::failure::Failure;
 use commands::program::Program;
 use commands::version::Build;
-use commands::{owner, read, records, renaming, setup};
+use commands::{owner, read, records, renaming, setup, signed};
 use config::Role;
 
 const PROGRAM: Program = Program {
@@ -73,6 +73,10 @@ enum Command {
     Objections(owner::objections::Objections),
     Retire(owner::retire::Retire),
     #[command(subcommand)]
+    Owner(owner::keys::OwnerCommand),
+    Sign(signed::sign::Sign),
+    Submit(signed::submit::Submit),
+    #[command(subcommand)]
     Notify(owner::notify::Notify),
     #[command(subcommand, visible_alias = "records")]
     Record(records::record::RecordCommand),
@@ -116,6 +120,9 @@ impl Command {
             Self::Object(command) => command.run().map(done),
             Self::Objections(command) => command.run().map(done),
             Self::Retire(command) => command.run().map(done),
+            Self::Owner(command) => command.run().map(done),
+            Self::Sign(command) => command.run().map(done),
+            Self::Submit(command) => command.run().map(done),
             Self::Notify(command) => command.run().map(done),
             Self::Record(command) => command.run().map(done),
             Self::Statement(command) => command.run().map(done),

@@ -9,6 +9,7 @@ use kernel::base::id::NodeId;
 use kernel::base::standing::Standing;
 use kernel::checks::result::CheckOutcome;
 use kernel::members::HelloRejection;
+use kernel::members::admission::AdmissionError;
 use net::cluster_time::system_time_ms;
 use net::json_file::JsonFile;
 use serde::{Deserialize, Serialize};
@@ -116,6 +117,12 @@ pub async fn run(
             if !wait.is_zero() {
                 earliest_offline = now + wait + OFFLINE_AFTER;
             }
+        }
+        // These refusals are meant to last, so the owner learns of them at once.
+        if let Some(HelloRejection::NotAdmitted(AdmissionError::Expelled | AdmissionError::Replaced(_))) =
+            view.refused.as_ref().map(|refused| &refused.refusal)
+        {
+            earliest_offline = now;
         }
         offline_at = (!has_contact).then_some(earliest_offline);
         // Only a contact ends the state, also after a restart.

@@ -13,6 +13,7 @@
 //! [`Platform`].
 
 use std::net::IpAddr;
+use std::path::PathBuf;
 use std::sync::atomic::AtomicU32;
 use std::sync::{Arc, Mutex};
 
@@ -78,6 +79,8 @@ pub struct FollowerSettings {
     pub rest: Option<String>,
     /// The service that its hello declares.
     pub service: Option<Service>,
+    /// A file that may hold a join token. Each hello has its invitation, and the first welcome deletes the file.
+    pub token_file: Option<PathBuf>,
     /// The latest result of the health command; `None` = the follower answers every ping.
     pub health: Option<watch::Receiver<Health>>,
     /// Whether the follower stops at the first refusal or failure.

@@ -9,6 +9,7 @@ use api::events::Events;
 use config::{Role, Storage};
 use net::cluster_time::system_time_ms;
 use net::dial::Dialer;
+use net::joining::applicant::token_file;
 use net::known_peers::KnownPeers;
 use net::platform;
 use net::tasks::{infallible, run_until};
@@ -65,6 +66,7 @@ async fn start_follower(base: Base, options: FollowerOptions) -> anyhow::Result<
         settings.address.clone_from(&rest);
     }
     settings.rest = Some(rest);
+    settings.token_file = base.has_folder.then(|| token_file(&config.data_dir));
     settings.stop_at_first_failure = base.options.stop_at_first_failure;
     settings.faults = options.faults;
     let (events, metrics) = (settings.events.clone(), settings.metrics.clone());

@@ -15,11 +15,13 @@ use crate::base::units::Points;
 use crate::checks::service::ServiceData;
 use crate::machine::command::{Amount, Ip, Join};
 use crate::machine::outcome::{Claimed, Rejection};
+use crate::members::admission::AdmissionError;
 use crate::members::owner::OwnerData;
 use crate::members::reliability::Tally;
 use crate::points::receipts::Receipts;
 use crate::round::Presence;
 
+pub mod admission;
 pub mod join;
 pub mod owner;
 mod profile;
@@ -417,6 +419,8 @@ pub enum HelloRejection {
     },
     /// The owner has retired the node.
     Retired,
+    /// The key may not be a member.
+    NotAdmitted(AdmissionError),
 }
 
 impl HelloRejection {
@@ -434,6 +438,7 @@ impl HelloRejection {
             | Self::WrongRole
             | Self::SameKey { .. }
             | Self::Retired
+            | Self::NotAdmitted(_)
             | Self::Malformed { .. } => return 0,
         };
         // Followers wait up to a tenth longer, so that they do not all return at once. After that, a super pings them
@@ -456,6 +461,7 @@ impl HelloRejection {
             Self::WrongRole => "wrong_role",
             Self::SameKey { .. } => "same_key",
             Self::Retired => "retired",
+            Self::NotAdmitted(error) => error.code(),
             Self::Malformed { .. } => "malformed",
         }
     }

@@ -1,6 +1,7 @@
 //! The changes that operators make ([`operate`]), with their preconditions, their retries and their [`preview`].
 
 pub mod idempotency;
+pub mod names;
 pub mod operate;
 pub mod preview;
 pub mod tags;

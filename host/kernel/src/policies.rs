@@ -19,6 +19,7 @@ use crate::machine::outcome::{ChangeLogEntry, ClusterEvent, Rejection, Reply, Ro
 use crate::machine::state::{Effects, State};
 use crate::policies::decide::{Description, Fault, FaultKind, Slot};
 
+pub mod approval;
 pub mod columns;
 pub mod decide;
 mod rollback;
@@ -71,6 +72,9 @@ pub struct PolicyRow {
     #[n(10)]
     #[cbor(default)]
     pub unready_validators: Vec<(NodeId, String)>,
+    /// The keys that have approved it; `None` if none has.
+    #[n(11)]
+    pub approvals: Option<Vec<NodeId>>,
 }
 
 impl PolicyRow {
@@ -343,6 +347,7 @@ impl State {
         fx: &mut Effects,
     ) -> Result<Reply, Rejection> {
         let row = self.policies.get(&policy).filter(|row| row.slot == slot).ok_or(Rejection::UnknownPolicy)?;
+        self.check_approved(&policy)?;
         let seats = &self.meta.seats;
         let missing: Vec<Seat> = seats.iter().map(|s| s.seat).filter(|seat| !row.ready_seats.contains(seat)).collect();
         if (seats.len() - missing.len()) * 2 <= seats.len() {
@@ -389,23 +394,15 @@ impl State {
         Ok(Reply::From { round, memory_empty, strikes_reset })
     }
 
-    /// Logs that a scheduled activation was cancelled.
-    fn log_cancelled(
-        &self,
-        slot: Slot,
-        cancelled: ScheduledActivation,
-        to: Option<Digest>,
-        by: Option<AuthMethod>,
-        fx: &mut Effects,
-    ) {
-        fx.add_change(ChangeLogEntry {
+    /// The line of the change log for a scheduled activation that is cancelled. `to` decides instead.
+    fn cancellation(&self, slot: Slot, cancelled: ScheduledActivation, to: Option<Digest>) -> ChangeLogEntry {
+        ChangeLogEntry {
             now_ms: self.meta.stamp_ms,
-            by,
             subject: alloc::format!("policy {slot} from round {} cancelled", cancelled.round),
             from: name_of(cancelled.policy),
             to: name_of(to),
             ..ChangeLogEntry::default()
-        });
+        }
     }
 
     fn schedule(&mut self, slot: Slot, scheduled: ScheduledActivation, by: Option<AuthMethod>, fx: &mut Effects) {
@@ -413,7 +410,7 @@ impl State {
         let cancelled = row.scheduled.replace(scheduled);
         fx.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
         if let Some(cancelled) = cancelled.filter(|cancelled| *cancelled != scheduled) {
-            self.log_cancelled(slot, cancelled, scheduled.policy, by, fx);
+            fx.add_change(ChangeLogEntry { by, ..self.cancellation(slot, cancelled, scheduled.policy) });
             self.note_unused(slot, &SlotRow { scheduled: Some(cancelled), ..SlotRow::default() }, fx);
         }
         fx.events.push(ClusterEvent::Policy {
@@ -432,6 +429,9 @@ impl State {
         let leader = self.meta.leader.filter(|_| self.has_level(FeatureLevel::ONE));
         let limit = fault.and_then(|fault| self.lowered_limit(slot, fault.kind));
         let continues_series = fault.is_some() && self.has_level(FeatureLevel::FIVE);
+        let row = &self.slot(slot).row;
+        let may_return = |digest: &Digest| Some(*digest) != row.active && self.check_approved(digest).is_ok();
+        let target = row.rollback_target().filter(may_return).or(row.builtin.filter(may_return));
         let row = &mut self.slot_mut(slot).row;
         let before = row.clone();
         row.faults_in_a_row = continues_series.then(|| before.faults_in_a_row.unwrap_or(0).saturating_add(1));
@@ -476,8 +476,6 @@ impl State {
         if must_roll_back {
             row.faults.clear();
         }
-        let is_other = |digest: &Digest| Some(*digest) != row.active;
-        let target = row.rollback_target().filter(is_other).or(row.builtin.filter(is_other));
         let policy = row.active;
         fx.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
         fx.events.push(ClusterEvent::Policy { slot, policy, kind: "fault", round, detail: detail.clone() });

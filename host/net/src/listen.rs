@@ -6,10 +6,12 @@
 //!
 //! Invariant: dropping the loop's future ends all its connections.
 
+pub mod certificate;
 pub mod http;
 pub mod proxy;
 
 mod half_close;
+mod https;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::future::Future;

@@ -104,12 +104,19 @@ fn join(number: u64) -> Command {
         port: 7_000,
         rest: None,
         now_ms: NOW_MS,
+        invitation: None,
     })
 }
 
 fn command(members: u64, number: u64) -> Command {
     let operation = Operation::SetClass { node: member(number % members), class: number as u32 };
-    Command::Operate(Operate { by: AuthMethod::Token, reason: "x".repeat(184), now_ms: NOW_MS, operation })
+    Command::Operate(Operate {
+        by: AuthMethod::Token,
+        reason: "x".repeat(184),
+        now_ms: NOW_MS,
+        operation,
+        author: None,
+    })
 }
 
 /// The median time of 200 appends of 256 bytes, each with fdatasync, µs.

@@ -31,6 +31,7 @@ use crate::introduce::Introducer;
 use crate::invitation::InvitationError;
 use crate::log::LogEnd;
 use crate::machine::Machine;
+use crate::members::ChangeOrigin;
 use crate::network::{Calls, Network};
 use crate::propose::Forward;
 use crate::service::{self, Caller, RaftServer, Roster};
@@ -94,8 +95,8 @@ pub(crate) struct Inner {
     pub(crate) latest_change: Mutex<Option<(MembershipChange, Option<u64>)>>,
     /// Whether the disk of this replica has stopped answering.
     pub(crate) is_disk_stalled: AtomicBool,
-    /// The operator's reason for the latest membership change, until the state contains it; empty if there is none.
-    pub(crate) change_reason: Mutex<String>,
+    /// The origin of the latest membership change, until the state contains the change.
+    pub(crate) change_origin: Mutex<ChangeOrigin>,
     pub(crate) stopping: CancellationToken,
     pub(crate) stopped: CancellationToken,
 }
@@ -171,7 +172,7 @@ impl Group {
     /// # Errors
     /// [`GroupError`]: no answer came.
     pub fn propose(&self, command: Command) -> BoxFuture<'_, Result<Result<Reply, Rejection>, GroupError>> {
-        Box::pin(Inner::propose(&self.inner, Arc::new(command)))
+        Box::pin(Inner::propose(&self.inner, command))
     }
 
     /// Proposes several commands, in this order as long as the leader stays the same, and waits for all. Answers are in

@@ -14,6 +14,8 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use kernel::base::id::NodeId;
 use kernel::base::limits::SEATS;
+use kernel::machine::command::Author;
+use kernel::operator::names::OperatorRole;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
 use openraft::raft::ClientWriteResponse;
@@ -59,6 +61,14 @@ pub enum ChangeError {
         /// The reason, with the numbers, and the remedy.
         detail: String,
     },
+}
+
+/// What the change log says about a membership change. Raft's own entries have no place for it.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ChangeOrigin {
+    /// The operator's reason; may be empty.
+    pub(crate) reason: String,
+    pub(crate) author: Option<Author>,
 }
 
 pub(crate) fn refuse<T>(code: &str, detail: String) -> Result<T, ChangeError> {
@@ -129,7 +139,7 @@ impl Inner {
                     }
                     None => LeaderAnswer::NotLeader(None),
                 },
-                None => Self::change_as_leader(inner, change.clone()).await,
+                None => Self::change_as_leader(inner, inner.key, change.clone()).await,
             };
             match changed {
                 LeaderAnswer::Answer(ChangeResult::Done(replica)) => return Ok(replica),
@@ -154,14 +164,18 @@ impl Inner {
     }
 
     /// Makes the change, if this replica leads. It runs in its own task, so that both steps are made even if the caller
-    /// disconnects.
-    pub(crate) async fn change_as_leader(inner: &Arc<Self>, change: ChangeRequest) -> LeaderAnswer<ChangeResult> {
+    /// disconnects. `via` is the super that asks for it.
+    pub(crate) async fn change_as_leader(
+        inner: &Arc<Self>,
+        via: NodeId,
+        change: ChangeRequest,
+    ) -> LeaderAnswer<ChangeResult> {
         let inner = Arc::clone(inner);
-        let task = tokio::spawn(async move { Self::run_change(&inner, change).await });
+        let task = tokio::spawn(async move { Self::run_change(&inner, via, change).await });
         task.await.unwrap_or(LeaderAnswer::Answer(ChangeResult::Unknown))
     }
 
-    async fn run_change(inner: &Arc<Self>, request: ChangeRequest) -> LeaderAnswer<ChangeResult> {
+    async fn run_change(inner: &Arc<Self>, via: NodeId, request: ChangeRequest) -> LeaderAnswer<ChangeResult> {
         let core = match inner.core() {
             Ok(core) => core,
             Err(_) => return LeaderAnswer::NotLeader(None),
@@ -186,15 +200,20 @@ impl Inner {
             return LeaderAnswer::Answer(ChangeResult::Refused { code: "busy".into(), detail });
         };
         *inner.latest_change.lock().unwrap_or_else(PoisonError::into_inner) = attempt;
-        let ChangeRequest { change, expected_index, reason, target } = request;
-        let set_reason = |reason| *inner.change_reason.lock().unwrap_or_else(PoisonError::into_inner) = reason;
-        set_reason(reason);
+        let ChangeRequest { change, expected_index, reason, target, operator } = request;
+        let set_origin = |origin| *inner.change_origin.lock().unwrap_or_else(PoisonError::into_inner) = origin;
+        let author = Author { operator, via: Some(via) };
+        set_origin(ChangeOrigin { reason, author: Some(author.clone()) });
         let editor = Editor { inner, core };
         let done = async {
             if let Some(target) = target
                 && let Some(replica) = editor.earlier_answer(&change, target)?
             {
                 return Ok(replica);
+            }
+            // `apply` cannot refuse a membership entry, and the super that asks may not know of a revocation yet.
+            if inner.view.read(|state| state.authorize(Some(&author), OperatorRole::Admin)).is_err() {
+                return refuse("refused", "the operator's token is revoked, has expired or is not an admin's".into());
             }
             // The lock prevents other changes by this leader. If another leader changes the group, this change fails.
             editor.check_unchanged(expected_index)?;
@@ -211,13 +230,17 @@ impl Inner {
             if let Err(error) = inner.update_supers(core, false).await {
                 tracing::debug!(%error, "the supers in the state are not updated yet");
             } else {
-                set_reason(String::new());
+                set_origin(ChangeOrigin::default());
             }
             Ok(replica)
         };
         LeaderAnswer::Answer(match timeout(CHANGE_TIMEOUT, done).await {
             Ok(Ok(replica)) => ChangeResult::Done(replica),
-            Ok(Err(ChangeError::Refused { code, detail })) => ChangeResult::Refused { code, detail },
+            Ok(Err(ChangeError::Refused { code, detail })) => {
+                // Otherwise this replica could attribute another leader's change to this author.
+                set_origin(ChangeOrigin::default());
+                ChangeResult::Refused { code, detail }
+            }
             Ok(Err(ChangeError::Group(GroupError::NoLeader))) => return LeaderAnswer::NotLeader(None),
             Ok(Err(ChangeError::Group(_))) | Err(_) => ChangeResult::Unknown,
         })
@@ -405,7 +428,7 @@ impl Editor<'_> {
     fn notify_removed(&self, member: &Member) {
         let (calls, route) = (self.inner.calls.clone(), self.core.route(member.replica));
         let to = Replica { key: member.key, address: member.address.clone(), name: String::new() };
-        let reason = self.inner.change_reason.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let reason = self.inner.change_origin.lock().unwrap_or_else(PoisonError::into_inner).reason.clone();
         let removal = Removal { index: status::membership_index(&self.metrics()).0, reason };
         tokio::spawn(async move {
             if let Err(error) = calls.notify_removed(route, &to, removal).await {

@@ -4,13 +4,15 @@
 //! which happens at every start and on an overloaded machine. Such a rejection is not final: the command is retried
 //! until the deadline. In a dispute about the state, the leader rejects claims and transfers in the same way.
 //! A command that may have entered the log but got no answer is [`GroupError::Unknown`], never a failure.
+//!
+//! Invariant: the leader records which super proposed a command, from the key of the connection and never from the command.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use futures_util::StreamExt as _;
-use kernel::base::id::LogIndex;
+use kernel::base::id::{LogIndex, NodeId};
 use kernel::machine::command::Command;
 use kernel::machine::outcome::{Rejection, Reply};
 use openraft::ReadPolicy;
@@ -48,16 +50,13 @@ pub(crate) struct Forward {
 }
 
 impl Inner {
-    pub(crate) async fn propose(inner: &Arc<Self>, command: Arc<Command>) -> ProposeResult {
-        let mut answers = Self::propose_all(inner, vec![command]).await;
+    pub(crate) async fn propose(inner: &Arc<Self>, command: Command) -> ProposeResult {
+        let mut answers = Self::propose_many(inner, vec![command]).await;
         answers.pop().unwrap_or(Err(GroupError::Unknown))
     }
 
     pub(crate) async fn propose_many(inner: &Arc<Self>, commands: Vec<Command>) -> Vec<ProposeResult> {
-        Self::propose_all(inner, commands.into_iter().map(Arc::new).collect()).await
-    }
-
-    async fn propose_all(inner: &Arc<Self>, commands: Vec<Arc<Command>>) -> Vec<ProposeResult> {
+        let commands: Vec<_> = commands.into_iter().map(|command| proposed_by(inner.key, command)).collect();
         let core = match inner.core() {
             Ok(core) => core,
             Err(error) => return commands.iter().map(|_| Err(error)).collect(),
@@ -211,12 +210,13 @@ impl Inner {
     pub(crate) async fn propose_forwarded(
         &self,
         core: &Core,
+        caller: NodeId,
         commands: Vec<Command>,
     ) -> LeaderAnswer<Vec<CommandResult>> {
         let now_ms = self.time.stamp().now_ms;
         let stamped = commands.into_iter().map(|mut command| {
             command.stamp(now_ms);
-            Arc::new(command)
+            proposed_by(caller, command)
         });
         let attempts = write_commands(core, &stamped.collect::<Vec<_>>(), Instant::now() + PROPOSE_TIMEOUT).await;
         let mut answers = Vec::with_capacity(attempts.len());
@@ -326,6 +326,11 @@ impl Inner {
         };
         timeout_at(deadline, reached).await.unwrap_or(Err(GroupError::NoLeader))
     }
+}
+
+fn proposed_by(node: NodeId, mut command: Command) -> Arc<Command> {
+    command.set_via(node);
+    Arc::new(command)
 }
 
 /// Proposes commands here, as long as this replica leads.

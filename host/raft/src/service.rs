@@ -298,7 +298,7 @@ impl RaftService {
         if let Some(command) = commands.iter().find(|command| command.is_leader_only()) {
             return Err(Status::invalid_argument(format!("only the leader may propose `{}`", command.kind())));
         }
-        let answers = self.inner.propose_forwarded(core, commands).await;
+        let answers = self.inner.propose_forwarded(core, caller.0, commands).await;
         Ok(Response::new(convert::write_forward_answer(answers)))
     }
 
@@ -327,7 +327,7 @@ impl RaftService {
         let caller = caller(&request)?;
         let (route, change) = convert::read_change_request(request.into_inner()).map_err(|error| malformed(&error))?;
         self.check_caller(caller, route).await?;
-        let changed = Inner::change_as_leader(&self.inner, change).await;
+        let changed = Inner::change_as_leader(&self.inner, caller.0, change).await;
         Ok(Response::new(convert::write_change_answer(changed)))
     }
 

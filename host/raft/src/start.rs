@@ -246,7 +246,7 @@ impl Group {
             change_lock: tokio::sync::Mutex::new(()),
             latest_change: Mutex::default(),
             is_disk_stalled: AtomicBool::new(false),
-            change_reason: Mutex::default(),
+            change_origin: Mutex::default(),
             stopping: CancellationToken::new(),
             stopped: CancellationToken::new(),
         });

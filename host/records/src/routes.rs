@@ -18,18 +18,18 @@ use kernel::records::record::Record;
 use rest::access::Caller;
 use rest::idempotency::IdempotencyKey;
 use rest::input::{BODY_BYTES, QueryParams, body};
+use rest::routes;
 use rest::signed::{UnverifiedPayload, read_envelope};
 use rest::{App, Route, RouteTable, Routes};
 use serde::Deserialize;
 use utoipa::{IntoParams, ToSchema};
-use utoipa_axum::routes;
 use wire::records::RecordWithProof;
 
 use crate::RecordsPart;
 use crate::reader::find_stored;
 use crate::record_keys::{OrderedRecord, submit_once};
 
-pub const ROUTES: &[Route<RecordsApp>] = &[|| routes!(submit)];
+pub const ROUTES: &[Route<RecordsApp>] = &[|| routes!(Public: submit)];
 
 /// How long a record without the author's signature is valid, unless it has an `Idempotency-Key`.
 const UNSIGNED_VALIDITY_MS: u64 = 10 * 60 * 1_000;
@@ -168,7 +168,7 @@ fn read_signed_record(part: &RecordsPart, body: &[u8]) -> Result<Option<Record>,
 
 /// Checks that this node may author a record with this body.
 fn check_unsigned(part: &RecordsPart, caller: Caller, body: &[u8]) -> Result<(), Problem> {
-    if caller.operator.is_none() && !part.accepts_raw {
+    if !caller.is_operator() && !part.accepts_raw {
         return Err(Problem::of(Code::SignIt));
     }
     if body.len() > RECORD_BODY {

@@ -1,302 +1,224 @@
-//! Authentication of operators, by the admin token or the admin socket.
+//! Who sent a request, and what it may do.
 //!
-//! The token is 32 random bytes in hex, created at the first start in `data_dir/admin.token` with mode 0600. Only its
-//! SHA-256 is in memory. Tokens are compared by their hashes, so that the response time reveals nothing about the
-//! token.
+//! An operator uses the admin socket, the node's admin token, or a named token that the supers know by its digest.
+//! Tokens are compared by their digests, so that the response time reveals nothing about them. Each route declares a
+//! [`Right`], and the [`guard`] checks it. A handler takes [`Caller`] or [`OperatorAuth`] only if it needs to know who
+//! is asking.
 
-use std::fs::File;
-use std::io;
-use std::os::unix::fs::PermissionsExt as _;
-use std::path::{Path, PathBuf};
+mod admin_token;
+mod cross_site;
+pub(crate) mod guard;
+pub(crate) mod whoami;
 
 use api::problem::{Code, Problem};
-use axum::extract::{FromRequestParts, Request};
+use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
-use axum::http::uri::Authority;
-use axum::http::{HeaderMap, Method, header};
-use axum::middleware::Next;
-use axum::response::{IntoResponse as _, Response};
-use config::input::{Limited, is_too_large};
+use axum::http::{HeaderMap, header};
+use config::Role;
+use config::text::format_duration;
 use kernel::base::id::Digest;
-use kernel::base::text::decode;
-use kernel::machine::command::AuthMethod;
-use net::files::{TOKEN_FILE, write_new};
-use net::listen::proxy::ForwardedRequest;
+use kernel::machine::command::{AuthMethod, Author};
+use kernel::operator::names::{NamedOperator, OperatorRole};
+use serde::{Deserialize, Serialize};
 
 use crate::App;
+use crate::idempotency::IdempotencyKey;
+use crate::input::ReadLevel;
+pub use admin_token::{AdminAuth, TokenError, generate_token};
+pub use cross_site::reject_cross_site;
 
-/// The admin token that requests are checked against.
+/// Who may call a route. `openapi.json` has it as `x-right`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Right {
+    /// Anybody, always: health, the console's files, and requests that carry a signature.
+    Public,
+    /// Anybody, or any operator if `rest.public` is `false`.
+    Read,
+    Auditor,
+    Operator,
+    Admin,
+}
+
+impl Right {
+    /// The lowest role that has this right; `None` if it needs no token.
+    #[must_use]
+    pub const fn role(self, public_reads: bool) -> Option<OperatorRole> {
+        match self {
+            Self::Public => None,
+            Self::Read if public_reads => None,
+            Self::Read | Self::Auditor => Some(OperatorRole::Auditor),
+            Self::Operator => Some(OperatorRole::Operator),
+            Self::Admin => Some(OperatorRole::Admin),
+        }
+    }
+}
+
+/// An operator, and how it authenticated. As an extractor, it rejects all other clients.
 #[derive(Clone, Debug)]
-pub struct AdminAuth {
-    token: Option<Digest>,
+pub enum OperatorAuth {
+    Socket,
+    /// The digest of the node's admin token.
+    AdminToken(Digest),
+    Named(NamedOperator),
 }
 
-/// Why the admin token could not be loaded or created.
-#[derive(Debug, thiserror::Error)]
-pub enum TokenError {
-    /// The file cannot be read or written.
-    #[error("the admin token {path} cannot be read or written")]
-    File {
-        /// The token's file.
-        path: PathBuf,
-        /// The error of the system.
-        #[source]
-        source: io::Error,
-    },
-    /// Other users can read the file.
-    #[error("the admin token {path} is readable by others (mode {mode:o}); run `chmod 600 {path}`")]
-    Open {
-        /// The token's file.
-        path: PathBuf,
-        /// Its file mode.
-        mode: u32,
-    },
-    /// The content of the file is not a token.
-    #[error("the admin token {path} is not 64 hex digits; remove the file; the next start creates a new one")]
-    Malformed {
-        /// The token's file.
-        path: PathBuf,
-    },
-    /// The system has no random source.
-    #[error("the system provides no random bytes")]
-    Random,
-}
-
-impl AdminAuth {
-    /// Accepts no token; operators can only use the socket.
+impl OperatorAuth {
+    /// The value of `by` in commands and in the change log.
     #[must_use]
-    pub const fn none() -> Self {
-        Self { token: None }
-    }
-
-    /// Accepts this token.
-    #[must_use]
-    pub fn with_token(token: &str) -> Self {
-        Self { token: Some(Digest::of(token.as_bytes())) }
-    }
-
-    /// Loads the token of a data folder, or creates it at the first start.
-    ///
-    /// # Errors
-    /// [`TokenError`], which includes how to fix it.
-    pub fn load_or_create(data_dir: &Path) -> Result<Self, TokenError> {
-        let path = data_dir.join(TOKEN_FILE);
-        let failed = |source| TokenError::File { path: path.clone(), source };
-        match File::open(&path) {
-            Ok(file) => {
-                let mode = file.metadata().map_err(failed)?.permissions().mode() & 0o777;
-                if mode & 0o077 != 0 {
-                    return Err(TokenError::Open { path, mode });
-                }
-                let bytes = match Limited::new(file, "the file", 1_024).into_bytes() {
-                    Err(error) if is_too_large(&error) => return Err(TokenError::Malformed { path }),
-                    read => read.map_err(failed)?,
-                };
-                // An editor may have added a byte-order mark.
-                let text = decode(&bytes).unwrap_or_default();
-                let token = text.trim();
-                if token.len() != 64 || !token.bytes().all(|b| b.is_ascii_hexdigit()) {
-                    return Err(TokenError::Malformed { path });
-                }
-                Ok(Self::with_token(token))
-            }
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                let token = generate_token()?;
-                write_new(&path, format!("{token}\n").as_bytes()).map_err(failed)?;
-                Ok(Self::with_token(&token))
-            }
-            Err(error) => Err(failed(error)),
+    pub const fn method(&self) -> AuthMethod {
+        match self {
+            Self::Socket => AuthMethod::Socket,
+            Self::AdminToken(_) | Self::Named(_) => AuthMethod::Token,
         }
     }
 
-    fn authenticate(&self, headers: &HeaderMap) -> Result<Option<AuthMethod>, Problem> {
-        let Some(value) = headers.get(header::AUTHORIZATION) else { return Ok(None) };
-        let text = value.to_str().unwrap_or_default();
-        let token = text.split_once(' ').filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer"));
-        let Some((_, token)) = token else {
-            return Err(Problem::new(Code::BadToken, "the Authorization header must be `Bearer` and a token"));
-        };
-        let known = self.token.is_some_and(|known| known == Digest::of(token.trim().as_bytes()));
-        if known { Ok(Some(AuthMethod::Token)) } else { Err(Problem::of(Code::BadToken)) }
+    #[must_use]
+    pub fn role(&self) -> OperatorRole {
+        self.named().map_or(OperatorRole::Admin, |operator| operator.role)
+    }
+
+    #[must_use]
+    pub const fn named(&self) -> Option<&NamedOperator> {
+        match self {
+            Self::Named(operator) => Some(operator),
+            Self::Socket | Self::AdminToken(_) => None,
+        }
+    }
+
+    /// The author of this operator's commands. The leader adds the super.
+    #[must_use]
+    pub fn author(&self) -> Author {
+        Author { operator: self.named().map(|operator| (operator.name.clone(), operator.digest)), via: None }
+    }
+
+    /// The digest by which the cluster stores an idempotency key of this operator. Each named token has keys of its
+    /// own, so nobody can read another's answer or use up another's key.
+    #[must_use]
+    pub fn key_digest(&self, key: &IdempotencyKey) -> Digest {
+        // No key contains the byte 0xff, so these digests differ from those of the admin token and the socket.
+        let scoped = |operator: &NamedOperator| [&[0xff][..], &operator.digest.0, key.0.as_bytes()].concat();
+        self.named().map_or_else(|| key.digest(), |operator| Digest::of(&scoped(operator)))
+    }
+
+    /// The operator who sent a request; `None` if it has no token.
+    async fn of(app: &App, parts: &mut Parts) -> Result<Option<Self>, Problem> {
+        if let Some(known) = parts.extensions.get::<Self>() {
+            return Ok(Some(known.clone()));
+        }
+        let operator = Self::by_token(app, &parts.headers).await?;
+        if let Some(operator) = &operator {
+            parts.extensions.insert(operator.clone());
+        }
+        Ok(operator)
+    }
+
+    pub(crate) async fn by_token(app: &App, headers: &HeaderMap) -> Result<Option<Self>, Problem> {
+        let Some(digest) = bearer_digest(headers)? else { return Ok(None) };
+        // A token that another super has just added or revoked must count here too.
+        Self::by_digest(app, digest, ReadLevel::Linearizable).await.map(Some)
+    }
+
+    async fn by_digest(app: &App, digest: Digest, level: ReadLevel) -> Result<Self, Problem> {
+        if app.admin.digest() == Some(digest) {
+            return Ok(Self::AdminToken(digest));
+        }
+        match app.context.part.clone().find_operator(app, digest, level).await? {
+            Some((operator, now_ms)) if operator.is_expired(now_ms) => Err(expired_token(&operator, now_ms)),
+            Some((operator, _)) => Ok(Self::Named(operator)),
+            None => Err(unknown_token(app)),
+        }
     }
 }
 
-/// Creates a random admin token.
-///
-/// # Errors
-/// [`TokenError::Random`].
-pub fn generate_token() -> Result<String, TokenError> {
-    let mut bytes = [0; 32];
-    getrandom::fill(&mut bytes).map_err(|_| TokenError::Random)?;
-    Ok(bytes.iter().map(|byte| format!("{byte:02x}")).collect())
+impl<S: AsRef<App> + Sync> FromRequestParts<S> for OperatorAuth {
+    type Rejection = Problem;
+    async fn from_request_parts(parts: &mut Parts, app: &S) -> Result<Self, Problem> {
+        Self::of(app.as_ref(), parts).await?.ok_or_else(|| Problem::of(Code::NoToken))
+    }
 }
 
-/// The client of a request. A token is checked even if the route needs none.
+/// The client of a request. As an extractor, it checks a token even if the route needs none.
 #[derive(Clone, Copy, Debug)]
 pub struct Caller {
-    /// How an operator authenticated; `None` for all other clients.
-    pub operator: Option<AuthMethod>,
+    /// `None` for a client that is no operator.
+    pub role: Option<OperatorRole>,
+}
+
+impl Caller {
+    /// Whether the client has a role, and so may read everything.
+    #[must_use]
+    pub const fn is_operator(self) -> bool {
+        self.role.is_some()
+    }
 }
 
 impl<S: AsRef<App> + Sync> FromRequestParts<S> for Caller {
     type Rejection = Problem;
     async fn from_request_parts(parts: &mut Parts, app: &S) -> Result<Self, Problem> {
-        if let Some(operator) = parts.extensions.get::<AuthMethod>() {
-            return Ok(Self { operator: Some(*operator) });
+        Ok(Self { role: OperatorAuth::of(app.as_ref(), parts).await?.map(|operator| operator.role()) })
+    }
+}
+
+fn bearer_digest(headers: &HeaderMap) -> Result<Option<Digest>, Problem> {
+    let Some(value) = headers.get(header::AUTHORIZATION) else { return Ok(None) };
+    match value.to_str().unwrap_or_default().split_once(' ') {
+        Some((scheme, token)) if scheme.eq_ignore_ascii_case("bearer") && !token.trim().is_empty() => {
+            Ok(Some(Digest::of(token.trim().as_bytes())))
         }
-        Ok(Self { operator: app.as_ref().admin.authenticate(&parts.headers)? })
+        _ => Err(Problem::new(Code::BadToken, "the Authorization header must be `Bearer` and a token")),
     }
 }
 
-/// An operator. Requests of other clients are rejected.
-#[derive(Clone, Copy, Debug)]
-pub struct OperatorAuth(pub AuthMethod);
-
-impl<S: AsRef<App> + Sync> FromRequestParts<S> for OperatorAuth {
-    type Rejection = Problem;
-    async fn from_request_parts(parts: &mut Parts, app: &S) -> Result<Self, Problem> {
-        let caller = Caller::from_request_parts(parts, app).await?;
-        caller.operator.map(OperatorAuth).ok_or_else(|| Problem::of(Code::NoToken))
-    }
+/// Only the holder of the token gets this error, so it may name the operator.
+fn expired_token(operator: &NamedOperator, now_ms: u64) -> Problem {
+    let NamedOperator { name, role, expires_ms, .. } = operator;
+    // In whole seconds, and at least one.
+    let ago = format_duration(now_ms.saturating_sub(expires_ms.unwrap_or(now_ms)).max(1_000) / 1_000 * 1_000);
+    Problem::new(Code::BadToken, format!("the token of {name} expired {ago} ago"))
+        .hint(format!("ask an admin for a new one: `pingward operators add {name} --role {role}`"))
+        .with("expires_ms", *expires_ms)
 }
 
-/// Rejects changes that a browser sends for a page of another origin. Browsers mark such requests with
-/// `Sec-Fetch-Site`, older browsers with `Origin`. Other clients send neither header.
-pub async fn reject_cross_site(request: Request, next: Next) -> Response {
-    if is_cross_site(request.method(), request.headers(), host_of(&request)) {
-        return Problem::of(Code::CrossSite).into_response();
-    }
-    next.run(request).await
-}
-
-/// The host that the client used. Trusted proxies report it, HTTP/1 has it in a header, and HTTP/2 in the URI.
-fn host_of(request: &Request) -> &str {
-    let forwarded = request.extensions().get::<ForwardedRequest>().and_then(|forwarded| forwarded.host.as_deref());
-    let header = || request.headers().get(header::HOST).and_then(|host| host.to_str().ok());
-    let authority = || request.uri().authority().map(Authority::as_str);
-    forwarded.or_else(header).or_else(authority).unwrap_or_default()
-}
-
-fn is_cross_site(method: &Method, headers: &HeaderMap, host: &str) -> bool {
-    if method.is_safe() {
-        return false;
-    }
-    let text = |name: header::HeaderName| headers.get(name).map(|value| value.to_str().unwrap_or("?"));
-    match (text(header::HeaderName::from_static("sec-fetch-site")), text(header::ORIGIN)) {
-        (Some(site), _) => site != "same-origin" && site != "none",
-        (None, Some(origin)) => origin.split_once("://").is_none_or(|(scheme, authority)| {
-            // Browsers leave out the default port in `Origin`, and some proxies add it to the host.
-            let default_port = match scheme {
-                "http" => ":80",
-                "https" => ":443",
-                _ => "",
-            };
-            !authority.eq_ignore_ascii_case(host.strip_suffix(default_port).unwrap_or(host))
-        }),
-        (None, None) => false,
-    }
+/// The cluster forgets a revoked token, so this error cannot tell it from a wrong one.
+fn unknown_token(app: &App) -> Problem {
+    let (detail, hint) = match (app.context.role == Role::Super, app.admin.digest().is_some()) {
+        (true, true) => (
+            "the token is wrong or was revoked",
+            "use a token from `pingward operators add`, or the content of data_dir/admin.token of this super",
+        ),
+        (true, false) => (
+            "the token is wrong or was revoked; this super accepts no admin token",
+            "use a token from `pingward operators add`, or the socket data_dir/admin.sock",
+        ),
+        (false, true) => (
+            "the token differs from the admin token of this node",
+            "use the content of data_dir/admin.token of this node; only supers accept the tokens of named operators",
+        ),
+        (false, false) => (
+            "this node accepts no admin token",
+            "use the socket data_dir/admin.sock; only supers accept the tokens of named operators",
+        ),
+    };
+    Problem::new(Code::BadToken, detail).hint(hint)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn headers(pairs: &[(&'static str, &str)]) -> HeaderMap {
-        pairs.iter().map(|(name, value)| (header::HeaderName::from_static(name), value.parse().unwrap())).collect()
-    }
-
     #[test]
-    fn the_token_is_created_once_and_only_its_owner_can_read_it() {
-        let dir = tempfile::tempdir().unwrap();
-        let first = AdminAuth::load_or_create(dir.path()).unwrap();
-        let path = dir.path().join(TOKEN_FILE);
-        assert_eq!(std::fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);
-        let token = std::fs::read_to_string(&path).unwrap();
-        assert_eq!(token.trim().len(), 64);
-        let again = AdminAuth::load_or_create(dir.path()).unwrap();
-        assert_eq!(first.token, again.token);
-        let bearer = format!("Bearer {}", token.trim());
-        assert_eq!(again.authenticate(&headers(&[("authorization", &bearer)])).unwrap(), Some(AuthMethod::Token));
-        assert_eq!(again.authenticate(&headers(&[])).unwrap(), None);
-        for wrong in ["Bearer 00", "Basic abc", token.trim(), "Bearer "] {
-            assert_eq!(
-                again.authenticate(&headers(&[("authorization", wrong)])).unwrap_err().code,
-                Code::BadToken,
-                "{wrong}"
-            );
+    fn only_a_bearer_token_is_read() {
+        let read = |value: &str| {
+            let headers = HeaderMap::from_iter([(header::AUTHORIZATION, value.parse().unwrap())]);
+            bearer_digest(&headers).map_err(|problem| problem.code)
+        };
+        assert_eq!(bearer_digest(&HeaderMap::new()), Ok(None));
+        for right in ["Bearer abc", "bearer  abc "] {
+            assert_eq!(read(right), Ok(Some(Digest::of(b"abc"))), "{right}");
         }
-        assert!(AdminAuth::none().authenticate(&headers(&[("authorization", &bearer)])).is_err());
-    }
-
-    #[test]
-    fn the_token_file_is_written_atomically() {
-        // Another thread observes the file as a node would find it after a crash at that moment.
-        for _ in 0..50 {
-            let dir = tempfile::tempdir().unwrap();
-            let path = dir.path().join(TOKEN_FILE);
-            let (ready, started) = std::sync::mpsc::sync_channel(0);
-            let observer = std::thread::spawn(move || {
-                ready.send(()).unwrap();
-                loop {
-                    if let Ok(file) = std::fs::metadata(&path) {
-                        return file.len();
-                    }
-                }
-            });
-            started.recv().unwrap();
-            AdminAuth::load_or_create(dir.path()).unwrap();
-            assert_eq!(observer.join().unwrap(), 65);
-            let files: Vec<_> = std::fs::read_dir(dir.path()).unwrap().map(|file| file.unwrap().file_name()).collect();
-            assert_eq!(files, [TOKEN_FILE], "no temporary file remains");
+        for wrong in ["Basic abc", "abc", "Bearer ", "Bearer", ""] {
+            assert_eq!(read(wrong), Err(Code::BadToken), "{wrong}");
         }
-    }
-
-    #[test]
-    fn a_token_that_others_can_read_or_that_is_malformed_is_rejected() {
-        let dir = tempfile::tempdir().unwrap();
-        let path = dir.path().join(TOKEN_FILE);
-        std::fs::write(&path, "short").unwrap();
-        std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o644)).unwrap();
-        assert!(AdminAuth::load_or_create(dir.path()).unwrap_err().to_string().contains("chmod 600"));
-        std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o600)).unwrap();
-        assert!(matches!(AdminAuth::load_or_create(dir.path()), Err(TokenError::Malformed { .. })));
-    }
-
-    #[test]
-    fn only_changes_from_other_origins_are_cross_site() {
-        let host = "127.0.0.1:8080";
-        for (method, pairs, cross) in [
-            (Method::POST, vec![], false),
-            (Method::GET, vec![("sec-fetch-site", "cross-site")], false),
-            (Method::POST, vec![("sec-fetch-site", "cross-site")], true),
-            (Method::PUT, vec![("sec-fetch-site", "same-site")], true),
-            (Method::POST, vec![("sec-fetch-site", "same-origin"), ("origin", "http://evil")], false),
-            (Method::POST, vec![("sec-fetch-site", "none")], false),
-            (Method::POST, vec![("origin", "http://127.0.0.1:8080")], false),
-            (Method::POST, vec![("origin", "http://evil")], true),
-            (Method::POST, vec![("origin", "null")], true),
-        ] {
-            assert_eq!(is_cross_site(&method, &headers(&pairs), host), cross, "{method} {pairs:?}");
-        }
-        for (origin, host, cross) in [
-            ("https://ward.example.org", "ward.example.org:443", false),
-            ("https://ward.example.org", "Ward.Example.org", false),
-            ("https://ward.example.org", "ward.example.org:8443", true),
-            ("https://ward.example.org:8443", "ward.example.org", true),
-        ] {
-            assert_eq!(is_cross_site(&Method::POST, &headers(&[("origin", origin)]), host), cross, "{origin} {host}");
-        }
-    }
-
-    #[test]
-    fn the_host_is_the_one_that_the_client_used() {
-        let request = || Request::get("http://node:8080/").body(axum::body::Body::empty()).unwrap();
-        assert_eq!(host_of(&request()), "node:8080", "HTTP/2 has no Host header");
-        let mut with_header = request();
-        with_header.headers_mut().insert(header::HOST, "127.0.0.1:8080".parse().unwrap());
-        assert_eq!(host_of(&with_header), "127.0.0.1:8080");
-        let forwarded = ForwardedRequest { host: Some("ward.example.org".into()), ..ForwardedRequest::default() };
-        with_header.extensions_mut().insert(forwarded);
-        assert_eq!(host_of(&with_header), "ward.example.org");
     }
 }

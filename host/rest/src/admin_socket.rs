@@ -9,13 +9,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::{Extension, Router};
-use kernel::machine::command::AuthMethod;
 use net::files::SOCKET_FILE;
 use net::listen::http::serve_http_connection;
 use net::listen::{CLOSE_WITHIN, Limits};
 use tokio::net::UnixListener;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
+
+use crate::access::OperatorAuth;
 
 /// Maximum bytes of a socket's path that all systems support, without the terminating zero byte.
 const PATH_BYTES: usize = 103;
@@ -99,7 +100,7 @@ impl AdminSocket {
 
     /// Serves the routes to operators until `stop`, then removes the socket's file.
     pub fn serve(self, router: Router, stop: CancellationToken) -> impl Future<Output = ()> + Send {
-        let router = router.layer(Extension(AuthMethod::Socket));
+        let router = router.layer(Extension(OperatorAuth::Socket));
         async move { self.accept(router, stop).await }
     }
 

@@ -6,39 +6,40 @@ use std::time::Duration;
 use api::problem::{Code, Problem};
 use axum::Router;
 use store::StoreError;
-use utoipa_axum::routes;
 
-use crate::access::{AdminAuth, Caller};
+use crate::access::{AdminAuth, Caller, guard, whoami};
 use crate::capacity::Capacity;
 use crate::route_table::{Route, RouteTable};
 use crate::{
-    Context, console, cors, directory, events, health, layers, metrics, other_roles, profiling, records, status, watch,
+    Context, console, cors, directory, events, health, layers, metrics, other_roles, profiling, records, routes,
+    status, watch,
 };
 
 /// The routes of all roles.
 pub const ROUTES: &[Route<App>] = &[
-    || routes!(status::status),
-    || routes!(records::list),
-    || routes!(records::get_record),
-    || routes!(watch::watch),
-    || routes!(directory::directory),
-    || routes!(directory::validator_keys),
-    || routes!(profiling::record_profile),
-    || routes!(events::events),
-    || routes!(health::problems),
-    || routes!(health::startupz),
-    || routes!(health::livez),
-    || routes!(health::readyz),
-    || routes!(metrics::route::metrics),
-    || routes!(health::openapi_json),
-    || routes!(console::index),
+    || routes!(Read: status::status),
+    || routes!(Read: records::list),
+    || routes!(Read: records::get_record),
+    || routes!(Read: watch::watch),
+    || routes!(Read: directory::directory),
+    || routes!(Read: directory::validator_keys),
+    || routes!(Auditor: profiling::record_profile),
+    || routes!(Read: events::events),
+    || routes!(Public: whoami::whoami),
+    || routes!(Public: health::problems),
+    || routes!(Public: health::startupz),
+    || routes!(Public: health::livez),
+    || routes!(Public: health::readyz),
+    || routes!(Read: metrics::route::metrics),
+    || routes!(Public: health::openapi_json),
+    || routes!(Public: console::index),
 ];
 
 /// The state of all routes, for one listener.
 #[derive(Clone)]
 pub struct App {
     pub context: Arc<Context>,
-    pub admin: Arc<AdminAuth>,
+    pub admin: AdminAuth,
     /// Maximum time until the start of a response.
     pub response_timeout: Duration,
     pub capacity: Arc<Capacity>,
@@ -53,7 +54,7 @@ impl AsRef<Self> for App {
 impl App {
     #[must_use]
     pub fn new(context: Arc<Context>, admin: AdminAuth) -> Self {
-        Self { context, admin: Arc::new(admin), response_timeout: layers::RESPONSE_TIMEOUT, capacity: Arc::default() }
+        Self { context, admin, response_timeout: layers::RESPONSE_TIMEOUT, capacity: Arc::default() }
     }
 
     #[must_use]
@@ -65,7 +66,7 @@ impl App {
     pub fn router(&self) -> Router {
         static SHARED: LazyLock<RouteTable<App>> = LazyLock::new(|| RouteTable::new(ROUTES));
         let served = SHARED.with_state(self.clone()).merge(Arc::clone(&self.context.part).routes(self));
-        let router = other_roles::add_refusals(served, self);
+        let router = guard::protect(other_roles::add_refusals(served, self), self);
         layers::add_middleware(router.route(console::FILE_ROUTE, axum::routing::get(console::file)), self)
     }
 
@@ -78,7 +79,7 @@ impl App {
     /// Whether the client may see IP addresses, ports and other addresses of nodes.
     #[must_use]
     pub fn shows_addresses(&self, caller: Caller) -> bool {
-        self.context().public_addresses || caller.operator.is_some()
+        self.context().public_addresses || caller.is_operator()
     }
 }
 
@@ -102,7 +103,7 @@ impl Routers {
     }
 }
 
-/// Creates the routes of a node. `admin` authenticates operators over TCP.
+/// Creates the routes of a node. `admin` is its admin token.
 #[must_use]
 pub fn create_routers(context: Arc<Context>, admin: AdminAuth) -> Routers {
     let tcp = App::new(context, admin);

@@ -38,6 +38,7 @@ const FILES: &[(&str, &str)] = embed![
     "layout.css",
     "components.css",
     "lib/api.js",
+    "lib/event-stream.js",
     "lib/format.js",
     "lib/live.js",
     "lib/node-list.js",
@@ -45,17 +46,22 @@ const FILES: &[(&str, &str)] = embed![
     "lib/proof.js",
     "lib/resource.js",
     "lib/router.js",
+    "lib/session.js",
     "lib/store.js",
+    "parts/approvals.js",
     "parts/attention.js",
     "parts/basics.js",
     "parts/chart.js",
     "parts/checks.js",
     "parts/dialog.js",
     "parts/differences.js",
+    "parts/download.js",
+    "parts/form.js",
     "parts/node-actions.js",
     "parts/policy-actions.js",
     "parts/record-list.js",
     "parts/shell.js",
+    "parts/sign-in.js",
     "parts/strip.js",
     "parts/table.js",
     "screens/bootstrap.js",
@@ -79,18 +85,22 @@ const FILES: &[(&str, &str)] = embed![
 ];
 
 /// The modules that every screen needs. With this list, a browser requests them at once instead of import by import.
-const PRELOADED: [&str; 11] = [
+const PRELOADED: [&str; 15] = [
     "vendor/preact.js",
     "lib/api.js",
+    "lib/event-stream.js",
     "lib/format.js",
     "lib/live.js",
     "lib/plain.js",
     "lib/resource.js",
     "lib/router.js",
+    "lib/session.js",
     "lib/store.js",
     "parts/basics.js",
     "parts/dialog.js",
+    "parts/form.js",
     "parts/shell.js",
+    "parts/sign-in.js",
 ];
 
 static TAGGED_FILES: LazyLock<BTreeMap<&str, (&str, Tag)>> =

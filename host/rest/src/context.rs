@@ -11,8 +11,10 @@ use api::view::{Check, Status};
 use axum::response::Response;
 use config::Role;
 use futures_util::future::BoxFuture;
-use kernel::base::id::NodeId;
+use kernel::base::id::{Digest, NodeId};
+use kernel::operator::names::NamedOperator;
 
+use crate::input::ReadLevel;
 use crate::metrics::{Metrics, Series};
 use crate::records::RecordReader;
 use crate::{App, Routes};
@@ -26,6 +28,8 @@ pub struct Context {
     pub started: Instant,
     pub metrics: Arc<Metrics>,
     pub events: Events,
+    /// Whether reads need no token: `rest.public`.
+    pub public_reads: bool,
     /// Whether anonymous readers see addresses.
     pub public_addresses: bool,
     /// What only nodes of its role have.
@@ -78,6 +82,13 @@ pub trait Part: Any + Send + Sync {
     /// # Errors
     /// The role has no records.
     fn records(&self) -> Result<&dyn RecordReader, Problem>;
+
+    /// The named operator whose token has this digest, also if it has expired, and the cluster's time in ms. Only
+    /// supers know operators. `Linearizable` falls back to the local state if no leader answers soon, so that operators
+    /// can look into a cluster that has none.
+    fn find_operator(self: Arc<Self>, _: &App, _: Digest, _: ReadLevel) -> Answer<'_, Option<(NamedOperator, u64)>> {
+        Box::pin(std::future::ready(Ok(None)))
+    }
 
     /// The error for a route of another role. Its hint names a node to ask.
     fn refusal(&self, role: Role, _route: &str) -> Problem {

@@ -7,8 +7,9 @@
 //! A request passes the [`layers`], which limit the number and the duration of requests. Handlers read it through
 //! [`input`] and [`access`], and do slow work within the [`capacity`]. Every error is an [`api::problem::Problem`].
 //!
-//! Invariants: no client input causes a panic. Operators authenticate with the admin token or the admin socket. Other
-//! clients can only read, send signed data and, if `records.raw` is `open`, submit unsigned records.
+//! Invariants: no client input causes a panic. Every route declares its [`access::Right`], which is checked before its
+//! handler runs. Clients without a token can at most read, send signed data and, if `records.raw` is `open`, submit
+//! unsigned records.
 #![cfg_attr(
     test,
     allow(
@@ -53,4 +54,4 @@ pub mod watch;
 
 pub use app::{App, ROUTES, Routers, create_routers, store_failed};
 pub use context::{Answer, Context, Part, wrong_role};
-pub use route_table::{Route, RouteTable, Routes, describe};
+pub use route_table::{Handlers, Route, RouteTable, Routes, describe};

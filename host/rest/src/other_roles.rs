@@ -8,17 +8,18 @@ use std::sync::LazyLock;
 use api::problem::Problem;
 use axum::Router;
 use axum::extract::{MatchedPath, State};
+use axum::http;
 use axum::routing::{MethodFilter, on};
 use serde::Deserialize;
-use serde::de::IgnoredAny;
 
-use crate::access::OperatorAuth;
+use crate::access::Right;
 use crate::health::DESCRIPTION;
+use crate::route_table::Operation;
 use crate::{App, Routes};
 
 #[derive(Default, Deserialize)]
 struct Description {
-    paths: BTreeMap<String, BTreeMap<Method, Operation>>,
+    paths: BTreeMap<String, BTreeMap<Method, Described>>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
@@ -31,37 +32,32 @@ enum Method {
 }
 
 #[derive(Deserialize)]
-struct Operation {
-    /// Present if only operators may call it.
-    security: Option<IgnoredAny>,
+struct Described {
+    #[serde(rename = "x-right")]
+    right: Right,
 }
 
-/// Adds every described route that is not served.
-pub(crate) fn add_refusals(served: Routes, app: &App) -> Router {
+/// Adds every described route that is not served, with the right that it has where it is served.
+pub(crate) fn add_refusals(served: Routes, app: &App) -> Routes {
     static ALL: LazyLock<Description> = LazyLock::new(|| serde_json::from_str(DESCRIPTION).unwrap_or_default());
-    let mut refusals = Router::new();
-    for (path, operations) in &ALL.paths {
-        for (method, operation) in operations {
-            let method = match method {
-                Method::Get => MethodFilter::GET,
-                Method::Put => MethodFilter::PUT,
-                Method::Post => MethodFilter::POST,
-                Method::Delete => MethodFilter::DELETE,
+    let (mut router, mut operations) = (Router::new(), Vec::new());
+    for (path, described) in &ALL.paths {
+        for (method, Described { right }) in described {
+            let (method, filter) = match method {
+                Method::Get => (http::Method::GET, MethodFilter::GET),
+                Method::Put => (http::Method::PUT, MethodFilter::PUT),
+                Method::Post => (http::Method::POST, MethodFilter::POST),
+                Method::Delete => (http::Method::DELETE, MethodFilter::DELETE),
             };
-            if !served.operations.iter().any(|served| (&served.0, served.1) == (path, method)) {
-                let is_public = operation.security.is_none();
-                refusals =
-                    refusals.route(path, if is_public { on(method, refuse) } else { on(method, refuse_operator) });
+            if !served.operations.iter().any(|served| (&served.path, &served.method) == (path, &method)) {
+                router = router.route(path, on(filter, refuse));
+                operations.push(Operation { path: path.clone(), method, right: *right });
             }
         }
     }
-    served.router.merge(refusals.with_state(app.clone()))
+    served.merge(Routes { router: router.with_state(app.clone()), operations })
 }
 
 async fn refuse(State(app): State<App>, route: MatchedPath) -> Problem {
     app.context.part.refusal(app.context.role, route.as_str())
-}
-
-async fn refuse_operator(_: OperatorAuth, app: State<App>, route: MatchedPath) -> Problem {
-    refuse(app, route).await
 }

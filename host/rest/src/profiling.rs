@@ -8,7 +8,6 @@ use axum::response::Response;
 use serde::Deserialize;
 use utoipa::{IntoParams, ToSchema};
 
-use super::access::OperatorAuth;
 use super::input::QueryParams;
 #[cfg(feature = "profiler")]
 use recording::record;
@@ -45,12 +44,8 @@ pub struct ProfileQuery {
 /// The body is complete after `seconds`. Closing the connection ends the recording.
 #[utoipa::path(get, path = "/v1/profile", tag = "cluster", params(ProfileQuery),
     responses((status = 200, content_type = "application/octet-stream", body = Vec<u8>),
-        (status = 409, description = "cannot_profile")),
-    security(("token" = [])))]
-pub async fn record_profile(
-    _: OperatorAuth,
-    QueryParams(query): QueryParams<ProfileQuery>,
-) -> Result<Response, Problem> {
+        (status = 409, description = "cannot_profile")))]
+pub async fn record_profile(QueryParams(query): QueryParams<ProfileQuery>) -> Result<Response, Problem> {
     let seconds = query.seconds.unwrap_or(30);
     if !(1..=MAX_PROFILE_SECONDS).contains(&seconds) {
         return Err(Problem::new(Code::BadQuery, format!("seconds must be from 1 to {MAX_PROFILE_SECONDS}")));

@@ -1,36 +1,49 @@
-//! Lists of routes. Every route is declared together with its description, so `openapi.json` is complete.
+//! Lists of routes. Every route is declared together with its right and its description, so none is unprotected and
+//! `openapi.json` is complete.
 
 use axum::Router;
-use axum::routing::MethodFilter;
+use axum::http::Method;
+use serde_json::json;
+use utoipa::openapi::security::SecurityRequirement;
 use utoipa_axum::router::{OpenApiRouter, UtoipaMethodRouter};
+
+use crate::access::Right;
+
+/// Declares handlers, each with the [`Right`] that it needs: `routes!(Read: bans::bans, Operator: operate::ban)`.
+#[macro_export]
+macro_rules! routes {
+    ($($right:ident: $($handler:ident)::+),+ $(,)?) => {
+        $crate::Handlers(vec![$(($crate::access::Right::$right, ::utoipa_axum::routes!($($handler)::+))),+])
+    };
+}
+
+/// The result of [`routes!`].
+pub struct Handlers<S>(pub Vec<(Right, UtoipaMethodRouter<S>)>);
 
 /// Creates the handlers of one path. Each path is a function, because one function that builds all descriptions is
 /// slow to optimise.
-pub type Route<S> = fn() -> UtoipaMethodRouter<S>;
+pub type Route<S> = fn() -> Handlers<S>;
+
+/// One method of one path, and who may call it.
+#[derive(Clone, Debug)]
+pub(crate) struct Operation {
+    pub(crate) path: String,
+    pub(crate) method: Method,
+    pub(crate) right: Right,
+}
 
 /// Handlers that still need their state. Building them also builds their descriptions, so the listeners and the nodes
 /// of a process share one table.
 pub struct RouteTable<S> {
     router: Router<S>,
-    operations: Vec<(String, MethodFilter)>,
+    operations: Vec<Operation>,
 }
 
 impl<S: Clone + Send + Sync + 'static> RouteTable<S> {
     #[must_use]
     pub fn new(routes: &[Route<S>]) -> Self {
-        let (router, description) = describe(routes).split_for_parts();
-        let mut operations = Vec::new();
-        for (path, item) in description.paths.paths {
-            let methods = [
-                (MethodFilter::GET, item.get),
-                (MethodFilter::PUT, item.put),
-                (MethodFilter::POST, item.post),
-                (MethodFilter::DELETE, item.delete),
-            ];
-            let served = methods.into_iter().filter(|(_, operation)| operation.is_some());
-            operations.extend(served.map(|(method, _)| (path.clone(), method)));
-        }
-        Self { router, operations }
+        let (router, operations) = assemble(routes);
+        Self { router: router.into(), operations }
     }
 
     #[must_use]
@@ -42,15 +55,40 @@ impl<S: Clone + Send + Sync + 'static> RouteTable<S> {
 /// The handlers of these routes, with their description.
 #[must_use]
 pub fn describe<S: Clone + Send + Sync + 'static>(routes: &[Route<S>]) -> OpenApiRouter<S> {
-    routes.iter().fold(OpenApiRouter::default(), |router, route| router.routes(route()))
+    assemble(routes).0
+}
+
+/// Combines the handlers, and writes the right of each into its description.
+fn assemble<S: Clone + Send + Sync + 'static>(routes: &[Route<S>]) -> (OpenApiRouter<S>, Vec<Operation>) {
+    let (mut router, mut operations) = (OpenApiRouter::default(), Vec::new());
+    for (right, (schemas, mut paths, handler)) in routes.iter().flat_map(|route| route().0) {
+        for (path, item) in &mut paths.paths {
+            let methods = [
+                (Method::GET, &mut item.get),
+                (Method::PUT, &mut item.put),
+                (Method::POST, &mut item.post),
+                (Method::DELETE, &mut item.delete),
+            ];
+            for (method, described) in methods {
+                let Some(described) = described else { continue };
+                described.extensions.get_or_insert_default().insert("x-right".into(), json!(right));
+                if right.role(true).is_some() {
+                    described.security = Some(vec![SecurityRequirement::new("token", [""; 0])]);
+                }
+                operations.push(Operation { path: path.clone(), method, right });
+            }
+        }
+        router = router.routes((schemas, paths, handler));
+    }
+    (router, operations)
 }
 
 /// Handlers with their state.
 #[derive(Default)]
 pub struct Routes {
     pub(crate) router: Router,
-    /// The paths and methods that they serve.
-    pub(crate) operations: Vec<(String, MethodFilter)>,
+    /// What they serve.
+    pub(crate) operations: Vec<Operation>,
 }
 
 impl Routes {

@@ -7,13 +7,12 @@ use std::time::Instant;
 use anyhow::Context as _;
 use api::events::Events;
 use api::notify::Sink;
-use config::{Config, Role, Storage};
+use config::{Config, Storage};
 use net::keys::{self, NodeKey};
-use net::listen::http::serve_http;
+use net::listen::http::serve_https;
 use net::listen::{Gate, Limits};
 use net::network_faults::NetworkFaults;
 use net::tasks::{Tasks, infallible};
-use rest::access::{AdminAuth, TokenError};
 use rest::metrics::Metrics;
 use rest::startup::StartupRouter;
 use rest::{Context, Part};
@@ -21,6 +20,7 @@ use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
 use crate::Node;
+use crate::access::Access;
 
 /// Options for starting a node of any role, besides its config.
 #[derive(Clone, Default)]
@@ -60,6 +60,7 @@ pub struct Base {
     pub options: Options,
     /// Maximum number of files that the process may open.
     pub descriptors: u64,
+    access: Access,
 }
 
 impl Base {
@@ -81,6 +82,7 @@ impl Base {
                 key
             }
         };
+        let access = Access::open(&config, has_folder, options.admin_token.clone())?;
         let rest = bind(config.rest, "listen.rest").await?;
         let rest_address = rest.local_addr()?;
         let metrics = Arc::new(Metrics::with_data_dir(has_folder.then(|| config.data_dir.clone())));
@@ -95,6 +97,7 @@ impl Base {
             has_folder,
             options,
             descriptors: net::listen::raise_descriptor_limit(),
+            access,
         };
         Ok((base, rest))
     }
@@ -108,6 +111,7 @@ impl Base {
             started: self.started,
             metrics: Arc::clone(&self.metrics),
             events,
+            public_reads: self.config.public_reads,
             public_addresses: self.config.public_addresses,
             part,
         })
@@ -133,8 +137,8 @@ impl Base {
         let limits = Limits::HTTP.capped_to(self.descriptors / 8, 0);
         let proxies = self.config.trusted_proxies.clone().into();
         let gate = Gate::behind(proxies, limits, self.metrics.connections_refused.clone());
-        let served =
-            serve_http(rest, gate, self.startup_router.tcp(), self.startup_router.grpc(), self.tasks.draining());
+        let (router, grpc) = (self.startup_router.tcp(), self.startup_router.grpc());
+        let served = serve_https(rest, gate, self.access.certificate.clone(), router, grpc, self.tasks.draining());
         self.tasks.spawn("REST", infallible(served));
     }
 
@@ -142,15 +146,8 @@ impl Base {
     /// token and its admin socket. `grpc` is the address of the listener for other nodes.
     pub fn finish(self, context: &Arc<Context>, grpc: Option<SocketAddr>) -> anyhow::Result<Node> {
         let folder = Some(&self.config.data_dir).filter(|_| self.has_folder);
-        let given = self.options.admin_token.as_deref().map_or(AdminAuth::none(), AdminAuth::with_token);
-        let admin = match folder.map_or(Ok(given), |folder| AdminAuth::load_or_create(folder)) {
-            // Only a super is operated through its token. Any other node does its work without one.
-            Err(error @ TokenError::Malformed { .. }) if self.config.role != Role::Super => {
-                tracing::warn!(%error, "running without an admin token");
-                AdminAuth::none()
-            }
-            admin => admin?,
-        };
+        self.access.load_token(&self.config)?;
+        let admin = self.access.admin.clone();
         let routes = rest::create_routers(Arc::clone(context), admin).allow_origins(&self.config.allowed_origins);
         let socket = folder.map(|folder| rest::admin_socket::bind_socket(folder)).transpose()?;
         if let Some(socket) = socket {
@@ -158,7 +155,8 @@ impl Base {
             self.tasks.spawn("the admin socket", infallible(served));
         }
         self.startup_router.set_routes(routes);
-        Ok(Node { tasks: self.tasks, context: Arc::clone(context), grpc, rest: self.rest_address, replica: None })
+        let Self { tasks, rest_address: rest, access, .. } = self;
+        Ok(Node { tasks, context: Arc::clone(context), grpc, rest, access, replica: None })
     }
 }
 

@@ -1,4 +1,4 @@
-//! Notices changes of the config file and of the components that it names.
+//! Notices changes of the config file and of the components and TLS files that it names.
 //!
 //! This polls, because Kubernetes replaces a mounted file by changing a link above it. That causes no event for the
 //! file.
@@ -56,7 +56,8 @@ fn files_of(config: &Config) -> Vec<PathBuf> {
         Component::File(path) => Some(path.clone()),
         Component::Builtin(_) => None,
     });
-    components.chain([config.file.clone()]).collect()
+    let tls = config.tls.iter().flat_map(|files| [files.cert.clone(), files.key.clone()]);
+    components.chain(tls).chain([config.file.clone()]).collect()
 }
 
 fn versions(files: &[PathBuf]) -> Versions {

@@ -18,6 +18,7 @@
 )]
 #![forbid(unsafe_code)]
 
+mod access;
 mod base;
 mod config_watch;
 pub mod node;

@@ -12,6 +12,7 @@ use rest::Context;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
+use crate::access::Access;
 use crate::{Base, Options};
 
 /// How long a failed start waits for the root cause, such as a disk that refused a write.
@@ -63,6 +64,7 @@ pub struct Node {
     pub(crate) context: Arc<Context>,
     pub(crate) grpc: Option<SocketAddr>,
     pub(crate) rest: SocketAddr,
+    pub(crate) access: Access,
     pub(crate) replica: Option<Arc<dyn Replica>>,
 }
 
@@ -122,6 +124,14 @@ impl Node {
     #[must_use]
     pub const fn rest_address(&self) -> SocketAddr {
         self.rest
+    }
+
+    /// Reads the admin token and the TLS certificate again, and logs the result.
+    pub async fn reload_access(&self, config: &Config) {
+        let (access, config) = (self.access.clone(), config.clone());
+        if let Err(error) = tokio::task::spawn_blocking(move || access.reload(&config)).await {
+            tracing::error!(%error, "cannot reload the admin token and the TLS certificate");
+        }
     }
 
     /// Waits until the node cannot continue, and returns the reason.

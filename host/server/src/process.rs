@@ -31,7 +31,7 @@ pub fn run(config: Config, options: Options, start_role: StartRole) -> BoxFuture
     Box::pin(run_until_signal(config, options, start_role))
 }
 
-async fn run_until_signal(config: Config, options: Options, start_role: StartRole) -> anyhow::Result<()> {
+async fn run_until_signal(mut config: Config, options: Options, start_role: StartRole) -> anyhow::Result<()> {
     let mut terminate = signal(SignalKind::terminate())?;
     let mut interrupt = signal(SignalKind::interrupt())?;
     let mut hang_up = signal(SignalKind::hangup())?;
@@ -39,12 +39,12 @@ async fn run_until_signal(config: Config, options: Options, start_role: StartRol
     let running = watch::Sender::new(None);
     let _watchdog = AbortOnDropHandle::new(tokio::spawn(systemd::feed_watchdog(running.subscribe())));
     let mut restart = CancellationToken::new();
-    let start = |restart: &CancellationToken| {
+    let start = |config: &Config, restart: &CancellationToken| {
         let options = Options { restart: Some(restart.clone()), ..options.clone() };
         Node::start(config.clone(), options, Arc::clone(&start_role))
     };
     // In a separate task, so that a hanging disk does not block signals.
-    let mut starting = tokio::spawn(start(&restart));
+    let mut starting = tokio::spawn(start(&config, &restart));
     let mut node = tokio::select! {
         node = &mut starting => node.context("the start panicked")??,
         _ = terminate.recv() => return abort_start(&starting),
@@ -61,7 +61,7 @@ async fn run_until_signal(config: Config, options: Options, start_role: StartRol
                     tracing::debug!(%error, "not everything ended in time before the restart");
                 }
                 restart = CancellationToken::new();
-                node = start(&restart).await?;
+                node = start(&config, &restart).await?;
             }
             _ = terminate.recv() => break,
             _ = interrupt.recv() => break,
@@ -75,7 +75,7 @@ async fn run_until_signal(config: Config, options: Options, start_role: StartRol
             }
             // Compiling the policies of the file may take a minute; stopping a node must not wait for that.
             () = wait_for_reload(&mut hang_up, config_watch.as_mut()) => tokio::select! {
-                () = reload_config(&node, &config, config_watch.as_mut()) => {}
+                () = reload_config(&node, &mut config, config_watch.as_mut()) => {}
                 _ = terminate.recv() => break,
                 _ = interrupt.recv() => break,
             },
@@ -126,31 +126,33 @@ async fn wait_for_reload(hang_up: &mut Signal, config_watch: Option<&mut ConfigW
 }
 
 /// Reloads the config file. Logs which changes apply and which need a restart.
-async fn reload_config(node: &Node, initial_config: &Config, mut config_watch: Option<&mut ConfigWatch>) {
+async fn reload_config(node: &Node, running: &mut Config, mut config_watch: Option<&mut ConfigWatch>) {
     if let Ok(now) = NotifyState::monotonic_usec_now() {
         systemd::notify(&[NotifyState::Reloading, now]);
     }
-    let file = &initial_config.file;
-    if file.as_os_str().is_empty() {
+    let loaded = if running.file.as_os_str().is_empty() {
         tracing::warn!("no config file to reload");
-        return;
-    }
-    let config = match config::load(file, &config::environment()) {
-        Ok(config) => config,
-        Err(error) => {
-            tracing::error!(%error, "invalid config file; nothing changes");
-            return;
-        }
+        None
+    } else {
+        let loaded = config::load(&running.file, &config::environment());
+        loaded.inspect_err(|error| tracing::error!(%error, "invalid config file; nothing changes")).ok()
     };
+    if let Some(config) = &loaded {
+        // A restart within this process must not switch the admin token on again.
+        running.adopt_access(config);
+    }
+    // A mistake in the config file must not hold back a renewed certificate or keep a replaced token valid.
+    node.reload_access(running).await;
+    let Some(config) = loaded else { return };
     let is_watched = config_watch.as_mut().map(|watch| watch.follow(&config)).is_some();
-    let changed_keys = initial_config.changed_node_settings(&config);
+    let changed_keys = running.changed_node_settings(&config);
     if !changed_keys.is_empty() {
         let keys = changed_keys.join(", ");
         tracing::warn!(keys, "config file changed; restart the node to apply these changes");
     }
     let Some(replica) = &node.replica else {
-        let role = initial_config.role;
-        tracing::info!("a {role} reads its config file only at the start; nothing to reload");
+        let role = running.role;
+        tracing::info!("besides its admin token and its TLS certificate, a {role} has nothing to reload");
         return;
     };
     if let (Reloaded::NoAnswer, Some(watch)) = (replica.reload(&config, is_watched).await, config_watch) {

@@ -17,7 +17,7 @@ use crate::rows::last_applied::{self, LastApplied};
 use crate::rows::pack::Packer;
 use crate::rows::{
     answered, ban, batch, change, component, contents, entry, hot, line, memory, meta, moved, pasts, policy, profile,
-    round, slot, upload, validators, wallet,
+    replaced_key, round, slot, upload, validators, wallet,
 };
 use crate::tables::LAST_APPLIED;
 use crate::{Store, deleted, history};
@@ -89,15 +89,17 @@ impl Store {
         }
         let mut bytes = file_format::history_size(&transaction)?;
         let packer = &mut *self.packer.lock().unwrap_or_else(PoisonError::into_inner);
-        let meta = metas(writes).next();
+        let (meta, replacements) = (metas(writes).next(), replaced_key::among(writes));
         if let Some(meta) = meta.filter(|meta| meta.level >= FeatureLevel::THREE) {
             bytes.statements.get_or_insert(0);
-            deleted::move_to_history(&transaction, writes, meta.applied, &mut bytes)?;
+            deleted::move_to_history(&transaction, writes, &replacements, meta.applied, &mut bytes)?;
         }
         let mut rows = BTreeMap::new();
         let mut audit_rows = 0;
-        for write in writes {
-            if let RowWrite::Profile(node, None) = write {
+        for (at, write) in writes.iter().enumerate() {
+            if let Some(replacement) = replacements.get(&at) {
+                ban::move_all(&transaction, &replacement.old, &replacement.new)?;
+            } else if let RowWrite::Profile(node, None) = write {
                 ban::drop_all(&transaction, node)?;
             }
             match row(write) {

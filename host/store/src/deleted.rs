@@ -9,14 +9,16 @@ use redb::{ReadableTable, WriteTransaction};
 
 use crate::error::{StoreError, disk_error};
 use crate::rows::file_format::HistoryBytes;
+use crate::rows::replaced_key::{self, Replacement};
 use crate::rows::{decode, past_member, past_policy};
 use crate::tables::{BytesTable, COMPONENTS, POLICIES, PROFILES};
 
-/// Stores the members, policies and components that `writes` delete. Call it before the writes are stored. `index` is
+/// Stores the members, keys, policies and components that `writes` delete. Call it before the writes are stored. `index` is
 /// the last log index of the commit.
 pub(crate) fn move_to_history(
     transaction: &WriteTransaction,
     writes: &[RowWrite],
+    replacements: &BTreeMap<usize, Replacement>,
     index: LogIndex,
     bytes: &mut HistoryBytes,
 ) -> Result<(), StoreError> {
@@ -26,7 +28,7 @@ pub(crate) fn move_to_history(
     };
     // A replica that catches up may create and delete a row in one commit. Such a row is never in its table.
     let (mut numbers, mut policies, mut components) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
-    for write in writes {
+    for (at, write) in writes.iter().enumerate() {
         if let RowWrite::Profile(node, row) = write {
             if let Some(row) = row {
                 numbers.insert(node, row.number);
@@ -35,7 +37,10 @@ pub(crate) fn move_to_history(
             let old: Option<Profile> =
                 stored(PROFILES, &node.0)?.map(|row| decode("profiles", node, &row)).transpose()?;
             if let Some(number) = numbers.get(node).copied().or(old.map(|row| row.number)) {
-                *bytes.statements.get_or_insert(0) += past_member::write(transaction, index, node, number)?;
+                *bytes.statements.get_or_insert(0) += match replacements.get(&at) {
+                    Some(replacement) => replaced_key::write(transaction, number, replacement)?,
+                    None => past_member::write(transaction, index, node, number)?,
+                };
             }
         } else if let RowWrite::Policy(digest, row) = write {
             if let Some(row) = row {

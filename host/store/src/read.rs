@@ -1,6 +1,7 @@
 //! Reads history page by page. Every list works the same way: without a position, it returns the newest page, with the
 //! oldest item first. [`Page`] has the keys of the next and previous pages.
 
+use std::collections::BTreeMap;
 use std::ops::Bound;
 
 use kernel::base::id::{LogIndex, MemberNumber, NodeId, RoundId};
@@ -14,6 +15,7 @@ use crate::Store;
 use crate::account::{AccountLine, RewardQuery};
 use crate::error::{StoreError, disk_error};
 use crate::page::{Direction, Page, Seek};
+use crate::rows::replaced_key::{self, Replacement};
 use crate::rows::{change, entry, line, moved, past_member, round};
 use crate::tables::{CHANGES, LINES, LINES_BY_KEY, MOVES, MOVES_BY_NODE, ROUNDS};
 
@@ -129,7 +131,7 @@ impl Store {
         entry::read(&self.reader()?, index)
     }
 
-    /// Changes of standing of one node, or of all nodes.
+    /// Changes of standing of all nodes, or of one node, also under the keys that it had before.
     ///
     /// # Errors
     /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
@@ -143,12 +145,15 @@ impl Store {
         let reader = self.reader()?;
         let moves = reader.open_table(MOVES).map_err(disk_error)?;
         let Some(node) = node else {
-            let rows = scan(&moves, &[], seek.map(|seek| seek.map(MoveKey::to_bytes)), limit)?;
+            let rows = scan(&moves, seek.map(|seek| seek.map(MoveKey::to_bytes)), limit)?;
             return rows.page(limit, |(key, row)| moved::decode_row(key, row), MoveKey::of);
         };
         let by_node = reader.open_table(MOVES_BY_NODE).map_err(disk_error)?;
-        let seek = seek.map(|seek| seek.map(|key| MoveKey { node, ..key }.to_bytes_by_node()));
-        let mut rows = scan(&by_node, &node.0, seek, limit)?;
+        let row_key = |node, key| MoveKey { node, ..key }.to_bytes_by_node().to_vec();
+        let end = |row: &Replacement| MoveKey { round: row.round, index: LogIndex(row.index.0 + 1), node };
+        let former = replaced_key::leading_to(&reader, &node)?;
+        let keys = former.iter().map(|row| (row.old, Some(end(row)))).chain([(node, None)]);
+        let mut rows = scan_keys(&by_node, keys, row_key, seek, limit)?;
         let mut moves_of_node = Vec::new();
         for (key, _) in std::mem::take(&mut rows.rows) {
             let Some(key) = MoveKey::from_bytes_by_node(&key).map(|key| key.to_bytes()) else { continue };
@@ -186,7 +191,7 @@ impl Store {
     ) -> Result<Page<ChangeLogEntry, LineKey>, StoreError> {
         let limit = limit.clamp(1, PAGE);
         let table = self.reader()?.open_table(CHANGES).map_err(disk_error)?;
-        let rows = scan(&table, &[], seek.map(|seek| seek.map(LineKey::to_bytes)), limit)?;
+        let rows = scan(&table, seek.map(|seek| seek.map(LineKey::to_bytes)), limit)?;
         rows.page(limit, |(key, row)| change::decode_row(key, row), LineKey::of_change)
     }
 
@@ -194,6 +199,8 @@ impl Store {
     /// number. The lines include the points of each round, also from before the key was removed as a member. The number
     /// of rounds that are read for a page is limited, so a page may have fewer items than requested although `next` is
     /// set.
+    ///
+    /// A key that has replaced another continues its account `earned`, and gets its lines up to the replacement.
     ///
     /// # Errors
     /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
@@ -207,19 +214,26 @@ impl Store {
         let limit = limit.clamp(1, PAGE);
         let reader = self.reader()?;
         let by_key = reader.open_table(LINES_BY_KEY).map_err(disk_error)?;
-        let seek_bytes = seek.map(|seek| seek.map(|key| [node.0.as_slice(), &key.to_bytes()].concat()));
-        let Rows { rows, direction, has_others } = scan(&by_key, &node.0, seek_bytes, limit)?;
+        let row_key = |node: NodeId, key: LineKey| [node.0.as_slice(), &key.to_bytes()].concat();
+        let end = |row: &Replacement| LineKey { index: LogIndex(row.index.0 + 1), part: 0 };
+        let former = replaced_key::leading_to(&reader, &node)?;
+        let keys = former.iter().map(|row| (row.old, Some(end(row)))).chain([(node, None)]);
+        let Rows { rows, direction, has_others } = scan_keys(&by_key, keys, row_key, seek, limit)?;
+        let continued = |account: Account| {
+            if former.iter().any(|row| account == Account::Earned(row.old)) { Account::Earned(node) } else { account }
+        };
         let lines = reader.open_table(LINES).map_err(disk_error)?;
-        let mut items = Vec::new();
+        let mut items = Vec::<AccountLine>::new();
         for (key, _) in rows {
             let Some(key) = key.get(32..) else { continue };
             if let Some(row) = lines.get(key).map_err(disk_error)? {
-                items.push(AccountLine::from(line::decode_row(key, row.value())?));
+                let line = line::decode_row(key, row.value())?;
+                items.push(LedgerLine { from: continued(line.from), to: continued(line.to), ..line }.into());
             }
         }
         let mut numbers = past_member::numbers(&reader, &node)?;
         // The member may have been removed since the caller read its number.
-        numbers.extend(member.filter(|member| numbers.last() != Some(member)));
+        numbers.extend(member.filter(|member| !numbers.contains(member)));
         if numbers.is_empty() {
             return Ok(Page::new(items, limit, direction, has_others, |item| LineKey::of_line(&item.line)));
         }
@@ -273,17 +287,20 @@ type BytesRange = Range<'static, &'static [u8], &'static [u8]>;
 type BytesReader = ReadOnlyTable<&'static [u8], &'static [u8]>;
 type Row = (Vec<u8>, Vec<u8>);
 
-/// The rows at a position of a list whose keys begin with `prefix`, and whether the list has rows on the other side.
+/// Sorts after every key, because it is longer than any of them.
+const END: &[u8] = &[0xff; 64];
+
+/// The rows at a position of the list from `first` until before `end`, and whether the list has rows on the other side.
 fn open_range<K: AsRef<[u8]>>(
     table: &BytesReader,
-    prefix: &[u8],
+    (first, end): (&[u8], &[u8]),
     seek: Option<&Seek<K>>,
 ) -> Result<(BytesRange, bool), StoreError> {
-    // This key sorts after all keys with the prefix, because it is longer than any of them.
-    let end = [prefix, [0xff; 64].as_slice()].concat();
-    let (first, last) = (Bound::Included(prefix), Bound::Excluded(end.as_slice()));
+    let (first, last) = (Bound::Included(first), Bound::Excluded(end));
     let (range, others) = match seek {
         None => ((first, last), None),
+        Some(Seek::Before(key)) if key.as_ref() >= end => ((first, last), None),
+        Some(Seek::After(key)) if key.as_ref() >= end => ((Bound::Included(end), last), Some((first, last))),
         Some(Seek::After(key)) => ((Bound::Excluded(key.as_ref()), last), Some((first, Bound::Included(key.as_ref())))),
         Some(Seek::Before(key)) => {
             ((first, Bound::Excluded(key.as_ref())), Some((Bound::Included(key.as_ref()), last)))
@@ -316,15 +333,38 @@ impl Rows {
     }
 }
 
-/// Reads rows whose keys begin with `prefix`.
-fn scan<K: AsRef<[u8]>>(
+fn scan<K: AsRef<[u8]>>(table: &BytesReader, seek: Option<Seek<K>>, limit: usize) -> Result<Rows, StoreError> {
+    scan_between(table, (&[], END), seek, limit)
+}
+
+/// Reads an index that is sorted by node and then by time, as one list for several nodes. The part of each node ends before
+/// a position, if it has one. `row_key` builds the key of a row.
+fn scan_keys<K: Copy>(
+    index: &BytesReader,
+    nodes: impl Iterator<Item = (NodeId, Option<K>)>,
+    row_key: impl Fn(NodeId, K) -> Vec<u8>,
+    seek: Option<Seek<K>>,
+    limit: usize,
+) -> Result<Rows, StoreError> {
+    let (direction, mut by_time, mut has_others) = (direction_of(seek.as_ref()), BTreeMap::new(), false);
+    for (node, end) in nodes {
+        let end = end.map_or_else(|| [node.0.as_slice(), END].concat(), |end| row_key(node, end));
+        let part = scan_between(index, (&node.0, &end), seek.map(|seek| seek.map(|key| row_key(node, key))), limit)?;
+        has_others |= part.has_others;
+        // A line between two of the nodes is in the index twice.
+        by_time.extend(part.rows.into_iter().map(|row| (row.0.get(node.0.len()..).map(<[u8]>::to_vec), row)));
+    }
+    Ok(Rows { rows: direction.take(by_time.into_values(), limit + 1), direction, has_others })
+}
+
+fn scan_between<K: AsRef<[u8]>>(
     table: &BytesReader,
-    prefix: &[u8],
+    bounds: (&[u8], &[u8]),
     seek: Option<Seek<K>>,
     limit: usize,
 ) -> Result<Rows, StoreError> {
     let direction = direction_of(seek.as_ref());
-    let (range, has_others) = open_range(table, prefix, seek.as_ref())?;
+    let (range, has_others) = open_range(table, bounds, seek.as_ref())?;
     let rows = range.map(|row| row.map(|(key, value)| (key.value().to_vec(), value.value().to_vec())));
     let rows = direction.take(rows, limit + 1).into_iter().collect::<Result<_, _>>().map_err(disk_error)?;
     Ok(Rows { rows, direction, has_others })
@@ -341,7 +381,7 @@ fn filtered_page<T, K: Copy>(
     key_of: impl Fn(&T) -> K,
 ) -> Result<Page<T, K>, StoreError> {
     let direction = direction_of(seek.as_ref());
-    let (mut range, has_others) = open_range(table, &[], seek.as_ref())?;
+    let (mut range, has_others) = open_range(table, (&[], END), seek.as_ref())?;
     let (mut items, mut last, mut stopped_at) = (Vec::new(), None, None);
     for read in 0_usize.. {
         let row = match direction {

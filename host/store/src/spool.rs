@@ -203,8 +203,8 @@ mod tests {
         assert_eq!((a.len(), a.is_empty()), (1_200_000, false));
         assert_eq!(a.read(1_000, 5_000).unwrap(), bytes[1_000..6_000]);
         assert_eq!(a.read(1_199_999, 5_000).unwrap(), bytes[1_199_999..]);
-        assert_eq!(a.read(1_200_000, 5_000).unwrap(), []);
-        assert_eq!(a.read(9_000_000, 5_000).unwrap(), []);
+        assert_eq!(a.read(1_200_000, 5_000).unwrap(), b"");
+        assert_eq!(a.read(9_000_000, 5_000).unwrap(), b"");
         let mut all = Vec::new();
         SpoolReader::new(&a.clone()).read_to_end(&mut all).unwrap();
         assert_eq!(all, bytes);

@@ -1,5 +1,5 @@
 //! Limits the part of history that only statements of accounts need: ledger lines whose commands are deleted, the sums
-//! of deleted rounds, and removed members.
+//! of deleted rounds, removed members, and replaced keys.
 //!
 //! Invariant: a stored day has all its ledger lines. A day is therefore deleted before its lines.
 
@@ -8,7 +8,7 @@ use redb::{ReadableTable, WriteTransaction};
 
 use crate::error::{StoreError, disk_error};
 use crate::rows::day::{self, DAY_MS};
-use crate::rows::{line, past_member};
+use crate::rows::{line, past_member, replaced_key};
 use crate::tables::{DAYS, ENTRIES};
 
 /// How long the movements of accounts are stored after their rounds are deleted.
@@ -47,7 +47,9 @@ impl StatementLimits {
             let day = day::oldest(&transaction.open_table(DAYS).map_err(disk_error)?)?;
             let complete_from = day.map_or(oldest_entry, |day| day.first.index);
             let line = line::oldest(transaction)?.filter(|line| line.index < complete_from);
-            let freed = match (past_member::drop_oldest_below(transaction, complete_from)?, line, day) {
+            let keys = past_member::drop_oldest_below(transaction, complete_from)?
+                + replaced_key::drop_oldest_below(transaction, complete_from)?;
+            let freed = match (keys, line, day) {
                 (freed @ 1.., ..) => freed,
                 (0, Some(line), _) if is_due(line.now_ms) => line::drop_oldest(transaction)?,
                 (0, None, Some(day)) if is_due(day.last.now_ms) => day::drop_oldest(transaction)?,

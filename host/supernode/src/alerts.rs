@@ -5,6 +5,7 @@
 //! `/v1/status`.
 
 pub(crate) mod divergence;
+pub(crate) mod forgeries;
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -23,12 +24,14 @@ use crate::checks::Checker;
 use crate::checks::health::{CheckHealth, CheckWatch};
 use crate::clock_alerts::TimeHealth;
 use crate::group::Group;
+use crate::policy_manager::{PolicyManager, Unapproved};
 use crate::records::hub::Hub;
 use crate::statements::AuditReports;
 
 mod decisions;
 
 use decisions::{FailingPolicy, UnreadyPolicy};
+use forgeries::SuperForgeries;
 
 /// Time between two checks.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -45,6 +48,7 @@ pub struct Alerts {
     hub: Hub,
     audit_reports: AuditReports,
     checker: Checker,
+    policies: PolicyManager,
     /// Number of supers whose state differs from the majority. Only the leader measures it.
     diverged: Gauge,
     state: Arc<Mutex<AlertState>>,
@@ -91,6 +95,10 @@ pub struct Health {
     pub unready_policies: Vec<UnreadyPolicy>,
     /// Active policies whose latest calls all failed.
     pub failing_policies: Vec<FailingPolicy>,
+    /// Policies of this super's config file that wait for approvals.
+    pub unapproved_policies: Vec<Unapproved>,
+    /// Each super with a seat, and the forged commands that it has proposed.
+    pub forgeries: Vec<SuperForgeries>,
     /// Number of supers whose state differed from that of the others in the last reports; only the leader knows it.
     pub diverged: i64,
     /// Whether this super has found that the states differ, and that none has a majority.
@@ -109,6 +117,7 @@ impl Alerts {
         hub: Hub,
         audit_reports: AuditReports,
         checker: Checker,
+        policies: PolicyManager,
         diverged: Gauge,
     ) -> Self {
         let state = AlertState {
@@ -116,7 +125,7 @@ impl Alerts {
             firing: AlertTracker::default(),
             checks: CheckWatch::default(),
         };
-        Self { node, group, hub, audit_reports, checker, diverged, state: Arc::new(Mutex::new(state)) }
+        Self { node, group, hub, audit_reports, checker, policies, diverged, state: Arc::new(Mutex::new(state)) }
     }
 
     /// The open alerts, ordered by kind.
@@ -152,6 +161,7 @@ impl Alerts {
                 suspect_rounds: decisions::suspect_rounds(state),
                 unready_policies: decisions::unready_policies(state, self.node),
                 failing_policies: decisions::failing_policies(state),
+                forgeries: SuperForgeries::of_all(state),
                 checks: self.lock().checks.update(state, self.checker.latest().as_deref()),
                 ..Health::default()
             }
@@ -159,6 +169,7 @@ impl Alerts {
         Health {
             leader: leader.filter(|leader| !is_silent(leader)),
             leads: leader == Some(self.node),
+            unapproved_policies: self.policies.unapproved(),
             stuck_batches: self.hub.stuck(),
             clock_off_ms: self.group.stamp().off_ms,
             diverged: self.diverged.get(),
@@ -250,6 +261,7 @@ impl Health {
             all.push(Alert::new("no_rounds", "rounds are not being settled", hint));
         }
         all.extend(self.divergence_alerts());
+        all.extend(self.forgeries.iter().filter_map(SuperForgeries::alert));
         // Validators connect to all supers, but only the leader needs them.
         let missing: Vec<&str> =
             self.validators.iter().filter(|(_, connected)| !connected).map(|(name, _)| name.as_str()).collect();
@@ -301,6 +313,7 @@ impl Health {
             all.push(alert.about(slot));
         }
         all.extend(self.decision_alerts());
+        all.extend(self.unapproved_policies.iter().map(Unapproved::alert));
         all.extend(self.checks.alerts.iter().cloned());
         all
     }

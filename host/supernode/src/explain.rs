@@ -14,8 +14,8 @@ use api::view::explanation::{
     Explanation, OthersHit, PolicyPart, SeenView, SightingView, Situation, ThresholdView, VerdictView,
 };
 use api::view::{
-    FaultView, MaintenanceWindow, MemberChecks, MoveView, ReliabilityView, RoundSummary, name_of, non_empty,
-    nonzero_round,
+    FaultView, FormerKey, KeyView, MaintenanceWindow, MemberChecks, MoveView, ReliabilityView, RoundSummary, name_of,
+    non_empty, nonzero_round,
 };
 use kernel::base::id::{Digest, NodeId, RoundId};
 use kernel::base::standing::Standing;
@@ -23,6 +23,7 @@ use kernel::checks::CheckMode;
 use kernel::machine::outcome::Move;
 use kernel::machine::state::State;
 use kernel::members::Member;
+use kernel::members::admission::AdmissionError;
 use kernel::members::owner::objection::Objection;
 use kernel::policies::decide::Slot;
 use kernel::replay::outlook::Outlook;
@@ -139,7 +140,7 @@ pub fn explain(
                 checks: latest_checks,
                 in_pool: (state.check_mode() != CheckMode::Off)
                     .then(|| state.pool().iter().any(|entry| *entry.node == node)),
-                ..situation(&member, settled, outlook, state)
+                ..situation((&node, &member), settled, outlook, state)
             },
             reliability: ReliabilityView::of(state.members.get(&node).unwrap_or(&member), state),
             ban_rounds: stored.ban_rounds,
@@ -219,7 +220,7 @@ fn is_still_held(member: &Member, state: &State) -> bool {
     state.slot(Slot::Ban).row.has_held_moves && !member.hot.is_overridden
 }
 
-fn situation(member: &Member, settled: RoundId, outlook: &Outlook, state: &State) -> Situation {
+fn situation((node, member): (&NodeId, &Member), settled: RoundId, outlook: &Outlook, state: &State) -> Situation {
     let hot = &member.hot;
     let until_round = nonzero_round(hot.until).filter(|_| hot.standing.is_excluded());
     let thresholds = outlook.thresholds.iter().map(|threshold| ThresholdView {
@@ -234,6 +235,10 @@ fn situation(member: &Member, settled: RoundId, outlook: &Outlook, state: &State
         reason: non_empty(&member.profile.reason),
         out: hot.queue_state.is_out(),
         retired: member.retirement().is_some(),
+        expelled: KeyView::of(node, state).filter(|_| state.check_key(node) == Err(AdmissionError::Expelled)),
+        owner: member.owner_key().map(|key| key.to_string()),
+        next_key: state.next_key(node).map(|key| key.to_string()),
+        former_keys: FormerKey::all_of(member),
         in_pool: None,
         checks: None,
         maintenance: MaintenanceWindow::next(member, state.meta.stamp_ms, state),

@@ -1,4 +1,4 @@
-//! The setup service of a super: it describes the cluster, calls nodes back, checks their services on request, and
+//! The setup service of a super: it describes the cluster, checks invitations, calls nodes back, checks their services on request, and
 //! admits supers and validators.
 
 use std::net::SocketAddr;
@@ -9,6 +9,7 @@ use config::{Config, PeerAddress, parse_address};
 use kernel::base::id::{Digest, NodeId};
 use kernel::machine::command::{AuthMethod, Command, Operate, Operation};
 use kernel::machine::outcome::Rejection;
+use kernel::members::admission::AdmissionError;
 use kernel::supers::permits::{Applicant, TrustedRole};
 use net::dial::host_port;
 use net::grpc::Peer;
@@ -18,6 +19,7 @@ use store::Replica;
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 use tonic::{Request, Response, Status};
+use wire::convert::write_admission;
 use wire::pb;
 
 use crate::checks::trial::Trials;
@@ -91,6 +93,7 @@ impl SetupService {
             answer.called_back = stored.unwrap_or_else(|| SocketAddr::new(from.ip(), port).to_string());
             answer.has_answered = self.answers_at(node, &answer.called_back).await;
         }
+        answer.not_admitted = self.check_admission(node, &request.get_ref().invitation).await.map(write_admission);
         let time_ms = self.group.now_ms();
         Ok(Response::new(self.group.read(|state| pb::DescribeAnswer {
             cluster: if state.is_created() { state.meta.cluster.to_string() } else { String::new() },
@@ -103,6 +106,22 @@ impl SetupService {
             supers: state.meta.seats.iter().map(|row| format!("{}@{}", row.holder.node, row.holder.address)).collect(),
             ..answer
         })))
+    }
+
+    /// Why a follower's hello would be refused; `None` if it would not, or if this super cannot tell. Uses up nothing.
+    async fn check_admission(&self, node: NodeId, secret: &[u8]) -> Option<AdmissionError> {
+        let invitation = (!secret.is_empty()).then(|| Digest::of(secret));
+        let check = || {
+            let now_ms = self.group.now_ms();
+            self.group.read(|state| state.check_admission(&node, invitation, now_ms).err())
+        };
+        let error = check()?;
+        if error != AdmissionError::UnknownInvitation {
+            return Some(error);
+        }
+        // Another super may have issued the invitation a moment ago.
+        timeout(CONNECT_TIMEOUT, self.group.linearizable()).await.ok()?.ok()?;
+        check()
     }
 
     async fn check_service(
@@ -149,6 +168,8 @@ impl SetupService {
                     _ => state.check_permit(Digest::of(secret), applicant, state.meta.stamp_ms).is_err(),
                 })
             }),
+            // A follower joins with its hello.
+            TrustedRole::Follower => false,
         })
     }
 
@@ -164,6 +185,7 @@ impl SetupService {
                 reason: "join token".into(),
                 now_ms,
                 operation,
+                author: None,
             }));
         }
         if !self.listed.contains(applicant).ok_or_else(|| unavailable("the super is starting"))? {
@@ -178,6 +200,7 @@ impl SetupService {
             reason: "listed in cluster.validators".into(),
             now_ms,
             operation: Operation::AddValidator(applicant.to_validator()),
+            author: None,
         }))
     }
 

@@ -405,6 +405,23 @@ impl Health {
             held.get_or_create(&[("slot", slot.name())]).set(self.held_slots.contains(&slot).into());
         }
         series.add("moves_held", "1 while suspensions or bans by a slot's policy wait for an operator", held);
+        let unapproved = Family::<Label, Gauge>::default();
+        for slot in Slot::ALL {
+            let is_waiting = self.unapproved_policies.iter().any(|policy| policy.slot == slot);
+            unapproved.get_or_create(&[("slot", slot.name())]).set(is_waiting.into());
+        }
+        series.add(
+            "policy_unapproved",
+            "1 while the policy in this super's config file waits for approvals",
+            unapproved,
+        );
+        let forged = Family::<BySuper, Gauge>::default();
+        for row in &self.forgeries {
+            let count = row.forgery.as_ref().map_or(0, |forgery| gauge_value(forgery.count));
+            forged.get_or_create(&BySuper { node: row.node.to_string(), name: row.name.clone() }).set(count);
+        }
+        let help = "Requests that a super proposed without their authors' signatures; needs an operator if above 0";
+        series.add("forged_commands", help, forged);
         self.checks.add_to(series);
         // Validators report only to the leader, so the reports on another super are outdated.
         if self.leads {

@@ -13,15 +13,18 @@ use config::text::pluralize;
 use config::{Component, PolicySource, builtin};
 use kernel::base::id::{Digest, NodeId, RoundId, Seat};
 use kernel::base::limits::{CHUNK_BYTES, COMPONENT_BYTES};
-use kernel::machine::command::{AuthMethod, Chunk, Command, Operate, Operation, Ready, Stage};
+use kernel::machine::command::{AuthMethod, Author, Chunk, Command, Operate, Operation, Ready, Stage};
 use kernel::machine::outcome::{Rejection, Removed, Reply};
 use kernel::policies::decide::{LimitSettings, Slot};
 use policy::{Admitted, Engine, Findings, PreparedPolicy, admit};
 
 use crate::group::{Group, GroupError};
 
+mod approvals;
 mod compiling;
 mod config_file;
+
+pub use approvals::Unapproved;
 
 /// How long a swap waits until enough supers and validators have compiled its policy.
 const READY_TIMEOUT: Duration = Duration::from_secs(60);
@@ -44,6 +47,8 @@ struct Inner {
     change_lock: tokio::sync::Mutex<()>,
     /// The content of the config file when this process last read it; `None` = not read yet.
     last_file: std::sync::Mutex<Option<config_file::FileContent>>,
+    /// The policies of the config file that wait for approvals.
+    waiting: std::sync::Mutex<BTreeMap<Slot, approvals::Waiting>>,
     /// The time limit of policies that a test has set.
     #[cfg(any(test, feature = "testing"))]
     deadline_ms: std::sync::OnceLock<u64>,
@@ -73,6 +78,8 @@ pub enum ProposalResult {
     },
     /// The policy will be active from a later round on.
     Scheduled(Scheduled),
+    /// The policy is staged, but lacks approvals; the active policy stays.
+    Unapproved(Unapproved),
     /// The policy cannot be read or failed admission; the active policy stays.
     Refused {
         /// The file or the builtin that contains the policy.
@@ -149,6 +156,7 @@ impl PolicyManager {
             prepared: RwLock::default(),
             change_lock: tokio::sync::Mutex::new(()),
             last_file: std::sync::Mutex::default(),
+            waiting: std::sync::Mutex::default(),
             #[cfg(any(test, feature = "testing"))]
             deadline_ms: std::sync::OnceLock::new(),
         };
@@ -209,13 +217,19 @@ impl PolicyManager {
         by: AuthMethod,
     ) -> Result<ProposalResult, PolicyError> {
         let policy = digest_of(&bytes, &source.config);
-        let row = self.inner.group.read(|state| state.slot(slot).row.clone());
-        let target = row.scheduled.map_or(row.active, |scheduled| scheduled.policy);
-        if target == Some(policy) {
+        if self.inner.group.read(|state| approvals::target(state, slot)) == Some(policy) {
             return Ok(ProposalResult::Unchanged { policy });
         }
-        if let Err(findings) = self.stage(slot, bytes, &source.config, by).await? {
+        let (unapproved, is_staged) =
+            self.inner.group.read(|state| (Unapproved::of(state, slot, policy), state.policies.contains_key(&policy)));
+        // A policy that waits for approvals is staged only once, however often the file is read.
+        if (unapproved.is_none() || !is_staged)
+            && let Err(findings) = self.stage(slot, bytes, &source.config, by, None).await?
+        {
             return Ok(ProposalResult::Refused { component: source.component.to_string(), findings: lines(&findings) });
+        }
+        if let Some(unapproved) = unapproved {
+            return Ok(ProposalResult::Unapproved(unapproved));
         }
         let name = self.inner.group.read(|state| {
             let row = state.policies.get(&policy);
@@ -253,9 +267,10 @@ impl PolicyManager {
         bytes: Arc<[u8]>,
         config: &str,
         by: AuthMethod,
+        author: Option<Author>,
     ) -> Result<Result<Staged, Findings>, PolicyError> {
         let _guard = self.inner.change_lock.lock().await;
-        self.stage(slot, bytes, config, by).await
+        self.stage(slot, bytes, config, by, author).await
     }
 
     /// Admits a component, uploads and stages it through the log, and acknowledges it. Returns the findings if it fails
@@ -266,6 +281,7 @@ impl PolicyManager {
         bytes: Arc<[u8]>,
         config: &str,
         by: AuthMethod,
+        author: Option<Author>,
     ) -> Result<Result<Staged, Findings>, PolicyError> {
         // A super of an earlier release could not decode a command that names a newer slot.
         if !self.inner.group.read(|state| state.has_level(slot.level())) {
@@ -286,6 +302,7 @@ impl PolicyManager {
             description: admitted.description.clone(),
             by,
             now_ms: self.inner.group.now_ms(),
+            author,
         };
         // Cache the compiled policy before the state contains it. Otherwise the task that watches the state would
         // compile it again.
@@ -371,7 +388,7 @@ impl PolicyManager {
     async fn operate(&self, by: AuthMethod, reason: &str, operation: Operation) -> Result<Reply, PolicyError> {
         // If the reason is too long, keep its end, because a file's path ends with its name.
         let reason: String = reason.chars().rev().take(100).collect::<Vec<_>>().into_iter().rev().collect();
-        let operate = Operate { by, reason, now_ms: self.inner.group.now_ms(), operation };
+        let operate = Operate { by, reason, now_ms: self.inner.group.now_ms(), operation, author: None };
         self.propose("the operation", Command::Operate(operate)).await
     }
 

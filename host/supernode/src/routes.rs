@@ -7,6 +7,7 @@
 #![allow(unused_qualifications, reason = "the macros that describe routes generate full paths")]
 
 mod accounts;
+mod approvals;
 mod backup;
 mod bans;
 pub mod claims;
@@ -18,6 +19,7 @@ mod excerpt;
 mod explain;
 mod forecast;
 mod inputs;
+mod keys;
 pub mod maintenance;
 pub mod node_list;
 mod node_order;
@@ -26,6 +28,7 @@ mod nodes;
 pub mod objections;
 pub mod observations;
 mod operate;
+mod operators;
 pub mod owner;
 mod path;
 mod permits;
@@ -42,6 +45,7 @@ mod settings;
 mod shadow;
 mod shared;
 mod short_ids;
+mod signed;
 mod stage;
 mod statements;
 mod status;
@@ -59,79 +63,89 @@ use kernel::machine::state::State;
 use kernel::policies::decide::Slot;
 use rest::capacity::{ReadLimiter, blocking};
 use rest::input::ReadLevel;
-use rest::{Route, store_failed};
+use rest::{Route, routes, store_failed};
 use store::{Store, StoreError};
-use utoipa_axum::routes;
 
 use crate::SuperPart;
 use crate::group::GroupError;
 use response::{Freshness, ReadResponse};
 
 pub const ROUTES: &[Route<App>] = &[
-    || routes!(queue::queue),
-    || routes!(node_list::nodes),
-    || routes!(nodes::node, node_removal::remove),
-    || routes!(node_removal::remove_absent),
-    || routes!(nodes::moves),
-    || routes!(explain::explain),
-    || routes!(pool::pool),
-    || routes!(rewards::rewards),
-    || routes!(forecast::node_forecast),
-    || routes!(forecast::network_forecast),
-    || routes!(forecast::fit_forecast),
-    || routes!(claims::claim),
-    || routes!(transfers::transfer),
-    || routes!(maintenance::list, maintenance::declare),
-    || routes!(maintenance::end),
-    || routes!(maintenance::of_node),
-    || routes!(objections::list, objections::object),
-    || routes!(objections::answer),
-    || routes!(owner::retire),
-    || routes!(validators::retry),
-    || routes!(validators::validators, validators::add),
-    || routes!(validators::remove),
-    || routes!(validators::evidence),
-    || routes!(statements::statements),
-    || routes!(statements::node_statement),
-    || routes!(accounts::account),
-    || routes!(entries::entries),
-    || routes!(bans::bans, operate::ban),
-    || routes!(operate::lift),
-    || routes!(rounds::rounds),
-    || routes!(rounds::round),
-    || routes!(rounds::members),
-    || routes!(series::round_series),
-    || routes!(series::node_rounds),
-    || routes!(summaries::member_summary),
-    || routes!(summaries::record_summary),
-    || routes!(inputs::inputs),
-    || routes!(inputs::round_component),
-    || routes!(operate::accept_round),
-    || routes!(policies::policies),
-    || routes!(stage::stage),
-    || routes!(stage::activate),
-    || routes!(excerpt::history_start),
-    || routes!(excerpt::history_entries),
-    || routes!(excerpt::history_component),
-    || routes!(shadow::report, shadow::set_shadow),
-    || routes!(operate::accept_policy),
-    || routes!(operate::rollback),
-    || routes!(operate::compensate),
-    || routes!(operate::class),
-    || routes!(endpoints::approve_endpoint, endpoints::withdraw_endpoint),
-    || routes!(settings::settings, operate::set),
-    || routes!(operate::preview),
-    || routes!(settings::setting_keys),
-    || routes!(settings::changes),
-    || routes!(cluster::members, cluster::add),
-    || routes!(cluster::state),
-    || routes!(backup::backup),
-    || routes!(cluster::remove),
-    || routes!(cluster::promote),
-    || routes!(time::rewind),
-    || routes!(time::confirm),
-    || routes!(permits::list_permits, permits::issue_permit),
-    || routes!(permits::revoke_permit),
+    || routes!(Read: queue::queue),
+    || routes!(Read: node_list::nodes),
+    || routes!(Read: nodes::node, Admin: node_removal::remove),
+    || routes!(Admin: node_removal::remove_absent),
+    || routes!(Read: nodes::moves),
+    || routes!(Read: explain::explain),
+    || routes!(Read: pool::pool),
+    || routes!(Read: rewards::rewards),
+    || routes!(Read: forecast::node_forecast),
+    || routes!(Read: forecast::network_forecast),
+    || routes!(Auditor: forecast::fit_forecast),
+    || routes!(Public: claims::claim),
+    || routes!(Public: transfers::transfer),
+    || routes!(Read: maintenance::list, Public: maintenance::declare),
+    || routes!(Public: maintenance::end),
+    || routes!(Read: maintenance::of_node),
+    || routes!(Read: objections::list, Public: objections::object),
+    || routes!(Operator: objections::answer),
+    || routes!(Public: owner::retire),
+    || routes!(Public: owner::set_owner),
+    || routes!(Public: owner::replace_key),
+    || routes!(Admin: validators::retry),
+    || routes!(Read: validators::validators, Admin: validators::add),
+    || routes!(Admin: validators::remove),
+    || routes!(Public: validators::evidence),
+    || routes!(Read: statements::statements),
+    || routes!(Read: statements::node_statement),
+    || routes!(Read: accounts::account),
+    || routes!(Read: entries::entries),
+    || routes!(Read: bans::bans, Operator: operate::ban),
+    || routes!(Operator: operate::lift),
+    || routes!(Read: rounds::rounds),
+    || routes!(Read: rounds::round),
+    || routes!(Read: rounds::members),
+    || routes!(Read: series::round_series),
+    || routes!(Read: series::node_rounds),
+    || routes!(Read: summaries::member_summary),
+    || routes!(Read: summaries::record_summary),
+    // These two need a token unless `rest.public_inputs` is set, which their handlers check.
+    || routes!(Read: inputs::inputs),
+    || routes!(Read: inputs::round_component),
+    || routes!(Admin: operate::accept_round),
+    || routes!(Read: policies::policies),
+    || routes!(Admin: stage::stage),
+    || routes!(Admin: stage::activate),
+    || routes!(Auditor: excerpt::history_start),
+    || routes!(Auditor: excerpt::history_entries),
+    || routes!(Auditor: excerpt::history_component),
+    || routes!(Read: shadow::report, Admin: shadow::set_shadow),
+    || routes!(Admin: operate::accept_policy),
+    || routes!(Admin: operate::rollback),
+    || routes!(Admin: operate::compensate),
+    || routes!(Operator: operate::class),
+    || routes!(Admin: endpoints::approve_endpoint, Admin: endpoints::withdraw_endpoint),
+    || routes!(Read: settings::settings, Admin: operate::set),
+    || routes!(Admin: operate::preview),
+    || routes!(Read: settings::setting_keys),
+    || routes!(Read: settings::changes),
+    || routes!(Auditor: cluster::members, Admin: cluster::add),
+    || routes!(Auditor: cluster::state),
+    || routes!(Auditor: backup::backup),
+    || routes!(Admin: cluster::remove),
+    || routes!(Admin: cluster::promote),
+    || routes!(Admin: time::rewind),
+    || routes!(Admin: time::confirm),
+    // The kernel asks for an admin unless the permit is an invitation without an endpoint.
+    || routes!(Auditor: permits::list_permits, Operator: permits::issue_permit),
+    || routes!(Operator: permits::revoke_permit),
+    || routes!(Auditor: keys::keys),
+    || routes!(Operator: keys::admit),
+    || routes!(Operator: keys::expel),
+    || routes!(Auditor: operators::operators, Admin: operators::add_operator),
+    || routes!(Admin: operators::revoke_operator),
+    || routes!(Read: approvals::approvers, Admin: approvals::set_approvers),
+    || routes!(Public: approvals::approve),
 ];
 
 /// The state of a super's routes, for one listener.
@@ -206,6 +220,16 @@ impl App {
     ) -> Result<ReadResponse<T>, Problem> {
         let group = self.part.group.clone();
         blocking(move || group.read(|state| freshness.read(state, read_state))).await
+    }
+
+    /// Reads a state that includes a change that this request has made.
+    async fn read_changed<T: Send + 'static>(
+        &self,
+        read_state: impl FnOnce(&State) -> T + Send + 'static,
+    ) -> Result<T, Problem> {
+        // The change is made, so the error must not claim that the request had no effect.
+        let freshness = self.await_linearizable().await.map_err(|_| Problem::of(Code::OutcomeUnknown))?;
+        Ok(self.read(freshness, read_state).await?.body)
     }
 
     /// Reads many rows of the state, within the limit of `limiter`. Commands wait for `read_state`, so it must be

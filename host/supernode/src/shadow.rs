@@ -248,6 +248,7 @@ pub fn unstaged_row(slot: Slot, admitted: &policy::Admitted, config: &str, settl
         unready_seats: Vec::new(),
         ready_validators: Vec::new(),
         unready_validators: Vec::new(),
+        approvals: None,
     }
 }
 

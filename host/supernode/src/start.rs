@@ -142,8 +142,15 @@ async fn start_super(base: Base, options: SuperOptions) -> anyhow::Result<Node> 
     let (warnings_sender, warnings) = watch::channel(Arc::default());
     let hub = Hub::new(group.clone(), node);
     let audit_reports = statements::AuditReports::default();
-    let alerts =
-        Alerts::new(node, group.clone(), hub.clone(), audit_reports.clone(), checker.clone(), metrics.diverged.clone());
+    let alerts = Alerts::new(
+        node,
+        group.clone(),
+        hub.clone(),
+        audit_reports.clone(),
+        checker.clone(),
+        policies.clone(),
+        metrics.diverged.clone(),
+    );
     let statements =
         statements::service::server(group.clone(), Arc::clone(&store), audit_reports.clone(), base.tasks.draining());
     let shadow_runner = Box::new(shadow::ShadowRunner {

@@ -13,14 +13,16 @@ use kernel::machine::features::FeatureLevel;
 use kernel::machine::outcome::{Outcome, Reply};
 use kernel::machine::settings::Settings;
 use kernel::machine::state::State;
-use kernel::members::owner::{OwnerAction, OwnerRequest};
+use kernel::members::owner::OwnerAction;
 use kernel::policies::columns::DecisionInputs;
 use kernel::policies::decide::{
     Call, Description, Evaluation, Judgement, Policy, Reward, Slot, Tariff, flag, presence,
 };
 use kernel::replay::outlook::Projection;
 use kernel::round::{Bits, Presence, Report, SeatReport, guard};
+use kernel::signed::Proof;
 use net::keys::NodeKey;
+use serde_json::json;
 
 use crate::early_warnings::EarlyWarnings;
 
@@ -79,7 +81,7 @@ pub struct TestCluster {
 impl TestCluster {
     /// A cluster whose members have answered in one round.
     pub fn new(settings: Settings, members: u8) -> Self {
-        let key = |number: u8| NodeKey::from_seed(&[number; 32]).id();
+        let key = |number: u8| Self::key(number).id();
         let description = Description { name: "test".into(), version: "1".into(), ..Description::default() };
         let mut cluster = Self {
             state: State::default(),
@@ -102,7 +104,15 @@ impl TestCluster {
             let component = Digest::of(&bytes);
             cluster.accept(Command::Chunk(Chunk { component, size: bytes.len() as u32, offset: 0, bytes }));
             let (config, description, by) = ("{}".into(), description.clone(), AuthMethod::Socket);
-            let staged = cluster.accept(Command::Stage(Stage { slot, component, config, description, by, now_ms }));
+            let staged = cluster.accept(Command::Stage(Stage {
+                slot,
+                component,
+                config,
+                description,
+                by,
+                now_ms,
+                author: None,
+            }));
             let Reply::Staged { policy, .. } = staged else { panic!("not staged") };
             cluster.accept(Command::Ready(Ready { seat: Seat(0), policy }));
             assert!(cluster.operate(Operation::Activate { slot, policy, round: None }));
@@ -112,6 +122,10 @@ impl TestCluster {
         }
         (0..2).for_each(|_| drop(cluster.settle(0)));
         cluster
+    }
+
+    pub fn key(number: u8) -> NodeKey {
+        NodeKey::from_seed(&[number; 32])
     }
 
     pub fn name(&self, node: &NodeId) -> String {
@@ -132,20 +146,45 @@ impl TestCluster {
     }
 
     pub fn operate(&mut self, operation: Operation) -> bool {
-        let operate = Operate { by: AuthMethod::Socket, reason: "test".into(), now_ms: 0, operation };
+        let operate = Operate { by: AuthMethod::Socket, reason: "test".into(), now_ms: 0, operation, author: None };
         self.apply(Command::Operate(operate)).is_some()
     }
 
+    /// Signs a request with the key of the owner, or else of the node. All keys must come from [`TestCluster::key`].
     pub fn ask_as_owner(&mut self, node: NodeId, action: OwnerAction) -> bool {
-        let (sequence, now_ms) = (self.state.members[&node].next_owner_sequence(), self.state.meta.stamp_ms);
-        let request = OwnerRequest { node, sequence, expires_ms: now_ms + 1_000, action, now_ms, key: None };
-        self.apply(Command::Owner(Box::new(request))).is_some()
+        let now_ms = self.state.meta.stamp_ms;
+        let mut payload = match &action {
+            OwnerAction::DeclareMaintenance { start_ms, duration_ms } => {
+                json!({ "start_ms": start_ms, "duration_ms": duration_ms })
+            }
+            OwnerAction::EndMaintenance { start_ms } => json!({ "start_ms": start_ms }),
+            OwnerAction::Retire { reason } | OwnerAction::Object { reason } => json!({ "reason": reason }),
+            OwnerAction::SetOwner { owner } => json!({ "owner": owner.to_string() }),
+            OwnerAction::ReplaceKey { new_key } => json!({ "new_key": new_key.to_string() }),
+        };
+        let (member, cluster) = (&self.state.members[&node], &self.state.meta.cluster);
+        let signer = member.owner_key().unwrap_or(node);
+        payload["cluster"] = cluster.to_string().into();
+        payload["node"] = node.to_string().into();
+        payload["sequence"] = member.sequence(signer != node).next().into();
+        payload["expires_ms"] = (now_ms + 1_000).into();
+        let cosigner =
+            payload.get("owner").or(payload.get("new_key")).and_then(|key| NodeId::parse(key.as_str()?).ok());
+        let (payload, payload_type) = (payload.to_string().into_bytes(), action.payload_type());
+        let sign = |signer| {
+            let key = (0..=u8::MAX).map(Self::key).find(|key| key.id() == signer).unwrap();
+            (signer, key.sign(payload_type, &payload))
+        };
+        let signatures = [signer].into_iter().chain(cosigner).map(sign).collect();
+        let command = Proof { payload, signatures }.command(payload_type, cluster, now_ms, None).unwrap();
+        self.apply(command).is_some()
     }
 
     pub fn join(&mut self, node: NodeId) -> bool {
         let (name, version, software) = (self.name(&node), ProtocolVersion::OURS, "1".into());
         let ip = Ip::V4([127, 0, 0, 1]);
-        let join = Join { node, name, version, software, ip, port: 1, rest: None, now_ms: 0, service: None };
+        let join =
+            Join { node, name, version, software, ip, port: 1, rest: None, now_ms: 0, service: None, invitation: None };
         self.apply(Command::Join(join)).is_some()
     }
 

@@ -10,6 +10,7 @@ use kernel::base::plain::is_allowed_in_protocol;
 use kernel::base::standing::Standing;
 use kernel::base::units::Points;
 use kernel::machine::outcome::MemberStatus;
+use kernel::members::admission::AdmissionError;
 use kernel::members::{HelloRejection, is_printable};
 use kernel::round::Presence;
 
@@ -19,7 +20,7 @@ use crate::message::{
 };
 use crate::pb;
 use crate::pb::from_follower::What as FollowerWhat;
-use crate::pb::refusal::Why;
+use crate::pb::refusal::{Admission, Why};
 use crate::pb::to_follower::What as SuperWhat;
 use crate::raft::ADDRESS_BYTES;
 
@@ -31,6 +32,8 @@ const CLUSTER_BYTES: usize = 65;
 /// Maximum length of names and software versions, in bytes: twice the limit of the kernel. The kernel therefore rejects
 /// a text that is slightly too long, and its rejection names the remedy. Only much longer texts are rejected here.
 const NAME_BYTES: usize = 64;
+/// Maximum length of the secret of an invitation, in bytes.
+const SECRET_BYTES: usize = 64;
 /// Maximum length of reasons, warnings and other texts from a super, in bytes.
 const TEXT_BYTES: usize = 2 * REASON_BYTES;
 
@@ -69,7 +72,11 @@ fn read_hello(hello: pb::Hello) -> Result<Hello, Malformed> {
     let rest = hello
         .rest
         .map(|rest| check_printable(rest, PONG_ADDRESS_CHARS, "a REST address that is too long or not printable"));
+    if hello.invitation.len() > SECRET_BYTES {
+        return Err(Malformed("an invitation that is too long"));
+    }
     Ok(Hello {
+        invitation: Some(hello.invitation).filter(|secret| !secret.is_empty()),
         cluster: check_printable(hello.cluster, CLUSTER_BYTES, "a cluster that is not id#genesis")?,
         role,
         name: check_printable(hello.name, NAME_BYTES, "a name that is far too long or not printable")?,
@@ -123,6 +130,7 @@ fn write_hello(hello: Hello) -> pb::Hello {
         port: hello.port.into(),
         rest: hello.rest,
         service: hello.service.map(checks::write_service),
+        invitation: hello.invitation.unwrap_or_default(),
     }
 }
 
@@ -234,6 +242,7 @@ fn read_refusal(refusal: pb::Refusal) -> Result<HelloRejection, Malformed> {
         Why::SlowDown(why) => HelloRejection::SlowDown { retry_ms: why.retry_ms },
         Why::WrongRole(pb::refusal::WrongRole {}) => HelloRejection::WrongRole,
         Why::Malformed(why) if why.retired => HelloRejection::Retired,
+        Why::Malformed(why) if let Some(error) = read_admission(&why)? => HelloRejection::NotAdmitted(error),
         Why::Malformed(why) => match why.same_key {
             Some(from) => HelloRejection::SameKey {
                 from: check_printable(from, PONG_ADDRESS_CHARS, "an address that is too long or not printable")?,
@@ -241,6 +250,35 @@ fn read_refusal(refusal: pb::Refusal) -> Result<HelloRejection, Malformed> {
             None => HelloRejection::Malformed { what: check_super_text(why.what)? },
         },
     })
+}
+
+/// Reads why a key may not be a member; `None` if the refusal has another reason.
+///
+/// # Errors
+/// [`Malformed`].
+pub fn read_admission(why: &pb::refusal::Malformed) -> Result<Option<AdmissionError>, Malformed> {
+    Ok(Some(match why.admission() {
+        Admission::Unspecified => return Ok(None),
+        Admission::NotInvited => AdmissionError::NotInvited,
+        Admission::UnknownInvitation => AdmissionError::UnknownInvitation,
+        Admission::UsedInvitation => AdmissionError::UsedInvitation,
+        Admission::Expelled => AdmissionError::Expelled,
+        Admission::Replaced => AdmissionError::Replaced(read_key(&why.replaced_by, "an invalid new key")?),
+    }))
+}
+
+/// Writes why a key may not be a member, so that an earlier release shows the text.
+#[must_use]
+pub fn write_admission(error: AdmissionError) -> pb::refusal::Malformed {
+    let (admission, replaced_by) = match error {
+        AdmissionError::NotInvited => (Admission::NotInvited, Vec::new()),
+        AdmissionError::UnknownInvitation => (Admission::UnknownInvitation, Vec::new()),
+        AdmissionError::UsedInvitation => (Admission::UsedInvitation, Vec::new()),
+        AdmissionError::Expelled => (Admission::Expelled, Vec::new()),
+        AdmissionError::Replaced(by) => (Admission::Replaced, by.0.to_vec()),
+    };
+    let what = format!("the key: {error}");
+    pb::refusal::Malformed { what, admission: admission.into(), replaced_by, ..Default::default() }
 }
 
 fn write_refusal(refusal: HelloRejection) -> Why {
@@ -263,15 +301,16 @@ fn write_refusal(refusal: HelloRejection) -> Why {
         HelloRejection::SlowDown { retry_ms } => Why::SlowDown(to::SlowDown { retry_ms }),
         HelloRejection::WrongRole => Why::WrongRole(to::WrongRole {}),
         HelloRejection::Malformed { what } => {
-            Why::Malformed(to::Malformed { what: sanitize_text(&what), same_key: None, retired: false })
+            Why::Malformed(to::Malformed { what: sanitize_text(&what), ..Default::default() })
         }
         HelloRejection::Retired => {
             let what = "the key: its owner has retired this node".into();
-            Why::Malformed(to::Malformed { what, same_key: None, retired: true })
+            Why::Malformed(to::Malformed { what, retired: true, ..Default::default() })
         }
+        HelloRejection::NotAdmitted(error) => Why::Malformed(write_admission(error)),
         HelloRejection::SameKey { from } => {
             let what = format!("another machine at {from} uses the same key; give each machine its own key");
-            Why::Malformed(to::Malformed { what, same_key: Some(from), retired: false })
+            Why::Malformed(to::Malformed { what, same_key: Some(from), ..Default::default() })
         }
     }
 }

@@ -42,6 +42,8 @@ pub struct Hello {
     pub rest: Option<String>,
     /// The service that supers check; the kernel checks whether it is valid.
     pub service: Option<Service>,
+    /// The secret of an invitation.
+    pub invitation: Option<Vec<u8>>,
 }
 
 /// A ping, from a super or from a follower in its turn.

@@ -1,7 +1,7 @@
 //! Messages between the supers of a group about their log, as plain types. [`convert`] converts them from and to
 //! protobuf, and checks the limits below.
 
-use kernel::base::id::{ClusterId, NodeId};
+use kernel::base::id::{ClusterId, Digest, NodeId};
 
 pub mod convert;
 
@@ -219,12 +219,14 @@ pub struct ChangeRequest {
     /// The replica that the first attempt found to promote or remove, or the lowest id that an added replica can have.
     /// If the change has been made for it, the answer is that of the first attempt. `None` = this is the first attempt.
     pub target: Option<u64>,
+    /// The name of a named operator, and the digest of the token.
+    pub operator: Option<(String, Digest)>,
 }
 
 impl From<MembershipChange> for ChangeRequest {
     /// A request without a condition or a reason.
     fn from(change: MembershipChange) -> Self {
-        Self { change, expected_index: None, reason: String::new(), target: None }
+        Self { change, expected_index: None, reason: String::new(), target: None, operator: None }
     }
 }
 

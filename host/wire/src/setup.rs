@@ -12,9 +12,9 @@ pub struct TokenContent {
     pub cluster: ClusterId,
     /// The key and `host:port` of at least one super.
     pub supers: Vec<(NodeId, String)>,
-    /// The secret of a permit; empty for followers.
+    /// The secret of a permit; empty for followers without an invitation.
     pub secret: Vec<u8>,
-    /// The end of the permit, ms since 1970; `None` for followers.
+    /// The end of the permit, ms since 1970; `None` without one.
     pub expires_ms: Option<u64>,
 }
 

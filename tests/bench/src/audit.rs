@@ -6,9 +6,9 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail, ensure};
 use clap::Args;
-use kernel::base::id::{Digest, NodeId, RoundId, Seat, Term};
+use kernel::base::id::{NodeId, RoundId, Seat, Term};
 use kernel::base::random::Random;
-use kernel::machine::command::{Amount, Answer, Claim, Command, Settle, StartTerm};
+use kernel::machine::command::{Answer, Command, Settle, StartTerm};
 use kernel::machine::features::FeatureLevel;
 use kernel::machine::settings::Settings;
 use kernel::policies::columns::DecisionInputs;
@@ -16,7 +16,7 @@ use kernel::round::{Bits, OpenRound, PartialReport, merge, rtt_code};
 use net::keys::NodeKey;
 use store::{Disk, KEYFRAME_ROUNDS, Store};
 
-use crate::cluster::{BenchCluster, DefaultPolicies, founder, join};
+use crate::cluster::{BenchCluster, DefaultPolicies, SIGNERS, founder, join};
 use crate::figures::print_target;
 
 /// In each round, an outage begins for one in this many members.
@@ -109,7 +109,7 @@ impl Network {
         }
         let observed = self.observe(round);
         let signed = self.key.sign_partial(observed.payload());
-        let requests = self.requests(round);
+        let requests = self.requests(round)?;
 
         let (began, state) = (Instant::now(), &self.cluster.state);
         let partial = merge::check(&signed, state)?;
@@ -134,7 +134,7 @@ impl Network {
     }
 
     /// The joins of members whose ban is over, and a claim.
-    fn requests(&mut self, round: u64) -> Vec<Command> {
+    fn requests(&mut self, round: u64) -> Result<Vec<Command>> {
         let (state, now_ms) = (&self.cluster.state, self.cluster.now_ms);
         let over = state
             .members
@@ -142,22 +142,12 @@ impl Network {
             .filter(|member| member.hot.queue_state.is_out() && member.hot.until < state.meta.settled);
         let mut requests: Vec<_> = over.map(|member| Command::Join(join(member.profile.number.0, now_ms))).collect();
         self.returns += requests.len() as u64;
-        let claimant = state.queue.get(self.random.next_u64() as usize % state.queue.len().max(1));
-        let has_points = |node: &&NodeId| state.members.get(node).is_some_and(|member| member.hot.earned.0 > 0);
-        requests.extend(claimant.filter(has_points).map(|&node| {
-            let (digest, expires_ms) = (Digest::of(&round.to_be_bytes()), now_ms + 60_000);
-            Command::Claim(Claim {
-                node,
-                sequence: round,
-                expires_ms,
-                amount: Amount::All,
-                to: node,
-                digest,
-                now_ms,
-                key: None,
-            })
-        }));
-        requests
+        let number = (self.random.next_u64() % u64::from(SIGNERS)) as u32;
+        let claimant = state.members.get(&join(number, now_ms).node);
+        if claimant.is_some_and(|member| !member.hot.queue_state.is_out() && member.hot.earned.0 > 0) {
+            requests.push(Command::Claim(self.cluster.signed_claim(number, round, &"all".into())?));
+        }
+        Ok(requests)
     }
 
     fn observe(&mut self, round: u64) -> PartialReport {

@@ -1,13 +1,15 @@
 //! A cluster with many members, and simulated observations of its super.
 
 use anyhow::{Result, anyhow, bail};
+use kernel::base::envelope::CLAIM_TYPE;
 use kernel::base::id::{ClusterId, Digest, Genesis, LogIndex, NodeId, ProtocolVersion, RoundId, Seat, Signature, Term};
 use kernel::base::limits::CHUNK_BYTES;
 use kernel::base::random::Random;
 use kernel::machine::command::{
-    AuthMethod, Chunk, Command, CreateCluster, Entry, Ip, Join, Operate, Operation, RaiseLevel, Ready, Stage,
+    AuthMethod, Chunk, Claim, Command, CreateCluster, Entry, Ip, Join, Operate, Operation, RaiseLevel, Ready, Stage,
     StartTerm, Super,
 };
+use kernel::machine::features::FeatureLevel;
 use kernel::machine::outcome::{Rejection, RowWrite};
 use kernel::machine::settings::Settings;
 use kernel::machine::state::State;
@@ -15,8 +17,10 @@ use kernel::policies::decide::{Description, LimitSettings, Slot};
 use kernel::round::{
     Bits, GuardResult, Indexed, OpenRound, PartialReport, Report, SeatReport, SignedPartialReport, fact, rtt_code,
 };
+use kernel::signed::Proof;
 use net::keys::NodeKey;
 use policy::{Admitted, Engine};
+use serde_json::{Value, json};
 use store::Store;
 
 const REWARD: &[u8] = include_bytes!("../prebuilt/reward-flat.wasm");
@@ -29,6 +33,8 @@ const BAN_CONFIG: &str = r#"{"ban":10000,"ban_rounds":60,"suspend":10000,"warn":
 const BATCH: usize = 3_000;
 /// In each round, about one in this many members is absent.
 const MISSING: u64 = 100;
+/// Only the first members have private keys, because creating a million would take long.
+pub(crate) const SIGNERS: u32 = 100;
 
 /// A cluster and its store.
 pub(crate) struct BenchCluster {
@@ -103,6 +109,17 @@ impl BenchCluster {
         policies: &[InitialPolicy<'_>],
         settings: Settings,
     ) -> Result<Self> {
+        Self::at_level(store, members, policies, settings, FeatureLevel::NEWEST)
+    }
+
+    /// Like [`BenchCluster::with_settings`], at this feature level.
+    pub(crate) fn at_level(
+        store: Store,
+        members: u32,
+        policies: &[InitialPolicy<'_>],
+        settings: Settings,
+        level: FeatureLevel,
+    ) -> Result<Self> {
         let founder = founder().id();
         let now_ms = 1_767_225_600_000;
         let (state, entries, writes) = (State::default(), Vec::new(), Vec::new());
@@ -120,10 +137,7 @@ impl BenchCluster {
             now_ms,
         })))?;
         cluster.apply(Command::StartTerm(StartTerm { term: Term(1), leader: founder, now_ms }))?;
-        cluster.apply(Command::RaiseLevel(RaiseLevel {
-            level: kernel::machine::features::FeatureLevel::NEWEST,
-            now_ms,
-        }))?;
+        cluster.apply(Command::RaiseLevel(RaiseLevel { level, now_ms }))?;
         for policy in policies {
             for command in activation_commands(policy, now_ms)? {
                 cluster.apply(command)?;
@@ -149,6 +163,18 @@ impl BenchCluster {
         self.entries.push(Entry { index, command });
         self.writes.extend(outcome.writes);
         Ok(())
+    }
+
+    /// A claim of one of the first [`SIGNERS`] members, as the leader appends it.
+    pub(crate) fn signed_claim(&self, member: u32, sequence: u64, amount: &Value) -> Result<Claim> {
+        let (key, cluster) = (member_key(member), &self.state.meta.cluster);
+        let expires_ms = self.now_ms + 60_000;
+        let payload =
+            json!({ "cluster": cluster.to_string(), "sequence": sequence, "expires_ms": expires_ms, "amount": amount });
+        let payload = payload.to_string().into_bytes();
+        let proof = Proof { signatures: vec![(key.id(), key.sign(CLAIM_TYPE, &payload))], payload };
+        let Command::Claim(claim) = proof.command(CLAIM_TYPE, cluster, self.now_ms, None)? else { bail!("no claim") };
+        Ok(Claim { via: self.state.meta.leader, ..claim })
     }
 
     /// Writes all applied commands to the disk.
@@ -180,13 +206,15 @@ pub(crate) fn activation_commands(policy: &InitialPolicy<'_>, now_ms: u64) -> Re
         slot,
         component,
         config: policy.config.into(),
+        author: None,
         description: policy.description.clone(),
         by: AuthMethod::File,
         now_ms,
     }));
     commands.push(Command::Ready(Ready { seat: Seat(0), policy: digest }));
     let operation = Operation::Activate { slot, policy: digest, round: None };
-    commands.push(Command::Operate(Operate { by: AuthMethod::File, reason: String::new(), now_ms, operation }));
+    let operate = Operate { by: AuthMethod::File, reason: String::new(), now_ms, operation, author: None };
+    commands.push(Command::Operate(operate));
     Ok(commands)
 }
 
@@ -269,7 +297,7 @@ impl SimulatedObserver {
             refused: 0,
             secret: [5; 16],
             spread_ms: 4_000,
-            level: kernel::machine::features::FeatureLevel::NEWEST,
+            level: FeatureLevel::NEWEST,
             holdings_digest: None,
             checks: None,
         };
@@ -284,14 +312,19 @@ pub(crate) fn founder() -> NodeKey {
     NodeKey::from_seed(&[7; 32])
 }
 
+fn member_key(number: u32) -> NodeKey {
+    NodeKey::from_seed(&Digest::of(&number.to_be_bytes()).0)
+}
+
 /// The join of the member with this number.
 pub(crate) fn join(number: u32, now_ms: u64) -> Join {
     // At most a hundred members have addresses in the same network, because the cluster limits this number.
     let [_, high, middle, low] = (number / 100 * 256 + number % 100).to_be_bytes();
     Join {
-        node: NodeId(Digest::of(&number.to_be_bytes()).0),
+        node: if number < SIGNERS { member_key(number).id() } else { NodeId(Digest::of(&number.to_be_bytes()).0) },
         name: format!("follower-{number}"),
         version: ProtocolVersion::OURS,
+        invitation: None,
         software: "0.1.0".into(),
         ip: Ip::V4([10, high, middle, low]),
         port: 7_101,

@@ -7,6 +7,8 @@
 //!
 //! Where etcd is installed, it is measured in turn. The comparison favours pingward: the clients of etcd also pay for
 //! gRPC, and its members are separate processes.
+//!
+//! The output ends with the cost of a signed claim, from [`crate::claims`].
 
 use std::fs::File;
 use std::io::Write as _;
@@ -49,7 +51,10 @@ pub(crate) struct Options {
 /// Runs the benchmark. Returns whether all targets were met.
 pub(crate) fn run(options: &Options) -> Result<bool> {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
-    runtime.block_on(measure(options))
+    let met = runtime.block_on(measure(options))?;
+    drop(runtime);
+    crate::claims::run()?;
+    Ok(met)
 }
 
 async fn measure(options: &Options) -> Result<bool> {
@@ -117,8 +122,13 @@ async fn load(group: &Group, clients: usize, time: Duration) -> Result<Throughpu
         let (group, node) = (group.clone(), nodes.get(number % nodes.len()).copied());
         async move {
             let operation = Operation::SetClass { node: node.context("no member")?, class: number as u32 };
-            let operate =
-                Operate { by: AuthMethod::Token, reason: "x".repeat(REASON_BYTES), now_ms: NOW_MS, operation };
+            let operate = Operate {
+                by: AuthMethod::Token,
+                reason: "x".repeat(REASON_BYTES),
+                now_ms: NOW_MS,
+                operation,
+                author: None,
+            };
             propose(&group, Command::Operate(operate)).await.map(drop)
         }
     };

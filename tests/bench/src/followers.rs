@@ -281,6 +281,7 @@ fn follower(cluster: &str, supers: &[PeerAddress], events: &Events) -> Result<Fo
     Ok(FollowerSettings {
         key: NodeKey::generate()?,
         known: KnownPeers::in_memory(),
+        token_file: None,
         cluster: cluster.into(),
         name: String::new(),
         supers: supers.to_vec(),

@@ -191,6 +191,7 @@ fn join(number: u16) -> Command {
         port: 7_000,
         service: None,
         rest: None,
+        invitation: None,
         now_ms: NOW_MS,
     })
 }

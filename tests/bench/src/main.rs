@@ -24,6 +24,7 @@ mod absent;
 mod audit;
 mod backtest;
 mod checks;
+mod claims;
 mod clients;
 mod cluster;
 mod commits;

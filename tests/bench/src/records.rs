@@ -225,8 +225,13 @@ impl TestCluster {
             let address = node.grpc_address().context("the node has no gRPC address")?.to_string();
             let validator = Validator { node: node.context().node, name, address, has_connected: false };
             let operation = Operation::AddValidator(validator);
-            let operate =
-                Operate { by: AuthMethod::Console, reason: String::new(), now_ms: leader.now_ms(), operation };
+            let operate = Operate {
+                by: AuthMethod::Console,
+                reason: String::new(),
+                now_ms: leader.now_ms(),
+                operation,
+                author: None,
+            };
             leader.propose(Command::Operate(operate)).await?.map_err(|reject| anyhow!("{reject:?}"))?;
             validators.push(node);
         }

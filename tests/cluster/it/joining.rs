@@ -111,3 +111,29 @@ fn a_validator_has_one_stream_to_a_super_with_two_names() {
     wait_for_round(&site.api, last_round(&site.api) + 8);
     assert_eq!(running.printed().iter().filter(|line| is_connection(line)).count(), 1);
 }
+
+#[test]
+fn a_closed_network_takes_invited_followers_and_the_others_learn_why_not() {
+    let folder = tempfile::tempdir().unwrap();
+    let folder = folder.path();
+    let site = Site::of_super(folder, "super-1", 500, "");
+    let _supernode = site.start();
+    until("feature level 5", || try_get(&site.api, "/v1/status").filter(|it| it["feature_level"].as_u64() >= Some(5)));
+    let public = site.run_ok(&["token", "create", "follower"]);
+    site.run_ok(&["cluster", "set", "cluster.admission=invited"]);
+
+    let stranger = join(folder, "anna", &public, &[]);
+    stranger.wait_for_line("the key to admit", |line| line.contains("pingward nodes admit "));
+    stranger.wait_for_line("the refusal", |line| line.contains("not_invited"));
+    let report = String::from_utf8(run(folder, &["doctor", "--config", "anna/node.toml"]).stdout).unwrap();
+    assert!(report.contains("admits only invited nodes"), "{report}");
+
+    let invitation = site.run_ok(&["token", "create", "follower", "--uses", "1"]);
+    run_ok(folder, &["join", &invitation, "--dir", "anna", "--no-run"]);
+    stranger.wait_for_line("the welcome without a restart", |line| line.contains("attached; pinged"));
+    assert!(!folder.join("anna/data/join.token").exists());
+    assert!(!stranger.printed().concat().contains(invitation.trim()));
+
+    let refusal = run_err(folder, &["join", &invitation, "--dir", "refused", "--no-run"]).1;
+    assert!(refusal.contains("used up") && !folder.join("refused").exists(), "{refusal}");
+}

@@ -17,6 +17,7 @@ mod bombs;
 mod strikes;
 mod support;
 
+mod approvals;
 mod backtest;
 mod backup;
 mod bans_and_claims;

@@ -1,4 +1,5 @@
 //! The owner of a follower plans maintenance, learns of a ban while the node is dead, objects, and retires the node.
+//! An owner key signs offline, and replaces the key of a node.
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpListener;
@@ -6,7 +7,10 @@ use std::sync::mpsc::{Receiver, channel};
 
 use serde_json::Value;
 
-use crate::support::{Process, Site, TIMEOUT, find_member, last_round, run_err, until, wait_for_round};
+use crate::support::{
+    Process, Site, TIMEOUT, find_member, get, last_round, run_err, run_ok, start_followers, try_get, until,
+    wait_for_round,
+};
 
 /// Starts a webhook that fails its first request. Returns its URL and the notifications of later requests.
 fn webhook() -> (String, Receiver<Value>) {
@@ -81,4 +85,59 @@ fn maintenance_spares_a_dead_node_and_its_later_ban_reaches_owner_and_operator()
     }
     supernode.wait_for_line("the retry", |line| line.contains("the server answered 503"));
     assert!(!(supernode.printed().concat() + &site.run_ok(&["config", "show"])).contains("SECRET"));
+}
+
+#[test]
+fn an_offline_owner_key_claims_for_its_nodes_and_replaces_the_key_of_a_running_one() {
+    let folder = tempfile::tempdir().unwrap();
+    let folder = folder.path();
+    let site = Site::of_super(folder, "super-1", 500, "");
+    let (api, _supernode) = (site.api.as_str(), site.start());
+    let mut followers = start_followers(&site, folder, 2);
+    until("feature level 5", || {
+        try_get(api, "/v1/status").filter(|status| status["feature_level"].as_u64() >= Some(5))
+    });
+    let offline = |line: &str| run_ok(folder, &line.split(' ').collect::<Vec<_>>());
+    let online = |line: &str| offline(&format!("{line} --api {api}"));
+    let refusal = |line: &str| run_err(folder, &format!("{line} --api {api}").split(' ').collect::<Vec<_>>()).1;
+    let owner = offline("key new cold.key").trim().to_owned();
+    let wallet = || get(api, &format!("/v1/accounts/{owner}"))["wallet"].as_i64().unwrap();
+
+    online("owner set --key f-1/node.key --owner-key cold.key");
+    online(&format!("owner set --key f-2/node.key --owner-key {owner} --sign-only set.json"));
+    assert!(refusal("submit set.json").contains(&format!("lacks the signature of {owner}")));
+    offline("sign set.json --key cold.key");
+    assert!(online("submit set.json").contains(&format!("f-2 now belongs to {owner}")));
+    assert_eq!(online(&format!("owner nodes {owner}")).lines().count(), 3);
+
+    // Without a network the command cannot know the owner, so it is the super that refuses.
+    let cluster = get(api, "/v1/status")["cluster"].as_str().unwrap().to_owned();
+    offline(&format!("claim --key f-1/node.key --amount all --cluster {cluster} --sign-only node.json"));
+    for line in ["submit node.json", "retire --key f-1/node.key --yes"] {
+        let text = refusal(line);
+        assert!(text.contains("[wrong_signer]") && text.contains(&owner), "{text}");
+    }
+
+    online(&format!("claim --owner-key {owner} --amount all --sign-only claims.json"));
+    assert_eq!(offline("sign claims.json --key cold.key").matches("Claim all earned points").count(), 2);
+    online("submit claims.json");
+    let paid = wallet();
+    wait_for_round(api, last_round(api) + 1);
+    online("submit claims.json");
+    assert!(paid > 0 && wallet() == paid, "the file pays once");
+
+    let (mine, follower) = followers.remove(0);
+    let before = find_member(api, "f-1").unwrap();
+    online("owner replace-key f-1 --owner-key cold.key --new-key new.key");
+    let new_key = offline("key show new.key").trim().to_owned();
+    follower.wait_for_line("the refusal", |line| line.contains("key_replaced") && line.contains(&new_key));
+    follower.kill();
+    std::fs::rename(folder.join("new.key"), mine.folder.join("node.key")).unwrap();
+    let _follower = mine.start();
+    until("a ping of the new key", || try_get(&mine.api, "/v1/status").filter(|status| status["presence"] == "up"));
+    let after = find_member(api, "f-1").unwrap();
+    assert_eq!((&after["node"], &after["joined_round"]), (&Value::from(new_key), &before["joined_round"]));
+    assert!(online("nodes f-1").contains(before["node"].as_str().unwrap()));
+    online("claim --owner-key cold.key --amount all");
+    assert!(wallet() > paid);
 }

@@ -1,5 +1,6 @@
 //! The console in a real browser, over plain HTTP.
 
+mod access;
 mod browser;
 mod checks;
 mod tab;
@@ -34,6 +35,10 @@ fn start_demo(folder: &Path) -> (Process, String) {
 /// A field of a node, once the super knows it.
 fn node_field(api: &str, name: &str, field: &str) -> String {
     until(field, || get(api, &format!("/v1/nodes?name={name}"))["nodes"][0][field].as_str().map(str::to_owned))
+}
+
+fn admin_token(data_dir: &Path) -> String {
+    std::fs::read_to_string(data_dir.join("admin.token")).unwrap().trim().to_owned()
 }
 
 fn api_of(api: &str, name: &str) -> String {
@@ -114,14 +119,18 @@ fn policy_is_changed(tab: &mut Tab, api: &str, data_dir: &Path) {
         until("the policy to be active", || (active()["config"]["points_per_round"] == points).then_some(()));
     };
     tab.open(api, "policies/reward");
-    tab.click("button", "Stage…");
+    tab.see(".card", "points_per_round");
+    tab.wait_for("!document.querySelector('main button')");
+    tab.click("header button", "Sign in");
     tab.fill("[name=token]", &"0".repeat(64));
     tab.press("Enter", "\r");
     tab.see("dialog [role=alert]", "token");
-    tab.sign_in(data_dir);
+    tab.sign_in(&admin_token(data_dir));
+    tab.see(".identity", "admin token");
     tab.wait_for("sessionStorage.length === 1 && localStorage.length === 0 && !document.cookie");
     tab.assert_no_problems(&["status of 401"]);
 
+    tab.click("button", "Stage…");
     tab.fill("[name=config]", r#"{"points_per_round": 25}"#);
     tab.click("dialog button", "Preview");
     tab.see(".preview td", "follower-1");
@@ -252,8 +261,9 @@ fn console_shows_a_ban_live_and_reconnects() {
     tab.assert_no_problems(&["net::ERR_"]);
     tab.open(&site.api, "");
     tab.see("td", MARKUP);
+    tab.click("header button", "Sign in");
+    tab.sign_in(&admin_token(&site.folder.join("data")));
     tab.click("button", "Lift…");
-    tab.sign_in(&site.folder.join("data"));
     tab.confirm("follower-1", "a mistake");
     tab.click("td a", "follower-1");
     tab.see("td", "banned → good");

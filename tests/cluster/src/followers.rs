@@ -55,6 +55,7 @@ impl Followers {
                 rest: None,
                 service: None,
                 health: None,
+                token_file: None,
                 stop_at_first_failure: false,
                 network_faults: dialer.network_faults.clone(),
                 platform: net::platform::system(),

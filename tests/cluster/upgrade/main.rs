@@ -43,9 +43,16 @@ fn wait_for_points(api: &str) {
     }
 }
 
-fn assert_checks_are_refused(site: &Site, service: &WebServer) {
+fn assert_new_features_are_refused(site: &Site, service: &WebServer) {
     let approval = format!("nodes set old --endpoint {}", service.address);
-    for line in ["cluster set checks.mode observe", "policy stage check builtin:check-http", &approval] {
+    let checks = ["cluster set checks.mode observe", "policy stage check builtin:check-http", &approval];
+    let access = [
+        "cluster set cluster.admission invited",
+        "token create follower --uses 1",
+        "operators add alice --role admin",
+        "nodes expel old --reason test --yes",
+    ];
+    for line in checks.into_iter().chain(access) {
         // While the group elects a leader, the answer is another error.
         until(&format!("`{line}` to ask for an upgrade"), || {
             run_err(&site.folder, &line.split(' ').collect::<Vec<_>>()).1.contains("update all supers").then_some(())
@@ -75,6 +82,23 @@ fn turn_checks_on(site: &Site, declared: &WebServer) {
         find_member(api, "old").filter(|old| old["checks"]["mode"] == "enforce" && old["presence"] == "up")
     });
     wait_for_points(api);
+}
+
+/// An earlier release cannot present an invitation, so an operator admits its key.
+fn close_the_network(old: &Path, site: &Site) {
+    site.run_ok(&["cluster", "set", "cluster.admission", "invited"]);
+    let late = Site::of_follower(site.folder.parent().unwrap(), "late", site);
+    let key = late.run_ok(&["key", "new"]);
+    let refused = start(old, &late);
+    refused.wait_for_line("the refusal", |line| line.contains("only invited nodes"));
+    assert!(find_member(&site.api, "late").is_none());
+    wait_for_points(&site.api);
+
+    site.run_ok(&["nodes", "admit", key.trim(), "--class", "2"]);
+    refused.stop();
+    let admitted = start(old, &late);
+    until("the admitted follower", || find_member(&site.api, "late").filter(|late| late["class"] == 2));
+    admitted.stop();
 }
 
 fn start_group(old: &Path, sites: &[Site; 3]) -> Vec<Process> {
@@ -119,9 +143,9 @@ fn a_group_works_with_mixed_releases_and_changes_its_format_after_the_last_upgra
     };
     let newest = Some(u64::from(FeatureLevel::NEWEST.0));
     assert!(replace(2, &new) < newest);
-    assert_checks_are_refused(&sites[2], &service);
+    assert_new_features_are_refused(&sites[2], &service);
     assert!(replace(0, &new) < newest);
-    assert_checks_are_refused(&sites[0], &service);
+    assert_new_features_are_refused(&sites[0], &service);
     // While one super is old, an upgraded one can go back.
     replace(0, &old);
     replace(0, &new);
@@ -130,6 +154,7 @@ fn a_group_works_with_mixed_releases_and_changes_its_format_after_the_last_upgra
     until("the newest level", || {
         try_get(api, "/v1/status").filter(|status| status["feature_level"].as_u64() == newest)
     });
+    close_the_network(&old, &sites[0]);
     turn_checks_on(&sites[0], &service);
     assert_eq!(get(api, "/v1/bans")["bans"], serde_json::json!([]));
     assert!(sites[0].run_ok(&["audit"]).contains("confirmed: no"));

@@ -96,6 +96,8 @@ pub enum Scenario {
     Long,
     /// Followers provide services, and checks are enforced. Services, their origin, the check and supers fail.
     Services,
+    /// Owners replace the keys of followers during random faults, while supers forge claims and thieves use former keys.
+    Keys,
 }
 
 impl Scenario {

@@ -11,7 +11,7 @@
 //! `--paths` measures the effect of lossy paths alone, `--short-paths` the same with rounds of one second. `--long`
 //! runs 100,000 rounds for each seed. `--real` uses the program's real Raft. `--seconds` sets the simulated time
 //! until the faults stop. `--failovers` lets supers fail in quick succession. `--services` enforces checks, and
-//! breaks services, their origin, the check and the supers' routes.
+//! breaks services, their origin, the check and the supers' routes. `--keys` replaces the keys of followers and forges claims.
 //!
 //! If a seed fails, the program prints the command that repeats the seed, and exits with 1.
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "this is a command line tool")]
@@ -39,6 +39,7 @@ fn main() -> ExitCode {
             "--short-paths" => Some(Scenario::ShortRounds),
             "--failovers" => Some(Scenario::Failovers),
             "--services" => Some(Scenario::Services),
+            "--keys" => Some(Scenario::Keys),
             "--long" => Some(Scenario::Long),
             "--real" => Some(Scenario::Real),
             _ => None,
@@ -58,7 +59,7 @@ fn main() -> ExitCode {
             _ => {
                 eprintln!(
                     "unknown or incomplete option `{argument}`\n\
-                     usage: sim [--paths | --short-paths | --failovers | --services | --long | --real] [--seconds N] [--seed N | --seeds A..B]"
+                     usage: sim [--paths | --short-paths | --failovers | --services | --keys | --long | --real] [--seconds N] [--seed N | --seeds A..B]"
                 );
                 return ExitCode::from(2);
             }
@@ -174,6 +175,7 @@ fn repeat_command(seed: u64, options: Options) -> String {
         Scenario::ShortRounds => "--short-paths ",
         Scenario::Failovers => "--failovers ",
         Scenario::Services => "--services ",
+        Scenario::Keys => "--keys ",
         Scenario::Long => "--long ",
         Scenario::Real => "--real ",
     };
@@ -190,7 +192,12 @@ fn print_false_suspensions(total: &Total, options: Options) {
     let seconds = match options.scenario {
         Scenario::Paths => 10,
         Scenario::ShortRounds => 1,
-        Scenario::Randomized | Scenario::Failovers | Scenario::Long | Scenario::Real | Scenario::Services => return,
+        Scenario::Randomized
+        | Scenario::Failovers
+        | Scenario::Long
+        | Scenario::Real
+        | Scenario::Services
+        | Scenario::Keys => return,
     };
     let hours = hours_of(count("member rounds"), seconds);
     println!(

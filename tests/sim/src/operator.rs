@@ -88,7 +88,7 @@ impl World {
         self.operator.accepted_us = now_us;
         self.count("losses accepted");
         let (by, reason, now_ms) = (AuthMethod::Socket, String::new(), self.oracle.state.meta.stamp_ms);
-        let operate = Operate { by, reason, now_ms, operation: Operation::AcceptRound };
+        let operate = Operate { by, reason, now_ms, operation: Operation::AcceptRound, author: None };
         self.propose(leader, Payload::Command(Command::Operate(operate)));
     }
 

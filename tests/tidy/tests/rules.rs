@@ -82,6 +82,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
             "check-ntp",
             "check-dns",
             "rpc-lag",
+            "network-share",
         ],
     ),
     ("host/probe", &["kernel"]),
@@ -171,7 +172,9 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("plugins/cookbook/tor-flags", &["pingward-sdk"]),
     ("plugins/cookbook/check-dns", &["pingward-sdk"]),
     ("plugins/cookbook/rpc-lag", &["pingward-sdk"]),
+    ("plugins/cookbook/network-share", &["pingward-sdk"]),
     ("tests/support", &[]),
+    ("tests/fuzz", &[ANY_HOST_CRATE, "pingward-sdk", "check-http", "check-ntp", "check-dns"]),
     ("tests/tidy", &[]),
     ("tests/misbehave", &["pingward-sdk"]),
     ("tests/sim", &["kernel", "wire", "store", "raft", "config", "api", "net", "follower"]),
@@ -198,7 +201,7 @@ fn crates_import_only_lower_layers() {
                 workspace["workspace"]["dependencies"][used]["path"].as_str().unwrap().starts_with("host/");
             let is_allowed = allowed.contains(&used.as_str())
                 || is_of_host && allowed.contains(&ANY_HOST_CRATE)
-                || used == "test-support";
+                || ["test-support", "fuzz"].contains(&used.as_str());
             assert!(is_allowed, "{folder} may not import {used}: see MAY_IMPORT in tests/tidy");
         }
     }
@@ -273,8 +276,10 @@ fn every_crate_inherits_lints_and_versions_from_the_workspace() {
             for (name, value) in table(&manifest, kind).into_iter().flatten() {
                 let inherited = value.as_table().and_then(|t| t.get("workspace")).and_then(Value::as_bool);
                 let by_path = folder.starts_with("plugins") && value.as_table().is_some_and(|t| t.contains_key("path"));
+                // A crate cannot switch off the default features of an inherited entry, and these two need std.
+                let without_std = folder == "host/kernel" && ["serde", "serde_json"].contains(&name.as_str());
                 assert!(
-                    inherited == Some(true) || by_path,
+                    inherited == Some(true) || by_path || without_std,
                     "{folder}: {name}: set the version in the root Cargo.toml, and write `{name}.workspace = true` here"
                 );
             }

@@ -117,7 +117,7 @@ pub struct PolicyEvent {
     pub policy: Option<String>,
     /// The policy's name, from its own description.
     pub name: Option<String>,
-    /// What happened, such as `staged`, `ready`, `scheduled`, `active`, `returned`, `fault` or `held`.
+    /// What happened, such as `staged`, `approved`, `ready`, `scheduled`, `active`, `returned`, `fault` or `held`.
     pub what: String,
     /// The round from which it applies, or in which it happened; null if the node does not know it.
     pub round: Option<u64>,

@@ -85,16 +85,25 @@ codes! {
     StoreFailed "store_failed" 500 "the history cannot be read",
         "the disk failed or a row is damaged", "the node's log has the details; check the disk, then restart the node";
     NoToken "no_token" 401 "this request needs an operator",
-        "only operators may use this route, and the request has no admin token",
-        "send `Authorization: Bearer` with the content of data_dir/admin.token, or use the socket data_dir/admin.sock";
-    BadToken "bad_token" 401 "the admin token is wrong",
-        "the token differs from the admin token of this node",
-        "use the content of data_dir/admin.token of the node that gets the request";
+        "only operators may use this route, and the request has no token",
+        "send `Authorization: Bearer` with an operator's token or the content of data_dir/admin.token, \
+         or use the socket data_dir/admin.sock";
+    BadToken "bad_token" 401 "the token is not valid",
+        "the token is neither the admin token of this node nor that of an operator, or it has expired or was revoked",
+        "use a token from `pingward operators add`, or the content of data_dir/admin.token of the node that gets the request";
+    Forbidden "forbidden" 403 "the operator's role does not allow this",
+        "the request needs a higher role than the token has: nothing was done",
+        "ask an operator with the role in `needs`; GET /v1/whoami shows the role of your token";
+    UnknownOperator "unknown_operator" 404 "there is no such operator",
+        "no operator has this name", "`pingward operators list` shows the names";
+    OperatorExists "operator_exists" 409 "the operator exists already",
+        "an operator with this name or this token exists",
+        "choose another name; for a new token or role, run `pingward operators revoke NAME` first";
     CrossSite "cross_site" 403 "a browser sent this request from another site",
         "a page of another origin made the request, or a proxy did not forward the Host header",
         "use the command line, or a page that this node serves; let the proxy send the Host header that it received";
     BadEnvelope "bad_envelope" 400 "the envelope is invalid",
-        "the body is not a DSSE envelope with exactly one signature",
+        "the body is not a DSSE envelope with the signatures that its type needs",
         "send {payloadType, payload, signatures: [{keyid, sig}]}, payload and sig in base64, keyid the key in hex";
     WrongType "wrong_type" 400 "the payload is signed for another purpose",
         "payloadType is not the type that this route expects", "sign it with the payload type that the route names";
@@ -114,7 +123,7 @@ codes! {
         "expires_ms is not in the future by the cluster's time",
         "compute expires_ms from `time_ms` of GET /v1/status, not from your own clock; then sign the payload again";
     ExpiresTooLate "expires_too_late" 400 "the signed payload expires too late",
-        "a signed payload may be valid for 24 hours at most",
+        "a signed payload may be valid for 24 hours at most; an approval or a list of approvers for 7 days",
         "compute expires_ms from `time_ms` of GET /v1/status, not from your own clock; then sign the payload again";
     ExpiresTooEarly "expires_too_early" 400 "the signed payload expires too early",
         "the key had no free sequence and starts again at 1; a payload with this expiry could be from before that",
@@ -151,6 +160,30 @@ codes! {
         "the node has no open objection", "`pingward objections --open` lists those without an answer";
     Retired "retired" 409 "the node is retired",
         "the owner has retired this node", "to run a node again, give it a new key";
+    WrongSigner "wrong_signer" 403 "this key may not make the request",
+        "only the owner key of a node claims, retires or changes keys; without an owner, only the node's own key does",
+        "sign the request with the key in `signer`; on the command line, pass an owner key with --owner-key FILE";
+    NoOwner "no_owner" 409 "the node has no owner key",
+        "only an owner key can replace the key of a node",
+        "set one first: `pingward owner set --key NODE_KEY --owner-key FILE`";
+    KeyInUse "key_in_use" 409 "the new key is not free",
+        "the new key is, or was, the key of a node or of this node's owner", "create another key with `pingward key new`";
+    KeyReplacing "key_replacing" 409 "the node's key is being replaced",
+        "another replacement takes effect at the next settlement", "wait for the next round, then name the key in `next_key`";
+    TooManyReplacements "too_many_replacements" 409 "the node's key was replaced too often",
+        "the limit of replacements within 24 hours is reached", "sign the request again after `earliest_ms`";
+    KeyReplaced "key_replaced" 410 "the key was replaced",
+        "the owner has given the node another key, and this one is refused for good", "use the key in `successor`";
+    Expelled "expelled" 403 "the key is expelled",
+        "an operator has expelled this key for good", "`pingward explain KEY` shows the reason; earned points can still be claimed";
+    NotInvited "not_invited" 403 "the network admits only invited nodes",
+        "cluster.admission is `invited`, and the key has no invitation and is not admitted",
+        "ask an operator for an invitation (`pingward token create follower`), or to run `pingward nodes admit KEY`";
+    UnknownInvitation "unknown_invitation" 403 "the invitation is not valid",
+        "the invitation has expired, was revoked or was never issued",
+        "ask an operator for a new one: `pingward token create follower`";
+    UsedInvitation "used_invitation" 403 "the invitation is used up",
+        "as many keys have joined with it as it admits", "ask an operator for a new one: `pingward token create follower`";
     KeyUsed "key_used" 422 "the Idempotency-Key belongs to another request",
         "a request with this key, but another route or body, was applied before: this request had no effect",
         "use a new key for each change, and the same one only to repeat a request unchanged";
@@ -242,6 +275,15 @@ codes! {
     NotAdmitted "not_admitted" 422 "the component is not admitted",
         "it failed an admission check; it was not sent to the cluster, and the active policy stays",
         "`findings` lists the errors and their fixes; `pingward policy check` runs the same checks without a node";
+    NotApproved "not_approved" 409 "approvals are missing",
+        "fewer approvers have signed the policy, or the new list of approvers, than the cluster requires: nothing was done",
+        "`missing` names the approvers that have not signed; they approve a policy with `pingward policy approve`";
+    NotAnApprover "not_an_approver" 403 "the signer is not an approver",
+        "a key that signed the approval is not in the list of approvers, or policies need no approval",
+        "`pingward policy approvers` lists the keys; send the approval with only their signatures";
+    StaleApprovers "stale_approvers" 409 "the list of approvers has another version",
+        "the list changed after this one was signed, or `version` is not the next one: nothing was done",
+        "read GET /v1/approvers, and sign the list again with its `next_version`";
     BadForm "bad_form" 400 "the form is invalid",
         "the body is not multipart/form-data, or a part is unknown, missing or of the wrong type",
         "send the parts `component`, a file, and `config`, JSON text";

@@ -4,6 +4,7 @@ use config::text::{format_utc, pluralize};
 use kernel::base::units::Points;
 use kernel::machine::outcome::Rejection;
 use kernel::members::HelloRejection;
+use kernel::members::admission::AdmissionError;
 use kernel::supers::permits::PermitError;
 use wire::GroupError;
 use wire::rejection::{RecordRejection, RejectionCode};
@@ -92,6 +93,12 @@ impl From<Rejection> for Problem {
             Rejection::Retired => Self::of(Code::Retired),
             Rejection::Maintenance(error) => error.into(),
             Rejection::Objection(error) => error.into(),
+            Rejection::NotAdmitted(error) => error.into(),
+            Rejection::Key(error) => error.into(),
+            Rejection::Operator(error) => error.into(),
+            Rejection::Approval(error) => error.into(),
+            Rejection::Forged => Self::new(Code::Forged, "the other supers could not verify the request: nothing was done")
+                .hint("send it to another super, and tell an operator: this super is faulty"),
             Rejection::Permit(error) => Self::new(Code::NoPermit, describe_permit_error(error)),
             Rejection::NotRemovable { why } => Self::new(Code::NotRemovable, why),
             Rejection::KeyUsed { now_ms } => {
@@ -203,6 +210,10 @@ impl From<&HelloRejection> for Problem {
             .with("declared", *declared)
             .with("seen", *seen),
             HelloRejection::Retired => Self::of(Code::Retired),
+            HelloRejection::NotAdmitted(error @ AdmissionError::Replaced(by)) => {
+                Self::from(*error).hint(format!("stop this node, or put the key {by} into its node.key_file"))
+            }
+            HelloRejection::NotAdmitted(error) => (*error).into(),
             HelloRejection::PortTaken => Self::of(Code::PortTaken),
             HelloRejection::Busy { retry_ms } => {
                 Self::new(Code::Busy, format!("retry after {retry_ms} ms")).with("retry_ms", *retry_ms)

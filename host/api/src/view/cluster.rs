@@ -2,8 +2,11 @@
 
 use std::borrow::Cow;
 
+use kernel::supers::permits::Permit;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
+
+use super::TermsView;
 
 /// A super of the group. Fields that only the leader knows are null when another super answers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -50,20 +53,42 @@ pub struct MemberChanged {
     pub failure_tolerance: Option<u64>,
 }
 
-/// The permission for one node to join.
-#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+/// The permission for one super or validator to join, or an invitation for followers.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct PermitView {
     /// SHA-256 of the secret in the join token.
     pub digest: String,
-    /// `super` or `validator`.
+    /// `super`, `validator` or `follower`.
     pub role: Cow<'static, str>,
     /// The end of its validity, ms since 1970.
     pub expires_ms: u64,
-    /// Public key of the node that has used it; null if it is unused.
+    /// Public key of the node that used it last; null if it is unused.
     pub used_by: Option<String>,
+    /// Number of keys that an invitation admits; null for other roles than `follower`.
+    pub uses: Option<u32>,
+    /// Number of keys that have joined with an invitation; null for other roles than `follower`.
+    pub used: Option<u32>,
+    /// The terms of an invitation.
+    #[serde(flatten)]
+    pub terms: TermsView,
 }
 
-/// All permits that have not expired, at most 100.
+impl From<&Permit> for PermitView {
+    fn from(permit: &Permit) -> Self {
+        let invitation = permit.invitation.as_ref();
+        Self {
+            digest: permit.digest.to_string(),
+            role: permit.role.name().into(),
+            expires_ms: permit.expires_ms,
+            used_by: permit.used_by.map(|node| node.to_string()),
+            uses: invitation.map(|invitation| invitation.uses),
+            used: invitation.map(|invitation| invitation.used),
+            terms: invitation.map(|invitation| (&invitation.terms).into()).unwrap_or_default(),
+        }
+    }
+}
+
+/// All permits that have not expired, at most 100 and as many invitations.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Permits {
     /// The permits, the oldest first.

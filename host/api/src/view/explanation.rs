@@ -6,12 +6,12 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
 
-use super::{FaultView, MaintenanceWindow, MemberChecks, MoveView, ReliabilityView, RoundSummary};
+use super::{FaultView, FormerKey, KeyView, MaintenanceWindow, MemberChecks, MoveView, ReliabilityView, RoundSummary};
 
 /// What was seen and decided about a member in a round, and what comes next.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Explanation {
-    /// The member's public key.
+    /// The member's current key, also if the request named an earlier one.
     pub node: String,
     /// Display name; null if it has none.
     pub name: Option<String>,
@@ -147,6 +147,16 @@ pub struct Situation {
     #[serde(default)]
     #[schema(required = true)]
     pub retired: bool,
+    /// When and why an operator expelled its key; null if it is not expelled.
+    pub expelled: Option<KeyView>,
+    /// The key that owns its points; null if that is its own key.
+    pub owner: Option<String>,
+    /// The key that replaces its key at the next settlement; null if there is none.
+    pub next_key: Option<String>,
+    /// Its last 16 earlier keys, oldest first.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub former_keys: Vec<FormerKey>,
     /// Whether its endpoint is in the pool; null if checks are off.
     pub in_pool: Option<bool>,
     /// Its checks in the last settled round; null if there were none.

@@ -10,7 +10,7 @@ use kernel::round::{Presence, cause};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{HistoryLinks, MemberChecks, RoundChecks, name_of, non_empty, nonzero_round, operator_name};
+use super::{HistoryLinks, MemberChecks, RoundChecks, current_key, name_of, non_empty, nonzero_round, operator_name};
 
 /// A settled round in a list.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
@@ -235,7 +235,7 @@ impl RoundMember {
 pub struct MoveView {
     /// Log index of the change.
     pub index: u64,
-    /// The member's public key.
+    /// The member's public key at that time.
     pub node: String,
     /// Display name; null if it has none.
     pub name: Option<String>,
@@ -314,14 +314,14 @@ impl BanView {
     #[must_use]
     pub fn of(moved: &Move, state: &State) -> Self {
         let began = MoveView::of(moved, state);
-        let ban = state.members.get(&moved.node).and_then(|member| member.ban(state.meta.settled));
+        let ban = state.members.get(&current_key(&moved.node, state)).and_then(|member| member.ban(state.meta.settled));
         let ban = ban.filter(|ban| Some(ban.until) == moved.until);
         Self { began, active: ban.is_some(), over: ban.map(|ban| ban.is_over) }
     }
 }
 
 /// An entry of the change log.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ChangeView {
     /// Log index of the change.
     pub index: u64,
@@ -330,7 +330,12 @@ pub struct ChangeView {
     /// Time of the change, ms since 1970.
     pub time_ms: u64,
     /// Who made the change: an operator (`token`, `socket`, `file`, `console`), or `cluster` for an automatic change.
-    pub by: &'static str,
+    pub by: Cow<'static, str>,
+    /// The named operator whose token made the change; null for all other changes.
+    pub operator: Option<String>,
+    /// Public key of the super that received an operator's request; null for other changes, and before feature level 5.
+    #[serde(rename = "super")]
+    pub via: Option<String>,
     /// What changed.
     pub what: String,
     /// The value before; null if there was none.
@@ -349,7 +354,9 @@ impl ChangeView {
             index: change.index.0,
             part: change.part,
             time_ms: change.now_ms,
-            by: change.by.map_or("cluster", operator_name),
+            by: change.by.map_or("cluster", operator_name).into(),
+            operator: change.operator.clone(),
+            via: change.via.map(|node| node.to_string()),
             what: change.subject.clone(),
             from: non_empty(&change.from),
             to: non_empty(&change.to),
@@ -361,6 +368,16 @@ impl ChangeView {
 /// Names of the bits of [`cause`] that are set.
 pub fn cause_names(causes: u8) -> impl Iterator<Item = &'static str> {
     cause::NAMES.into_iter().enumerate().filter(move |(bit, _)| causes & (1 << bit) != 0).map(|(_, name)| name)
+}
+
+/// A page of the change log.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct Changes {
+    /// The changes, oldest first.
+    pub changes: Vec<ChangeView>,
+    /// The neighbouring pages.
+    #[serde(flatten)]
+    pub links: HistoryLinks,
 }
 
 /// A page of bans.

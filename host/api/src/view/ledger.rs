@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use store::AccountLine;
 use utoipa::ToSchema;
 
-use super::{HistoryLinks, PageLinks, name_of, non_empty, nonzero_round};
+use super::{HistoryLinks, PageLinks, name_of, non_empty, nonzero_round, successor};
 
 /// A member's points.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -65,6 +65,10 @@ pub struct AccountView {
     pub next_sequence: Option<u64>,
     /// The lowest valid sequence for the next transfer; null if the key has no wallet.
     pub next_transfer_sequence: Option<u64>,
+    /// The key that alone may claim the earned points; null if that is `key`, or if `key` is not a member.
+    pub owner: Option<String>,
+    /// The key that has replaced this key of a node; null if it was not replaced.
+    pub successor: Option<String>,
 }
 
 impl AccountView {
@@ -88,6 +92,8 @@ impl AccountView {
             penalties: member.map(|member| member.hot.penalties.0),
             next_sequence: member.map(next),
             next_transfer_sequence: wallet.map(next_transfer),
+            owner: member.and_then(Member::owner_key).map(|key| key.to_string()),
+            successor: successor(key, state).map(|key| key.to_string()),
         })
     }
 
@@ -104,6 +110,8 @@ impl AccountView {
             penalties: None,
             next_sequence: None,
             next_transfer_sequence: None,
+            owner: None,
+            successor: None,
         }
     }
 }

@@ -6,14 +6,15 @@ use config::Role;
 use kernel::base::id::{NodeId, RoundId};
 use kernel::base::standing::Standing;
 use kernel::machine::state::State;
+use kernel::members::admission::AdmissionError;
 use kernel::members::{Member, QueueState};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use wire::records::NodeInfo;
 
 use super::{
-    CheckView, MaintenanceWindow, MemberChecks, ObjectionView, PageLinks, ReliabilityColumns, RetirementView,
-    ServiceView, format_ip, non_empty, nonzero_round,
+    CheckView, FormerKey, MaintenanceWindow, MemberChecks, ObjectionView, PageLinks, ReliabilityColumns,
+    RetirementView, ServiceView, format_ip, non_empty, nonzero_round,
 };
 
 /// What this super observes of a node at the moment, in addition to the replicated state.
@@ -113,6 +114,18 @@ pub struct NodeView {
     #[serde(default)]
     #[schema(required = true)]
     pub retired: bool,
+    /// Whether an operator has expelled its key for good.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub expelled: bool,
+    /// The key that owns its points; null if that is its own key.
+    pub owner: Option<String>,
+    /// The key that replaces `node` at the next settlement; null if there is none.
+    pub next_key: Option<String>,
+    /// Its last 16 earlier keys, oldest first.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub former_keys: Vec<FormerKey>,
     /// `up` or `down` in the last settled round; null if it had no fair chance to answer. If checks are enforced, a node
     /// that answered and failed its check is `down`.
     pub presence: Option<Cow<'static, str>>,
@@ -172,6 +185,10 @@ impl NodeView {
             connected: is_connected(member, observation),
             queued: hot.queue_state.is_queued(),
             retired: member.retirement().is_some(),
+            expelled: state.check_key(node) == Err(AdmissionError::Expelled),
+            owner: member.owner_key().map(|key| key.to_string()),
+            next_key: state.next_key(node).map(|key| key.to_string()),
+            former_keys: FormerKey::all_of(member),
             presence: hot.presence.name().filter(|_| hot.queue_state.is_queued()).map(Cow::from),
             answered: member.has_answered(),
             joined_round: nonzero_round(profile.joined),
@@ -242,6 +259,10 @@ pub fn other_view(node: &NodeId, other: OtherNode<'_>, observation: &NodeObserva
         connected: observation.connected,
         queued: false,
         retired: false,
+        expelled: false,
+        owner: None,
+        next_key: None,
+        former_keys: Vec::new(),
         presence: None,
         answered: false,
         joined_round: None,
@@ -300,8 +321,10 @@ pub struct NodeDetail {
     pub earlier_objections: Vec<ObjectionView>,
     /// When and why the node was retired; null if it is not retired.
     pub retirement: Option<RetirementView>,
-    /// The lowest free sequence for maintenance, an objection or a retirement; null for a super.
+    /// The lowest free sequence for a request that the node's own key signs, other than a claim; null for a super.
     pub next_owner_sequence: Option<u64>,
+    /// The same for a request about this node that its owner key signs; null if it has no owner.
+    pub next_owner_key_sequence: Option<u64>,
     /// Points earned and not claimed yet; null for a super.
     pub earned: Option<i64>,
     /// Balance of the node's own wallet.
@@ -370,6 +393,7 @@ impl NodeDetail {
             earlier_objections: earlier_objections.map(|objection| ObjectionView::of(node, objection, state)).collect(),
             retirement: member.retirement().map(RetirementView::of),
             next_owner_sequence: Some(member.next_owner_sequence()),
+            next_owner_key_sequence: member.owner_key().map(|_| member.sequence(true).next()),
             earned: Some(hot.earned.0),
             wallet: state.wallets.get(node).map_or(0, |wallet| wallet.balance.0),
             warning,
@@ -406,6 +430,7 @@ impl NodeDetail {
             earlier_objections: Vec::new(),
             retirement: None,
             next_owner_sequence: None,
+            next_owner_key_sequence: None,
             earned: None,
             wallet: state.wallets.get(node).map_or(0, |wallet| wallet.balance.0),
             warning: None,

@@ -85,7 +85,7 @@ pub struct RetirementView {
     pub time_ms: u64,
     /// The owner's reason; null if none was given.
     pub reason: Option<String>,
-    /// The earned points that went to the member's wallet.
+    /// The earned points that went to the wallet of the member's owner, or else to its own.
     pub paid: i64,
 }
 
@@ -157,7 +157,7 @@ impl ObjectionView {
 }
 
 /// An owner's request, or an operator's answer to an objection.
-#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct OwnerEvent {
     /// Time of the event, ms since 1970.
     pub time_ms: u64,
@@ -165,7 +165,8 @@ pub struct OwnerEvent {
     pub node: String,
     /// Display name; null if it has none.
     pub name: Option<String>,
-    /// `maintenance`, `maintenance_ended`, `retired`, `objection`, or the answer to it: `accepted` or `rejected`.
+    /// `maintenance`, `maintenance_ended`, `retired`, `owner_set`, `key_announced`, `key_replaced`, `objection`, or the
+    /// answer to it: `accepted` or `rejected`.
     pub what: Cow<'static, str>,
     /// Declared start of the maintenance window, ms since 1970; otherwise null.
     pub start_ms: Option<u64>,
@@ -173,12 +174,19 @@ pub struct OwnerEvent {
     pub end_ms: Option<u64>,
     /// The owner's text or, for an answer, the operator's; null if there is none.
     pub reason: Option<String>,
+    /// For `owner_set`: the new owner. Otherwise null.
+    pub owner: Option<String>,
+    /// For `key_announced`: the key that replaces `node` at the next settlement. Otherwise null.
+    pub next_key: Option<String>,
+    /// For `key_replaced`: the key that `node` has replaced. Otherwise null.
+    pub former_key: Option<String>,
 }
 
 impl OwnerEvent {
     /// Converts an event of the cluster.
     #[must_use]
     pub fn of(node: &NodeId, time_ms: u64, change: &OwnerChange, state: &State) -> Self {
+        let (mut owner, mut next_key, mut former_key) = (None, None, None);
         let (what, window, reason) = match change {
             OwnerChange::MaintenanceDeclared(window) => ("maintenance", Some(window), ""),
             OwnerChange::MaintenanceEnded(window) => ("maintenance_ended", Some(window), ""),
@@ -187,6 +195,18 @@ impl OwnerEvent {
                 None => ("objection", None, objection.reason.as_str()),
                 Some(answer) => (objection.status(), None, answer.reason.as_str()),
             },
+            OwnerChange::OwnerSet(key) => {
+                owner = Some(key.to_string());
+                ("owner_set", None, "")
+            }
+            OwnerChange::KeyAnnounced(key) => {
+                next_key = Some(key.to_string());
+                ("key_announced", None, "")
+            }
+            OwnerChange::KeyReplaced { old } => {
+                former_key = Some(old.to_string());
+                ("key_replaced", None, "")
+            }
         };
         let (start_ms, end_ms) = window.map(|window| (window.start_ms, window.end_ms)).unzip();
         Self {
@@ -197,6 +217,9 @@ impl OwnerEvent {
             start_ms,
             end_ms,
             reason: non_empty(reason),
+            owner,
+            next_key,
+            former_key,
         }
     }
 }

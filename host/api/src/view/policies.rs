@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
 
-use super::non_empty;
+use super::{ApprovalsView, non_empty};
 
 /// The policies of all slots.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
@@ -140,6 +140,8 @@ pub struct PolicyView {
     pub replicas: Vec<ReplicaView>,
     /// The same for validators; only in the signing slot, where a quorum must be ready before activation.
     pub validators: Vec<ReplicaView>,
+    /// Who has approved `digest`, and who has not; null if policies need no approval.
+    pub approvals: Option<ApprovalsView>,
 }
 
 /// The readiness of a policy on a super or validator.
@@ -280,6 +282,7 @@ impl PolicyView {
             builtin: state.slot(row.slot).row.builtin == Some(*digest),
             replicas: replicas(row, state),
             validators: validators(row, state),
+            approvals: ApprovalsView::of(digest, state),
         }
     }
 }

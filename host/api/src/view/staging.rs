@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{ReplicaView, ShadowView};
+use super::{ApprovalsView, ReplicaView, ShadowView};
 
 /// A staged policy.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
@@ -36,6 +36,8 @@ pub struct StagedView {
     pub removed: Option<RemovedView>,
     /// Whether each super has compiled and self-tested the policy.
     pub replicas: Vec<ReplicaView>,
+    /// Who has approved `digest`, and who has not; null if policies need no approval.
+    pub approvals: Option<ApprovalsView>,
 }
 
 /// A candidate that was replaced by a newer one.
@@ -58,4 +60,6 @@ pub struct DryRunView {
     pub version: Option<String>,
     /// How its decisions differ from the real ones; null if there are no past rounds to simulate.
     pub differences: Option<ShadowView>,
+    /// Who has approved `digest`, and who has not; null if policies need no approval.
+    pub approvals: Option<ApprovalsView>,
 }

@@ -3,12 +3,14 @@
 use std::borrow::Cow;
 
 use config::Role;
+use kernel::machine::state::State;
+use kernel::signed::forgery::Forgery;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
 
-use super::{ChecksStatus, HealthView, MemberChecks, RulesView, ServiceView};
+use super::{ChecksStatus, HealthView, MemberChecks, RulesView, ServiceView, name_of};
 use crate::problem::ProblemView;
 
 /// The status of a node.
@@ -158,10 +160,50 @@ pub struct GroupStatus {
     pub validators_connected: Option<usize>,
     /// The checks of services; null if `checks.mode` is `off`.
     pub service_checks: Option<ChecksStatus>,
+    /// Whether a new follower needs an invitation or an admission: `cluster.admission` is `invited`.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub closed: bool,
+    /// The supers of the group that proposed forged requests in the last 7 days, the latest first.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub forgeries: Vec<ForgeryView>,
     /// Problems that need an operator.
     #[serde(default)]
     #[schema(required = true)]
     pub alerts: Vec<Alert>,
+}
+
+/// The requests that a super proposed without a valid signature of their author. They had no effect.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct ForgeryView {
+    /// Public key of the super, as the leader recorded it.
+    pub node: String,
+    /// Display name; null if it has none.
+    pub name: Option<String>,
+    /// Public key of the leader at the latest forgery. A dishonest leader can record another super than itself.
+    pub leader: String,
+    /// Number of its forgeries.
+    pub count: u64,
+    /// Time of the latest one, ms since 1970.
+    pub time_ms: u64,
+    /// The kind of the latest one, such as `transfer`.
+    pub kind: String,
+}
+
+impl ForgeryView {
+    /// Converts the forgeries of one super.
+    #[must_use]
+    pub fn of(forgery: &Forgery, state: &State) -> Self {
+        Self {
+            node: forgery.via.to_string(),
+            name: name_of(state, &forgery.via),
+            leader: forgery.leader.to_string(),
+            count: forgery.count,
+            time_ms: forgery.time_ms,
+            kind: forgery.kind.clone(),
+        }
+    }
 }
 
 /// The records on a follower or validator.

@@ -14,7 +14,7 @@ use clap::{CommandFactory as _, Parser, Subcommand};
 use commands::failure::Failure;
 use commands::program::Program;
 use commands::version::Build;
-use commands::{block_on, owner, records, setup};
+use commands::{block_on, owner, records, setup, signed};
 use config::Role;
 
 const PROGRAM: Program = Program {
@@ -63,6 +63,8 @@ enum Command {
     Join(setup::join::Join),
     #[command(subcommand, visible_alias = "tokens")]
     Token(operator::token::Token),
+    #[command(subcommand, visible_alias = "operator")]
+    Operators(operator::operators::Operators),
     Doctor(setup::doctor::Doctor),
     Health(setup::health::Health),
     #[command(subcommand)]
@@ -73,7 +75,7 @@ enum Command {
     Manpages(setup::manpages::Manpages),
     Status(commands::read::status::Status),
     Queue(read::queue::Queue),
-    Nodes(commands::read::nodes::Nodes),
+    Nodes(operator::keys::NodesAndKeys),
     Explain(read::explain::Explain),
     Pool(pool::Pool),
     Check(check::Options),
@@ -82,6 +84,7 @@ enum Command {
     Rounds(read::rounds::Rounds),
     Forecast(read::forecast::Forecast),
     Events(commands::read::events::Watch),
+    Changes(read::changes::Changes),
     Accounts(owner::accounts::Accounts),
     Claim(owner::claim::Claim),
     Transfer(owner::transfer::Transfer),
@@ -89,6 +92,10 @@ enum Command {
     Object(owner::object::Object),
     Objections(owner::objections::Objections),
     Retire(owner::retire::Retire),
+    #[command(subcommand)]
+    Owner(owner::keys::OwnerCommand),
+    Sign(signed::sign::Sign),
+    Submit(signed::submit::Submit),
     #[command(subcommand)]
     Notify(owner::notify::Notify),
     #[command(subcommand, visible_alias = "records")]
@@ -125,6 +132,7 @@ impl Command {
             Self::Init(init) => init.run(&PROGRAM).map(done),
             Self::Join(join) => join.run(&PROGRAM).map(done),
             Self::Token(token) => block_on(token.run()).map(done),
+            Self::Operators(operators) => block_on(operators.run()).map(done),
             Self::Doctor(doctor) => doctor.run(),
             Self::Health(health) => health.run().map(done),
             Self::Manpages(pages) => pages.run(Cli::command().long_version(None)).map(done),
@@ -142,6 +150,7 @@ impl Command {
             Self::Rounds(read) => block_on(read.run()).map(done),
             Self::Forecast(forecast) => block_on(forecast.run()).map(done),
             Self::Events(watch) => watch.run().map(done),
+            Self::Changes(read) => block_on(read.run()).map(done),
             Self::Accounts(read) => read.run().map(done),
             Self::Claim(claim) => claim.run().map(done),
             Self::Transfer(transfer) => transfer.run().map(done),
@@ -149,6 +158,9 @@ impl Command {
             Self::Object(object) => object.run().map(done),
             Self::Objections(objections) => objections.run().map(done),
             Self::Retire(retire) => retire.run().map(done),
+            Self::Owner(owner) => owner.run().map(done),
+            Self::Sign(sign) => sign.run().map(done),
+            Self::Submit(submit) => submit.run().map(done),
             Self::Notify(notify) => notify.run().map(done),
             Self::Record(record) => record.run().map(done),
             Self::Verify(verify) => verify.run().map(done),
@@ -231,14 +243,13 @@ mod tests {
     }
 
     #[test]
-    fn every_operator_command_accepts_config_token_and_api() {
+    fn every_command_that_asks_a_node_accepts_a_token() {
         let mut count = 0;
         walk(&Cli::command(), "pingward", &mut |command, path| {
             let has = |option| command.get_arguments().any(|arg| arg.get_long() == Some(option));
-            if has("token-file") {
-                count += 1;
-                assert!(has("config") && has("api"), "{path}");
-            }
+            // The health probes never need a token.
+            assert_eq!(has("token-file"), has("api") && path != "pingward health", "{path}");
+            count += usize::from(has("token-file") && has("config"));
         });
         assert!(count > 20, "only {count} commands change the cluster");
     }
@@ -262,6 +273,13 @@ mod tests {
         assert_usage_error("pingward policy rollback dance", "reward");
         assert_usage_error("pingward validators add 10.0.0.2:7201", "@host:port");
         assert_usage_error("pingward cluster add 10.0.0.2:7001", "@host:port");
+        assert_usage_error("pingward operators add alice --role root", "auditor");
+        assert_usage_error("pingward operators revoke ../settings", "a-z");
+        assert_usage_error("pingward token create follower --uses 0", "1..=");
+        assert_usage_error("pingward nodes admit follower-1", "64");
+        assert_usage_error("pingward nodes expel follower-1", "--reason");
+        assert_usage_error("pingward policy approve ban a.wasm", "--key");
+        assert_usage_error("pingward policy approvers set --threshold 1 alice --key a", "NAME=KEY");
         assert_usage_error("pingward nodes --read now", "linearizable");
         assert_usage_error("pingward pool watch --out f --format hosts --name a.org", "--port");
         assert_usage_error("pingward pool watch --out f --format nginx --path /a;b", "like /debian");
@@ -286,6 +304,13 @@ mod tests {
             "nodes --open --standing warned",
             "nodes --open=false --after 00",
             "nodes set follower-1 --class 3",
+            "nodes expel follower-1 --reason gone --yes",
+            "nodes keys --status expelled",
+            "operators add alice --role auditor --valid 30d",
+            "token create follower --uses 12 --class 2 --valid-for 7d",
+            "cluster set cluster.admission=invited",
+            "policy approve ban a.wasm --config {} --key a.key --key b.key",
+            "policy approvers none --sign-only none.json",
             "pool --class 2 --read local",
             "pool watch --out pool.conf --format nginx --min 2 --api a:1 --api b:1 -- nginx -s reload",
             "pool watch --out hosts --format hosts --name pool.example.org --port 123 --once",

@@ -1,14 +1,20 @@
-//! Commands for the operator of a cluster. Changes need the admin socket or the admin token, and are stored in the
+//! Commands for the operator of a cluster. Changes need the admin socket or a token, and are stored in the
 //! change log with their reason.
 
+mod approvals;
+mod approvers;
 pub mod audit;
 pub mod backup;
 pub mod bans;
+mod change;
 pub mod cluster;
 pub mod compensate;
+pub mod keys;
+pub mod operators;
 pub mod policy;
 pub mod profile;
 pub mod set;
+mod shadow;
 pub mod stage;
 pub mod time;
 pub mod token;

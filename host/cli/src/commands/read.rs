@@ -1,5 +1,6 @@
 //! Commands that read a node's API, and print columns or its JSON.
 
+pub mod changes;
 pub mod explain;
 pub mod forecast;
 pub mod queue;

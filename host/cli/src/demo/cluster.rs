@@ -173,7 +173,13 @@ impl Cluster {
             let validator = Validator { node, name: name.clone(), address, has_connected: false };
             let group = self.group().ok_or_else(|| self.no_super_runs())?;
             let operation = Operation::AddValidator(validator);
-            let operate = Operate { by: AuthMethod::Console, reason: String::new(), now_ms: group.now_ms(), operation };
+            let operate = Operate {
+                by: AuthMethod::Console,
+                reason: String::new(),
+                now_ms: group.now_ms(),
+                operation,
+                author: None,
+            };
             let added = group.propose(Command::Operate(operate)).await;
             let failed =
                 |why: String| Failure::new(format!("{name} cannot be a validator: {why}"), "start the demo again");
@@ -368,7 +374,8 @@ impl Cluster {
     pub async fn operate(&self, operation: Operation) -> Result<String, Failure> {
         let Some(part) = self.super_part() else { return Err(self.no_super_runs()) };
         let by = AuthMethod::Console;
-        let operate = Operate { by, reason: "typed by hand".into(), now_ms: part.group.now_ms(), operation };
+        let operate =
+            Operate { by, reason: "typed by hand".into(), now_ms: part.group.now_ms(), operation, author: None };
         match part.group.propose(Command::Operate(operate)).await {
             Ok(Ok(Reply::From { round, .. })) => Ok(format!("accepted: it applies from round {round} on")),
             Ok(Ok(Reply::Changed { count })) => {
@@ -463,6 +470,7 @@ fn swap_text(slot: Slot, component: &str, outcome: ProposalResult) -> Result<Str
         ProposalResult::OverriddenByCluster { .. } => {
             format!("the {slot} policy does not change: the cluster's policy applies")
         }
+        ProposalResult::Unapproved(unapproved) => unapproved.alert().summary,
         ProposalResult::Scheduled(new) => format!(
             "the {slot} policy {} decides from round {} on ({}); {}. No ping is lost, and no stream is closed",
             new.name,

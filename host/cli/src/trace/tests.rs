@@ -3,6 +3,7 @@ use clap::Parser;
 use super::*;
 
 mod exports;
+mod fuzzing;
 mod misreads;
 
 /// Reads a file with the options of a command line.

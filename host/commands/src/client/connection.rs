@@ -5,7 +5,7 @@ use std::sync::Once;
 
 use bytes::Bytes;
 use http::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HOST, LOCATION};
-use http::{HeaderName, Method, Request, Response};
+use http::{HeaderName, Method, Request, Response, StatusCode};
 use http_body_util::Full;
 use hyper::body::Incoming;
 use hyper::client::conn::http1;
@@ -39,6 +39,24 @@ impl ApiClient {
         body: Option<RequestBody>,
         headers: &[(HeaderName, &str)],
     ) -> Result<Response<Incoming>, Failure> {
+        let mut tokens = (self.token.as_deref(), self.spare_token.as_deref());
+        loop {
+            let response = self.send_once(method.clone(), route, body.clone(), headers, tokens.0).await?;
+            match tokens {
+                (None, Some(spare)) if response.status() == StatusCode::UNAUTHORIZED => tokens = (Some(spare), None),
+                _ => return Ok(response),
+            }
+        }
+    }
+
+    async fn send_once(
+        &self,
+        method: Method,
+        route: &str,
+        body: Option<RequestBody>,
+        headers: &[(HeaderName, &str)],
+        token: Option<&str>,
+    ) -> Result<Response<Incoming>, Failure> {
         let path = match &self.target {
             Target::Tcp { prefix, .. } => format!("{prefix}{route}"),
             Target::Unix(_) => route.to_string(),
@@ -48,7 +66,7 @@ impl ApiClient {
         for (name, value) in headers {
             request = request.header(name, *value);
         }
-        if let Some(token) = &self.token {
+        if let Some(token) = token {
             request = request.header(AUTHORIZATION, format!("Bearer {token}"));
         }
         let bytes = match body {
@@ -71,7 +89,7 @@ impl ApiClient {
                 if *is_tls {
                     Box::pin(self.exchange_over_tls(host, stream, request)).await?
                 } else {
-                    if self.token.is_some() {
+                    if token.is_some() {
                         self.warn_of_readable_token(&stream);
                     }
                     exchange(stream, request).await?
@@ -112,7 +130,7 @@ impl ApiClient {
         if !is_local.unwrap_or(false) {
             WARNING.call_once(|| {
                 note(&format!(
-                    "warning: the admin token goes to {} without encryption; use https://, or an SSH tunnel",
+                    "warning: the token goes to {} without encryption; use https://, or an SSH tunnel",
                     self.address()
                 ));
             });

@@ -36,6 +36,24 @@ pub(super) async fn collect(response: Response<Incoming>) -> Result<Bytes, Failu
     })
 }
 
+/// The API's hints about tokens are for HTTP clients, and name no options.
+fn token_hint(problem: &Value) -> Option<String> {
+    match problem.get("code")?.as_str()? {
+        "no_token" => Some(
+            "give an operator's token with --token-file FILE or in PINGWARD_TOKEN; an admin creates one with \
+             `pingward operators add NAME --role auditor`"
+                .into(),
+        ),
+        "forbidden" => {
+            let role = printable(problem.get("needs")?.as_str()?);
+            Some(format!(
+                "use a token with that role; an admin creates one: `pingward operators add NAME --role {role}`"
+            ))
+        }
+        _ => None,
+    }
+}
+
 /// The body of a successful answer, or the failure that an RFC 9457 problem describes.
 pub(super) fn parse_response(status: u16, bytes: &[u8]) -> Result<Value, Failure> {
     let success = (200..300).contains(&status);
@@ -46,7 +64,7 @@ pub(super) fn parse_response(status: u16, bytes: &[u8]) -> Result<Value, Failure
         Ok(body) => {
             let message = text(&body, "detail").or_else(|| text(&body, "title"));
             Err(Failure {
-                hint: text(&body, "hint"),
+                hint: token_hint(&body).or_else(|| text(&body, "hint")),
                 code: Some(text(&body, "code").unwrap_or_else(|| status.to_string())),
                 more: body.as_object().cloned().map(Box::new),
                 ..Failure::plain(message.unwrap_or_else(|| format!("rejected with status {status}")))

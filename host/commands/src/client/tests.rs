@@ -48,10 +48,10 @@ fn a_claim_payload_has_exactly_the_fields_of_the_protocol() {
     let with = claim_payload(&cluster, 7, 9, Amount::Exactly(3), Some(to));
     let expected =
         json!({ "cluster": cluster.to_string(), "sequence": 7, "expires_ms": 9, "amount": 3, "to": to.to_string() });
-    assert_eq!(serde_json::from_str::<Value>(&with).unwrap(), expected);
+    assert_eq!(to_json(&with), expected);
     let without = claim_payload(&cluster, 7, 9, Amount::All, None);
     assert_eq!(
-        serde_json::from_str::<Value>(&without).unwrap(),
+        to_json(&without),
         json!({ "cluster": cluster.to_string(), "sequence": 7, "expires_ms": 9, "amount": "all" })
     );
 }
@@ -218,25 +218,77 @@ async fn the_repetitions_share_the_time_limit_of_one_request() {
 
 #[tokio::test]
 async fn a_payment_without_an_answer_is_repeated_with_its_sequence() {
-    let key = NodeKey::from_seed(&[1; 32]);
+    #[derive(clap::Parser)]
+    struct Line {
+        #[command(flatten)]
+        transfer: crate::owner::transfer::Transfer,
+    }
+    let (key, folder) = (NodeKey::from_seed(&[1; 32]), tempfile::tempdir().unwrap());
+    let file = folder.path().join("wallet.key");
+    key.save(&file).unwrap();
     let status = to_json(&super_status(Some(5), None)).to_string();
     let account = r#"{"key":"a","next_sequence":8,"next_transfer_sequence":9}"#;
     let old = r#"{"problems":[]}"#;
     let answers = [status.as_str(), account, "", old, old, old];
     for (is_claim, sequence) in [(true, 8), (false, 9)] {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let api = ApiClient::url(&format!("http://{}", listener.local_addr().unwrap())).unwrap();
+        let (url, to) = (format!("http://{}", listener.local_addr().unwrap()), key.id().to_string());
         let pay = async {
             if is_claim {
-                claim(&api, &key, Amount::All, None, None).await
+                claim(&ApiClient::url(&url).unwrap(), &key, Amount::All, None, None).await.map(drop)
             } else {
-                transfer(&api, &key, 3, key.id(), None).await
+                let line = ["-", "--key", file.to_str().unwrap(), "--amount", "3", "--to", &to, "--api", &url];
+                <Line as clap::Parser>::parse_from(line).transfer.execute().await
             }
         };
         let (_, answer) = tokio::join!(serve(listener, &answers), pay);
         let expected = format!("repeat it with `--sequence {sequence}`: it is carried out once");
         assert_eq!(answer.unwrap_err().hint, Some(expected));
     }
+}
+
+/// Answers `/v1/whoami` and requests with a token, as a node with private reads does. Records the requests.
+async fn serve_privately(listener: TcpListener, requests: &mut Vec<String>) {
+    loop {
+        let (mut stream, _) = listener.accept().await.unwrap();
+        let mut request = vec![0; 4_096];
+        let length = stream.read(&mut request).await.unwrap();
+        let request = String::from_utf8_lossy(&request[..length]).into_owned();
+        let (status, body) = if request.contains("/v1/whoami") || request.contains("Bearer secret") {
+            (200, to_json(&super_status(Some(5), None)).to_string())
+        } else {
+            (401, r#"{"code":"no_token"}"#.into())
+        };
+        requests.push(request);
+        let answer = format!("HTTP/1.1 {status} -\r\ncontent-length: {}\r\n\r\n{body}", body.len());
+        stream.write_all(answer.as_bytes()).await.unwrap();
+    }
+}
+
+#[tokio::test]
+async fn private_reads_get_the_spare_token_and_signing_needs_none() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let api = ApiClient::url(&listener.local_addr().unwrap().to_string()).unwrap();
+    let mut requests = Vec::new();
+    let ask = async {
+        assert!(api.get("/v1/status").await.unwrap_err().hint.unwrap().contains("--token-file"));
+        assert_eq!(SigningContext::fetch(&api).await.unwrap().now_ms, 5);
+        assert!(account(&api, NodeKey::from_seed(&[1; 32]).id()).await.unwrap().is_none());
+        let with_token = api.clone().with_spare_token(Some("secret".into()));
+        with_token.get("/v1/whoami").await.unwrap();
+        with_token.get("/v1/status").await.unwrap();
+    };
+    tokio::select! {
+        () = serve_privately(listener, &mut requests) => {}
+        () = ask => {}
+    }
+    assert_eq!(requests.iter().filter(|request| request.contains("secret")).count(), 1, "only when the node asks");
+}
+
+#[test]
+fn a_missing_role_is_named() {
+    let failure = parse_response(403, br#"{"code":"forbidden","needs":"admin"}"#).unwrap_err();
+    assert!(failure.hint.unwrap().contains("--role admin"));
 }
 
 #[tokio::test]

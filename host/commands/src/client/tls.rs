@@ -1,13 +1,16 @@
 //! TLS for an `https://` API. The server's certificate must come from an authority that this machine trusts.
 
+mod own_node;
+
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 use std::{env, io};
 
+use own_node::AnyCertificate;
 use rustls::crypto::ring;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use rustls::{CertificateError, ClientConfig, Error, RootCertStore};
+use rustls::{CertificateError, ClientConfig, ConfigBuilder, Error, RootCertStore, WantsVerifier};
 use rustls_native_certs::CertificateResult;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
@@ -36,6 +39,13 @@ impl Tls {
     #[cfg(test)]
     pub(super) fn trusting(found: CertificateResult) -> Result<Self, Failure> {
         Ok(Self { config: Arc::new(OnceLock::from(client_config(found)?)) })
+    }
+
+    /// Checks no certificate. Only for requests without a token to a node on this machine.
+    pub(super) fn for_own_node() -> Result<Self, Failure> {
+        let verifier = AnyCertificate(ring::default_provider().signature_verification_algorithms);
+        let config = config_builder()?.dangerous().with_custom_certificate_verifier(Arc::new(verifier));
+        Ok(Self { config: Arc::new(OnceLock::from(with_http1(config.with_no_client_auth()))) })
     }
 
     /// Encrypts a connection, after checking that `host` has a valid certificate.
@@ -79,15 +89,19 @@ fn client_config(found: CertificateResult) -> Result<Arc<ClientConfig>, Failure>
             format!("install the package `ca-certificates`; {AUTHORITY_HINT}"),
         ));
     }
-    let failed = |error: Error| Failure::plain(format!("cannot set up TLS: {error}"));
-    let mut config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
+    Ok(with_http1(config_builder()?.with_root_certificates(roots).with_no_client_auth()))
+}
+
+fn config_builder() -> Result<ConfigBuilder<ClientConfig, WantsVerifier>, Failure> {
+    ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
         .with_safe_default_protocol_versions()
-        .map_err(failed)?
-        .with_root_certificates(roots)
-        .with_no_client_auth();
-    // Without this, a proxy may choose HTTP/2, which this client does not speak.
+        .map_err(|error| Failure::plain(format!("cannot set up TLS: {error}")))
+}
+
+/// Without this, a proxy may choose HTTP/2, which this client does not speak.
+fn with_http1(mut config: ClientConfig) -> Arc<ClientConfig> {
     config.alpn_protocols = vec![b"http/1.1".to_vec()];
-    Ok(Arc::new(config))
+    Arc::new(config)
 }
 
 /// Explains why a handshake failed.

@@ -1,21 +1,17 @@
-//! The options with which a command reaches a super as its operator: the admin socket, or the admin token.
+//! The options with which a command reaches a super as its operator: the admin socket, or a token.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use clap::Args;
 use config;
 use http::Method;
-use kernel::base::text::trim_copied;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::output::OutputOptions;
+use super::token::{self, check_variable, read_token};
 use crate::client::{ApiClient, DEFAULT_URL};
 use crate::failure::Failure;
-use crate::files::read_text;
-
-/// Maximum size of a token file; every token is shorter.
-const TOKEN_BYTES: u64 = 4 << 10;
 
 /// The options to reach a super as its operator.
 #[derive(Clone, Debug, Args)]
@@ -42,24 +38,22 @@ impl AdminOptions {
     /// The client for the operator. Options take precedence over the environment, and a token over the socket, because
     /// a token is only needed on another machine or for another user.
     pub fn client(&self) -> Result<ApiClient, Failure> {
-        let variable = std::env::var("PINGWARD_TOKEN").ok().filter(|token| !token.is_empty());
-        self.client_with(variable)
+        self.client_with(token::variable())
     }
 
     /// The operator's client if there is a config file, a token file or PINGWARD_TOKEN; otherwise a client without a
     /// token.
     pub fn client_or_anonymous(&self) -> Result<ApiClient, Failure> {
-        let variable = std::env::var("PINGWARD_TOKEN").is_ok_and(|token| !token.is_empty());
-        if self.token_file.is_some() || variable || self.config.exists() {
+        if self.token_file.is_some() || token::variable().is_some() || self.config.exists() {
             self.client()
         } else {
-            self.anonymous_client()
+            self.reader()
         }
     }
 
-    /// A client without a token, for reads.
-    pub fn anonymous_client(&self) -> Result<ApiClient, Failure> {
-        ApiClient::url(self.api.as_deref().unwrap_or(DEFAULT_URL))
+    /// A client for reads and signed requests: see [`token::reader`].
+    pub fn reader(&self) -> Result<ApiClient, Failure> {
+        token::reader(self.api.as_deref().unwrap_or(DEFAULT_URL), self.token_file.as_deref())
     }
 
     fn client_with(&self, variable: Option<String>) -> Result<ApiClient, Failure> {
@@ -69,10 +63,7 @@ impl AdminOptions {
             return over_tcp(read_token(file)?);
         }
         if let Some(token) = variable {
-            return over_tcp(
-                check_token(&token)
-                    .map_err(|message| Failure::usage(format!("PINGWARD_TOKEN {message}"), TOKEN_HINT))?,
-            );
+            return over_tcp(check_variable(&token)?);
         }
         if !self.config.exists() {
             let message = format!(
@@ -86,6 +77,10 @@ impl AdminOptions {
         }
         let config = config::load(&self.config, &config::environment())?;
         match self.api {
+            Some(_) if !config.admin_token => Err(Failure::usage(
+                format!("{} has `rest.admin_token = false`, so --api needs an operator's token", self.config.display()),
+                "add --token-file FILE, or leave out --api to use the admin socket",
+            )),
             // Use the token in the config's data folder, with the address in --api.
             Some(_) => over_tcp(read_token(&config.data_dir.join("admin.token"))?),
             None => Ok(ApiClient::socket(&config.data_dir.join("admin.sock"))),
@@ -105,25 +100,10 @@ impl AdminOptions {
     }
 }
 
-const TOKEN_HINT: &str = "use the content of data_dir/admin.token of the super";
-
-fn read_token(file: &Path) -> Result<String, Failure> {
-    let text = read_text(file, "the token", TOKEN_BYTES, TOKEN_HINT)?;
-    check_token(&text)
-        .map_err(|message| Failure::new(format!("the token {message}"), TOKEN_HINT).at(file.display().to_string()))
-}
-
-fn check_token(text: &str) -> Result<String, &'static str> {
-    let token = trim_copied(text);
-    match token {
-        "" => Err("is empty"),
-        _ if !token.bytes().all(|b| b.is_ascii_graphic()) => Err("has invalid characters"),
-        _ => Ok(token.into()),
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use std::path::Path;
+
     use super::*;
 
     fn admin(dir: &Path) -> AdminOptions {

@@ -2,44 +2,60 @@
 
 use std::path::PathBuf;
 
-use api::view::{NodeDetail, to_json};
+use api::payload::Payload;
+use api::view::{NodeDetail, NodeView, Nodes};
 use clap::Args;
-use net::keys::NodeKey;
-use serde::Serialize;
+use kernel::base::id::NodeId;
 use serde_json::Value;
 
+use super::output::OutputOptions;
 use super::source::ApiOptions;
-use crate::client::{ApiClient, SigningContext};
-use crate::failure::{Failure, error_chain};
+use crate::client::{ApiClient, SigningContext, unless_private};
+use crate::failure::Failure;
+use crate::signed::{SignOptions, Signer};
+use crate::text::{field, short};
 
-/// The key of a node, and the super that gets its owner's request.
+/// Maximum number of pages of an owner's nodes to read: a million nodes.
+const MAX_PAGES: usize = 1_000;
+
+/// A node, and the key that signs a request about it.
 #[derive(Debug, Args)]
 pub struct OwnerOptions {
-    /// The node's key file
+    /// The node's key file; with --owner-key it only names the node
+    #[arg(long, value_name = "FILE", required_unless_present = "owner_key")]
+    key: Option<PathBuf>,
+    /// The key file of the node's owner, which signs instead of the node's key
     #[arg(long, value_name = "FILE")]
-    key: PathBuf,
+    owner_key: Option<PathBuf>,
+    /// With --owner-key: the node's key, at least 8 digits of it, or its name
+    #[arg(long = "node", id = "owned_node", value_name = "NODE", conflicts_with = "key")]
+    node: Option<String>,
+    #[command(flatten)]
+    pub request: RequestOptions,
+}
+
+/// The sequence of a signed request, and where it goes.
+#[derive(Debug, Args)]
+pub struct RequestOptions {
+    /// Sequence number, higher than in each earlier request of this kind; the default is the cluster's time in ms, or
+    /// the next free number
+    #[arg(long, value_name = "N")]
+    pub sequence: Option<u64>,
     #[command(flatten)]
     pub source: ApiOptions,
+    #[command(flatten)]
+    pub sign: SignOptions,
 }
 
-/// An owner's connection to a super.
-pub struct Owner {
+/// A request about a node, before its payload is built.
+pub(crate) struct Owner<'a> {
+    options: &'a RequestOptions,
     api: ApiClient,
-    key: NodeKey,
-    /// The details of the node, from the API.
-    pub node: NodeDetail,
-}
-
-impl OwnerOptions {
-    /// Loads the key, and reads the details of its node.
-    pub(crate) async fn connect(&self) -> Result<Owner, Failure> {
-        let key = NodeKey::load(&self.key).map_err(|error| {
-            Failure::new(error_chain(&error), "use the file of `node.key_file` in the node's config")
-        })?;
-        let api = self.source.api()?;
-        let node = api.read(&format!("/v1/nodes/{}", key.id())).await?;
-        Ok(Owner { api, key, node })
-    }
+    signer: Signer,
+    pub signing: SigningContext,
+    pub node: NodeId,
+    /// `None` without a network, or if reading needs a token.
+    pub detail: Option<NodeDetail>,
 }
 
 /// The fields that prevent the replay of an owner's request.
@@ -47,26 +63,146 @@ pub(crate) struct Validity {
     pub cluster: String,
     pub sequence: u64,
     pub expires_ms: u64,
+    /// `None` if the node's own key signs, because older supers do not know this field.
+    pub node: Option<String>,
 }
 
-impl Owner {
-    /// The cluster's time, ms since 1970.
-    pub(crate) async fn cluster_time_ms(&self) -> Result<u64, Failure> {
-        Ok(SigningContext::fetch(&self.api).await?.now_ms)
+impl OwnerOptions {
+    /// The key that signs, and the node if the options name one.
+    pub(crate) async fn load(&self, api: &ApiClient) -> Result<(Signer, Option<NodeId>), Failure> {
+        let sign = &self.request.sign;
+        let file = self.owner_key.as_ref().or(self.key.as_ref());
+        let file = file.ok_or_else(|| Failure::usage("no key is named", "add --key FILE or --owner-key FILE"))?;
+        let signer = sign.signer(file)?;
+        let node = match (&self.node, &self.key) {
+            (Some(node), _) => Some(sign.resolve(api, node).await?),
+            (None, Some(_)) if self.owner_key.is_none() => Some(signer.id()),
+            (None, Some(key)) => Some(Signer::load(key)?.id()),
+            (None, None) => None,
+        };
+        Ok((signer, node))
     }
 
-    /// Signs a payload and sends it. `payload` gets the fields that every payload has.
-    pub(crate) async fn send<P: Serialize>(
-        &self,
-        route: &str,
-        payload_type: &str,
-        payload: impl Fn(Validity) -> P,
-    ) -> Result<Value, Failure> {
-        let signing = SigningContext::fetch(&self.api).await?;
-        let sequence = signing.sequence(self.node.next_owner_sequence);
-        let payload = |expires_ms| {
-            to_json(&payload(Validity { cluster: signing.cluster.to_string(), sequence, expires_ms })).to_string()
+    /// Loads the key, and reads the details of its node. An owner with one node need not name it.
+    pub(crate) async fn connect(&self) -> Result<Owner<'_>, Failure> {
+        let api = self.request.source.api()?;
+        let (signer, node) = self.load(&api).await?;
+        let node = match node {
+            Some(node) => node,
+            None => only_node(&self.request.active_nodes(&api, signer.id()).await?)?,
         };
-        signing.send(&self.api, &self.key, (route, payload_type), payload).await
+        self.request.connect(api, signer, node).await
+    }
+}
+
+impl RequestOptions {
+    pub(crate) async fn connect(&self, api: ApiClient, signer: Signer, node: NodeId) -> Result<Owner<'_>, Failure> {
+        let detail =
+            if self.sign.is_offline() { None } else { unless_private(api.read(&format!("/v1/nodes/{node}")).await)? };
+        let signing = self.sign.context(&api).await?;
+        Ok(Owner { options: self, api, signer, signing, node, detail })
+    }
+
+    /// The nodes of an owner that are not retired; at least one.
+    pub(crate) async fn active_nodes(&self, api: &ApiClient, owner: NodeId) -> Result<Vec<NodeView>, Failure> {
+        let nodes = if self.sign.is_offline() { None } else { unless_private(owned_nodes(api, owner).await)? };
+        let mut nodes = nodes.ok_or_else(|| {
+            let why = if self.sign.is_offline() { "with --cluster" } else { "without a token" };
+            Failure::usage(format!("the nodes of an owner cannot be looked up {why}"), "name one with --node KEY")
+        })?;
+        nodes.retain(|node| !node.retired);
+        if nodes.is_empty() {
+            return Err(Failure::new(
+                format!("the key {owner} owns no node"),
+                "for a node's own key use --key; `pingward owner set` gives a node an owner",
+            ));
+        }
+        Ok(nodes)
+    }
+}
+
+/// All nodes of an owner.
+pub(crate) async fn owned_nodes(api: &ApiClient, owner: NodeId) -> Result<Vec<NodeView>, Failure> {
+    let (mut nodes, mut after) = (Vec::new(), String::new());
+    for _ in 0..MAX_PAGES {
+        let page: Nodes = api.read(&format!("/v1/nodes?owner={owner}&limit=1000{after}")).await?;
+        nodes.extend(page.nodes);
+        let Some(next) = page.links.next else { break };
+        after = format!("&after={next}");
+    }
+    Ok(nodes)
+}
+
+pub(crate) fn node_key(node: &NodeView) -> Result<NodeId, Failure> {
+    NodeId::parse(&node.node).map_err(|error| Failure::plain(format!("the node's answer has an invalid key: {error}")))
+}
+
+pub(crate) fn only_node(nodes: &[NodeView]) -> Result<NodeId, Failure> {
+    match nodes {
+        [node] => node_key(node),
+        _ => Err(Failure::usage(
+            format!("this key owns {} nodes", nodes.len()),
+            "name one with --node NODE; `pingward owner nodes KEY` lists them",
+        )),
+    }
+}
+
+/// Checks that `signer` owns a node whose owner key is `owner`. The cluster would refuse the request too, but only
+/// after a file has been to the key and back.
+pub(crate) fn check_signer(node: NodeId, owner: Option<&str>, signer: NodeId) -> Result<(), Failure> {
+    let (message, hint) = match owner {
+        Some(owner) if owner != signer.to_string() => (
+            format!("the key {owner} owns this node, and must sign the request"),
+            format!("name it with --owner-key FILE --node {}", node.short()),
+        ),
+        None if node != signer => (
+            format!("the node has no owner key, so its own key {node} must sign the request"),
+            "name it with --key FILE alone, or first give the node an owner with `pingward owner set`".into(),
+        ),
+        Some(_) | None => return Ok(()),
+    };
+    let signer = owner.map_or_else(|| node.to_string(), Into::into);
+    Err(Failure { code: Some("wrong_signer".into()), ..Failure::new(message, hint).with("signer", signer) })
+}
+
+impl Owner<'_> {
+    pub(crate) const fn output(&self) -> OutputOptions {
+        self.options.source.output
+    }
+
+    /// The node, for messages.
+    pub(crate) fn name(&self) -> String {
+        match self.detail.as_ref().map(|detail| &detail.node).filter(|node| node.name.is_some()) {
+            Some(node) => format!("{} ({})", field(&node.name), short(&node.node)),
+            None => self.node.short(),
+        }
+    }
+
+    /// Checks that the key may make a request that only the node's owner can make.
+    pub(crate) fn require_owner(&self) -> Result<(), Failure> {
+        let check = |detail: &NodeDetail| check_signer(self.node, detail.node.owner.as_deref(), self.signer.id());
+        self.detail.as_ref().map_or(Ok(()), check)
+    }
+
+    /// Signs a payload and sends it; `None` if it went to a file. `new_key` signs too.
+    pub(crate) async fn send<P: Payload>(
+        &self,
+        new_key: Option<Signer>,
+        payload: impl Fn(Validity) -> P,
+    ) -> Result<Option<Value>, Failure> {
+        let is_by_owner_key = self.signer.id() != self.node;
+        if is_by_owner_key {
+            self.require_owner()?;
+        }
+        let next = self.detail.as_ref().and_then(|detail| {
+            if is_by_owner_key { detail.next_owner_key_sequence } else { detail.next_owner_sequence }
+        });
+        let sequence = self.options.sequence.unwrap_or_else(|| self.signing.sequence(next));
+        let payload = |expires_ms| {
+            let node = is_by_owner_key.then(|| self.node.to_string());
+            payload(Validity { cluster: self.signing.cluster.to_string(), sequence, expires_ms, node })
+        };
+        let signers: Vec<_> = [self.signer.clone()].into_iter().chain(new_key).collect();
+        self.options.sign.send(&self.api, &self.signing, &signers, self.output(), payload).await
     }
 }

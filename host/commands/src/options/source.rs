@@ -1,9 +1,12 @@
 //! Options of commands that read: the node, the read level, and the page of a list.
 
+use std::path::PathBuf;
+
 use clap::{Args, ValueEnum};
 use serde::de::DeserializeOwned;
 
 use super::output::{Format, OutputOptions, print_list_notes};
+use super::token;
 use crate::client::{ApiClient, DEFAULT_URL, decode};
 use crate::failure::Failure;
 
@@ -13,6 +16,9 @@ pub struct ApiOptions {
     /// URL of the node's REST API
     #[arg(long, value_name = "URL", default_value = DEFAULT_URL, env = "PINGWARD_API")]
     pub api: String,
+    /// File with an operator's token, for a node whose reads are private; PINGWARD_TOKEN can hold the token itself
+    #[arg(long, value_name = "FILE")]
+    token_file: Option<PathBuf>,
     #[command(flatten)]
     pub output: OutputOptions,
 }
@@ -20,7 +26,7 @@ pub struct ApiOptions {
 impl ApiOptions {
     /// The client for this node.
     pub fn api(&self) -> Result<ApiClient, Failure> {
-        ApiClient::url(&self.api)
+        token::reader(&self.api, self.token_file.as_deref())
     }
 }
 

@@ -15,6 +15,12 @@ pub fn reason(text: &str) -> Result<String, String> {
     }
 }
 
+/// Parses a whole public key.
+pub fn public_key(text: &str) -> Result<NodeId, String> {
+    NodeId::parse(text)
+        .map_err(|error| format!("{error}; `pingward key show FILE` prints the public key of a key file"))
+}
+
 /// Parses the prefix of a service's paths.
 pub fn service_path(text: &str) -> Result<String, ServiceError> {
     Service::new(1, text, "").map(|service| service.path)

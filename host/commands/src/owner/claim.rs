@@ -1,46 +1,43 @@
-//! `claim`: moves earned points to a wallet, signed with the node's key.
+//! `claim`: moves earned points to a wallet, signed with the key that owns the node.
 
-use std::path::PathBuf;
-
-use api::view::{AccountView, Paid};
+use api::payload::ClaimPayload;
+use api::view::{AccountView, NodeView, Paid};
 use clap::Args;
+use kernel::base::id::NodeId;
 use kernel::machine::command::Amount;
-use net::keys::NodeKey;
+use serde_json::{Value, json};
 
 use crate::block_on;
-use crate::client::{account, claim};
-use crate::failure::{Failure, error_chain};
-use crate::options::resolve;
-use crate::options::source::ApiOptions;
-use crate::text::{field, pairs, pluralize};
+use crate::client::{ApiClient, SigningContext, account, claim_payload, decode, with_sequence};
+use crate::failure::Failure;
+use crate::options::owner::{OwnerOptions, RequestOptions, check_signer, node_key, only_node};
+use crate::signed::{Signer, sign_and_submit};
+use crate::text::{Columns, field, pairs, pluralize, short};
 
 /// Move earned points to a wallet
 ///
-/// The claim is signed with the node's key. If you claim more than was earned, this command sends nothing and shows how
-/// many points there are. Such a claim sent to the API pays nothing and costs a penalty: 10 % of the excess, at least 1
-/// point, unless the reward policy sets another tariff. `all` is always valid.
+/// The claim is signed with the node's key, or with its owner key if it has one. With --owner-key, `--amount all` and no
+/// node, it claims the points of all nodes of that owner.
+///
+/// If you claim more than was earned, this command sends nothing and shows how many points there are. Such a claim sent
+/// to the API pays nothing and costs a penalty: 10 % of the excess, at least 1 point, unless the reward policy sets
+/// another tariff. `all` is always valid.
 ///
 /// Each sequence number is paid once. If an answer was lost, repeat the claim with the same --sequence.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward claim --key follower-1/node.key --amount all
-  pingward claim --key follower-1/node.key --amount 50 --to 8a88e3dd7409f195fd52db2d3cba5d72ca6709bf1d94121bf3748801b40f6f5c")]
+  pingward claim --key follower-1/node.key --amount 50 --to 8a88e3dd7409f195fd52db2d3cba5d72ca6709bf1d94121bf3748801b40f6f5c
+  pingward claim --owner-key owner.key --amount all")]
 pub struct Claim {
-    /// The node's key file
-    #[arg(long, value_name = "FILE")]
-    key: PathBuf,
     /// Number of points, or `all`
     #[arg(long, value_name = "N|all", value_parser = amount)]
     amount: Amount,
-    /// The receiving wallet: a key, 8 digits of a node's key, or a node's name; the default is the node's own wallet
+    /// The receiving wallet: a key, 8 digits of a node's key, or a node's name; the default is that of the key that signs
     #[arg(long, value_name = "KEY")]
     to: Option<String>,
-    /// Sequence number, higher than in each earlier claim; the default is the cluster's time in ms, or the next free
-    /// number
-    #[arg(long, value_name = "N")]
-    sequence: Option<u64>,
     #[command(flatten)]
-    source: ApiOptions,
+    owner: OwnerOptions,
 }
 
 fn amount(text: &str) -> Result<Amount, String> {
@@ -59,19 +56,118 @@ impl Claim {
     }
 
     async fn execute(self) -> Result<(), Failure> {
-        let key = NodeKey::load(&self.key).map_err(|error| {
-            Failure::new(error_chain(&error), "use the file of `node.key_file` in the node's config")
-        })?;
-        let api = self.source.api()?;
+        let options = &self.owner.request;
+        let api = options.source.api()?;
+        let (signer, node) = self.owner.load(&api).await?;
         let to = match &self.to {
-            Some(to) => Some(resolve::node(&api, to).await?),
+            Some(to) => Some(options.sign.resolve(&api, to).await?),
             None => None,
         };
-        if let Amount::Exactly(points) = self.amount {
-            check_earned(account(&api, key.id()).await?.as_ref(), points, self.sequence)?;
+        let signing = options.sign.context(&api).await?;
+        let claims = Claims { options, api, signing, signers: [signer], amount: self.amount, to };
+        if let Some(node) = node {
+            return claims.for_node(node).await;
         }
-        let answer = claim(&api, &key, self.amount, to, self.sequence).await?;
-        self.source.output.show(&answer, claim_text)
+        let nodes = options.active_nodes(&claims.api, claims.signer()).await?;
+        match self.amount {
+            Amount::All => claims.for_all(&nodes).await,
+            Amount::Exactly(_) => claims.for_node(only_node(&nodes)?).await,
+        }
+    }
+}
+
+/// What the claims of one command have in common.
+struct Claims<'a> {
+    options: &'a RequestOptions,
+    api: ApiClient,
+    signing: SigningContext,
+    signers: [Signer; 1],
+    amount: Amount,
+    to: Option<NodeId>,
+}
+
+impl Claims<'_> {
+    fn signer(&self) -> NodeId {
+        let [signer] = &self.signers;
+        signer.id()
+    }
+
+    /// Checks a claim against the node's account, if that can be read, and returns its sequence.
+    async fn check(&self, node: NodeId) -> Result<u64, Failure> {
+        let account = if self.options.sign.is_offline() { None } else { account(&self.api, node).await? };
+        if let Some(member) = account.as_ref().filter(|account| account.earned.is_some()) {
+            check_signer(node, member.owner.as_deref(), self.signer())?;
+        }
+        if let Amount::Exactly(points) = self.amount {
+            check_earned(account.as_ref(), points, self.options.sequence)?;
+        }
+        Ok(self.options.sequence.unwrap_or_else(|| self.signing.sequence(account.and_then(|it| it.next_sequence))))
+    }
+
+    fn payload(&self, node: NodeId, sequence: u64, expires_ms: u64) -> ClaimPayload {
+        let node = (node != self.signer()).then(|| node.to_string());
+        ClaimPayload { node, ..claim_payload(&self.signing.cluster, sequence, expires_ms, self.amount, self.to) }
+    }
+
+    async fn submit(&self, node: NodeId) -> Result<Value, Failure> {
+        let sequence = self.check(node).await?;
+        let payload = |expires_ms| self.payload(node, sequence, expires_ms);
+        let answer = sign_and_submit(&self.api, &self.signing, &self.signers, payload).await;
+        answer.map_err(|failure| with_sequence(failure, sequence))
+    }
+
+    async fn write(&self, nodes: &[NodeId]) -> Result<(), Failure> {
+        let (sign, mut requests) = (&self.options.sign, Vec::new());
+        for node in nodes {
+            let sequence = self.check(*node).await?;
+            let payload = |expires_ms| self.payload(*node, sequence, expires_ms);
+            requests.push(sign.prepare(&self.signing, &self.signers, payload)?);
+        }
+        sign.write(&requests, self.options.source.output).map(drop)
+    }
+
+    async fn for_node(&self, node: NodeId) -> Result<(), Failure> {
+        if self.options.sign.is_sign_only() {
+            return self.write(&[node]).await;
+        }
+        self.options.source.output.show(&self.submit(node).await?, claim_text)
+    }
+
+    /// Continues after a refusal, so that one node does not hold back the points of the others.
+    async fn for_all(&self, nodes: &[NodeView]) -> Result<(), Failure> {
+        let keys = nodes.iter().map(node_key).collect::<Result<Vec<_>, _>>()?;
+        if self.options.sign.is_sign_only() {
+            return self.write(&keys).await;
+        }
+        let output = self.options.source.output;
+        let (mut columns, mut results) = (Columns::new(&["name", "key", "paid"]), Vec::new());
+        let (mut paid, mut wallet, mut failed) = (0_i64, None, 0);
+        for (node, key) in nodes.iter().zip(keys) {
+            let (cell, result) = match self.submit(key).await {
+                Ok(answer) => {
+                    let claim: Paid = decode(&answer)?;
+                    (paid, wallet) = (paid.saturating_add(claim.paid), Some(claim.wallet));
+                    (field(&claim.paid), json!({ "node": node.node, "answer": answer }))
+                }
+                Err(failure) if failure.has_code("nothing_to_pay") => {
+                    ("0".into(), json!({ "node": node.node, "answer": null }))
+                }
+                Err(failure) => {
+                    failed += 1;
+                    (format!("failed: {}", failure.message), json!({ "node": node.node, "error": failure.to_json() }))
+                }
+            };
+            columns.row([field(&node.name), short(&node.node), cell]);
+            results.push(result);
+        }
+        output.print(&json!({ "paid": paid, "wallet": wallet, "results": results }), |_| {
+            format!("{}\n{}", columns.text("no nodes"), pairs(&[("paid", field(&paid)), ("wallet", field(&wallet))]))
+        })?;
+        if failed == 0 {
+            return Ok(());
+        }
+        let message = format!("the claim failed for {failed} of {} nodes", nodes.len());
+        Err(Failure::new(message, "the others were paid; repeating `--amount all` pays no point twice"))
     }
 }
 
@@ -92,7 +188,7 @@ fn check_earned(account: Option<&AccountView>, points: u64, sequence: Option<u64
     }
 }
 
-fn claim_text(answer: &Paid) -> String {
+pub(crate) fn claim_text(answer: &Paid) -> String {
     pairs(&[("paid", field(&answer.paid)), ("earned", field(&answer.earned)), ("wallet", field(&answer.wallet))])
 }
 

@@ -3,7 +3,6 @@
 use api::payload::{MaintenanceEndPayload, MaintenancePayload};
 use api::view::{MaintenanceList, MaintenanceView, NextMaintenance};
 use clap::{Args, Subcommand};
-use kernel::base::envelope::{MAINTENANCE_END_TYPE, MAINTENANCE_TYPE};
 use kernel::base::limits::CLOCK_OFF_MS;
 use net::cluster_time::system_time_ms;
 
@@ -75,31 +74,31 @@ impl Maintenance {
     async fn execute(self) -> Result<(), Failure> {
         match (self.change, self.node) {
             (Some(Change::Declare { duration: duration_ms, start: start_ms, end: end_ms, owner }), _) => {
-                let payload = |Validity { cluster, sequence, expires_ms }| MaintenancePayload {
+                let payload = |Validity { cluster, sequence, expires_ms, node }| MaintenancePayload {
                     cluster,
                     sequence,
                     expires_ms,
+                    node,
                     start_ms,
                     end_ms,
                     duration_ms,
                 };
-                let connection = owner.connect().await?;
-                let cluster_ms = connection.cluster_time_ms().await?;
-                if let Some(warning) = clock_warning(system_time_ms(), cluster_ms) {
+                let owner = owner.connect().await?;
+                if let Some(warning) = clock_warning(system_time_ms(), owner.signing.now_ms) {
                     note(&warning);
                 }
-                let answer = connection.send("/v1/maintenance", MAINTENANCE_TYPE, payload).await?;
-                owner.source.output.show(&answer, node_text)
+                owner.send(None, payload).await?.map_or(Ok(()), |answer| owner.output().show(&answer, node_text))
             }
             (Some(Change::End { start: start_ms, owner }), _) => {
-                let payload = |Validity { cluster, sequence, expires_ms }| MaintenanceEndPayload {
+                let payload = |Validity { cluster, sequence, expires_ms, node }| MaintenanceEndPayload {
                     cluster,
                     sequence,
                     expires_ms,
+                    node,
                     start_ms,
                 };
-                let answer = owner.connect().await?.send("/v1/maintenance/end", MAINTENANCE_END_TYPE, payload).await?;
-                owner.source.output.show(&answer, node_text)
+                let owner = owner.connect().await?;
+                owner.send(None, payload).await?.map_or(Ok(()), |answer| owner.output().show(&answer, node_text))
             }
             (None, Some(node)) => {
                 let node = resolve::node(&self.source.api()?, &node).await?;
@@ -132,7 +131,7 @@ fn windows_text(windows: &[NextMaintenance]) -> String {
     columns.text("no maintenance is planned")
 }
 
-fn node_text(answer: &MaintenanceView) -> String {
+pub(crate) fn node_text(answer: &MaintenanceView) -> String {
     let row = |window| NextMaintenance { node: answer.node.clone(), name: answer.name.clone(), window };
     let windows: Vec<_> = answer.windows.iter().cloned().map(row).collect();
     let (available, quota) = (duration_text(answer.available_ms), duration_text(answer.quota_ms));

@@ -3,7 +3,6 @@
 use api::payload::ObjectionPayload;
 use api::view::ObjectionView;
 use clap::Args;
-use kernel::base::envelope::OBJECTION_TYPE;
 
 use super::objections::one_line;
 use crate::failure::Failure;
@@ -31,18 +30,20 @@ impl Object {
     }
 
     async fn execute(self) -> Result<(), Failure> {
-        let payload = |Validity { cluster, sequence, expires_ms }| ObjectionPayload {
+        let payload = |Validity { cluster, sequence, expires_ms, node }| ObjectionPayload {
             cluster,
             sequence,
             expires_ms,
+            node,
             reason: one_line(&self.reason),
         };
-        let answer = self.owner.connect().await?.send("/v1/objections", OBJECTION_TYPE, payload).await?;
-        self.owner.source.output.show(&answer, |answer: &ObjectionView| {
-            renaming::hint(&format!(
-                "the objection is open; `pingward objections {}` will show the answer\n",
-                short(&answer.node)
-            ))
-        })
+        let owner = self.owner.connect().await?;
+        let Some(answer) = owner.send(None, payload).await? else { return Ok(()) };
+        owner.output().show(&answer, objection_text)
     }
+}
+
+pub(crate) fn objection_text(answer: &ObjectionView) -> String {
+    let node = short(&answer.node);
+    renaming::hint(&format!("the objection is open; `pingward objections {node}` will show the answer\n"))
 }

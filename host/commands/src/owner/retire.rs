@@ -3,21 +3,21 @@
 use api::payload::RetirementPayload;
 use api::view::RetirementView;
 use clap::Args;
-use kernel::base::envelope::RETIREMENT_TYPE;
 
 use crate::failure::Failure;
 use crate::options::owner::{OwnerOptions, Validity};
 use crate::options::values::reason;
-use crate::text::{field, pluralize, short};
+use crate::text::pluralize;
 use crate::{block_on, renaming};
 
 /// Take your node out of the network for good
 ///
-/// The node leaves without a strike, and its earned points go to its wallet. The supers then refuse its key, and the
-/// node stops if it still runs. You cannot undo this. Keep the key file: it owns the wallet.
+/// The node leaves without a strike, and its earned points go to the wallet of the key that signs: its owner key, or
+/// else its own. The supers then refuse the node's key, and the node stops if it still runs. You cannot undo this.
 #[derive(Debug, Args)]
-#[command(after_help = "Example:
-  pingward retire --key follower-1/node.key --reason \"the machine was sold\" --yes")]
+#[command(after_help = "Examples:
+  pingward retire --key follower-1/node.key --reason \"the machine was sold\" --yes
+  pingward retire --owner-key owner.key --node follower-1 --yes")]
 pub struct Retire {
     /// Why you retire the node; anybody can read this
     #[arg(long, value_name = "TEXT", value_parser = reason)]
@@ -36,25 +36,28 @@ impl Retire {
 
     async fn execute(self) -> Result<(), Failure> {
         let owner = self.owner.connect().await?;
-        let node = &owner.node.node;
-        let name = format!("{} ({})", field(&node.name), short(&node.node));
-        if !self.yes {
+        owner.require_owner()?;
+        let name = owner.name();
+        if !self.yes && !self.owner.request.sign.is_sign_only() {
             let message = format!("this would retire {name}, and you cannot undo that: nothing was done");
             return Err(Failure::usage(message, "add --yes to retire it; for a pause, use `pingward maintenance`"));
         }
         let reason = self.reason.unwrap_or_default();
-        let payload = |Validity { cluster, sequence, expires_ms }| RetirementPayload {
+        let payload = |Validity { cluster, sequence, expires_ms, node }| RetirementPayload {
             cluster,
             sequence,
             expires_ms,
+            node,
             reason: reason.clone(),
         };
-        let answer = owner.send("/v1/retirements", RETIREMENT_TYPE, payload).await?;
-        self.owner.source.output.show(&answer, |answer: &RetirementView| {
-            let points = pluralize(&answer.paid, "point", "points");
-            renaming::hint(&format!(
-                "retired {name}; {points} went to its wallet\nkeep the key file: `pingward transfer` needs it\n"
-            ))
-        })
+        let Some(answer) = owner.send(None, payload).await? else { return Ok(()) };
+        owner.output().show(&answer, |answer| retirement_text(&name, answer))
     }
+}
+
+pub(crate) fn retirement_text(name: &str, answer: &RetirementView) -> String {
+    let points = pluralize(&answer.paid, "point", "points");
+    renaming::hint(&format!(
+        "retired {name}; {points} went to the wallet of the key that signed\nkeep that key file: `pingward transfer` needs it\n"
+    ))
 }

@@ -2,15 +2,14 @@
 
 use std::path::PathBuf;
 
+use api::payload::TransferPayload;
 use api::view::TransferDone;
 use clap::Args;
-use net::keys::NodeKey;
 
 use crate::block_on;
-use crate::client::transfer;
-use crate::failure::{Failure, error_chain};
-use crate::options::resolve;
-use crate::options::source::ApiOptions;
+use crate::client::{account, with_sequence};
+use crate::failure::Failure;
+use crate::options::owner::RequestOptions;
 use crate::text::{field, pairs};
 
 /// Move points from one wallet to another
@@ -30,12 +29,8 @@ pub struct Transfer {
     /// The receiving wallet: a key, 8 digits of a node's key, or a node's name
     #[arg(long, value_name = "KEY")]
     to: String,
-    /// Sequence number, higher than in each earlier transfer; the default is the cluster's time in ms, or the next free
-    /// number
-    #[arg(long, value_name = "N")]
-    sequence: Option<u64>,
     #[command(flatten)]
-    source: ApiOptions,
+    request: RequestOptions,
 }
 
 impl Transfer {
@@ -43,18 +38,25 @@ impl Transfer {
         block_on(self.execute())
     }
 
-    async fn execute(self) -> Result<(), Failure> {
-        let key = NodeKey::load(&self.key)
-            .map_err(|error| Failure::new(error_chain(&error), "use the key file of the paying wallet"))?;
-        let api = self.source.api()?;
-        let to = resolve::node(&api, &self.to).await?;
-        let answer = transfer(&api, &key, self.amount, to, self.sequence).await?;
-        self.source.output.show(&answer, |answer: &TransferDone| {
-            pairs(&[
-                ("moved", field(&answer.amount)),
-                ("credited", field(&answer.credited)),
-                ("wallet", field(&answer.wallet)),
-            ])
-        })
+    pub(crate) async fn execute(self) -> Result<(), Failure> {
+        let RequestOptions { sequence, source, sign } = self.request;
+        let (signer, api) = (sign.signer(&self.key)?, source.api()?);
+        let (to, signing) = (sign.resolve(&api, &self.to).await?, sign.context(&api).await?);
+        let sequence = match sequence {
+            Some(sequence) => sequence,
+            None if sign.is_offline() => signing.sequence(None),
+            None => signing.sequence(account(&api, signer.id()).await?.and_then(|it| it.next_transfer_sequence)),
+        };
+        let payload = |expires_ms| {
+            let (cluster, to) = (signing.cluster.to_string(), to.to_string());
+            TransferPayload { cluster, sequence, expires_ms, to, amount: self.amount }
+        };
+        let answer = sign.send(&api, &signing, &[signer], source.output, payload).await;
+        let answer = answer.map_err(|failure| with_sequence(failure, sequence))?;
+        answer.map_or(Ok(()), |answer| source.output.show(&answer, transfer_text))
     }
+}
+
+pub(crate) fn transfer_text(answer: &TransferDone) -> String {
+    pairs(&[("moved", field(&answer.amount)), ("credited", field(&answer.credited)), ("wallet", field(&answer.wallet))])
 }

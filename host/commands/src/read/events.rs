@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use api::events::{EventKind, WarningEvent};
-use api::view::{MoveView, RoundSummary};
+use api::view::{MoveView, OwnerEvent, RoundSummary};
 use clap::Args;
 use clap::builder::PossibleValuesParser;
 use futures_util::future::BoxFuture;
@@ -104,6 +104,16 @@ fn describe(kind: &str, data: &Value) -> Option<String> {
         "standing" | "ban" => {
             let MoveView { node, name, from, to, reason, .. } = decode(data).ok()?;
             Some(format!("{} {}: {from} -> {to}, {}", field(&name), short(&node), field(&reason)))
+        }
+        "owner" => {
+            let OwnerEvent { node, name, owner, next_key, former_key, .. } = decode(data).ok()?;
+            let change = match (owner, next_key, former_key) {
+                (Some(owner), ..) => format!("its owner is now {}", field(&owner)),
+                (_, Some(next), _) => format!("gets the key {} at the next settlement", field(&next)),
+                (.., Some(former)) => format!("has a new key; the old one was {}", field(&former)),
+                (None, None, None) => return None,
+            };
+            Some(format!("{} {}: {change}", field(&name), short(&node)))
         }
         _ => None,
     }

@@ -237,7 +237,9 @@ fn sorted_nodes_text(nodes: &[NodeView], sort: Option<&str>) -> String {
             field(&node.name),
             short(&node.node),
             field(&node.role),
-            if node.retired {
+            if node.expelled {
+                "expelled".into()
+            } else if node.retired {
                 "retired".into()
             } else if node.outdated.is_some() {
                 "outdated".into()
@@ -275,6 +277,7 @@ pub fn node_text(detail: &NodeDetail) -> String {
         ("reason", field(&detail.reason)),
         ("strikes", field(&detail.strikes)),
         ("class", field(&detail.class)),
+        ("owner", field(&node.owner)),
         ("earned", field(&detail.earned)),
         ("warning", field(&detail.warning)),
     ];
@@ -288,6 +291,14 @@ pub fn node_text(detail: &NodeDetail) -> String {
             format!("the node has version {version}, the cluster accepts {accepted}: update the node"),
         ));
     }
+    if node.expelled {
+        rows.push(("expelled", "yes: the supers refuse this key".into()));
+    }
+    rows.extend(node.next_key.iter().map(|key| ("next key", format!("{key}, from the next settlement on"))));
+    let former_keys = node.former_keys.iter().rev();
+    rows.extend(
+        former_keys.map(|former| ("former key", format!("{}, until {}", former.key, time(former.replaced_ms)))),
+    );
     if let Some(window) = &detail.maintenance {
         rows.push(("maintenance", format!("{} to {}", time(window.start_ms), time(window.end_ms))));
     }

@@ -9,7 +9,7 @@ use crate::client::decode;
 use crate::failure::Failure;
 use crate::options::output::Format;
 use crate::options::source::ApiOptions;
-use crate::text::{NONE, duration_text, field, format_duration, note, pairs, pluralize, print, rounds, time};
+use crate::text::{NONE, duration_text, field, format_duration, note, pairs, pluralize, print, rounds, short, time};
 use crate::{block_on, renaming};
 
 /// Maximum number of nodes that `status` lists for a super.
@@ -117,6 +117,15 @@ fn super_rows(group: &GroupStatus) -> Rows {
         ("validators", format!("{}, {} connected", group.validators, field(&group.validators_connected))),
         ("records", field(&group.records)),
     ];
+    rows.extend(group.closed.then(|| ("admission", "only invited nodes".into())));
+    for forgery in &group.forgeries {
+        let (count, by) = (pluralize(&forgery.count, "request", "requests"), field(&forgery.name));
+        let latest = format!("{} at {}", field(&forgery.kind), time(forgery.time_ms));
+        rows.push((
+            "forged",
+            format!("{count} from the super {by} ({}), without effect; latest: {latest}", short(&forgery.node)),
+        ));
+    }
     rows.extend(group.service_checks.iter().flat_map(checks::cluster_rows));
     if !group.refused_by.is_empty() {
         rows.push(("limited", format!("{}: too low, so a policy's decisions are rejected", field(&group.refused_by))));

@@ -98,7 +98,7 @@ impl Submit {
             Some(file) => {
                 let key = NodeKey::load(file)
                     .map_err(|error| Failure::new(error.to_string(), "create a key with `pingward key new FILE`"))?;
-                let api = self.admin.anonymous_client()?;
+                let api = self.admin.reader()?;
                 let envelope = sign_record(&key, &SigningContext::fetch(&api).await?, &body)?;
                 api.send(Method::POST, &route, &envelope).await?
             }

@@ -102,11 +102,15 @@ pub struct Keys {
     /// URL of the super's REST API
     #[arg(long, value_name = "URL", default_value = crate::client::DEFAULT_URL, env = "PINGWARD_API")]
     api: String,
+    /// File with an operator's token, for a node whose reads are private; PINGWARD_TOKEN can hold the token itself
+    #[arg(long, value_name = "FILE")]
+    token_file: Option<std::path::PathBuf>,
 }
 
 impl Keys {
     async fn run(self) -> Result<(), Failure> {
-        let directory = crate::client::ApiClient::url(&self.api)?.get("/v1/directory").await?;
+        let directory =
+            crate::options::token::reader(&self.api, self.token_file.as_deref())?.get("/v1/directory").await?;
         crate::text::print(&format!("{directory}\n"))
     }
 }

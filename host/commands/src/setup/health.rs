@@ -50,7 +50,7 @@ impl Health {
     async fn execute(self) -> Result<(), Failure> {
         let default = Some(PathBuf::from("node.toml")).filter(|file| self.api.is_none() && file.exists());
         let api = match self.config.or(default) {
-            Some(file) => local_api(&config::load(&file, &config::environment())?)?,
+            Some(file) => probe_api(&config::load(&file, &config::environment())?)?,
             None => ApiClient::url(self.api.as_deref().unwrap_or(DEFAULT_URL))?,
         };
         let (word, route) = match self.probe {
@@ -63,15 +63,24 @@ impl Health {
     }
 }
 
-/// The API of the node that runs on this machine with a config.
+/// The API of the node that runs on this machine with a config, for reads.
 pub fn local_api(config: &Config) -> Result<ApiClient, Failure> {
+    if config.public_reads { probe_api(config) } else { Ok(admin_socket(config)) }
+}
+
+fn admin_socket(config: &Config) -> ApiClient {
+    ApiClient::socket(&config.data_dir.join(SOCKET_FILE))
+}
+
+/// The same node, for health checks. They prefer its port, because the admin socket does not exist during a start.
+pub(super) fn probe_api(config: &Config) -> Result<ApiClient, Failure> {
     if config.rest.port() == 0 {
-        return Ok(ApiClient::socket(&config.data_dir.join(SOCKET_FILE)));
+        return Ok(admin_socket(config));
     }
     let address = match config.rest {
         SocketAddr::V4(rest) if rest.ip().is_unspecified() => (Ipv4Addr::LOCALHOST, rest.port()).into(),
         SocketAddr::V6(rest) if rest.ip().is_unspecified() => (Ipv6Addr::LOCALHOST, rest.port()).into(),
         rest @ (SocketAddr::V4(_) | SocketAddr::V6(_)) => rest,
     };
-    ApiClient::url(&address.to_string())
+    if config.tls.is_some() { ApiClient::own_tls_port(address) } else { ApiClient::url(&address.to_string()) }
 }

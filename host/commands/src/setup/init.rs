@@ -156,7 +156,7 @@ impl Init {
     /// Learns the cluster's id and this machine's address. People also prepare nodes before any super runs.
     async fn ask_supers(&self, config: &Config, new: &mut NewNode) -> Result<(), Failure> {
         let key = NodeKey::generate().map_err(anyhow::Error::new)?;
-        match machine::first_answer(&key, &config.supers).await {
+        match machine::first_answer(&key, &config.supers, &[]).await {
             Ok((_, description)) => {
                 let entries = config.supers.iter().map(|to| net::addresses::is_own_address(to, key.id(), config.grpc));
                 let names_itself = join_all(entries).await.contains(&true);

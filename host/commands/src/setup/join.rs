@@ -6,7 +6,9 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use config::text::format_utc;
 use config::{self, Config, Role};
+use follower::role::messages::explain_admission;
 use kernel::base::id::ProtocolVersion;
+use kernel::members::admission::AdmissionError;
 use kernel::supers::permits::Applicant;
 use net::joining::applicant::token_file;
 use net::joining::client::{Description, SetupClient, SetupError};
@@ -33,7 +35,7 @@ const TOKEN_HINT: &str = "ask the cluster's operator for a token from `pingward 
 ///
 /// The token names the role, the cluster and its supers. The command checks it with a super, chooses free ports, writes
 /// DIR/node.toml and DIR/node.key, and runs the node. A super or a validator is added to the cluster as soon as the
-/// supers can reach it.
+/// supers can reach it. A follower's token may contain an invitation, which a closed network requires.
 ///
 /// If the folder has a config already, that node runs with its config. It needs the token only the first time. So a
 /// container can use this command at each start.
@@ -103,11 +105,14 @@ impl Join {
 async fn create_node(mut options: NodeOptions, token: &JoinToken) -> Result<Config, Failure> {
     let existing = NodeKey::load(&options.dir.join("node.key"));
     let key = existing.or_else(|_| NodeKey::generate()).map_err(anyhow::Error::new)?;
-    let (mut client, description) = machine::first_answer(&key, &token.supers).await.map_err(|error| {
+    let invitation = if token.role == Role::Follower { token.secret.as_slice() } else { &[] };
+    let (mut client, description) = machine::first_answer(&key, &token.supers, invitation).await.map_err(|error| {
         let message = format!("no super of `{}` answers: {}", token.cluster.id, printable(&error.to_string()));
         Failure::new(message, "check this machine's network; if the supers have moved, ask for a new token")
     })?;
     check_cluster(token, &description)?;
+    let not_admitted = description.not_admitted.filter(|_| token.role == Role::Follower);
+    not_admitted.map_or(Ok(()), check_admission)?;
 
     let seen = description.seen_as.ip();
     let (port, rest_port) = match token.role {
@@ -134,11 +139,32 @@ async fn create_node(mut options: NodeOptions, token: &JoinToken) -> Result<Conf
     new.write_key()?;
     store_token(&config, token)?;
     new.write_config()?;
+    let scheme = if config.tls.is_some() { "https" } else { "http" };
     note(&format!(
-        "joining `{}` as the {} {}; its console is at http://{}",
+        "joining `{}` as the {} {}; its console is at {scheme}://{}",
         token.cluster.id, token.role, config.name, config.rest
     ));
+    if not_admitted.is_some() {
+        let key = NodeKey::load(&config.key_file).map_err(anyhow::Error::new)?.id();
+        note(&format!(
+            "warning: this network admits only invited nodes, and the token has no invitation. The node waits until the \
+             operator runs: pingward nodes admit {key}"
+        ));
+    }
     Ok(config)
+}
+
+/// A node without any invitation gets its files, because an operator can admit it only once it has a key.
+fn check_admission(error: AdmissionError) -> Result<(), Failure> {
+    let hint = match error {
+        AdmissionError::NotInvited => return Ok(()),
+        AdmissionError::UnknownInvitation | AdmissionError::UsedInvitation => {
+            "ask the operator for a new one: `pingward token create follower --uses 1`"
+        }
+        AdmissionError::Expelled => "a new node needs a new key: name another folder with --dir DIR",
+        AdmissionError::Replaced(_) => "put the new key file into the folder as node.key, and run this command again",
+    };
+    Err(Failure { code: Some(error.code().into()), ..Failure::new(explain_admission(error).what, hint) })
 }
 
 fn check_cluster(token: &JoinToken, description: &Description) -> Result<(), Failure> {

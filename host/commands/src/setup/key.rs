@@ -23,7 +23,10 @@ impl Key {
             Self::New(NewKey { file, output }) => {
                 let key = NodeKey::generate().map_err(anyhow::Error::new)?;
                 key.save(&file).map_err(anyhow::Error::new)?;
-                note(&format!("wrote {}; keep it secret: anyone with this file can act as the node", file.display()));
+                note(&format!(
+                    "wrote {}; keep it secret: anyone with this file can sign with this key",
+                    file.display()
+                ));
                 (key, file, output)
             }
             Self::Show(ShowKey { file, output }) => (NodeKey::load(&file).map_err(anyhow::Error::new)?, file, output),

@@ -30,17 +30,18 @@ pub fn listen_ip(seen: IpAddr) -> IpAddr {
     }
 }
 
-/// Asks all supers at once, and returns the first one that answers and has a cluster.
+/// Asks all supers at once, and returns the first one that answers and has a cluster. `invitation` may be empty.
 pub(crate) async fn first_answer(
     key: &NodeKey,
     supers: &[PeerAddress],
+    invitation: &[u8],
 ) -> Result<(SetupClient, Description), SetupError> {
     if supers.is_empty() {
         return Err(SetupError::Failed("no super is named".into()));
     }
     let ask = async |to| {
         let mut client = SetupClient::connect(key, &KnownPeers::in_memory(), to, 0).await?;
-        let description = client.describe(None).await?;
+        let description = client.describe_with(None, invitation).await?;
         match description.cluster {
             Some(_) => Ok((client, description)),
             None => Err(SetupError::Failed("the super belongs to no cluster yet".into())),

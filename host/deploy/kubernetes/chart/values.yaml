@@ -19,6 +19,10 @@ keys:
   # Argo CD and `helm template` need this value, because they would generate other keys each time.
   existingSecret: ""
 
+tls:
+  # A Secret of the type kubernetes.io/tls, with which all pods serve their API and console. Empty = no TLS.
+  secretName: ""
+
 supers:
   # Three tolerate one failure, and five tolerate two. 0 in a release of followers.
   replicas: 3
@@ -114,6 +118,10 @@ externalAccess:
 monitoring:
   podMonitor: false
   interval: 15s
+  # For `rest: {public: false}` in `supers.config`: a Secret whose entry `token` is the token of an auditor.
+  tokenSecret: ""
+  # For `tls.secretName`: how Prometheus checks the certificate, with `serverName` and, for a private authority, `ca`.
+  tlsConfig: {}
   # Content of a PrometheusRule: --set-file monitoring.rules=host/deploy/monitoring/alerts.yml
   rules: ""
   # The labels by which your Prometheus selects both objects.

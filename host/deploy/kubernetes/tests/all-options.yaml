@@ -1,8 +1,10 @@
 image: {repository: registry.example.org/pingward, tag: "1", pullSecrets: [registry]}
+tls: {secretName: ward-tls}
 supers:
   replicas: 5
   config:
-    cluster: {accept_versions: ">=0.1, <0.3"}
+    cluster: {accept_versions: ">=0.1, <0.3", admission: invited}
+    rest: {public: false, admin_token: false}
     history: {max_bytes: 5000000000}
     notify: {command: [/bin/page, "a \"quoted\"\nline \\ {{ é }}"]}
     round: {require_declared_port: false, interval_ms: null}
@@ -22,7 +24,7 @@ externalAccess:
   loadBalancerSourceRanges: [192.0.2.0/24]
   annotations: {example.org/kind: network}
   annotationsByPod: {ward-super-0: {example.org/address: 192.0.2.7}}
-monitoring: {podMonitor: true, labels: {release: prometheus}}
+monitoring: {podMonitor: true, labels: {release: prometheus}, tokenSecret: auditor, tlsConfig: {serverName: ward.example.org}}
 log: {filter: "node=debug,warn", format: json}
 commonLabels: {team: network}
 ipv6: true

@@ -40,9 +40,27 @@ class Chart(unittest.TestCase):
         objects, file = render(ALL_OPTIONS), self.folder / "node.toml"
         self.assertEqual(objects["PrometheusRule", "ward"]["spec"], yaml.safe_load(ALL_OPTIONS["monitoring"]["rules"]))
         file.write_text(objects["ConfigMap", "ward-super"]["data"]["node.toml"])
-        run(PROGRAM, "config", "check", file, env={"PINGWARD_LISTEN__ADVERTISE": "ward.test:7001"})
+        # The certificate exists only in the pod.
+        no_tls = {"PINGWARD_REST__TLS_CERT": "", "PINGWARD_REST__TLS_KEY": ""}
+        run(PROGRAM, "config", "check", file, env={"PINGWARD_LISTEN__ADVERTISE": "ward.test:7001", **no_tls})
         for section in "history", "notify", "policy":
             self.assertEqual(tomllib.loads(file.read_text())[section], ALL_OPTIONS["supers"]["config"][section])
+
+    def test_tls_reaches_the_config_the_probes_and_prometheus(self) -> None:
+        objects = render(ALL_OPTIONS)
+        for role in "super", "validator":
+            pod = objects["StatefulSet", f"ward-{role}"]["spec"]["template"]["spec"]
+            container = pod["containers"][0]
+            rest = tomllib.loads(objects["ConfigMap", f"ward-{role}"]["data"]["node.toml"])["rest"]
+            self.assertEqual((rest["tls_cert"], rest["tls_key"]), ("/tls/tls.crt", "/tls/tls.key"))
+            self.assertEqual(rest.get("public", True), role != "super")
+            self.assertIn({"name": "tls", "mountPath": "/tls", "readOnly": True}, container["volumeMounts"])
+            self.assertIn({"name": "tls", "secret": {"secretName": "ward-tls", "defaultMode": 0o440}}, pod["volumes"])
+            self.assertIn("--watch-config", container["args"])
+            for kind in "startup", "liveness", "readiness":
+                self.assertEqual(container[f"{kind}Probe"]["httpGet"]["scheme"], "HTTPS")
+        endpoint = objects["PodMonitor", "ward"]["spec"]["podMetricsEndpoints"][0]
+        self.assertEqual((endpoint["scheme"], endpoint["authorization"]["credentials"]["name"]), ("https", "auditor"))
 
     def test_only_node_settings_restart_supers(self):
         before, reloaded = super_pod(), {}
@@ -100,6 +118,8 @@ class Chart(unittest.TestCase):
             ({"supers": {"replicas": 0}, "validators": {"replicas": 1}}, "need the supers"),
             ({"fullnameOverride": "a" * 20}, "set fullnameOverride"),
             ({"monitoring": {"rules": "alerts.yml"}}, "--set-file"),
+            ({"monitoring": {"podMonitor": True}, "tls": {"secretName": "a"}}, "tlsConfig.serverName"),
+            ({"monitoring": {"podMonitor": True}, "supers": {"config": {"rest": {"public": False}}}}, "tokenSecret"),
             ({"followers": {"replicas": 1}}, "release of their own"),
             (followers(), "set either"),
             (followers(joinToken="pingward-super.x"), "not a token for followers"),

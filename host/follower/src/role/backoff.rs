@@ -6,6 +6,7 @@ use std::time::Duration;
 use kernel::base::limits::{BACKOFF_MS, REFUSED_WAIT_MS};
 use kernel::base::random::Random;
 use kernel::members::HelloRejection;
+use kernel::members::admission::AdmissionError;
 use net::known_peers::RoundTiming;
 use net::retry::doubled;
 use wire::message::{RefusalMessage, Welcome};
@@ -70,6 +71,8 @@ impl Backoff {
             (HelloRejection::Busy { retry_ms } | HelloRejection::SlowDown { retry_ms }, _) => *retry_ms,
             // Supers of release 0.1.0 may send no time.
             (HelloRejection::Full { retry_ms, .. }, _) => (*retry_ms).max(OPERATOR_WAIT_MS),
+            // These refusals are meant to last. The follower keeps running to show them on its page.
+            (HelloRejection::NotAdmitted(AdmissionError::Expelled | AdmissionError::Replaced(_)), _) => REFUSED_WAIT_MS,
             (_, retry_ms) => {
                 let most =
                     retry_ms.unwrap_or_else(|| doubled_ms(OPERATOR_WAIT_MS, self.failures, MAX_OPERATOR_WAIT_MS));
@@ -170,6 +173,14 @@ mod tests {
         for most in [5, 10, 20, 40, 60, 60] {
             let wait = backoff.after_refusal(&banned.clone().into(), &mut rng);
             assert!(wait >= Duration::from_secs(most) / 2 && wait <= Duration::from_secs(most), "{wait:?} of {most}");
+        }
+    }
+
+    #[test]
+    fn an_expelled_or_replaced_key_waits_for_minutes() {
+        for error in [AdmissionError::Expelled, AdmissionError::Replaced(kernel::base::id::NodeId([1; 32]))] {
+            let refused = RefusalMessage { refusal: HelloRejection::NotAdmitted(error), retry_ms: Some(1_000) };
+            assert!(Backoff::default().after_refusal(&refused, &mut Random::new(6)) >= Duration::from_secs(300));
         }
     }
 

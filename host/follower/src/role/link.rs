@@ -362,6 +362,7 @@ fn rejection_key(refusal: &HelloRejection) -> String {
         | HelloRejection::WrongRole
         | HelloRejection::SameKey { .. }
         | HelloRejection::Retired
+        | HelloRejection::NotAdmitted(_)
         | HelloRejection::Malformed { .. } => format!("{refusal:?}"),
     }
 }

@@ -5,6 +5,7 @@ use config::text::{format_duration, rounds};
 use jiff::Timestamp;
 use kernel::base::standing::Standing;
 use kernel::members::HelloRejection;
+use kernel::members::admission::AdmissionError;
 use wire::message::{FollowerStatus, PolicyName, ScheduledKind};
 use wire::version::OURS;
 
@@ -76,6 +77,7 @@ pub fn explain_rejection(refusal: &HelloRejection, known_file: &str) -> Explanat
             "a key has one role: name another file in node.key_file; the next start creates it".into(),
         ),
         HelloRejection::Retired => (RETIRED.into(), RETIRED_REMEDY.into()),
+        HelloRejection::NotAdmitted(error) => return explain_admission(*error),
         HelloRejection::SameKey { from } => (
             format!("the same key also connects from {from}: two machines use it, and the other one connected first"),
             "stop one of the two; a second node needs a key of its own: start it with an empty data folder, without a \
@@ -85,6 +87,28 @@ pub fn explain_rejection(refusal: &HelloRejection, known_file: &str) -> Explanat
         HelloRejection::Malformed { what } => {
             (format!("the super rejects this node's details: {what}"), "correct it in the config".into())
         }
+    };
+    Explanation { what, remedy }
+}
+
+/// Explains why a key may not be a member, and the remedy.
+#[must_use]
+pub fn explain_admission(error: AdmissionError) -> Explanation {
+    const NEW_TOKEN: &str = "ask the operator for an invitation and run `pingward join TOKEN --no-run` in the node's \
+                             folder, or send the operator this node's key for `pingward nodes admit`; a running node \
+                             retries automatically";
+    let (what, remedy) = match error {
+        AdmissionError::NotInvited => ("this network admits only invited nodes".into(), NEW_TOKEN.into()),
+        AdmissionError::UnknownInvitation => ("the invitation has expired or was revoked".into(), NEW_TOKEN.into()),
+        AdmissionError::UsedInvitation => ("the invitation is used up".into(), NEW_TOKEN.into()),
+        AdmissionError::Expelled => (
+            "an operator has expelled this node's key".into(),
+            "stop the node, unless an admin admits the key again; its earned points can still be claimed".into(),
+        ),
+        AdmissionError::Replaced(by) => (
+            format!("the owner has replaced this node's key by {by}"),
+            "stop the node, move the new key file over its node.key (`node.key_file`), and start it again".into(),
+        ),
     };
     Explanation { what, remedy }
 }

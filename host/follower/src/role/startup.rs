@@ -59,6 +59,7 @@ impl PreparedFollower {
                 address: config.address.clone(),
                 rest: None,
                 service: config.service.clone(),
+                token_file: None,
                 health: None,
                 stop_at_first_failure: false,
                 network_faults: dialer.network_faults,

@@ -10,6 +10,7 @@ use kernel::base::standing::Standing;
 use kernel::round::Presence;
 use net::dial;
 use net::dial::{DialError, SuperConnection};
+use net::joining::token::read_invitation;
 use net::known_peers::{KnownPeersError, RoundTiming, SuperList};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until, timeout};
@@ -131,6 +132,8 @@ fn hello(shared: &SharedState, port: u16) -> Hello {
         port: faults.port.unwrap_or(port),
         rest: settings.rest.clone(),
         service: settings.service.clone(),
+        // The file is read each time, so that a waiting follower uses a new token without a restart.
+        invitation: settings.token_file.as_ref().and_then(|file| read_invitation(file, &settings.cluster)),
     }
 }
 
@@ -195,6 +198,8 @@ impl SuperStream<'_> {
         if std::mem::replace(&mut self.is_welcomed, true) {
             tracing::debug!(address, interval_ms, "the super sent an update");
         } else {
+            // A member needs no invitation, and its secret may still admit others.
+            let _missing = shared.settings.token_file.as_ref().map(std::fs::remove_file);
             let away = shared
                 .update_absence(super::absence::Absence::end)
                 .map(|away| format_duration(super::link::millis(away)));

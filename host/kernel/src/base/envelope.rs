@@ -23,6 +23,14 @@ pub const MAINTENANCE_END_TYPE: &str = "application/vnd.pingward.maintenance-end
 pub const RETIREMENT_TYPE: &str = "application/vnd.pingward.retirement+json";
 /// An owner's objection to a ban or suspension.
 pub const OBJECTION_TYPE: &str = "application/vnd.pingward.objection+json";
+/// The request of a node or its owner for a new owner key.
+pub const OWNER_TYPE: &str = "application/vnd.pingward.owner+json";
+/// An owner's request to replace the key of a node.
+pub const KEY_REPLACEMENT_TYPE: &str = "application/vnd.pingward.key-replacement+json";
+/// An approver's consent to a policy.
+pub const APPROVAL_TYPE: &str = "application/vnd.pingward.approval+json";
+/// A new list of the keys that approve policies.
+pub const APPROVERS_TYPE: &str = "application/vnd.pingward.approvers+json";
 /// A user's record.
 pub const RECORD_TYPE: &str = "application/vnd.pingward.record";
 /// Records that a node forwards.

@@ -1,8 +1,33 @@
 //! Fixed limits that are part of the protocol, each with the reason for it. Limits that an operator can change are in
 //! [`settings`](crate::machine::settings). Limits of one machine, such as its connections, are in the node's config.
 
-/// Permits that have not expired: more than all supers and validators together.
+/// Permits that have not expired: more than all supers and validators together. Invitations have the same limit of their
+/// own. All of them are in a row that every commit writes.
 pub const PERMITS: usize = 100;
+/// Most keys that one invitation admits.
+pub const INVITATION_USES: u32 = 1_000_000;
+/// Most keys that operators have expelled, or admitted before their first join. As many replaced keys are stored besides;
+/// keys cost nothing, so the oldest of those are dropped.
+pub const KEY_STATUSES: usize = 100_000;
+/// Named operators. They are in a row that every commit writes.
+pub const OPERATORS: usize = 100;
+/// Keys that approve policies, and signatures of one payload.
+pub const APPROVERS: usize = 16;
+/// Longest time until a signed approval or list of approvers expires, and for which a candidate waits for approvals, ms.
+/// People need days to read a policy.
+pub const APPROVAL_MS: u64 = 7 * 86_400_000;
+/// Longest signed payload in the log, bytes: as long as a request to the API can be.
+pub const SIGNED_PAYLOAD_BYTES: usize = 64 << 10;
+/// Supers whose forged commands are stored.
+pub const FORGERIES: usize = 2 * SEATS as usize;
+/// How long a forged command is reported while its super stays in the group, ms.
+pub const FORGERY_ALERT_MS: u64 = 7 * 86_400_000;
+/// Replacements of one member's key within a day.
+pub const KEY_REPLACEMENTS_DAY: usize = 3;
+/// Replacements of keys at one settlement. Each one moves rows of the table of members.
+pub const KEY_REPLACEMENTS_ROUND: usize = 256;
+/// Earlier keys that a member's row names.
+pub const FORMER_KEYS: usize = 16;
 /// The longest validity of a permit, ms: 30 days.
 pub const PERMIT_MS: u64 = 30 * 86_400_000;
 /// Most supers in a group. Each super has one bit in the byte that stores which supers pinged a member.

@@ -254,6 +254,15 @@ impl Profile {
 }
 
 impl State {
+    /// Checks that an endpoint is valid, and approved for no other member.
+    pub(crate) fn check_endpoint(&self, node: &NodeId, endpoint: &Endpoint) -> Result<(), Rejection> {
+        endpoint.check().map_err(|error| Rejection::Malformed { what: format!("endpoint: {error}") })?;
+        let has_it =
+            |member: &Member| member.profile.approved_endpoint().is_some_and(|own| own.shares_address(endpoint));
+        let holder = self.members.iter().find(|(other, member)| *other != node && has_it(member));
+        holder.map_or(Ok(()), |(other, _)| Err(Rejection::EndpointTaken { node: *other }))
+    }
+
     /// Approves an endpoint for a member, or withdraws the approval.
     pub(crate) fn approve_endpoint(
         &mut self,
@@ -263,15 +272,7 @@ impl State {
         fx: &mut Effects,
     ) -> Result<Reply, Rejection> {
         self.require_level(FeatureLevel::FIVE)?;
-        if let Some(endpoint) = endpoint {
-            endpoint.check().map_err(|error| Rejection::Malformed { what: format!("endpoint: {error}") })?;
-            let is_same = |other: &Endpoint| other.shares_address(endpoint);
-            let mut others = self.members.iter().filter(|(other, _)| *other != node);
-            if let Some((other, _)) = others.find(|(_, member)| member.profile.approved_endpoint().is_some_and(is_same))
-            {
-                return Err(Rejection::EndpointTaken { node: *other });
-            }
-        }
+        endpoint.map_or(Ok(()), |endpoint| self.check_endpoint(node, endpoint))?;
         let (settled, no_member) = (self.meta.settled, self.no_member(node));
         let member = self.members.get_mut(node).ok_or(no_member)?;
         let before = member.profile.approved_endpoint();

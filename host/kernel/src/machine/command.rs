@@ -8,12 +8,13 @@ use core::net::IpAddr;
 
 use minicbor::{Decode, Encode};
 
-use crate::base::id::{ClusterId, LogIndex, NodeId, ProtocolVersion, Term};
+use crate::base::id::{ClusterId, Digest, LogIndex, NodeId, ProtocolVersion, Term};
 use crate::checks::service::Service;
 use crate::machine::features::FeatureLevel;
 use crate::machine::settings::Settings;
 use crate::members::owner::OwnerRequest;
 use crate::points::statement::SealStatement;
+use crate::policies::approval::Approval;
 use crate::records::order::Order;
 use crate::records::seal::Seal;
 use crate::records::validators::{Evidence, PolicyReadiness, ValidatorConnected};
@@ -25,7 +26,9 @@ mod settle;
 mod signed;
 mod stage;
 
-pub use operate::{AuthMethod, Compensation, Operate, OperateIf, OperateOnce, Operation, Restore, SettingChange};
+pub use operate::{
+    AuthMethod, Author, Compensation, Operate, OperateIf, OperateOnce, Operation, Restore, SettingChange,
+};
 pub use settle::{Answer, BanColumns, RewardColumns, Settle, SlotDecision};
 pub use signed::{Amount, Claim, Transfer};
 pub use stage::{Chunk, Ready, Stage, Unready};
@@ -140,6 +143,9 @@ pub enum Command {
     /// A request that the owner of a member has signed. From feature level 3 on.
     #[n(80)]
     Owner(#[n(0)] Box<OwnerRequest>),
+    /// Approvers consent to a policy. From feature level 5 on.
+    #[n(95)]
+    Approve(#[n(0)] Box<Approval>),
     /// Moves the cluster's time to the supers' clocks, or stores how they differ from it. From feature level 5 on.
     #[n(90)]
     AdjustTime(#[n(0)] AdjustTime),
@@ -228,6 +234,9 @@ pub struct Join {
     /// The service that it declares. Ignored below feature level 5.
     #[n(8)]
     pub service: Option<Service>,
+    /// SHA-256 of the secret of its invitation. Ignored for a member, and below feature level 5.
+    #[n(9)]
+    pub invitation: Option<Digest>,
 }
 
 /// See [`Command::Leave`].
@@ -273,6 +282,9 @@ pub struct UpdateSupers {
     #[n(3)]
     #[cbor(default)]
     pub reason: Option<String>,
+    /// Who asked for it; ignored below feature level 5.
+    #[n(4)]
+    pub author: Option<Author>,
 }
 
 /// See [`Command::RaiseLevel`].

@@ -71,6 +71,11 @@
 //!   [`time`](crate::time).
 //! - All texts of operators and owners pass [`plain::check`](crate::base::plain::check).
 //! - Members declare services, and supers check them with the component in a fourth slot. See [`checks`](crate::checks).
+//! - Claims, transfers, owners' requests and records with a fee need their authors' signatures. See [`signed`](crate::signed).
+//! - A network can be closed, and keys can be expelled. An open one also limits each /48. See
+//!   [`admission`](crate::members::admission).
+//! - Operators can have [`names`](crate::operator::names) and roles, members an owner [`key`](crate::members::owner::key),
+//!   and policies can need [`approval`](crate::policies::approval).
 
 use core::fmt;
 

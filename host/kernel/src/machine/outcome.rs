@@ -236,7 +236,7 @@ pub enum ClusterEvent {
         slot: Slot,
         /// The policy; `None` = the slot is neutral.
         policy: Option<Digest>,
-        /// `staged`, `ready`, `unready`, `scheduled`, `active`, `returned`, `fault`, `held`, `neutral`, `shadow`,
+        /// `staged`, `approved`, `ready`, `unready`, `scheduled`, `active`, `returned`, `fault`, `held`, `neutral`, `shadow`,
         /// `shadow_ended`.
         kind: &'static str,
         /// The round from which it applies, or in which it happened.

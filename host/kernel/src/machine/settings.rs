@@ -13,6 +13,7 @@ use minicbor::{Decode, Encode};
 use crate::base::id::VersionRange;
 use crate::base::limits::REASON_BYTES;
 use crate::checks::CheckMode;
+use crate::members::admission::ADMISSION_NAMES;
 use crate::policies::decide::LimitSettings;
 
 mod encoding;
@@ -110,6 +111,7 @@ macro_rules! settings {
     (@bool switch) => { true };
     (@bool $other:ident) => { false };
     (@words check_mode) => { &CheckMode::NAMES };
+    (@words admission) => { &ADMISSION_NAMES };
     (@words $other:ident) => { &[] };
 }
 
@@ -128,8 +130,8 @@ settings! {
     11 members: "guardrails.members", number, 1, 1_000_000, 20_000, "most members in the queue";
     12 rows_factor: "guardrails.rows_factor", number, 1, 100, 10, "most known members, as a multiple of `members`";
     13 joins_round: "guardrails.joins_round", number, 1, 1_000_000, 500, "new members per round";
-    14 joins_group_round: "guardrails.joins_group_round", number, 1, 1_000_000, 10, "new members per round from one network (/24 or /64)";
-    15 group_members: "guardrails.group_members", number, 1, 1_000_000, 100, "most members of one network (/24 or /64)";
+    14 joins_group_round: "guardrails.joins_group_round", number, 1, 1_000_000, 10, "new members per round from one network (/24, /64 or /48)";
+    15 group_members: "guardrails.group_members", number, 1, 1_000_000, 100, "most members of one network (/24, /64 or /48)";
     16 probation_rounds: "guardrails.probation_rounds", number, 0, 10_000, 10, "trusted rounds of probation after a ban";
     17 ban_rounds_max: "guardrails.ban_rounds_max", number, 1, 100_000_000, 0, "longest ban, rounds; 0 = 30 days of rounds";
     18 forget_days: "guardrails.forget_days", number, 1, 3_650, 30, "days after which a member that left and has no points is removed";
@@ -171,6 +173,7 @@ settings! {
     54 maintenance_minutes: "guardrails.maintenance_minutes", number, 0, 10_080, 480, "maintenance that an owner may declare for a member in any 30 days, minutes; 0 = none";
     55 checks_mode: "checks.mode", check_mode, 0, 2, 0, "what checks of the members' services do: `observe` shows their results, and with `enforce` a member is up only if it passes";
     56 checks_timeout_ms: "checks.timeout_ms", number, 50, 1_800_000, 0, "time a service has to answer a check, ms; 0 = a quarter of the interval, at most 5,000; at most half the interval";
+    57 admission: "cluster.admission", admission, 0, 1, 0, "who may become a member: any key (`open`), or only one that an operator has invited or admitted (`invited`)";
 }
 
 fn default_versions() -> VersionRange {

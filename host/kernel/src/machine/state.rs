@@ -22,14 +22,17 @@ use crate::machine::settings::Settings;
 use crate::members::reliability::{Calendar, PastBlock};
 use crate::members::{Member, NodeTable, network};
 use crate::operator::idempotency::AnsweredRequest;
+use crate::operator::names::NamedOperator;
 use crate::points::compensate::CompensationKeys;
 use crate::points::ledger::Wallet;
 use crate::points::statement::StatementLink;
+use crate::policies::approval::Approvers;
 use crate::policies::decide::{Slot, Tariff};
 use crate::policies::{PolicyRow, SlotState};
 use crate::records::order::{Batch, BatchContents, Counters, RecordIndex};
 use crate::records::validators::Validators;
 use crate::round::SeatRow;
+use crate::signed::forgery::Forgery;
 use crate::supers::permits::Permit;
 use crate::supers::restore::RestoreHistory;
 use crate::time::TimeCorrections;
@@ -165,6 +168,18 @@ pub struct Meta {
     /// `None` until the time is first corrected, as always below [`FeatureLevel::FIVE`].
     #[n(39)]
     pub time: Option<TimeCorrections>,
+    /// The named operators, in order of name; `None` if there are none.
+    #[n(40)]
+    pub operators: Option<Vec<NamedOperator>>,
+    /// `None` until policies first need approval.
+    #[n(41)]
+    pub approvers: Option<Approvers>,
+    /// The keys of members that are replaced at the next settlement, each with its successor; `None` if there are none.
+    #[n(42)]
+    pub key_replacements: Option<Vec<(NodeId, NodeId)>>,
+    /// The supers that have proposed forged commands, the latest first; `None` if none has.
+    #[n(43)]
+    pub forgeries: Option<Vec<Forgery>>,
 }
 
 /// Resources that the policies last needed. They show whether a lower limit would stop the policies.
@@ -257,40 +272,53 @@ impl State {
 
     fn execute(&mut self, mode: Mode, index: LogIndex, command: &Command) -> Outcome {
         let mut fx = Effects::new(index, mode);
+        // A simulation gets its commands from a state that has checked them, and changes their amounts.
+        let authentic = if mode == Mode::Simulated { Ok(()) } else { self.authenticate(command, &mut fx) };
+        self.execute_authentic(authentic.map(|()| command), fx)
+    }
+
+    /// The part of `apply` after the proof of a signed request is checked.
+    pub(crate) fn execute_authentic(&mut self, command: Result<&Command, Rejection>, mut fx: Effects) -> Outcome {
+        let reply = command.and_then(|command| self.dispatch(command, &mut fx));
+        self.meta.applied = fx.index;
+        self.store_blocks(&mut fx);
+        Outcome { reply, writes: fx.writes, events: fx.events }
+    }
+
+    fn dispatch(&mut self, command: &Command, fx: &mut Effects) -> Result<Reply, Rejection> {
+        fx.author = command.author().filter(|_| self.has_level(FeatureLevel::FIVE)).cloned();
         let is_created = self.is_created();
-        let reply = match command {
+        match command {
             Command::CreateCluster(create) if !is_created => self.create_cluster(create),
             Command::CreateCluster(_) => Err(Rejection::AlreadyFounded),
             _ if !is_created => Err(Rejection::ClusterNotCreated),
-            Command::StartTerm(start) => self.start_term(start, &mut fx),
-            Command::Join(join) => self.join(join, &mut fx),
-            Command::Leave(leave) => self.leave(leave, &mut fx),
-            Command::ReportOutdated(outdated) => self.mark_outdated(outdated, &mut fx),
-            Command::Settle(settle) => self.settle(settle, &mut fx),
-            Command::Claim(claim) => self.claim(claim, &mut fx),
-            Command::Owner(request) => self.apply_owner_request(request, &mut fx),
-            Command::Operate(operate) => self.operate(operate, &mut fx),
-            Command::Chunk(chunk) => self.store_chunk(chunk, &mut fx),
-            Command::Stage(stage) => self.stage(stage, &mut fx),
-            Command::Ready(ready) => self.mark_ready(*ready, &mut fx),
-            Command::Unready(unready) => self.mark_unready(unready, &mut fx),
-            Command::UpdateSupers(supers) => self.update_supers(supers, &mut fx),
-            Command::OperateIf(conditional) => self.operate_if(conditional.tag, &conditional.operate, &mut fx),
-            Command::Restore(restore) => self.restore(restore, &mut fx),
-            Command::Order(order) => self.order(order, &mut fx),
-            Command::Seal(seal) => self.seal(seal, &mut fx),
-            Command::SealStatement(seal) => self.seal_statement(seal, &fx),
-            Command::Transfer(transfer) => self.transfer(transfer, &mut fx),
-            Command::Evidence(evidence) => self.apply_evidence(evidence, &mut fx),
-            Command::ValidatorConnected(connected) => self.mark_connected(*connected, &mut fx),
-            Command::PolicyReadiness(readiness) => self.store_readiness(readiness, &mut fx),
-            Command::RaiseLevel(raise) => self.raise_level(raise.level, raise.now_ms, &mut fx),
-            Command::AdjustTime(adjust) => self.adjust_time(adjust, &mut fx),
-            Command::OperateOnce(once) => self.operate_once(once, &mut fx),
-        };
-        self.meta.applied = index;
-        self.store_blocks(&mut fx);
-        Outcome { reply, writes: fx.writes, events: fx.events }
+            Command::StartTerm(start) => self.start_term(start, fx),
+            Command::Join(join) => self.join(join, fx),
+            Command::Leave(leave) => self.leave(leave, fx),
+            Command::ReportOutdated(outdated) => self.mark_outdated(outdated, fx),
+            Command::Settle(settle) => self.settle(settle, fx),
+            Command::Claim(claim) => self.claim(claim, fx),
+            Command::Owner(request) => self.apply_owner_request(request, fx),
+            Command::Approve(approval) => self.approve(approval, fx),
+            Command::Operate(operate) => self.operate(operate, fx),
+            Command::Chunk(chunk) => self.store_chunk(chunk, fx),
+            Command::Stage(stage) => self.stage(stage, fx),
+            Command::Ready(ready) => self.mark_ready(*ready, fx),
+            Command::Unready(unready) => self.mark_unready(unready, fx),
+            Command::UpdateSupers(supers) => self.update_supers(supers, fx),
+            Command::OperateIf(conditional) => self.operate_if(conditional.tag, &conditional.operate, fx),
+            Command::Restore(restore) => self.restore(restore, fx),
+            Command::Order(order) => self.order(order, fx),
+            Command::Seal(seal) => self.seal(seal, fx),
+            Command::SealStatement(seal) => self.seal_statement(seal, fx),
+            Command::Transfer(transfer) => self.transfer(transfer, fx),
+            Command::Evidence(evidence) => self.apply_evidence(evidence, fx),
+            Command::ValidatorConnected(connected) => self.mark_connected(*connected, fx),
+            Command::PolicyReadiness(readiness) => self.store_readiness(readiness, fx),
+            Command::RaiseLevel(raise) => self.raise_level(raise.level, raise.now_ms, fx),
+            Command::AdjustTime(adjust) => self.adjust_time(adjust, fx),
+            Command::OperateOnce(once) => self.operate_once(once, fx),
+        }
     }
 
     /// Loads a stored row. To restore a state, load the latest rows into an empty one, profiles first, and then call

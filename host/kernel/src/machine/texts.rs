@@ -30,7 +30,10 @@ impl State {
             OwnerAction::Retire { reason, .. } | OwnerAction::Object { reason, .. } => {
                 self.check_layout("the reason", reason)
             }
-            OwnerAction::DeclareMaintenance { .. } | OwnerAction::EndMaintenance { .. } => Ok(()),
+            OwnerAction::DeclareMaintenance { .. }
+            | OwnerAction::EndMaintenance { .. }
+            | OwnerAction::SetOwner { .. }
+            | OwnerAction::ReplaceKey { .. } => Ok(()),
         }
     }
 
@@ -67,7 +70,7 @@ mod tests {
             (text, Operation::Ban { node, rounds: 1 }, "the reason: "),
             ("outage", Operation::Compensate(vec![line]), "the reason of line 1: "),
         ] {
-            let operate = Operate { by: AuthMethod::Token, reason: reason.into(), now_ms: 0, operation };
+            let operate = Operate { by: AuthMethod::Token, reason: reason.into(), now_ms: 0, operation, author: None };
             assert_eq!(earlier.state.check_operator_texts(&operate), Ok(()), "old history replays as before");
             let Err(Rejection::Malformed { what }) = world.apply(Command::Operate(operate)).reply else { panic!() };
             assert!(what.starts_with(name) && what.ends_with("character 3 is a direction mark (U+200F)"), "{what}");

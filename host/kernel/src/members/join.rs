@@ -19,6 +19,7 @@ use crate::machine::command::{Ip, Join, Leave, ReportOutdated};
 use crate::machine::features::FeatureLevel;
 use crate::machine::outcome::{Move, MoveCause, Rejection, Reply};
 use crate::machine::state::{Effects, Meta, NetworkGroup, State};
+use crate::members::admission::{AdmissionError, Terms};
 use crate::members::{Hello, HelloRejection, Member, Profile, QueueState, REMOVED_BY_RESTORE, is_printable, network};
 use crate::policies::decide::Slot;
 use crate::settlement::ban::Ban;
@@ -39,6 +40,7 @@ impl State {
         if self.is_retired(&join.node) {
             return Err(HelloRejection::Retired);
         }
+        self.terms_for(join).map_err(HelloRejection::NotAdmitted)?;
         if !meta.settings.accept_versions.accepts(join.version) {
             return Err(HelloRejection::Outdated { accept: meta.settings.accept_versions.to_string() });
         }
@@ -77,6 +79,14 @@ impl State {
         self.meta.settled_ms.saturating_add(rounds.saturating_mul(self.meta.settings.interval_ms))
     }
 
+    fn terms_for(&self, join: &Join) -> Result<Option<&Terms>, AdmissionError> {
+        // This key joins as the member whose key it replaces.
+        if self.is_next_key(&join.node) {
+            return Ok(None);
+        }
+        self.check_admission(&join.node, join.invitation, self.meta.stamp_ms.max(join.now_ms))
+    }
+
     fn check_join(&self, join: &Join) -> Result<(), Rejection> {
         let settings = &self.meta.settings;
         if self.meta.seats.iter().any(|row| row.holder.node == join.node) || self.validators.get(&join.node).is_some() {
@@ -103,6 +113,10 @@ impl State {
         if self.is_retired(&join.node) {
             return Err(Rejection::Retired);
         }
+        self.terms_for(join).map_err(Rejection::NotAdmitted)?;
+        if self.is_next_key(&join.node) {
+            return Err(Rejection::SlowDown);
+        }
         if let Some(Ban { until, reason, .. }) = existing.and_then(|member| member.active_ban(self.meta.settled)) {
             return Err(Rejection::Banned { until, reason: reason.into() });
         }
@@ -113,6 +127,7 @@ impl State {
         }
         if enters && !returns || is_new_in_group {
             self.check_group_capacity(&join.ip, is_new_in_group)?;
+            self.check_site_capacity(&join.ip, existing)?;
         }
         if existing
             .is_some_and(|member| member.is_changed_by(join, self.meta.level) && self.is_over_hello_limit(member))
@@ -176,9 +191,31 @@ impl State {
         Ok(())
     }
 
+    /// Applies the limits of a network group to the /48 of an address too. One customer often has a whole /48, with 65,536
+    /// groups. A closed network needs no such limit.
+    fn check_site_capacity(&self, ip: &Ip, existing: Option<&Member>) -> Result<(), Rejection> {
+        let applies = self.has_level(FeatureLevel::FIVE) && !self.is_closed() && !is_loopback(ip);
+        let (Ip::V6(bytes), true) = (ip, applies) else { return Ok(()) };
+        let (address, host_bits) = (u128::from_be_bytes(*bytes), u128::MAX >> 48);
+        let [first, last] = [address & !host_bits, address | host_bits].map(|bound| Ip::V6(bound.to_be_bytes()));
+        let (groups, settings) = (self.network_groups.range(first..=last).map(|(_, group)| group), &self.meta.settings);
+        let is_new = existing.is_none_or(|member| !(first..=last).contains(&member.profile.ip));
+        if is_new && groups.clone().map(|group| u64::from(group.members)).sum::<u64>() >= settings.group_members {
+            return Err(Rejection::Full {
+                what: alloc::format!("the /48 network: {} members", settings.group_members),
+            });
+        }
+        let joins = self.meta.group_joins.iter().filter(|(index, _)| groups.clone().any(|group| group.index == *index));
+        if joins.map(|(_, joins)| u64::from(*joins)).sum::<u64>() >= settings.joins_group_round {
+            return Err(Rejection::SlowDown);
+        }
+        Ok(())
+    }
+
     pub(crate) fn join(&mut self, join: &Join, fx: &mut Effects) -> Result<Reply, Rejection> {
         let now_ms = self.advance_time(join.now_ms);
         self.check_join(join)?;
+        let terms = self.terms_for(join).map_err(Rejection::NotAdmitted)?.cloned();
         let probation = u32::try_from(self.meta.settings.probation_rounds).unwrap_or(u32::MAX);
         let index = fx.index;
         let (settled, level) = (self.meta.settled, self.meta.level);
@@ -218,6 +255,9 @@ impl State {
                 without_service_since: None,
             };
             self.members.insert(join.node, Member::new(profile));
+        }
+        if let Some(terms) = terms {
+            self.apply_terms(join, terms, fx);
         }
         let Some(member) = self.members.get_mut(&join.node) else { return Err(Rejection::UnknownNode) };
         let number = member.profile.number;
@@ -443,6 +483,7 @@ impl Member {
             rest: profile.rest.clone(),
             now_ms,
             service: profile.declared_service().cloned(),
+            invitation: None,
         }
     }
 

@@ -1,4 +1,5 @@
-//! Requests that the owner of a member signs with its key: [`maintenance`], retirement and an [`objection`]. See
+//! Requests that the owner of a member signs with its key: [`maintenance`], retirement, an [`objection`], and changes of a
+//! [`key`]. See
 //! `protocol.md#requests-of-owners`.
 //!
 //! Invariants: a request takes effect at most once. A refused request changes nothing and uses up no sequence.
@@ -10,26 +11,30 @@ use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
+use crate::base::envelope;
 use crate::base::id::{Digest, NodeId, RoundId};
 use crate::base::limits::{OWNER_REQUESTS_ROUND, REASON_BYTES};
 use crate::base::units::Points;
 use crate::machine::features::FeatureLevel;
 use crate::machine::outcome::{ClusterEvent, Rejection, Reply};
 use crate::machine::state::{Effects, State};
+use crate::members::admission::AdmissionError;
 use crate::members::{Member, QueueState};
 use crate::points::receipts::{Receipts, SignedRequest, content_digest};
+use crate::signed::Proof;
 
+pub mod key;
 pub mod maintenance;
 pub mod objection;
 
+use key::{KeyError, OwnerKey};
 use maintenance::Window;
 use objection::Objection;
 
-/// See [`Command::Owner`](crate::machine::command::Command::Owner). The signature was verified before the command was
-/// proposed.
+/// See [`Command::Owner`](crate::machine::command::Command::Owner).
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct OwnerRequest {
-    /// The member that signed it.
+    /// The member that it is about.
     #[n(0)]
     pub node: NodeId,
     /// Rises with each such request of the member; gaps are allowed.
@@ -47,9 +52,21 @@ pub struct OwnerRequest {
     /// Digest of the request's idempotency key; ignored below feature level 5.
     #[n(5)]
     pub key: Option<Digest>,
+    /// What the author signed. Required from feature level 5 on.
+    #[n(6)]
+    pub proof: Option<Box<Proof>>,
+    /// The super that proposed it; set by the leader.
+    #[n(7)]
+    pub via: Option<NodeId>,
 }
 
 impl OwnerRequest {
+    /// The key that asks for it: the node's, or that of an owner.
+    #[must_use]
+    pub fn signer(&self) -> NodeId {
+        self.proof.as_ref().and_then(|proof| proof.author(self.action.cosigner()).ok()).unwrap_or(self.node)
+    }
+
     fn signed(&self) -> SignedRequest {
         let content = content_digest(&self.action);
         SignedRequest { sequence: self.sequence, expires_ms: self.expires_ms, key: self.key, content }
@@ -90,6 +107,89 @@ pub enum OwnerAction {
         #[n(0)]
         reason: String,
     },
+    /// Gives the member an owner key, or another one. From feature level 5 on.
+    #[n(4)]
+    SetOwner {
+        #[n(0)]
+        owner: NodeId,
+    },
+    /// Gives the member another key at the next settlement. From feature level 5 on.
+    #[n(5)]
+    ReplaceKey {
+        #[n(0)]
+        new_key: NodeId,
+    },
+}
+
+impl OwnerAction {
+    /// The type of its signed payload.
+    #[must_use]
+    pub const fn payload_type(&self) -> &'static str {
+        match self {
+            Self::DeclareMaintenance { .. } => envelope::MAINTENANCE_TYPE,
+            Self::EndMaintenance { .. } => envelope::MAINTENANCE_END_TYPE,
+            Self::Retire { .. } => envelope::RETIREMENT_TYPE,
+            Self::Object { .. } => envelope::OBJECTION_TYPE,
+            Self::SetOwner { .. } => envelope::OWNER_TYPE,
+            Self::ReplaceKey { .. } => envelope::KEY_REPLACEMENT_TYPE,
+        }
+    }
+
+    /// The new key, which must sign too. Otherwise a mistyped key would lose the node, and anybody could name another's key.
+    pub(crate) const fn cosigner(&self) -> Option<NodeId> {
+        match self {
+            Self::SetOwner { owner: key } | Self::ReplaceKey { new_key: key } => Some(*key),
+            Self::DeclareMaintenance { .. }
+            | Self::EndMaintenance { .. }
+            | Self::Retire { .. }
+            | Self::Object { .. } => None,
+        }
+    }
+
+    /// Whether the node's key may ask for it although the node has an owner.
+    const fn is_routine(&self) -> bool {
+        matches!(self, Self::DeclareMaintenance { .. } | Self::EndMaintenance { .. } | Self::Object { .. })
+    }
+}
+
+/// The requests of one key about a member.
+#[derive(Clone, Debug, PartialEq, Eq, Default, Encode, Decode)]
+pub struct RequestSequence {
+    /// Sequence of the last request; `None` before the first.
+    #[n(0)]
+    pub last: Option<u64>,
+    /// Digest of the last request's action, which identifies a retry.
+    #[n(1)]
+    action: Digest,
+    /// The last settled round at the last request, and the number of requests since that settlement.
+    #[n(2)]
+    requests: (RoundId, u32),
+    #[n(3)]
+    receipts: Option<Receipts<()>>,
+}
+
+impl RequestSequence {
+    /// The lowest sequence that the next request can have.
+    #[must_use]
+    pub fn next(&self) -> u64 {
+        self.last.map_or(0, |last| last.saturating_add(1))
+    }
+
+    fn requests_since(&self, settled: RoundId) -> u32 {
+        if self.requests.0 == settled { self.requests.1 } else { 0 }
+    }
+}
+
+impl OwnerData {
+    /// The sequence of the node's own key. Its fields are older than [`RequestSequence`], and keep their place in the row.
+    fn node_sequence(&self) -> RequestSequence {
+        let last = Some(self.sequence).filter(|_| self.action != Digest::default());
+        RequestSequence { last, action: self.action, requests: self.requests, receipts: self.receipts.clone() }
+    }
+
+    fn set_node_sequence(&mut self, RequestSequence { last, action, requests, receipts }: RequestSequence) {
+        (self.sequence, self.action, self.requests, self.receipts) = (last.unwrap_or(0), action, requests, receipts);
+    }
 }
 
 /// The stored results of an owner's requests.
@@ -122,6 +222,12 @@ pub struct OwnerData {
     /// The latest requests.
     #[n(8)]
     pub receipts: Option<Receipts<()>>,
+    /// Set if another key owns the member. The fields above are then only about requests of the node's key.
+    #[n(9)]
+    pub key: Option<OwnerKey>,
+    /// See [`Member::former_keys`].
+    #[n(10)]
+    pub former_keys: Option<Vec<(NodeId, u64)>>,
 }
 
 /// The retirement of a member.
@@ -149,6 +255,12 @@ pub enum OwnerChange {
     Retired(Retirement),
     /// An objection was made or, if it has an answer, answered.
     Objection(Box<Objection>),
+    /// This key became the owner.
+    OwnerSet(NodeId),
+    /// This key replaces the member's key at the next settlement.
+    KeyAnnounced(NodeId),
+    /// The member's key was replaced. The event names the new one.
+    KeyReplaced { old: NodeId },
 }
 
 impl Member {
@@ -158,20 +270,26 @@ impl Member {
         self.profile.owner()?.retirement.as_ref()
     }
 
-    /// The lowest sequence that the owner's next request can have.
+    /// The lowest sequence that the next request of the node's key can have.
     #[must_use]
     pub fn next_owner_sequence(&self) -> u64 {
-        self.profile.owner.as_ref().map_or(0, |owner| owner.sequence.saturating_add(1))
+        self.sequence(false).next()
+    }
+
+    /// The sequence of the owner key, or else that of the node's key.
+    #[must_use]
+    pub fn sequence(&self, of_owner_key: bool) -> RequestSequence {
+        let sequence = self.profile.owner().map(|data| match &data.key {
+            Some(owner) if of_owner_key => owner.sequence.clone(),
+            Some(_) | None => data.node_sequence(),
+        });
+        sequence.unwrap_or_default()
     }
 
     /// Whether a request of the owner has not expired yet. If the member were forgotten and joined again, anybody could
     /// replay that request.
     pub(crate) fn has_unexpired_request(&self, now_ms: u64) -> bool {
         self.profile.owner.as_ref().is_some_and(|owner| owner.expires_ms > now_ms)
-    }
-
-    fn requests_since(&self, settled: RoundId) -> u32 {
-        self.profile.owner.as_ref().filter(|owner| owner.requests.0 == settled).map_or(0, |owner| owner.requests.1)
     }
 }
 
@@ -186,21 +304,27 @@ impl State {
             return Err(Rejection::Malformed { what: "the request: it needs feature level 3".into() });
         }
         let now_ms = self.meta.stamp_ms.max(request.now_ms);
-        let member = self.members.get(&request.node).ok_or(Rejection::UnknownNode)?;
-        let (signed, owner) = (request.signed(), member.profile.owner());
-        let receipts = owner.and_then(|owner| owner.receipts.as_ref());
+        if request.action.cosigner().is_some() {
+            self.require_level(FeatureLevel::FIVE)?;
+        }
+        if self.has_effect_already(request) {
+            return Ok(None);
+        }
+        let (member, signer) = (self.signing_member(&request.node)?, request.signer());
+        let owner = member.owner_key().unwrap_or(request.node);
+        if signer != owner && !(signer == request.node && request.action.is_routine()) {
+            return Err(Rejection::Key(KeyError::WrongSigner(owner)));
+        }
+        let (signed, sequence) = (request.signed(), member.sequence(signer != request.node));
+        let receipts = sequence.receipts.as_ref();
         if let Some(first) = signed.first_answer(receipts, &self.meta, now_ms) {
             return first.map(|_| None);
         }
-        if let Some(last) = owner.filter(|last| request.sequence <= last.sequence) {
-            let is_retry = (last.sequence, last.action) == (request.sequence, signed.content);
-            return if is_retry {
-                Ok(None)
-            } else {
-                Err(Rejection::StaleSequence { next: member.next_owner_sequence() })
-            };
+        if let Some(last) = sequence.last.filter(|last| request.sequence <= *last) {
+            let is_retry = (last, sequence.action) == (request.sequence, signed.content);
+            return if is_retry { Ok(None) } else { Err(Rejection::StaleSequence { next: sequence.next() }) };
         }
-        signed.check_validity(owner.map_or(0, |owner| owner.sequence), receipts, self.meta.level, now_ms)?;
+        signed.check_validity(sequence.last.unwrap_or(0), receipts, self.meta.level, now_ms)?;
         if member.retirement().is_some() {
             return Err(Rejection::Retired);
         }
@@ -221,11 +345,30 @@ impl State {
             OwnerAction::Object { reason } => {
                 OwnerChange::Objection(Box::new(member.new_objection(reason, &self.meta, now_ms)?))
             }
+            OwnerAction::SetOwner { owner }
+                if *owner == request.node || self.next_key(&request.node) == Some(*owner) =>
+            {
+                return Err(Rejection::Key(KeyError::KeyInUse));
+            }
+            OwnerAction::SetOwner { owner } => OwnerChange::OwnerSet(*owner),
+            OwnerAction::ReplaceKey { new_key } => {
+                self.check_key_replacement(&request.node, member, new_key, now_ms)?;
+                OwnerChange::KeyAnnounced(*new_key)
+            }
         };
-        if member.requests_since(self.meta.settled) >= OWNER_REQUESTS_ROUND {
+        if sequence.requests_since(self.meta.settled) >= OWNER_REQUESTS_ROUND {
             return Err(Rejection::SlowDown);
         }
         Ok(Some(change))
+    }
+
+    /// Whether the new key of a request has its place already. The signer of such a repeat has lost its rights meanwhile.
+    fn has_effect_already(&self, OwnerRequest { node, action, .. }: &OwnerRequest) -> bool {
+        if let OwnerAction::SetOwner { owner } = action {
+            self.members.get(node).and_then(Member::owner_key) == Some(*owner)
+        } else {
+            action.cosigner().is_some_and(|new_key| self.check_key(node) == Err(AdmissionError::Replaced(new_key)))
+        }
     }
 
     pub(crate) fn apply_owner_request(&mut self, request: &OwnerRequest, fx: &mut Effects) -> Result<Reply, Rejection> {
@@ -234,11 +377,19 @@ impl State {
         let (node, settled) = (request.node, self.meta.settled);
         let quota_time_ms = maintenance::quota_time_ms(&self.meta, now_ms);
         let member = self.members.get_mut(&node).ok_or(Rejection::UnknownNode)?;
-        let requests = (settled, member.requests_since(settled) + 1);
+        let is_by_owner_key = request.signer() != node;
+        let (signed, before) = (request.signed(), member.sequence(is_by_owner_key));
+        let sequence = RequestSequence {
+            last: Some(request.sequence),
+            action: signed.content,
+            requests: (settled, before.requests_since(settled) + 1),
+            receipts: signed.add_receipt(before.receipts, (), &self.meta, now_ms),
+        };
         let owner = member.profile.owner.get_or_insert_default();
-        let signed = request.signed();
-        (owner.sequence, owner.action, owner.requests) = (request.sequence, signed.content, requests);
-        owner.receipts = signed.add_receipt(owner.receipts.take(), (), &self.meta, now_ms);
+        match &mut owner.key {
+            Some(key) if is_by_owner_key => key.sequence = sequence,
+            Some(_) | None => owner.set_node_sequence(sequence),
+        }
         owner.expires_ms = owner.expires_ms.max(request.expires_ms);
         match &change {
             OwnerChange::MaintenanceDeclared(window) => maintenance::insert(&mut owner.windows, *window, quota_time_ms),
@@ -248,10 +399,17 @@ impl State {
                 owner.retirement = Some(retirement.clone());
             }
             OwnerChange::Objection(objection) => owner.add_objection((**objection).clone()),
+            OwnerChange::KeyAnnounced(new_key) => {
+                self.meta.key_replacements.get_or_insert_default().push((node, *new_key))
+            }
+            OwnerChange::OwnerSet(_) | OwnerChange::KeyReplaced { .. } => {}
         }
         fx.store_profile(node, member);
+        if let OwnerChange::OwnerSet(key) = change {
+            self.set_owner(node, key, fx);
+        }
         if matches!(change, OwnerChange::Retired(_)) {
-            self.dequeue_retired(node, fx);
+            self.dequeue(node, fx);
             self.pay_out_earned(node, "the node was retired", fx);
         }
         fx.events.push(ClusterEvent::Owner { node, now_ms, change });
@@ -259,7 +417,7 @@ impl State {
     }
 
     /// Takes a member out of the queue as a goodbye does, but without the limit of goodbyes.
-    fn dequeue_retired(&mut self, node: NodeId, fx: &mut Effects) {
+    pub(super) fn dequeue(&mut self, node: NodeId, fx: &mut Effects) {
         let Some(member) = self.members.get_mut(&node) else { return };
         if member.hot.queue_state == QueueState::Entering {
             self.meta.release_join(member);

@@ -78,6 +78,8 @@ impl State {
                 | Operation::RemoveValidator(_)
                 | Operation::StoreGroupChange { .. }
                 | Operation::IssuePermit { .. }
+                | Operation::Invite { .. }
+                | Operation::AddOperator { .. }
                 | Operation::RetryBatch(_)
         );
         let answered = AnsweredRequest {
@@ -155,7 +157,8 @@ mod tests {
         let mut send = |number: usize| {
             let operation = set_class(number as u32 + 1);
             let request = request_digest(&operation, "");
-            let operate = Operate { by: AuthMethod::Token, reason: String::new(), now_ms: world.now_ms, operation };
+            let operate =
+                Operate { by: AuthMethod::Token, reason: String::new(), now_ms: world.now_ms, operation, author: None };
             let once = OperateOnce { key: Digest::of(&number.to_be_bytes()), request, tag: None, operate };
             world.apply_quickly(Command::OperateOnce(Box::new(once))).reply.unwrap();
             let class = world.state.members[&node("A")].profile.class as usize;

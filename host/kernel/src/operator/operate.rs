@@ -7,7 +7,7 @@ use alloc::boxed::Box;
 use alloc::format;
 use alloc::string::{String, ToString};
 
-use crate::base::id::{Digest, LogIndex, NodeId, RoundId};
+use crate::base::id::{Digest, NodeId, RoundId};
 use crate::base::limits::REASON_BYTES;
 use crate::machine::command::{AuthMethod, Operate, Operation};
 use crate::machine::features::FeatureLevel;
@@ -32,6 +32,7 @@ impl State {
         check_reason(&operate.reason)?;
         self.check_operator_texts(operate)?;
         let now_ms = self.advance_time(operate.now_ms);
+        self.authorize(operate.author.as_ref(), self.role_for(&operate.operation))?;
         let decision = Decision { by: operate.by, reason: &operate.reason, now_ms };
         match &operate.operation {
             Operation::AcceptRound => self.accept_round(decision, fx),
@@ -48,6 +49,16 @@ impl State {
             Operation::ApproveEndpoint { node, endpoint } => {
                 self.approve_endpoint(node, endpoint.as_ref(), decision, fx)
             }
+            Operation::Invite { digest, valid_ms, uses, terms } => {
+                self.invite((*digest, *valid_ms, *uses, terms), decision, fx)
+            }
+            Operation::Admit { node, terms } => self.admit_key(*node, terms, decision, fx),
+            Operation::Expel(node) => self.expel(*node, decision, fx),
+            Operation::AddOperator { name, role, digest, valid_ms } => {
+                self.add_operator((name, *role, *digest, *valid_ms), decision, fx)
+            }
+            Operation::RevokeOperator(name) => self.revoke_operator(name, decision, fx),
+            Operation::SetApprovers(proof) => self.set_approvers(proof, decision, fx),
             Operation::ChangeSettings(changes) => self.change_settings(changes, decision, fx),
             Operation::ApplyFileSettings(changes) => self.apply_file_settings(changes, decision, fx),
             Operation::Activate { slot, policy, round } => {
@@ -263,14 +274,13 @@ impl Decision<'_> {
     /// Adds a line to the change log.
     pub(crate) fn log_change(self, subject: String, from: String, to: String, fx: &mut Effects) {
         fx.add_change(ChangeLogEntry {
-            index: LogIndex(0),
-            part: 0,
             now_ms: self.now_ms,
             by: Some(self.by),
             subject,
             from,
             to,
             reason: self.reason.to_string(),
+            ..ChangeLogEntry::default()
         });
     }
 

@@ -33,7 +33,10 @@ impl State {
         let slots: Vec<_> = self.slots.iter().map(|slot| &slot.row).collect();
         let policies: Vec<_> = self.policies.iter().collect();
         let seats: Vec<_> = self.meta.seats.iter().map(|row| (row.seat, row.holder.node)).collect();
-        tag(2, &(slots, policies, seats))
+        match &self.meta.approvers {
+            Some(approvers) => tag(2, &(slots, policies, seats, approvers)),
+            None => tag(2, &(slots, policies, seats)),
+        }
     }
 
     /// The tag of a member's class; `None` if there is no such member.
@@ -76,6 +79,12 @@ impl State {
             | Operation::RevokePermit(_)
             | Operation::RewindTime { .. }
             | Operation::ConfirmTime
+            | Operation::Invite { .. }
+            | Operation::Admit { .. }
+            | Operation::Expel(_)
+            | Operation::AddOperator { .. }
+            | Operation::RevokeOperator(_)
+            | Operation::SetApprovers(_)
             | Operation::ApproveEndpoint { .. }
             | Operation::UsePermit { .. }
             | Operation::RetryBatch(_) => None,

@@ -3,6 +3,7 @@
 //! `treasury` issues points and takes them back; it is the only account that may be below zero. `earned:<node>` holds a
 //! member's unclaimed points, and `wallet:<key>` the claimed ones.
 
+use alloc::boxed::Box;
 use alloc::string::String;
 use core::fmt;
 
@@ -15,6 +16,8 @@ use crate::machine::command::{Amount, Claim, Transfer};
 use crate::machine::features::FeatureLevel;
 use crate::machine::outcome::{Claimed, ClusterEvent, LedgerLine, LineKind, Rejection, Reply, RowWrite, Transferred};
 use crate::machine::state::{Effects, Meta, State};
+use crate::members::admission::KeyStatus;
+use crate::members::owner::key::KeyError;
 use crate::members::{ClaimAnswer, Hot, LastClaim, Member};
 use crate::points::receipts::{Receipts, SignedRequest, content_digest};
 
@@ -55,6 +58,9 @@ pub struct Wallet {
     /// Set if the key belonged to a retired member that is removed: the time of its retirement, ms since 1970.
     #[n(3)]
     pub retired_ms: Option<u64>,
+    /// Set if the key is admitted, expelled or replaced. The wallet then stays even if it is empty.
+    #[n(4)]
+    pub status: Option<Box<KeyStatus>>,
 }
 
 /// The last transfer of a wallet, with its answer for retries.
@@ -100,7 +106,7 @@ impl Wallet {
         self.empty_since_ms = (self.balance == Points::ZERO).then_some(now_ms);
     }
 
-    pub(super) fn credit(&mut self, points: Points) {
+    pub(crate) fn credit(&mut self, points: Points) {
         self.balance = self.balance.plus(points);
         if self.balance != Points::ZERO {
             self.empty_since_ms = None;
@@ -132,7 +138,14 @@ impl State {
     #[must_use]
     pub fn answer_to_claim(&self, claim: &Claim) -> Option<Result<Reply, Rejection>> {
         let now_ms = self.meta.stamp_ms.max(claim.now_ms);
-        let Some(member) = self.members.get(&claim.node) else { return Some(Err(Rejection::UnknownNode)) };
+        let member = match self.signing_member(&claim.node) {
+            Ok(member) => member,
+            Err(rejection) => return Some(Err(rejection)),
+        };
+        let owner = member.owner_key().unwrap_or(claim.node);
+        if claim.proof.as_ref().and_then(|proof| proof.signers().next()).unwrap_or(claim.node) != owner {
+            return Some(Err(Rejection::Key(KeyError::WrongSigner(owner))));
+        }
         let (request, last) = (claim.request(), member.profile.claim.as_deref());
         let receipts = last.and_then(|last| last.receipts.as_ref());
         if let Some(first) = request.first_answer(receipts, &self.meta, now_ms) {
@@ -202,9 +215,10 @@ impl State {
         if self.has_level(FeatureLevel::ONE) { POINTS as u64 } else { i64::MAX as u64 }
     }
 
-    /// The fee for a claim that creates a wallet; 0 if the wallet exists or is the node's own.
+    /// The fee for a claim that creates a wallet; 0 if the wallet exists or is that of the node or its owner.
     fn claim_fee(&self, claim: &Claim) -> Points {
-        let opens = claim.to != claim.node && !self.wallets.contains_key(&claim.to);
+        let owner = self.members.get(&claim.node).and_then(Member::owner_key);
+        let opens = claim.to != claim.node && Some(claim.to) != owner && !self.wallets.contains_key(&claim.to);
         if opens { to_points(self.meta.settings.wallet_fee) } else { Points::ZERO }
     }
 

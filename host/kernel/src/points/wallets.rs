@@ -5,11 +5,12 @@
 use alloc::vec::Vec;
 
 use crate::base::id::NodeId;
-use crate::base::limits::{EMPTY_WALLET_MS, RETIRED_KEYS};
+use crate::base::limits::{EMPTY_WALLET_MS, KEY_STATUSES, RETIRED_KEYS};
 use crate::base::units::Points;
 use crate::machine::outcome::{LedgerLine, LineKind, RowWrite};
 use crate::machine::state::{Effects, State};
 use crate::members::Member;
+use crate::members::admission::KeyStatus;
 use crate::points::ledger::{Account, Wallet};
 
 impl State {
@@ -22,7 +23,7 @@ impl State {
         }
     }
 
-    /// Moves all earned points of a member to its own wallet, without a fee.
+    /// Moves all earned points of a member to the wallet of its owner, or else its own, without a fee.
     pub(crate) fn pay_out_earned(&mut self, node: NodeId, reason: &str, fx: &mut Effects) {
         let Some(member) = self.members.get_mut(&node).filter(|member| member.hot.earned > Points::ZERO) else {
             return;
@@ -30,10 +31,11 @@ impl State {
         let points = core::mem::take(&mut member.hot.earned);
         member.hot.claimed = member.hot.claimed.plus(points);
         fx.store_hot(member.profile.number);
-        let wallet = self.wallets.entry(node).or_default();
+        let owner = member.owner_key().unwrap_or(node);
+        let wallet = self.wallets.entry(owner).or_default();
         wallet.credit(points);
-        fx.writes.push(RowWrite::Wallet(node, Some(wallet.clone())));
-        let (from, to) = (Account::Earned(node), Account::Wallet(node));
+        fx.writes.push(RowWrite::Wallet(owner, Some(wallet.clone())));
+        let (from, to) = (Account::Earned(node), Account::Wallet(owner));
         let line = self.ledger_line(LineKind::Claim, from, to, points, self.meta.stamp_ms);
         fx.add_line(LedgerLine { reason: reason.into(), ..line });
     }
@@ -48,23 +50,28 @@ impl State {
         fx.writes.push(RowWrite::Wallet(node, Some(wallet.clone())));
     }
 
-    /// Drops wallets that have been empty for a day, except those of the [`RETIRED_KEYS`] keys that retired last.
+    /// Drops wallets that have been empty for a day, except those of the [`RETIRED_KEYS`] keys that retired last, and
+    /// those with a [`KeyStatus`].
     pub(crate) fn drop_empty_wallets(&mut self, now_ms: u64, fx: &mut Effects) {
         let is_expired = |wallet: &Wallet| {
             let can_be_retried = wallet.transfer.as_ref().is_some_and(|last| last.expires_ms > now_ms);
             !can_be_retried
                 && wallet.empty_since_ms.is_some_and(|since| now_ms.saturating_sub(since) >= EMPTY_WALLET_MS)
         };
-        let (mut dropped, mut retired) = (Vec::new(), Vec::new());
+        let (mut dropped, mut retired, mut replaced) = (Vec::new(), Vec::new(), Vec::new());
         for (key, wallet) in self.wallets.iter().filter(|(_, wallet)| is_expired(wallet)) {
-            match wallet.retired_ms {
-                Some(retired_ms) => retired.push((retired_ms, *key)),
-                None => dropped.push(*key),
+            match (wallet.status.as_deref(), wallet.retired_ms) {
+                (Some(KeyStatus::Admitted(_) | KeyStatus::Expelled { .. }), _) => {}
+                (Some(KeyStatus::Replaced { time_ms, .. }), _) => replaced.push((*time_ms, *key)),
+                (None, Some(retired_ms)) => retired.push((retired_ms, *key)),
+                (None, None) => dropped.push(*key),
             }
         }
-        if let Some(surplus @ 1..) = retired.len().checked_sub(RETIRED_KEYS) {
-            retired.sort_unstable();
-            dropped.extend(retired.iter().take(surplus).map(|(_, key)| *key));
+        for (mut keys, limit) in [(retired, RETIRED_KEYS), (replaced, KEY_STATUSES)] {
+            if let Some(surplus @ 1..) = keys.len().checked_sub(limit) {
+                keys.sort_unstable();
+                dropped.extend(keys.iter().take(surplus).map(|(_, key)| *key));
+            }
         }
         for key in dropped {
             self.wallets.remove(&key);

@@ -12,7 +12,7 @@ use crate::base::id::Digest;
 use crate::base::limits::NOTICE_ROUNDS;
 use crate::machine::command::AuthMethod;
 use crate::machine::features::FeatureLevel;
-use crate::machine::outcome::{Rejection, Reply, RowWrite};
+use crate::machine::outcome::{ChangeLogEntry, Rejection, Reply, RowWrite};
 use crate::machine::state::{Effects, State};
 use crate::policies::decide::Slot;
 
@@ -50,6 +50,7 @@ impl State {
         let row = &self.slot(slot).row;
         let (scheduled, active) = (row.scheduled, row.active);
         let Some(previous) = row.rollback_target() else { return self.roll_back_without_target(slot, by, fx) };
+        self.check_approved(&previous)?;
         let round = self.meta.settled.plus(NOTICE_ROUNDS);
         let strikes_reset = self.strikes_reset(slot, previous);
         // A rollback is already scheduled, automatically or by an earlier request.
@@ -91,7 +92,7 @@ impl State {
         row.scheduled = None;
         let active = row.active;
         fx.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
-        self.log_cancelled(slot, scheduled, active, Some(by), fx);
+        fx.add_change(ChangeLogEntry { by: Some(by), ..self.cancellation(slot, scheduled, active) });
         self.note_unused(slot, &SlotRow { scheduled: Some(scheduled), ..SlotRow::default() }, fx);
         Ok(Reply::From { round: self.meta.settled.next(), memory_empty: 0, strikes_reset: 0 })
     }

@@ -11,11 +11,13 @@ use alloc::vec::Vec;
 
 use crate::base::id::{Digest, RoundId, Seat};
 use crate::base::limits::{
-    CANDIDATE_ROUNDS, CANDIDATES, CHUNK_BYTES, COMPONENT_BYTES, CONFIG_BYTES, REASON_BYTES, UNUSED_COMPONENTS,
+    APPROVAL_MS, CANDIDATE_ROUNDS, CANDIDATES, CHUNK_BYTES, COMPONENT_BYTES, CONFIG_BYTES, REASON_BYTES,
+    UNUSED_COMPONENTS,
 };
 use crate::machine::command::{Chunk, Ready, Stage, Unready};
 use crate::machine::outcome::{ChangeLogEntry, ClusterEvent, Rejection, Removed, Reply, RowWrite};
 use crate::machine::state::{Effects, State};
+use crate::operator::names::OperatorRole;
 use crate::policies::decide::Slot;
 use crate::policies::{PolicyRow, SlotRow};
 
@@ -73,6 +75,7 @@ impl State {
     pub(crate) fn stage(&mut self, stage: &Stage, fx: &mut Effects) -> Result<Reply, Rejection> {
         let now_ms = self.advance_time(stage.now_ms);
         self.require_slot(stage.slot)?;
+        self.authorize(stage.author.as_ref(), OperatorRole::Admin)?;
         if !self.components.contains_key(&stage.component) {
             return Err(Rejection::UnknownPolicy);
         }
@@ -118,6 +121,7 @@ impl State {
             unready_seats: unready,
             ready_validators,
             unready_validators,
+            approvals: known.and_then(|row| row.approvals.clone()),
         };
         self.meta.unused_components.retain(|(component, _)| *component != stage.component);
         let evicted = if self.policies.contains_key(&policy) { None } else { self.evict_candidate(stage.slot, fx) };
@@ -248,10 +252,13 @@ impl State {
         }
     }
 
-    /// Drops policies and components that have been unused for more than [`CANDIDATE_ROUNDS`].
+    /// Drops policies and components that have been unused for more than [`CANDIDATE_ROUNDS`]. While policies need
+    /// approval, candidates wait longer.
     pub(crate) fn drop_stale_policies(&mut self, settled: RoundId, fx: &mut Effects) {
+        let approval_rounds = self.approvers().map_or(0, |_| APPROVAL_MS / self.meta.settings.interval_ms.max(1));
         let is_stale = |(digest, row): &(&Digest, &PolicyRow)| {
-            settled.since(row.unused_since) > CANDIDATE_ROUNDS && !self.uses_policy(row.slot, digest)
+            settled.since(row.unused_since) > CANDIDATE_ROUNDS.max(approval_rounds)
+                && !self.uses_policy(row.slot, digest)
         };
         let dropped: Vec<Digest> = self.policies.iter().filter(is_stale).map(|(digest, _)| *digest).collect();
         for digest in &dropped {

@@ -9,6 +9,7 @@
 //! Invariant: the number and the records of a batch never change, so all honest validators compute the same root for an
 //! attempt, whichever super leads. A record is final only when a quorum of distinct validators has signed its batch.
 
+mod authors;
 pub mod certificate;
 pub mod collector;
 pub mod order;

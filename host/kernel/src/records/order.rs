@@ -9,6 +9,7 @@ use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
+use super::authors::Authors;
 use super::record::{Forward, Record};
 use super::seal::StoredSeal;
 use super::validators::Validators;
@@ -16,6 +17,7 @@ use crate::base::envelope::{FORWARD_TYPE, verify};
 use crate::base::id::{ClusterId, Digest, LogIndex, NodeId, RoundId};
 use crate::base::limits::{BATCHES_DROPPED, SIGNED_EXPIRY_MS};
 use crate::base::units::Points;
+use crate::machine::features::FeatureLevel;
 use crate::machine::outcome::{ClusterEvent, LedgerLine, LineKind, Rejection, Reply, RowWrite};
 use crate::machine::state::{Effects, State};
 use crate::points::ledger::Account;
@@ -34,6 +36,9 @@ pub struct Order {
     /// The records, in order.
     #[n(2)]
     pub records: Vec<SubmittedRecord>,
+    /// The super that proposed it; set by the leader.
+    #[n(3)]
+    pub via: Option<NodeId>,
 }
 
 /// A record to be ordered.
@@ -275,6 +280,7 @@ impl State {
         let mut expires_ms = 0;
         // The new index of each forward that is needed, by its index in the command.
         let mut forward_indexes: Vec<Option<u16>> = alloc::vec![None; order.forwards.len()];
+        let mut authors = Authors::new(order);
         for submitted in &order.records {
             let digest = submitted.record.digest();
             let repeated = sequences.get(&digest).map(|sequence| (*sequence, number));
@@ -282,7 +288,7 @@ impl State {
                 results.push(OrderResult::At { sequence, batch });
                 continue;
             }
-            match self.admit(submitted, now_ms, fx) {
+            match self.admit(submitted, &mut authors, now_ms, fx) {
                 Ok(cost) => {
                     let sequence = first_sequence + entries.len() as u64;
                     sequences.insert(digest, sequence);
@@ -338,10 +344,23 @@ impl State {
     }
 
     /// Accepts a new record and charges its fee.
-    fn admit(&mut self, submitted: &SubmittedRecord, now_ms: u64, fx: &mut Effects) -> Result<Points, Rejection> {
+    fn admit(
+        &mut self,
+        submitted: &SubmittedRecord,
+        authors: &mut Authors<'_>,
+        now_ms: u64,
+        fx: &mut Effects,
+    ) -> Result<Points, Rejection> {
         self.check_record(submitted, now_ms)?;
         self.check_records_open()?;
         let cost = fee(&self.meta.tariff, submitted.record.body().len());
+        // Validators verify every record, but only after its fee is paid. Without a fee, a second verification is no use.
+        if cost > Points::ZERO
+            && self.has_level(FeatureLevel::FIVE)
+            && !authors.has_signed(submitted, &self.meta.cluster)
+        {
+            return Err(self.note_forgery("record", authors.via, fx));
+        }
         self.pay_fee(submitted.record.author, cost, now_ms, fx)?;
         Ok(cost)
     }

@@ -67,7 +67,7 @@ fn add_validator(world: &mut World, number: u8) -> Result<Reply, Rejection> {
 }
 
 fn order(world: &mut World, records: Vec<SubmittedRecord>) -> Vec<OrderResult> {
-    let order = Order { now_ms: world.now_ms, forwards: Vec::new(), records };
+    let order = Order { now_ms: world.now_ms, forwards: Vec::new(), records, via: None };
     match world.apply(Command::Order(Box::new(order))).reply {
         Ok(Reply::Ordered(results)) => results,
         other => panic!("{other:?}"),
@@ -91,7 +91,8 @@ fn fund(world: &mut World, key: &SigningKey, points: i64) {
     let line = Compensation { node, points: Points(points), round: RoundId(1), reason: String::new() };
     world.operate("", Operation::Compensate(vec![line])).reply.unwrap();
     let (expires_ms, amount, digest) = (now_ms + 600_000, Amount::All, Digest::of(&node.0));
-    let claim = Claim { node, sequence: 1, expires_ms, amount, to: node, digest, now_ms, key: None };
+    let claim =
+        Claim { node, sequence: 1, expires_ms, amount, to: node, digest, now_ms, key: None, proof: None, via: None };
     world.apply(Command::Claim(claim)).reply.unwrap();
 }
 

@@ -18,7 +18,7 @@ use core::fmt;
 use crate::base::id::{Digest, LogIndex, NodeId, RoundId};
 use crate::machine::command::{Command, Settle};
 use crate::machine::features::FeatureLevel;
-use crate::machine::outcome::{Outcome, RowWrite};
+use crate::machine::outcome::{Outcome, Rejection, RowWrite};
 use crate::machine::state::State;
 use crate::points::statement::{Statement, StatementTree};
 use crate::policies::decide::Policy;
@@ -136,10 +136,16 @@ pub struct Totals {
     /// Commands of operators that are in the change log. They have no signature, so re-execution cannot confirm their
     /// author. A super that reads its unchanged config file at a start adds none.
     pub operator_commands: u64,
-    /// Claims that moved points. The log does not have their signatures, so their authors are not checked.
+    /// Claims from before feature level 5 that moved points. Their authors cannot be checked.
     pub claims: u64,
-    /// Transfers that moved points. Their authors are not checked either.
+    /// Such transfers.
     pub transfers: u64,
+    /// Such requests of owners.
+    pub owner_requests: u64,
+    /// Claims, transfers, requests of owners and approvals that took effect, and whose signatures are verified.
+    pub signed_requests: u64,
+    /// Commands that were refused because their authors had not signed them.
+    pub forgeries: u64,
     /// Settlements that were derived again.
     pub rounds: u64,
     /// Partial reports whose signature was verified.
@@ -157,13 +163,26 @@ pub struct Totals {
 }
 
 impl Totals {
-    fn count_command(&mut self, command: &Command, outcome: &Outcome) {
+    fn count_command(&mut self, command: &Command, outcome: &Outcome, is_verified: bool) {
         let is_logged = || outcome.writes.iter().any(|write| matches!(write, RowWrite::Change(_)));
         let moves_points = || outcome.writes.iter().any(|write| matches!(write, RowWrite::Line(_)));
         self.commands += 1;
+        if outcome.reply == Err(Rejection::Forged) {
+            self.forgeries += 1;
+            return;
+        }
         self.operator_commands += u64::from(command.operation().is_some() && is_logged());
-        self.claims += u64::from(matches!(command, Command::Claim(_)) && moves_points());
-        self.transfers += u64::from(matches!(command, Command::Transfer(_)) && moves_points());
+        let claims = u64::from(matches!(command, Command::Claim(_)) && moves_points());
+        let transfers = u64::from(matches!(command, Command::Transfer(_)) && moves_points());
+        let requests =
+            u64::from(matches!(command, Command::Owner(_) | Command::Approve(_)) && !outcome.events.is_empty());
+        if is_verified {
+            self.signed_requests += claims + transfers + requests;
+        } else {
+            self.claims += claims;
+            self.transfers += transfers;
+            self.owner_requests += requests;
+        }
     }
 }
 
@@ -257,7 +276,7 @@ impl Auditor {
         }
         self.check_announced(index, policies)?;
         let outcome = self.state.apply(index, command);
-        self.totals.count_command(command, &outcome);
+        self.totals.count_command(command, &outcome, self.state.has_level(FeatureLevel::FIVE));
         let is_accepted = outcome.reply.is_ok();
         if let Command::Settle(settle) = command {
             // A rejected settlement, such as the late one of a former leader, has no effect and needs no check.

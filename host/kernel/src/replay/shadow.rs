@@ -21,6 +21,7 @@ use crate::machine::command::{Amount, Claim, Command, OperateOnce, Operation, Se
 use crate::machine::outcome::{Outcome, Rejection, RoundRecord, RowWrite};
 use crate::machine::state::{Meta, Mode, State};
 use crate::members::Member;
+use crate::members::admission::Terms;
 use crate::policies::PolicyRow;
 use crate::policies::decide::{Fault, Slot, presence};
 use crate::replay::simulation::{Decide, Rules, SortedLookup, record};
@@ -227,7 +228,7 @@ impl Shadow {
         match (command, settle) {
             // An over-claim is rejected but still costs a penalty, so it has an effect.
             (Command::Claim(claim), _) if matches!(outcome.reply, Err(Rejection::Overclaim { .. })) => {
-                self.simulated.apply_in(Mode::Simulated, index, &Command::Claim(*claim));
+                self.simulated.apply_in(Mode::Simulated, index, &Command::Claim(claim.clone()));
                 None
             }
             _ if outcome.reply.is_err() => {
@@ -305,6 +306,12 @@ impl Shadow {
             | Operation::RevokePermit(_)
             | Operation::RewindTime { .. }
             | Operation::ConfirmTime
+            | Operation::Invite { .. }
+            | Operation::Admit { .. }
+            | Operation::Expel(_)
+            | Operation::AddOperator { .. }
+            | Operation::RevokeOperator(_)
+            | Operation::SetApprovers(_)
             | Operation::UsePermit { .. }
             | Operation::RetryBatch(_) => false,
         }
@@ -317,7 +324,7 @@ impl Shadow {
             Amount::Exactly(points) if i64::try_from(points).is_ok_and(|points| points <= earned.0) => claim.amount,
             Amount::Exactly(_) | Amount::All => Amount::All,
         };
-        (earned > Points::ZERO).then_some(Claim { amount, ..*claim })
+        (earned > Points::ZERO).then_some(Claim { amount, ..claim.clone() })
     }
 
     fn settle(
@@ -333,6 +340,13 @@ impl Shadow {
         let mut report = settle.report.reorder(order, &queue);
         self.simulated.complete_report(&mut report, &self.real);
         let simulated = self.simulated.simulate_round(index, report, (settle.now_ms, seed), self.rules, decide);
+        for (old, new) in real.replaced_keys() {
+            let row = self.tally.members.remove(&old);
+            self.tally.members.extend(row.map(|row| (new, row)));
+            if self.unlisted.remove(&old) {
+                self.unlisted.insert(new);
+            }
+        }
         let round = self.compare((record(real)?, real, order), (record(&simulated)?, &simulated, &queue));
         if self.policy.is_some_and(|policy| self.simulated.rolls_back(self.slot, policy)) {
             self.tally.rollback_round = Some(round.round);
@@ -351,10 +365,12 @@ impl Shadow {
             up.map(|(node, _)| node).filter(|node| members.get(node).is_none_or(is_over)).collect();
         drop(members);
         for node in returning {
-            let Some(join) = self.real.members.get(node).map(|member| member.join(*node, settle.now_ms)) else {
-                continue;
-            };
-            let _ = self.simulated.apply_in(Mode::Simulated, index, &Command::Join(join));
+            let Some(real) = self.real.members.get(node) else { continue };
+            if self.simulated.is_closed() && !self.simulated.members.contains_key(node) {
+                let terms = Terms { class: real.profile.class, owner: real.owner_key(), endpoint: None };
+                self.simulated.simulate_operator(Operation::Admit { node: *node, terms });
+            }
+            let _ = self.simulated.apply_in(Mode::Simulated, index, &Command::Join(real.join(*node, settle.now_ms)));
         }
     }
 

@@ -104,6 +104,7 @@ impl State {
             reason: String::from("simulated"),
             now_ms: self.meta.stamp_ms,
             operation,
+            author: None,
         };
         self.apply_in(Mode::Simulated, self.meta.applied, &Command::Operate(operate));
     }

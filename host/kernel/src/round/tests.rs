@@ -211,6 +211,7 @@ impl Sim {
                 rest: None,
                 now_ms: 0,
                 service: None,
+                invitation: None,
             };
             sim.apply(Command::Join(join));
             let streams = (0..seats).map(|seat| ((seat + i) % seats < connections).then_some(0)).collect();
@@ -225,13 +226,14 @@ impl Sim {
         let size = bytes.len() as u32;
         self.apply(Command::Chunk(Chunk { component, size, offset: 0, bytes }));
         let (config, by) = ("{}".into(), AuthMethod::File);
-        let staged = self.apply(Command::Stage(Stage { slot, component, config, description, by, now_ms: 0 }));
+        let staged =
+            self.apply(Command::Stage(Stage { slot, component, config, description, by, now_ms: 0, author: None }));
         let Reply::Staged { policy, .. } = staged else { panic!("{staged:?}") };
         for seat in 0..self.observers.len() as u8 {
             self.apply(Command::Ready(Ready { seat: Seat(seat), policy }));
         }
         let operation = Operation::Activate { slot, policy, round: None };
-        self.apply(Command::Operate(Operate { by, reason: String::new(), now_ms: 0, operation }));
+        self.apply(Command::Operate(Operate { by, reason: String::new(), now_ms: 0, operation, author: None }));
     }
 
     fn start_term(&mut self, term: u64) {
@@ -614,7 +616,7 @@ proptest! {
         prop_assert!(suspect.clone().all(is_missing));
         prop_assert!(sim.moves.is_empty());
         let operation = Operation::AcceptRound;
-        let operate = Operate { by: AuthMethod::Socket, reason: "fire".into(), now_ms: 0, operation };
+        let operate = Operate { by: AuthMethod::Socket, reason: "fire".into(), now_ms: 0, operation, author: None };
         sim.apply(Command::Operate(operate));
         // The super may have considered itself cut off, so that a grace period passes first.
         sim.run(32 * I);

@@ -115,6 +115,8 @@ fn the_encoding_of_rows_does_not_change() {
         from: "from".into(),
         to: "to".into(),
         reason: "why".into(),
+        operator: None,
+        via: None,
     };
     let claim = LastClaim {
         sequence: 1,
@@ -130,7 +132,13 @@ fn the_encoding_of_rows_does_not_change() {
         ("hot", hash(&vec![(MemberNumber(1), hot())]), "8dc4c73a"),
         (
             "wallet",
-            hash(&Wallet { balance: Points(1), empty_since_ms: Some(2), transfer: None, retired_ms: None }),
+            hash(&Wallet {
+                balance: Points(1),
+                empty_since_ms: Some(2),
+                transfer: None,
+                retired_ms: None,
+                status: None,
+            }),
             "94f3e3eb",
         ),
         ("slot", hash(&slot), "b359f959"),
@@ -262,6 +270,8 @@ fn the_encoding_of_commands_does_not_change() {
         digest: policy("a"),
         now_ms,
         key: None,
+        proof: None,
+        via: None,
     };
     let line = Compensation { node, points: Points(1), round: RoundId(2), reason: "why".into() };
     let change = SettingChange { key: "key".into(), value: "value".into() };
@@ -284,7 +294,9 @@ fn the_encoding_of_commands_does_not_change() {
     ];
     let operations: Vec<Command> = operations
         .into_iter()
-        .map(|operation| Command::Operate(Operate { by: AuthMethod::Socket, reason: "why".into(), now_ms, operation }))
+        .map(|operation| {
+            Command::Operate(Operate { by: AuthMethod::Socket, reason: "why".into(), now_ms, operation, author: None })
+        })
         .collect();
     let outdated = ReportOutdated { node, version: ProtocolVersion { major: 1, minor: 2 }, now_ms };
     let start = StartTerm { term: Term(1), leader: node, now_ms };
@@ -293,8 +305,15 @@ fn the_encoding_of_commands_does_not_change() {
     let member = Super { node, name: "name".into(), address: "a:1".into() };
     let restore =
         Restore { genesis: Genesis([5; 16]), founder: member.clone(), now_ms, level: FeatureLevel::default() };
-    let supers = UpdateSupers { membership_index: LogIndex(1), supers: vec![member], now_ms, reason: None };
-    let accept = Operate { by: AuthMethod::Socket, reason: "why".into(), now_ms, operation: Operation::AcceptRound };
+    let supers =
+        UpdateSupers { membership_index: LogIndex(1), supers: vec![member], now_ms, reason: None, author: None };
+    let accept = Operate {
+        by: AuthMethod::Socket,
+        reason: "why".into(),
+        now_ms,
+        operation: Operation::AcceptRound,
+        author: None,
+    };
     let only = OperateIf { tag: policy("a"), operate: accept };
     check(&[
         ("operations", hash(&operations), "0e6125c8"),

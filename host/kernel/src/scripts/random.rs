@@ -242,7 +242,7 @@ impl CommandGenerator {
             82..95 => {
                 let operation = self.operation(world);
                 let reason = if self.one_in(50) { "x".repeat(self.below(400) as usize) } else { "by chance".into() };
-                let operate = Operate { by: AuthMethod::Token, reason, now_ms, operation };
+                let operate = Operate { by: AuthMethod::Token, reason, now_ms, operation, author: None };
                 match self.below(20) {
                     0 => Command::OperateIf(OperateIf { tag: world.state.settings_tag(), operate }),
                     1 => Command::OperateIf(OperateIf { tag: world.state.policies_tag(), operate }),
@@ -260,6 +260,7 @@ impl CommandGenerator {
                 supers: (0..self.choose(&[0, 1, 1, 1, 1, 1, 2, 2, 3, 8, 9])).map(|_| self.random_super()).collect(),
                 now_ms,
                 reason: None,
+                author: None,
             }),
             _ if self.one_in(2) => {
                 Command::StartTerm(StartTerm { term: Term(self.below(50)), leader: self.node(), now_ms })
@@ -372,7 +373,18 @@ impl CommandGenerator {
         let ahead = if self.one_in(10) { self.below(200_000_000) } else { 600_000 };
         let to = if self.one_in(3) { self.node() } else { node };
         let expires_ms = world.state.meta.stamp_ms.saturating_add(ahead).saturating_sub(self.choose(&[0, 0, 900_000]));
-        Claim { node, sequence, expires_ms, amount, to, digest, now_ms: world.now_ms, key: None }
+        Claim {
+            node,
+            sequence,
+            expires_ms,
+            amount,
+            to,
+            digest,
+            now_ms: world.now_ms,
+            key: None,
+            proof: None,
+            via: None,
+        }
     }
 
     fn operation(&mut self, world: &World) -> Operation {
@@ -473,7 +485,15 @@ impl CommandGenerator {
                     if self.one_in(2) { self.below(400) as u32 } else { description.memory_bytes };
                 let config = self.choose(&["{}", "{\"a\":1}"]);
                 let by = AuthMethod::File;
-                Command::Stage(Stage { slot: parsed.slot(), component, config: config.into(), description, by, now_ms })
+                Command::Stage(Stage {
+                    slot: parsed.slot(),
+                    component,
+                    config: config.into(),
+                    description,
+                    by,
+                    now_ms,
+                    author: None,
+                })
             }
             2 => {
                 let size = policy_name.len() as u32;

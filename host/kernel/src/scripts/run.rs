@@ -367,7 +367,18 @@ impl ScriptRunner {
         let expires_ms = START_MS + words.named::<u64>("expires")?.unwrap_or(3_600_000);
         let digest = Digest::of(format!("{signer:?} {amount:?} {sequence} {to:?} {expires_ms}").as_bytes());
         let now_ms = self.world.now_ms;
-        let claim = Claim { node: signer, sequence, expires_ms, amount, to, digest, now_ms, key: self.key };
+        let claim = Claim {
+            node: signer,
+            sequence,
+            expires_ms,
+            amount,
+            to,
+            digest,
+            now_ms,
+            key: self.key,
+            proof: None,
+            via: None,
+        };
         let outcome = self.world.apply(Command::Claim(claim));
         Ok(self.print(&outcome, false))
     }
@@ -379,7 +390,8 @@ impl ScriptRunner {
         let expires_ms = START_MS + words.named::<u64>("expires")?.unwrap_or(3_600_000);
         let digest = Digest::of(format!("{from:?} {amount} {sequence} {to:?} {expires_ms}").as_bytes());
         let now_ms = self.world.now_ms;
-        let transfer = Transfer { from, sequence, expires_ms, to, amount, digest, now_ms, key: self.key };
+        let transfer =
+            Transfer { from, sequence, expires_ms, to, amount, digest, now_ms, key: self.key, proof: None, via: None };
         let outcome = self.world.apply(Command::Transfer(transfer));
         Ok(self.print(&outcome, false))
     }

@@ -14,10 +14,11 @@ use crate::machine::command::{
     Settle, SlotDecision, Stage, StartTerm, Super,
 };
 use crate::machine::features::FeatureLevel;
-use crate::machine::outcome::{Outcome, RowWrite};
+use crate::machine::outcome::{ClusterEvent, Outcome, RowWrite};
 use crate::machine::settings::Settings;
-use crate::machine::state::State;
+use crate::machine::state::{Effects, Mode, State};
 use crate::members::QueueState;
+use crate::members::owner::OwnerChange;
 use crate::operator::idempotency::request_digest;
 use crate::points::ledger::Account;
 use crate::policies::decide::{Fault, FaultKind, Slot};
@@ -37,6 +38,8 @@ pub(crate) struct World {
     index: LogIndex,
     pub now_ms: u64,
     pub term: Term,
+    /// Whether signed requests need their proofs. The keys that [`node`] returns cannot sign.
+    pub checks_proofs: bool,
     /// The member number and the last claim's sequence of each node.
     sequences: BTreeMap<NodeId, (u32, u64)>,
     /// The balance of each account, as the sum of all ledger lines and the pay of all rounds.
@@ -110,8 +113,17 @@ impl World {
     pub(crate) fn apply_quickly(&mut self, command: Command) -> Outcome {
         self.index = LogIndex(self.index.0 + 1);
         let settles = matches!(command, Command::Settle(_));
-        let outcome = self.state.apply(self.index, &command);
-        assert!(outcome == self.replica.apply(self.index, &command), "two replicas answer differently");
+        let (index, checks_proofs) = (self.index, self.checks_proofs);
+        let apply = |state: &mut State| {
+            if checks_proofs {
+                return state.apply(index, &command);
+            }
+            let mut outcome = state.execute_authentic(Ok(&command), Effects::new(index, Mode::Stored));
+            outcome.writes.push(state.meta_row());
+            outcome
+        };
+        let outcome = apply(&mut self.state);
+        assert!(outcome == apply(&mut self.replica), "two replicas answer differently");
         self.stored_rows.store(&outcome.writes);
         self.check(&outcome, settles);
         outcome
@@ -157,7 +169,16 @@ impl World {
                 let number = member.profile.number.0;
                 let last = self.sequences.insert(*node, (number, claim.sequence));
                 let is_valid = |(old, last)| old != number || claim.sequence >= last || last > SEQUENCE_MAX;
-                assert!(last.is_none_or(is_valid), "a sequence decreased");
+                // The first owner key starts the sequence again, because the requests of the node's key are then void.
+                let has_new_owner = |event: &ClusterEvent| matches!(event, ClusterEvent::Owner { node: of, change: OwnerChange::OwnerSet(_), .. } if of == node);
+                assert!(last.is_none_or(is_valid) || outcome.events.iter().any(has_new_owner), "a sequence decreased");
+            }
+        }
+        for event in &outcome.events {
+            // A member's account follows its key.
+            if let ClusterEvent::Owner { node, change: OwnerChange::KeyReplaced { old }, .. } = event {
+                let earned = self.balances.get(&Account::Earned(*old)).copied().unwrap_or_default();
+                post(&mut self.balances, Account::Earned(*old), Account::Earned(*node), earned);
             }
         }
         for write in &outcome.writes {
@@ -220,6 +241,7 @@ impl World {
             description: parsed.description(),
             by: AuthMethod::Socket,
             now_ms: self.now_ms,
+            author: None,
         }));
         if ready {
             self.apply(Command::Ready(Ready { seat: Seat(0), policy: policy(policy_name) }));
@@ -233,14 +255,16 @@ impl World {
 
     /// Applies an operator's decision.
     pub(crate) fn operate(&mut self, reason: &str, operation: Operation) -> Outcome {
-        let operate = Operate { by: AuthMethod::Socket, reason: reason.into(), now_ms: self.now_ms, operation };
+        let operate =
+            Operate { by: AuthMethod::Socket, reason: reason.into(), now_ms: self.now_ms, operation, author: None };
         self.apply(Command::Operate(operate))
     }
 
     /// Applies an operator's decision with an idempotency key, and with a tag as its condition.
     pub(crate) fn operate_once(&mut self, key: Digest, tag: Option<Digest>, operation: Operation) -> Outcome {
         let request = request_digest(&operation, "");
-        let operate = Operate { by: AuthMethod::Socket, reason: String::new(), now_ms: self.now_ms, operation };
+        let operate =
+            Operate { by: AuthMethod::Socket, reason: String::new(), now_ms: self.now_ms, operation, author: None };
         self.apply(Command::OperateOnce(Box::new(OperateOnce { key, request, tag, operate })))
     }
 
@@ -256,6 +280,7 @@ impl World {
             rest: None,
             now_ms: self.now_ms,
             service: None,
+            invitation: None,
         }
     }
 

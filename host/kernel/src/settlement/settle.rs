@@ -50,6 +50,7 @@ impl State {
         self.note_seats(&settle.report, round, fx);
         self.note_guard(&record, fx);
         self.note_settled(&record);
+        self.replace_keys(fx);
         self.update_queue(round, fx);
         self.drop_empty_wallets(self.meta.confirmed_ms(), fx);
         self.drop_expired_permits();
@@ -59,6 +60,7 @@ impl State {
         }
         self.drop_stale_policies(round, fx);
         for slot in Slot::ALL {
+            self.stop_unapproved(slot, round.next(), fx);
             self.activate_scheduled(slot, round.next(), fx);
         }
         self.activate_scheduled_settings(round.next(), fx);

@@ -1,6 +1,7 @@
-//! Who may become a super or a validator without a further command of an operator. See `protocol.md#joining`.
+//! Who may become a super, a validator or an invited follower without a further command of an operator. See `protocol.md#joining`.
 //!
-//! A permit admits one node. The cluster stores only the digest of its secret, so neither a backup nor the history that
+//! A permit admits one super or validator; the rules of invitations are in [`admission`](crate::members::admission).
+//! The cluster stores only the digest of its secret, so neither a backup nor the history that
 //! validators receive can be used to join.
 //!
 //! Invariant: a permit belongs to the first key that uses it, and never admits that key a second time.
@@ -15,6 +16,7 @@ use crate::base::limits::{PERMIT_MS, PERMITS};
 use crate::machine::command::AuthMethod;
 use crate::machine::outcome::{Rejection, Reply};
 use crate::machine::state::{Effects, State};
+use crate::members::admission::Invitation;
 use crate::operator::operate::Decision;
 use crate::records::validators::Validator;
 
@@ -28,6 +30,9 @@ pub enum TrustedRole {
     /// A member of the set of validators.
     #[n(1)]
     Validator,
+    /// A member, in a closed network. From feature level 5 on.
+    #[n(2)]
+    Follower,
 }
 
 impl TrustedRole {
@@ -37,12 +42,13 @@ impl TrustedRole {
         match self {
             Self::Super => "super",
             Self::Validator => "validator",
+            Self::Follower => "follower",
         }
     }
 }
 
-/// The permission for one node to join.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+/// The permission for one super or validator to join, or for a number of followers.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Permit {
     /// SHA-256 of the secret in the join token.
     #[n(0)]
@@ -56,12 +62,16 @@ pub struct Permit {
     /// How the operator who issued it was authorized.
     #[n(3)]
     pub by: AuthMethod,
-    /// The only key that can still use it. A super needs several attempts if it has much to catch up.
+    /// The only key that can still use it. A super needs several attempts if it has much to catch up. Of an invitation: the
+    /// last key that used it.
     #[n(4)]
     pub used_by: Option<NodeId>,
-    /// Whether that key has got its role.
+    /// Whether that key has got its role, and no use is left.
     #[n(5)]
     pub is_spent: bool,
+    /// Set if the role is that of a follower.
+    #[n(6)]
+    pub invitation: Option<Invitation>,
 }
 
 /// A node that asks to join.
@@ -124,10 +134,11 @@ impl State {
     /// [`Rejection::Permit`], or [`Rejection::WrongRole`] if the key has another role.
     pub fn check_permit(&self, digest: Digest, applicant: &Applicant, now_ms: u64) -> Result<Permit, Rejection> {
         let permit = self.permits(now_ms).find(|permit| (permit.digest, permit.role) == (digest, applicant.role));
-        let permit = permit.ok_or(Rejection::Permit(PermitError::Unknown))?;
+        let permit =
+            permit.filter(|permit| permit.invitation.is_none()).ok_or(Rejection::Permit(PermitError::Unknown))?;
         match permit.used_by {
             Some(user) if permit.is_spent || user != applicant.node => Err(Rejection::Permit(PermitError::Used(user))),
-            Some(_) | None => self.check_single_role(applicant).map(|()| *permit),
+            Some(_) | None => self.check_single_role(applicant).map(|()| permit.clone()),
         }
     }
 
@@ -159,6 +170,20 @@ impl State {
         decision: Decision<'_>,
         fx: &mut Effects,
     ) -> Result<Reply, Rejection> {
+        if role == TrustedRole::Follower {
+            return Err(Rejection::WrongRole);
+        }
+        self.add_permit((digest, role, valid_ms), (None, format!("issued for a {}", role.name())), decision, fx)
+    }
+
+    /// `text` describes the permit in the change log.
+    pub(crate) fn add_permit(
+        &mut self,
+        (digest, role, valid_ms): (Digest, TrustedRole, u64),
+        (invitation, text): (Option<Invitation>, String),
+        decision: Decision<'_>,
+        fx: &mut Effects,
+    ) -> Result<Reply, Rejection> {
         if !(1..=PERMIT_MS).contains(&valid_ms) {
             return Err(Rejection::Malformed {
                 what: "the validity: a join token is valid for at most 30 days".into(),
@@ -167,14 +192,26 @@ impl State {
         if self.permits(decision.now_ms).any(|permit| permit.digest == digest) {
             return Ok(Reply::Changed { count: 0 });
         }
-        if self.permits(decision.now_ms).count() >= PERMITS {
+        let is_same_kind = |permit: &&Permit| permit.invitation.is_some() == invitation.is_some();
+        // An invitation that is used up serves only a better error message, so it makes room for a new one.
+        if self.permits(decision.now_ms).filter(is_same_kind).count() >= PERMITS
+            && let Some(spent) = self
+                .meta
+                .permits
+                .iter_mut()
+                .flatten()
+                .find(|p| p.is_spent && p.invitation.is_some() && invitation.is_some())
+        {
+            spent.expires_ms = 0;
+        }
+        if self.permits(decision.now_ms).filter(is_same_kind).count() >= PERMITS {
             return Err(Rejection::Full { what: format!("the list of join tokens: at most {PERMITS}; revoke one") });
         }
         self.drop_expired_permits();
         let expires_ms = decision.now_ms.saturating_add(valid_ms);
-        let permit = Permit { digest, role, expires_ms, by: decision.by, used_by: None, is_spent: false };
+        let permit = Permit { digest, role, expires_ms, by: decision.by, used_by: None, is_spent: false, invitation };
         self.meta.permits.get_or_insert_default().push(permit);
-        decision.log_change(subject(digest), String::new(), format!("issued for a {}", role.name()), fx);
+        decision.log_change(subject(digest), String::new(), text, fx);
         Ok(Reply::Changed { count: 1 })
     }
 
@@ -213,7 +250,7 @@ impl State {
     /// Ends the permits of a super that gets its seat.
     pub(crate) fn spend_permits(&mut self, node: NodeId) {
         for permit in self.meta.permits.iter_mut().flatten() {
-            permit.is_spent |= permit.used_by == Some(node);
+            permit.is_spent |= permit.used_by == Some(node) && permit.invitation.is_none();
         }
     }
 
@@ -225,7 +262,7 @@ impl State {
         });
     }
 
-    fn permit_mut(&mut self, digest: Digest) -> Option<&mut Permit> {
+    pub(crate) fn permit_mut(&mut self, digest: Digest) -> Option<&mut Permit> {
         self.meta.permits.iter_mut().flatten().find(|permit| permit.digest == digest)
     }
 }

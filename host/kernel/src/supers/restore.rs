@@ -97,8 +97,8 @@ impl State {
         self.meta.leader = None;
         self.meta.membership_index = LogIndex(0);
         self.meta.removed_seats.clear();
-        // A permit may have been used or revoked after the backup was made.
-        self.meta.permits = None;
+        // A permit may have been used, and any token revoked, after the backup was made.
+        (self.meta.permits, self.meta.operators, self.meta.forgeries) = (None, None, None);
         self.meta.seats = Vec::from([SeatRow {
             seat: Seat(0),
             holder: restore.founder.clone(),
@@ -252,6 +252,7 @@ mod tests {
                 supers: names.iter().map(member).collect(),
                 now_ms: 0,
                 reason: None,
+                author: None,
             })
         };
         world.apply(supers(&["super", "b"], 1_000));

@@ -99,7 +99,16 @@ impl Cluster {
         let action =
             OwnerAction::DeclareMaintenance { start_ms: Some(self.at(in_ms)), duration_ms: duration_ms as u64 };
         let (sequence, now_ms) = (self.world.state.members[&node("A")].next_owner_sequence(), self.world.now_ms);
-        let request = OwnerRequest { node: node("A"), sequence, expires_ms: now_ms + 1, action, now_ms, key: None };
+        let request = OwnerRequest {
+            node: node("A"),
+            sequence,
+            expires_ms: now_ms + 1,
+            action,
+            now_ms,
+            key: None,
+            proof: None,
+            via: None,
+        };
         self.world.apply(Command::Owner(Box::new(request))).reply
     }
 
@@ -191,7 +200,13 @@ fn a_short_start_with_a_wrong_clock_does_no_lasting_harm() {
     let (from, to, expires_ms) = (node("B"), node("A"), cluster.at(HOUR));
     let answer = Transferred { amount: Points(9), credited: Points(9), wallet: Points::ZERO };
     let last = LastTransfer { sequence: 1, digest, answer, expires_ms, to: Some(to), receipts: None };
-    let empty = Wallet { balance: Points::ZERO, empty_since_ms: Some(now_ms), transfer: Some(last), retired_ms: None };
+    let empty = Wallet {
+        balance: Points::ZERO,
+        empty_since_ms: Some(now_ms),
+        transfer: Some(last),
+        retired_ms: None,
+        status: None,
+    };
     cluster.world.restore([RowWrite::Wallet(from, Some(empty))]);
     let (key, class) = (Digest::of(b"key"), Operation::SetClass { node: node("A"), class: 1 });
     cluster.world.operate_once(key, None, class.clone()).reply.unwrap();
@@ -208,7 +223,8 @@ fn a_short_start_with_a_wrong_clock_does_no_lasting_harm() {
     assert_eq!((cluster.error_ms(), cluster.is_excused), (0, true));
     assert_eq!(cluster.meta().calendar.as_ref().unwrap().hour, hour, "the month's uptime is kept");
     assert!(cluster.world.state.answered_request(&key).is_some());
-    let replay = Transfer { from, sequence: 1, expires_ms, to, amount: 9, digest, now_ms, key: None };
+    let replay =
+        Transfer { from, sequence: 1, expires_ms, to, amount: 9, digest, now_ms, key: None, proof: None, via: None };
     assert_eq!(cluster.world.state.answer_to_transfer(&replay), Some(Ok(Reply::Transferred(answer))));
     cluster.declare(HOUR, HOUR).unwrap();
     cluster.world.check_consistency();

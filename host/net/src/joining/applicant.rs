@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use config::{Config, PeerAddress, input};
+use config::{Config, PeerAddress};
 use futures_util::future::{BoxFuture, join_all};
 use kernel::base::id::NodeId;
 use kernel::supers::permits::{Applicant, TrustedRole};
@@ -13,7 +13,7 @@ use wire::pb;
 use wire::stagger::first_success;
 
 use super::client::{SetupClient, SetupError, admit_request};
-use super::token::{JoinToken, TOKEN_BYTES};
+use super::token::read_token;
 use crate::dial::host_port;
 use crate::keys::NodeKey;
 use crate::known_peers::KnownPeers;
@@ -51,7 +51,7 @@ impl Application {
     /// `None` if the node has neither a token nor `cluster.auto_join`. An operator then adds it.
     pub fn of(config: &Config, key: &NodeKey, role: TrustedRole, address: String) -> Option<Self> {
         let token_file = token_file(&config.data_dir);
-        let token = input::read_text(&token_file, TOKEN_BYTES).ok().and_then(|text| text.parse::<JoinToken>().ok());
+        let token = read_token(&token_file);
         let secret = token.map(|token| token.secret).or_else(|| config.auto_join.then(Vec::new))?;
         let applicant = Applicant { node: key.id(), role, name: config.name.clone(), address };
         Some(Self { key: key.clone(), request: admit_request(&config.cluster_id, &applicant, &secret), token_file })

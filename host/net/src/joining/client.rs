@@ -7,6 +7,7 @@ use config::{PeerAddress, parse_address};
 use futures_util::future::BoxFuture;
 use kernel::base::id::{ClusterId, NodeId, VersionRange};
 use kernel::checks::service::Service;
+use kernel::members::admission::AdmissionError;
 use kernel::supers::permits::{Applicant, TrustedRole};
 use tokio::net::TcpListener;
 use tokio::time::timeout;
@@ -14,6 +15,7 @@ use tokio_rustls::TlsAcceptor;
 use tonic::transport::Channel;
 use tonic::{Code, Response, Status};
 use wire::convert::checks::write_service;
+use wire::convert::read_admission;
 use wire::pb;
 
 use crate::cluster_time::system_time_ms;
@@ -69,6 +71,8 @@ pub struct Description {
     pub supers: Vec<PeerAddress>,
     /// The address that the super has called back, and whether this node answered there.
     pub call_back: Option<(String, bool)>,
+    /// Why this key may not be a follower; `None` if it may, or if the super does not know.
+    pub not_admitted: Option<AdmissionError>,
 }
 
 /// A connection to one super.
@@ -99,12 +103,27 @@ impl SetupClient {
     /// # Errors
     /// [`SetupError`].
     pub fn describe(&mut self, call_back_port: Option<u16>) -> BoxFuture<'_, Result<Description, SetupError>> {
+        self.describe_with(call_back_port, &[])
+    }
+
+    /// Like [`Self::describe`], for a follower with the secret of an invitation. The invitation is not used up.
+    ///
+    /// # Errors
+    /// [`SetupError`].
+    pub fn describe_with(
+        &mut self,
+        call_back_port: Option<u16>,
+        invitation: &[u8],
+    ) -> BoxFuture<'_, Result<Description, SetupError>> {
+        let request =
+            pb::DescribeRequest { call_back_port: call_back_port.map_or(0, u32::from), invitation: invitation.into() };
         Box::pin(async move {
-            let request = pb::DescribeRequest { call_back_port: call_back_port.map_or(0, u32::from) };
             let answer = await_answer(DESCRIBE_TIMEOUT, self.client.describe(request)).await?;
             let invalid = || SetupError::Failed("the super's answer is invalid".into());
             let cluster = Some(answer.cluster).filter(|cluster| !cluster.is_empty());
+            let not_admitted = answer.not_admitted.as_ref().map_or(Ok(None), read_admission).map_err(|_| invalid())?;
             Ok(Description {
+                not_admitted,
                 cluster: cluster.map(|cluster| cluster.parse().map_err(|_| invalid())).transpose()?,
                 time_ms: answer.time_ms,
                 clock_ahead_ms: system_time_ms().wrapping_sub(answer.time_ms).cast_signed(),

@@ -1,11 +1,12 @@
 //! Join tokens as text: `pingward-ROLE.` and base64 of the content with a checksum.
 
 use std::fmt;
+use std::path::Path;
 use std::str::FromStr;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
-use config::{PeerAddress, Role, parse_address};
+use config::{PeerAddress, Role, input, parse_address};
 use kernel::base::id::{ClusterId, Digest};
 use wire::setup::TokenContent;
 
@@ -24,7 +25,7 @@ pub struct JoinToken {
     pub cluster: ClusterId,
     /// The supers, each with its key.
     pub supers: Vec<PeerAddress>,
-    /// The secret of the permit; empty if the role needs none.
+    /// The secret of the permit or invitation; empty in a follower's token without one.
     pub secret: Vec<u8>,
     /// The end of the permit, ms since 1970.
     pub expires_ms: Option<u64>,
@@ -48,6 +49,19 @@ pub enum TokenError {
 pub fn new_secret() -> Result<Vec<u8>, getrandom::Error> {
     let mut secret = vec![0; 24];
     getrandom::fill(&mut secret).map(|()| secret)
+}
+
+/// Reads a stored token; `None` if the file is missing or has none.
+#[must_use]
+pub fn read_token(file: &Path) -> Option<JoinToken> {
+    input::read_text(file, TOKEN_BYTES).ok()?.parse().ok()
+}
+
+/// The secret of a follower's stored token. No other cluster than the token's own gets it.
+#[must_use]
+pub fn read_invitation(file: &Path, cluster: &str) -> Option<Vec<u8>> {
+    let token = read_token(file).filter(|token| token.role == Role::Follower && token.cluster.id == cluster)?;
+    Some(token.secret).filter(|secret| !secret.is_empty())
 }
 
 fn checksum(role: Role, content: &[u8]) -> [u8; CHECKSUM_BYTES] {

@@ -1,4 +1,4 @@
-//! Serves HTTP/1 and unencrypted HTTP/2 on connections that passed the gate.
+//! Serves HTTP/1 and HTTP/2, with or without TLS, on connections that passed the gate.
 //!
 //! The REST routes are the same for both. gRPC needs HTTP/2, and its content type tells it apart.
 //!
@@ -31,12 +31,14 @@ use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, ReadBuf};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::time::{Sleep, sleep, timeout};
+use tokio_util::either::Either;
 use tokio_util::sync::CancellationToken;
 use tower::ServiceExt as _;
 
+use super::certificate::ServedCertificate;
 use super::half_close::{CurrentRequest, HalfClosable, with_guard};
 use super::proxy::ForwardedRequest;
-use super::{CLOSE_WITHIN, Gate, Limits, Permit, TooManyRequests, accept};
+use super::{CLOSE_WITHIN, Gate, Limits, Permit, TooManyRequests, accept, https};
 
 /// Maximum number of headers in an HTTP request.
 const HEADERS: usize = 64;
@@ -167,19 +169,39 @@ pub fn serve_http(
     grpc: Router,
     stop: CancellationToken,
 ) -> BoxFuture<'static, ()> {
+    serve_https(listener, gate, None, router, grpc, stop)
+}
+
+/// Like [`serve_http`], but only over TLS if there is a certificate.
+pub fn serve_https(
+    listener: TcpListener,
+    gate: Arc<Gate>,
+    certificate: Option<ServedCertificate>,
+    router: Router,
+    grpc: Router,
+    stop: CancellationToken,
+) -> BoxFuture<'static, ()> {
     Box::pin(async move {
         let (shared_gate, stopping) = (Arc::clone(&gate), stop.clone());
-        accept(listener, gate, stop, move |mut socket, from| {
+        accept(listener, gate, stop, move |socket, from| {
             let (gate, router, grpc, stop) = (Arc::clone(&shared_gate), router.clone(), grpc.clone(), stopping.clone());
+            let certificate = certificate.clone();
             async move {
                 let limits = gate.limits_for(from.ip());
+                let mut socket = match &certificate {
+                    Some(certificate) => match Box::pin(https::handshake(socket, certificate, &limits, &stop)).await {
+                        Some(encrypted) => Either::Left(Box::new(encrypted)),
+                        None => return gate.count_rejected(),
+                    },
+                    None => Either::Right(socket),
+                };
                 let mut first_bytes = [0; HTTP2_PREFACE.len()];
                 if !matches!(timeout(limits.first_bytes_timeout, socket.read_exact(&mut first_bytes)).await, Ok(Ok(_)))
                 {
                     gate.count_rejected();
                     return;
                 }
-                let (reads, writes) = socket.into_split();
+                let (reads, writes) = tokio::io::split(socket);
                 let io = tokio::io::join(Cursor::new(first_bytes).chain(reads), writes);
                 let peer = Peer { address: from, gate };
                 if first_bytes == *HTTP2_PREFACE {
@@ -350,7 +372,7 @@ pub async fn serve_http_connection<I>(
 /// A connection that fails if the peer does not read waiting data. Otherwise a few clients that never read could occupy
 /// all connections.
 #[derive(Debug)]
-struct WriteTimeout<I> {
+pub(super) struct WriteTimeout<I> {
     io: I,
     within: Duration,
     /// Set while data waits to be sent.
@@ -358,7 +380,7 @@ struct WriteTimeout<I> {
 }
 
 impl<I> WriteTimeout<I> {
-    const fn new(within: Duration, io: I) -> Self {
+    pub(super) const fn new(within: Duration, io: I) -> Self {
         Self { io, within, deadline: None }
     }
 

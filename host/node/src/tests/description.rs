@@ -9,8 +9,8 @@ use std::collections::BTreeMap;
 
 use api::header::Header;
 use api::payload::{
-    All, ClaimAmount, ClaimPayload, MaintenanceEndPayload, MaintenancePayload, ObjectionPayload, RetirementPayload,
-    TransferPayload,
+    All, ApprovalPayload, ApproversPayload, ClaimAmount, ClaimPayload, KeyReplacementPayload, MaintenanceEndPayload,
+    MaintenancePayload, ObjectionPayload, OwnerPayload, RetirementPayload, TransferPayload,
 };
 use api::problem;
 use api::problem::ProblemView;
@@ -32,7 +32,9 @@ use utoipa::{OpenApi as _, PartialSchema as _};
         title = "pingward",
         description = "A network of nodes that other people operate: which nodes are online, paid or banned, and which \
                        policy decided it. Times are whole ms since 1970. Unknown values are null, never 0. Errors follow \
-                       RFC 9457; GET /v1/problems lists their codes.",
+                       RFC 9457; GET /v1/problems lists their codes. `x-right` of an operation says who may call it: \
+                       `public` is anybody; `read` is anybody, or any operator if `rest.public` is false; `auditor`, \
+                       `operator` and `admin` are that role and those after it.",
         license(name = "Apache-2.0", identifier = "Apache-2.0"),
     ),
     components(schemas(
@@ -44,6 +46,10 @@ use utoipa::{OpenApi as _, PartialSchema as _};
         MaintenanceEndPayload,
         ObjectionPayload,
         RetirementPayload,
+        OwnerPayload,
+        KeyReplacementPayload,
+        ApprovalPayload,
+        ApproversPayload,
         Header,
         EventData,
         ReadLevel,
@@ -83,7 +89,8 @@ pub fn openapi() -> OpenApi {
 /// Completes the description that the routes declare.
 fn complete_description(mut api: OpenApi) -> OpenApi {
     let components = api.components.get_or_insert_default();
-    let token = HttpBuilder::new().scheme(HttpAuthScheme::Bearer).description(Some("data_dir/admin.token")).build();
+    let source = "A token from `pingward operators add`, or the content of data_dir/admin.token";
+    let token = HttpBuilder::new().scheme(HttpAuthScheme::Bearer).description(Some(source)).build();
     components.add_security_scheme("token", SecurityScheme::Http(token));
     components.schemas.insert("Problem".into(), ProblemView::schema());
     merge_flattened_structs(&mut components.schemas);
@@ -217,7 +224,7 @@ fn complete_object(place: Place<'_>, name: &str, object: &mut Object) {
 /// Requests may also contain keys and digests as people copy them, such as shortened ones. Programs send complete ones.
 fn pattern(place: Place<'_>, name: &str) -> Option<&'static str> {
     let pattern = match (place, name) {
-        (Place::Route, "node" | "author") => KEY,
+        (Place::Route, "node" | "author" | "owner") => KEY,
         (Place::Route, "digest") => PATH_DIGEST,
         (Place::Route, "key") | (Place::Field("AccountView"), "key") => ACCOUNT,
         (Place::Route, _) => return None,
@@ -230,6 +237,8 @@ fn pattern(place: Place<'_>, name: &str) -> Option<&'static str> {
             "digest" | "component" | "config_digest" | "policy" | "decided_by" | "reward" | "ban" | "input" | "claim"
             | "transfer" | "root" | "path" | "settlement",
         ) => DIGEST,
+        (Place::Field(_), "owner" | "new_key" | "next_key" | "former_key" | "successor" | "super") => KEY,
+        (Place::Field("KeyView" | "FormerKey" | "ApproverKey" | "ApproverView"), "key") => KEY,
         (Place::Field("SetEntry"), "keys") | (Place::Field("PermitView"), "used_by") => KEY,
         (Place::Field(_), "cluster" | "ancestors") => CLUSTER,
         (Place::Field(_), _) => return None,

@@ -13,10 +13,12 @@ use kernel::base::units::Points;
 use kernel::checks::service::Service;
 use kernel::machine::outcome::MemberStatus;
 use kernel::members::HelloRejection;
+use kernel::members::admission::AdmissionError;
 use kernel::policies::decide::Slot;
 use kernel::round::Presence;
 use net::cluster_time::system_time_ms;
 use net::dial;
+use net::joining::token::JoinToken;
 use net::keys::NodeKey;
 use net::known_peers::KnownPeers;
 use net::listen::Limits;
@@ -54,6 +56,7 @@ fn settings(seed: u8, to: PeerAddress) -> FollowerSettings {
         address: "here:1".into(),
         rest: Some("127.0.0.1:8081".into()),
         service: None,
+        token_file: None,
         health: None,
         stop_at_first_failure: false,
         network_faults: NetworkFaults::default(),
@@ -379,6 +382,8 @@ async fn a_follower_that_stops_at_the_first_failure_reports_a_remedy() {
         HelloRejection::Full { what: "the queue: 20000 members".into(), retry_ms: 1 },
         HelloRejection::SlowDown { retry_ms: 1 },
         HelloRejection::WrongRole,
+        HelloRejection::NotAdmitted(AdmissionError::UsedInvitation),
+        HelloRejection::NotAdmitted(AdmissionError::Expelled),
         HelloRejection::SameKey { from: "10.0.0.1:7".into() },
         HelloRejection::Malformed { what: "the name".into() },
     ] {
@@ -388,6 +393,37 @@ async fn a_follower_that_stops_at_the_first_failure_reports_a_remedy() {
         let Err(FollowerError::Refused { code, cure, .. }) = ended else { panic!("{ended:?}") };
         assert!(code == refusal.code() && !cure.is_empty());
     }
+}
+
+#[tokio::test]
+async fn a_waiting_follower_sends_the_invitation_for_its_cluster_and_deletes_it_once_it_has_joined() {
+    let (mut stub, folder) = (start_stub().await, tempfile::tempdir().unwrap());
+    let file = folder.path().join("join.token");
+    let supers = vec![stub.peer(Some(NodeKey::from_seed(&[9; 32]).id()))];
+    let token = JoinToken {
+        role: config::Role::Follower,
+        cluster: welcome().cluster,
+        supers,
+        secret: vec![7; 24],
+        expires_ms: None,
+    };
+    let mut foreign = token.clone();
+    foreign.cluster.id = "other".into();
+    std::fs::write(&file, foreign.to_string()).unwrap();
+    let mut follower = start(FollowerSettings { token_file: Some(file.clone()), ..settings(2, stub.peer(None)) });
+    let attach = stub.hello().await;
+    assert_eq!(attach.hello.invitation, None);
+
+    std::fs::write(&file, token.to_string()).unwrap();
+    let refusal = HelloRejection::NotAdmitted(AdmissionError::NotInvited);
+    attach.answer.send(Err(RefusalMessage { refusal, retry_ms: Some(1) })).unwrap();
+    drop(attach.out);
+    stub.detached().await;
+    let attach = stub.hello().await;
+    assert_eq!(attach.hello.invitation, Some(token.secret));
+    attach.answer.send(Ok(welcome())).unwrap();
+    follower.wait_for_view(|view| view.cluster.is_some()).await;
+    assert!(!file.exists());
 }
 
 #[tokio::test]

@@ -7,17 +7,20 @@ use std::time::Duration;
 use api::events::{EventKind, Start, Update};
 use config::{Component, Config, ConfigProblem, PeerAddress, PolicySource, Role, SourceLocation};
 use follower::FollowerPart;
+use kernel::base::envelope::CLAIM_TYPE;
 use kernel::base::id::{Digest, NodeId, RoundId};
 use kernel::base::standing::Standing;
-use kernel::machine::command::{Amount, AuthMethod, Claim, Command};
+use kernel::machine::command::{AuthMethod, Command};
 use kernel::machine::outcome::{ClusterEvent, Reply};
 use kernel::machine::settings::Settings;
 use kernel::machine::state::State;
 use kernel::policies::decide::Slot;
+use kernel::signed::Proof;
 use net::addresses::is_own_address;
 use net::keys::NodeKey;
 use net::network_faults::NetworkFaults;
 use net::tasks::infallible;
+use serde_json::{Value, json};
 use server::Node;
 use supernode::SuperPart;
 use supernode::group::{Disks, Group};
@@ -28,9 +31,11 @@ use tokio::time::timeout;
 
 use crate::StartOptions;
 
+mod approvals;
 mod checks;
 mod cluster;
 mod http;
+mod keys;
 mod large_messages;
 mod policies;
 mod records;
@@ -86,7 +91,7 @@ impl Lab {
         let name = format!("follower-{number}");
         let dir = self.dir.path().join(&name);
         let config = Config { supers: vec![to], ..Config::in_memory(Role::Follower, &name, &dir) };
-        let key = Some(NodeKey::from_seed(&[100 + number; 32]));
+        let key = Some(follower_key(number));
         crate::start(config, StartOptions { key, ..StartOptions::default() }).await.unwrap()
     }
 
@@ -101,6 +106,24 @@ impl Lab {
 
 fn group(node: &Node) -> Group {
     node.context().part::<SuperPart>().unwrap().group.clone()
+}
+
+fn follower_key(number: u8) -> NodeKey {
+    NodeKey::from_seed(&[100 + number; 32])
+}
+
+/// Signs a payload, after adding the cluster and an expiry.
+fn sign(group: &Group, payload_type: &str, mut payload: Value, signers: &[&NodeKey]) -> Proof {
+    payload["cluster"] = group.read(|state| state.meta.cluster.to_string()).into();
+    payload["expires_ms"] = (group.now_ms() + 600_000).into();
+    let payload = payload.to_string().into_bytes();
+    Proof { signatures: signers.iter().map(|key| (key.id(), key.sign(payload_type, &payload))).collect(), payload }
+}
+
+/// The command that an honest super builds from a signed request.
+fn signed(group: &Group, payload_type: &str, payload: Value, signers: &[&NodeKey]) -> Command {
+    let cluster = group.read(|state| state.meta.cluster.clone());
+    sign(group, payload_type, payload, signers).command(payload_type, &cluster, group.now_ms(), None).unwrap()
 }
 
 /// Waits until the state meets a condition.
@@ -229,18 +252,14 @@ async fn a_kill_during_a_burst_of_claims_loses_no_answered_claim() {
     for sequence in 1..=400_u64 {
         let group = super_group.clone();
         claims.spawn(async move {
-            let now_ms = group.now_ms();
-            let digest = Digest::of(&sequence.to_le_bytes());
-            let expires_ms = now_ms + 60_000;
-            let amount = Amount::Exactly(1);
-            let claim = Claim { node, sequence, expires_ms, amount, to: node, digest, now_ms, key: None };
-            (sequence, digest, group.propose(Command::Claim(claim)).await)
+            let claim = signed(&group, CLAIM_TYPE, json!({ "sequence": sequence, "amount": 1 }), &[&follower_key(0)]);
+            (sequence, group.propose(claim).await)
         });
     }
     let (mut last_paid, mut answered) = (0, 0);
     let mut super_1 = Some(super_1);
     while let Some(done) = claims.join_next().await {
-        let (sequence, _, reply) = done.unwrap();
+        let (sequence, reply) = done.unwrap();
         if let Ok(reply) = reply {
             answered += 1;
             if let Ok(Reply::Claimed(claimed)) = reply {

@@ -203,6 +203,7 @@ fn hello() -> FromFollower {
         port: 7101,
         rest: None,
         service: None,
+        invitation: None,
     })
 }
 

@@ -111,10 +111,18 @@ impl SimulatedCluster {
             self.apply(&Command::Chunk(Chunk { component, size, offset, bytes: piece.to_vec() }))?;
         }
         let description = admitted.description.clone();
-        self.apply(&Command::Stage(Stage { slot, component, config: config.into(), description, by, now_ms }))?;
+        self.apply(&Command::Stage(Stage {
+            slot,
+            component,
+            config: config.into(),
+            description,
+            by,
+            now_ms,
+            author: None,
+        }))?;
         self.apply(&Command::Ready(Ready { seat: Seat(0), policy: admitted.digest }))?;
         let operation = Operation::Activate { slot, policy: admitted.digest, round: None };
-        self.apply(&Command::Operate(Operate { by, reason: String::new(), now_ms, operation }))
+        self.apply(&Command::Operate(Operate { by, reason: String::new(), now_ms, operation, author: None }))
     }
 
     pub(super) fn join(&mut self, at: usize) -> Result<(), RejectedCommand> {
@@ -128,6 +136,7 @@ impl SimulatedCluster {
             rest: None,
             service: None,
             now_ms: self.now_ms,
+            invitation: None,
         }))
     }
 

@@ -11,6 +11,7 @@ use crate::guests::{engine, limits};
 use crate::native;
 
 const LIDO_CSM: &[u8] = include_bytes!("../../../../plugins/prebuilt/cookbook/lido-csm.wasm");
+const NETWORK_SHARE: &[u8] = include_bytes!("../../../../plugins/prebuilt/cookbook/network-share.wasm");
 const OXEN_CREDIT: &[u8] = include_bytes!("../../../../plugins/prebuilt/cookbook/oxen-credit.wasm");
 const SOLANA_TVC: &[u8] = include_bytes!("../../../../plugins/prebuilt/cookbook/solana-tvc.wasm");
 const TOR_FLAGS: &[u8] = include_bytes!("../../../../plugins/prebuilt/cookbook/tor-flags.wasm");
@@ -204,6 +205,12 @@ proptest! {
     }
 
     #[test]
+    fn network_share_matches_its_native_build(history in history(), (full, points) in (1..4_u32, 1..2_000_u32)) {
+        let config = format!(r#"{{"full_shares":{full},"points_per_round":{points}}}"#);
+        check_reward_policy(NETWORK_SHARE, &config, &history, native::settle::<network_share::NetworkShare>)?;
+    }
+
+    #[test]
     fn tor_flags_matches_its_native_build(
         history in history(),
         (running, step, stable, group) in (0..60_u32, 30..900_u32, 0..3_000_u32, 0..6_u32),
@@ -248,6 +255,7 @@ fn fuel_per_member_is_far_below_the_limit() {
     };
     let policies = [
         ("lido-csm", Slot::Ban, LIDO_CSM),
+        ("network-share", Slot::Reward, NETWORK_SHARE),
         ("oxen-credit", Slot::Ban, OXEN_CREDIT),
         ("solana-tvc", Slot::Reward, SOLANA_TVC),
         ("tor-flags", Slot::Reward, TOR_FLAGS),

@@ -29,7 +29,7 @@ impl Inner {
                 for member in status::members(&inner, core, &metrics) {
                     let Some(address) = inner.confirmed_new_address(core, &member).await else { continue };
                     let change = MembershipChange::Add { key: member.key, address: address.clone() };
-                    match Self::change_as_leader(&inner, change.into()).await {
+                    match Self::change_as_leader(&inner, inner.key, change.into()).await {
                         LeaderAnswer::Answer(ChangeResult::Done(replica)) => {
                             tracing::info!(replica, from = member.address, to = address, "a super has a new address");
                         }

@@ -13,6 +13,7 @@ use store::Exclusion;
 
 use super::clocks::Answers;
 use super::{Core, GroupError, Inner, Leadership};
+use crate::members::ChangeOrigin;
 use crate::types::Types;
 
 /// After this time without a message from the leader, in election timeouts, no leader is reported. A new one is usually
@@ -178,9 +179,10 @@ impl Inner {
             })
             .collect();
         let now_ms = self.time.stamp().now_ms;
-        let reason = self.change_reason.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let ChangeOrigin { reason, author } = self.change_origin.lock().unwrap_or_else(PoisonError::into_inner).clone();
         let reason = Some(reason).filter(|reason| !reason.is_empty());
-        let supers = UpdateSupers { membership_index: changed, supers: supers.into_values().collect(), now_ms, reason };
+        let supers =
+            UpdateSupers { membership_index: changed, supers: supers.into_values().collect(), now_ms, reason, author };
         self.propose_as_leader(core, Command::UpdateSupers(supers)).await
     }
 

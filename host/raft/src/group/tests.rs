@@ -9,6 +9,7 @@ use tokio::time::Duration;
 use crate::{ChangeError, Group, GroupError, Lane, LogRetention, StartError};
 
 mod addresses;
+mod authors;
 mod change;
 mod clocks;
 mod copies;

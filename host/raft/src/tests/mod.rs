@@ -84,5 +84,6 @@ fn join(number: u64) -> Command {
         rest: None,
         now_ms: 1_700_000_000_000 + number,
         service: None,
+        invitation: None,
     })
 }

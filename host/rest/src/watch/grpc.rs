@@ -1,18 +1,21 @@
 //! The stream of sealed records over gRPC.
 
 use crate::App;
+use crate::access::{OperatorAuth, Right, guard};
 use api::problem::Problem;
 use axum::Router;
 use axum::body::Body;
 use axum::extract::{MatchedPath, State};
 use axum::middleware::{Next, from_fn_with_state};
+use futures_util::StreamExt as _;
+use futures_util::stream::BoxStream;
 use net::listen::http::ConnectionCloser;
 use tokio::time::timeout;
 use tonic::{Code, Request, Response, Status};
 use wire::pb;
 use wire::pb::records_server::{Records, RecordsServer};
 
-use super::{RecordPosition, RecordView, Stream, StreamItem, WatchParams, open_stream};
+use super::{RecordPosition, RecordView, StreamItem, WatchParams, open_stream};
 
 /// Maximum bytes of a request, which has a position and an author.
 const REQUEST_BYTES: usize = 1 << 10;
@@ -49,6 +52,7 @@ struct WatchService {
 }
 
 type WatchItem = Result<pb::WatchedRecord, Status>;
+type WatchStream = BoxStream<'static, WatchItem>;
 
 impl StreamItem for WatchItem {
     /// gRPC clients resume from the id of their last record.
@@ -81,13 +85,22 @@ impl StreamItem for WatchItem {
 
 wire::service! {
     impl Records => WatchService {
-        type WatchStream = Stream<WatchItem>;
-        fn watch(pb::WatchRequest) -> Stream<WatchItem>;
+        type WatchStream = WatchStream;
+        fn watch(pb::WatchRequest) -> WatchStream;
     }
 }
 
 impl WatchService {
-    async fn watch(&self, request: Request<pb::WatchRequest>) -> Result<Response<Stream<WatchItem>>, Status> {
+    /// Checks the right to read, which `/v1/records/watch` needs too. Returns the operator if a token is needed.
+    async fn authorize(&self, headers: &http::HeaderMap) -> Result<Option<OperatorAuth>, Problem> {
+        if Right::Read.role(self.app.context.public_reads).is_none() {
+            return Ok(None);
+        }
+        guard::require(OperatorAuth::by_token(&self.app, headers).await?, Right::Read).map(Some)
+    }
+
+    async fn watch(&self, request: Request<pb::WatchRequest>) -> Result<Response<WatchStream>, Status> {
+        let operator = self.authorize(request.metadata().as_ref()).await.map_err(|problem| status(&problem))?;
         let pb::WatchRequest { after, author, no_follow } = request.get_ref();
         let after = Some(after.as_str()).filter(|text| !text.is_empty());
         let author = Some(author.as_str()).filter(|text| !text.is_empty());
@@ -96,7 +109,10 @@ impl WatchService {
         let disconnect = Box::new(move || closer.iter().for_each(ConnectionCloser::close));
         let stream = open_stream(&self.app, params, disconnect).map_err(|problem| status(&problem))?;
         let ends_at = stream.ends_at.and_then(|end| end.to_string().parse().ok());
-        let mut response = Response::new(stream);
+        let mut response = Response::new(match operator {
+            Some(operator) => guard::while_valid(&self.app, operator, stream, |why| Err(status(&why))).boxed(),
+            None => stream.boxed(),
+        });
         if let Some(ends_at) = ends_at {
             response.metadata_mut().insert(ENDS_AT, ends_at);
         }
@@ -108,9 +124,10 @@ impl WatchService {
 fn status(problem: &Problem) -> Status {
     let code = match problem.code.row().status {
         400 => Code::InvalidArgument,
+        401 => Code::Unauthenticated,
         // `wrong_role`: nodes of this role do not serve the stream.
         404 => Code::Unimplemented,
-        401..500 => Code::FailedPrecondition,
+        402..500 => Code::FailedPrecondition,
         503 => Code::Unavailable,
         _ => Code::Internal,
     };

@@ -37,15 +37,32 @@ pub(crate) fn drop_all(transaction: &WriteTransaction, node: &NodeId) -> Result<
     table.retain_in(node.0.as_slice()..=key(node, u64::MAX).as_slice(), |_, _| false).map_err(disk_error)
 }
 
+/// Gives all bans of a member to its new key.
+pub(crate) fn move_all(transaction: &WriteTransaction, old: &NodeId, new: &NodeId) -> Result<(), StoreError> {
+    let bans = read_all(&transaction.open_table(BANS).map_err(disk_error)?, old)?;
+    drop_all(transaction, old)?;
+    let mut table = transaction.open_table(BANS).map_err(disk_error)?;
+    for (number, ban) in (0..).zip(&bans) {
+        table.insert(key(new, number).as_slice(), encode(TABLE, ban)?.as_slice()).map_err(disk_error)?;
+    }
+    Ok(())
+}
+
+fn read_all(
+    table: &impl ReadableTable<&'static [u8], &'static [u8]>,
+    node: &NodeId,
+) -> Result<Vec<BanRecord>, StoreError> {
+    let rows = table.range(node.0.as_slice()..=key(node, u64::MAX).as_slice()).map_err(disk_error)?;
+    rows.map(|row| decode(TABLE, node, row.map_err(disk_error)?.1.value())).collect()
+}
+
 impl Store {
-    /// The bans of a member since feature level 3, oldest first.
+    /// The bans of a member since feature level 3, oldest first. Each names the key that the member had then.
     ///
     /// # Errors
     /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn bans_of(&self, node: &NodeId) -> Result<Vec<BanRecord>, StoreError> {
-        let table = self.reader()?.open_table(BANS).map_err(disk_error)?;
-        let rows = table.range(node.0.as_slice()..=key(node, u64::MAX).as_slice()).map_err(disk_error)?;
-        rows.map(|row| decode(TABLE, node, row.map_err(disk_error)?.1.value())).collect()
+        read_all(&self.reader()?.open_table(BANS).map_err(disk_error)?, node)
     }
 }
 

@@ -70,6 +70,8 @@ mod tests {
             from: draw.text(),
             to: draw.text(),
             reason: draw.text(),
+            operator: None,
+            via: None,
         }
     }
 

@@ -133,6 +133,10 @@ mod tests {
             calendar: None,
             permits: None,
             time: None,
+            operators: None,
+            approvers: None,
+            key_replacements: None,
+            forgeries: None,
         }
     }
 

@@ -35,6 +35,7 @@ pub(crate) mod pack;
 pub(crate) mod past_member;
 pub(crate) mod past_policy;
 pub(crate) mod progress;
+pub(crate) mod replaced_key;
 pub(crate) mod round;
 
 use kernel::machine::outcome::RowWrite;
@@ -127,8 +128,8 @@ pub(crate) mod check {
     use crate::error::StoreError;
     use crate::tests::draw::Draw;
 
-    /// Checks that random values round-trip, and that the encoding of fixed values has the digest `fixture`. If the
-    /// digest changes, existing files can no longer be read: the change needs a new table or a new format.
+    /// Checks that random values round-trip, fuzzes the decoder, and checks that fixed values have the digest `fixture`.
+    /// If it changes, existing files can no longer be read: the change needs a new table or a new format.
     pub(crate) fn round_trip<T: PartialEq + std::fmt::Debug>(
         make: impl Fn(&mut Draw) -> T,
         encode: impl Fn(&T) -> Result<Vec<u8>, StoreError>,
@@ -145,6 +146,8 @@ pub(crate) mod check {
         let some: Vec<u8> = (1_000..1_020).flat_map(|seed| encode(&make(&mut Draw::new(seed))).unwrap()).collect();
         let digest = Digest::of(&some).to_string();
         assert_eq!(digest.trim_start_matches("sha256:").get(..16), Some(fixture), "the encoding has changed");
+        let samples = (0..20).map(|seed| make(&mut Draw::new(seed)));
+        fuzz::round_trip(samples, |value| encode(value).unwrap(), |bytes| decode(bytes).ok());
     }
 
     /// Checks that encoded keys round-trip, and that they sort like the values.

@@ -1,7 +1,8 @@
 //! Keys and numbers of members that were removed. Rounds name members by number, so their rewards could not be found
 //! otherwise.
 //!
-//! One table has three rows per member. The first byte of a row's key says by what it is sorted.
+//! One table has three rows per member. The first byte of a row's key says by what it is sorted. The rows of
+//! [replaced keys](super::replaced_key) follow them.
 
 use kernel::base::id::{LogIndex, MemberNumber, NodeId};
 use redb::{ReadTransaction, ReadableTable, WriteTransaction};
@@ -9,7 +10,7 @@ use redb::{ReadTransaction, ReadableTable, WriteTransaction};
 use crate::Store;
 use crate::error::{StoreError, disk_error};
 use crate::history::{put_named, row_space};
-use crate::rows::{hex, key32};
+use crate::rows::{hex, key32, replaced_key};
 use crate::tables::PAST_MEMBERS;
 
 const TABLE: &str = "past members";
@@ -24,7 +25,7 @@ fn lookup_rows(node: &NodeId, number: MemberNumber) -> [(Vec<u8>, &[u8]); 2] {
 }
 
 /// The number with which every key ends.
-fn number_of(key: &[u8]) -> Result<MemberNumber, StoreError> {
+pub(super) fn number_of(key: &[u8]) -> Result<MemberNumber, StoreError> {
     let bytes = key.last_chunk().ok_or_else(|| StoreError::damaged(TABLE, hex(key), "its key is too short"))?;
     Ok(MemberNumber(u32::from_be_bytes(*bytes)))
 }
@@ -58,17 +59,21 @@ pub(crate) fn drop_oldest_below(transaction: &WriteTransaction, index: LogIndex)
     Ok(freed)
 }
 
-/// The numbers that a key had before it was removed, ascending.
+/// The numbers that a key, or one that it has replaced, had before it was removed.
 pub(crate) fn numbers(reader: &ReadTransaction, node: &NodeId) -> Result<Vec<MemberNumber>, StoreError> {
-    let [(first, _), _] = lookup_rows(node, MemberNumber(0));
-    let [(last, _), _] = lookup_rows(node, MemberNumber(u32::MAX));
-    let table = reader.open_table(PAST_MEMBERS).map_err(disk_error)?;
-    let rows = table.range(first.as_slice()..=last.as_slice()).map_err(disk_error)?;
-    rows.map(|row| number_of(row.map_err(disk_error)?.0.value())).collect()
+    let (table, mut numbers) = (reader.open_table(PAST_MEMBERS).map_err(disk_error)?, Vec::new());
+    for node in replaced_key::leading_to(reader, node)?.iter().map(|row| &row.old).chain([node]) {
+        let [(first, _), _] = lookup_rows(node, MemberNumber(0));
+        let [(last, _), _] = lookup_rows(node, MemberNumber(u32::MAX));
+        for row in table.range(first.as_slice()..=last.as_slice()).map_err(disk_error)? {
+            numbers.push(number_of(row.map_err(disk_error)?.0.value())?);
+        }
+    }
+    Ok(numbers)
 }
 
 impl Store {
-    /// The numbers that a key had before it was removed.
+    /// The numbers that a key, or one that it has replaced, had before it was removed.
     ///
     /// # Errors
     /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].

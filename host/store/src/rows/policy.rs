@@ -59,6 +59,7 @@ mod tests {
             unready_seats: draw.some(|draw| (Seat(draw.below(8) as u8), draw.text())),
             ready_validators: draw.some(Draw::node),
             unready_validators: draw.some(|draw| (draw.node(), draw.text())),
+            approvals: None,
         }
     }
 

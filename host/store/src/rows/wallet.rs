@@ -44,6 +44,7 @@ mod tests {
             empty_since_ms: draw.maybe(Draw::number),
             transfer: None,
             retired_ms: None,
+            status: None,
         }
     }
 

@@ -1,13 +1,17 @@
 //! A player generates random commands, applies them with the kernel, and returns the rows that each command writes.
 
+use std::sync::LazyLock;
+
 use ed25519_dalek::{Signer as _, SigningKey};
-use kernel::base::envelope::{ATTESTATION_TYPE, pae};
+use kernel::base::envelope::{ATTESTATION_TYPE, CLAIM_TYPE, TRANSFER_TYPE, pae};
 use kernel::base::id::{ClusterId, Digest, Genesis, LogIndex, NodeId, ProtocolVersion, RoundId, Seat, Signature, Term};
 use kernel::base::units::Points;
 use kernel::machine::command::{
     Amount, Answer, AuthMethod, BanColumns, Chunk, Claim, Command, Compensation, CreateCluster, Entry, Ip, Join, Leave,
-    Operate, Operation, Ready, RewardColumns, SettingChange, Settle, SlotDecision, Stage, StartTerm, Super, Transfer,
+    Operate, Operation, RaiseLevel, Ready, RewardColumns, SettingChange, Settle, SlotDecision, Stage, StartTerm, Super,
+    Transfer,
 };
+use kernel::machine::features::FeatureLevel;
 use kernel::machine::outcome::RowWrite;
 use kernel::machine::settings::Settings;
 use kernel::machine::state::State;
@@ -18,6 +22,7 @@ use kernel::records::record::Forward;
 use kernel::records::seal::Seal;
 use kernel::records::validators::{Evidence, PolicyReadiness, SignedAttestation, Validator, ValidatorConnected};
 use kernel::round::{Bits, GuardResult, OpenRound, PartialReport, Report, SeatReport, SignedPartialReport};
+use kernel::signed::Proof;
 
 use super::draw::Draw;
 
@@ -36,16 +41,29 @@ pub(crate) struct Player {
     index: u64,
     pub(crate) now_ms: u64,
     sequence: u64,
+    /// Whether members have real keys, and sign their requests. The newest feature level needs that.
+    signs: bool,
 }
 
 impl Player {
     pub(crate) fn new(seed: u64) -> Self {
-        Self { state: State::default(), draw: Draw::new(seed), index: 0, now_ms: 1_700_000_000_000, sequence: 0 }
+        let (state, draw) = (State::default(), Draw::new(seed));
+        Self { state, draw, index: 0, now_ms: 1_700_000_000_000, sequence: 0, signs: false }
     }
 
     /// Creates a player with a cluster of `members` members. Also returns the steps that created the cluster.
     pub(crate) fn with_members(seed: u64, members: u64) -> (Self, Vec<Step>) {
-        let mut player = Self::new(seed);
+        Self::begin(Self::new(seed), members)
+    }
+
+    /// Like [`Player::with_members`], at the newest feature level.
+    pub(crate) fn at_newest_level(seed: u64, members: u64) -> (Self, Vec<Step>) {
+        let (mut player, mut steps) = Self::begin(Self { signs: true, ..Self::new(seed) }, members);
+        steps.push(player.apply(Command::RaiseLevel(RaiseLevel { level: FeatureLevel::NEWEST, now_ms: 0 })));
+        (player, steps)
+    }
+
+    fn begin(mut player: Self, members: u64) -> (Self, Vec<Step>) {
         let mut steps = vec![player.apply(player.create_cluster()), player.apply(player.start_term())];
         for number in 0..members {
             let join = player.join(number);
@@ -147,6 +165,7 @@ impl Player {
                 description,
                 by: AuthMethod::Console,
                 now_ms: self.now_ms,
+                author: None,
             });
         };
         if row.ready_seats.is_empty() {
@@ -161,7 +180,13 @@ impl Player {
     }
 
     pub(crate) fn operation(&mut self, operation: Operation) -> Command {
-        Command::Operate(Operate { by: AuthMethod::Token, reason: "because".into(), now_ms: self.now_ms, operation })
+        Command::Operate(Operate {
+            by: AuthMethod::Token,
+            reason: "because".into(),
+            now_ms: self.now_ms,
+            operation,
+            author: None,
+        })
     }
 
     fn validator(&mut self) -> Validator {
@@ -181,7 +206,7 @@ impl Player {
         let records =
             (0..count).map(|_| SubmittedRecord { record: self.draw.record(), forward: 0, expires_ms }).collect();
         let forward = Forward { ingress: self.node(), payload: vec![1, 2, 3], signature: self.draw.signature() };
-        Command::Order(Box::new(Order { now_ms: self.now_ms, forwards: vec![forward], records }))
+        Command::Order(Box::new(Order { now_ms: self.now_ms, forwards: vec![forward], records, via: None }))
     }
 
     /// Generates a seal for a pending batch, signed by all validators.
@@ -208,6 +233,9 @@ impl Player {
         let digest = Digest::of(&self.sequence.to_be_bytes());
         let expires_ms = self.now_ms + 60_000;
         let amount = 1 + self.draw.below(9);
+        if self.signs {
+            return self.signed(TRANSFER_TYPE, &format!(r#""to":"{to}","amount":{amount}"#), &[from]);
+        }
         Command::Transfer(Transfer {
             from,
             sequence: self.sequence,
@@ -217,6 +245,8 @@ impl Player {
             digest,
             now_ms: self.now_ms,
             key: None,
+            proof: None,
+            via: None,
         })
     }
 
@@ -242,7 +272,26 @@ impl Player {
     }
 
     fn node(&mut self) -> NodeId {
-        node(self.draw.below(80))
+        let member = self.draw.below(80);
+        self.member_key(member)
+    }
+
+    /// The key of a member. From 80 on, no random command uses it.
+    pub(crate) fn member_key(&self, member: u64) -> NodeId {
+        if self.signs { NodeId(SIGNERS[member as usize].verifying_key().to_bytes()) } else { node(member) }
+    }
+
+    /// A request with these fields in its payload, besides cluster, sequence and expiry.
+    pub(crate) fn signed(&mut self, payload_type: &str, fields: &str, signers: &[NodeId]) -> Command {
+        self.sequence += 1;
+        let (cluster, sequence, expires_ms) = (&self.state.meta.cluster, self.sequence, self.now_ms + 60_000);
+        let payload = format!(r#"{{"cluster":"{cluster}","sequence":{sequence},"expires_ms":{expires_ms},{fields}}}"#);
+        let signature = |signer: &NodeId| {
+            let key = SIGNERS.iter().find(|key| key.verifying_key().to_bytes() == signer.0).unwrap();
+            (*signer, Signature(key.sign(&pae(payload_type, payload.as_bytes())).to_bytes()))
+        };
+        let signatures = signers.iter().map(signature).collect();
+        Proof { payload: payload.into_bytes(), signatures }.command(payload_type, cluster, self.now_ms, None).unwrap()
     }
 
     fn create_cluster(&self) -> Command {
@@ -261,7 +310,7 @@ impl Player {
 
     fn join(&mut self, member: u64) -> Command {
         Command::Join(Join {
-            node: node(member),
+            node: self.member_key(member),
             name: format!("follower-{member}"),
             version: ProtocolVersion::OURS,
             software: format!("0.1.{}", self.draw.below(3)),
@@ -270,6 +319,7 @@ impl Player {
             rest: None,
             now_ms: self.now_ms,
             service: None,
+            invitation: None,
         })
     }
 
@@ -284,6 +334,11 @@ impl Player {
     }
 
     pub(crate) fn claim_of(&mut self, node: NodeId, amount: Amount, to: NodeId) -> Command {
+        if self.signs {
+            let amount = if let Amount::Exactly(points) = amount { points.to_string() } else { r#""all""#.into() };
+            let signer = self.state.members.get(&node).and_then(|member| member.owner_key()).unwrap_or(node);
+            return self.signed(CLAIM_TYPE, &format!(r#""node":"{node}","to":"{to}","amount":{amount}"#), &[signer]);
+        }
         self.sequence += 1;
         let digest = Digest::of(&self.sequence.to_be_bytes());
         let expires_ms = self.now_ms + 60_000;
@@ -296,6 +351,8 @@ impl Player {
             digest,
             now_ms: self.now_ms,
             key: None,
+            proof: None,
+            via: None,
         })
     }
 
@@ -320,7 +377,13 @@ impl Player {
             }]),
             _ => Operation::Rollback(slot),
         };
-        Command::Operate(Operate { by: AuthMethod::Token, reason: "because".into(), now_ms: self.now_ms, operation })
+        Command::Operate(Operate {
+            by: AuthMethod::Token,
+            reason: "because".into(),
+            now_ms: self.now_ms,
+            operation,
+            author: None,
+        })
     }
 
     fn chunk(&mut self) -> Command {
@@ -349,6 +412,7 @@ impl Player {
             description,
             by: AuthMethod::Console,
             now_ms: self.now_ms,
+            author: None,
         })
     }
 
@@ -368,6 +432,7 @@ impl Player {
             reason: "a better one".into(),
             now_ms: self.now_ms,
             operation,
+            author: None,
         })
     }
 
@@ -398,7 +463,7 @@ impl Player {
             refused: 0,
             secret: [7; 16],
             spread_ms: 1_000,
-            level: kernel::machine::features::FeatureLevel::default(),
+            level: FeatureLevel::default(),
             holdings_digest: None,
             checks: None,
         };
@@ -479,6 +544,9 @@ fn slot_decision<T>(policy: Option<Digest>, columns: T) -> SlotDecision<T> {
         None => SlotDecision { policy, input: None, answer: Answer::NotCalled, fuel: 0 },
     }
 }
+
+/// The keys of members and owners, for a player that signs.
+static SIGNERS: LazyLock<Vec<SigningKey>> = LazyLock::new(|| (10..100).map(key).collect());
 
 /// The signing key of a validator. It must be a real key, because the kernel verifies signatures.
 fn key(number: u64) -> SigningKey {

@@ -91,7 +91,7 @@ where
 /// Sorts before the keys of all lines and changes.
 pub(super) const BEFORE_ALL_LINES: LineKey = LineKey { index: LogIndex(0), part: 0 };
 /// Sorts before the keys of all moves.
-const BEFORE_ALL_MOVES: MoveKey = MoveKey { round: RoundId(0), index: LogIndex(0), node: NodeId([0; 32]) };
+pub(super) const BEFORE_ALL_MOVES: MoveKey = MoveKey { round: RoundId(0), index: LogIndex(0), node: NodeId([0; 32]) };
 
 #[test]
 fn rounds_are_read_in_pages_and_one_by_one() {

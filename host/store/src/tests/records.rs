@@ -551,7 +551,7 @@ fn a_new_file_is_empty() {
     let records = open(&Disk::memory());
     assert_eq!(records.totals().unwrap(), RecordTotals::default());
     assert!(!records.prune(Some(0), Some(u64::MAX)).unwrap());
-    assert_eq!(records.pending().unwrap(), []);
+    assert!(records.pending().unwrap().is_empty());
 }
 
 #[test]

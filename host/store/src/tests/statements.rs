@@ -1,8 +1,7 @@
 //! Accounts stay complete when their rounds are deleted, and when their members are removed.
 
 use kernel::base::id::{NodeId, RoundId};
-use kernel::machine::command::{Command, Leave, Operation, RaiseLevel};
-use kernel::machine::features::FeatureLevel;
+use kernel::machine::command::{Command, Leave, Operation};
 use kernel::machine::outcome::{LineKind, RowWrite};
 use kernel::points::ledger::Account;
 
@@ -13,12 +12,11 @@ use crate::rows::day::DAY_MS;
 use crate::{AccountLine, Disk, LineKey, Seek, StatementLimits, Store};
 
 /// A limit for history that holds a few rounds.
-const SMALL: u64 = 100_000;
+pub(super) const SMALL: u64 = 100_000;
 
 /// Nine days of a cluster at the newest feature level.
 pub(super) fn nine_days() -> (Player, Vec<Step>) {
-    let (mut player, mut steps) = Player::with_members(11, 40);
-    steps.push(player.apply(Command::RaiseLevel(RaiseLevel { level: FeatureLevel::NEWEST, now_ms: 0 })));
+    let (mut player, mut steps) = Player::at_newest_level(11, 40);
     for _ in 0..900 {
         player.now_ms += DAY_MS / 100;
         steps.push(player.step());
@@ -26,20 +24,20 @@ pub(super) fn nine_days() -> (Player, Vec<Step>) {
     (player, steps)
 }
 
-fn stored(steps: &[Step], history_bytes: u64, limits: StatementLimits) -> Store {
+pub(super) fn stored(steps: &[Step], history_bytes: u64, limits: StatementLimits) -> Store {
     let store = Store::open(&Disk::memory(), history_bytes).unwrap().with_statement_limits(limits);
     steps.chunks(7).for_each(|batch| commit(&store, batch).unwrap());
     store
 }
 
-fn account(store: &Store, player: &Player, node: NodeId) -> Vec<AccountLine> {
+pub(super) fn account(store: &Store, player: &Player, node: NodeId) -> Vec<AccountLine> {
     let number = player.state.members.get(&node).map(|member| member.profile.number);
     read_all_pages(BEFORE_ALL_LINES, |seek| {
         store.continue_account(seek, |seek| store.lines(node, number, seek, 3)).unwrap().unwrap()
     })
 }
 
-fn earned(lines: &[AccountLine], node: NodeId) -> i64 {
+pub(super) fn earned(lines: &[AccountLine], node: NodeId) -> i64 {
     let is_earned = |account| i64::from(account == Account::Earned(node));
     lines.iter().map(|item| (is_earned(item.line.to) - is_earned(item.line.from)) * item.line.points.0).sum()
 }

@@ -144,7 +144,15 @@ mod tests {
                 now_ms: 0,
             })),
             Command::Chunk(Chunk { component, size: 1, offset: 0, bytes: b"c".to_vec() }),
-            Command::Stage(Stage { slot, component, config, description, by: AuthMethod::Socket, now_ms: 0 }),
+            Command::Stage(Stage {
+                slot,
+                component,
+                config,
+                description,
+                by: AuthMethod::Socket,
+                now_ms: 0,
+                author: None,
+            }),
             Command::Unready(Unready { seat: Seat(0), policy, reason: "no memory".into() }),
         ] {
             state.apply(LogIndex(1), &command).reply.unwrap();

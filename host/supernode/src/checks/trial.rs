@@ -53,6 +53,7 @@ impl Trials {
     ) -> Result<pb::CheckServiceAnswer, Status> {
         let service = request.service.map(read_valid_service).transpose()?;
         let group = &self.checker.inner.parts.group;
+        group.read(|state| state.check_key(&node)).map_err(|error| Status::permission_denied(error.to_string()))?;
         if !group.read(|state| state.members.get(&node).is_some()) {
             return Err(Status::permission_denied("supers check only members; start the node, so that it joins"));
         }

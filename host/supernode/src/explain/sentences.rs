@@ -1,7 +1,7 @@
 //! An explanation in sentences for the node's owner. They say nothing that the JSON does not contain.
 
-use api::view::MoveView;
 use api::view::explanation::{Explanation, OthersHit, Paragraph, PolicyPart, SeenView, SightingView, Situation};
+use api::view::{FormerKey, KeyView, MoveView};
 use config::text::{format_utc, pluralize, rounds};
 use kernel::operator::preview::format_duration;
 use kernel::settlement::exceptions::Exception;
@@ -24,6 +24,7 @@ pub(super) fn paragraphs(explanation: &Explanation, exceptions: &[Exception]) ->
         (format!("What was seen in round {}{time}", explanation.round), seen(explanation)),
         (format!("Checks of the service in round {}", explanation.round), checks::in_round(explanation)),
         ("What was decided".into(), decided(explanation, exceptions)),
+        ("Keys".into(), keys(&explanation.now)),
         ("Uptime".into(), explanation.reliability.sentences()),
         ("What you can do".into(), remedies(explanation)),
     ];
@@ -67,6 +68,11 @@ fn now(explanation: &Explanation) -> Vec<String> {
     let mut text = vec![format!("{name} is {}{}", standing_words(&now.standing), because(now.reason.as_ref()))];
     let until =
         now.until_round.zip(now.until_ms).map(|(round, ms)| format!("round {round}, at about {}", format_utc(ms)));
+    if let Some(KeyView { time_ms, reason, .. }) = &now.expelled {
+        let time = time_ms.map(|ms| format!(" at {}", format_utc(ms))).unwrap_or_default();
+        let expelled = format!("An operator expelled {name}{time}{}", because(reason.as_ref()));
+        return vec![expelled, "Its key cannot connect again. Its earned points can still be claimed.".into()];
+    }
     text.extend(match (now.standing.as_ref(), until) {
         _ if now.retired => Some("Its owner has retired it, so it cannot connect again.".into()),
         ("banned", Some(until)) => {
@@ -102,6 +108,25 @@ fn now(explanation: &Explanation) -> Vec<String> {
     text.extend(now.warning.as_ref().map(|warning| format!("Warning: {warning}.")));
     text.extend(thresholds(now));
     text
+}
+
+fn keys(now: &Situation) -> Vec<String> {
+    let owner = now.owner.as_ref().map(|owner| {
+        format!(
+            "The owner key is {}. Only it can claim the points, retire the node or replace its key.",
+            label(None, owner)
+        )
+    });
+    let former = now.former_keys.iter().map(|FormerKey { key, replaced_ms }| {
+        format!(
+            "Its earlier key {} was replaced at {}, and cannot connect again.",
+            label(None, key),
+            format_utc(*replaced_ms)
+        )
+    });
+    let next =
+        now.next_key.as_ref().map(|key| format!("The key {} replaces its key when this round ends.", label(None, key)));
+    owner.into_iter().chain(former).chain(next).collect()
 }
 
 fn thresholds(now: &Situation) -> Vec<String> {
@@ -213,7 +238,12 @@ fn decided(explanation: &Explanation, exceptions: &[Exception]) -> Vec<String> {
             if explanation.seen.as_ref().is_some_and(|seen| seen.facts.iter().any(|fact| fact == "failed_check")) {
                 text.push("For policies, a failed check is a missed round.".into());
             }
-            text.extend(exceptions.iter().filter_map(|exception| exception_sentences(*exception).0).map(String::from));
+            text.extend(
+                exceptions
+                    .iter()
+                    .filter_map(|exception| exception_sentences(*exception, was_expelled(explanation)).0)
+                    .map(String::from),
+            );
         }
     }
     let said = explanation.ban_policy.as_ref().and_then(|part| part.reason.as_ref());
@@ -241,7 +271,12 @@ fn payment(explanation: &Explanation, exceptions: &[Exception]) -> Vec<String> {
     if part.fault.is_some() {
         return text;
     }
-    text.extend(exceptions.iter().filter_map(|exception| exception_sentences(*exception).1).map(String::from));
+    text.extend(
+        exceptions
+            .iter()
+            .filter_map(|exception| exception_sentences(*exception, was_expelled(explanation)).1)
+            .map(String::from),
+    );
     if !is_up && explanation.summary.as_ref().is_some_and(|summary| summary.suspect) {
         let condition = if is_enforced(explanation) { "answered and passed their check" } else { "answered" };
         text.push(format!("In a suspect round, only nodes that {condition} are paid."));
@@ -253,9 +288,21 @@ fn payment(explanation: &Explanation, exceptions: &[Exception]) -> Vec<String> {
     text
 }
 
+/// Whether the node was expelled before the round was settled. The settlement records that as a goodbye.
+fn was_expelled(explanation: &Explanation) -> bool {
+    let expelled_ms = explanation.now.expelled.as_ref().and_then(|key| key.time_ms);
+    expelled_ms.zip(explanation.summary.as_ref()).is_some_and(|(expelled_ms, round)| expelled_ms <= round.time_ms)
+}
+
 /// What an exception means for the verdict, and for the points.
-const fn exception_sentences(exception: Exception) -> (Option<&'static str>, Option<&'static str>) {
+const fn exception_sentences(exception: Exception, was_expelled: bool) -> (Option<&'static str>, Option<&'static str>) {
     match exception {
+        Exception::Goodbye if was_expelled => {
+            (Some("The verdict had no effect, because an operator had expelled the node."), None)
+        }
+        Exception::Away if was_expelled => {
+            (None, Some("In its last round, an expelled node is paid only if it answered."))
+        }
         Exception::SuspensionHeld => {
             (Some("A guardrail held the suspension for an operator, because too many members had been excluded."), None)
         }
@@ -371,7 +418,7 @@ fn remedies(explanation: &Explanation) -> Vec<String> {
         text.push(format!("The last objection is {status}. To read it, run `pingward objections {key}`."));
     }
     let is_excluded = now.standing == "suspended" || now.standing == "banned" && now.until_ms.is_some();
-    if is_excluded && now.may_object {
+    if is_excluded && now.may_object && now.expelled.is_none() {
         text.push("To object, run `pingward object --key FILE --reason TEXT` with the node's key.".into());
     }
     let bans = explanation.ban_rounds.iter().rev().filter(|round| **round != explanation.round);

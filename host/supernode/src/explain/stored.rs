@@ -92,7 +92,7 @@ impl StoredRound {
         let recent = read_recent(store, &numbers, round)?;
         let seen_up = recent.iter().rev().position(|word| *word == "up").map(|ago| RoundId(round.0 - ago as u64));
         let last_ups = of_round().map(|ban| ban.last_up).chain(seen_up).chain([member.hot.last_up]);
-        let RoundMoves { count, hits, named } = read_others(store, node, round)?;
+        let RoundMoves { count, hits, named } = read_others(store, &moves, round)?;
         // The oldest changes are deleted first, so those of the round are complete if an older one is stored.
         let is_complete = record.as_ref().is_some_and(|record| record.moves as usize <= count)
             || store.moves_since()?.is_some_and(|since| since.round < Some(round));
@@ -165,7 +165,7 @@ impl StoredChecks {
     }
 }
 
-/// The keys of a round's members. A record is sorted by number, and a settlement by key.
+/// The keys that a round's members had then. A record is sorted by number, and a settlement by key.
 struct RoundKeys {
     by_number: Vec<NodeId>,
     sorted: Vec<NodeId>,
@@ -178,7 +178,10 @@ impl RoundKeys {
             .read_state(|state| record.members.iter().map(|number| state.numbers.get(number).copied()).collect());
         let removed = record.members.iter().zip(&known).filter(|(_, key)| key.is_none()).map(|(number, _)| *number);
         let mut removed = store.past_members(&removed.collect::<Vec<_>>())?.into_iter();
-        let keys: Option<Vec<NodeId>> = known.into_iter().map(|key| key.or_else(|| removed.next()?)).collect();
+        let latest = known.into_iter().map(|key| key.or_else(|| removed.next()?));
+        let former = store.former_keys_at(record.index)?;
+        let keys: Option<Vec<NodeId>> =
+            record.members.iter().zip(latest).map(|(number, key)| former.get(number).copied().or(key)).collect();
         Ok(keys.map(|by_number| {
             let mut sorted = by_number.clone();
             sorted.sort_unstable();
@@ -275,14 +278,18 @@ struct RoundMoves {
     named: Vec<Move>,
 }
 
-fn read_others(store: &Store, node: NodeId, round: RoundId) -> Result<RoundMoves, StoreError> {
+/// `own` are the member's changes in this round. They have the key of their time, which may have been replaced since.
+fn read_others(store: &Store, own: &[Move], round: RoundId) -> Result<RoundMoves, StoreError> {
     let (mut found, mut seek) = (RoundMoves::default(), Some(start_of(round)));
     while seek.is_some() {
         let page = store.moves(None, seek, PAGE)?;
         seek = page.next.filter(|next| next.round == round).map(Seek::After);
         for moved in page.items.into_iter().filter(|moved| moved.round == round) {
             found.count += 1;
-            if moved.node != node && found.hits.count(&moved) && found.named.len() < NAMED_OTHERS {
+            if own.iter().all(|own| own.node != moved.node)
+                && found.hits.count(&moved)
+                && found.named.len() < NAMED_OTHERS
+            {
                 found.named.push(moved);
             }
         }

@@ -38,6 +38,7 @@ fn join(seed: u16, group: &Group) -> Command {
         rest: None,
         now_ms: group.now_ms(),
         service: None,
+        invitation: None,
     })
 }
 

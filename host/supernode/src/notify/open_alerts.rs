@@ -8,11 +8,11 @@ use api::notify::Kind;
 use api::view::Alert;
 use serde::{Deserialize, Serialize};
 
-use crate::alerts::ALERT_DELAY;
+use crate::alerts::{ALERT_DELAY, forgeries};
 use crate::checks::health::{LASTING_ROUNDS, ROUND_ALERTS};
 
-/// Alerts that each super reports, because there is no leader or the leader cannot know of them.
-const OWN_ALERTS: [&str; 3] = ["no_majority", "no_rounds", "clock_off"];
+/// Alerts that each super reports, because there is no leader, or the leader cannot know of them or may conceal them.
+const OWN_ALERTS: [&str; 4] = ["no_majority", "no_rounds", "clock_off", forgeries::CODE];
 
 /// After a start or a change of leader, a problem that still exists is an alert again within this time.
 const DETECTION_TIME: Duration = ALERT_DELAY.saturating_add(Duration::from_secs(2));
@@ -127,6 +127,12 @@ mod tests {
             ["alert super_silent; hint", "resolved no_majority"]
         );
         assert_eq!(run(alerts, now, &[], Leader::This), ["resolved super_silent"]);
+    }
+
+    #[test]
+    fn a_forgery_is_reported_without_the_leader() {
+        let (alerts, now) = (&mut OpenAlerts::new(Vec::new()), &mut Instant::now());
+        assert_eq!(run(alerts, now, &["forged_command"], Leader::Other), ["alert forged_command; hint"]);
     }
 
     #[test]

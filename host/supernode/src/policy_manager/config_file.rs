@@ -35,6 +35,7 @@ impl PolicyManager {
     pub async fn apply_file(&self, config: &Config) -> Result<ReloadResult, PolicyError> {
         let _guard = self.inner.change_lock.lock().await;
         let content = self.read_file_content(config).await?;
+        self.waiting().retain(|slot, _| config.policies.contains_key(slot));
         let last = self.inner.last_file.lock().unwrap_or_else(PoisonError::into_inner).replace(content.clone());
         // A super that joins also sees a group of one for a moment: the founder, in the first entries of the log.
         let replica = self.inner.group.replica();
@@ -58,7 +59,7 @@ impl PolicyManager {
         let mut slots = Vec::new();
         for (slot, source) in &config.policies {
             let outcome = self.apply_slot(*slot, source).await?;
-            log_result(*slot, source, &outcome);
+            self.note_result(*slot, source, &outcome);
             slots.push((*slot, outcome));
             self.stage_builtin(*slot).await?;
         }
@@ -86,6 +87,7 @@ impl PolicyManager {
         let mut content = self.read_file_content(config).await?;
         let last = self.inner.last_file.lock().unwrap_or_else(PoisonError::into_inner).clone();
         let last = &last.unwrap_or_else(|| content.clone());
+        self.waiting().retain(|slot, _| config.policies.contains_key(slot));
         self.inner.group.linearizable().await?;
         let changes = self.inner.group.read(|state| state.edited_settings(&last.settings, &content.settings));
         let settings = changes.iter().map(|change| format!("{} = {}", change.key, change.value)).collect();
@@ -103,7 +105,7 @@ impl PolicyManager {
             let policy = |file: &FileContent| file.policies.iter().find(|(named, _)| named == slot).copied();
             if policy(last) != policy(&content) {
                 let outcome = self.swap_when_ready(*slot, source).await?;
-                log_result(*slot, source, &outcome);
+                self.note_result(*slot, source, &outcome);
                 slots.push((*slot, outcome));
             }
         }
@@ -177,7 +179,7 @@ impl PolicyManager {
                 Some(target) if target == file => ProposalResult::Unchanged { policy: file },
                 Some(_) | None => ProposalResult::OverriddenByCluster { file, active: row.active },
             };
-            log_result(*slot, source, &outcome);
+            self.note_result(*slot, source, &outcome);
             slots.push((*slot, outcome));
         }
         Ok(ReloadResult { slots, settings: Vec::new(), settings_refused: None })
@@ -205,7 +207,9 @@ impl PolicyManager {
                     .await?;
             }
             // Do not store the file's policy, so that a corrected file counts as changed.
-            ProposalResult::Refused { .. } | ProposalResult::OverriddenByCluster { .. } => {}
+            ProposalResult::Refused { .. }
+            | ProposalResult::Unapproved(_)
+            | ProposalResult::OverriddenByCluster { .. } => {}
         }
         Ok(outcome)
     }
@@ -251,6 +255,16 @@ impl PolicyManager {
         }
     }
 
+    /// Logs the result for a slot, and begins or ends its wait for approvals.
+    fn note_result(&self, slot: Slot, source: &PolicySource, outcome: &ProposalResult) {
+        if let ProposalResult::Unapproved(unapproved) = outcome {
+            self.wait_for_approvals(unapproved, source.component.to_string());
+        } else {
+            self.waiting().remove(&slot);
+        }
+        log_result(slot, source, outcome);
+    }
+
     /// Stages the slot's builtin policy with its default config, if that was not done before. An automatic rollback
     /// ends with this policy, so its config must not come from the config file, which may be the cause of the faults.
     async fn stage_builtin(&self, slot: Slot) -> Result<(), PolicyError> {
@@ -263,7 +277,7 @@ impl PolicyManager {
             return Ok(());
         }
         let is_staged = self.inner.group.read(|state| state.policies.contains_key(&policy));
-        if !is_staged && let Err(findings) = self.stage(slot, bytes, &source.config, AuthMethod::File).await? {
+        if !is_staged && let Err(findings) = self.stage(slot, bytes, &source.config, AuthMethod::File, None).await? {
             tracing::warn!(
                 slot = slot.name(),
                 ?findings,
@@ -276,7 +290,6 @@ impl PolicyManager {
     }
 }
 
-/// Logs the result for a slot.
 fn log_result(slot: Slot, source: &PolicySource, outcome: &ProposalResult) {
     let (slot, component) = (slot.name(), source.component.to_string());
     match outcome {
@@ -296,6 +309,10 @@ fn log_result(slot: Slot, source: &PolicySource, outcome: &ProposalResult) {
                 slot, component, policy = %s.policy, name = s.name, from = s.first_round.0, memory,
                 "policy scheduled"
             );
+        }
+        // The alert has the approvers and their command.
+        ProposalResult::Unapproved(unapproved) => {
+            tracing::info!(slot, component, policy = %unapproved.policy, "policy staged; waiting for approvals");
         }
         ProposalResult::Refused { findings, .. } => {
             let why = findings.join("; ");

@@ -2,7 +2,7 @@
 //! batches. See `protocol.md#records`.
 //!
 //! The super accepts a limited number of unanswered calls per stream, so that one node cannot fill the queue. The
-//! replicated state trusts the signature checks made here. Validators repeat them before they sign.
+//! replicated state repeats the signature checks before it charges a fee, and validators do before they sign.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -111,7 +111,8 @@ impl RecordOrderer {
     /// enough.
     fn check_forwarder(&self, by: &NodeId) -> Result<(), RecordRejection> {
         self.group.read(|state| {
-            let member = state.members.get(by).map(|member| !member.hot.queue_state.is_out());
+            let member =
+                state.members.get(by).map(|member| !member.hot.queue_state.is_out() && state.check_key(by).is_ok());
             if member == Some(true) || state.validators.get(by).is_some() {
                 return Ok(());
             }

@@ -163,6 +163,9 @@ fn stream_action(
     checked: Option<&CheckedRound>,
     node: &NodeId,
 ) -> StreamAction {
+    if let Err(error) = state.check_key(node) {
+        return StreamAction::Close(Some(HelloRejection::NotAdmitted(error)));
+    }
     let Some(member) = state.members.get(node) else { return StreamAction::Close(None) };
     if member.retirement().is_some() {
         return StreamAction::Close(Some(HelloRejection::Retired));

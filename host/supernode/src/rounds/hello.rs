@@ -8,6 +8,7 @@ use kernel::base::limits::{BACKOFF_MS, REFUSED_WAIT_MS};
 use kernel::machine::command::{Command, Join};
 use kernel::machine::outcome::{Rejection, Reply};
 use kernel::machine::state::State;
+use kernel::members::admission::AdmissionError;
 use kernel::members::{Hello, HelloRejection};
 use kernel::policies::ScheduledActivation;
 use kernel::policies::decide::Slot;
@@ -163,7 +164,12 @@ impl Supernode {
     pub(super) fn rejection_with_retry(&self, why: HelloRejection) -> RefusalMessage {
         let rounds_ms = (self.timing.interval_us / 1_000).saturating_mul(RETRY_ROUNDS).min(MAX_RETRY_MS);
         let load_ms = self.excluded_members.saturating_mul(HANDSHAKE_US * RETRY_CPU_DIVISOR / 1_000) / self.cores;
-        RefusalMessage { refusal: why, retry_ms: Some(rounds_ms.max(load_ms).clamp(BACKOFF_MS, REFUSED_WAIT_MS)) }
+        // Earlier releases do not know that these refusals are meant to last, and would retry every other round.
+        let is_lasting =
+            matches!(why, HelloRejection::NotAdmitted(AdmissionError::Expelled | AdmissionError::Replaced(_)));
+        let retry_ms =
+            if is_lasting { REFUSED_WAIT_MS } else { rounds_ms.max(load_ms).clamp(BACKOFF_MS, REFUSED_WAIT_MS) };
+        RefusalMessage { refusal: why, retry_ms: Some(retry_ms) }
     }
 
     fn kernel_hello(&self, attach: &AttachRequest) -> Hello {
@@ -178,6 +184,7 @@ impl Supernode {
             rest: hello.rest.clone(),
             now_ms: self.group.now_ms(),
             service: hello.service.clone(),
+            invitation: hello.invitation.as_deref().map(Digest::of),
         };
         Hello {
             join,

@@ -9,7 +9,6 @@ use axum::extract::State;
 use axum::http::{HeaderValue, header};
 use axum::response::Response;
 use kernel::base::id::LogIndex;
-use rest::access::OperatorAuth;
 use rest::capacity::blocking;
 use rest::input::{QueryParams, ReadQuery};
 use rest::store_failed;
@@ -30,13 +29,8 @@ const READ_TIMEOUT: Duration = Duration::from_secs(30);
 /// `pingward cluster restore` creates a cluster from it. The last 32 bytes are the SHA-256 of the bytes before them.
 #[utoipa::path(get, path = "/v1/cluster/backup", tag = "cluster", params(ReadQuery),
     responses((status = 200, content_type = "application/octet-stream", body = Vec<u8>),
-        (status = 503, description = "busy: another backup is being read")),
-    security(("token" = [])))]
-pub async fn backup(
-    _: OperatorAuth,
-    State(app): State<App>,
-    QueryParams(query): QueryParams<ReadQuery>,
-) -> Result<Response, Problem> {
+        (status = 503, description = "busy: another backup is being read")))]
+pub async fn backup(State(app): State<App>, QueryParams(query): QueryParams<ReadQuery>) -> Result<Response, Problem> {
     let (part, backups) = (&*app.part, app.capacity.backups.clone());
     let busy = |_| Problem::new(Code::Busy, "another backup is being read");
     let permit = backups.try_acquire_owned().map_err(busy)?;

@@ -1,29 +1,28 @@
-//! Claims: a node signs a request to move its earned points to a wallet.
+//! Claims: the owner of a node signs a request to move its earned points to a wallet.
 
 use api::envelope::Envelope;
-use api::payload::ClaimPayload;
-use api::problem::{Code, Problem};
+use api::payload::{ClaimPayload, Payload as _};
+use api::problem::Problem;
 use api::view::Paid;
 use axum::extract::{Request, State};
 use axum::http::StatusCode;
-use kernel::base::envelope::CLAIM_TYPE;
-use kernel::base::id::NodeId;
-use kernel::machine::command::{Claim, Command};
+use kernel::machine::command::Command;
 use kernel::machine::outcome::{Claimed, Rejection, Reply};
-use rest::idempotency::IdempotencyKey;
-use rest::input::{BODY_BYTES, body};
-use rest::signed::{VerifiedPayload, check_cluster, verify_envelope};
 
 use super::App;
 use super::response::ChangeResponse;
+use super::signed::{read_command, unexpected_command};
 
 /// Moves earned points to a wallet.
+///
+/// If the node has an owner key, only that key may sign, and the payload names the `node`.
 ///
 /// Repeating a claim is safe: it is paid only once, and the response is the first one, even after later claims. This
 /// also applies if the claim is signed again, with the same sequence or the same `Idempotency-Key`.
 #[utoipa::path(post, path = "/v1/claims", tag = "signed", request_body(content = Envelope,
         description = "The payload is a ClaimPayload, type application/vnd.pingward.claim+json"),
-    responses((status = 200, body = Paid), (status = 409, description = "overclaim, stale_sequence, nothing_to_pay"),
+    responses((status = 200, body = Paid), (status = 403, description = "wrong_signer"),
+        (status = 409, description = "overclaim, stale_sequence, nothing_to_pay"),
         (status = 429, description = "slow_down: too many claims of this key in one round")))]
 pub async fn claim(State(app): State<App>, request: Request) -> Result<ChangeResponse<Paid>, Problem> {
     let ClaimOutcome { result, repeated } = process_claim(&app, request)
@@ -47,29 +46,16 @@ struct ClaimOutcome {
 
 async fn process_claim(app: &App, request: Request) -> Result<ClaimOutcome, Problem> {
     let part = &app.part;
-    let key = IdempotencyKey::read(request.headers())?.map(|key| key.digest());
-    let body = body(request, BODY_BYTES).await?;
-    let VerifiedPayload { signer, payload, digest } = verify_envelope::<ClaimPayload>(&body, CLAIM_TYPE)?;
-    let to = payload.to.as_deref().map(NodeId::parse).transpose();
-    let to = to.map_err(|error| Problem::new(Code::BadPayload, format!("to: {error}")))?;
-    let claim = Claim {
-        node: signer,
-        sequence: payload.sequence,
-        expires_ms: payload.expires_ms,
-        amount: payload.amount.into(),
-        to: to.unwrap_or(signer),
-        digest,
-        now_ms: part.group.now_ms(),
-        key,
-    };
+    let command = read_command(app, request, ClaimPayload::KIND).await?;
+    let Command::Claim(claim) = command else { return Err(unexpected_command(&command)) };
     // A claim that changes nothing is answered from the state, so that clients cannot fill the log.
     let read = app.read(app.await_linearizable().await?, move |state| {
-        let (meta, has_wallet) = (&state.meta, state.wallets.contains_key(&signer));
         let prior = (state.answer_to_claim(&claim), state.first_claim_digest(&claim));
-        (meta.cluster.clone(), prior, meta.settings.interval_ms, has_wallet)
+        let has_wallet = state.wallets.contains_key(&claim.node);
+        (claim, prior, state.meta.settings.interval_ms, has_wallet)
     });
-    let (cluster, (prior_reply, digest), interval_ms, has_wallet) = read.await?.body;
-    check_cluster(&payload.cluster, &cluster)?;
+    let (claim, (prior_reply, digest), interval_ms, has_wallet) = read.await?.body;
+    let expires_ms = claim.expires_ms;
     let repeated = matches!(prior_reply, Some(Ok(_) | Err(Rejection::Overclaim { .. })));
     let reply = match prior_reply {
         Some(answer) => answer,
@@ -85,6 +71,6 @@ async fn process_claim(app: &App, request: Request) -> Result<ClaimOutcome, Prob
         Err(Rejection::UnknownNode) if has_wallet => Err(Problem::from(Rejection::UnknownNode).hint(
             "the points of a removed node are in its wallet: see `pingward accounts KEY` and `pingward transfer`",
         )),
-        Err(reject) => Ok(ClaimOutcome { result: Err(Problem::of_signed(reject, payload.expires_ms)), repeated }),
+        Err(reject) => Ok(ClaimOutcome { result: Err(Problem::of_signed(reject, expires_ms)), repeated }),
     }
 }

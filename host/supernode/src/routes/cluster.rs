@@ -9,11 +9,10 @@ use axum::http::StatusCode;
 use config::{self, PeerAddress};
 use kernel::base::id::{Digest, NodeId};
 use kernel::base::limits::REASON_BYTES;
-use kernel::machine::command::{Command, Operate, OperateOnce, Operation};
+use kernel::machine::command::{Command, OperateOnce, Operation};
 use kernel::machine::outcome::{Rejection, Reply};
 use kernel::members::is_printable;
 use raft::{ChangeError, GroupError};
-use rest::access::OperatorAuth;
 use rest::input::{JsonBody, QueryParams, ReadQuery, parse_id};
 use rest::tag::Tag;
 use serde::Serialize;
@@ -29,9 +28,8 @@ use crate::routes::path::PathParam;
 ///
 /// Fields that only the leader knows are null on other supers.
 #[utoipa::path(get, path = "/v1/cluster/members", operation_id = "cluster_members", tag = "cluster", params(ReadQuery),
-    responses((status = 200, body = Members)), security(("token" = [])))]
+    responses((status = 200, body = Members)))]
 pub async fn members(
-    _: OperatorAuth,
     State(app): State<App>,
     QueryParams(query): QueryParams<ReadQuery>,
 ) -> Result<Tagged<Members>, Problem> {
@@ -50,8 +48,7 @@ pub async fn members(
 #[utoipa::path(post, path = "/v1/cluster/members", operation_id = "add_super", tag = "cluster", request_body = AddBody,
     params(("If-Match" = Option<String>, Header, description = "Tag of the read that the change is based on; an outdated tag gives 412 `changed`")),
     responses((status = 201, body = MemberChanged),
-        (status = 409, description = "already_member, group_full, group_busy, unreachable, invitation")),
-    security(("token" = [])))]
+        (status = 409, description = "already_member, group_full, group_busy, unreachable, invitation")))]
 pub async fn add(
     by: ChangeAuthor,
     State(app): State<App>,
@@ -75,8 +72,7 @@ pub async fn add(
     params(("node" = String, Path, description = "Public key of the node, 64 hex digits"),
         ("If-Match" = Option<String>, Header, description = "Tag of the read that the change is based on; an outdated tag gives 412 `changed`")),
     responses((status = 200, body = MemberChanged), (status = 404, description = "unknown_member"),
-        (status = 409, description = "already_member, not_caught_up, unreachable, quorum, group_full, group_busy")),
-    security(("token" = [])))]
+        (status = 409, description = "already_member, not_caught_up, unreachable, quorum, group_full, group_busy")))]
 pub async fn promote(
     by: ChangeAuthor,
     State(app): State<App>,
@@ -92,8 +88,7 @@ pub async fn promote(
     params(("node" = String, Path, description = "Public key of the node, 64 hex digits"),
         ("If-Match" = Option<String>, Header, description = "Tag of the read that the change is based on; an outdated tag gives 412 `changed`")),
     responses((status = 200, body = MemberChanged), (status = 404, description = "unknown_member"),
-        (status = 409, description = "quorum: a majority of the remaining voters does not answer; group_busy")),
-    security(("token" = [])))]
+        (status = 409, description = "quorum: a majority of the remaining voters does not answer; group_busy")))]
 pub async fn remove(
     by: ChangeAuthor,
     State(app): State<App>,
@@ -122,9 +117,8 @@ pub struct Agreed {
 
 /// Returns a digest of this super's replicated state, to compare with other supers at the same log index.
 #[utoipa::path(get, path = "/v1/cluster/state", tag = "cluster", params(ReadQuery),
-    responses((status = 200, body = Agreed)), security(("token" = [])))]
+    responses((status = 200, body = Agreed)))]
 pub async fn state(
-    _: OperatorAuth,
     State(app): State<App>,
     QueryParams(query): QueryParams<ReadQuery>,
 ) -> Result<ReadResponse<Agreed>, Problem> {
@@ -174,7 +168,7 @@ async fn change_once(app: &App, key: Digest, by: &ChangeAuthor, change: ChangeRe
     let group = &app.part.group;
     let store = |key, replica| {
         let operation = Operation::StoreGroupChange { replica };
-        let operate = Operate { by: by.operator.0, reason: String::new(), now_ms: group.now_ms(), operation };
+        let operate = by.decide(operation, String::new(), group.now_ms());
         group.propose(Command::OperateOnce(Box::new(OperateOnce { key, request, tag: None, operate })))
     };
     let target = match (begun, group.change_target(&change.change)) {
@@ -209,7 +203,7 @@ async fn change_now(app: &App, by: &ChangeAuthor, change: ChangeRequest) -> Resu
     let group = &app.part.group;
     let current_index = group.members_with_index().ok().map(|(index, _)| index);
     let expected_index = by.if_match.log_index(current_index).map(|index| index.0);
-    match group.change(ChangeRequest { expected_index, ..change }).await {
+    match group.change(ChangeRequest { expected_index, operator: by.operator.author().operator, ..change }).await {
         Ok(replica) => Ok(replica),
         Err(ChangeError::Refused { code, .. }) if code == "changed" => {
             app.await_linearizable().await?;

@@ -6,7 +6,7 @@ use axum::http::request::Parts;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use kernel::base::id::{Digest, LogIndex};
-use kernel::machine::command::Operation;
+use kernel::machine::command::{Operate, Operation};
 use kernel::machine::features::FeatureLevel;
 use rest::access::OperatorAuth;
 use rest::idempotency::IdempotencyKey;
@@ -111,11 +111,18 @@ pub struct ChangeAuthor {
     pub key: Option<Digest>,
 }
 
+impl ChangeAuthor {
+    /// This operator's decision at a time, ms since 1970.
+    pub fn decide(&self, operation: Operation, reason: String, now_ms: u64) -> Operate {
+        Operate { by: self.operator.method(), reason, now_ms, operation, author: Some(self.operator.author()) }
+    }
+}
+
 impl FromRequestParts<App> for ChangeAuthor {
     type Rejection = Problem;
     async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Problem> {
         let by = OperatorAuth::from_request_parts(parts, app).await?;
-        let key = IdempotencyKey::read(&parts.headers)?.map(|key| key.digest());
+        let key = IdempotencyKey::read(&parts.headers)?.map(|key| by.key_digest(&key));
         Ok(Self { operator: by, if_match: IfMatch::from_request_parts(parts, app).await?, key })
     }
 }

@@ -24,20 +24,23 @@ use crate::routes::path::PathParam;
 /// networks and ports. The member is out of the pool until it has passed a check there.
 #[utoipa::path(put, path = "/v1/nodes/{node}/endpoint", tag = "operator", request_body = EndpointBody,
     params(("node" = String, Path, description = "Public key of the node, 64 hex digits")),
-    responses((status = 200, body = ApprovedEndpoint), (status = 409, description = "endpoint_taken")),
-    security(("token" = [])))]
+    responses((status = 200, body = ApprovedEndpoint), (status = 409, description = "endpoint_taken")))]
 pub async fn approve_endpoint(
     by: ChangeAuthor,
     State(app): State<App>,
     PathParam(node): PathParam<NodeId>,
     JsonBody(body): JsonBody<EndpointBody>,
 ) -> Result<ChangeResponse<ApprovedEndpoint>, Problem> {
-    let endpoint = Endpoint::parse(&body.endpoint, body.server_name.as_deref().unwrap_or_default());
-    let endpoint = endpoint.map_err(|error| {
+    let endpoint = parse_endpoint(&body.endpoint, body.server_name.as_deref())?;
+    set_endpoint(&app, by, body.reason, node, Some(endpoint)).await
+}
+
+/// Reads the fields `endpoint` and `server_name` of a request.
+pub fn parse_endpoint(endpoint: &str, server_name: Option<&str>) -> Result<Endpoint, Problem> {
+    Endpoint::parse(endpoint, server_name.unwrap_or_default()).map_err(|error| {
         let field = if error == ServiceError::Name { "server_name" } else { "endpoint" };
         Problem::new(Code::BadEndpoint, format!("{field}: {error}"))
-    })?;
-    set_endpoint(&app, by, body.reason, node, Some(endpoint)).await
+    })
 }
 
 /// Withdraws the approval of a member's endpoint.
@@ -45,7 +48,7 @@ pub async fn approve_endpoint(
 /// Supers then check the service that the follower declares, at the address from which it connects.
 #[utoipa::path(delete, path = "/v1/nodes/{node}/endpoint", tag = "operator", request_body = Reason,
     params(("node" = String, Path, description = "Public key of the node, 64 hex digits")),
-    responses((status = 200, body = ApprovedEndpoint)), security(("token" = [])))]
+    responses((status = 200, body = ApprovedEndpoint)))]
 pub async fn withdraw_endpoint(
     by: ChangeAuthor,
     State(app): State<App>,

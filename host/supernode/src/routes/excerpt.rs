@@ -5,7 +5,6 @@ use std::sync::Arc;
 use api::problem::{Code, Problem};
 use axum::extract::State;
 use kernel::base::id::{Digest, LogIndex};
-use rest::access::OperatorAuth;
 use rest::input::QueryParams;
 use rest::store_failed;
 use serde::Deserialize;
@@ -47,10 +46,8 @@ pub struct ExcerptPageQuery {
 /// `pingward policy backtest` reads it. The bytes have this super's storage format.
 #[utoipa::path(get, path = "/v1/history/start", tag = "operator", params(ExcerptQuery),
     responses((status = 200, content_type = "application/octet-stream", body = Vec<u8>),
-        (status = 404, description = "unknown_round: none of the selected rounds can be replayed")),
-    security(("token" = [])))]
+        (status = 404, description = "unknown_round: none of the selected rounds can be replayed")))]
 pub async fn history_start(
-    _: OperatorAuth,
     State(app): State<App>,
     QueryParams(query): QueryParams<ExcerptQuery>,
 ) -> Result<Vec<u8>, Problem> {
@@ -65,10 +62,8 @@ pub async fn history_start(
 /// `pingward policy backtest` reads them. The bytes have this super's storage format.
 #[utoipa::path(get, path = "/v1/history/entries", tag = "operator", params(ExcerptPageQuery),
     responses((status = 200, content_type = "application/octet-stream", body = Vec<u8>),
-        (status = 404, description = "unknown_round: the entries are no longer stored")),
-    security(("token" = [])))]
+        (status = 404, description = "unknown_round: the entries are no longer stored")))]
 pub async fn history_entries(
-    _: OperatorAuth,
     State(app): State<App>,
     QueryParams(query): QueryParams<ExcerptPageQuery>,
 ) -> Result<Vec<u8>, Problem> {
@@ -83,13 +78,8 @@ pub async fn history_entries(
 #[utoipa::path(get, path = "/v1/history/components/{digest}", tag = "operator",
     params(("digest" = String, Path, description = "SHA-256 of the component's bytes")),
     responses((status = 200, content_type = "application/octet-stream", body = Vec<u8>),
-        (status = 404, description = "unknown_policy: the component is not stored")),
-    security(("token" = [])))]
-pub async fn history_component(
-    _: OperatorAuth,
-    State(app): State<App>,
-    PathParam(text): PathParam<String>,
-) -> Result<Vec<u8>, Problem> {
+        (status = 404, description = "unknown_policy: the component is not stored")))]
+pub async fn history_component(State(app): State<App>, PathParam(text): PathParam<String>) -> Result<Vec<u8>, Problem> {
     let unknown = |detail: String| Problem::new(Code::UnknownPolicy, detail);
     let digest: Digest = text.parse().map_err(|error| unknown(format!("digest: {error}")))?;
     let component = read(&app, move |store| store.past_component(digest)).await?;

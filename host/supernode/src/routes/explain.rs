@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use api::problem::{Code, Problem};
+use api::view::current_key;
 use api::view::explanation::Explanation;
 use axum::extract::State;
 use kernel::base::id::{NodeId, RoundId};
@@ -12,6 +13,7 @@ use serde::Deserialize;
 use utoipa::IntoParams;
 
 use super::App;
+use super::nodes::explain_status;
 use super::response::ReadResponse;
 use super::rounds::unknown_round;
 use crate::early_warnings::outlook_of;
@@ -36,7 +38,8 @@ pub struct ExplainQuery {
 
 /// Explains what was seen and decided about a member in a round, and what comes next.
 ///
-/// This works for every stored round. The round of a ban can be explained for as long as the member is known.
+/// This works for every stored round. The round of a ban can be explained for as long as the member is known. A
+/// replaced key names the member that had it.
 #[utoipa::path(get, path = "/v1/nodes/{node}/explain", tag = "read",
     params(("node" = String, Path, description = "Public key of the node, 64 hex digits"), ExplainQuery),
     responses((status = 200, body = Explanation)))]
@@ -50,15 +53,17 @@ pub async fn explain(
     let (group, store, policies) = (part.group.clone(), Arc::clone(&part.store), part.policies.clone());
     let warnings = Arc::clone(&part.warnings.borrow());
     let work = move || {
-        let applied = group.read(|state| state.meta.applied);
+        let (applied, node) = group.read(|state| (state.meta.applied, current_key(&node, state)));
         let outlook = outlook_of(&group, &policies, OUTLOOK_MS, &node).unwrap_or_default();
-        let body = crate::explain::explain(&group, &store, node, query.round.map(RoundId), &outlook, &warnings)?;
-        Ok(ReadResponse { freshness, applied, body })
+        match crate::explain::explain(&group, &store, node, query.round.map(RoundId), &outlook, &warnings) {
+            Ok(body) => Ok(ReadResponse { freshness, applied, body }),
+            Err(ExplainError::NoMember) => Err(group.read(|state| explain_status(&node, state)).unwrap_or_else(|| {
+                Problem::new(Code::UnknownNode, format!("{node} is not a follower of this cluster"))
+                    .hint("only followers are judged; `pingward nodes` lists them")
+            })),
+            Err(ExplainError::UnknownRound { round, settled }) => Err(unknown_round(round, settled)),
+            Err(ExplainError::Store(error)) => Err(store_failed(error)),
+        }
     };
-    app.capacity.explanations.run(app.capacity_timeout(), work).await?.map_err(|error| match error {
-        ExplainError::NoMember => Problem::new(Code::UnknownNode, format!("{node} is not a follower of this cluster"))
-            .hint("only followers are judged; `pingward nodes` lists them"),
-        ExplainError::UnknownRound { round, settled } => unknown_round(round, settled),
-        ExplainError::Store(error) => store_failed(error),
-    })
+    app.capacity.explanations.run(app.capacity_timeout(), work).await?
 }

@@ -24,6 +24,7 @@ use super::App;
 use super::response::{Freshness, ReadResponse};
 use super::rounds::unknown_round;
 use super::short_ids::find_node;
+use crate::group::Group;
 use crate::routes::path::{PathParam, require_round_slot};
 
 /// Maximum number of members per response.
@@ -59,11 +60,11 @@ impl FromRequestParts<App> for InputsReader {
     type Rejection = Problem;
     async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Problem> {
         let is_public = app.part.public_inputs;
-        if Caller::from_request_parts(parts, app).await?.operator.is_some() || is_public {
+        if Caller::from_request_parts(parts, app).await?.is_operator() || is_public {
             return Ok(Self);
         }
         Err(Problem::new(Code::NoToken, "only operators may read the inputs of policies on this node")
-            .hint("use the admin token or socket, or ask the operator to run the command or to set rest.public_inputs"))
+            .hint("use an operator's token or the admin socket, or ask the operator to run the command or to set rest.public_inputs"))
     }
 }
 
@@ -125,15 +126,19 @@ pub async fn inputs(
         Some(text) => Some(find_nodes(&app, text).await?),
         None => None,
     };
-    let view = app.history(
-        app.await_freshness(query.read.unwrap_or_default()).await?,
-        move |store| rebuild(store, round, slot, nodes.as_deref(), query.skip),
-        move |result, state| match result {
-            RebuildResult::Inputs(view) => Ok(*view),
-            RebuildResult::UnknownRound => Err(unknown_round(round, state.meta.settled)),
-            RebuildResult::Problem(problem) => Err(problem),
-        },
-    );
+    let group = app.part.group.clone();
+    let read_store = move |store: &Store| {
+        let nodes = nodes.map(|nodes| keys_in_round(&group, store, round, nodes)).transpose()?;
+        rebuild(store, round, slot, nodes.as_deref(), query.skip)
+    };
+    let view =
+        app.history(app.await_freshness(query.read.unwrap_or_default()).await?, read_store, move |result, state| {
+            match result {
+                RebuildResult::Inputs(view) => Ok(*view),
+                RebuildResult::UnknownRound => Err(unknown_round(round, state.meta.settled)),
+                RebuildResult::Problem(problem) => Err(problem),
+            }
+        });
     view.await?.transpose()
 }
 
@@ -143,6 +148,16 @@ async fn find_nodes(app: &App, text: &str) -> Result<Vec<NodeId>, Problem> {
         keys.push(find_node(app, ("nodes", Code::BadQuery), key).await?);
     }
     if keys.len() > MAX_MEMBERS { Err(too_many(keys.len(), MAX_MEMBERS)) } else { Ok(keys) }
+}
+
+/// The keys that these members had in a round. They differ if an owner has replaced a key since.
+fn keys_in_round(group: &Group, store: &Store, round: RoundId, nodes: Vec<NodeId>) -> Result<Vec<NodeId>, StoreError> {
+    let Some(record) = store.round(round)? else { return Ok(nodes) };
+    let former = store.former_keys_at(record.index)?;
+    Ok(group.read(|state| {
+        let former_key = |node: &NodeId| former.get(&state.members.get(node)?.profile.number).copied();
+        nodes.iter().map(|node| former_key(node).unwrap_or(*node)).collect()
+    }))
 }
 
 fn too_many(members: usize, max: usize) -> Problem {

@@ -1,47 +1,22 @@
 //! Planned maintenance: owners declare and end it, and anybody can read it.
 
 use api::envelope::Envelope;
-use api::payload::{MaintenanceEndPayload, MaintenancePayload};
-use api::problem::{Code, Problem};
+use api::payload::{MaintenanceEndPayload, MaintenancePayload, Payload};
+use api::problem::Problem;
 use api::view::{MaintenanceList, MaintenanceView, MaintenanceWindow, NextMaintenance, non_empty};
 use axum::extract::{Request, State};
-use kernel::base::envelope::{MAINTENANCE_END_TYPE, MAINTENANCE_TYPE};
 use kernel::base::id::NodeId;
 use kernel::machine::state::State as Cluster;
-use kernel::members::owner::OwnerAction;
 use rest::input::{QueryParams, ReadQuery};
 use rest::paging::{HISTORY_PAGE, ListQuery, filtered_page_of_map};
 
 use super::App;
-use super::owner::{Content, OwnerPayload, no_member, require_support, respond, submit};
+use super::nodes::no_member;
+use super::owner::{require_support, respond, submit};
 use super::response::{ChangeResponse, ReadResponse};
 use crate::routes::path::PathParam;
 
-impl OwnerPayload for MaintenancePayload {
-    const TYPE: &'static str = MAINTENANCE_TYPE;
-
-    fn into_content(self) -> Result<Content, Problem> {
-        let Self { cluster, sequence, expires_ms, start_ms, end_ms, duration_ms } = self;
-        let duration_ms = match (start_ms, end_ms, duration_ms) {
-            (_, None, Some(duration_ms)) => Ok(duration_ms),
-            (Some(start_ms), Some(end_ms), None) => end_ms.checked_sub(start_ms).ok_or("the end is before the start"),
-            _ => Err("expected either `duration_ms`, or `start_ms` and `end_ms`"),
-        };
-        let duration_ms = duration_ms.map_err(|detail| Problem::new(Code::BadWindow, detail))?;
-        Ok(Content { cluster, sequence, expires_ms, action: OwnerAction::DeclareMaintenance { start_ms, duration_ms } })
-    }
-}
-
-impl OwnerPayload for MaintenanceEndPayload {
-    const TYPE: &'static str = MAINTENANCE_END_TYPE;
-
-    fn into_content(self) -> Result<Content, Problem> {
-        let Self { cluster, sequence, expires_ms, start_ms } = self;
-        Ok(Content { cluster, sequence, expires_ms, action: OwnerAction::EndMaintenance { start_ms } })
-    }
-}
-
-/// Declares a maintenance window for the signer's node.
+/// Declares a maintenance window for a node.
 ///
 /// Policies see the flag `maintenance` in each round that overlaps the window. The default ban policy gives no strikes
 /// in these rounds.
@@ -53,7 +28,7 @@ pub async fn declare(State(app): State<App>, request: Request) -> Result<ChangeR
     change::<MaintenancePayload>(&app, request).await
 }
 
-/// Ends a maintenance window of the signer's node early, or cancels a planned one.
+/// Ends a maintenance window of a node early, or cancels a planned one.
 ///
 /// The unused time returns to the quota.
 #[utoipa::path(post, path = "/v1/maintenance/end", operation_id = "end_maintenance", tag = "signed",
@@ -63,9 +38,9 @@ pub async fn end(State(app): State<App>, request: Request) -> Result<ChangeRespo
     change::<MaintenanceEndPayload>(&app, request).await
 }
 
-async fn change<P: OwnerPayload>(app: &App, request: Request) -> Result<ChangeResponse<MaintenanceView>, Problem> {
+async fn change<P: Payload>(app: &App, request: Request) -> Result<ChangeResponse<MaintenanceView>, Problem> {
     let node = submit::<P>(app, request).await?;
-    respond(app, node, move |member, state| Some(MaintenanceView::of(&node, member, state.meta.stamp_ms, state))).await
+    respond(app, node, |node, member, state| Some(MaintenanceView::of(node, member, state.meta.stamp_ms, state))).await
 }
 
 /// Returns the maintenance windows of a member, and the rest of its quota.
@@ -79,7 +54,7 @@ pub async fn of_node(
 ) -> Result<ReadResponse<MaintenanceView>, Problem> {
     let now_ms = app.part.group.now_ms();
     let read = move |state: &Cluster| {
-        let member = state.members.get(&node).ok_or_else(|| no_member(&node))?;
+        let member = state.members.get(&node).ok_or_else(|| no_member(&node, state))?;
         require_support(state).map(|()| MaintenanceView::of(&node, member, now_ms, state))
     };
     app.read(app.await_freshness(query.level()).await?, read).await?.transpose()

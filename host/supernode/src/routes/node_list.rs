@@ -7,7 +7,7 @@ use api::problem::{Code, Problem};
 use api::view::{NodeView, Nodes, OtherNode, is_connected, other_view};
 use axum::extract::State;
 use config::Role;
-use kernel::base::id::NodeId;
+use kernel::base::id::{NodeId, ParseIdError};
 use kernel::machine::state::State as Cluster;
 use kernel::members::Member;
 use rest::access::Caller;
@@ -38,6 +38,9 @@ pub struct NodesQuery {
     /// Only nodes with these keys: up to 100, each of 64 hex digits, separated by commas.
     #[param(value_type = Option<String>)]
     pub keys: Option<KeyList>,
+    /// Only the nodes of this owner key, 64 hex digits.
+    #[param(value_type = Option<String>)]
+    pub owner: Option<OwnerFilter>,
     /// Only nodes with this display name.
     pub name: Option<String>,
     /// Only nodes with this standing: `good`, `warned`, `suspended`, `banned`, `probation`.
@@ -75,6 +78,19 @@ impl TryFrom<String> for KeyList {
         }
         let keys = text.split(',').map(NodeId::parse).collect::<Result<_, _>>();
         keys.map(Self).map_err(|error| error.to_string())
+    }
+}
+
+/// The owner that a query selects.
+#[derive(Clone, Copy, Debug, Deserialize)]
+#[serde(try_from = "String")]
+pub struct OwnerFilter(NodeId);
+
+impl TryFrom<String> for OwnerFilter {
+    type Error = ParseIdError;
+
+    fn try_from(text: String) -> Result<Self, ParseIdError> {
+        NodeId::parse(&text).map(Self)
     }
 }
 
@@ -129,14 +145,15 @@ impl NodesQuery {
         if self.keys.as_ref().is_some_and(|keys| !keys.0.contains(node)) {
             return false;
         }
-        let standing = match row {
-            Row::Member(member) => Some(member.hot.standing.name()),
-            Row::Other(_) => None,
+        let (standing, owner) = match row {
+            Row::Member(member) => (Some(member.hot.standing.name()), member.owner_key()),
+            Row::Other(_) => (None, None),
         };
         let matches_connection =
             |wanted: Option<bool>| wanted.is_none_or(|wanted| wanted == row.is_connected(node, observations, state));
         self.name.as_ref().is_none_or(|wanted| wanted == row.name() && !wanted.is_empty())
             && self.standing.as_deref().is_none_or(|wanted| standing == Some(wanted))
+            && self.owner.is_none_or(|wanted| owner == Some(wanted.0))
             && self.role.as_deref().is_none_or(|wanted| wanted == row.role().name())
             && matches_connection(self.connected)
             && matches_connection(self.open)
@@ -148,7 +165,8 @@ impl NodesQuery {
     }
 }
 
-fn check_word(parameter: &str, value: Option<&str>, words: &[&str]) -> Result<(), Problem> {
+/// Checks that a parameter of a query is one of these words.
+pub fn check_word(parameter: &str, value: Option<&str>, words: &[&str]) -> Result<(), Problem> {
     match value.filter(|value| !words.contains(value)) {
         Some(value) => {
             let detail = format!("{parameter}: `{value}` is not one of {}", words.join(", "));

@@ -12,7 +12,7 @@ use kernel::machine::state::State as Cluster;
 use rest::input::JsonBody;
 
 use super::App;
-use super::operate::apply_change;
+use super::operate::{apply_change, require_members};
 use super::response::ChangeResponse;
 use crate::routes::conditions::ChangeAuthor;
 use crate::routes::path::PathParam;
@@ -23,7 +23,7 @@ use crate::routes::path::PathParam;
 /// joins as a new member, unless it was retired.
 #[utoipa::path(delete, path = "/v1/nodes/{node}", operation_id = "remove_node", tag = "operator", request_body = Reason,
     params(("node" = String, Path, description = "Public key of the node, 64 hex digits")),
-    responses((status = 200, body = Changed), (status = 409, description = "not_removable")), security(("token" = [])))]
+    responses((status = 200, body = Changed), (status = 409, description = "not_removable")))]
 pub async fn remove(
     by: ChangeAuthor,
     State(app): State<App>,
@@ -31,6 +31,7 @@ pub async fn remove(
     JsonBody(body): JsonBody<Reason>,
 ) -> Result<ChangeResponse<Changed>, Problem> {
     app.require_level(FeatureLevel::TWO, Code::Unsupported).await?;
+    require_members(&app, by.key, vec![node]).await?;
     apply_change(&app, by, body.reason, Operation::RemoveMember(node)).await
 }
 
@@ -38,7 +39,7 @@ pub async fn remove(
 ///
 /// Members that are suspended or banned stay. Unclaimed points go to the wallets of the removed members.
 #[utoipa::path(post, path = "/v1/nodes/remove", tag = "operator", request_body = RemoveAbsentBody,
-    responses((status = 200, body = Removed)), security(("token" = [])))]
+    responses((status = 200, body = Removed)))]
 pub async fn remove_absent(
     by: ChangeAuthor,
     State(app): State<App>,

@@ -6,12 +6,10 @@ use api::problem::{Code, Problem};
 use api::request::ObjectionAnswerBody;
 use api::view::{ObjectionView, Objections};
 use axum::extract::{Request, State};
-use kernel::base::envelope::OBJECTION_TYPE;
 use kernel::base::id::NodeId;
 use kernel::machine::command::Operation;
 use kernel::machine::features::FeatureLevel;
 use kernel::machine::state::State as Cluster;
-use kernel::members::owner::OwnerAction;
 use rest::input::{JsonBody, QueryParams, ReadLevel};
 use rest::paging;
 use rest::paging::{HISTORY_PAGE, filtered_page_of_map};
@@ -19,22 +17,13 @@ use serde::Deserialize;
 use utoipa::IntoParams;
 
 use super::App;
-use super::operate::apply_change;
-use super::owner::{Content, OwnerPayload, require_support, respond, submit};
+use super::operate::{apply_change, require_members};
+use super::owner::{require_support, respond, submit};
 use super::response::{ChangeResponse, ReadResponse};
 use crate::routes::conditions::ChangeAuthor;
 use crate::routes::path::PathParam;
 
-impl OwnerPayload for ObjectionPayload {
-    const TYPE: &'static str = OBJECTION_TYPE;
-
-    fn into_content(self) -> Result<Content, Problem> {
-        let Self { cluster, sequence, expires_ms, reason } = self;
-        Ok(Content { cluster, sequence, expires_ms, action: OwnerAction::Object { reason } })
-    }
-}
-
-/// Objects to the last ban or suspension of the signer's node.
+/// Objects to the last ban or suspension of a node.
 ///
 /// The ban continues meanwhile. The operator's answer appears in `objection` of `GET /v1/nodes/{node}`.
 #[utoipa::path(post, path = "/v1/objections", operation_id = "submit_objection", tag = "signed",
@@ -51,9 +40,9 @@ async fn respond_with_objection(
     node: NodeId,
     number: Option<u64>,
 ) -> Result<ChangeResponse<ObjectionView>, Problem> {
-    respond(app, node, move |member, state| {
+    respond(app, node, move |node, member, state| {
         let named = member.objections().find(|objection| Some(u64::from(objection.number())) == number);
-        Some(ObjectionView::of(&node, named.or(member.objection())?, state))
+        Some(ObjectionView::of(node, named.or(member.objection())?, state))
     })
     .await
 }
@@ -64,7 +53,7 @@ async fn respond_with_objection(
 #[utoipa::path(post, path = "/v1/objections/{node}/answer", operation_id = "answer_objection", tag = "operator",
     request_body = ObjectionAnswerBody,
     params(("node" = String, Path, description = "Public key of the node, 64 hex digits")),
-    responses((status = 200, body = ObjectionView), (status = 409, description = "no_objection")), security(("token" = [])))]
+    responses((status = 200, body = ObjectionView), (status = 409, description = "no_objection")))]
 pub async fn answer(
     by: ChangeAuthor,
     State(app): State<App>,
@@ -75,6 +64,7 @@ pub async fn answer(
     if body.number.is_some() {
         app.require_level(FeatureLevel::FIVE, Code::Unsupported).await?;
     }
+    require_members(&app, by.key, vec![node]).await?;
     let operation =
         Operation::AnswerObjection { node, accepted: body.accept, reason: body.reason, number: body.number };
     let ChangeResponse(_, answered) = apply_change(&app, by, String::new(), operation).await?;

@@ -12,7 +12,7 @@ use axum::http::StatusCode;
 use kernel::base::id::{Digest, NodeId, RoundId};
 use kernel::base::limits::REASON_BYTES;
 use kernel::base::units::Points;
-use kernel::machine::command::{Command, Compensation, Operate, OperateIf, OperateOnce, Operation, SettingChange};
+use kernel::machine::command::{Command, Compensation, OperateIf, OperateOnce, Operation, SettingChange};
 use kernel::machine::features::FeatureLevel;
 use kernel::machine::outcome::{Rejection, Reply};
 use kernel::machine::state::State as Cluster;
@@ -20,12 +20,12 @@ use kernel::operator::idempotency::request_digest;
 use kernel::operator::preview::SettingEffect;
 use kernel::points::compensate::CompensationPreview;
 use kernel::policies::decide::Slot;
-use rest::access::OperatorAuth;
 use rest::input::{COMPENSATION_BYTES, JsonBody};
 use serde::Serialize;
 use serde_json::Value;
 use utoipa::ToSchema;
 
+use super::approvals::ask_for_approval;
 use super::nodes::unknown_node;
 use super::response::{ChangeResponse, Freshness};
 use super::short_ids::{find_node, find_policy};
@@ -40,10 +40,9 @@ pub(super) async fn propose_operation(
     operation: Operation,
 ) -> Result<Reply, Problem> {
     let group = &app.part.group;
-    let ChangeAuthor { operator: by, if_match, key } = by;
-    let tag = if_match.tag_for(app, &operation).await?;
-    let operate = Operate { by: by.0, reason, now_ms: group.now_ms(), operation };
-    let command = match (key, tag) {
+    let tag = by.if_match.tag_for(app, &operation).await?;
+    let operate = by.decide(operation, reason, group.now_ms());
+    let command = match (by.key, tag) {
         (Some(key), tag) => {
             require_key_support(app).await?;
             let request = request_digest(&operate.operation, &operate.reason);
@@ -87,7 +86,7 @@ pub(super) async fn schedule_change(
 /// Use this if rounds stay suspect because many members are really down. Later rounds are compared with the members
 /// that were up in the last settled round.
 #[utoipa::path(post, path = "/v1/rounds/accept", tag = "operator", request_body = Reason,
-    responses((status = 200, body = Accepted)), security(("token" = [])))]
+    responses((status = 200, body = Accepted)))]
 pub async fn accept_round(
     by: ChangeAuthor,
     State(app): State<App>,
@@ -113,7 +112,7 @@ pub struct SlotAccepted {
 #[utoipa::path(post, path = "/v1/policies/{slot}/accept", tag = "operator", request_body = Reason,
     params(("slot" = String, Path, description = "`ban`: only this slot has moves"),
         ("If-Match" = Option<String>, Header, description = "Tag of the read that the change is based on; an outdated tag gives 412 `changed`")),
-    responses((status = 200, body = SlotAccepted)), security(("token" = [])))]
+    responses((status = 200, body = SlotAccepted)))]
 pub async fn accept_policy(
     by: ChangeAuthor,
     State(app): State<App>,
@@ -132,7 +131,7 @@ pub async fn accept_policy(
 #[utoipa::path(post, path = "/v1/policies/{slot}/rollback", tag = "operator", request_body = Reason,
     params(("slot" = String, Path, description = "`reward`, `ban`, `signing` or `check`"),
         ("If-Match" = Option<String>, Header, description = "Tag of the read that the change is based on; an outdated tag gives 412 `changed`")),
-    responses((status = 202, body = EffectiveFrom)), security(("token" = [])))]
+    responses((status = 202, body = EffectiveFrom), (status = 409, description = "nothing_to_roll_back, not_approved")))]
 pub async fn rollback(
     by: ChangeAuthor,
     State(app): State<App>,
@@ -140,12 +139,21 @@ pub async fn rollback(
     JsonBody(body): JsonBody<Reason>,
 ) -> Result<ChangeResponse<EffectiveFrom>, Problem> {
     app.require_slot(slot).await?;
-    schedule_change(&app, by, body.reason, Operation::Rollback(slot)).await
+    match schedule_change(&app, by, body.reason, Operation::Rollback(slot)).await {
+        Err(problem) if problem.code == Code::NotApproved => {
+            let previous = app.read(Freshness::LOCAL, move |state| state.slot(slot).row.previous).await?.body;
+            Err(match previous {
+                Some(policy) => ask_for_approval(problem, slot, policy),
+                None => problem,
+            })
+        }
+        done => done,
+    }
 }
 
 /// Bans a member for a number of rounds.
 #[utoipa::path(post, path = "/v1/bans", tag = "operator", request_body = BanBody,
-    responses((status = 201, body = Banned)), security(("token" = [])))]
+    responses((status = 201, body = Banned)))]
 pub async fn ban(
     by: ChangeAuthor,
     State(app): State<App>,
@@ -197,7 +205,7 @@ async fn lift_operation(body: &LiftBody, app: &App) -> Result<Operation, Problem
 /// next connect. With `policy`, a member whose ban or suspension was held, so that it never took
 /// effect, keeps its standing and loses its strikes.
 #[utoipa::path(post, path = "/v1/bans/lift", tag = "operator", request_body = LiftBody,
-    responses((status = 200, body = Changed)), security(("token" = [])))]
+    responses((status = 200, body = Changed)))]
 pub async fn lift(
     by: ChangeAuthor,
     State(app): State<App>,
@@ -241,8 +249,7 @@ fn compensation_dry_run(state: &Cluster, lines: &[Compensation], key: Option<Dig
 
 /// Pays members from the treasury, either all lines or none.
 #[utoipa::path(post, path = "/v1/compensations", tag = "operator", request_body = CompensateBody,
-    responses((status = 200, body = CompensateAnswer, description = "Paid; with `dry_run`, what would be paid")),
-    security(("token" = [])))]
+    responses((status = 200, body = CompensateAnswer, description = "Paid; with `dry_run`, what would be paid")))]
 pub async fn compensate(
     by: ChangeAuthor,
     State(app): State<App>,
@@ -294,7 +301,7 @@ pub struct Class {
 #[utoipa::path(put, path = "/v1/nodes/{node}/class", tag = "operator", request_body = ClassBody,
     params(("node" = String, Path, description = "Public key of the node, 64 hex digits"),
         ("If-Match" = Option<String>, Header, description = "Tag of the read that the change is based on; an outdated tag gives 412 `changed`")),
-    responses((status = 200, body = Class)), security(("token" = [])))]
+    responses((status = 200, body = Class)))]
 pub async fn class(
     by: ChangeAuthor,
     State(app): State<App>,
@@ -329,7 +336,7 @@ fn setting_warnings(state: &Cluster, changes: &[SettingChange]) -> Result<Vec<Wa
 /// `guardrails.notice_rounds`; a wider one applies immediately. A shorter interval ends the current round early.
 #[utoipa::path(put, path = "/v1/settings", tag = "operator", request_body = SetBody,
     params(("If-Match" = Option<String>, Header, description = "Tag of the read that the change is based on; an outdated tag gives 412 `changed`")),
-    responses((status = 202, body = SettingsChanged)), security(("token" = [])))]
+    responses((status = 202, body = SettingsChanged)))]
 pub async fn set(
     by: ChangeAuthor,
     State(app): State<App>,
@@ -349,9 +356,8 @@ pub async fn set(
 
 /// Returns the effects that a change of settings would have on members, without changing anything.
 #[utoipa::path(post, path = "/v1/settings/preview", tag = "operator", request_body = SetBody,
-    responses((status = 200, body = SettingsPreview)), security(("token" = [])))]
+    responses((status = 200, body = SettingsPreview)))]
 pub async fn preview(
-    _: OperatorAuth,
     State(app): State<App>,
     JsonBody(body): JsonBody<SetBody>,
 ) -> Result<ChangeResponse<SettingsPreview>, Problem> {
@@ -361,7 +367,7 @@ pub async fn preview(
     Ok(ChangeResponse(StatusCode::OK, SettingsPreview { warnings }))
 }
 
-fn require_text(field: &str, text: &str) -> Result<(), Problem> {
+pub(super) fn require_text(field: &str, text: &str) -> Result<(), Problem> {
     if text.trim().is_empty() {
         return Err(Problem::new(Code::BadJson, format!("{field}: a reason is required for the change log")));
     }
@@ -377,7 +383,7 @@ pub(super) async fn require_members(app: &App, key: Option<Digest>, nodes: Vec<N
         }
         let node = nodes.into_iter().find(|node| !state.members.contains_key(node))?;
         let is_super = state.meta.seats.iter().any(|row| row.holder.node == node);
-        Some(if is_super { Rejection::WrongRole.into() } else { unknown_node(&node) })
+        Some(if is_super { Rejection::WrongRole.into() } else { unknown_node(&node, state) })
     });
     missing.await?.body.map_or(Ok(()), Err)
 }

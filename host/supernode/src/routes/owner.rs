@@ -1,12 +1,11 @@
-//! The steps that all signed requests of owners share, and the retirement of a node.
+//! The steps that all signed requests of owners share, the retirement of a node, and the changes of its keys.
 
 use api::envelope::Envelope;
-use api::payload::RetirementPayload;
+use api::payload::{KeyReplacementPayload, OwnerPayload, Payload, RetirementPayload};
 use api::problem::{Code, Problem};
-use api::view::RetirementView;
+use api::view::{Ownership, RetirementView, current_key};
 use axum::extract::{Request, State};
 use axum::http::StatusCode;
-use kernel::base::envelope::RETIREMENT_TYPE;
 use kernel::base::id::NodeId;
 use kernel::machine::command::Command;
 use kernel::machine::features::FeatureLevel;
@@ -14,50 +13,31 @@ use kernel::machine::outcome::Rejection;
 use kernel::machine::state::State as Cluster;
 use kernel::members::Member;
 use kernel::members::owner::{OwnerAction, OwnerRequest};
-use rest::idempotency::IdempotencyKey;
-use rest::input::{BODY_BYTES, body};
-use rest::signed::{VerifiedPayload, check_cluster, verify_envelope};
-use serde::de::DeserializeOwned;
 
 use super::App;
+use super::nodes::no_member;
 use super::response::ChangeResponse;
+use super::signed::{read_command, unexpected_command};
 
-/// The payload of an owner's request.
-pub trait OwnerPayload: DeserializeOwned + Send {
-    /// The type in its envelope.
-    const TYPE: &'static str;
-
-    /// Checks the fields against each other, and converts them.
-    fn into_content(self) -> Result<Content, Problem>;
-}
-
-/// The content of every [`OwnerPayload`].
-pub struct Content {
-    pub cluster: String,
-    pub sequence: u64,
-    pub expires_ms: u64,
-    pub action: OwnerAction,
-}
-
-/// Verifies a request and applies it. Returns the member that signed it.
-pub async fn submit<P: OwnerPayload>(app: &App, request: Request) -> Result<NodeId, Problem> {
-    let group = &app.part.group;
-    let key = IdempotencyKey::read(request.headers())?.map(|key| key.digest());
-    let body = body(request, BODY_BYTES).await?;
-    let VerifiedPayload { signer: node, payload, .. } = verify_envelope::<P>(&body, P::TYPE)?;
-    let Content { cluster, sequence, expires_ms, action } = payload.into_content()?;
-    let request = OwnerRequest { node, sequence, expires_ms, action, now_ms: group.now_ms(), key };
+/// Verifies a request and applies it. Returns the member that it is about.
+pub async fn submit<P: Payload>(app: &App, request: Request) -> Result<NodeId, Problem> {
+    let command = read_command(app, request, P::KIND).await?;
+    let Command::Owner(request) = command else { return Err(unexpected_command(&command)) };
+    let node = request.node;
     // A request that changes nothing is answered from the state, so that clients cannot fill the log.
     let check = move |state: &Cluster| {
-        check_cluster(&cluster, &state.meta.cluster)?;
         require_support(state)?;
+        let changes_key = matches!(request.action, OwnerAction::SetOwner { .. } | OwnerAction::ReplaceKey { .. });
+        if changes_key && !state.has_level(FeatureLevel::FIVE) {
+            return Err(Problem::of(Code::Unsupported));
+        }
         match state.check_owner_request(&request) {
             Ok(change) => Ok(change.map(|_| request)),
             Err(rejection) => Err(explain(rejection, &request, state)),
         }
     };
     if let Some(request) = app.read(app.await_linearizable().await?, check).await?.body? {
-        group.propose(Command::Owner(Box::new(request))).await??;
+        app.part.group.propose(Command::Owner(request)).await??;
     }
     Ok(node)
 }
@@ -65,7 +45,7 @@ pub async fn submit<P: OwnerPayload>(app: &App, request: Request) -> Result<Node
 fn explain(rejection: Rejection, request: &OwnerRequest, state: &Cluster) -> Problem {
     let problem = Problem::of_signed(rejection, request.expires_ms);
     if problem.code == Code::UnknownNode {
-        no_member(&request.node)
+        no_member(&request.node, state)
     } else if problem.code == Code::SlowDown {
         problem.with("retry_ms", state.meta.settings.interval_ms)
     } else if problem.code == Code::StaleSequence {
@@ -75,46 +55,62 @@ fn explain(rejection: Rejection, request: &OwnerRequest, state: &Cluster) -> Pro
     }
 }
 
-/// The error for a key that belongs to no follower.
-pub fn no_member(node: &NodeId) -> Problem {
-    Problem::new(Code::UnknownNode, format!("{node} is not a follower of this cluster"))
-        .hint("use the key of a follower that has joined; `pingward nodes` lists them")
-}
-
 /// Checks that all supers know these requests. A super of an older release could not apply the log entry.
 pub fn require_support(state: &Cluster) -> Result<(), Problem> {
     if state.has_level(FeatureLevel::THREE) { Ok(()) } else { Err(Problem::of(Code::Unsupported)) }
 }
 
-/// Answers a change with a view of the member that includes the change.
+/// Answers a change with a view of the member that includes the change. `view` gets the member's current key, which a
+/// settlement may have replaced meanwhile.
 pub async fn respond<T: Send + 'static>(
     app: &App,
     node: NodeId,
-    view: impl FnOnce(&Member, &Cluster) -> Option<T> + Send + 'static,
+    view: impl FnOnce(&NodeId, &Member, &Cluster) -> Option<T> + Send + 'static,
 ) -> Result<ChangeResponse<T>, Problem> {
-    // The change is made, so the error must not claim that the request had no effect.
-    let freshness = app.await_linearizable().await.map_err(|_| Problem::of(Code::OutcomeUnknown))?;
-    let view = app.read(freshness, move |state| view(state.members.get(&node)?, state)).await?.body;
-    Ok(ChangeResponse(StatusCode::OK, view.ok_or_else(|| no_member(&node))?))
+    let view = app.read_changed(move |state| {
+        let node = current_key(&node, state);
+        state.members.get(&node).and_then(|member| view(&node, member, state)).ok_or_else(|| no_member(&node, state))
+    });
+    Ok(ChangeResponse(StatusCode::OK, view.await??))
 }
 
-impl OwnerPayload for RetirementPayload {
-    const TYPE: &'static str = RETIREMENT_TYPE;
-
-    fn into_content(self) -> Result<Content, Problem> {
-        let Self { cluster, sequence, expires_ms, reason } = self;
-        Ok(Content { cluster, sequence, expires_ms, action: OwnerAction::Retire { reason } })
-    }
-}
-
-/// Retires the signer's node.
+/// Retires a node.
 ///
-/// The node leaves the queue without a strike, its earned points go to its wallet, and the supers refuse its key. The
-/// owner cannot undo this.
+/// The node leaves the queue without a strike, its earned points go to its owner's wallet, and the supers refuse its
+/// key. The owner cannot undo this. If the node has an owner key, only that key may sign.
 #[utoipa::path(post, path = "/v1/retirements", tag = "signed",
     request_body(content = Envelope, description = "The payload is a RetirementPayload, type application/vnd.pingward.retirement+json"),
-    responses((status = 200, body = RetirementView), (status = 409, description = "retired, stale_sequence")))]
+    responses((status = 200, body = RetirementView), (status = 403, description = "wrong_signer"),
+        (status = 409, description = "retired, stale_sequence")))]
 pub async fn retire(State(app): State<App>, request: Request) -> Result<ChangeResponse<RetirementView>, Problem> {
     let node = submit::<RetirementPayload>(&app, request).await?;
-    respond(&app, node, |member, _| member.retirement().map(RetirementView::of)).await
+    respond(&app, node, |_, member, _| member.retirement().map(RetirementView::of)).await
+}
+
+/// Gives a node an owner key, or another one.
+///
+/// From then on, only that key claims the node's points, retires it, or changes its keys. The node's own key can still
+/// declare maintenance and object.
+#[utoipa::path(post, path = "/v1/owners", tag = "signed",
+    request_body(content = Envelope, description = "The payload is an OwnerPayload, type application/vnd.pingward.owner+json, with two signatures"),
+    responses((status = 200, body = Ownership), (status = 403, description = "wrong_signer"),
+        (status = 409, description = "key_in_use, retired, stale_sequence")))]
+pub async fn set_owner(State(app): State<App>, request: Request) -> Result<ChangeResponse<Ownership>, Problem> {
+    change_keys::<OwnerPayload>(&app, request).await
+}
+
+/// Replaces a node's key at the next settlement.
+///
+/// The member keeps its age, class, standing, ban, policy memory and points. The old key is refused for good.
+#[utoipa::path(post, path = "/v1/key-replacements", tag = "signed",
+    request_body(content = Envelope, description = "The payload is a KeyReplacementPayload, type application/vnd.pingward.key-replacement+json, with two signatures"),
+    responses((status = 200, body = Ownership), (status = 403, description = "wrong_signer, expelled"),
+        (status = 409, description = "no_owner, key_in_use, key_replacing, too_many_replacements, retired, stale_sequence")))]
+pub async fn replace_key(State(app): State<App>, request: Request) -> Result<ChangeResponse<Ownership>, Problem> {
+    change_keys::<KeyReplacementPayload>(&app, request).await
+}
+
+async fn change_keys<P: Payload>(app: &App, request: Request) -> Result<ChangeResponse<Ownership>, Problem> {
+    let node = submit::<P>(app, request).await?;
+    respond(app, node, |node, member, state| Some(Ownership::of(node, member, state))).await
 }

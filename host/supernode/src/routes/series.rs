@@ -15,6 +15,7 @@ use store::{Seek, Store, StoreError};
 use utoipa::{IntoParams, ToSchema};
 
 use super::App;
+use super::nodes::no_member;
 use super::response::ReadResponse;
 use crate::explain::has_failed_check;
 use crate::routes::path::PathParam;
@@ -158,9 +159,10 @@ pub async fn node_rounds(
     // Each round is decoded with the columns of all members, so pages are short.
     let (limit, seek) = (query.limit(HISTORY_PAGE)?.min(HISTORY_PAGE.into()), query.seek::<RoundId>()?);
     let freshness = app.await_freshness(query.level()).await?;
-    let number = app.read(freshness, move |state| state.members.get(&node).map(|member| member.profile.number)).await?;
-    let unknown = || Problem::new(Code::UnknownNode, format!("{node} is not a follower of this cluster"));
-    let number = number.body.ok_or_else(unknown)?;
+    let number = app.read(freshness, move |state| {
+        state.members.get(&node).map(|member| member.profile.number).ok_or_else(|| no_member(&node, state))
+    });
+    let number = number.await?.body?;
     let read_store = move |store: &Store| {
         let (page, mut rounds) = (store.rounds(seek, limit)?, Vec::new());
         for head in &page.items {

@@ -1,7 +1,7 @@
 //! The cluster's settings, and the log of changes.
 
 use api::problem::Problem;
-use api::view::{ChangeView, HistoryLinks, SettingsView};
+use api::view::{ChangeView, Changes, SettingsView};
 use axum::Json;
 use axum::extract::State;
 use kernel::machine::settings::{SettingKey, Settings};
@@ -29,16 +29,6 @@ pub async fn settings(
     let read_settings = |state: &Cluster| (state.settings_tag(), SettingsView::of(state));
     let read = app.read(app.await_freshness(query.level()).await?, read_settings).await?;
     Ok(Tagged::cacheable(read, &known))
-}
-
-/// A page of the change log.
-#[derive(Clone, Debug, Serialize, ToSchema)]
-pub struct Changes {
-    /// The changes, oldest first.
-    pub changes: Vec<ChangeView>,
-    /// The neighbouring pages.
-    #[serde(flatten)]
-    pub links: HistoryLinks,
 }
 
 /// Lists the changes of the cluster: what changed, who changed it, when and why.

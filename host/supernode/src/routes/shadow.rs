@@ -23,7 +23,7 @@ use crate::routes::path::{PathParam, require_round_slot};
     request_body = ShadowBody,
     params(("slot" = String, Path, description = "`reward` or `ban`"),
         ("If-Match" = Option<String>, Header, description = "Tag of the read that the change is based on; an outdated tag gives 412 `changed`")),
-    responses((status = 202, body = EffectiveFrom)), security(("token" = [])))]
+    responses((status = 202, body = EffectiveFrom)))]
 pub async fn set_shadow(
     by: ChangeAuthor,
     State(app): State<App>,

@@ -8,12 +8,15 @@ use api::view::{Check, Status};
 use axum::Json;
 use axum::response::{IntoResponse as _, Response};
 use config::Role;
+use kernel::base::id::Digest;
+use kernel::operator::names::NamedOperator;
+use rest::input::ReadLevel;
 use rest::metrics::Series;
 use rest::records::RecordReader;
 use rest::{Answer, Part, RouteTable, Routes};
 
 use super::response::Freshness;
-use super::{App, ROUTES, status};
+use super::{App, ROUTES, operators, status};
 use crate::SuperPart;
 
 impl Part for SuperPart {
@@ -35,6 +38,7 @@ impl Part for SuperPart {
             "/v1/maintenance",
             "/v1/rounds",
             "/v1/policies",
+            "/v1/approvers",
             "/v1/settings",
             "/v1/changes",
             "/v1/validators",
@@ -75,6 +79,15 @@ impl Part for SuperPart {
             let read = app.read(freshness, move |state| key.sign_directory(&Directory::of(state, now_ms))).await?;
             Ok(Json(read.body).into_response())
         })
+    }
+
+    fn find_operator(
+        self: Arc<Self>,
+        app: &rest::App,
+        digest: Digest,
+        level: ReadLevel,
+    ) -> Answer<'_, Option<(NamedOperator, u64)>> {
+        Box::pin(async move { operators::find(&App::new(app, self), digest, level).await })
     }
 
     fn records(&self) -> Result<&dyn RecordReader, Problem> {

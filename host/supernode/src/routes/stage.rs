@@ -6,7 +6,9 @@ use std::sync::Arc;
 
 use api::problem::{Code, Problem};
 use api::request::ActivateBody;
-use api::view::{DryRunView, EffectiveFrom, RemovedView, ReplicaView, ShadowView, StagedView, non_empty, replicas};
+use api::view::{
+    ApprovalsView, DryRunView, EffectiveFrom, RemovedView, ReplicaView, ShadowView, StagedView, non_empty, replicas,
+};
 use axum::body::Body;
 use axum::extract::{FromRequest as _, Multipart, Request, State};
 use axum::http::StatusCode;
@@ -15,10 +17,11 @@ use config::json::canonical;
 use kernel::base::id::{Digest, RoundId};
 use kernel::base::limits::{COMPONENT_BYTES, CONFIG_BYTES};
 use kernel::base::text::decode;
-use kernel::machine::command::{AuthMethod, Operation};
+use kernel::machine::command::Operation;
 use kernel::policies::decide::Slot;
 use policy::{Admitted, Findings};
 use rest::access::OperatorAuth;
+use rest::capacity::blocking;
 use rest::input::{JsonBody, QueryParams, body};
 use rest::layers::STAGE_ROUTE;
 use rest::store_failed;
@@ -27,6 +30,7 @@ use serde_json::json;
 use utoipa::{IntoParams, ToSchema};
 
 use super::App;
+use super::approvals::ask_for_approval;
 use super::operate::schedule_change;
 use super::response::ChangeResponse;
 use super::short_ids::find_policy;
@@ -63,13 +67,13 @@ pub struct StageQuery {
 
 /// Stages a component with a config as a candidate for the slot.
 ///
-/// Every super then compiles and tests it; `GET /v1/policies` shows the progress.
+/// Every super then compiles and tests it; `GET /v1/policies` shows the progress. Approvers sign the `digest` of the
+/// response, which a dry run and a refusal have too.
 #[utoipa::path(post, path = STAGE_ROUTE, tag = "operator",
     params(("slot" = String, Path, description = "`reward`, `ban`, `signing` or `check`"), StageQuery),
     request_body(content = StageBody, content_type = "multipart/form-data"),
     responses((status = 201, body = StagedView), (status = 200, description = "`dry_run`: nothing was staged", body = DryRunView),
-        (status = 422, description = "not_admitted: `findings` lists the errors and their fixes")),
-    security(("token" = [])))]
+        (status = 422, description = "not_admitted: `findings` lists the errors and their fixes")))]
 pub async fn stage(
     by: OperatorAuth,
     State(app): State<App>,
@@ -78,10 +82,20 @@ pub async fn stage(
     request: Request,
 ) -> Result<Response, Problem> {
     let StageForm { component, config } = StageForm::read(request).await?;
-    if query.dry_run {
-        return Ok(ChangeResponse(StatusCode::OK, dry_run(&app, slot, component, config).await?).into_response());
+    let (bytes, config_digest) = (Arc::clone(&component), Digest::of(config.as_bytes()));
+    let answer = if query.dry_run {
+        dry_run(&app, slot, component, config).await.map(|view| ChangeResponse(StatusCode::OK, view).into_response())
+    } else {
+        let staged = stage_policy(&app, slot, component, &config, &by).await;
+        staged.map(|view| ChangeResponse(StatusCode::CREATED, view).into_response())
+    };
+    match answer {
+        Ok(response) => Ok(response),
+        Err(problem) => {
+            let digest = blocking(move || Digest::of_policy(Digest::of(&bytes), config_digest)).await?;
+            Err(problem.with("digest", digest.to_string()))
+        }
     }
-    Ok(ChangeResponse(StatusCode::CREATED, stage_policy(&app, slot, component, &config, by.0).await?).into_response())
 }
 
 async fn stage_policy(
@@ -89,10 +103,10 @@ async fn stage_policy(
     slot: Slot,
     component: Arc<[u8]>,
     config: &str,
-    by: AuthMethod,
+    by: &OperatorAuth,
 ) -> Result<StagedView, Problem> {
     app.require_slot(slot).await?;
-    let staged = app.part.policies.stage_candidate(slot, component, config, by).await?;
+    let staged = app.part.policies.stage_candidate(slot, component, config, by.method(), Some(by.author())).await?;
     let staged = staged.map_err(|findings| not_admitted(&findings))?;
     let view = app.read(super::response::Freshness::LOCAL, move |state| {
         let row = state.policies.get(&staged.policy)?;
@@ -112,6 +126,7 @@ async fn stage_policy(
                 .as_ref()
                 .map(|removed| RemovedView { digest: removed.policy.to_string(), name: non_empty(&removed.name) }),
             replicas: replicas(row, state),
+            approvals: ApprovalsView::of(&staged.policy, state),
         })
     });
     // The policy may be removed already: a slot has at most four candidates, and newer ones replace the oldest.
@@ -125,14 +140,17 @@ async fn dry_run(app: &App, slot: Slot, component: Arc<[u8]>, config: String) ->
         part.group.read(|state| (state.meta.settings.policy_limits(), (state.meta.settled, state.meta.applied)));
     let admitted = part.policies.admit(slot, component, config.clone(), limits).await?;
     let admitted: Admitted = admitted.map_err(|findings| not_admitted(&findings))?;
-    let (digest, description) = (admitted.digest.to_string(), admitted.description.clone());
+    let (digest, description) = (admitted.digest, admitted.description.clone());
+    let approvals =
+        app.read(super::response::Freshness::LOCAL, move |state| ApprovalsView::of(&digest, state)).await?.body;
     let (store, policies) = (Arc::clone(&part.store), part.policies.clone());
     let run = move || {
         let run = shadow::dry_run(&store, &policies, slot, &admitted, (&config, limits), at)?;
         Ok(run.map(|run| ShadowView::from_dry_run(&run)))
     };
     let differences = app.capacity.dry_runs.run(app.capacity_timeout(), run).await?.map_err(store_failed)?;
-    Ok(DryRunView { digest, name: non_empty(&description.name), version: non_empty(&description.version), differences })
+    let (name, version) = (non_empty(&description.name), non_empty(&description.version));
+    Ok(DryRunView { digest: digest.to_string(), name, version, differences, approvals })
 }
 
 /// The parts of the form.
@@ -205,8 +223,7 @@ impl core::convert::From<PolicyError> for Problem {
 #[utoipa::path(post, path = "/v1/policies/{slot}/activate", tag = "operator", request_body = ActivateBody,
     params(("slot" = String, Path, description = "`reward`, `ban`, `signing` or `check`"),
         ("If-Match" = Option<String>, Header, description = "Tag of the read that the change is based on; an outdated tag gives 412 `changed`")),
-    responses((status = 202, body = EffectiveFrom), (status = 409, description = "`policy_not_ready`, `too_early`")),
-    security(("token" = [])))]
+    responses((status = 202, body = EffectiveFrom), (status = 409, description = "`policy_not_ready`, `not_approved`, `too_early`")))]
 pub async fn activate(
     by: ChangeAuthor,
     State(app): State<App>,
@@ -222,6 +239,7 @@ pub async fn activate(
     };
     match schedule_change(&app, by, body.reason, operation).await {
         Err(problem) if problem.code == Code::PolicyNotReady => Err(not_ready(&app, policy).await.unwrap_or(problem)),
+        Err(problem) if problem.code == Code::NotApproved => Err(ask_for_approval(problem, slot, policy)),
         done => done,
     }
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use api::problem::Problem;
-use api::view::{self, Check, ChecksStatus, GroupStatus, NetworkForecast, RoundChecks, Status};
+use api::view::{self, Check, ChecksStatus, ForgeryView, GroupStatus, NetworkForecast, RoundChecks, Status};
 use axum::response::{IntoResponse as _, Response};
 use kernel::checks::CheckMode;
 use kernel::policies::decide::Slot;
@@ -67,6 +67,8 @@ pub(super) async fn status(app: &App, common: Status) -> Result<Response, Proble
                     last: last_checks,
                     pool: pool.of(state).len(),
                 }),
+                closed: state.is_closed(),
+                forgeries: state.open_forgeries().map(|forgery| ForgeryView::of(forgery, state)).collect(),
                 alerts,
             }),
             ..common

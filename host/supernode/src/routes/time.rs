@@ -18,7 +18,7 @@ use super::response::ChangeResponse;
 /// Use this if the alert `clock_off` reports that the cluster's time is wrong. Signed requests that expired by the
 /// wrong time may become valid again.
 #[utoipa::path(post, path = "/v1/cluster/time/rewind", operation_id = "rewind_time", tag = "cluster",
-    request_body = RewindBody, responses((status = 200, body = Rewound)), security(("token" = [])))]
+    request_body = RewindBody, responses((status = 200, body = Rewound)))]
 pub async fn rewind(
     by: ChangeAuthor,
     State(app): State<App>,
@@ -35,7 +35,7 @@ pub async fn rewind(
 /// This ends the alert `time_jumped`. The time then does not follow the supers' clocks back. `changed` is the number of
 /// confirmed jumps.
 #[utoipa::path(post, path = "/v1/cluster/time/confirm", operation_id = "confirm_time", tag = "cluster",
-    request_body = Reason, responses((status = 200, body = Changed)), security(("token" = [])))]
+    request_body = Reason, responses((status = 200, body = Changed)))]
 pub async fn confirm(
     by: ChangeAuthor,
     State(app): State<App>,

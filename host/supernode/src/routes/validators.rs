@@ -73,7 +73,7 @@ pub async fn validators(
 /// The new set signs all batches that are not sealed yet.
 #[utoipa::path(post, path = "/v1/validators", operation_id = "add_validator", tag = "records", request_body = AddValidator,
     params(("If-Match" = Option<String>, Header, description = "Tag of the read that the change is based on; an outdated tag gives 412 `changed`")),
-    responses((status = 200, body = Changed), (status = 409, description = "wrong_role, full")), security(("token" = [])))]
+    responses((status = 200, body = Changed), (status = 409, description = "wrong_role, full")))]
 pub async fn add(
     by: ChangeAuthor,
     State(app): State<App>,
@@ -96,7 +96,7 @@ pub async fn add(
 #[utoipa::path(delete, path = "/v1/validators/{node}", operation_id = "remove_validator", tag = "records", request_body = Reason,
     params(("node" = String, Path, description = "Public key of the node, 64 hex digits"),
         ("If-Match" = Option<String>, Header, description = "Tag of the read that the change is based on; an outdated tag gives 412 `changed`")),
-    responses((status = 200, body = Changed), (status = 404, description = "unknown_validator")), security(("token" = [])))]
+    responses((status = 200, body = Changed), (status = 404, description = "unknown_validator")))]
 pub async fn remove(
     by: ChangeAuthor,
     State(app): State<App>,
@@ -108,7 +108,7 @@ pub async fn remove(
 
 /// Starts another attempt at a batch that gets no quorum, under the active signing policy.
 #[utoipa::path(post, path = "/v1/records/retry", tag = "records", request_body = RetryBody,
-    responses((status = 200, body = Changed), (status = 404, description = "unknown_batch")), security(("token" = [])))]
+    responses((status = 200, body = Changed), (status = 404, description = "unknown_batch")))]
 pub async fn retry(
     by: ChangeAuthor,
     State(app): State<App>,

@@ -117,6 +117,7 @@ fn count_cluster_event(event: &ClusterEvent, metrics: &SuperMetrics) {
                 from = change.from,
                 to = change.to,
                 reason = change.reason,
+                operator = change.operator,
                 "cluster changed"
             );
         }

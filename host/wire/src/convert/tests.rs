@@ -46,8 +46,15 @@ fn a_hello() -> impl Strategy<Value = Hello> {
     let texts = ("[ -~]{0,65}", "[ -~]{0,64}", "[ -~]{0,64}", option::of("[ -~]{0,64}"));
     let service =
         (any::<u16>(), "[ -~]{0,128}", "[ -~]{0,253}").prop_map(|(port, path, name)| Service { port, path, name });
-    (role, texts, a_version(), any::<u16>(), option::of(service)).prop_map(
-        |(role, (cluster, name, software, rest), version, port, service)| Hello {
+    (
+        role,
+        texts,
+        a_version(),
+        any::<u16>(),
+        option::of(service),
+        option::of(proptest::collection::vec(any::<u8>(), 1..=SECRET_BYTES)),
+    )
+        .prop_map(|(role, (cluster, name, software, rest), version, port, service, invitation)| Hello {
             cluster,
             role,
             name,
@@ -56,8 +63,8 @@ fn a_hello() -> impl Strategy<Value = Hello> {
             port,
             rest,
             service,
-        },
-    )
+            invitation,
+        })
 }
 
 fn any_follower_message() -> impl Strategy<Value = FromFollower> {
@@ -99,6 +106,14 @@ fn a_refusal() -> impl Strategy<Value = HelloRejection> {
         Just(HelloRejection::WrongRole),
         "[ -~]{0,64}".prop_map(|from| HelloRejection::SameKey { from }),
         Just(HelloRejection::Retired),
+        prop_oneof![
+            Just(AdmissionError::NotInvited),
+            Just(AdmissionError::UnknownInvitation),
+            Just(AdmissionError::UsedInvitation),
+            Just(AdmissionError::Expelled),
+            Just(AdmissionError::Replaced(key())),
+        ]
+        .prop_map(HelloRejection::NotAdmitted),
         a_text().prop_map(|what| HelloRejection::Malformed { what }),
     ]
 }
@@ -380,6 +395,7 @@ fn the_encoding_is_stable() {
         port: 7101,
         rest: Some("a:1".into()),
         service: None,
+        invitation: None,
     };
     let pong = Pong {
         round: ping.round,

@@ -1,7 +1,7 @@
 //! Converts the protobuf messages between replicas to plain types and back. A message that exceeds a limit or lacks a
 //! required part is [`Malformed`].
 
-use kernel::base::id::NodeId;
+use kernel::base::id::{Digest, NodeId};
 use kernel::base::limits::REASON_BYTES;
 use kernel::members::is_printable;
 
@@ -363,6 +363,12 @@ pub fn read_change_request(from: pb::ChangeRequest) -> Result<(Route, ChangeRequ
         What::Promote(key) => MembershipChange::Promote(read_key(&key)?),
         What::Remove(key) => MembershipChange::Remove(read_key(&key)?),
     };
+    let operator = if from.operator.is_empty() {
+        None
+    } else {
+        let digest = from.operator_digest.try_into().map_err(|_| Malformed("an invalid digest of a token"))?;
+        Some((check_printable(from.operator, NAME_BYTES)?, Digest(digest)))
+    };
     Ok((
         read_route(from.route)?,
         ChangeRequest {
@@ -370,6 +376,7 @@ pub fn read_change_request(from: pb::ChangeRequest) -> Result<(Route, ChangeRequ
             expected_index: from.only_at,
             reason: check_printable(from.reason, REASON_BYTES)?,
             target: from.target,
+            operator,
         },
     ))
 }
@@ -378,13 +385,22 @@ pub fn read_change_request(from: pb::ChangeRequest) -> Result<(Route, ChangeRequ
 #[must_use]
 pub fn write_change_request(by: Route, from: ChangeRequest) -> pb::ChangeRequest {
     use pb::change_request::{Add, What};
-    let ChangeRequest { change, expected_index: only_at, reason, target } = from;
+    let ChangeRequest { change, expected_index: only_at, reason, target, operator } = from;
+    let (operator, operator_digest) = operator.map(|(name, digest)| (name, digest.0.to_vec())).unwrap_or_default();
     let what = match change {
         MembershipChange::Add { key, address } => What::Add(Add { key: key.0.to_vec(), address }),
         MembershipChange::Promote(key) => What::Promote(key.0.to_vec()),
         MembershipChange::Remove(key) => What::Remove(key.0.to_vec()),
     };
-    pb::ChangeRequest { route: Some(write_route(by)), what: Some(what), only_at, reason, target }
+    pb::ChangeRequest {
+        route: Some(write_route(by)),
+        what: Some(what),
+        only_at,
+        reason,
+        target,
+        operator,
+        operator_digest,
+    }
 }
 
 /// Reads the result of a membership change.

@@ -1,7 +1,5 @@
 //! What a user does in the console, and what must never happen there.
 
-use std::path::Path;
-
 use serde_json::{Value, json};
 
 use super::browser::{Browser, HOST, find_chromium};
@@ -61,8 +59,10 @@ impl Tab {
         self.call("Input.dispatchKeyEvent", &json!({ "type": "keyUp", "key": key }));
     }
 
-    pub fn sign_in(&mut self, data_dir: &Path) {
-        self.fill("[name=token]", std::fs::read_to_string(data_dir.join("admin.token")).unwrap().trim());
+    /// Fills in the open form of the sign-in.
+    #[track_caller]
+    pub fn sign_in(&mut self, token: &str) {
+        self.fill("[name=token]", token);
         self.press("Enter", "\r");
         self.see("header button", "Sign out");
     }
@@ -88,7 +88,8 @@ impl Tab {
             "Runtime.exceptionThrown" | "Runtime.consoleAPICalled" => true,
             "Log.entryAdded" => event["params"]["entry"]["level"] == "error",
             "Network.requestWillBeSent" => {
-                !event["params"]["request"]["url"].as_str().unwrap().starts_with(&format!("http://{HOST}:"))
+                let url = event["params"]["request"]["url"].as_str().unwrap();
+                !url.trim_start_matches("blob:").starts_with(&format!("http://{HOST}:"))
             }
             _ => false,
         };

@@ -69,10 +69,14 @@ pub enum FaultKind {
     WrongCheck,
     /// A super cannot reach any service: it has no route, or its packets are dropped.
     NoRoute,
+    /// An owner replaces the key of a follower.
+    NewKey,
+    /// The leader forges a claim, and a thief uses a former key.
+    Theft,
 }
 
 impl FaultKind {
-    /// The kinds that need no services.
+    /// The kinds that need no scenario of their own.
     pub const ALL: [Self; 19] = [
         Self::Kill,
         Self::Power,
@@ -122,6 +126,8 @@ impl FaultKind {
             Self::BrokenOrigin => "broken origins",
             Self::WrongCheck => "wrong checks",
             Self::NoRoute => "supers without route",
+            Self::NewKey => "requests for new keys",
+            Self::Theft => "thefts",
         }
     }
 
@@ -136,6 +142,8 @@ impl FaultKind {
                 | Self::Maintenance
                 | Self::DamagedFile
                 | Self::BrokenService
+                | Self::NewKey
+                | Self::Theft
         )
     }
 }
@@ -213,6 +221,11 @@ impl Plan {
                 kinds.extend([FaultKind::BrokenService, random.one_of(&[BrokenOrigin, WrongCheck, NoRoute, Clock])]);
                 (supers, gap_us, default_length_us) = (3, 5 * interval_us, 300 * S);
             }
+            Scenario::Keys => {
+                kinds.retain(|kind| *kind != FaultKind::DamagedStore);
+                kinds.extend([FaultKind::NewKey, FaultKind::Theft]);
+                (gap_us, default_length_us) = (gap_us.min(5 * interval_us), 300 * S);
+            }
             Scenario::Long => {
                 kinds = vec![FaultKind::Kill, FaultKind::Power, FaultKind::Group, FaultKind::Swap, FaultKind::Death];
                 (supers, followers, interval_us, gap_us) = (3, 5, S, 100 * S);
@@ -231,7 +244,7 @@ impl Plan {
             observers: match options.scenario {
                 Scenario::Paths | Scenario::ShortRounds => 2,
                 Scenario::Failovers => 1,
-                Scenario::Randomized | Scenario::Real | Scenario::Long | Scenario::Services => {
+                Scenario::Randomized | Scenario::Real | Scenario::Long | Scenario::Services | Scenario::Keys => {
                     random.one_of(&[1, 2, 2])
                 }
             },
@@ -366,6 +379,8 @@ impl World {
             FaultKind::DamagedStore => return,
             FaultKind::Group => return self.change_group(flag, id),
             FaultKind::Swap => return self.swap_policy(flag),
+            FaultKind::NewKey => return self.request_new_key(at),
+            FaultKind::Theft => return self.steal(at, flag),
             FaultKind::Maintenance => return self.declare_maintenance(at),
             FaultKind::Death | FaultKind::Unresponsive | FaultKind::Restart | FaultKind::DamagedFile => {
                 return self.begin_process_fault(fault);
@@ -418,7 +433,7 @@ impl World {
                 self.services.routes.entry(id).or_default().pop();
             }
             FaultKind::DamagedStore => self.request_change(MembershipChange::Remove(id)),
-            FaultKind::Group | FaultKind::Swap | FaultKind::Maintenance => {}
+            FaultKind::Group | FaultKind::Swap | FaultKind::Maintenance | FaultKind::NewKey | FaultKind::Theft => {}
             FaultKind::Death | FaultKind::Unresponsive | FaultKind::Restart | FaultKind::DamagedFile => {
                 self.end_process_fault(&fault)
             }
@@ -481,7 +496,8 @@ impl World {
         if rolls_back {
             let operation = kernel::machine::command::Operation::Rollback(slot);
             let by = kernel::machine::command::AuthMethod::Socket;
-            let operate = kernel::machine::command::Operate { by, reason: String::new(), now_ms, operation };
+            let operate =
+                kernel::machine::command::Operate { by, reason: String::new(), now_ms, operation, author: None };
             commands = vec![Command::Operate(operate)];
         } else {
             commands.push(crate::supers::activate(slot, policy, now_ms));

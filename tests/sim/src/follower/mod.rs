@@ -4,6 +4,7 @@
 //! A process is one future, which the simulation polls itself: a paused process is not polled, and a killed one is
 //! dropped. Woken processes run in the order of their numbers, so the order in which tokio wakes them has no effect.
 
+mod keys;
 mod machine;
 mod owner;
 
@@ -19,6 +20,8 @@ use kernel::base::id::NodeId;
 use kernel::base::random::mix;
 use kernel::checks::service::Service;
 use kernel::members::owner::maintenance::Window;
+use keys::Keys;
+pub(crate) use keys::THIEF;
 use machine::Machine;
 use net::dial::Dialer;
 use net::keys::NodeKey;
@@ -62,6 +65,7 @@ pub(crate) enum Goodbye {
 pub(crate) struct Follower {
     pub(crate) node: NodeId,
     key: NodeKey,
+    keys: Keys,
     config: Config,
     machine: Arc<Machine>,
     process: Option<Process>,
@@ -162,6 +166,7 @@ impl World {
             self.oracle.followers.insert(key.id(), at);
             self.followers.push(Follower {
                 node: key.id(),
+                keys: Keys::of(&key),
                 key,
                 config: Config {
                     data_dir: self.folders.path().join(at.to_string()),

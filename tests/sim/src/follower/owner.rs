@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use config::PeerAddress;
-use kernel::base::id::Digest;
-use kernel::machine::command::{Amount, Claim, Command};
+use kernel::base::envelope::MAINTENANCE_TYPE;
+use kernel::machine::command::Claim;
 use kernel::machine::outcome::{Rejection, Reply};
-use kernel::members::owner::{OwnerAction, OwnerRequest};
+use serde_json::json;
 
 use super::Health;
 use crate::net::{BOOTSTRAP, FollowerMessage, address};
@@ -19,8 +19,6 @@ use crate::{MS, Micros, S};
 
 /// Time after which an unanswered claim is retried.
 const ANSWER_US: Micros = 2 * S;
-/// Time after which a signed request expires, ms.
-const EXPIRY_MS: u64 = 10 * 60 * 1_000;
 /// The stream of the owner's requests, which do not pass through the follower.
 const API_STREAM: u64 = 0;
 
@@ -29,7 +27,7 @@ pub(super) struct Owner {
     pending_claim: Option<Claim>,
     next_claim_us: Micros,
     /// The last sequence number of any request.
-    sequence: u64,
+    pub(super) sequence: u64,
     /// The supers that the follower can know: those of its config, until it has been attached to a super.
     learned: BTreeSet<Id>,
     /// The supers of the config.
@@ -160,18 +158,9 @@ impl World {
         let is_in_time = self.now_us + (lead_ms + duration_ms) * MS < self.plan.faults_end_us;
         let is_free = self.followers[at].window.is_none_or(|window| window.end_ms < true_ms);
         let Some(leader) = self.leader().filter(|_| is_in_time && is_free) else { return };
-        let now_ms = self.stamp(leader);
-        let follower = &mut self.followers[at];
-        follower.owner.sequence += 1;
-        let request = OwnerRequest {
-            node: follower.node,
-            sequence: follower.owner.sequence,
-            expires_ms: true_ms + EXPIRY_MS,
-            action: OwnerAction::DeclareMaintenance { start_ms: Some(true_ms + lead_ms), duration_ms },
-            now_ms,
-            key: None,
-        };
-        self.propose(leader, Payload::Command(Command::Owner(request.into())));
+        let fields = json!({ "start_ms": true_ms + lead_ms, "duration_ms": duration_ms });
+        let request = self.sign(at, MAINTENANCE_TYPE, &[self.followers[at].key.clone()], fields);
+        self.propose(leader, Payload::Command(request));
         self.drive(leader);
     }
 
@@ -184,17 +173,12 @@ impl World {
             return;
         }
         let amount = match self.random.below(4) {
-            0 => Amount::All,
-            1 => Amount::Exactly(1_000_000),
-            _ => Amount::Exactly(1 + self.random.below(100)),
+            0 => json!("all"),
+            1 => json!(1_000_000),
+            _ => json!(1 + self.random.below(100)),
         };
-        let (node, expires_ms) = (self.followers[at].node, self.true_ms() + EXPIRY_MS);
-        let owner = &mut self.followers[at].owner;
-        let claim = *owner.pending_claim.get_or_insert_with(|| {
-            owner.sequence += 1;
-            let digest = Digest::of(&[&node.0[..], &owner.sequence.to_le_bytes()].concat());
-            Claim { node, sequence: owner.sequence, expires_ms, amount, to: node, digest, now_ms: 0, key: None }
-        });
+        let claim = self.followers[at].owner.pending_claim.clone().unwrap_or_else(|| self.sign_claim(at, &amount));
+        self.followers[at].owner.pending_claim = Some(claim.clone());
         let to = self.random.one_of(&self.roster());
         self.count("claims sent");
         self.send_to_super(at, to, API_STREAM, FollowerMessage::Claim(claim));

@@ -23,6 +23,13 @@ impl Ledger {
     pub(super) fn earn(&mut self, node: NodeId, points: i64) {
         *self.earned.entry(node).or_default() += points;
     }
+
+    /// The earned points and the wallet of a member follow its key.
+    pub(super) fn replace_key(&mut self, old: NodeId, new: NodeId) {
+        for accounts in [&mut self.earned, &mut self.wallets] {
+            *accounts.entry(new).or_default() += accounts.remove(&old).unwrap_or_default();
+        }
+    }
 }
 
 impl Oracle {

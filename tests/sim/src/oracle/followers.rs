@@ -32,7 +32,8 @@ impl World {
     /// Records the goodbyes and maintenance windows that the cluster has accepted.
     pub(super) fn record_promises(&mut self, command: &Command, outcome: &Outcome) {
         if let Command::Leave(leave) = command
-            && self.oracle.state.members[&leave.node].hot.queue_state == QueueState::Leaving
+            && let Some(member) = self.oracle.state.members.get(&leave.node)
+            && member.hot.queue_state == QueueState::Leaving
             && let Some(goodbye @ Goodbye::Sent) = &mut self.followers[self.oracle.followers[&leave.node]].goodbye
         {
             *goodbye = Goodbye::Accepted;

@@ -7,6 +7,7 @@
 mod agreement;
 mod claims;
 mod followers;
+mod keys;
 mod liveness;
 mod rounds;
 
@@ -56,6 +57,7 @@ pub struct Oracle {
     /// number is `u32::MAX`.
     dead_rounds: BTreeMap<usize, (Micros, u32)>,
     pub(crate) followers: BTreeMap<NodeId, usize>,
+    former_keys: Vec<NodeId>,
     ledger: Ledger,
     /// Number of current faults of supers.
     pub(crate) active_faults: u32,

@@ -21,7 +21,7 @@ const SUPER_RECOVERY: u64 = 15;
 const SUSPENDED_IN: u32 = 3;
 
 /// The members before a settlement: key, standing and strikes by member number.
-type MembersBefore = BTreeMap<MemberNumber, (NodeId, Standing, u16)>;
+pub(super) type MembersBefore = BTreeMap<MemberNumber, (NodeId, Standing, u16)>;
 
 impl World {
     /// Applies a committed entry to the oracle's state, and checks the result.
@@ -45,7 +45,7 @@ impl World {
             (member.profile.number, (*node, member.hot.standing, member.hot.strikes))
         };
         let settles = matches!(command, Command::Settle(_));
-        let before: MembersBefore = oracle.state.members.iter().filter(|_| settles).map(row).collect();
+        let mut before: MembersBefore = oracle.state.members.iter().filter(|_| settles).map(row).collect();
         let mut guard_results = None;
         if let Command::Settle(settle) = command
             && settle.report.is_well_formed(oracle.state.queue.len())
@@ -74,6 +74,8 @@ impl World {
         if index.is_multiple_of(1_000) {
             oracle.forget();
         }
+        self.follow_new_keys(&outcome, &mut before);
+        self.check_thefts(command, &outcome);
         self.record_promises(command, &outcome);
         if let Command::Claim(claim) = command {
             self.oracle.check_claim(claim, &outcome.reply);

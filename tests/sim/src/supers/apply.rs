@@ -128,6 +128,7 @@ impl World {
             | Command::Operate(_)
             | Command::OperateIf(_)
             | Command::Owner(_)
+            | Command::Approve(_)
             | Command::OperateOnce(_)
             | Command::Restore(_)
             | Command::Chunk(_)
@@ -198,7 +199,8 @@ impl World {
         let is_known = supers.len() == state.meta.seats.len()
             && supers.iter().all(|new| state.meta.seats.iter().any(|row| row.holder.node == new.node));
         if !is_known {
-            let supers = UpdateSupers { membership_index: LogIndex(config_index), supers, now_ms, reason: None };
+            let supers =
+                UpdateSupers { membership_index: LogIndex(config_index), supers, now_ms, reason: None, author: None };
             self.propose(id, Payload::Command(Command::UpdateSupers(supers)));
         }
     }

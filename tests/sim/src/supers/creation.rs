@@ -36,6 +36,7 @@ impl World {
                 now_ms,
             })),
             Command::UpdateSupers(UpdateSupers {
+                author: None,
                 membership_index: LogIndex(0),
                 supers: supers.clone(),
                 now_ms,
@@ -115,7 +116,7 @@ pub(crate) fn stage(
     let by = AuthMethod::Socket;
     let mut commands = vec![
         Command::Chunk(Chunk { component, size: bytes.len() as u32, offset: 0, bytes: bytes.to_vec() }),
-        Command::Stage(Stage { slot, component, config: "{}".into(), description, by, now_ms }),
+        Command::Stage(Stage { slot, component, config: "{}".into(), description, by, now_ms, author: None }),
     ];
     commands.extend(seats.into_iter().map(|seat| Command::Ready(Ready { seat: Seat(seat), policy })));
     (policy, commands)
@@ -124,5 +125,5 @@ pub(crate) fn stage(
 /// The command that activates a staged policy.
 pub(crate) fn activate(slot: Slot, policy: Digest, now_ms: u64) -> Command {
     let operation = Operation::Activate { slot, policy, round: None };
-    Command::Operate(Operate { by: AuthMethod::Socket, reason: String::new(), now_ms, operation })
+    Command::Operate(Operate { by: AuthMethod::Socket, reason: String::new(), now_ms, operation, author: None })
 }

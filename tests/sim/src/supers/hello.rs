@@ -97,6 +97,7 @@ impl World {
             rest: hello.rest.clone(),
             now_ms: 0,
             service: hello.service.clone(),
+            invitation: None,
         };
         members::Hello {
             join,

@@ -78,6 +78,14 @@ fn a_broken_origin_a_wrong_check_and_a_faulty_super_cause_no_strike() {
 }
 
 #[test]
+fn members_keep_everything_under_new_keys_and_no_thief_is_paid() {
+    let all = run_seeds(0..8, Options { scenario: Scenario::Keys, ..Options::default() }, |_| false);
+    assert_no_violation(&all, "--keys ");
+    assert_counts(&all, &[("keys replaced", 100), ("keys replaced while excluded", 3)]);
+    assert_counts(&all, &[("forged claims refused", 100), ("claims of former keys refused", 30)]);
+}
+
+#[test]
 fn runs_are_deterministic() {
     for seed in [1, 8] {
         let options = Options { logs_events: true, length_us: 120 * S, ..Options::default() };

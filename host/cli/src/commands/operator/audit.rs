@@ -10,6 +10,7 @@ use commands::failure::Failure;
 use commands::options::admin::AdminOptions;
 use commands::options::source::ReadLevel;
 use commands::text::{pairs, pluralize, write_note, write_progress};
+use kernel::replay::audit::Totals;
 use net::files;
 use node::audit::{AuditError, AuditResult, audit};
 use serde_json::{Value, json};
@@ -21,8 +22,9 @@ use super::backup::restore_failure;
 /// Derive every balance and standing again from the stored history, and name the first difference
 ///
 /// The audit starts from the oldest stored state. For each round it verifies the supers' signed reports, merges them,
-/// evaluates the guard, runs the policies, and compares the results with the stored ones. It runs on this machine.
-/// Without FILE, it first downloads a backup from the super. Exit code 0 means that there is no difference.
+/// evaluates the guard, runs the policies, and compares the results with the stored ones. It also verifies the
+/// signatures of claims, transfers, owners' requests and approvals. It runs on this machine. Without FILE, it first
+/// downloads a backup from the super. Exit code 0 means that there is no difference.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward audit lab.backup                      offline, on the file of `pingward cluster backup`
@@ -139,6 +141,8 @@ fn to_json(result: &AuditResult, verdict: &str) -> Value {
         "reports": totals.reports, "missing_reports": totals.missing_reports, "policy_calls": totals.policy_calls,
         "faults": totals.faults, "skipped_rounds": totals.skipped_rounds, "statements": totals.statements,
         "unchecked_claims": totals.claims, "unchecked_transfers": totals.transfers,
+        "unchecked_owner_requests": totals.owner_requests, "signed_requests": totals.signed_requests,
+        "forgeries": totals.forgeries,
         "members": result.members, "wallets": result.wallets,
     })
 }
@@ -149,18 +153,18 @@ fn text(result: &AuditResult, verdict: &str) -> String {
         0 => "the creation of the cluster".into(),
         round => format!("the state after round {round}, which is trusted: earlier history is deleted"),
     };
-    let (claims, transfers) =
-        (pluralize(&totals.claims, "claim", "claims"), pluralize(&totals.transfers, "transfer", "transfers"));
     let mut rows = vec![
         ("cluster", printable(&result.cluster.to_string())),
         ("start", start),
         ("rounds", format!("{} derived again; history ends with round {}", totals.rounds, result.last_round)),
         ("commands", format!("{} applied, {} of them changes by operators", totals.commands, totals.operator_commands)),
-        ("not checked", format!("the authors of {claims} and {transfers}")),
+    ];
+    rows.extend(author_rows(&totals));
+    rows.extend([
         ("signed reports", format!("{} verified, {} missing", totals.reports, totals.missing_reports)),
         ("policy calls", format!("{} repeated, {} recorded as faults", totals.policy_calls, totals.faults)),
         ("statements", format!("{} confirmed", totals.statements)),
-    ];
+    ]);
     if totals.skipped_rounds > 0 {
         rows.push(("skipped", format!("a policy in {}", pluralize(&totals.skipped_rounds, "round", "rounds"))));
     }
@@ -176,4 +180,42 @@ fn text(result: &AuditResult, verdict: &str) -> String {
     let values = [("value", &found.subject), ("recorded", &found.recorded), ("derived", &found.derived)];
     rows.extend(values.map(|(label, text)| (label, printable(text))));
     pairs(&rows)
+}
+
+/// What the audit knows about the authors of signed requests.
+fn author_rows(totals: &Totals) -> Vec<(&'static str, String)> {
+    let mut rows = vec![("signed requests", format!("{} verified", totals.signed_requests))];
+    if [totals.claims, totals.transfers, totals.owner_requests] != [0; 3] {
+        let (claims, transfers) =
+            (pluralize(&totals.claims, "claim", "claims"), pluralize(&totals.transfers, "transfer", "transfers"));
+        let requests = pluralize(&totals.owner_requests, "owner's request", "owners' requests");
+        let text = format!("the authors of {claims}, {transfers} and {requests} from before feature level 5");
+        rows.push(("not checked", text));
+    }
+    let forgeries = match totals.forgeries {
+        0 => "none".into(),
+        count => format!("{count} refused, without effect; `pingward changes` names the super that proposed them"),
+    };
+    rows.push(("forgeries", forgeries));
+    rows
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::check;
+
+    #[test]
+    fn verified_unchecked_and_forged_requests_are_counted_apart() {
+        let honest = Totals { signed_requests: 7, ..Totals::default() };
+        check(&pairs(&author_rows(&honest)), "signed requests  7 verified\nforgeries        none\n");
+        check(
+            &pairs(&author_rows(&Totals { claims: 2, owner_requests: 1, forgeries: 3, ..honest })),
+            "
+signed requests  7 verified
+not checked      the authors of 2 claims, 0 transfers and 1 owner's request from before feature level 5
+forgeries        3 refused, without effect; `pingward changes` names the super that proposed them
+",
+        );
+    }
 }

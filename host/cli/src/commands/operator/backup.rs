@@ -8,7 +8,7 @@ use commands::failure::Failure;
 use commands::options::admin::AdminOptions;
 use commands::options::output::OutputOptions;
 use commands::options::source::ReadLevel;
-use commands::text::field;
+use commands::text::{field, note};
 use config;
 use net::cluster_time::system_time_ms;
 use net::files;
@@ -99,6 +99,8 @@ fn already_exists(location: &str) -> Failure {
 /// that were signed for the old one are not valid in it. Followers and validators that know this super's key reconnect
 /// automatically, and no node is judged before it has reconnected. At first, the cluster has only this super. Start it
 /// with `pingward run`, then add the validators again with `pingward validators add`.
+///
+/// Named operators, invitations and join tokens are not restored, because they may have been revoked after the backup.
 #[derive(Debug, Args)]
 #[command(after_help = "Example:
   pingward cluster restore lab.backup --config super-1/node.toml")]
@@ -116,6 +118,7 @@ impl Restore {
     pub fn run(self) -> Result<(), Failure> {
         let config = config::load(&self.config, &config::environment())?;
         let restored = restore::restore(&config, &self.file, system_time_ms()).map_err(restore_failure)?;
+        note("named operators, invitations and join tokens are not restored; create them again");
         let summary = json!({
             "cluster": restored.cluster.to_string(), "from": restored.from.to_string(), "round": restored.round.0,
             "node": restored.node.to_string(), "data_dir": config.data_dir.display().to_string(),

@@ -1,5 +1,5 @@
-//! The `pingward policy` commands. Commands for authors are in `author`, commands for operators in `operate` and
-//! `stage`.
+//! The `pingward policy` commands. Commands for authors are in `author`, commands for operators here and in the
+//! neighbouring files.
 
 use api::request::Reason;
 use api::view::{EffectiveFrom, PoliciesView, PolicyView, SlotView};
@@ -9,13 +9,16 @@ use commands::failure::Failure;
 use commands::options::admin::AdminOptions;
 use commands::options::source::ReadOptions;
 use commands::options::values::{reason, slot};
-use commands::text::{Columns, NONE, capture_hint, field, pluralize};
+use commands::text::{Columns, NONE, capture_hint, field, pluralize, short};
 use http::Method;
 use kernel::base::id::RoundId;
 use kernel::policies::decide::Slot;
 use serde::de::IgnoredAny;
 
-use super::stage::{Activate, ShadowPolicy, Stage, Status};
+use super::approvals::{Approve, approve_command, count_text, signers_line, signers_text, with_approve_hint};
+use super::approvers::Approvers;
+use super::shadow::ShadowPolicy;
+use super::stage::{Activate, Stage, Status, policies_of_slot};
 use crate::commands::author::backtest::Backtest;
 use crate::commands::author::bench::Bench;
 use crate::commands::author::build::Build;
@@ -40,6 +43,8 @@ pub enum Policy {
     Stage(Box<Stage>),
     Status(Status),
     Shadow(ShadowPolicy),
+    Approve(Box<Approve>),
+    Approvers(Box<Approvers>),
     Activate(Activate),
     Accept(AcceptPolicy),
     Rollback(Rollback),
@@ -60,6 +65,8 @@ impl Policy {
             Self::Stage(stage) => block_on(stage.run()),
             Self::Status(status) => block_on(status.run()),
             Self::Shadow(shadow) => block_on(shadow.run()),
+            Self::Approve(approve) => block_on(approve.run()),
+            Self::Approvers(approvers) => block_on(approvers.run()),
             Self::Activate(activate) => block_on(activate.run()),
             Self::Accept(accept) => block_on(accept.run()),
             Self::Rollback(rollback) => block_on(rollback.run()),
@@ -67,7 +74,7 @@ impl Policy {
     }
 }
 
-/// Show each slot's policies (active, previous, shadow, staged and scheduled) and their faults
+/// Show each slot's policies (active, previous, shadow, staged and scheduled), their approvals and their faults
 #[derive(Debug, Args)]
 #[command(after_help = "Example:
   pingward policy list --output json")]
@@ -84,21 +91,21 @@ impl List {
 }
 
 fn list_text(answer: &PoliciesView) -> String {
-    let mut columns = Columns::new(&["slot", "place", "name", "version", "digest", "config"]);
+    let mut all = Slot::ALL.into_iter().flat_map(|slot| policies_of_slot(answer, slot));
+    let approvals = all.any(|policy| policy.approvals.is_some()).then_some("approvals");
+    let headings = ["slot", "place", "name", "version", "digest"].into_iter().chain(approvals).chain(["config"]);
+    let mut columns = Columns::new(&headings.collect::<Vec<_>>());
     let mut remarks = String::new();
     for slot in Slot::ALL {
         let row = answer.slots.get(slot);
         let single = [("active", &row.active), ("previous", &row.previous), ("shadow", &row.shadow)];
         let single = single.into_iter().filter_map(|(place, policy)| Some((place, policy.as_ref()?)));
         for (place, policy) in single.chain(row.staged.iter().map(|policy| ("staged", policy))) {
-            columns.row([
-                slot.name().into(),
-                place.into(),
-                field(&policy.name),
-                field(&policy.version),
-                field(&policy.digest),
-                field(&policy.config),
-            ]);
+            let cells =
+                [slot.name().into(), place.into(), field(&policy.name), field(&policy.version), field(&policy.digest)];
+            let count = approvals.map(|_| count_text(policy.approvals.as_ref()));
+            columns.row(cells.into_iter().chain(count).chain([field(&policy.config)]));
+            remarks.push_str(&approvals_remark(slot, place, policy));
         }
         if let Some(scheduled) = &row.scheduled {
             let digest = scheduled.policy.as_ref().map_or(NONE, |policy| &policy.digest);
@@ -108,6 +115,7 @@ fn list_text(answer: &PoliciesView) -> String {
                 (false, false) => "",
             };
             remarks.push_str(&format!("{slot}: {digest} decides from round {} on{cause}\n", scheduled.round));
+            remarks.extend(scheduled.policy.iter().map(|policy| approvals_remark(slot, "scheduled", policy)));
         }
         if row.faults_total > 0 {
             let faults = pluralize(&row.faults_total, "fault", "faults");
@@ -128,6 +136,17 @@ fn list_text(answer: &PoliciesView) -> String {
         }
     }
     format!("{}{remarks}", columns.text("no slot has a policy: nobody is paid or banned, and nothing is signed"))
+}
+
+/// Who has approved a policy, and how to add approvals; empty if policies need none.
+fn approvals_remark(slot: Slot, place: &str, policy: &PolicyView) -> String {
+    let Some(approvals) = &policy.approvals else { return String::new() };
+    let remark = format!("{slot}: {place} policy {}: {}", short(&policy.digest), signers_text(approvals));
+    match place {
+        _ if approvals.approved => format!("{remark}\n"),
+        "active" => format!("{remark}; it stays active, because it was activated before this list of approvers\n"),
+        _ => format!("{remark}\n  approvers run: {}\n", approve_command(slot.name(), &policy.digest)),
+    }
 }
 
 /// Apply the suspensions and bans that are paused in a slot
@@ -161,6 +180,7 @@ impl AcceptPolicy {
 /// Return to the previous policy of a slot
 ///
 /// A second rollback changes nothing. To bring back a policy that was rolled back, use `pingward policy activate`.
+/// If the cluster has approvers, the previous policy needs their approval too.
 #[derive(Debug, Args)]
 #[command(after_help = "Example:
   pingward policy rollback ban --reason \"it bans every node\"")]
@@ -181,8 +201,16 @@ impl Rollback {
         let route = format!("/v1/policies/{}/rollback", self.slot);
         let api = self.admin.client()?;
         let policies: PoliciesView = api.read("/v1/policies").await?;
-        let message = |answer: &EffectiveFrom| rollback_text(self.slot, policies.slots.get(self.slot), answer);
-        self.admin.send_change(&api, (Method::POST, &route), &body, message).await
+        let before = policies.slots.get(self.slot);
+        let message = |answer: &EffectiveFrom| rollback_text(self.slot, before, answer);
+        let sent = self.admin.send_change(&api, (Method::POST, &route), &body, message).await;
+        sent.map_err(|failure| match &before.previous {
+            Some(previous) if failure.has_code("not_approved") => {
+                let message = format!("the previous policy, {}, lacks {}", field(&previous.name), failure.message);
+                with_approve_hint(Failure { message, ..failure }, self.slot, &previous.digest)
+            }
+            Some(_) | None => failure,
+        })
     }
 }
 
@@ -201,7 +229,8 @@ fn rollback_text(slot: Slot, before: &SlotView, answer: &EffectiveFrom) -> Strin
             let empty = answer.memory_empty;
             let members = pluralize(&empty, "member", "members");
             let memory = if empty == 0 { String::new() } else { format!("; its memory starts empty for {members}") };
-            format!("the previous {slot} policy decides from round {round} on: {previous}{memory}")
+            let signers = signers_line(before.previous.as_ref().and_then(|policy| policy.approvals.as_ref()));
+            format!("the previous {slot} policy decides from round {round} on: {previous}{memory}{signers}")
         }
         Some(next) => format!("cancelled the activation of {}; {active} stays active", name(next.policy.as_ref())),
         None => format!(
@@ -217,6 +246,34 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::commands::operator::approvals::tests::approvals;
+    use crate::testing::check;
+
+    #[test]
+    fn the_list_shows_who_has_approved_and_who_is_missing() {
+        let policy = |digest: &str, count| PolicyView {
+            digest: digest.into(),
+            approvals: approvals(count),
+            ..PolicyView::default()
+        };
+        let mut answer = PoliciesView::default();
+        answer.slots.ban.active = Some(policy("sha256:aa", 0));
+        answer.slots.ban.staged = vec![policy("sha256:bb", 1), policy("sha256:cc", 2)];
+        check(
+            &list_text(&answer),
+            "
+slot  place   name  version  digest     approvals  config
+ban   active  -     -        sha256:aa  0 of 2     -
+ban   staged  -     -        sha256:bb  1 of 2     -
+ban   staged  -     -        sha256:cc  2 of 2     -
+ban: active policy aa: 0 of 2 approvals; missing: alice, bob, carol; \
+it stays active, because it was activated before this list of approvers
+ban: staged policy bb: 1 of 2 approvals, by alice; missing: bob, carol
+  approvers run: pingward policy approve ban sha256:bb --key FILE
+ban: staged policy cc: approved by alice, bob
+",
+        );
+    }
 
     #[test]
     fn a_rollback_names_the_policy_and_a_second_one_says_that_nothing_changed() {

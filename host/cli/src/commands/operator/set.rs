@@ -1,38 +1,42 @@
 //! `pingward cluster set`: warns how a change affects members, and sends it.
 
-use std::io::IsTerminal as _;
-
 use api::request::SetBody;
 use api::view::{SettingsChanged, SettingsPreview, Status, Warning};
 use clap::Args;
 use commands::client::{ApiClient, decode};
 use commands::failure::Failure;
 use commands::options::admin::AdminOptions;
-use commands::options::values::reason;
-use commands::text::{field, format_duration, is_yes, note};
+use commands::options::values::{assignment, reason};
+use commands::text::{field, format_duration, note};
 use config::schema::{Scope, schema};
 use http::Method;
 use kernel::machine::settings::Settings;
 
+use super::change::confirm;
+
+const ADMISSION: &str = "cluster.admission";
+
 /// Change a cluster setting
 ///
-/// The change applies from the second round after the last settled one. A narrower range of `cluster.accept_versions`
-/// waits for `guardrails.notice_rounds`. If a change stops pay, excludes members or delays rounds, this command first
-/// shows the number of affected members, and asks for confirmation if it runs in a terminal.
+/// The change applies from the second round after the last settled one; `cluster.admission` applies at once. A narrower
+/// range of `cluster.accept_versions` waits for `guardrails.notice_rounds`. If a change stops pay, excludes members or
+/// delays rounds, this command first shows the number of affected members, and asks for confirmation if it runs in a
+/// terminal.
 ///
-/// `pingward config show` lists the keys. You can set `cluster.accept_versions` and the keys of the sections round,
-/// guard, checks, guardrails, policy_limits, records and forecast. Keys for a single node, such as `records.keep` and
-/// `checks.allow_networks`, are set in its config file.
+/// `pingward config show` lists the keys. You can set `cluster.accept_versions`, `cluster.admission` and the keys of
+/// the sections round, guard, checks, guardrails, policy_limits, records and forecast. Keys for a single node, such as
+/// `records.keep` and `checks.allow_networks`, are set in its config file.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward cluster set round.interval_ms 5000 --reason \"faster answers\"
   pingward cluster set checks.mode enforce
+  pingward cluster set cluster.admission=invited
   pingward cluster set cluster.accept_versions \">=0.1, <0.3\"")]
 pub struct Set {
-    /// The key, as in the config file: section.name
+    /// The key, as in the config file: section.name; or KEY=VALUE
     key: String,
     /// The new value
-    value: String,
+    value: Option<String>,
     /// Reason, stored in the change log
     #[arg(long, value_parser = reason, default_value = "set by hand")]
     reason: String,
@@ -45,29 +49,32 @@ pub struct Set {
 
 impl Set {
     pub async fn run(self) -> Result<(), Failure> {
-        if schema().iter().any(|key| key.name == self.key && key.scope == Scope::Node) {
-            let message = format!("{} is a setting of a single node, not of the cluster", self.key);
+        let (key, value) = match self.value {
+            Some(value) => (self.key, value),
+            None => assignment(&self.key).map_err(|hint| Failure::usage(format!("{} has no value", self.key), hint))?,
+        };
+        if schema().iter().any(|known| known.name == key && known.scope == Scope::Node) {
+            let message = format!("{key} is a setting of a single node, not of the cluster");
             return Err(Failure::usage(message, "set it in the config file of each node"));
         }
         // Reject unknown keys and malformed values before any request. Only the cluster can check the value against its
         // other settings.
-        Settings::default().set_unchecked(&self.key, &self.value).map_err(|error| {
-            Failure::usage(format!("{}: {error}", self.key), "`pingward config show` lists keys and values")
+        let mut settings = Settings::default();
+        settings.set_unchecked(&key, &value).map_err(|error| {
+            Failure::usage(format!("{key}: {error}"), "`pingward config show` lists keys and values")
         })?;
-        let key = Settings::full_name(&self.key);
+        let key = Settings::full_name(&key);
         let api = self.admin.client()?;
         require_support(&api, key).await?;
-        let body = SetBody { settings: [(key.into(), self.value.as_str().into())].into(), reason: self.reason };
+        let body = SetBody { settings: [(key.into(), value.as_str().into())].into(), reason: self.reason };
         let warnings = warnings(&api, &body).await;
         warnings.iter().for_each(|warning| note(warning));
-        let is_interactive = std::io::stdin().is_terminal() && std::io::stdout().is_terminal();
-        if !warnings.is_empty() && is_interactive && !self.yes {
-            note(&format!("Set {key} to {}? [y/N]", self.value));
-            if !is_yes(&mut std::io::stdin().lock()) {
-                return Err(Failure::new("nothing was changed", "answer `y`, or use --yes"));
-            }
+        if !warnings.is_empty() && !self.yes {
+            confirm(&format!("Set {key} to {value}?"))?;
         }
-        let message = |answer: &SettingsChanged| change_text(key, &self.value, answer);
+        let message = |answer: &SettingsChanged| {
+            if key == ADMISSION { admission_text(&settings) } else { change_text(key, &value, answer) }
+        };
         self.admin.send_change(&api, (Method::PUT, "/v1/settings"), &body, message).await
     }
 }
@@ -101,9 +108,28 @@ fn change_text(key: &str, value: &str, answer: &SettingsChanged) -> String {
     format!("{key} = {value} from round {} on{when}", field(&answer.round))
 }
 
+fn admission_text(settings: &Settings) -> String {
+    let value = field(&settings.value(ADMISSION));
+    let meaning = if value == "invited" {
+        "the members stay, and a new follower needs an invitation or an admission\n\
+         join tokens without an invitation admit nobody; use `pingward token create follower` or `pingward nodes admit KEY`"
+    } else {
+        "any key can join, unless it was expelled or replaced"
+    };
+    format!("{ADMISSION} = {value} from now on: {meaning}")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn closing_and_opening_are_explained() {
+        let mut settings = Settings::default();
+        assert!(admission_text(&settings).starts_with("cluster.admission = open from now on: any key can join"));
+        settings.set(ADMISSION, "invited").unwrap();
+        assert!(admission_text(&settings).starts_with("cluster.admission = invited from now on: the members stay"));
+    }
 
     #[test]
     fn a_change_is_shown_with_its_round_and_delay() {

@@ -1,12 +1,10 @@
-//! Commands to change a policy on a live network: stage it, check the supers, run it as a shadow, activate it.
+//! Commands to change a policy on a live network: stage it, check the supers, activate it.
 
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use api::request::{ActivateBody, ShadowBody};
-use api::view::{
-    DryRunView, EffectiveFrom, PoliciesView, PolicyView, ReplicaView, ShadowOf, ShadowView, StagedView, to_json,
-};
+use api::request::ActivateBody;
+use api::view::{DryRunView, EffectiveFrom, PoliciesView, PolicyView, ReplicaView, StagedView, to_json};
 use clap::Args;
 use commands::client::{ApiClient, decode};
 use commands::failure::Failure;
@@ -21,9 +19,10 @@ use kernel::base::limits::{CANDIDATES, COMPILE_S, STAGE_S};
 use kernel::base::text::trim_copied;
 use kernel::checks::CheckMode;
 use kernel::policies::decide::Slot;
-use serde::de::IgnoredAny;
 use supernode::policy_manager::describe_memory_reset;
 
+use super::approvals::{approve_command, current_approvals, signers_line, signers_text, with_approve_hint};
+use super::shadow::shadow_text;
 use crate::commands::author::backtest::{DryRun, PeriodOptions, dry_run};
 use crate::commands::author::component::{read_component, read_config};
 
@@ -80,10 +79,12 @@ impl Stage {
         // Here `--config` is the policy's config, not the super's.
         let api = AdminOptions::new(self.node_config, self.token_file, self.api, self.output).client()?;
         if self.dry_run {
-            let (api, component, config) = (api.clone(), component.clone(), config.clone());
-            let run = tokio::task::spawn_blocking(move || dry_run(&api, self.slot, (&component, &config), self.period));
+            let (client, component, config) = (api.clone(), component.clone(), config.clone());
+            let run =
+                tokio::task::spawn_blocking(move || dry_run(&client, self.slot, (&component, &config), self.period));
             match run.await.map_err(|error| Failure::plain(format!("the dry run failed: {error}")))?? {
-                DryRun::Rounds(answer) => {
+                DryRun::Rounds(mut answer) => {
+                    answer.approvals = current_approvals(&api, self.slot, &answer.digest).await?;
                     return self.output.print(&to_json(&answer), |_| dry_run_text(self.slot, &answer));
                 }
                 DryRun::Records(answer, text) => return self.output.print(&answer, |_| text + "nothing was staged\n"),
@@ -103,7 +104,7 @@ impl Stage {
 }
 
 /// How an activation affects memory and strikes, from the counts in an answer.
-fn memory_text(answer: &EffectiveFrom) -> String {
+pub fn memory_text(answer: &EffectiveFrom) -> String {
     describe_memory_reset(answer.memory_empty, answer.strikes_reset)
 }
 
@@ -132,6 +133,9 @@ fn staged_text(answer: &StagedView) -> String {
         ("ready", format!("{ready} of {supers}; see the others with `pingward policy status`")),
     ];
     rows.retain(|(name, _)| *name != "memory" || answer.slot != Slot::Check.name());
+    rows.extend(answer.approvals.as_ref().map(|approvals| ("approvers", signers_text(approvals))));
+    let lacking = answer.approvals.as_ref().filter(|approvals| !approvals.approved);
+    let approve = lacking.map(|_| format!("approvers run: {}\n", approve_command(&answer.slot, &digest)));
     let removed = answer.removed.as_ref().map(|removed| {
         format!(
             "removed: {} ({}), the oldest candidate; a slot has at most {CANDIDATES}\n",
@@ -143,8 +147,8 @@ fn staged_text(answer: &StagedView) -> String {
         Ok(Ok(())) => format!("pingward policy shadow {digest}, or "),
         Ok(Err(_)) | Err(_) => String::new(),
     };
-    let removed = removed.unwrap_or_default();
-    format!("{}{removed}next: {shadow}pingward policy activate {digest}\n", pairs(&rows))
+    let (removed, approve) = (removed.unwrap_or_default(), approve.unwrap_or_default());
+    format!("{}{removed}{approve}next: {shadow}pingward policy activate {digest}\n", pairs(&rows))
 }
 
 /// Every super and validator, with its state for a policy.
@@ -212,7 +216,7 @@ fn node_name(node: &ReplicaView) -> String {
 }
 
 /// All policies of a slot in an answer of `/v1/policies`. The same policy may occur twice, such as staged and shadow.
-fn policies_of_slot(answer: &PoliciesView, slot: Slot) -> Vec<&PolicyView> {
+pub fn policies_of_slot(answer: &PoliciesView, slot: Slot) -> Vec<&PolicyView> {
     let row = answer.slots.get(slot);
     let scheduled = row.scheduled.iter().flat_map(|scheduled| &scheduled.policy);
     [&row.active, &row.previous, &row.shadow].into_iter().flatten().chain(scheduled).chain(&row.staged).collect()
@@ -273,7 +277,8 @@ fn single_match(answer: &PoliciesView, text: &str) -> Result<(Slot, String), Fai
 /// Activate a staged policy from a given round
 ///
 /// The earliest round is two after the last settled one, or later if guardrails.notice_rounds requires more notice. A
-/// majority of the supers must be ready. All nodes are notified in advance.
+/// majority of the supers must be ready. All nodes are notified in advance. If the cluster has approvers, enough of
+/// them must have signed the policy, also in an emergency.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward policy activate 8a88e3dd --round 1200 --reason \"as announced\"
@@ -298,86 +303,26 @@ pub struct Activate {
 impl Activate {
     pub async fn run(self) -> Result<(), Failure> {
         let api = self.admin.client()?;
-        let (slot, digest) = find_policy(&api, &self.digest).await?;
+        let policies = api.read("/v1/policies").await?;
+        let (slot, digest) = single_match(&policies, &self.digest)?;
+        let policy = policies_of_slot(&policies, slot).into_iter().find(|policy| policy.digest == digest);
+        let signers = signers_line(policy.and_then(|policy| policy.approvals.as_ref()));
         let body =
             ActivateBody { digest: digest.clone(), round: self.round, emergency: self.emergency, reason: self.reason };
         let mode = if slot == Slot::Check { mode_text(&api).await } else { None };
         let message = |answer: &EffectiveFrom| {
             let effect = mode.map_or_else(|| memory_text(answer), Into::into);
-            format!("{digest} decides the {slot} slot from round {} on; {effect}", field(&answer.round))
+            format!("{digest} decides the {slot} slot from round {} on; {effect}{signers}", field(&answer.round))
         };
-        self.admin.send_change(&api, (Method::POST, &format!("/v1/policies/{slot}/activate")), &body, message).await
-    }
-}
-
-/// Run a staged policy beside the active one, without effect, and compare their decisions
-///
-/// With a digest, the shadow starts in the next round, with its own points and standings. With a slot, this command
-/// shows how the shadow's decisions have differed so far.
-#[derive(Debug, Args)]
-#[command(after_help = "Examples:
-  pingward policy shadow 8a88e3dd --reason \"before we activate it\"
-  pingward policy shadow ban
-  pingward policy shadow ban --end")]
-pub struct ShadowPolicy {
-    /// A staged policy's digest, at least 8 digits of it, or its name; or a slot
-    #[arg(value_name = "DIGEST|SLOT")]
-    what: String,
-    /// End the slot's shadow
-    #[arg(long)]
-    end: bool,
-    /// Reason, stored in the change log
-    #[arg(long, value_parser = reason, default_value = "by hand")]
-    reason: String,
-    #[command(flatten)]
-    admin: AdminOptions,
-}
-
-impl ShadowPolicy {
-    pub async fn run(self) -> Result<(), Failure> {
-        let named_slot = slot(&self.what);
-        if let Ok(slot) = named_slot {
-            require_round_slot(slot)?;
-        }
-        let api = self.admin.client()?;
-        match (named_slot, self.end) {
-            (Ok(slot), true) => {
-                let body = ShadowBody { digest: None, reason: self.reason };
-                let message = |_: &IgnoredAny| format!("the {slot} slot has no shadow policy any more");
-                self.admin
-                    .send_change(&api, (Method::POST, &format!("/v1/policies/{slot}/shadow")), &body, message)
-                    .await
-            }
-            (Ok(slot), false) => {
-                let answer = api.get(&format!("/v1/policies/{slot}/shadow")).await?;
-                self.admin.output.show(&answer, |answer: &ShadowOf| shadow_text(slot, answer.shadow.as_ref()))
-            }
-            (Err(_), true) => Err(Failure::usage(
-                "--end takes a slot",
-                "`pingward policy shadow ban --end` ends the shadow of that slot",
-            )),
-            (Err(_), false) => {
-                let (slot, digest) = find_policy(&api, &self.what).await?;
-                require_round_slot(slot)?;
-                let body = ShadowBody { digest: Some(digest.clone()), reason: self.reason };
-                let message = |answer: &EffectiveFrom| {
-                    let from = field(&answer.round);
-                    format!(
-                        "{digest} runs beside the active {slot} policy from round {from} on, without effect; {}\n\
-                         `pingward policy shadow {slot}` shows where its decisions differ",
-                        memory_text(answer)
-                    )
-                };
-                self.admin
-                    .send_change(&api, (Method::POST, &format!("/v1/policies/{slot}/shadow")), &body, message)
-                    .await
-            }
-        }
+        let route = format!("/v1/policies/{slot}/activate");
+        let sent = self.admin.send_change(&api, (Method::POST, &route), &body, message).await;
+        sent.map_err(|failure| with_approve_hint(failure, slot, &digest))
     }
 }
 
 fn dry_run_text(slot: Slot, answer: &DryRunView) -> String {
-    let policy = format!("{} {} ({})\n", field(&answer.name), field(&answer.version), field(&answer.digest));
+    let signers = signers_line(answer.approvals.as_ref());
+    let policy = format!("{} {} ({}){signers}\n", field(&answer.name), field(&answer.version), field(&answer.digest));
     let differences = answer.differences.as_ref();
     match differences {
         Some(_) => format!("{policy}{}nothing was staged\n", shadow_text(slot, differences)),
@@ -385,85 +330,6 @@ fn dry_run_text(slot: Slot, answer: &DryRunView) -> String {
             format!("{policy}the component is valid; there are no past rounds to compare yet\nnothing was staged\n")
         }
     }
-}
-
-fn shadow_text(slot: Slot, shadow: Option<&ShadowView>) -> String {
-    let Some(shadow) = shadow else {
-        return format!("the {slot} slot has no shadow policy; start one with `pingward policy shadow DIGEST`\n");
-    };
-    let mut columns = Columns::new(&["", "points", "warned", "suspended", "banned", "paused", "clamped", "faults"]);
-    for (name, sums) in [("active", &shadow.active), ("shadow", &shadow.shadow)] {
-        let counts = [sums.warned, sums.suspended, sums.banned, sums.held, sums.clamped, sums.faults];
-        columns.row([name.into(), field(&sums.points)].into_iter().chain(counts.iter().map(field)));
-    }
-    let mut text = format!(
-        "{} ({} to {}): {} with different decisions, first in round {}\n{}",
-        pluralize(&shadow.rounds, "round", "rounds"),
-        shadow.since_round + 1,
-        field(&shadow.round),
-        field(&shadow.rounds_otherwise),
-        field(&shadow.first_difference),
-        columns.text("")
-    );
-    if let Some(fault) = &shadow.fault {
-        let (round, kind, message) = (field(&fault.round), field(&fault.kind), field(&fault.message));
-        text.push_str(&format!("last fault of the shadow, in round {round}: {kind}: {message}\n"));
-    }
-    if let Some(round) = shadow.returned {
-        text.push_str(&format!(
-            "the shadow failed too often: the cluster would have returned to the previous policy in round {round}; \
-             the comparison ends there\n"
-        ));
-    }
-    if shadow.late {
-        text.push_str("the first rounds of the shadow are missing: this super's history does not go back that far\n");
-    }
-    if shadow.waits {
-        text.push_str("the shadow waits for a policy that is not compiled on this super; see its log\n");
-    }
-    let members = &shadow.members;
-    if members.is_empty() {
-        text.push_str("no node would get other points or another standing\n");
-        return text;
-    }
-    let mut columns = Columns::new(&[
-        "node",
-        "name",
-        "since round",
-        "standing",
-        "shadow standing",
-        "points",
-        "shadow points",
-        "reason",
-    ]);
-    for member in members {
-        columns.row([
-            short(&member.node),
-            field(&member.name),
-            field(&member.first_difference),
-            field(&member.standing),
-            field(&member.shadow_standing),
-            field(&member.points),
-            field(&member.shadow_points) + if member.unseen_rounds > 0 { " + unknown" } else { "" },
-            field(&member.shadow_reason),
-        ]);
-    }
-    text.push_str(&columns.text(""));
-    for member in members {
-        let unseen = member.unseen_rounds;
-        if unseen > 0 {
-            text.push_str(&format!(
-                "{} {} was banned and so not pinged in {unseen} of these rounds: its shadow points are unknown\n",
-                short(&member.node),
-                field(&member.name),
-            ));
-        }
-    }
-    let all = shadow.members_otherwise;
-    if all > members.len() as u64 {
-        text.push_str(&format!("and {} more\n", all - members.len() as u64));
-    }
-    text
 }
 
 /// Show each policy's state on every super, and on every validator for signing policies

@@ -1,8 +1,6 @@
-//! `token`: creates, lists and revokes join tokens.
+//! `token`: creates, lists and revokes join tokens, including invitations for followers.
 
 use std::net::IpAddr;
-use std::sync::Once;
-use std::time::Duration;
 
 use api::directory::Directory;
 use api::request::{IssuePermit, PermitRole, RevokePermit};
@@ -12,17 +10,22 @@ use commands::client::ApiClient;
 use commands::failure::Failure;
 use commands::options::admin::AdminOptions;
 use commands::options::duration::duration_ms;
+use commands::options::terms::TermsOptions;
 use commands::options::values::role;
-use commands::text::{Columns, field, note, short, time};
+use commands::text::{Columns, field, note, pluralize, short, time};
 use config::text::format_utc;
 use config::{PeerAddress, Role};
 use http::Method;
 use kernel::base::id::Digest;
+use kernel::base::limits::INVITATION_USES;
 use kernel::base::text::trim_copied;
 use kernel::supers::permits::TrustedRole;
 use net::joining::token::{JoinToken, new_secret};
 use serde::de::IgnoredAny;
-use serde_json::{Value, json};
+use serde_json::json;
+
+use super::change::when_supported;
+use super::keys::terms_list;
 
 const DEFAULT_VALID_MS: u64 = 24 * 3_600_000;
 const ID_DIGITS: usize = 12;
@@ -30,26 +33,35 @@ const ID_DIGITS: usize = 12;
 /// Create, list or revoke the tokens for `pingward join`
 #[derive(Debug, Subcommand)]
 pub enum Token {
-    Create(Create),
-    /// List the tokens for supers and validators that have not expired
+    Create(Box<Create>),
+    /// List the invitations, and the tokens for supers and validators, that have not expired
     List(AdminOptions),
     Revoke(Revoke),
 }
 
 /// Print a token with which a new node joins this cluster
 ///
-/// A token for a super or a validator is a secret, admits one node, and expires. A token for followers only names the
-/// cluster and its supers: you can publish it, and any number of nodes can use it.
+/// A token for a super or a validator is a secret, admits one node, and expires.
+///
+/// In an open network, a token for followers only names the cluster and its supers: you can publish it, and any number
+/// of nodes can use it. In a closed network, or with --uses, --class, --owner or --endpoint, it is an invitation: a
+/// secret that admits a number of followers, and expires.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward token create follower --config super-1/node.toml
+  pingward token create follower --uses 12 --class 2 --valid-for 7d --reason \"for the library\"
   pingward token create validator --valid-for 7d --reason \"for the university\"")]
 pub struct Create {
     /// The role of the new node: follower, validator, super or bootstrap
     #[arg(value_parser = role)]
     role: Role,
-    /// How long a token for a super or a validator is valid; the default is 24h, the limit 30d
-    #[arg(long, value_name = "DURATION", value_parser = duration_ms)]
+    /// Number of followers that the invitation admits; the default is 1
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=i64::from(INVITATION_USES)))]
+    uses: Option<u32>,
+    #[command(flatten)]
+    terms: TermsOptions,
+    /// How long a secret token is valid; the default is 24h, the limit 30d
+    #[arg(long, alias = "valid", value_name = "DURATION", value_parser = duration_ms)]
     valid_for: Option<u64>,
     /// The reason, for the change log
     #[arg(long, value_name = "TEXT", default_value = "")]
@@ -58,7 +70,7 @@ pub struct Create {
     admin: AdminOptions,
 }
 
-/// Make a token invalid; a node that has joined with it stays
+/// Make a token or an invitation invalid; nodes that have joined with it stay
 #[derive(Debug, Args)]
 #[command(after_help = "Example:
   pingward token revoke 3f2a91c07b5e --reason \"sent to the wrong person\"")]
@@ -77,42 +89,58 @@ impl Token {
         match self {
             Self::Create(create) => create.run().await,
             Self::Revoke(revoke) => revoke.run().await,
-            Self::List(admin) => admin.output.show(&admin.client()?.get("/v1/permits").await?, |answer: &Permits| {
-                let mut columns = Columns::new(&["id", "role", "expires", "used by"]);
-                for row in &answer.permits {
-                    columns.row([id_of(&row.digest), field(&row.role), time(row.expires_ms), short(&row.used_by)]);
-                }
-                columns.text("no tokens; `pingward token create ROLE` creates one")
-            }),
+            Self::List(admin) => admin.output.show(&admin.client()?.get("/v1/permits").await?, list_text),
         }
     }
 }
 
 impl Create {
     async fn run(self) -> Result<(), Failure> {
-        let (role, needs_permit) = (self.role, self.role.trusted().is_some());
-        if !needs_permit && self.valid_for.is_some() {
+        let Self { role, uses, terms, valid_for, reason, admin } = self;
+        let invites = uses.is_some() || terms != TermsOptions::default();
+        if invites && role != Role::Follower {
+            let message = format!("--uses, --class, --owner and --endpoint are for followers, not for a {role}");
+            return Err(Failure::usage(message, "leave them out"));
+        }
+        if terms.endpoint.is_some() && uses > Some(1) {
+            let hint = "leave out --uses, and create an invitation for each endpoint";
+            return Err(Failure::usage("an endpoint belongs to one node", hint));
+        }
+        let is_closed = role == Role::Follower && is_closed(&admin.client_or_anonymous()?).await?;
+        let permit_role = match role.trusted() {
+            Some(TrustedRole::Super) => Some(PermitRole::Super),
+            Some(TrustedRole::Validator) => Some(PermitRole::Validator),
+            Some(TrustedRole::Follower) | None => (invites || is_closed).then_some(PermitRole::Follower),
+        };
+        if permit_role.is_none() && valid_for.is_some() {
+            let invitation = if role == Role::Follower { ", or add --uses N for an invitation" } else { "" };
             return Err(Failure::usage(
                 format!("a {role} needs no permission, so its token does not expire"),
-                "leave out --valid-for",
+                format!("leave out --valid-for{invitation}"),
             ));
         }
-        let api = if needs_permit { self.admin.client()? } else { self.admin.client_or_anonymous()? };
+        let api = if permit_role.is_some() { admin.client() } else { admin.client_or_anonymous() };
+        let api = api.map_err(|failure| {
+            let cause = if is_closed { "this network is closed, so only an operator can invite: " } else { "" };
+            Failure { message: format!("{cause}{}", failure.message), ..failure }
+        })?;
         let mut token = public_token(&api, role).await?;
-        let mut id = None;
-        if let Some(trusted) = role.trusted() {
+        let mut permit = None;
+        if let Some(permit_role) = permit_role {
             token.secret = new_secret().map_err(|error| Failure::plain(format!("cannot get random bytes: {error}")))?;
-            let (digest, valid_ms) =
-                (Digest::of(&token.secret).to_string(), self.valid_for.unwrap_or(DEFAULT_VALID_MS));
-            let permit_role = match trusted {
-                TrustedRole::Super => PermitRole::Super,
-                TrustedRole::Validator => PermitRole::Validator,
-            };
-            let body = IssuePermit { digest: digest.clone(), role: permit_role, valid_ms, reason: self.reason };
-            issue_permit(&api, &body).await?;
-            let expires_ms = find_permit(&api, &digest).await?.expires_ms;
-            note(&format!("this token admits one {role} until {}; keep it secret", format_utc(expires_ms)));
-            (token.expires_ms, id) = (Some(expires_ms), Some(id_of(&digest)));
+            let TermsOptions { class, owner, endpoint, server_name } = terms;
+            let (digest, valid_ms) = (Digest::of(&token.secret).to_string(), valid_for.unwrap_or(DEFAULT_VALID_MS));
+            let body =
+                IssuePermit { digest, role: permit_role, valid_ms, uses, class, owner, endpoint, server_name, reason };
+            when_supported(&api, async || api.send(Method::POST, "/v1/permits", &body).await).await?;
+            let issued = permit.insert(find_permit(&api, &body.digest).await?);
+            note(&issued_text(issued));
+            token.expires_ms = Some(issued.expires_ms);
+        }
+        if invites && !is_closed {
+            note(
+                "this network is open, so others can join too; `pingward cluster set cluster.admission invited` closes it",
+            );
         }
         if token.supers.iter().all(is_local) {
             note(
@@ -120,21 +148,54 @@ impl Create {
             );
         }
         note("on the new node, run: pingward join TOKEN");
-        let answer =
-            json!({ "token": token.to_string(), "role": role.name(), "id": id, "expires_ms": token.expires_ms });
-        self.admin.output.print(&answer, |_| format!("{token}\n"))
+        let answer = json!({
+            "token": token.to_string(), "role": role.name(), "expires_ms": token.expires_ms,
+            "id": permit.as_ref().map(|permit| id_of(&permit.digest)), "uses": permit.and_then(|permit| permit.uses),
+        });
+        admin.output.print(&answer, |_| format!("{token}\n"))
     }
 }
 
 impl Revoke {
     async fn run(self) -> Result<(), Failure> {
         let api = self.admin.client()?;
-        let named = self.token.parse::<JoinToken>().map_or(self.token, |token| Digest::of(&token.secret).to_string());
+        let named = match self.token.parse::<JoinToken>() {
+            Ok(token) if token.secret.is_empty() => {
+                let hint = "to admit only invited followers, run `pingward cluster set cluster.admission invited`";
+                return Err(Failure::new("this token is public and grants nothing, so it cannot be revoked", hint));
+            }
+            Ok(token) => Digest::of(&token.secret).to_string(),
+            Err(_) => self.token,
+        };
         let digest = find_permit(&api, &named).await?.digest;
         let body = RevokePermit { digest: digest.clone(), reason: self.reason };
         let message = |_: &IgnoredAny| format!("revoked the token {}", id_of(&digest));
         self.admin.send_change(&api, (Method::POST, "/v1/permits/revoke"), &body, message).await
     }
+}
+
+/// Only supers report this, so other nodes make public tokens.
+async fn is_closed(api: &ApiClient) -> Result<bool, Failure> {
+    Ok(api.read::<Status>("/v1/status").await?.group.is_some_and(|group| group.closed))
+}
+
+fn issued_text(permit: &PermitView) -> String {
+    let nodes = match permit.uses {
+        None | Some(1) => format!("one {}", field(&permit.role)),
+        Some(uses) => pluralize(&uses, "follower", "followers"),
+    };
+    let terms = terms_list(&permit.terms);
+    let terms = if terms.is_empty() { String::new() } else { format!(", with {}", field(&terms)) };
+    format!("this token admits {nodes} until {}{terms}; keep it secret", format_utc(permit.expires_ms))
+}
+
+fn list_text(answer: &Permits) -> String {
+    let mut columns = Columns::new(&["id", "role", "expires", "used by", "uses", "terms"]);
+    for PermitView { digest, role, expires_ms, used_by, uses, used, terms } in &answer.permits {
+        let uses = format!("{} of {}", used.unwrap_or(used_by.is_some().into()), uses.unwrap_or(1));
+        columns.row([id_of(digest), field(role), time(*expires_ms), short(used_by), uses, field(&terms_list(terms))]);
+    }
+    columns.text("no tokens; `pingward token create ROLE` creates one")
 }
 
 /// A token without a permit.
@@ -147,21 +208,6 @@ async fn public_token(api: &ApiClient, role: Role) -> Result<JoinToken, Failure>
     token.ok_or_else(|| {
         Failure::new("the node has no valid list of supers", "ask a super of the cluster").at(api.address())
     })
-}
-
-/// A new cluster learns in its first round that its supers support permits.
-async fn issue_permit(api: &ApiClient, body: &IssuePermit) -> Result<Value, Failure> {
-    let notice = Once::new();
-    loop {
-        let is_new = api.read::<Status>("/v1/status").await?.round < Some(2);
-        match api.send(Method::POST, "/v1/permits", body).await {
-            Err(failure) if is_new && failure.code.as_deref() == Some("unsupported") => {
-                notice.call_once(|| note("waiting for the end of the cluster's first round"));
-                tokio::time::sleep(Duration::from_secs(1)).await;
-            }
-            answer => return answer,
-        }
-    }
 }
 
 async fn find_permit(api: &ApiClient, digest: &str) -> Result<PermitView, Failure> {
@@ -178,4 +224,42 @@ fn id_of(digest: &str) -> String {
 
 fn is_local(address: &PeerAddress) -> bool {
     address.host == "localhost" || address.host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback() || ip.is_unspecified())
+}
+
+#[cfg(test)]
+mod tests {
+    use api::view::TermsView;
+
+    use super::*;
+    use crate::testing::{KEY, check};
+
+    fn permits() -> Vec<PermitView> {
+        let validator = PermitView { digest: KEY.into(), role: "validator".into(), ..PermitView::default() };
+        let terms = TermsView { class: Some(2), owner: Some("ee".into()), ..TermsView::default() };
+        let (role, used_by) = ("follower".into(), Some(KEY.into()));
+        vec![PermitView { role, used_by, uses: Some(12), used: Some(3), terms, ..validator.clone() }, validator]
+    }
+
+    #[test]
+    fn the_list_shows_the_uses_and_terms_of_invitations() {
+        check(
+            &list_text(&Permits { permits: permits() }),
+            "
+id            role       expires               used by   uses     terms
+8a88e3dd7409  follower   1970-01-01 00:00:00Z  8a88e3dd  3 of 12  class 2, owner ee
+8a88e3dd7409  validator  1970-01-01 00:00:00Z  -         0 of 1   -
+",
+        );
+    }
+
+    #[test]
+    fn a_new_token_says_whom_it_admits() {
+        assert_eq!(
+            permits().iter().map(issued_text).collect::<Vec<_>>(),
+            [
+                "this token admits 12 followers until 1970-01-01 00:00:00Z, with class 2, owner ee; keep it secret",
+                "this token admits one validator until 1970-01-01 00:00:00Z; keep it secret"
+            ]
+        );
+    }
 }

@@ -6,12 +6,13 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
-use commands::client::{ApiClient, DEFAULT_URL};
+use commands::client::DEFAULT_URL;
 use commands::failure::Failure;
 use commands::options::duration::duration_ms;
 use commands::options::logs::Logs;
 use commands::options::output::{Format, OutputOptions};
 use commands::options::source::ReadLevel;
+use commands::options::token::reader;
 use commands::text::{pluralize, print};
 use config::CommandLine;
 use net::retry::RetryDelay;
@@ -33,7 +34,7 @@ const RETRY: RetryDelay = RetryDelay::new(Duration::from_secs(1), Duration::from
 /// checks are off, or no super has a current list. A failed command is retried, also after a restart of this one.
 ///
 /// A balancer sends the same path and name to all its servers. So the file has only the members that were checked with
-/// those of --path and --name. This command needs no token.
+/// those of --path and --name. This command needs a token only if the supers set `rest.public = false`.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward pool watch --out /etc/nginx/pool.conf --format nginx --min 2 -- nginx -s reload
@@ -60,6 +61,9 @@ pub struct Watch {
     /// URL of a super's REST API; with several, the next one is used when one fails
     #[arg(long, value_name = "URL", default_value = DEFAULT_URL, env = "PINGWARD_API")]
     api: Vec<String>,
+    /// Send the token in this file; PINGWARD_TOKEN can hold the token itself
+    #[arg(long, value_name = "FILE")]
+    token_file: Option<PathBuf>,
     #[command(flatten)]
     output: OutputOptions,
     #[command(flatten)]
@@ -71,7 +75,8 @@ pub struct Watch {
 
 impl Watch {
     pub async fn run(self) -> Result<(), Failure> {
-        let client = |url: &String| Ok(ApiClient::url(url)?.with_read_level(Some(ReadLevel::Linearizable.name())));
+        let level = Some(ReadLevel::Linearizable.name());
+        let client = |url: &String| Ok(reader(url, self.token_file.as_deref())?.with_read_level(level));
         let apis = self.api.iter().map(client).collect::<Result<_, Failure>>()?;
         let source = Source::new(apis, super::route(self.class));
         let publisher = Publisher {

@@ -86,7 +86,8 @@ impl Cluster {
     async fn approve(&self, node: NodeId, endpoint: Option<Endpoint>, reason: &str) -> bool {
         let Some(group) = self.group() else { return false };
         let operation = Operation::ApproveEndpoint { node, endpoint };
-        let operate = Operate { by: AuthMethod::Console, reason: reason.into(), now_ms: group.now_ms(), operation };
+        let operate =
+            Operate { by: AuthMethod::Console, reason: reason.into(), now_ms: group.now_ms(), operation, author: None };
         matches!(group.propose(Command::Operate(operate)).await, Ok(Ok(_)))
     }
 

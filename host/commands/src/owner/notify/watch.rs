@@ -31,7 +31,7 @@ use crate::hooks::Notifier;
 use crate::options::duration::duration_ms;
 use crate::options::logs::Logs;
 use crate::options::output::{Format, OutputOptions};
-use crate::options::resolve;
+use crate::options::{resolve, token};
 use crate::read::events::{Event, EventReader};
 use crate::text::{format_utc, print};
 
@@ -42,7 +42,7 @@ const MAX_PAUSE: Duration = Duration::from_secs(30);
 
 /// Watch nodes, and send notifications about them until Ctrl-C
 ///
-/// A dead node cannot report its own failure, so run this on another machine. It needs no key and no token. It prints
+/// A dead node cannot report its own failure, so run this on another machine. It needs no key. It prints
 /// each notification, and sends it to the hooks. At its start it reports the problems that exist already.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
@@ -55,6 +55,9 @@ pub struct Watch {
     /// URL of a super's REST API; with several, the next one is used when one fails
     #[arg(long, value_name = "URL", default_value = DEFAULT_URL, env = "PINGWARD_API")]
     api: Vec<String>,
+    /// File with an operator's token, for supers whose reads are private; PINGWARD_TOKEN can hold the token itself
+    #[arg(long, value_name = "FILE")]
+    token_file: Option<PathBuf>,
     /// Report a node, or the supers, after this time without an answer
     #[arg(long, value_name = "DURATION", default_value = "1m", value_parser = duration_ms)]
     offline_after: u64,
@@ -78,7 +81,8 @@ impl Watch {
         if !self.kinds.is_empty() {
             config.kinds = self.kinds;
         }
-        let apis = self.api.iter().map(|url| ApiClient::url(url)).collect::<Result<Vec<_>, _>>()?;
+        let apis = self.api.iter().map(|url| token::reader(url, self.token_file.as_deref()));
+        let apis = apis.collect::<Result<Vec<_>, _>>()?;
         let _flush_guard = self.logs.start("info")?;
         let offline_after = Duration::from_millis(self.offline_after);
         let (file, mut reported) = JsonFile::open::<Reported>(self.state);
@@ -121,7 +125,12 @@ async fn find_nodes(api: &ApiClient, names: &[String], reported: &Reported) -> R
 /// A key that the cluster does not know is no error: the node may have been removed since the last run.
 async fn find_follower(api: &ApiClient, name: &str) -> Result<NodeId, Failure> {
     let node = resolve::node(api, name).await?;
-    if read_detail(api, node).await?.is_some_and(|detail| detail.node.standing.is_none()) {
+    let detail = match read_detail(api, node).await {
+        // The first reading reports the replacement, and continues with the new key.
+        Err(failure) if successor(&failure).is_some() => None,
+        detail => detail?,
+    };
+    if detail.is_some_and(|detail| detail.node.standing.is_none()) {
         let hint = "`pingward nodes --role follower` lists the followers";
         return Err(Failure::new(format!("`{name}` is not a follower"), hint));
     }
@@ -136,12 +145,17 @@ async fn read_detail(api: &ApiClient, node: NodeId) -> Result<Option<NodeDetail>
     }
 }
 
+/// The key that has replaced the one in a request.
+fn successor(failure: &Failure) -> Option<NodeId> {
+    NodeId::parse(failure.fact("successor").filter(|_| failure.has_code("key_replaced"))?.as_str()?).ok()
+}
+
 /// The node that an event is about. The next reading of all nodes covers an event that cannot be read.
 fn node_of(event: &Event) -> Option<NodeId> {
     let node = match event.kind.as_str() {
         "standing" => decode::<MoveView>(&event.data).ok()?.node,
         "warning" => decode::<WarningEvent>(&event.data).ok()?.node,
-        "owner" => decode::<OwnerEvent>(&event.data).ok()?.node,
+        "owner" => decode::<OwnerEvent>(&event.data).ok().map(|event| event.former_key.unwrap_or(event.node))?,
         _ => return None,
     };
     NodeId::parse(&node).ok()
@@ -203,8 +217,13 @@ impl Watcher {
     }
 
     async fn read_node(&mut self, api: &ApiClient, node: NodeId) -> Result<(), Failure> {
-        let detail = read_detail(api, node).await?;
-        let changes = self.reported.update(node, detail.as_ref(), self.offline_after, system_time_ms());
+        let changes = match read_detail(api, node).await {
+            Ok(detail) => self.reported.update(node, detail.as_ref(), self.offline_after, system_time_ms()),
+            Err(failure) => {
+                let new_key = successor(&failure).ok_or(failure)?;
+                vec![self.reported.replace_key(node, new_key, system_time_ms())]
+            }
+        };
         self.report(changes).await;
         Ok(())
     }

@@ -97,10 +97,7 @@ mod tests {
         state.validators.version = 4;
         state.validators.sets.push((4, (1..=4).map(|number| key(number).id()).collect()));
         for number in 10..14 {
-            state.wallets.insert(
-                key(number).id(),
-                Wallet { balance: Points(70), empty_since_ms: None, transfer: None, retired_ms: None },
-            );
+            state.wallets.insert(key(number).id(), Wallet { balance: Points(70), ..Wallet::default() });
         }
         let tree = StatementTree::of(&state);
         let sign = |number: &u8| (key(*number).id(), key(*number).sign(STATEMENT_TYPE, &tree.statement.payload()));

@@ -1,4 +1,4 @@
-//! Checks the modes and owners of a node's key, data folder and admin token.
+//! Checks the modes and owners of a node's key, data folder and admin token, and its certificate.
 
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
@@ -7,6 +7,7 @@ use config::{Config, Role};
 use net::files::TOKEN_FILE;
 use net::keys;
 use net::keys::{KeyError, NodeKey};
+use net::listen::certificate::Certificate;
 use rest::access::{AdminAuth, TokenError};
 use rustix::fs::{Access, access};
 
@@ -16,10 +17,24 @@ pub(super) fn check(config: &Config) -> Vec<Finding> {
     let token = config.data_dir.join(TOKEN_FILE);
     let token = match open_mode(&token) {
         Some(mode) => Some(not_private("token", &token, mode, 0o600)),
-        None if token.exists() => check_token(config),
+        None if config.admin_token && token.exists() => check_token(config),
         None => None,
     };
-    [check_key(config), check_data(&config.data_dir)].into_iter().chain(token).collect()
+    [check_key(config), check_data(&config.data_dir)]
+        .into_iter()
+        .chain(token)
+        .chain(check_certificate(config))
+        .collect()
+}
+
+fn check_certificate(config: &Config) -> Option<Finding> {
+    let files = config.tls.as_ref()?;
+    let (verdict, detail) = match Certificate::load(files).map(|certificate| certificate.expired) {
+        Ok(None) => (Verdict::Ok, format!("{} fits its key, and has not expired", files.cert.display())),
+        Ok(Some(expired)) => (Verdict::Warning, expired.to_string()),
+        Err(error) => (Verdict::Problem, error.to_string()),
+    };
+    Some(Finding { verdict, ..Finding::ok("tls", detail) })
 }
 
 fn check_token(config: &Config) -> Option<Finding> {

@@ -6,17 +6,20 @@ use std::time::Duration;
 use api::directory::Directory;
 use api::view::{ServiceView, Status};
 use config::{Config, PeerAddress, Role};
+use follower::role::messages::{Explanation, explain_admission};
 use futures_util::future::join_all;
 use kernel::base::id::{NodeId, ProtocolVersion};
 use net::connect::resolve;
 use net::dial::{free_port, host_port};
+use net::joining::applicant::token_file;
 use net::joining::client::{Description, SetupClient, SetupError, answer_calls_back};
+use net::joining::token::read_invitation;
 use net::keys::NodeKey;
 use net::known_peers::{self, KnownPeers};
 use tokio::net::TcpListener;
 use tokio::time::timeout;
 
-use super::super::health::local_api;
+use super::super::health::{local_api, probe_api};
 use super::{Finding, Verdict, service};
 use crate::client::{ApiClient, decode};
 use crate::failure::Failure;
@@ -90,7 +93,7 @@ fn removed_supers(config: &Config, known: &KnownPeers) -> Vec<Finding> {
 
 /// `None` if the node does not run. Another node may answer on its port.
 async fn check_running(config: &Config, api: &ApiClient, node: Option<NodeId>) -> Option<Vec<Finding>> {
-    if let Err(failure) = api.download("/startupz", &mut |_| Ok(())).await
+    if let Err(failure) = probe_api(config).ok()?.download("/startupz", &mut |_| Ok(())).await
         && failure.code.as_deref() == Some("not_ready")
     {
         return Some(vec![Finding::problem("node", format!("it is starting: {}", failure.message), "see its log")]);
@@ -142,14 +145,19 @@ async fn check_supers(
     supers: &[PeerAddress],
     call_back: Option<u16>,
 ) -> Vec<Finding> {
+    let invitation = read_invitation(&token_file(&config.data_dir), &config.cluster_id).unwrap_or_default();
     let ask = async |to: &PeerAddress| {
         let port = free_port().unwrap_or(0);
         let mut client = SetupClient::connect(key, known, to, port).await?;
-        if client.key == key.id() { Ok(None) } else { Ok(Some((client.describe(call_back).await?, port))) }
+        if client.key == key.id() {
+            return Ok(None);
+        }
+        Ok(Some((client.describe_with(call_back, &invitation).await?, port)))
     };
     let answers: Vec<Result<_, SetupError>> = join_all(supers.iter().map(ask)).await;
     let has_contact = answers.iter().any(|answer| matches!(answer, Ok(Some(_)) | Err(SetupError::Unsupported)));
     let (mut findings, mut clock, mut answering) = (Vec::new(), None, Vec::new());
+    let mut not_admitted = None;
     let advertised = match config.advertise.as_ref().filter(|_| call_back.is_some()) {
         Some(address) => Some(Advertised::resolve(address, config.role, key.id()).await),
         None => None,
@@ -160,6 +168,7 @@ async fn check_supers(
             Ok(None) => {}
             Ok(Some((description, port))) => {
                 clock.get_or_insert((description.clock_ahead_ms, description.suspected_offset_ms));
+                not_admitted = not_admitted.or(description.not_admitted);
                 answering.push(peer.clone());
                 findings.push(judge_super(&to, &config.cluster_id, &description));
                 let follower_port = Some(port).filter(|_| config.role == Role::Follower);
@@ -185,7 +194,10 @@ async fn check_supers(
         judge_clock,
     ));
     if config.role == Role::Follower {
-        findings.extend(service::ask_supers(config, key, known, &answering).await);
+        match not_admitted.map(explain_admission) {
+            Some(Explanation { what, remedy }) => findings.push(Finding::problem("member", what, remedy)),
+            None => findings.extend(service::ask_supers(config, key, known, &answering).await),
+        }
     }
     findings
 }
@@ -308,6 +320,7 @@ mod tests {
             seen_as: "192.0.2.1:4000".parse().unwrap(),
             supers: Vec::new(),
             call_back: None,
+            not_admitted: None,
         }
     }
 

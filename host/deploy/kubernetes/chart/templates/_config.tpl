@@ -16,6 +16,9 @@
 {{- if eq .role "super" }}
   {{- $_ := set $config.cluster "validators" (include "pingward.addresses" (dict "root" .root "role" "validator") | fromJsonArray) }}
 {{- end }}
+{{- if $values.tls.secretName }}
+  {{- $_ := set $config "rest" (dict "tls_cert" "/tls/tls.crt" "tls_key" "/tls/tls.key") }}
+{{- end }}
 {{- mergeOverwrite $config (get $values (print .role "s")).config | toJson }}
 {{- end }}
 
@@ -26,7 +29,7 @@ rolling restart while the group changes. Running supers reload the lists, and ad
 {{- define "pingward.nodeSettingsChecksum" -}}
 {{- $config := include "pingward.config" . | fromJson }}
 {{- if ne .role "follower" }}
-  {{- $_ := set $config "cluster" (omit $config.cluster "supers" "validators" "accept_versions") }}
+  {{- $_ := set $config "cluster" (omit $config.cluster "supers" "validators" "accept_versions" "admission") }}
 {{- end }}
 {{- if eq .role "super" }}
   {{- $filter := pick ($config.checks | default dict) "allow_networks" "allow_ports" }}

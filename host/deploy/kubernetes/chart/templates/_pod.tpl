@@ -50,6 +50,12 @@ spec:
       configMap:
         name: {{ include "pingward.setName" . }}
     {{- end }}
+    {{- with .root.Values.tls.secretName }}
+    - name: tls
+      secret:
+        secretName: {{ quote . }}
+        defaultMode: 0440
+    {{- end }}
     {{- with .values.policyConfigMap }}
     - name: policies
       configMap:
@@ -62,6 +68,8 @@ spec:
 
 {{- define "pingward.container" -}}
 {{- $image := .root.Values.image }}
+{{- $hasTls := not (empty .root.Values.tls.secretName) }}
+{{- $scheme := ternary ", scheme: HTTPS" "" $hasTls }}
 {{- $version := empty $image.digest | ternary (print ":" ($image.tag | default .root.Chart.AppVersion)) (print "@" $image.digest) -}}
 name: pingward
 image: {{ print $image.repository $version | quote }}
@@ -70,7 +78,7 @@ imagePullPolicy: {{ $image.pullPolicy }}
 workingDir: {{ empty .values.joinToken | ternary "/etc/pingward" "/var/lib/pingward" }}
 args:
   - {{ empty .values.joinToken | ternary "run" "join" }}
-  {{- if eq .role "super" }}
+  {{- if or (eq .role "super") (and $hasTls (not .values.joinToken)) }}
   - --watch-config
   {{- end }}
   - --log-format={{ .root.Values.log.format }}
@@ -109,17 +117,17 @@ ports:
   {{- end }}
 # A start may take 15 minutes: the first super waits until all others have a machine and a volume.
 startupProbe:
-  httpGet: {path: /startupz, port: http}
+  httpGet: {path: /startupz, port: http{{ $scheme }}}
   periodSeconds: 3
   timeoutSeconds: 3
   failureThreshold: 300
 livenessProbe:
-  httpGet: {path: /livez, port: http}
+  httpGet: {path: /livez, port: http{{ $scheme }}}
   periodSeconds: 10
   timeoutSeconds: 5
   failureThreshold: 6
 readinessProbe:
-  httpGet: {path: /readyz, port: http}
+  httpGet: {path: /readyz, port: http{{ $scheme }}}
   {{- if semverCompare "<1.34.0-0" .root.Capabilities.KubeVersion.Version }}
   # These versions ignore minReadySeconds of a StatefulSet whose pods start in parallel.
   initialDelaySeconds: {{ int .values.minReadySeconds }}
@@ -139,6 +147,9 @@ volumeMounts:
   - {name: keys, mountPath: /keys/node.key, subPathExpr: $(POD_NAME).key, readOnly: true}
   {{- if not .values.joinToken }}
   - {name: config, mountPath: /etc/pingward, readOnly: true}
+  {{- end }}
+  {{- if $hasTls }}
+  - {name: tls, mountPath: /tls, readOnly: true}
   {{- end }}
   {{- if .values.policyConfigMap }}
   - {name: policies, mountPath: /policies, readOnly: true}

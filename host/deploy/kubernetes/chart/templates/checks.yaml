@@ -18,6 +18,20 @@
     {{- fail "followers.joinToken is not a token for followers; use the output of `pingward token create follower`" }}
   {{- end }}
 {{- end }}
+{{- with .Values.monitoring }}
+  {{- if and .podMonitor $.Values.tls.secretName (not .tlsConfig) }}
+    {{- fail "Prometheus dials the address of a pod, which no certificate names; set monitoring.tlsConfig.serverName to a name in the certificate" }}
+  {{- end }}
+  {{- range $role, $values := $roles }}
+    {{- if and $.Values.monitoring.podMonitor (eq (dig "rest" "public" true $values.config | toString) "false") }}
+      {{- if ne $role "super" }}
+        {{- fail (printf "only supers accept the token of an auditor, so Prometheus could not read the %ss; remove %ss.config.rest.public, or set monitoring.podMonitor=false" $role $role) }}
+      {{- else if not $.Values.monitoring.tokenSecret }}
+        {{- fail "with rest.public=false, Prometheus needs the token of an auditor; set monitoring.tokenSecret" }}
+      {{- end }}
+    {{- end }}
+  {{- end }}
+{{- end }}
 {{- $known := .Files.Get "config-keys.yaml" | fromYaml }}
 {{- range $role, $values := $roles }}
   {{- range $section, $keys := $values.config }}

@@ -13,6 +13,14 @@ spec:
     - port: http
       path: /metrics
       interval: {{ .Values.monitoring.interval }}
+      {{- if .Values.tls.secretName }}
+      scheme: https
+      tlsConfig: {{ .Values.monitoring.tlsConfig | toJson }}
+      {{- end }}
+      {{- with .Values.monitoring.tokenSecret }}
+      authorization:
+        credentials: {name: {{ quote . }}, key: token}
+      {{- end }}
       relabelings:
         - targetLabel: cluster
           replacement: {{ quote .Values.clusterId }}

@@ -10,15 +10,18 @@ use crate::base::id::{Digest, Genesis, NodeId, RoundId};
 use crate::base::units::Points;
 use crate::checks::service::Endpoint;
 use crate::machine::features::FeatureLevel;
+use crate::members::admission::Terms;
+use crate::operator::names::OperatorRole;
 use crate::policies::decide::Slot;
 use crate::records::validators::Validator;
+use crate::signed::Proof;
 use crate::supers::permits::{Applicant, TrustedRole};
 
 /// How an operator's request was authorized.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(index_only)]
 pub enum AuthMethod {
-    /// The admin token over TCP.
+    /// The admin token, or the token of a named operator, over TCP.
     #[n(0)]
     Token,
     /// The admin socket.
@@ -30,6 +33,17 @@ pub enum AuthMethod {
     /// The demo's console.
     #[n(3)]
     Console,
+}
+
+/// Who made an operator's request, and where. The super that received it vouches for this; nothing is signed.
+#[derive(Clone, Debug, PartialEq, Eq, Default, Encode, Decode)]
+pub struct Author {
+    /// The name of the operator and the digest of its token; `None` for the admin token, the socket and the config file.
+    #[n(0)]
+    pub operator: Option<(String, Digest)>,
+    /// The super that proposed the command; set by the leader.
+    #[n(1)]
+    pub via: Option<NodeId>,
 }
 
 /// See [`Command::Operate`](super::Command::Operate).
@@ -47,6 +61,9 @@ pub struct Operate {
     /// The decision.
     #[n(3)]
     pub operation: Operation,
+    /// Who asked for it; ignored below feature level 5.
+    #[n(4)]
+    pub author: Option<Author>,
 }
 
 /// See [`Command::OperateIf`](super::Command::OperateIf).
@@ -301,6 +318,52 @@ pub enum Operation {
         #[n(1)]
         endpoint: Option<Endpoint>,
     },
+    /// Lets followers that know a secret join. [`Operation::RevokePermit`] ends it. From feature level 5 on.
+    #[n(93)]
+    Invite {
+        /// SHA-256 of the secret.
+        #[n(0)]
+        digest: Digest,
+        /// How long the invitation is valid, ms.
+        #[n(1)]
+        valid_ms: u64,
+        /// Number of keys that it admits.
+        #[n(2)]
+        uses: u32,
+        #[n(3)]
+        terms: Terms,
+    },
+    /// Lets a key join without an invitation. From feature level 5 on.
+    #[n(94)]
+    Admit {
+        #[n(0)]
+        node: NodeId,
+        #[n(1)]
+        terms: Terms,
+    },
+    /// Refuses a key for good, whether it is a member or not. From feature level 5 on.
+    #[n(95)]
+    Expel(#[n(0)] NodeId),
+    /// Adds a named operator. From feature level 5 on.
+    #[n(96)]
+    AddOperator {
+        #[n(0)]
+        name: String,
+        #[n(1)]
+        role: OperatorRole,
+        /// SHA-256 of the token.
+        #[n(2)]
+        digest: Digest,
+        /// How long the token is valid, ms; `None` = until it is revoked.
+        #[n(3)]
+        valid_ms: Option<u64>,
+    },
+    /// Deletes the operator with this name. From feature level 5 on.
+    #[n(97)]
+    RevokeOperator(#[n(0)] String),
+    /// Replaces the keys that approve policies by the list in a signed payload. From feature level 5 on.
+    #[n(98)]
+    SetApprovers(#[n(0)] Proof),
 }
 
 /// One line of a compensation.

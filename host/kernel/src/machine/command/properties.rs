@@ -1,6 +1,7 @@
-//! Properties of all commands: the name in logs, who may propose it, and its time stamp.
+//! Properties of all commands: the name in logs, who may propose it, and its time stamp and its author.
 
-use super::{Command, Operation};
+use super::{Author, Command, Operate, Operation};
+use crate::base::id::NodeId;
 
 impl Command {
     /// Its name in logs and counters.
@@ -15,6 +16,7 @@ impl Command {
             Self::Settle(_) => "settle",
             Self::Claim(_) => "claim",
             Self::Owner(_) => "owner",
+            Self::Approve(_) => "approve",
             Self::Operate(_) => "operate",
             Self::Chunk(_) => "chunk",
             Self::Stage(_) => "stage",
@@ -39,15 +41,80 @@ impl Command {
     /// The operator's decision that it contains.
     #[must_use]
     pub fn operation(&self) -> Option<&Operation> {
+        self.operate().map(|operate| &operate.operation)
+    }
+
+    fn operate(&self) -> Option<&Operate> {
         if let Self::Operate(operate) = self {
-            Some(&operate.operation)
+            Some(operate)
         } else if let Self::OperateIf(conditional) = self {
-            Some(&conditional.operate.operation)
+            Some(&conditional.operate)
         } else if let Self::OperateOnce(once) = self {
-            Some(&once.operate.operation)
+            Some(&once.operate)
         } else {
             None
         }
+    }
+
+    /// Who asked for it, if it is an operator's command.
+    pub(crate) fn author(&self) -> Option<&Author> {
+        if let Self::Stage(stage) = self {
+            stage.author.as_ref()
+        } else if let Self::UpdateSupers(supers) = self {
+            supers.author.as_ref()
+        } else {
+            self.operate()?.author.as_ref()
+        }
+    }
+
+    /// The super that proposed it, if it is a signed request.
+    pub(crate) fn via(&self) -> Option<NodeId> {
+        if let Self::Claim(claim) = self {
+            claim.via
+        } else if let Self::Transfer(transfer) = self {
+            transfer.via
+        } else if let Self::Owner(request) = self {
+            request.via
+        } else if let Self::Approve(approval) = self {
+            approval.via
+        } else {
+            None
+        }
+    }
+
+    /// Records which super proposes a signed request or an operator's command. The leader calls this with the key of the
+    /// connection, so that a super cannot name another.
+    pub fn set_via(&mut self, node: NodeId) {
+        let via = match self {
+            Self::Claim(claim) => &mut claim.via,
+            Self::Transfer(transfer) => &mut transfer.via,
+            Self::Owner(request) => &mut request.via,
+            Self::Approve(approval) => &mut approval.via,
+            Self::Order(order) => &mut order.via,
+            Self::Operate(operate) => &mut operate.author.get_or_insert_default().via,
+            Self::OperateIf(conditional) => &mut conditional.operate.author.get_or_insert_default().via,
+            Self::OperateOnce(once) => &mut once.operate.author.get_or_insert_default().via,
+            Self::Stage(stage) => &mut stage.author.get_or_insert_default().via,
+            Self::CreateCluster(_)
+            | Self::StartTerm(_)
+            | Self::Join(_)
+            | Self::Leave(_)
+            | Self::ReportOutdated(_)
+            | Self::Settle(_)
+            | Self::Chunk(_)
+            | Self::Ready(_)
+            | Self::Unready(_)
+            | Self::UpdateSupers(_)
+            | Self::Restore(_)
+            | Self::Seal(_)
+            | Self::SealStatement(_)
+            | Self::Evidence(_)
+            | Self::ValidatorConnected(_)
+            | Self::PolicyReadiness(_)
+            | Self::RaiseLevel(_)
+            | Self::AdjustTime(_) => return,
+        };
+        *via = Some(node);
     }
 
     /// Whether only the leader may propose it, in its own term. Other nodes cannot submit such a command.
@@ -76,6 +143,7 @@ impl Command {
             Self::Settle(settle) => &mut settle.now_ms,
             Self::Claim(claim) => &mut claim.now_ms,
             Self::Owner(request) => &mut request.now_ms,
+            Self::Approve(approval) => &mut approval.now_ms,
             Self::Operate(operate) => &mut operate.now_ms,
             Self::Stage(stage) => &mut stage.now_ms,
             Self::UpdateSupers(supers) => &mut supers.now_ms,

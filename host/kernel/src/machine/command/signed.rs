@@ -1,8 +1,11 @@
 //! Requests that are signed with the keys of nodes and wallets.
 
+use alloc::boxed::Box;
+
 use minicbor::{Decode, Encode};
 
 use crate::base::id::{Digest, NodeId};
+use crate::signed::Proof;
 
 /// The amount that a claim requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
@@ -15,10 +18,10 @@ pub enum Amount {
     All,
 }
 
-/// See [`Command::Claim`](super::Command::Claim). The signature was verified before the command was proposed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+/// See [`Command::Claim`](super::Command::Claim).
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Claim {
-    /// The node that signed it.
+    /// The member whose points it claims.
     #[n(0)]
     pub node: NodeId,
     /// Rises with each claim of the node; gaps are allowed.
@@ -43,10 +46,16 @@ pub struct Claim {
     /// Digest of the request's idempotency key; ignored below feature level 5.
     #[n(7)]
     pub key: Option<Digest>,
+    /// What the author signed. Required from feature level 5 on.
+    #[n(8)]
+    pub proof: Option<Box<Proof>>,
+    /// The super that proposed it; set by the leader.
+    #[n(9)]
+    pub via: Option<NodeId>,
 }
 
-/// See [`Command::Transfer`](super::Command::Transfer). The signature was verified before the command was proposed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+/// See [`Command::Transfer`](super::Command::Transfer).
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Transfer {
     /// The key that signed it, whose wallet pays.
     #[n(0)]
@@ -73,4 +82,10 @@ pub struct Transfer {
     /// Digest of the request's idempotency key; ignored below feature level 5.
     #[n(7)]
     pub key: Option<Digest>,
+    /// What the author signed. Required from feature level 5 on.
+    #[n(8)]
+    pub proof: Option<Box<Proof>>,
+    /// The super that proposed it; set by the leader.
+    #[n(9)]
+    pub via: Option<NodeId>,
 }

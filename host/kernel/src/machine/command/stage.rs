@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
-use super::AuthMethod;
+use super::{AuthMethod, Author};
 use crate::base::id::{Digest, Seat};
 use crate::policies::decide::{Description, Slot};
 
@@ -47,6 +47,9 @@ pub struct Stage {
     /// Time set by the leader, ms since 1970.
     #[n(5)]
     pub now_ms: u64,
+    /// Who asked for it; ignored below feature level 5.
+    #[n(6)]
+    pub author: Option<Author>,
 }
 
 /// See [`Command::Ready`](super::Command::Ready).

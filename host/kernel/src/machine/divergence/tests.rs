@@ -96,6 +96,8 @@ fn a_dispute_lasts_until_a_majority_or_an_operator_ends_it() {
         digest: Digest([0; 32]),
         now_ms: 0,
         key: None,
+        proof: None,
+        via: None,
     });
     let voters = |seats: &[u8]| keys(seats).into_iter().collect::<BTreeSet<_>>();
     let three = state(3, 'a');

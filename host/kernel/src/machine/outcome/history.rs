@@ -260,4 +260,10 @@ pub struct ChangeLogEntry {
     pub to: String,
     #[n(7)]
     pub reason: String,
+    /// The named operator who made it; `None` for all others, and below feature level 5.
+    #[n(8)]
+    pub operator: Option<String>,
+    /// The super that received an operator's request; `None` for other changes, and below feature level 5.
+    #[n(9)]
+    pub via: Option<NodeId>,
 }

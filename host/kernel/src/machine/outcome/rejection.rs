@@ -7,8 +7,12 @@ use minicbor::{Decode, Encode};
 
 use crate::base::id::{Digest, NodeId, RoundId, Seat, Term};
 use crate::base::units::Points;
+use crate::members::admission::AdmissionError;
+use crate::members::owner::key::KeyError;
 use crate::members::owner::maintenance::MaintenanceError;
 use crate::members::owner::objection::ObjectionError;
+use crate::operator::names::OperatorError;
+use crate::policies::approval::ApprovalError;
 use crate::supers::permits::PermitError;
 
 /// Why a command was refused. Every replica gives the same refusal. An over-claim is refused, but still costs its
@@ -305,4 +309,19 @@ pub enum Rejection {
         #[n(0)]
         node: NodeId,
     },
+    /// The command is not what its author signed. Only a dishonest or faulty super proposes one.
+    #[n(86)]
+    Forged,
+    /// The key may not be a member.
+    #[n(87)]
+    NotAdmitted(#[n(0)] AdmissionError),
+    /// The wrong key has signed, or a key cannot be replaced.
+    #[n(88)]
+    Key(#[n(0)] KeyError),
+    /// The operator may not do this, or an operator cannot be added or revoked.
+    #[n(89)]
+    Operator(#[n(0)] OperatorError),
+    /// Approvals are missing or invalid.
+    #[n(90)]
+    Approval(#[n(0)] ApprovalError),
 }

@@ -8,6 +8,7 @@ use super::State;
 use crate::base::id::{LogIndex, MemberNumber, NodeId};
 use crate::base::limits::BLOCK_MEMBERS;
 use crate::base::units::Points;
+use crate::machine::command::Author;
 use crate::machine::outcome::{ChangeLogEntry, ClusterEvent, LedgerLine, Move, RowWrite};
 use crate::members::{Hot, Member};
 use crate::policies::decide::Slot;
@@ -29,6 +30,8 @@ pub(crate) enum Mode {
 pub(crate) struct Effects {
     pub(crate) index: LogIndex,
     pub(crate) mode: Mode,
+    /// Who asked for the command, for its lines in the change log.
+    pub(crate) author: Option<Author>,
     pub(crate) writes: Vec<RowWrite>,
     pub(crate) events: Vec<ClusterEvent>,
     /// By block: whether [`Effects::store_hot`] has marked one of its members.
@@ -79,6 +82,9 @@ impl Effects {
     pub(crate) fn add_change(&mut self, mut change: ChangeLogEntry) {
         change.index = self.index;
         change.part = self.change_count;
+        if let Some(Author { operator, via }) = &self.author {
+            (change.operator, change.via) = (operator.as_ref().map(|(name, _)| name.clone()), *via);
+        }
         self.change_count += 1;
         self.events.push(ClusterEvent::Changed(change.clone()));
         self.writes.push(RowWrite::Change(change));

@@ -43,7 +43,16 @@ fn member(world: &World) -> &Member {
 
 fn request(world: &World, action: OwnerAction) -> OwnerRequest {
     let (sequence, now_ms) = (member(world).next_owner_sequence(), world.now_ms);
-    OwnerRequest { node: node("A"), sequence, expires_ms: now_ms + HOUR, action, now_ms, key: None }
+    OwnerRequest {
+        node: node("A"),
+        sequence,
+        expires_ms: now_ms + HOUR,
+        action,
+        now_ms,
+        key: None,
+        proof: None,
+        via: None,
+    }
 }
 
 fn ask(world: &mut World, action: OwnerAction) -> Result<Reply, Rejection> {

@@ -14,7 +14,8 @@ fn cluster() -> World {
 }
 
 fn decide(world: &mut World, tag: Digest, operation: Operation) -> Outcome {
-    let operate = Operate { by: AuthMethod::Token, reason: "why".into(), now_ms: world.now_ms, operation };
+    let operate =
+        Operate { by: AuthMethod::Token, reason: "why".into(), now_ms: world.now_ms, operation, author: None };
     world.apply(Command::OperateIf(OperateIf { tag, operate }))
 }
 

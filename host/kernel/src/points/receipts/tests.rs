@@ -40,15 +40,44 @@ fn sign(world: &World, kind: Kind, (sequence, amount): (u64, u64), key: Option<&
     match kind {
         Kind::Claim => {
             let amount = Amount::Exactly(amount);
-            Command::Claim(Claim { node: a, sequence, expires_ms, amount, to: a, digest, now_ms, key })
+            Command::Claim(Claim {
+                node: a,
+                sequence,
+                expires_ms,
+                amount,
+                to: a,
+                digest,
+                now_ms,
+                key,
+                proof: None,
+                via: None,
+            })
         }
-        Kind::Transfer => {
-            Command::Transfer(Transfer { from: a, sequence, expires_ms, to: node("C"), amount, digest, now_ms, key })
-        }
+        Kind::Transfer => Command::Transfer(Transfer {
+            from: a,
+            sequence,
+            expires_ms,
+            to: node("C"),
+            amount,
+            digest,
+            now_ms,
+            key,
+            proof: None,
+            via: None,
+        }),
         Kind::Owner => {
             let start_ms = Some(crate::scripts::world::START_MS + (10_000 + amount) * MINUTE);
             let action = OwnerAction::DeclareMaintenance { start_ms, duration_ms: MINUTE };
-            Command::Owner(Box::new(OwnerRequest { node: a, sequence, expires_ms, action, now_ms, key }))
+            Command::Owner(Box::new(OwnerRequest {
+                node: a,
+                sequence,
+                expires_ms,
+                action,
+                now_ms,
+                key,
+                proof: None,
+                via: None,
+            }))
         }
     }
 }

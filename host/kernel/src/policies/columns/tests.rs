@@ -96,6 +96,7 @@ fn install_policy(state: &mut State, slot: Slot, policy: Digest, description: &D
         staged: RoundId(0),
         unused_since: RoundId(0),
         unready_seats: Vec::new(),
+        approvals: None,
     };
     state.policies.insert(policy, row);
     let slot = state.slot_mut(slot);

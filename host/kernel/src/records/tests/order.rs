@@ -146,7 +146,7 @@ fn records_forged_by_a_leader_are_detected() {
         submitted(unsigned.clone(), 1),
     ];
     let unused = Forward { payload: vec![9], ..forward.clone() };
-    let order = Order { now_ms: world.now_ms, forwards: vec![unused, forward], records };
+    let order = Order { now_ms: world.now_ms, forwards: vec![unused, forward], records, via: None };
     world.apply(Command::Order(Box::new(order))).reply.unwrap();
     let contents = world.state.contents[&1].clone();
     let batch = (*world.state.batches[&1]).clone();
@@ -176,6 +176,8 @@ fn a_transfer_moves_points_once() {
         digest: Digest::of(format!("{sequence} {amount}").as_bytes()),
         now_ms,
         key: None,
+        proof: None,
+        via: None,
     };
     let mut send = |transfer: Transfer| world.apply(Command::Transfer(transfer)).reply;
     let transferred = |amount, credited, wallet| {

@@ -3,7 +3,7 @@
 use ed25519_dalek::Signer as _;
 
 use super::*;
-use crate::base::envelope::{STATEMENT_TYPE, pae};
+use crate::base::envelope::{CLAIM_TYPE, STATEMENT_TYPE, pae};
 use crate::base::id::{ClusterId, Genesis, ProtocolVersion, Seat, Signature, Term};
 use crate::base::standing::Standing;
 use crate::machine::command::*;
@@ -16,6 +16,7 @@ use crate::round::fixture::{key, partial_from, row, sign};
 use crate::round::leader::MergeInput;
 use crate::round::{OpenRound, PartialReport, Report, SeatRow, cause};
 use crate::scripts::world::{World, node};
+use crate::signed::tests::{id, signed};
 
 mod cluster;
 
@@ -33,11 +34,13 @@ fn columns<T>(decision: &mut SlotDecision<T>) -> &mut T {
 
 #[test]
 fn an_honest_cluster_has_no_difference_from_any_starting_point() {
-    let mut cluster = Cluster::new();
+    let mut cluster = Cluster::at_level(FeatureLevel::FOUR);
     // Commands enter the log while the policies run, and a round opens before the queue changes.
     cluster.claim("a", "a");
     let (settle, early) = (cluster.decide("sssm"), cluster.observe(2, "sssm"));
     cluster.claim("b", "wallet");
+    // The keys of these members cannot sign, which claims need from the next level on.
+    cluster.accept(Command::RaiseLevel(RaiseLevel { level: FeatureLevel::NEWEST, now_ms: 0 }));
     cluster.join("aa");
     cluster.settle(settle);
     cluster.settle(cluster.decide_with(&early, |_| ()));
@@ -79,19 +82,44 @@ fn an_honest_cluster_has_no_difference_from_any_starting_point() {
 
 #[test]
 fn only_commands_with_an_effect_count_as_unchecked() {
-    let mut cluster = Cluster::new();
+    let mut cluster = Cluster::at_level(FeatureLevel::FOUR);
     let before = cluster.audit().unwrap().operator_commands;
     // Each start of a super submits the settings of its config file.
     (0..3).for_each(|_| cluster.operate(Operation::ApplyFileSettings(Vec::new())));
     cluster.operate(Operation::SetClass { node: node("a"), class: 7 });
     let (from, to, digest) = (node("a"), node("b"), Digest::default());
-    let transfer = Transfer { from, sequence: 1, expires_ms: 1 << 20, to, amount: 2, digest, now_ms: 0, key: None };
+    let transfer = Transfer {
+        from,
+        sequence: 1,
+        expires_ms: 1 << 20,
+        to,
+        amount: 2,
+        digest,
+        now_ms: 0,
+        key: None,
+        proof: None,
+        via: None,
+    };
     for _attempt in 0..2 {
         cluster.claim("a", "a");
-        cluster.accept(Command::Transfer(transfer));
+        cluster.accept(Command::Transfer(transfer.clone()));
     }
     let totals = cluster.audit().unwrap();
     assert_eq!((totals.operator_commands - before, totals.claims, totals.transfers), (1, 1, 1));
+}
+
+#[test]
+fn signed_requests_are_verified_and_forged_ones_are_counted() {
+    let mut cluster = Cluster::new();
+    cluster.accept(Command::Join(Join { node: id(1), ..World::default().join("e") }));
+    cluster.rounds(1, "ssss");
+    cluster.rounds(1, "sssss");
+    let claim = signed(&cluster.state, CLAIM_TYPE, &[1], r#""sequence":1,"amount":"all""#).unwrap();
+    let Command::Claim(changed) = claim.clone() else { panic!("no claim") };
+    assert!(!cluster.apply(Command::Claim(Claim { to: node("thief"), ..changed })));
+    cluster.accept(claim);
+    let totals = cluster.audit().unwrap();
+    assert_eq!((totals.signed_requests, totals.forgeries, totals.claims), (1, 1, 0));
 }
 
 #[test]
@@ -146,7 +174,7 @@ fn a_settlement_cannot_avoid_its_check() {
 
 #[test]
 fn a_changed_claim_contradicts_the_signatures_of_the_supers() {
-    let mut cluster = Cluster::new();
+    let mut cluster = Cluster::at_level(FeatureLevel::FOUR);
     cluster.claim("a", "a");
     let Some((Command::Claim(claim), _)) = cluster.log.last_mut() else { panic!("no claim") };
     claim.to = node("thief");
@@ -214,7 +242,7 @@ fn only_a_quorum_seals_a_statement_and_only_once() {
 
 #[test]
 fn a_statement_proves_members_and_wallets() {
-    let mut cluster = Cluster::new();
+    let mut cluster = Cluster::at_level(FeatureLevel::FOUR);
     cluster.claim("a", "wallet");
     cluster.rounds(2, "ssss");
     let tree = StatementTree::of(&cluster.state);

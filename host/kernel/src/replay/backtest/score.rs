@@ -224,6 +224,10 @@ impl Score {
                 self.add_move(state, moved);
             }
         }
+        for (old, new) in outcome.replaced_keys() {
+            let row = self.row_of_key.remove(&old);
+            self.row_of_key.extend(row.map(|row| (new, row)));
+        }
         let mut sample = self.add_members(state, sighting);
         sample.points = self.samples.last().map_or(Points::ZERO, |last| last.points);
         for (number, points) in record.members.iter().zip(&record.points).filter(|(_, points)| **points != 0) {

@@ -170,6 +170,7 @@ impl TraceCluster {
                 rest: None,
                 now_ms: self.state.meta.stamp_ms,
                 service: None,
+                invitation: None,
             }));
         }
     }

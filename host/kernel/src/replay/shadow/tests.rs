@@ -1,6 +1,7 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 
 use super::*;
+use crate::machine::command::SettingChange;
 use crate::machine::command::{Answer, AuthMethod, Leave, Operate, RaiseLevel};
 use crate::machine::features::FeatureLevel;
 use crate::machine::settings::Settings;
@@ -150,7 +151,13 @@ impl ShadowedCluster {
     }
 
     fn operate(&mut self, operation: Operation) {
-        let operate = Operate { by: AuthMethod::Socket, reason: "why".into(), now_ms: self.world.now_ms, operation };
+        let operate = Operate {
+            by: AuthMethod::Socket,
+            reason: "why".into(),
+            now_ms: self.world.now_ms,
+            operation,
+            author: None,
+        };
         assert_eq!(self.apply(Command::Operate(operate)), None);
     }
 
@@ -187,6 +194,8 @@ fn a_shadow_of_the_active_policy_has_no_differences() {
                     digest: Digest::of(&bits.to_le_bytes()),
                     now_ms,
                     key: None,
+                    proof: None,
+                    via: None,
                 };
                 cluster.apply(Command::Claim(claim));
             }
@@ -267,13 +276,26 @@ fn a_stricter_policy_bans_a_member_that_the_active_one_only_warns() {
 }
 
 #[test]
-fn a_member_that_is_removed_only_in_the_shadow_returns_when_it_is_up() {
+fn a_member_that_is_removed_only_in_the_shadow_returns_when_it_is_up_also_to_a_closed_network() {
     let mut cluster = ShadowedCluster::new(&["flat:10", "lenient"], "strikes:1,2,3,4", &[]);
     let (a, now_ms) = (node("A"), cluster.world.now_ms);
     let digest = Digest::of(b"claim");
-    let claim =
-        Claim { node: a, sequence: 1, expires_ms: now_ms + 1, amount: Amount::All, to: a, digest, now_ms, key: None };
+    let claim = Claim {
+        node: a,
+        sequence: 1,
+        expires_ms: now_ms + 1,
+        amount: Amount::All,
+        to: a,
+        digest,
+        now_ms,
+        key: None,
+        proof: None,
+        via: None,
+    };
     cluster.apply(Command::Claim(claim));
+    cluster.apply(Command::RaiseLevel(RaiseLevel { level: FeatureLevel::NEWEST, now_ms }));
+    let change = SettingChange { key: "cluster.admission".into(), value: "invited".into() };
+    cluster.operate(Operation::ChangeSettings([change].into()));
     // The shadow bans the member after 3 rounds, for 4 rounds. It can be removed 4 rounds later.
     for _ in 0..12 {
         cluster.round(&["A"]);
@@ -356,6 +378,8 @@ fn a_shadow_of_a_reward_policy_differs_only_in_points() {
         digest: Digest::of(b"claim"),
         now_ms,
         key: None,
+        proof: None,
+        via: None,
     };
     cluster.apply(Command::Claim(claim));
     assert_eq!(cluster.shadow.simulated.members[&node("C")].hot.penalties, Points::ZERO);
@@ -366,11 +390,20 @@ fn a_shadow_of_a_reward_policy_differs_only_in_points() {
 fn an_accepted_objection_restores_a_member_under_a_stricter_and_a_milder_policy() {
     for candidate in ["strikes:1,1,2,50", "strikes:7,8,9,50"] {
         let mut cluster = ShadowedCluster::new(&["flat", "strikes"], candidate, &[]);
-        cluster.apply(Command::RaiseLevel(RaiseLevel { level: FeatureLevel::NEWEST, now_ms: 0 }));
+        cluster.apply(Command::RaiseLevel(RaiseLevel { level: FeatureLevel::FOUR, now_ms: 0 }));
         (0..3).for_each(|_| drop(cluster.round(&["A"])));
         let (node, now_ms) = (node("A"), cluster.world.now_ms);
         let action = OwnerAction::Object { reason: "a power cut".into() };
-        let request = OwnerRequest { node, sequence: 1, expires_ms: now_ms + 60_000, action, now_ms, key: None };
+        let request = OwnerRequest {
+            node,
+            sequence: 1,
+            expires_ms: now_ms + 60_000,
+            action,
+            now_ms,
+            key: None,
+            proof: None,
+            via: None,
+        };
         cluster.apply(Command::Owner(Box::new(request)));
         cluster.operate(Operation::AnswerObjection { node, accepted: true, reason: "sorry".into(), number: None });
         cluster.round(&[]);

@@ -28,6 +28,7 @@ fn update_supers(world: &mut World, membership_index: u64, names: &[&str]) -> Ou
         supers,
         now_ms,
         reason: None,
+        author: None,
     }))
 }
 

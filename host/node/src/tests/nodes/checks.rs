@@ -92,7 +92,8 @@ pub(super) async fn follower(dir: &Path, number: u8, supers: Vec<PeerAddress>, m
 
 pub(super) async fn set(group: &Group, key: &str, value: &str) {
     let operation = Operation::ChangeSettings(vec![SettingChange { key: key.into(), value: value.into() }]);
-    let operate = Operate { by: AuthMethod::Socket, reason: "test".into(), now_ms: group.now_ms(), operation };
+    let operate =
+        Operate { by: AuthMethod::Socket, reason: "test".into(), now_ms: group.now_ms(), operation, author: None };
     group.propose(Command::Operate(operate)).await.unwrap().unwrap();
 }
 

@@ -12,6 +12,7 @@ use super::*;
 mod alerts;
 mod checks;
 mod divergence;
+mod forgeries;
 mod policies;
 
 /// Supers that were started one after the other and added to the group of the first.
@@ -127,7 +128,7 @@ impl TestCluster {
         let name = format!("follower-{number}");
         let dir = self.dir.path().join(&name);
         let config = Config { supers, ..Config::in_memory(Role::Follower, &name, &dir) };
-        let key = Some(NodeKey::from_seed(&[100 + number; 32]));
+        let key = Some(follower_key(number));
         crate::start(config, StartOptions { key, ..StartOptions::default() }).await.unwrap()
     }
 

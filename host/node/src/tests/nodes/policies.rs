@@ -13,7 +13,7 @@ async fn propose(node: &Node, command: Command) -> Reply {
 
 async fn operate(node: &Node, operation: Operation) -> Reply {
     let now_ms = group(node).now_ms();
-    let operate = Operate { by: AuthMethod::Console, reason: "test".into(), now_ms, operation };
+    let operate = Operate { by: AuthMethod::Console, reason: "test".into(), now_ms, operation, author: None };
     propose(node, Command::Operate(operate)).await
 }
 
@@ -27,6 +27,7 @@ async fn stage(node: &Node) -> Digest {
         description: row.description,
         by: AuthMethod::Console,
         now_ms: group(node).now_ms(),
+        author: None,
     };
     let Reply::Staged { policy, .. } = propose(node, Command::Stage(stage)).await else { panic!("not staged") };
     until(node, "ready", |state| (!state.policies.get(&policy)?.ready_seats.is_empty()).then_some(())).await;

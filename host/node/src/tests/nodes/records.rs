@@ -77,7 +77,8 @@ impl TestValidator {
 
 async fn operate(cluster: &TestCluster, operation: Operation) -> Reply {
     let leader = cluster.leader().await;
-    let operate = Operate { by: AuthMethod::Socket, reason: "test".into(), now_ms: leader.now_ms(), operation };
+    let operate =
+        Operate { by: AuthMethod::Socket, reason: "test".into(), now_ms: leader.now_ms(), operation, author: None };
     leader.propose(Command::Operate(operate)).await.unwrap().unwrap()
 }
 

@@ -10,7 +10,6 @@ use kernel::records::validators::Validator;
 use kernel::round::{OpenRound, merge};
 use net::dial::Dialer;
 use net::known_peers::KnownPeers;
-use serde_json::Value;
 use store::{Backup, Disk, SpoolLocation, Store};
 use supernode::SuperPart;
 
@@ -20,12 +19,13 @@ use crate::audit::{AuditError, AuditResult};
 
 async fn operate(cluster: &TestCluster, operation: Operation) {
     let leader = cluster.leader().await;
-    let operate = Operate { by: AuthMethod::Socket, reason: "test".into(), now_ms: leader.now_ms(), operation };
+    let operate =
+        Operate { by: AuthMethod::Socket, reason: "test".into(), now_ms: leader.now_ms(), operation, author: None };
     leader.propose(Command::Operate(operate)).await.unwrap().unwrap();
 }
 
 /// A cluster with a statement in every round, and a follower that has earned points.
-async fn start_cluster(supers: usize) -> (TestCluster, Vec<Node>) {
+pub(super) async fn start_cluster(supers: usize) -> (TestCluster, Vec<Node>) {
     let cluster = TestCluster::of(supers, 500).await;
     let followers = cluster.followers(1).await;
     until(cluster.supers()[0], "the level", |state| state.has_level(FeatureLevel::THREE).then_some(())).await;
@@ -36,7 +36,7 @@ async fn start_cluster(supers: usize) -> (TestCluster, Vec<Node>) {
 }
 
 /// Starts a validator whose data folder outlives it, and adds it to the set.
-async fn start_validator(cluster: &TestCluster, number: u8, accept_until_round: u64) -> Node {
+pub(super) async fn start_validator(cluster: &TestCluster, number: u8, accept_until_round: u64) -> Node {
     let name = format!("validator-{number}");
     let config = Config::in_memory(Role::Validator, &name, &cluster.folder(&name));
     let config = Config { supers: cluster.addresses(), storage: Storage::Disk, accept_until_round, ..config };
@@ -48,7 +48,7 @@ async fn start_validator(cluster: &TestCluster, number: u8, accept_until_round: 
 }
 
 /// Waits for the statement of a round that is not settled yet.
-async fn next_statement(node: &Node) -> RoundId {
+pub(super) async fn next_statement(node: &Node) -> RoundId {
     let settled = group(node).read(|state| state.meta.settled);
     until(node, "a statement", |state| Some(state.meta.statement?.round).filter(|round| *round > settled)).await
 }
@@ -218,18 +218,8 @@ async fn an_audit_finds_one_flipped_byte_and_accepts_trimmed_history() {
     let super_1 = lab.start().await;
     let followers = lab.followers(1, &super_1).await;
     all_earn(&super_1, &followers, 0).await;
-    let (node, now_ms, digest) = (followers[0].context().node, group(&super_1).now_ms(), Digest::default());
-    let claim = Claim {
-        node,
-        sequence: 1,
-        expires_ms: now_ms + 600_000,
-        amount: Amount::All,
-        to: node,
-        digest,
-        now_ms,
-        key: None,
-    };
-    group(&super_1).propose(Command::Claim(claim)).await.unwrap().unwrap();
+    let claim = signed(&group(&super_1), CLAIM_TYPE, json!({ "sequence": 1, "amount": "all" }), &[&follower_key(0)]);
+    group(&super_1).propose(claim).await.unwrap().unwrap();
     all_earn(&super_1, &followers, 0).await;
     let (backup, auditing) = (backup(&super_1), Auditing::new());
     end(followers.into_iter().chain([super_1]).collect()).await;

@@ -53,7 +53,7 @@ const ALL_ROLES: [&str; 10] = [
     "pingward_request_seconds",
     "pingward_requests_total",
 ];
-const SUPER: [&str; 55] = [
+const SUPER: [&str; 57] = [
     "pingward_check_seconds",
     "pingward_checks_in_flight",
     "pingward_checks_mode",
@@ -65,6 +65,7 @@ const SUPER: [&str; 55] = [
     "pingward_consecutive_suspect_rounds",
     "pingward_decisions_limited_total",
     "pingward_diverged_supers",
+    "pingward_forged_commands",
     "pingward_group_answers",
     "pingward_group_lag_entries",
     "pingward_group_members",
@@ -87,6 +88,7 @@ const SUPER: [&str; 55] = [
     "pingward_policy_faults_total",
     "pingward_policy_fuel_total",
     "pingward_policy_prepared",
+    "pingward_policy_unapproved",
     "pingward_policy_ready",
     "pingward_policy_seconds",
     "pingward_pongs_total",

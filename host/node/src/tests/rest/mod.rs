@@ -1,5 +1,6 @@
 //! Tests of the API, mostly without a socket: every route, every error, and that errors have no effect.
 
+mod approvals;
 mod backup;
 mod checks;
 mod claims;
@@ -13,19 +14,25 @@ mod explain;
 mod forecast;
 mod idempotency;
 mod inputs;
+mod keys;
 mod lists;
 mod metrics;
 mod node_removal;
 mod openapi;
+mod operators;
+mod owner_keys;
 mod owners;
 mod pair;
+mod payloads;
 mod problems;
 mod reads;
 mod rig;
+mod rights;
 mod short_ids;
 mod socket;
 mod stage;
 mod tags;
 mod time;
+mod tls;
 mod unsent;
 mod web;

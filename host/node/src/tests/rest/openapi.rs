@@ -4,7 +4,7 @@ use std::path::Path;
 use api::announced_policies::{PolicyChange, PolicyChangeKind};
 use api::events::EventKind;
 use api::header::Header;
-use api::payload::{ClaimPayload, TransferPayload};
+use api::payload::{ClaimPayload, PayloadKind, TransferPayload};
 use axum::body::Body;
 use axum::http::Request;
 use kernel::base::id::{Digest, RoundId, Term};
@@ -108,7 +108,11 @@ async fn every_described_operation_exists_and_every_change_needs_an_operator_or_
     let rig = Rig::new().await;
     for (method, path, operation) in operations(&api_description()) {
         let real = path.replace("{node}", &key(1).id().to_string()).replace("{key}", "treasury");
-        let real = real.replace("{slot}", "ban").replace("{round}", "1").replace("{digest}", &"0".repeat(64));
+        let real = real
+            .replace("{name}", "ada")
+            .replace("{slot}", "ban")
+            .replace("{round}", "1")
+            .replace("{digest}", &"0".repeat(64));
         // These streams do not end.
         if ["/v1/events", "/v1/records/watch"].contains(&path.as_str()) {
             continue;
@@ -119,17 +123,8 @@ async fn every_described_operation_exists_and_every_change_needs_an_operator_or_
         assert!(code != "unknown_route" && code != "wrong_method", "{method} {path}: {}", answer.text);
         let is_admin = operation["security"].is_array();
         assert_eq!(is_admin, code == "no_token", "{method} {path} without a token: {}", answer.text);
-        let is_signed = [
-            "/v1/claims",
-            "/v1/transfers",
-            "/v1/evidence",
-            "/v1/records",
-            "/v1/maintenance",
-            "/v1/maintenance/end",
-            "/v1/objections",
-            "/v1/retirements",
-        ]
-        .contains(&path.as_str());
+        let is_signed = ["/v1/evidence", "/v1/records"].contains(&path.as_str())
+            || PayloadKind::ALL.iter().any(|kind| kind.path == path);
         assert!(method == "GET" || is_admin || is_signed, "{method} {path} changes the cluster without authentication");
         assert!(
             operation["responses"]["default"]["content"]["application/problem+json"].is_object(),

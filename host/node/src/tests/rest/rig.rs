@@ -4,7 +4,9 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use api::envelope::Envelope;
 use api::events::Events;
+use api::payload::{Payload, PayloadKind};
 use axum::Router;
 use axum::body::Body;
 use axum::http::{HeaderMap, Request, StatusCode};
@@ -17,9 +19,10 @@ use kernel::machine::command::{
     AuthMethod, Chunk, Command, CreateCluster, Ip, Join, Operate, Operation, RaiseLevel, Ready, Stage, Super,
 };
 use kernel::machine::features::FeatureLevel;
-use kernel::machine::outcome::{ClusterEvent, Reply};
+use kernel::machine::outcome::{ClusterEvent, Rejection, Reply};
 use kernel::machine::settings::Settings;
 use kernel::machine::state::State;
+use kernel::operator::names::OperatorRole;
 use kernel::policies::columns::DecisionInputs;
 use kernel::policies::decide::{Call, Description, Evaluation, Judgement, Policy, Reward, Slot, Tariff, presence};
 use kernel::round::{Bits, Report, SeatReport};
@@ -36,7 +39,7 @@ use records::submit::Ingress;
 use rest::access::AdminAuth;
 use rest::metrics::Metrics;
 use rest::{App, Context, Part, Routers, create_routers};
-use serde_json::Value;
+use serde_json::{Value, json};
 use store::Store;
 use supernode::alerts::Alerts;
 use supernode::checks::{Checker, CheckerParts};
@@ -98,6 +101,13 @@ impl Answer {
         serde_json::from_str(&self.text).unwrap_or_else(|error| panic!("{error}: {}", self.text))
     }
 
+    /// The body of a response that must be a success.
+    #[track_caller]
+    pub fn ok(&self) -> Value {
+        assert!(self.status.is_success(), "{}", self.text);
+        self.json()
+    }
+
     /// The code of an error response, after checking that the response is complete.
     pub fn code(&self) -> String {
         let problem = self.json();
@@ -114,6 +124,18 @@ impl Answer {
 /// The key of follower number `n`.
 pub fn key(n: u8) -> NodeKey {
     NodeKey::from_seed(&[n; 32])
+}
+
+/// The public key with the number `n`, as text.
+pub fn id(n: u8) -> String {
+    key(n).id().to_string()
+}
+
+/// An envelope of the type `P`, which the keys with these numbers have signed.
+pub fn sign<P: Payload>(signers: &[u8], payload: &Value) -> Envelope {
+    let signed_by = |n: &u8| key(*n).envelope(P::KIND.payload_type, payload.to_string().as_bytes());
+    let signatures = signers.iter().flat_map(|n| signed_by(n).signatures).collect();
+    Envelope { signatures, ..signed_by(&signers[0]) }
 }
 
 impl Rig {
@@ -168,7 +190,7 @@ impl Rig {
         let size = u32::try_from(bytes.len()).unwrap();
         self.propose(Command::Chunk(Chunk { component, size, offset: 0, bytes })).await;
         let (config, by) = (config.into(), AuthMethod::File);
-        let staged = Command::Stage(Stage { slot, component, config, description, by, now_ms });
+        let staged = Command::Stage(Stage { slot, component, config, description, by, now_ms, author: None });
         let Reply::Staged { policy, .. } = self.propose(staged).await else { panic!("not staged") };
         self.propose(Command::Ready(Ready { seat: Seat(0), policy })).await;
         self.decide(Operation::Activate { slot, policy, round: None }).await;
@@ -186,28 +208,34 @@ impl Rig {
 
     pub async fn decide(&self, operation: Operation) -> Reply {
         let now_ms = self.group.now_ms();
-        self.propose(Command::Operate(Operate { by: AuthMethod::Console, reason: "test".into(), now_ms, operation }))
-            .await
+        let operate = Operate { by: AuthMethod::Console, reason: "test".into(), now_ms, operation, author: None };
+        self.propose(Command::Operate(operate)).await
     }
 
     /// Lets followers 1 to `count` join and enter the queue, in round 1.
     pub async fn with_followers(mut self, count: u8) -> Self {
         for n in 1..=count {
-            let join = Join {
-                node: key(n).id(),
-                name: format!("follower-{n}"),
-                version: ProtocolVersion::OURS,
-                software: "0.1.0".into(),
-                ip: Ip::V4([127, 0, 0, n]),
-                port: 7_100 + u16::from(n),
-                rest: None,
-                service: None,
-                now_ms: self.group.now_ms(),
-            };
-            self.propose(Command::Join(join)).await;
+            self.join(n, None).await.unwrap();
         }
         self.settle(&[]).await;
         self
+    }
+
+    /// Lets follower `n` ask to join. `invitation` is the digest of its secret.
+    pub async fn join(&self, n: u8, invitation: Option<Digest>) -> Result<Reply, Rejection> {
+        let join = Join {
+            node: key(n).id(),
+            name: format!("follower-{n}"),
+            version: ProtocolVersion::OURS,
+            software: "0.1.0".into(),
+            ip: Ip::V4([127, 0, 0, n]),
+            port: 7_100 + u16::from(n),
+            rest: None,
+            service: None,
+            now_ms: self.group.now_ms(),
+            invitation,
+        };
+        self.group.propose(Command::Join(join)).await.unwrap()
     }
 
     /// Settles the next round: the given followers are down, all others are up.
@@ -287,8 +315,44 @@ impl Rig {
 
     /// Sends a request with the admin token.
     pub async fn operate(&self, method: &str, path: &str, body: &Value) -> Answer {
-        let request = Request::builder().method(method).uri(path).header("authorization", format!("Bearer {TOKEN}"));
+        self.with_token(TOKEN, method, path, body).await
+    }
+
+    pub async fn with_token(&self, token: &str, method: &str, path: &str, body: &Value) -> Answer {
+        let request = Request::builder().method(method).uri(path).header("authorization", format!("Bearer {token}"));
         self.ask(request.body(Body::from(body.to_string())).unwrap()).await
+    }
+
+    /// Adds a named operator, and returns its token.
+    pub async fn add_operator(&self, name: &str, role: OperatorRole, valid_ms: Option<u64>) -> String {
+        let token = format!("token-of-{name}");
+        let digest = Digest::of(token.as_bytes());
+        self.decide(Operation::AddOperator { name: name.into(), role, digest, valid_ms }).await;
+        token
+    }
+
+    /// The cluster, as `id#genesis`.
+    pub fn cluster(&self) -> String {
+        self.group.read(|state| state.meta.cluster.to_string())
+    }
+
+    /// A payload with these fields for this cluster, which is valid for ten minutes. The fields may override both.
+    pub fn payload(&self, fields: &Value) -> Value {
+        let mut payload = json!({ "cluster": self.cluster(), "expires_ms": self.group.now_ms() + 600_000 });
+        payload.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
+        payload
+    }
+
+    /// Sends an envelope to the route of its type. Only a list of approvers gets the admin token.
+    pub async fn submit(&self, envelope: &Envelope) -> Answer {
+        let PayloadKind { method, path, .. } = PayloadKind::find(&envelope.payload_type).unwrap();
+        let body = serde_json::to_value(envelope).unwrap();
+        if method == "PUT" { self.operate("PUT", path, &body).await } else { self.post(path, body.to_string()).await }
+    }
+
+    /// Sends a [payload](Self::payload) that the keys with these numbers have signed.
+    pub async fn send<P: Payload>(&self, signers: &[u8], fields: Value) -> Answer {
+        self.submit(&sign::<P>(signers, &self.payload(&fields))).await
     }
 
     pub async fn post(&self, path: &str, body: impl Into<Body>) -> Answer {
@@ -332,7 +396,7 @@ pub fn super_part(node: NodeId, group: Group, store: Arc<Store>, order: watch::R
         queue_orders: Default::default(),
         statement_trees: Default::default(),
         listed: Default::default(),
-        policies,
+        policies: policies.clone(),
         shadows: Shadows::default(),
         warnings: watch::channel(Arc::default()).1,
         public_inputs: false,
@@ -342,6 +406,7 @@ pub fn super_part(node: NodeId, group: Group, store: Arc<Store>, order: watch::R
             Hub::new(group.clone(), node),
             Default::default(),
             checker,
+            policies,
             Gauge::default(),
         ),
         audit_reports: Default::default(),
@@ -375,6 +440,7 @@ fn context(role: Role, metrics: Metrics, part: Arc<dyn Part>) -> Context {
         started: Instant::now(),
         metrics: Arc::new(metrics),
         events: Events::new(RUN),
+        public_reads: true,
         public_addresses: false,
         part,
     }

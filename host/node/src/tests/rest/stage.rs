@@ -27,15 +27,15 @@ async fn send(rig: &Rig, path: &str, kind: &str, body: Vec<u8>) -> Answer {
     rig.ask(request.body(Body::from(body)).unwrap()).await
 }
 
-async fn upload(rig: &Rig, path: &str, parts: Parts<'_>) -> Answer {
+pub async fn upload(rig: &Rig, path: &str, parts: Parts<'_>) -> Answer {
     send(rig, path, "multipart/form-data; boundary=x", form(parts)).await
 }
 
-fn strikes() -> &'static [u8] {
+pub fn strikes() -> &'static [u8] {
     builtin::BAN.component
 }
 
-async fn staged(rig: &Rig, config: &str) -> Value {
+pub async fn staged(rig: &Rig, config: &str) -> Value {
     let answer = upload(rig, "/v1/policies/ban", &[("component", strikes()), ("config", config.as_bytes())]).await;
     assert_eq!(answer.status, StatusCode::CREATED, "{}", answer.text);
     answer.json()

@@ -116,5 +116,5 @@ async fn a_read_without_a_token_is_not_called_a_change() {
     let rig = Rig::new().await;
     let refused = rig.get("/v1/cluster/members").await;
     assert_eq!(refused.code(), "no_token");
-    assert!(refused.json()["detail"].as_str().unwrap().starts_with("only operators"), "{}", refused.text);
+    assert_eq!(refused.json()["detail"], "this request needs the role auditor, and has no token");
 }

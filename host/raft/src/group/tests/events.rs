@@ -33,7 +33,7 @@ async fn set_classes(node: &Node, classes: std::ops::Range<u32>) {
     let Command::Join(member) = join(0) else { panic!("a join") };
     for class in classes {
         let operation = Operation::SetClass { node: member.node, class };
-        let command = Operate { by: AuthMethod::Token, reason: "a test".into(), now_ms: 1, operation };
+        let command = Operate { by: AuthMethod::Token, reason: "a test".into(), now_ms: 1, operation, author: None };
         in_time(node.group.propose(Command::Operate(command))).await.unwrap().unwrap();
     }
 }

@@ -58,6 +58,7 @@ pub(crate) fn join(n: u16) -> Command {
         rest: None,
         now_ms: 1,
         service: None,
+        invitation: None,
     })
 }
 

@@ -1,6 +1,6 @@
 // Requests to the public API of the node that served the page.
 
-import { createSavedStore } from "./store.js";
+import { createSavedStore, createStore } from "./store.js";
 
 /** The node's root, including the path prefix of a proxy. */
 export const ROOT = new URL("../../", import.meta.url);
@@ -9,29 +9,35 @@ const TIMEOUT_MS = 35_000;
 
 /** The operator's token; empty if nobody is signed in. One proxy can serve several nodes, each with its own token. */
 export const token = createSavedStore("sessionStorage", `pingward.token${ROOT.pathname}`, "");
+/** Why and when the node has rejected the stored token, as `{ error, timeMs }`; null after a sign-in. */
+export const rejection = createStore(null);
 
-/** An error with the `code` and `hint` of the API's problems. */
+/** An error with the `code` and `hint` of the API's problems. A replaced key also has a `successor`. */
 export class Problem extends Error {
-  constructor({ detail, hint, code }) {
+  constructor({ detail, hint, code, successor }) {
     super(detail);
-    Object.assign(this, { hint, code });
+    Object.assign(this, { hint, code, successor });
   }
 }
 
-/** Sends a request, and returns the response if it succeeded. */
+/** Sends a request, and returns the response if it succeeded. A `signal` replaces the timeout. */
 export async function request(path, { bearer = token.get(), headers, timeoutMs = TIMEOUT_MS, ...options } = {}) {
   const unreachable = (detail) => ({ code: "unreachable", detail, hint: "Check the node and your connection." });
   const response = await fetch(new URL(path, ROOT), {
+    signal: AbortSignal.timeout(timeoutMs),
     ...options,
     headers: { ...headers, ...(bearer && { authorization: `Bearer ${bearer}` }) },
-    signal: AbortSignal.timeout(timeoutMs),
   }).catch(() => {
     throw new Problem(unreachable("The node does not answer"));
   });
   if (response.ok) return response;
   const problem = await response.json().catch(() => null);
-  if (problem?.code === "bad_token" && bearer === token.get()) token.set("");
-  throw new Problem(problem?.detail ? problem : unreachable(`A proxy answered with status ${response.status}`));
+  const error = new Problem(problem?.detail ? problem : unreachable(`A proxy answered with status ${response.status}`));
+  if (error.code === "bad_token" && bearer && bearer === token.get()) {
+    rejection.set({ error, timeMs: Date.now() });
+    token.set("");
+  }
+  throw error;
 }
 
 /** Reads the node's own state. That needs no leader, so the console also works while the group does not. */

@@ -2,7 +2,9 @@
 //
 // Browsers open at most six connections to a host, for all tabs together. So a hidden tab closes its stream.
 
-import { ROOT, get, token } from "./api.js";
+import { get, request, token } from "./api.js";
+import { readEvents } from "./event-stream.js";
+import { checkSession, isLocked, session } from "./session.js";
 import { createStore } from "./store.js";
 
 /** Records and claims are left out, because there can be thousands per second. */
@@ -54,41 +56,62 @@ export function keepFresh(refresh, gapMs) {
   };
 }
 
-let source;
+/** Aborts the open stream. */
+let stream;
 let retry;
 
+const canRead = () => Boolean(session.get()) && !isLocked(session.get());
+
 function disconnect() {
-  source?.close();
+  stream?.abort();
   clearTimeout(retry);
   streaming.set(false);
 }
 
-/** `EventSource` gives up after an error response, as proxies send during a restart. So the page reconnects itself. */
 function reconnectLater() {
   disconnect();
   retry = setTimeout(() => connect(reload), RETRY_MS * (0.5 + Math.random()));
 }
 
+async function follow(signal, onOpen) {
+  // With the cache, a second tab would wait for the end of the first tab's response.
+  const options = { signal, cache: "no-store", headers: { accept: "text/event-stream" } };
+  const response = await request(`v1/events?kinds=${KINDS}`, options);
+  if (signal.aborted) return;
+  streaming.set(true);
+  onOpen?.();
+  for await (const event of readEvents(response)) {
+    if (event.kind === "lagged") reload();
+    else if (KINDS.includes(event.kind)) events.set(event);
+  }
+}
+
 function connect(onOpen) {
   disconnect();
-  if (document.hidden) return;
-  source = new EventSource(new URL(`v1/events?kinds=${KINDS}`, ROOT));
-  source.onopen = () => {
-    streaming.set(true);
-    onOpen?.();
-  };
-  source.onerror = () => {
+  if (document.hidden || !canRead()) return;
+  stream = new AbortController();
+  const { signal } = stream;
+  // The next read of the status reports why the stream has ended.
+  function onEnd() {
+    if (signal.aborted) return;
     reconnectLater();
     events.set({ kind: "tick" });
-  };
-  source.addEventListener("lagged", reload);
-  for (const kind of KINDS) source.addEventListener(kind, ({ data }) => events.set({ kind, data: JSON.parse(data) }));
+  }
+  follow(signal, onOpen).then(onEnd, onEnd);
 }
 
 async function readStatus() {
+  const options = { timeoutMs: STATUS_TIMEOUT_MS };
   try {
-    status.set({ data: await get("v1/status", { timeoutMs: STATUS_TIMEOUT_MS }), readMs: Date.now() });
+    await checkSession(options);
+    const data = canRead() && (await get("v1/status", options));
+    // The user can sign out during the request.
+    status.set(data && canRead() ? { data, readMs: Date.now() } : {});
   } catch (error) {
+    // The rejected token is removed, so the next read goes without it.
+    if (error.code === "bad_token" && !token.get()) return reload();
+    // The node has restarted with `rest.public = false`.
+    if (error.code === "no_token" && !token.get()) return session.set({ public: false });
     status.set({ ...status.get(), error });
     // A stream does not notice that its network is gone.
     if (error.code === "unreachable" && streaming.get()) reconnectLater();
@@ -96,9 +119,19 @@ async function readStatus() {
 }
 
 export function startLive() {
-  connect();
+  // The token with which the page reads; null while it cannot read.
+  let reader;
+  session.subscribe(() => {
+    const next = canRead() ? token.get() : null;
+    if (next === reader) return;
+    const isFirst = reader === undefined;
+    reader = next;
+    if (!canRead()) status.set({});
+    connect();
+    // Later, so that the screens have first stopped the reads that the new session does not allow.
+    if (!isFirst) setTimeout(reload);
+  });
   keepFresh(readStatus, () => 500);
   setInterval(() => events.set({ kind: "tick" }), TICK_MS);
   document.addEventListener("visibilitychange", () => connect(reload));
-  token.subscribe(reload);
 }

@@ -30,7 +30,7 @@ async function readAll(path, signal, showPart) {
       const page = await get(next ? `${path}&after=${next}` : path);
       for (const node of page.nodes) nodes.set(node.node, node);
       next = page.next;
-      if (next) showPart?.({ nodes, isLoading: true });
+      if (next) showPart?.({ path, nodes, isLoading: true });
     } while (next && nodes.size < MAX_NODES && !signal.aborted);
   } finally {
     unsubscribe();
@@ -39,11 +39,12 @@ async function readAll(path, signal, showPart) {
   return { nodes, isCut: Boolean(next), readMs: Date.now() };
 }
 
-/** Returns a resource with `nodes`, a map by key. `version` changes whenever a standing does. */
-export function useNodeList() {
+/** Returns a resource with `nodes`, a map by key. `version` changes whenever a standing does. `owner` is optional. */
+export function useNodeList(owner) {
+  const path = `v1/nodes?limit=1000${owner ? `&owner=${encodeURIComponent(owner)}` : ""}`;
   const [part, setPart] = useState();
   const [version, setVersion] = useState(0);
-  const { data = part, error } = useResource("v1/nodes?limit=1000", {
+  const { data = part?.path === path ? part : undefined, error } = useResource(path, {
     load: (path, previous, signal) => readAll(path, signal, previous ? null : setPart),
     gapMs: ({ nodes }) => Math.max(MIN_GAP_MS, nodes.size * GAP_MS_PER_NODE),
   });

@@ -70,19 +70,23 @@ const limitNotice = (limit) => html`
     <a href="#/settings?q=policy_limits">Open the settings</a>
   <//>`;
 
+const noFollowerNotice = (isClosed) => html`<${Notice} tone="info" title="No follower has joined yet"
+  hint=${isClosed ? "Invite one with `pingward token create follower`." : "Set one up with `pingward init --role follower --dir follower-1`."} />`;
+
 export function Attention({ status }) {
   const policies = useResource("v1/policies", { gapMs: 5_000 });
   const objections = useResource("v1/objections?open=true&limit=3", { gapMs: 10_000 });
+  const alerts = status.alerts.filter(({ code }) => !["moves_held", "rounds_suspect"].includes(code));
+  const isForgery = ({ code }) => code === "forged_command";
   const notices = [
-    ...status.alerts.filter(({ code }) => !["moves_held", "rounds_suspect"].includes(code)).map(alertNotice),
+    // A dishonest super matters more than anything else on the page.
+    ...alerts.toSorted((a, b) => isForgery(b) - isForgery(a)).map(alertNotice),
     ...status.held.map(heldNotice),
     ...status.refused_by.map(limitNotice),
     ...Object.entries(policies.data?.slots ?? {}).map(faultNotice),
     status.suspect_rounds > 0 && html`<${Suspect} rounds=${status.suspect_rounds} />`,
     ...(objections.data?.objections ?? []).map(objectionNotice),
-    status.members === 0 &&
-      html`<${Notice} tone="info" title="No follower has joined yet"
-      hint=${"Set one up with `pingward init --role follower --dir follower-1`."} />`,
+    status.members === 0 && noFollowerNotice(status.closed),
   ].filter(Boolean);
   const allClear = html`<${Loaded} from=${policies.data ? objections : policies}>
     ${() => html`<${Notice} tone="good" title="Nothing needs your attention" />`}

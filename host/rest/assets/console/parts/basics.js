@@ -7,7 +7,7 @@ const TONES = {
   good: ["good", "up", "ready", "signed", "passed", "connected", "active", "leader"],
   warn: ["warned", "waiting", "ordered", "suspect", "not checked"],
   severe: ["suspended", "check failed"],
-  bad: ["banned", "down", "failed", "refused", "disconnected"],
+  bad: ["banned", "expelled", "down", "failed", "refused", "disconnected"],
   info: ["probation", "scheduled", "shadow", "staged"],
 };
 export const STANDINGS = ["good", "probation", "warned", "suspended", "banned"];

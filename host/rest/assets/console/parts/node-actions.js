@@ -3,7 +3,8 @@
 import { html } from "../vendor/preact.js";
 import { get, send } from "../lib/api.js";
 import { count, nodeName, time } from "../lib/format.js";
-import { Facts, badge, code } from "./basics.js";
+import { status } from "../lib/live.js";
+import { Facts, Notice, badge, code } from "./basics.js";
 
 /** Shows the key too, because names are not unique. */
 async function describeNode(key, effect) {
@@ -15,6 +16,7 @@ async function describeNode(key, effect) {
 export const liftBan = (node) => ({
   label: "Lift",
   title: `Lift the ban or suspension of ${nodeName(node)}`,
+  needs: "operator",
   preview: async () => ({
     effect: await describeNode(node.node, "Only this node is affected. It returns to good standing, with no strikes."),
     async apply(reason, key) {
@@ -27,6 +29,7 @@ export const liftBan = (node) => ({
 export const ban = (node) => ({
   label: "Ban",
   title: `Ban ${nodeName(node)}`,
+  needs: "operator",
   isHarmful: true,
   fields: html`<label>Length in rounds<input name="rounds" type="number" min="1" defaultValue="100" required /></label>`,
   preview: async ({ rounds }) => ({
@@ -41,9 +44,28 @@ export const ban = (node) => ({
   }),
 });
 
+export const expel = (node) => ({
+  label: "Expel",
+  title: `Expel ${nodeName(node)}`,
+  needs: "operator",
+  isHarmful: true,
+  preview: async () => ({
+    effect: html`
+      <${Notice} tone="bad" title="An expulsion does not end"
+        hint=${"Only an admin can take it back, with `pingward nodes admit`. To exclude the node for a while, ban it instead."} />
+      ${await describeNode(node.node, "The node is disconnected, and its key is refused. Its earned points can still be claimed.")}
+      ${!status.get().data?.closed && html`<p>This network is open, so the node can join again with a new key.</p>`}`,
+    async apply(reason, key) {
+      const { changed } = await send("POST", `v1/keys/${node.node}/expel`, { reason }, { key });
+      return `${nodeName(node)} ${changed ? "is expelled" : "was already expelled"}.`;
+    },
+  }),
+});
+
 export const answerObjection = (node, accept) => ({
   label: accept ? "Accept" : "Reject",
   title: `${accept ? "Accept" : "Reject"} the objection of ${nodeName(node)}`,
+  needs: "operator",
   preview: async () => ({
     effect: await describeNode(
       node.node,
@@ -60,6 +82,7 @@ export const answerObjection = (node, accept) => ({
 export const approveEndpoint = (node) => ({
   label: "Approve an endpoint",
   title: `Approve an endpoint for ${nodeName(node)}`,
+  needs: "admin",
   fields: html`
     <p>Supers then check this endpoint instead of the node's own address, and the pool publishes it.</p>
     <label>
@@ -89,6 +112,7 @@ export const approveEndpoint = (node) => ({
 export const withdrawEndpoint = (node) => ({
   label: "Withdraw",
   title: `Withdraw the approved endpoint of ${nodeName(node)}`,
+  needs: "admin",
   isHarmful: true,
   async preview() {
     const { endpoint, service } = await get(`v1/nodes/${node.node}`);
@@ -108,10 +132,11 @@ export const withdrawEndpoint = (node) => ({
 export const confirmTime = {
   label: "Confirm the time",
   title: "Confirm that the cluster's time is right",
+  needs: "admin",
   async preview() {
-    const status = await get("v1/status");
+    const { time_ms: timeMs } = await get("v1/status");
     return {
-      effect: html`<p>The cluster's time is ${new Date(status.time_ms).toUTCString()}. It will not follow the clock back.</p>`,
+      effect: html`<p>The cluster's time is ${new Date(timeMs).toUTCString()}. It will not follow the clock back.</p>`,
       async apply(reason, key) {
         await send("POST", "v1/cluster/time/confirm", { reason }, { key });
         return "The time is confirmed.";
@@ -123,6 +148,7 @@ export const confirmTime = {
 export const acceptLoss = {
   label: "Accept the loss",
   title: "Confirm that the missing nodes are really down",
+  needs: "admin",
   isHarmful: true,
   async preview() {
     const [{ rounds }, { nodes, next }] = await Promise.all([

@@ -4,6 +4,7 @@ import { html } from "../vendor/preact.js";
 import { Problem, get, getTagged, request, send } from "../lib/api.js";
 import { count, nodeName, policyName } from "../lib/format.js";
 import { useOnce } from "../lib/resource.js";
+import { approveCommand, isApproved } from "./approvals.js";
 import { Loaded, withCode } from "./basics.js";
 import { Differences } from "./differences.js";
 import { Table } from "./table.js";
@@ -79,6 +80,7 @@ function describeResets({ strikes_reset, memory_empty }) {
 export const stage = (slot, active) => ({
   label: "Stage",
   title: `Stage a ${slot} policy`,
+  needs: "admin",
   hasNoReason: true,
   fields: html`
     <label>
@@ -103,7 +105,8 @@ export const stage = (slot, active) => ({
       async apply() {
         const staged = await upload(`v1/policies/${slot}`, component, config);
         const removed = staged.removed ? ` It replaces the candidate ${policyName(staged.removed)}.` : "";
-        return `${policyName(staged)} is staged.${removed}${describeResets(staged)}`;
+        const waits = isApproved(staged) ? "" : ` It needs ${count(staged.approvals.threshold, "approval")} before it can be activated.`;
+        return `${policyName(staged)} is staged.${removed}${waits}${describeResets(staged)}`;
       },
     };
   },
@@ -112,6 +115,7 @@ export const stage = (slot, active) => ({
 export const activate = (slot, policy) => ({
   label: "Activate",
   title: `Activate ${policyName(policy)}`,
+  needs: "admin",
   async preview() {
     const { view, readTag } = await readSlot(slot);
     return {
@@ -133,6 +137,7 @@ export const activate = (slot, policy) => ({
 export const rollBack = (slot) => ({
   label: "Roll back",
   title: `Roll back the ${slot} policy`,
+  needs: "admin",
   isHarmful: true,
   async preview() {
     const { view, readTag } = await readSlot(slot);
@@ -141,6 +146,13 @@ export const rollBack = (slot) => ({
     if (!scheduled && !previous) {
       const detail = view.rolled_back ? "The previous policy was rolled back" : "This slot has no previous policy";
       throw new Problem({ detail, hint: "Stage and activate another one." });
+    }
+    if (previous && !isApproved(previous)) {
+      const missing = previous.approvals.missing.map(({ name }) => name).join(", ");
+      throw new Problem({
+        detail: `The previous policy, ${policyName(previous)}, is not approved`,
+        hint: `Missing: ${missing}. Approvers run \`${approveCommand(slot, previous)}\`.`,
+      });
     }
     return {
       effect: !previous
@@ -160,6 +172,7 @@ export const rollBack = (slot) => ({
 export const shadow = (slot, policy) => ({
   label: policy ? "Run as shadow" : "End shadow",
   title: policy ? `Run ${policyName(policy)} as a shadow` : `End the shadow of the ${slot} policy`,
+  needs: "admin",
   preview: () => ({
     effect: html`<p>No node is affected: a shadow decides beside the active policy, without effect.</p>`,
     async apply(reason, key) {
@@ -177,6 +190,7 @@ export const shadow = (slot, policy) => ({
 export const acceptMoves = (slot) => ({
   label: "Accept",
   title: `Accept the held moves of the ${slot} policy`,
+  needs: "admin",
   isHarmful: true,
   async preview() {
     const [{ held }, status] = await Promise.all([get("v1/followers/summary"), get("v1/status")]);

@@ -1,12 +1,14 @@
 // The frame around every screen: navigation, state of the connection, theme and sign-in.
 
 import { html } from "../vendor/preact.js";
-import { ROOT, token } from "../lib/api.js";
+import { ROOT, rejection } from "../lib/api.js";
 import { time } from "../lib/format.js";
 import { status, streaming } from "../lib/live.js";
+import { isLocked, session } from "../lib/session.js";
 import { createSavedStore, useStore } from "../lib/store.js";
 import { Notice, Select } from "./basics.js";
 import { Dialogs, openSignIn } from "./dialog.js";
+import { RejectionNotice, SignInPage, SignedIn } from "./sign-in.js";
 
 export const theme = createSavedStore("localStorage", "pingward.theme", "system");
 theme.subscribe((name) => (document.documentElement.dataset.theme = name));
@@ -35,14 +37,16 @@ function Staleness({ data, error, readMs }) {
   return isCutOff && html`<${Notice} tone="warn" title="This super has no working leader" hint=${hint} />`;
 }
 
-function SignInButton() {
-  return useStore(token)
-    ? html`<button onClick=${() => token.set("")}>Sign out</button>`
-    : html`<button onClick=${openSignIn}>Sign in</button>`;
-}
-
 export function Shell({ role, name, sections, current, children }) {
   const node = useStore(status);
+  const who = useStore(session);
+  const locked = isLocked(who);
+  const signInButton = who && !locked && role === "super" && html`<button onClick=${openSignIn}>Sign in</button>`;
+  const content = locked
+    ? html`<${SignInPage} nodeRole=${role} />`
+    : html`
+      <${RejectionNotice}>${signInButton}<button onClick=${() => rejection.set(null)}>Dismiss</button><//>
+      <${Staleness} ...${node} />${children}`;
   const isListed = (section) => section === current || !section.isListed || section.isListed(node.data);
   const link = (section) =>
     html`<a key=${section.path} href="#/${section.path}" aria-current=${section === current && "page"}>${section.title}</a>`;
@@ -53,13 +57,13 @@ export function Shell({ role, name, sections, current, children }) {
         <img src=${new URL("console/icon.svg", ROOT).href} alt="" width="28" height="28" />
         <span><strong>pingward</strong><small>${name || role}</small></span>
       </a>
-      <nav aria-label="Screens">${sections.filter(isListed).map(link)}</nav>
+      <nav aria-label="Screens">${!locked && sections.filter(isListed).map(link)}</nav>
       <div class="actions">
-        <${ConnectionState} error=${node.error} />
+        ${!locked && html`<${ConnectionState} error=${node.error} />`}
         <${Select} label="Theme" value=${useStore(theme)} options=${THEMES} onChange=${theme.set} />
-        ${role === "super" && html`<${SignInButton} />`}
+        ${who?.role ? html`<${SignedIn} />` : signInButton}
       </div>
     </header>
-    <main tabindex="-1" class=${node.error ? "offline" : ""}><${Staleness} ...${node} />${children}</main>
+    <main tabindex="-1" class=${node.error ? "offline" : ""}>${content}</main>
     <${Dialogs} />`;
 }

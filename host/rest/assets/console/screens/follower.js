@@ -2,6 +2,7 @@
 
 import { html } from "../vendor/preact.js";
 import { request } from "../lib/api.js";
+import { readEvents } from "../lib/event-stream.js";
 import { capitalize, count, duration, nodeName, number, percent, policyName, short, time } from "../lib/format.js";
 import { useResource } from "../lib/resource.js";
 import { Card, Facts, Loaded, Notice, Page, Stat, badge, code, toneOf } from "../parts/basics.js";
@@ -21,21 +22,34 @@ const STANDING_TEXTS = {
   suspended: ["Your node is suspended", "It earns nothing. Keep it running, so that it can recover."],
   banned: ["Your node is banned", "It earns nothing. Keep it running: it reconnects when the ban is over."],
 };
+/** The codes of refusals that an invitation or an admission ends, and of those that exclude the key itself. */
+const NOT_ADMITTED = ["not_invited", "unknown_invitation", "used_invitation"];
+const KEY_REFUSED = ["expelled", "key_replaced"];
 
 const isDownByCheck = ({ checks }) => checks?.mode === "enforce" && checks.outcome === "failed";
 
 /** A follower has no history, but it stores its latest events. Rounds without an event are filled in as unknown. */
 async function readRounds(path) {
-  const lines = (await (await request(path)).text()).split("\n").filter((line) => line.startsWith("data:"));
-  const reported = lines.map((line) => JSON.parse(line.slice("data:".length))).filter((event) => event.round);
+  const reported = [];
+  for await (const { data } of readEvents(await request(path))) if (data.round) reported.push(data);
   const byRound = new Map(reported.map((event) => [event.round, { ...event, failed_check: isDownByCheck(event) }]));
   const last = reported.at(-1)?.round ?? 0;
   const numbers = Array.from({ length: ROUNDS }, (_, at) => last - ROUNDS + 1 + at);
   return numbers.filter((round) => round >= reported[0]?.round).map((round) => byRound.get(round) ?? { round });
 }
 
+function admissionNotice({ node, refused }) {
+  const isKeyRefused = KEY_REFUSED.includes(refused.code);
+  return html`
+    <${Notice} tone="bad" title=${isKeyRefused ? "Your node's key is refused" : "Your node is not admitted"}
+      quote=${refused.detail} hint=${refused.hint} />
+    ${!isKeyRefused && html`<p>The command for the operator: ${code(`pingward nodes admit ${node}`)}</p>`}`;
+}
+
 function Problems({ status }) {
   const { standing, refused, clock_off_ms: offMs } = status;
+  // The standing and the checks are from before the refusal, so their advice would mislead.
+  if ([...NOT_ADMITTED, ...KEY_REFUSED].includes(refused?.code)) return admissionNotice(status);
   const isUnhealthy = status.health?.ok === false;
   const [title, usualAdvice] = STANDING_TEXTS[standing] ?? [];
   const advice = isUnhealthy || isDownByCheck(status) ? "Repair your service, and keep the node running." : usualAdvice;
@@ -124,7 +138,11 @@ export default function Follower({ status }) {
     <div class="columns">
       <${Card} title="Details"><${Facts} of=${facts} /><//>
       <${Card} title="What you can do">
-        <${Facts} of=${commands} /><p class="muted">Add ${code("--api URL")} with the address of a super.</p>
+        <${Facts} of=${commands} />
+        <p class="muted">
+          Add ${code("--api URL")} with the address of a super. If the node has an owner key, only that key can claim:${" "}
+          ${code("--owner-key FILE")}.
+        </p>
       <//>
     </div>
   <//>`;

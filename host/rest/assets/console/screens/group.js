@@ -1,23 +1,30 @@
 // The group of supers.
 
 import { html } from "../vendor/preact.js";
-import { token } from "../lib/api.js";
 import { NONE, count, duration, nodeName, number, short } from "../lib/format.js";
 import { useResource } from "../lib/resource.js";
-import { useStore } from "../lib/store.js";
+import { useRole } from "../lib/session.js";
 import { alertNotice } from "../parts/attention.js";
 import { Card, Facts, Loaded, Notice, Page, Stat, badge, code, connection, nodeLink } from "../parts/basics.js";
 import { openSignIn } from "../parts/dialog.js";
 import { Table } from "../parts/table.js";
 
-const GROUP_ALERTS = ["super_silent", "no_majority", "no_rounds", "state_diverged", "clock_off", "time_jumped"];
+const GROUP_ALERTS = [
+  "forged_command",
+  "super_silent",
+  "no_majority",
+  "no_rounds",
+  "state_diverged",
+  "clock_off",
+  "time_jumped",
+];
 const OPERATOR_COLUMNS = {
   Lag: (row) => (row.lag == null ? NONE : count(row.lag, "entry", "entries")),
   Address: (row) => code(row.address),
 };
 
 export default function Group({ status }) {
-  const isOperator = Boolean(useStore(token));
+  const isOperator = useRole("auditor");
   const supers = useResource("v1/nodes?role=super&sort=name");
   const group = useResource(isOperator ? "v1/cluster/members" : null);
   const nodes = supers.data?.nodes ?? [];
@@ -28,8 +35,12 @@ export default function Group({ status }) {
   const answering = status.voters_answering;
   // A super that does not lead may not know whether the others answer.
   const isKnown = (row) => row.connected || row.reachable != null || answering != null;
+  function forged(row) {
+    const forgery = status.forgeries.find(({ node }) => node === row.node);
+    return forgery && html`<span class="badge bad">${count(forgery.count, "forgery", "forgeries")}</span>`;
+  }
   const columns = {
-    Super: nodeLink,
+    Super: (row) => html`${nodeLink(row)} ${forged(row)}`,
     Key: (row) => code(short(row.node)),
     Role: (row) => badge(row.node === status.leader ? "leader" : (row.state ?? "member")),
     Connection: (row) =>

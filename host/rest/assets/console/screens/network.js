@@ -4,6 +4,7 @@ import { html } from "../vendor/preact.js";
 import { actor, count, duration, number, percent, time } from "../lib/format.js";
 import { useResource } from "../lib/resource.js";
 import { setQuery } from "../lib/router.js";
+import { useRole } from "../lib/session.js";
 import { Attention } from "../parts/attention.js";
 import { Card, Loaded, Page, STANDINGS, Select, Stat, badge, nodeLink, toneOf } from "../parts/basics.js";
 import { Chart, meanLine } from "../parts/chart.js";
@@ -19,14 +20,15 @@ const PRESENCE = [
   meanLine("Down", "bad", "down"),
   meanLine("Unknown", "muted", "unknown"),
 ];
+const LiftButton = ({ ban }) => (useRole("operator") ? actionButton(liftBan(ban), "link") : "in force");
 const BAN_COLUMNS = {
   Node: nodeLink,
   Time: (ban) => time(ban.time_ms),
   Reason: (ban) => ban.reason,
   By: (ban) => actor(ban.by),
   "Through round": (ban) => ban.until_round,
-  Action: (ban) =>
-    ban.active && !ban.over ? actionButton(liftBan(ban), "link") : html`<span class="muted">ended</span>`,
+  State: (ban) =>
+    ban.active && !ban.over ? html`<${LiftButton} ban=${ban} />` : html`<span class="muted">ended</span>`,
 };
 
 function Stats({ status }) {
@@ -75,8 +77,9 @@ export default function Network({ status, query }) {
     count(status.voters, "super"),
     count(status.validators, "validator"),
   ];
+  const closed = status.closed ? ". The network is closed: only invited or admitted nodes can join." : "";
   const about = status.cluster
-    ? `Cluster ${status.cluster.split("#")[0]}: ${sizes.join(", ")}`
+    ? `Cluster ${status.cluster.split("#")[0]}: ${sizes.join(", ")}${closed}`
     : "Not in a cluster yet";
   const legend = html`<div class="legend"><span><i class="shade"></i>suspect rounds</span></div>`;
   return html`<${Page} title="Network" about=${about} actions=${period}>

@@ -1,7 +1,7 @@
 // One node, as a super sees it.
 
-import { html } from "../vendor/preact.js";
-import { ROOT, get } from "../lib/api.js";
+import { html, useEffect } from "../vendor/preact.js";
+import { get } from "../lib/api.js";
 import { actor, capitalize, count, nodeName, number, percent, roundTrip, short, time } from "../lib/format.js";
 import { useResource } from "../lib/resource.js";
 import { setQuery } from "../lib/router.js";
@@ -10,7 +10,8 @@ import { Card, Facts, Loaded, Notice, Page, Stat, badge, code, connection, empty
 import { Chart } from "../parts/chart.js";
 import { CheckTable, checkNotice } from "../parts/checks.js";
 import { actionButton } from "../parts/dialog.js";
-import { approveEndpoint, ban, liftBan, withdrawEndpoint } from "../parts/node-actions.js";
+import { Download } from "../parts/download.js";
+import { approveEndpoint, ban, expel, liftBan, withdrawEndpoint } from "../parts/node-actions.js";
 import { Strip } from "../parts/strip.js";
 import { History, Table } from "../parts/table.js";
 
@@ -45,10 +46,10 @@ async function readRounds(path, known = []) {
   return rounds.slice(-ROUNDS).map((round) => ({ ...round, standing: standingAfter(round.round) }));
 }
 
-/** An explanation runs the ban policy, so it is read again only after a minute, or if the standing changes. */
+/** An explanation runs the ban policy, so it is read again only after a minute, or if the node's state changes. */
 function Explanation({ node, round }) {
   const path = `v1/nodes/${node.node}/explain${round ? `?round=${round}` : ""}`;
-  const explanation = useResource(`${path} ${node.standing}`, { load: () => get(path), gapMs: 60_000 });
+  const explanation = useResource(`${path} ${node.standing} ${node.expelled} ${node.owner}`, { load: () => get(path), gapMs: 60_000 });
   const paragraph = ({ title, sentences }) =>
     html`<div><h3>${title}</h3>${sentences.map((text) => html`<p>${text}</p>`)}</div>`;
   const reset = round && html`<button onClick=${() => setQuery({ round: "" })}>Explain the current standing</button>`;
@@ -60,7 +61,26 @@ function Explanation({ node, round }) {
   </div>`;
 }
 
+function KeyNotices({ node, replaced }) {
+  const former = node.former_keys.find(({ key }) => replaced && key.startsWith(replaced));
+  return html`
+    ${
+      former &&
+      html`<${Notice} tone="info" title="The key ${short(former.key)} was replaced at ${time(former.replaced_ms)}"
+      hint="This is the same node, with its current key." />`
+    }
+    ${
+      node.next_key &&
+      html`<${Notice} tone="info" title="The key ${short(node.next_key)} replaces this node's key at the next settlement"
+      hint="The node keeps its standing and its points, and must then connect with the new key." />`
+    }`;
+}
+
 function Notices({ node }) {
+  if (node.expelled) {
+    return html`<${Notice} tone="bad" title="An operator has expelled this node"
+      hint=${`The explanation below has the reason. Its earned points can still be claimed. An admin can take the expulsion back: \`pingward nodes admit ${node.node}\`.`} />`;
+  }
   const { standing, maintenance } = node;
   const back = node.ban?.over
     ? "The ban is over. The node returns on probation when it connects."
@@ -83,7 +103,10 @@ function Notices({ node }) {
 }
 
 function Service({ node }) {
-  const actions = [actionButton(approveEndpoint(node)), node.endpoint_approved && actionButton(withdrawEndpoint(node))];
+  const actions = [
+    !node.expelled && actionButton(approveEndpoint(node)),
+    node.endpoint_approved && actionButton(withdrawEndpoint(node)),
+  ];
   const source = node.endpoint_approved ? "approved by an operator" : "declared by the node";
   // Outside of the pool, an endpoint is as private as the node's address.
   const missing = node.ip ? "none: the node declares no service" : "not shown; sign in to see it, if there is one";
@@ -108,11 +131,13 @@ function Member({ node, round, hasChecks }) {
   const rounds = history.data
     ?.filter(({ round }) => round > node.joined_round)
     .map((round) => ({ ...round, standing: round.standing ?? node.standing }));
-  const csv = html`<a href=${new URL(`v1/accounts/${node.node}/entries?format=csv`, ROOT).href} download>All entries as CSV</a>`;
+  const csv = html`<${Download} path="v1/accounts/${node.node}/entries?format=csv" name="entries-${short(node.node)}.csv">
+    All entries as CSV
+  <//>`;
   return html`
     <${Notices} node=${node} />
     <div class="stats">
-      <${Stat} label="Standing" value=${badge(node.standing)} note=${count(node.strikes, "strike")} />
+      <${Stat} label="Standing" value=${badge(node.expelled ? "expelled" : node.standing)} note=${count(node.strikes, "strike")} />
       <${Stat} label="Uptime, last day" value=${percent(node.uptime_day_percent)} note="median ${percent(median)}" />
       <${Stat} label="Earned, not claimed" value=${number(node.earned)} note="${number(account?.penalties)} lost to penalties" />
       <${Stat} label="Wallet" value=${number(node.wallet)} note="${number(account?.claimed)} claimed in all" />
@@ -138,14 +163,37 @@ function Member({ node, round, hasChecks }) {
     </div>`;
 }
 
+function Keys({ node }) {
+  const former = ({ key, replaced_ms: ms }) => html`<p>${code(key)} <span class="muted">until ${time(ms)}</span></p>`;
+  const facts = {
+    Owner: node.owner
+      ? html`${code(node.owner)} <a class="nowrap" href="#/nodes?owner=${node.owner}">Nodes of this owner</a>`
+      : "none: the node's own key claims its points",
+    "Next key": code(node.next_key),
+    "Former keys": node.former_keys.length > 0 && node.former_keys.toReversed().map(former),
+  };
+  return html`<${Card} title="Keys"><${Facts} of=${facts} /><//>`;
+}
+
+/** Leads from a replaced key to its successor. The new address names the old key, so that the page can say what happened. */
+function useSuccessor(item, query, error) {
+  const successor = error?.code === "key_replaced" && error.successor;
+  useEffect(() => {
+    if (successor) location.replace(`#/nodes/${successor}?${new URLSearchParams({ replaced: item, ...query })}`);
+  }, [successor]);
+  return successor;
+}
+
 export default function Node({ status, item, query }) {
   const resource = useResource(`v1/nodes/${item}`, { gapMs: 500 });
   const node = resource.data;
+  if (useSuccessor(item, query, resource.error)) return null;
   if (!node) return html`<${Page} title="Node"><${Loaded} from=${resource} /><a href="#/nodes">Show all nodes</a><//>`;
   const isMember = node.role === "follower";
-  const actions = isMember && [
+  const actions = isMember && !node.expelled && [
     ["banned", "suspended"].includes(node.standing) && actionButton(liftBan(node), "primary"),
     node.standing !== "banned" && actionButton(ban(node)),
+    actionButton(expel(node)),
   ];
   const facts = {
     Role: node.role,
@@ -159,9 +207,11 @@ export default function Node({ status, item, query }) {
     Class: node.class,
   };
   return html`<${Page} title=${nodeName(node)} about=${code(node.node)} actions=${actions}>
+    <${KeyNotices} node=${node} replaced=${query.replaced} />
     <${Loaded} from=${resource}>
       ${() => isMember && html`<${Member} node=${node} round=${Number(query.round) || null} hasChecks=${status.service_checks} />`}
     <//>
+    ${isMember && html`<${Keys} node=${node} />`}
     <${Card} title="Details"><${Facts} of=${facts} /><//>
   <//>`;
 }

@@ -5,7 +5,7 @@ import { NONE, count, nodeName, number, percent, roundTrip, short, time } from "
 import { reload, status } from "../lib/live.js";
 import { MAX_NODES, useFreshRows, useNodeList } from "../lib/node-list.js";
 import { setQuery } from "../lib/router.js";
-import { Loaded, Notice, Page, STANDINGS, Search, Select, badge, empty, nodeLink } from "../parts/basics.js";
+import { Loaded, Notice, Page, STANDINGS, Search, Select, badge, code, empty, nodeLink } from "../parts/basics.js";
 import { CHECK_FAILED } from "../parts/checks.js";
 
 /** The height of a row in `components.css`, px. */
@@ -20,6 +20,7 @@ const hasChecks = () => Boolean(status.get().data?.service_checks);
 
 function presenceOf(node) {
   if (node.role !== "follower") return node.connected ? "up" : "down";
+  if (node.expelled) return "expelled";
   if (node.retired) return "retired";
   if (!node.queued) return "not pinged";
   return node.presence === "down" && node.answered ? CHECK_FAILED : (node.presence ?? "unknown");
@@ -70,8 +71,10 @@ function sortNodes(nodes, sort) {
 
 function filterNodes(nodes, search, role, standing) {
   const text = search.trim().toLowerCase();
+  const keysOf = (node) => [node.node, node.owner, node.next_key, ...node.former_keys.map(({ key }) => key)];
   const isFound = (node) =>
-    node.node.startsWith(text) || [node.name, node.ip, node.software].some((field) => field?.includes(text));
+    keysOf(node).some((key) => key?.startsWith(text)) ||
+    [node.name, node.ip, node.software].some((field) => field?.includes(text));
   return nodes.filter(
     (node) => (!role || node.role === role) && (!standing || node.standing === standing) && isFound(node),
   );
@@ -121,8 +124,8 @@ function NodeTable({ rows, total, sort, query }) {
 }
 
 export default function Nodes({ query }) {
-  const { q = "", role = "", standing = "", sort = "-standing" } = query;
-  const list = useNodeList();
+  const { q = "", role = "", standing = "", owner = "", sort = "-standing" } = query;
+  const list = useNodeList(owner);
   const { data, version } = list;
   const byName = useMemo(() => sortNodes([...(data?.nodes.values() ?? [])], "name"), [data]);
   const rows = useMemo(() => sortNodes(filterNodes(byName, q, role, standing), sort), [byName, version, query]);
@@ -135,7 +138,8 @@ export default function Nodes({ query }) {
     ? "loading more…"
     : html`listed at ${time(data?.readMs)} · <button class="link" onClick=${reload}>Refresh</button>`;
   const about = data && html`${number(rows.length)} of ${count(byName.length, "node")} · ${age}`;
-  return html`<${Page} title="Nodes" about=${about} actions=${actions}>
+  return html`<${Page} title=${owner ? "Nodes of one owner" : "Nodes"} about=${about} actions=${actions}>
+    ${owner && html`<p>Owner ${code(owner)} <a class="nowrap" href="#/nodes">Show all nodes</a></p>`}
     ${
       data?.isCut &&
       html`<${Notice} tone="warn" title="This table has only the first ${number(MAX_NODES)} nodes"

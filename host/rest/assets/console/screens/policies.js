@@ -3,6 +3,7 @@
 import { html } from "../vendor/preact.js";
 import { capitalize, compact, count, nodeName, policyName, short } from "../lib/format.js";
 import { useResource } from "../lib/resource.js";
+import { approvalFacts, isApproved } from "../parts/approvals.js";
 import { heldNotice } from "../parts/attention.js";
 import { Card, Facts, Loaded, Notice, Page, badge, code, empty, nodeLink } from "../parts/basics.js";
 import { Chart, meanLine } from "../parts/chart.js";
@@ -19,6 +20,12 @@ const SLOTS = {
 };
 const NO_CHECK =
   "No service is checked. Stage a component here, or a built-in one with `pingward policy stage check builtin:check-http`.";
+/** What too few approvals mean for a policy that is no candidate. */
+const UNAPPROVED = {
+  active: "It stays active, but once it is replaced, no rollback can return to it.",
+  scheduled: "Without more approvals, the switch is cancelled when it is due.",
+  previous: "The cluster cannot return to it yet.",
+};
 const FAULT_COLUMNS = { Round: (fault) => fault.round, Kind: (fault) => fault.kind, Message: (fault) => fault.message };
 
 const readiness = (replicas) =>
@@ -27,7 +34,7 @@ const readiness = (replicas) =>
   ${replicas.map((replica) => html`<span>${nodeName(replica)} ${badge(replica.state)} ${replica.why}</span>`)}
 </div>`;
 
-function Policy({ policy, state, note, actions, none = "The slot is neutral: it decides nothing.", children }) {
+function Policy({ slot, policy, state, note, actions, none = "The slot is neutral: it decides nothing.", children }) {
   const title = html`${badge(state)} ${policy ? (policy.name ?? "Unnamed") : "No policy"} ${policy?.version}`;
   const facts = policy && {
     Digest: code(short(policy.digest)),
@@ -35,6 +42,7 @@ function Policy({ policy, state, note, actions, none = "The slot is neutral: it 
     Config: html`<pre>${JSON.stringify(policy.config, null, 1).replace(/\n\s*/g, " ")}</pre>`,
     Supers: readiness(policy.replicas),
     Validators: readiness(policy.validators),
+    ...approvalFacts(slot, policy, UNAPPROVED[state]),
   };
   return html`<${Card} title=${title} actions=${actions}>
     ${note && html`<p>${note}</p>`}
@@ -61,13 +69,14 @@ function Cost({ slot, members }) {
 
 function Slot({ slot, view, status }) {
   const { active, scheduled, previous } = view;
-  const activateButton = (policy) => actionButton(activate(slot, policy), policy.builtin ? "" : "primary");
-  const previousAction = previous && view.rolled_back ? activateButton(previous) : actionButton(rollBack(slot));
+  const activateButton = (policy) => isApproved(policy) && actionButton(activate(slot, policy), policy.builtin ? "" : "primary");
+  const previousAction =
+    previous && (view.rolled_back ? activateButton(previous) : isApproved(previous) && actionButton(rollBack(slot)));
   const cause = scheduled?.returned ? ", because the active policy failed too often" : "";
   const candidate = (
     policy,
-  ) => html`<${Policy} key=${policy.digest} policy=${policy} state=${policy.builtin ? "built in" : "staged"}
-    note=${policy.builtin && "The cluster returns to this policy as a last resort."}
+  ) => html`<${Policy} key=${policy.digest} slot=${slot} policy=${policy} state=${policy.builtin ? "built in" : "staged"}
+    note=${policy.builtin && `The cluster returns to this policy as a last resort${isApproved(policy) ? "" : ", if it is approved"}.`}
     actions=${[decidesRounds(slot) && actionButton(shadow(slot, policy)), activateButton(policy)]} />`;
   return html`
     ${view.held && heldNotice(slot)}
@@ -79,20 +88,20 @@ function Slot({ slot, view, status }) {
       <a href="#/settings?q=checks.mode">Turn checks on</a>
     <//>`
     }
-    <${Policy} policy=${active} state="active" none=${slot === "check" ? NO_CHECK : undefined} />
+    <${Policy} slot=${slot} policy=${active} state="active" none=${slot === "check" ? NO_CHECK : undefined} />
     ${
       scheduled &&
-      html`<${Policy} policy=${scheduled.policy} state="scheduled"
+      html`<${Policy} slot=${slot} policy=${scheduled.policy} state="scheduled"
       actions=${(!previous || view.rolled_back) && actionButton(rollBack(slot))}
       note="It decides from round ${scheduled.round}${cause}. The last settled round is ${status.round}." />`
     }
     ${
       view.shadow &&
-      html`<${Policy} policy=${view.shadow} state="shadow"
+      html`<${Policy} slot=${slot} policy=${view.shadow} state="shadow"
       actions=${[actionButton(shadow(slot)), activateButton(view.shadow)]}><${ShadowReport} slot=${slot} /><//>`
     }
     ${view.staged.toSorted((a, b) => a.builtin - b.builtin).map(candidate)}
-    ${previous && html`<${Policy} policy=${previous} state="previous" actions=${previousAction} />`}
+    ${previous && html`<${Policy} slot=${slot} policy=${previous} state="previous" actions=${previousAction} />`}
     <div class="columns">
       ${decidesRounds(slot) && html`<${Cost} slot=${slot} members=${status.queue} />`}
       <${Card} title="Faults">

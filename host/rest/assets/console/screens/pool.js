@@ -1,12 +1,12 @@
 // The checked endpoints that may get traffic.
 
 import { html } from "../vendor/preact.js";
-import { ROOT } from "../lib/api.js";
 import { NONE, count, number } from "../lib/format.js";
 import { useResource } from "../lib/resource.js";
 import { setQuery } from "../lib/router.js";
 import { Card, Facts, Loaded, Notice, Page, Search, Select, Stat, code, nodeLink } from "../parts/basics.js";
 import { MODE_EFFECTS } from "../parts/checks.js";
+import { Download } from "../parts/download.js";
 import { Table } from "../parts/table.js";
 
 /** More rows would slow the page down. The search finds the others. */
@@ -15,6 +15,7 @@ const MAX_ROWS = 100;
 const GAP_MS_PER_ENTRY = 3;
 const MIN_GAP_MS = 1_000;
 const FORMATS = { json: "JSON", http_sd: "Prometheus (http_sd)", lines: "One address per line" };
+const FILE_NAMES = { json: "pool.json", http_sd: "pool-targets.json", lines: "pool.txt" };
 const COLUMNS = {
   Node: nodeLink,
   Endpoint: (entry) => code(entry.address + (entry.path ?? "")),
@@ -67,7 +68,8 @@ function Endpoints({ entries, search, wantedClass }) {
 
 function Uses({ wantedClass }) {
   const [parameter, option] = wantedClass ? [`&class=${wantedClass}`, ` --class ${wantedClass}`] : ["", ""];
-  const link = ([format, title]) => html`<a href=${new URL(`v1/pool?format=${format}${parameter}`, ROOT).href}>${title}</a>`;
+  const link = ([format, title]) =>
+    html`<${Download} path="v1/pool?format=${format}${parameter}" name=${FILE_NAMES[format]} opens>${title}<//>`;
   const facts = {
     "Read it": html`<div class="inline-list">${Object.entries(FORMATS).map(link)}</div>`,
     "Feed nginx": code(`pingward pool watch${option} --out pool.conf --format nginx -- nginx -s reload`),

@@ -1,11 +1,11 @@
 // One record, with the check of its proof.
 
 import { html, useMemo, useState } from "../vendor/preact.js";
-import { ROOT } from "../lib/api.js";
 import { bytes, short, time } from "../lib/format.js";
 import { checkProof, fromBase64, parseKeys } from "../lib/proof.js";
 import { useResource } from "../lib/resource.js";
 import { Card, Facts, Failure, Loaded, Notice, Page, badge, code, empty, withCode } from "../parts/basics.js";
+import { Download } from "../parts/download.js";
 import { Table } from "../parts/table.js";
 
 const MAX_KEYS_BYTES = 4 << 20;
@@ -87,8 +87,7 @@ export default function Record({ item, status }) {
   const mayBeExpired = status.role === "super" && resource.error?.code === "unknown_record";
   const hint = "Supers forget a record when it expires. Check the digest, or look it up on a follower or validator.";
   const error = mayBeExpired ? { message: "This super does not have the record", hint } : resource.error;
-  const download =
-    resource.data && html`<a href=${new URL(path, ROOT).href} download="record.json">Download as JSON</a>`;
+  const download = resource.data && html`<${Download} path=${path} name="record.json">Download as JSON<//>`;
   return html`<${Page} title="Record ${short(item)}" actions=${download}>
     <${Loaded} from=${{ ...resource, error }}>
       ${(record) => html`

@@ -30,6 +30,7 @@ function inputFor({ min, max, default: initial, words = [] }, value) {
 const change = (setting, current) => ({
   label: "Change",
   title: `Change ${setting.name}`,
+  needs: "admin",
   fields: html`<p>${withCode(capitalize(setting.meaning))}.</p>${inputFor(setting, current)}`,
   async preview({ text }) {
     const value = { number: Number(text), boolean: text === "true", string: text }[typeof current];

@@ -1,8 +1,11 @@
 //! Tests a super's main loop alone. The tests send the messages that followers and other supers would send.
 
 use kernel::base::id::{ClusterId, Digest, Genesis, Seat};
-use kernel::machine::command::{AuthMethod, Chunk, CreateCluster, Ip, Join, Operate, Operation, Ready, Stage, Super};
+use kernel::machine::command::{
+    AuthMethod, Chunk, CreateCluster, Ip, Join, Operate, Operation, Ready, SettingChange, Stage, Super,
+};
 use kernel::machine::settings::Settings;
+use kernel::members::admission::{AdmissionError, Terms};
 use kernel::policies::decide::{Description, Slot};
 use net::listen::Limits;
 use policy::Engine;
@@ -92,6 +95,7 @@ fn hello(stream: u64) -> Client {
             port: 7101,
             rest: None,
             service: None,
+            invitation: None,
         },
         ip: [127, 0, 0, 1].into(),
         source_port: 7101,
@@ -134,14 +138,28 @@ impl Rig {
         from
     }
 
+    /// Sends the hello of a key with an invitation, and returns the refusal.
+    async fn refusal(&self, key: u8, invitation: Option<&[u8]>) -> Option<HelloRejection> {
+        let Client { mut attach, welcome, from: _open } = hello(key.into());
+        (attach.node, attach.hello.invitation) = (NodeId([key; 32]), invitation.map(Vec::from));
+        (attach.hello.port, attach.source_port) = (key.into(), key.into());
+        self.mailbox.send(FollowerEvent::Attach(attach)).await.unwrap();
+        timeout(HANG_TIMEOUT, welcome).await.unwrap().unwrap().err().map(|message| message.refusal)
+    }
+
     /// Commits a command.
     async fn propose(&self, command: Command) -> Reply {
         self.group.propose(command).await.unwrap().unwrap()
     }
 
     async fn operate(&self, operation: Operation) -> Reply {
-        let operate =
-            Operate { by: AuthMethod::Console, reason: "test".into(), now_ms: self.group.now_ms(), operation };
+        let operate = Operate {
+            by: AuthMethod::Console,
+            reason: "test".into(),
+            now_ms: self.group.now_ms(),
+            operation,
+            author: None,
+        };
         self.propose(Command::Operate(operate)).await
     }
 
@@ -157,6 +175,7 @@ impl Rig {
             description: Description { name: "lenient".into(), version: "0.2.0".into(), ..Description::default() },
             by: AuthMethod::Console,
             now_ms: self.group.now_ms(),
+            author: None,
         };
         let Reply::Staged { policy, .. } = self.propose(Command::Stage(stage)).await else { panic!("not staged") };
         self.propose(Command::Ready(Ready { seat: Seat(0), policy })).await;
@@ -252,6 +271,7 @@ async fn the_service_of_an_attached_follower_is_committed_when_the_level_rises()
         rest: None,
         now_ms: rig.group.now_ms(),
         service: Some(service.clone()),
+        invitation: None,
     };
     rig.propose(Command::Join(join)).await;
     let declared = || rig.group.read(|state| state.members[&FOLLOWER].profile.declared_service().cloned());
@@ -313,5 +333,50 @@ async fn a_policy_change_is_sent_at_once_and_not_only_after_a_settlement() {
     let slots = welcome.policies.unwrap().slots;
     let scheduled_rounds = slots.into_iter().filter_map(|slot| slot.scheduled).map(|scheduled| Some(scheduled.round));
     assert_eq!(scheduled_rounds.collect::<Vec<_>>(), [round]);
+    rig.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_closed_network_admits_an_invited_key_and_logs_nothing_for_strangers() {
+    let (rig, supernode) = rig().await;
+    rig.run(supernode).await;
+    let close = SettingChange { key: "cluster.admission".into(), value: "invited".into() };
+    rig.operate(Operation::ChangeSettings(vec![close])).await;
+    let terms = Terms { class: 7, ..Terms::default() };
+    rig.operate(Operation::Invite { digest: Digest::of(b"secret"), valid_ms: 3_600_000, uses: 1, terms }).await;
+    assert_eq!(rig.refusal(20, Some(b"secret")).await, None);
+    assert_eq!(rig.group.read(|state| state.members[&NodeId([20; 32])].profile.class), 7);
+
+    let before = rig.group.read(|state| state.meta.applied);
+    for (invitation, error) in [
+        (None, AdmissionError::NotInvited),
+        (Some(&b"guess"[..]), AdmissionError::UnknownInvitation),
+        (Some(b"secret"), AdmissionError::UsedInvitation),
+    ] {
+        assert_eq!(rig.refusal(21, invitation).await, Some(HelloRejection::NotAdmitted(error)));
+    }
+    assert_eq!(rig.refusal(20, None).await, None, "a member needs no invitation");
+    assert_eq!(rig.group.read(|state| state.meta.applied), before);
+    rig.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_expelled_follower_is_disconnected_at_once_with_the_reason() {
+    let (rig, supernode) = rig().await;
+    rig.run(supernode).await;
+    let mut from = rig.attach(1).await;
+    rig.operate(Operation::Expel(FOLLOWER)).await;
+    let refused = async {
+        loop {
+            if let ToFollower::Refused(message) = *from.recv().await.unwrap() {
+                return message;
+            }
+        }
+    };
+    let message = timeout(HANG_TIMEOUT, refused).await.unwrap();
+    assert_eq!(message.refusal, HelloRejection::NotAdmitted(AdmissionError::Expelled));
+    assert_eq!(message.retry_ms, Some(kernel::base::limits::REFUSED_WAIT_MS));
+    rig.wait_until_closed(from).await;
+    assert_eq!(rig.refusal(FOLLOWER.0[0], None).await, Some(message.refusal));
     rig.end().await;
 }

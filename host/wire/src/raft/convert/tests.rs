@@ -73,7 +73,7 @@ proptest! {
         for ours in [add, MembershipChange::Promote(a_key()), MembershipChange::Remove(a_key())] {
             for expected_index in [None, Some(number)] {
                 let target = expected_index.map(|_| 3);
-                let ours = ChangeRequest { change: ours.clone(), expected_index, reason: "why".into(), target };
+                let ours = ChangeRequest { change: ours.clone(), expected_index, reason: "why".into(), target, operator: target.map(|_| ("ops".into(), Digest::of(b"token"))) };
                 prop_assert_eq!(read_change_request(round_trip(&write_change_request(route, ours.clone()))), Ok((route, ours)));
             }
         }

@@ -15,7 +15,7 @@ use super::{HOUR_MS, PeriodOptions, Results as _, signing};
 
 /// The result of a dry run.
 pub enum DryRun {
-    /// An answer with the fields of the API's dry run.
+    /// An answer with the fields of the API's dry run, except the approvals, which are not part of history.
     Rounds(Box<DryRunView>),
     /// The result of a signing policy, as JSON and as text.
     Records(Value, String),
@@ -51,5 +51,6 @@ pub fn dry_run(
     let differences = trials.first().and_then(|pair| pair.guarded.shadow()).map(ShadowView::from_dry_run);
     let description = &candidate.row.description;
     let (name, version) = (non_empty(&description.name), non_empty(&description.version));
-    Ok(DryRun::Rounds(Box::new(DryRunView { digest: candidate.digest.to_string(), name, version, differences })))
+    let digest = candidate.digest.to_string();
+    Ok(DryRun::Rounds(Box::new(DryRunView { digest, name, version, differences, approvals: None })))
 }

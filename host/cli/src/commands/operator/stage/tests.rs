@@ -1,7 +1,7 @@
 use api::view::RemovedView;
-use serde_json::json;
 
 use super::*;
+use crate::commands::operator::approvals::tests::approvals;
 
 fn node(key: &str, name: Option<&str>, state: &'static str, why: Option<&str>) -> ReplicaView {
     ReplicaView { node: key.into(), name: name.map(Into::into), state: state.into(), why: why.map(Into::into) }
@@ -72,39 +72,6 @@ fn the_status_of_a_signing_policy_includes_validators() {
 }
 
 #[test]
-fn a_shadows_differences_are_shown() {
-    let sums = |points: i64, banned: u64| json!({ "points": points, "warned": 1, "suspended": 0, "banned": banned, "held": 0, "clamped": 0, "faults": 0 });
-    let mut shadow = json!({
-        "policy": "sha256:aa", "suspect_rounds": 0, "recent": [],
-        "since_round": 9, "round": 12, "rounds": 3, "rounds_otherwise": 1, "first_difference": 11, "members_otherwise": 2,
-        "active": sums(90, 0), "shadow": sums(60, 1), "fault": null, "returned": null, "late": false, "waits": false,
-        "members": [{ "node": "8a88e3dd7409", "name": "follower-1", "first_difference": 11, "standing": "warned",
-            "shadow_standing": "banned", "points": 20, "shadow_points": 0, "shadow_reason": "too many misses" }],
-    });
-    assert_eq!(
-        shadow_text(Slot::Ban, Some(&decode(&shadow).unwrap())),
-        "3 rounds (10 to 12): 1 with different decisions, first in round 11\n\
-         \x20       points  warned  suspended  banned  paused  clamped  faults\n\
-         active  90      1       0          0       0       0        0\n\
-         shadow  60      1       0          1       0       0        0\n\
-         node      name        since round  standing  shadow standing  points  shadow points  reason\n\
-         8a88e3dd  follower-1  11           warned    banned           20      0              too many misses\n\
-         and 1 more\n"
-    );
-    shadow["members"][0]["unseen_rounds"] = json!(40);
-    let text = shadow_text(Slot::Ban, Some(&decode(&shadow).unwrap()));
-    assert!(text.contains("8a88e3dd follower-1 was banned and so not pinged in 40 of these rounds"), "{text}");
-    shadow["members"] = json!([]);
-    shadow["waits"] = json!(true);
-    let text = shadow_text(Slot::Ban, Some(&decode(&shadow).unwrap()));
-    assert!(
-        text.contains("the shadow waits for") && text.ends_with("no node would get other points or another standing\n"),
-        "{text}"
-    );
-    assert!(shadow_text(Slot::Ban, None).starts_with("the ban slot has no shadow policy"));
-}
-
-#[test]
 fn a_staged_check_has_neither_memory_nor_a_shadow() {
     let mentions = |slot: &'static str| {
         let text = staged_text(&StagedView { slot: slot.into(), ..StagedView::default() });
@@ -120,4 +87,15 @@ fn staging_shows_which_candidate_was_removed() {
     answer.removed = Some(RemovedView { digest: "sha256:bbbbbbbb22".into(), name: Some("mild".into()) });
     let text = staged_text(&answer);
     assert!(text.contains("removed: mild (sha256:bbbbbbbb22), the oldest candidate; a slot has at most 4\n"), "{text}");
+}
+
+#[test]
+fn staging_names_the_approvers_and_their_command() {
+    let text = |approvals| {
+        staged_text(&StagedView { slot: "ban".into(), digest: "sha256:bb".into(), approvals, ..StagedView::default() })
+    };
+    let command = "approvers run: pingward policy approve ban sha256:bb --key FILE\n";
+    assert!(text(approvals(1)).contains("by alice; missing: bob, carol\n") && text(approvals(1)).contains(command));
+    assert!(text(approvals(2)).contains("approved by alice, bob\n") && !text(approvals(2)).contains(command));
+    assert!(!text(None).contains("approv"));
 }

@@ -73,6 +73,16 @@ impl Reported {
         all
     }
 
+    /// Watches a node by its new key from now on.
+    pub fn replace_key(&mut self, old: NodeId, new: NodeId, time_ms: u64) -> Notification {
+        let (old_text, new_text) = (old.to_string(), new.to_string());
+        self.keys.values_mut().filter(|key| **key == old_text).for_each(|key| key.clone_from(&new_text));
+        let watched = self.nodes.remove(&old_text).unwrap_or_default();
+        self.nodes.entry(new_text).or_insert(watched);
+        let subject = Subject { node: old, name: None, time_ms };
+        subject.notification(Kind::Alert, &format!("has the new key {new}, at the request of its owner"), None)
+    }
+
     /// Notes that no super answers.
     pub fn begin_outage(&mut self, error: &str, time_ms: u64) -> Option<Notification> {
         let is_new = !std::mem::replace(&mut self.has_outage_alert, true);
@@ -121,6 +131,16 @@ mod tests {
         assert_eq!(read(reported, None, ""), []);
         assert_eq!(read(reported, Some("good"), "up"), [Kind::Resolved, Kind::Online, Kind::Recovered]);
         assert_eq!(read(reported, Some("good"), "up"), []);
+    }
+
+    #[test]
+    fn a_node_is_watched_by_its_new_key_with_its_open_problems() {
+        let reported = &mut Reported::default();
+        assert_eq!(read(reported, Some("warned"), "up"), [Kind::Warned]);
+        let (old, new) = (NodeId::parse(KEY).unwrap(), net::keys::NodeKey::from_seed(&[9; 32]).id());
+        assert!(reported.replace_key(old, new, 1).text.contains(&new.to_string()));
+        assert_eq!((reported.nodes(), reported.key_of("attic")), (vec![new], Some(new)));
+        assert!(reported.nodes[&new.to_string()].condition.is_some());
     }
 
     #[test]

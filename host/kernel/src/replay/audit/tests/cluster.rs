@@ -79,7 +79,7 @@ impl Cluster {
             let (config, description) = (format!("{{\"{slot}\":1}}"), Counting::new().0);
             let policy = Digest::of_policy(component, Digest::of(config.as_bytes()));
             let by = AuthMethod::Socket;
-            cluster.accept(Command::Stage(Stage { slot, component, config, description, by, now_ms: 0 }));
+            cluster.accept(Command::Stage(Stage { slot, component, config, description, by, now_ms: 0, author: None }));
             cluster.accept(Command::Ready(Ready { seat: Seat(0), policy }));
             cluster.operate(Operation::Activate { slot, policy, round: None });
         }
@@ -115,7 +115,13 @@ impl Cluster {
     }
 
     pub(super) fn operate(&mut self, operation: Operation) {
-        self.accept(Command::Operate(Operate { by: AuthMethod::Socket, reason: "test".into(), now_ms: 0, operation }));
+        self.accept(Command::Operate(Operate {
+            by: AuthMethod::Socket,
+            reason: "test".into(),
+            now_ms: 0,
+            operation,
+            author: None,
+        }));
     }
 
     pub(super) fn join(&mut self, name: &str) {
@@ -133,6 +139,8 @@ impl Cluster {
             digest,
             now_ms: 0,
             key: None,
+            proof: None,
+            via: None,
         }));
     }
 
@@ -143,7 +151,13 @@ impl Cluster {
 
     pub(super) fn set_supers(&mut self, count: u8) {
         let (membership_index, supers) = (self.state.meta.applied, (0..count).map(|seat| row(seat).holder).collect());
-        self.accept(Command::UpdateSupers(UpdateSupers { membership_index, supers, now_ms: 0, reason: None }));
+        self.accept(Command::UpdateSupers(UpdateSupers {
+            membership_index,
+            supers,
+            now_ms: 0,
+            reason: None,
+            author: None,
+        }));
     }
 
     /// Opens the round that is `ahead` of the last settled one. All supers observe the same: see [`partial_from`].

@@ -1,8 +1,24 @@
 //! Tests the alerts of a group.
 
+use api::view::Alert;
 use supernode::SuperPart;
 
 use super::*;
+
+/// Waits until a super has an alert, whatever others a busy machine causes.
+pub(super) async fn wait_for_alert(node: &Node, code: &str) -> Alert {
+    let context = node.context();
+    let alerts = &context.part::<SuperPart>().unwrap().alerts;
+    let found = timeout(HANG, async {
+        loop {
+            if let Some(alert) = alerts.firing().into_iter().find(|alert| alert.code == code) {
+                return alert;
+            }
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+    });
+    found.await.unwrap()
+}
 
 /// Waits until a super has exactly these alerts, apart from one about suspect rounds.
 pub(super) async fn wait_for_alerts(node: &Node, wanted: &[&str]) {

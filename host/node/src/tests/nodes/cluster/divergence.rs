@@ -2,7 +2,7 @@
 
 use ::http::{Request, StatusCode};
 use axum::body::Body;
-use kernel::machine::command::Transfer;
+use kernel::base::envelope::TRANSFER_TYPE;
 use kernel::machine::features::FeatureLevel;
 use kernel::points::ledger::Wallet;
 use raft::{Exclusion, GroupError};
@@ -13,7 +13,6 @@ use super::alerts::wait_for_alerts;
 use super::*;
 
 const TOKEN: &str = "00000000000000000000000000000000000000000000000000000000000000aa";
-const RICH: NodeId = NodeId([9; 32]);
 
 /// Three supers that compare their states.
 async fn three_supers() -> TestCluster {
@@ -26,27 +25,23 @@ async fn three_supers() -> TestCluster {
 /// Gives a super a wallet that the others lack.
 fn damage(cluster: &TestCluster, at: usize) -> Group {
     let wrong = group(cluster.supers[at].node());
-    let wallet =
-        Wallet { balance: kernel::base::units::Points(20_000), empty_since_ms: None, transfer: None, retired_ms: None };
+    let wallet = Wallet {
+        balance: kernel::base::units::Points(20_000),
+        empty_since_ms: None,
+        transfer: None,
+        retired_ms: None,
+        status: None,
+    };
     wrong.damage_state(|state| {
-        state.wallets.insert(RICH, wallet);
+        state.wallets.insert(follower_key(0).id(), wallet);
     });
     wrong
 }
 
 /// A transfer that only the wrong state accepts.
 fn transfer(group: &Group) -> Command {
-    let (now_ms, to, digest) = (group.now_ms(), NodeId([8; 32]), Digest([1; 32]));
-    Command::Transfer(Transfer {
-        from: RICH,
-        sequence: 1,
-        expires_ms: now_ms + 60_000,
-        to,
-        amount: 500,
-        digest,
-        now_ms,
-        key: None,
-    })
+    let payload = json!({ "sequence": 1, "to": follower_key(1).id().to_string(), "amount": 500 });
+    signed(group, TRANSFER_TYPE, payload, &[&follower_key(0)])
 }
 
 async fn get(node: &Node, route: &str) -> (StatusCode, String) {

@@ -25,12 +25,13 @@ impl TestCluster {
         let context = self.supers[at].node().context().clone();
         let policies = &context.part::<SuperPart>().unwrap().policies;
         let component = component.into();
-        policies.stage_candidate(Slot::Ban, component, config, AuthMethod::Socket).await.unwrap().unwrap().policy
+        policies.stage_candidate(Slot::Ban, component, config, AuthMethod::Socket, None).await.unwrap().unwrap().policy
     }
 
     async fn operate(&self, operation: Operation) -> Result<Reply, Rejection> {
         let group = self.leader().await;
-        let operate = Operate { by: AuthMethod::Socket, reason: "test".into(), now_ms: group.now_ms(), operation };
+        let operate =
+            Operate { by: AuthMethod::Socket, reason: "test".into(), now_ms: group.now_ms(), operation, author: None };
         group.propose(Command::Operate(operate)).await.unwrap()
     }
 }
@@ -137,6 +138,7 @@ async fn a_super_that_cannot_run_a_policy_reports_the_reason() {
         description: kernel::policies::decide::Description::default(),
         by: AuthMethod::Socket,
         now_ms,
+        author: None,
     };
     let Reply::Staged { policy, .. } = leader.propose(Command::Stage(stage)).await.unwrap().unwrap() else {
         panic!("not staged")

@@ -1,0 +1,155 @@
+//! Admitted, expelled and replaced keys, and the owners of nodes, as JSON.
+
+use std::borrow::Cow;
+
+use kernel::base::id::NodeId;
+use kernel::machine::state::State;
+use kernel::members::Member;
+use kernel::members::admission::{KeyStatus, Terms};
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use super::{PageLinks, name_of, non_empty};
+
+/// What a new member gets with its invitation or admission.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct TermsView {
+    /// Its class; null if no follower is invited or admitted.
+    pub class: Option<u32>,
+    /// The key that owns its points; null if that is its own key.
+    pub owner: Option<String>,
+    /// Its approved endpoint; null if it gets none.
+    pub endpoint: Option<String>,
+    /// The name that checks of this endpoint send in the header `Host` and in TLS; null if there is none.
+    pub server_name: Option<String>,
+}
+
+impl From<&Terms> for TermsView {
+    fn from(terms: &Terms) -> Self {
+        let endpoint = terms.endpoint.as_ref();
+        Self {
+            class: Some(terms.class),
+            owner: terms.owner.map(|owner| owner.to_string()),
+            endpoint: endpoint.map(ToString::to_string),
+            server_name: endpoint.and_then(|endpoint| endpoint.server_name()).map(Into::into),
+        }
+    }
+}
+
+/// A key that is admitted and has not joined yet, or that is refused for good.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct KeyView {
+    /// The public key, 64 hex digits.
+    pub key: String,
+    /// Display name of its member; null if there is none.
+    pub name: Option<String>,
+    /// `admitted`, `expelled` or `replaced`.
+    pub status: Cow<'static, str>,
+    /// When it was expelled or replaced, ms since 1970; otherwise null.
+    pub time_ms: Option<u64>,
+    /// Why it was expelled; otherwise null.
+    pub reason: Option<String>,
+    /// The key that replaced it; otherwise null.
+    pub successor: Option<String>,
+    /// The terms of an admitted key.
+    #[serde(flatten)]
+    pub terms: TermsView,
+}
+
+impl KeyView {
+    /// Describes a key; `None` if it has no status.
+    #[must_use]
+    pub fn of(key: &NodeId, state: &State) -> Option<Self> {
+        let status = state.key_status(key)?;
+        let (name, status_name) = (name_of(state, key), Self::status_name(status).into());
+        let view = Self { key: key.to_string(), name, status: status_name, ..Self::default() };
+        Some(match status {
+            KeyStatus::Admitted(terms) => Self { terms: terms.into(), ..view },
+            KeyStatus::Expelled { time_ms, reason } => {
+                Self { time_ms: Some(*time_ms), reason: non_empty(reason), ..view }
+            }
+            KeyStatus::Replaced { time_ms, by } => {
+                Self { time_ms: Some(*time_ms), successor: Some(by.to_string()), ..view }
+            }
+        })
+    }
+
+    /// The value of the field `status`.
+    #[must_use]
+    pub const fn status_name(status: &KeyStatus) -> &'static str {
+        match status {
+            KeyStatus::Admitted(_) => "admitted",
+            KeyStatus::Expelled { .. } => "expelled",
+            KeyStatus::Replaced { .. } => "replaced",
+        }
+    }
+}
+
+/// A page of keys.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct Keys {
+    /// The keys, in ascending order.
+    pub keys: Vec<KeyView>,
+    /// The neighbouring pages.
+    #[serde(flatten)]
+    pub links: PageLinks,
+}
+
+/// The key that replaced a key; `None` if it was not replaced.
+#[must_use]
+pub fn successor(key: &NodeId, state: &State) -> Option<NodeId> {
+    if let Some(KeyStatus::Replaced { by, .. }) = state.key_status(key) { Some(*by) } else { None }
+}
+
+/// The last of a key's successors, or else the key itself.
+#[must_use]
+pub fn current_key(key: &NodeId, state: &State) -> NodeId {
+    // A replaced key cannot be a new key, so the chain has no cycle. The limit only guards against a damaged state.
+    std::iter::successors(Some(*key), |key| successor(key, state)).take(state.wallets.len() + 1).last().unwrap_or(*key)
+}
+
+/// An earlier key of a node.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct FormerKey {
+    /// The public key, 64 hex digits.
+    pub key: String,
+    /// When it was replaced, ms since 1970.
+    pub replaced_ms: u64,
+}
+
+impl FormerKey {
+    /// The earlier keys of a member, oldest first.
+    #[must_use]
+    pub fn all_of(member: &Member) -> Vec<Self> {
+        member.former_keys().iter().map(|(key, ms)| Self { key: key.to_string(), replaced_ms: *ms }).collect()
+    }
+}
+
+/// The keys of a node.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Ownership {
+    /// The node's current key.
+    pub node: String,
+    /// Display name; null if it has none.
+    pub name: Option<String>,
+    /// The key that owns its points; null if that is its own key.
+    pub owner: Option<String>,
+    /// The key that replaces `node` at the next settlement; null if there is none.
+    pub next_key: Option<String>,
+    /// Its last 16 earlier keys, oldest first.
+    pub former_keys: Vec<FormerKey>,
+}
+
+impl Ownership {
+    /// Reads a member's keys from the state.
+    #[must_use]
+    pub fn of(node: &NodeId, member: &Member, state: &State) -> Self {
+        Self {
+            node: node.to_string(),
+            name: non_empty(&member.profile.name),
+            owner: member.owner_key().map(|key| key.to_string()),
+            next_key: state.next_key(node).map(|key| key.to_string()),
+            former_keys: FormerKey::all_of(member),
+        }
+    }
+}

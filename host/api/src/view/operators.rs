@@ -1,0 +1,54 @@
+//! Named operators as JSON.
+
+use std::borrow::Cow;
+
+use kernel::operator::names::NamedOperator;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+/// A person or program with a token of its own.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct OperatorView {
+    /// The name in the change log.
+    pub name: String,
+    /// `auditor`, `operator` or `admin`.
+    pub role: Cow<'static, str>,
+    /// When the operator was added, ms since 1970.
+    pub added_ms: u64,
+    /// The end of the token's validity, ms since 1970; null if it is valid until it is revoked.
+    pub expires_ms: Option<u64>,
+    /// Whether the token has expired.
+    pub expired: bool,
+}
+
+impl OperatorView {
+    /// Describes an operator at a time.
+    #[must_use]
+    pub fn of(operator: &NamedOperator, now_ms: u64) -> Self {
+        Self {
+            name: operator.name.clone(),
+            role: operator.role.name().into(),
+            added_ms: operator.added_ms,
+            expires_ms: operator.expires_ms,
+            expired: operator.is_expired(now_ms),
+        }
+    }
+}
+
+/// All named operators, at most 100.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct Operators {
+    /// The operators, in order of name.
+    pub operators: Vec<OperatorView>,
+}
+
+/// The client, as this node sees it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct WhoAmI {
+    /// Name of the operator; null for the admin token, the admin socket and a client without a token.
+    pub name: Option<String>,
+    /// `auditor`, `operator` or `admin`; null for a client without a token.
+    pub role: Option<Cow<'static, str>>,
+    /// The end of the token's validity, ms since 1970; null if it has none.
+    pub expires_ms: Option<u64>,
+}

@@ -1,0 +1,193 @@
+//! `nodes admit`, `nodes expel` and `nodes keys`: decisions about which keys may be members.
+
+use api::request::{AdmitBody, ExpelBody};
+use api::view::{self, Changed, KeyView, TermsView};
+use clap::{Args, Subcommand};
+use commands::block_on;
+use commands::client::decode;
+use commands::failure::Failure;
+use commands::options::admin::AdminOptions;
+use commands::options::output::{Format, print_list_notes};
+use commands::options::resolve;
+use commands::options::source::PageOptions;
+use commands::options::terms::TermsOptions;
+use commands::options::values::{public_key, reason};
+use commands::read::nodes::Nodes;
+use commands::text::{Columns, field, time};
+use http::Method;
+use kernel::base::id::NodeId;
+
+use super::change::{confirm, when_supported};
+
+/// Show the nodes, or one of them with its strikes, ban and checks; change, admit, expel or remove nodes
+#[derive(Debug, Args)]
+pub struct NodesAndKeys {
+    #[command(flatten)]
+    nodes: Nodes,
+    #[command(subcommand)]
+    keys: Option<KeysCommand>,
+}
+
+#[derive(Debug, Subcommand)]
+enum KeysCommand {
+    Admit(Admit),
+    Expel(Expel),
+    Keys(Keys),
+}
+
+impl NodesAndKeys {
+    pub fn run(self) -> Result<(), Failure> {
+        match self.keys {
+            Some(KeysCommand::Admit(admit)) => block_on(admit.run()),
+            Some(KeysCommand::Expel(expel)) => block_on(expel.run()),
+            Some(KeysCommand::Keys(keys)) => block_on(keys.run()),
+            None => self.nodes.run(),
+        }
+    }
+}
+
+/// Let a key join a closed network without an invitation
+///
+/// This also works for followers of earlier releases, which cannot present an invitation. The class, the owner and the
+/// endpoint apply when the key joins. An admin also takes an expulsion back with this command.
+#[derive(Debug, Args)]
+#[command(after_help = "Example:
+  pingward nodes admit 8a88e3dd7409f195fd52db2d3cba5d72ca6709bf1d94121bf3748801b40f6f5c --class 2")]
+struct Admit {
+    /// The node's public key, as `pingward key show` prints it
+    #[arg(value_parser = public_key)]
+    key: NodeId,
+    #[command(flatten)]
+    terms: TermsOptions,
+    /// Reason, stored in the change log
+    #[arg(long, value_parser = reason, default_value = "admitted by hand")]
+    reason: String,
+    #[command(flatten)]
+    admin: AdminOptions,
+}
+
+impl Admit {
+    async fn run(self) -> Result<(), Failure> {
+        let Self { key, terms, reason, admin } = self;
+        let (api, route) = (admin.client()?, format!("/v1/keys/{key}/admit"));
+        let TermsOptions { class, owner, endpoint, server_name } = terms;
+        let body = AdmitBody { class, owner, endpoint, server_name, reason };
+        let answer = when_supported(&api, async || api.send(Method::POST, &route, &body).await).await?;
+        admin.output.show(&answer, |answer: &Changed| match answer.changed {
+            0 => format!("nothing changed: {key} is admitted or a member already\n"),
+            _ => format!("admitted {key}; it joins when it next connects\n"),
+        })
+    }
+}
+
+/// Refuse a key, without a limit in time
+///
+/// A member is disconnected and earns nothing more; its points can still be claimed. Only an admin can take this
+/// back, with `pingward nodes admit`. The command asks for confirmation if it runs in a terminal. For a limited time,
+/// use `pingward bans add`.
+///
+/// In an open network, the node can return with a new key.
+#[derive(Debug, Args)]
+#[command(after_help = "Example:
+  pingward nodes expel follower-3 --reason \"left the consortium\"")]
+struct Expel {
+    /// The key; for a member, also at least 8 digits of it, or its name
+    key: String,
+    /// Reason, stored in the change log and shown to the node's owner
+    #[arg(long, value_parser = reason)]
+    reason: String,
+    /// Do not ask for confirmation
+    #[arg(long, short)]
+    yes: bool,
+    #[command(flatten)]
+    admin: AdminOptions,
+}
+
+impl Expel {
+    async fn run(self) -> Result<(), Failure> {
+        let api = self.admin.client()?;
+        let key = resolve::node(&api, &self.key).await?;
+        if !self.yes {
+            confirm(&format!("Expel {key}?"))?;
+        }
+        let (route, body) = (format!("/v1/keys/{key}/expel"), ExpelBody { reason: self.reason });
+        let answer = when_supported(&api, async || api.send(Method::POST, &route, &body).await).await?;
+        self.admin.output.show(&answer, |answer: &Changed| match answer.changed {
+            0 => format!("nothing changed: {key} is expelled already\n"),
+            _ => format!("expelled {key}; only an admin can admit it again\n"),
+        })
+    }
+}
+
+/// List the keys that are admitted and have not joined yet, and those that are expelled or replaced
+#[derive(Debug, Args)]
+#[command(after_help = "Example:
+  pingward nodes keys --status expelled")]
+struct Keys {
+    /// Show only keys with this status
+    #[arg(long, value_parser = ["admitted", "expelled", "replaced"])]
+    status: Option<String>,
+    #[command(flatten)]
+    page: PageOptions,
+    #[command(flatten)]
+    admin: AdminOptions,
+}
+
+impl Keys {
+    async fn run(self) -> Result<(), Failure> {
+        let filter = self.status.as_ref().map(|status| format!("&status={status}")).unwrap_or_default();
+        let answer = self.admin.client()?.get(&(self.page.route("/v1/keys")? + &filter)).await?;
+        self.admin.output.show(&answer, |answer| keys_text(answer, self.status.as_deref()))?;
+        if self.admin.output.output == Format::Table {
+            print_list_notes(&decode(&answer)?);
+        }
+        Ok(())
+    }
+}
+
+fn keys_text(answer: &view::Keys, status: Option<&str>) -> String {
+    let mut columns = Columns::new(&["key", "name", "status", "since", "details"]);
+    for KeyView { key, name, status, time_ms, reason, successor, terms } in &answer.keys {
+        let details = reason.clone().or_else(|| successor.as_ref().map(|key| format!("by {key}")));
+        let details = details.unwrap_or_else(|| field(&terms_list(terms)));
+        columns.row([field(key), field(name), field(status), time(*time_ms), details]);
+    }
+    columns.text(&format!("no key is {}", status.unwrap_or("admitted, expelled or replaced")))
+}
+
+/// The terms that differ from those of any new member, each with its name.
+pub fn terms_list(terms: &TermsView) -> Vec<String> {
+    let class = terms.class.filter(|class| *class != 0).map(|class| format!("class {class}"));
+    let owner = terms.owner.as_ref().map(|owner| format!("owner {owner}"));
+    let endpoint = terms.endpoint.as_ref().map(|endpoint| format!("endpoint {endpoint}"));
+    [class, owner, endpoint].into_iter().flatten().collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::testing::check;
+
+    #[test]
+    fn each_status_is_shown_with_its_details() {
+        let answer = json!({ "keys": [
+            { "key": "aa", "status": "admitted", "class": 2, "owner": "ee", "endpoint": "a.org:443" },
+            { "key": "ab", "status": "admitted", "class": 0 },
+            { "key": "bb", "name": "f-1", "status": "expelled", "time_ms": 0, "reason": "it cheated" },
+            { "key": "cc", "name": "f-2", "status": "replaced", "time_ms": 0, "successor": "dd" },
+        ] });
+        check(
+            &keys_text(&decode(&answer).unwrap(), None),
+            "
+key  name  status    since                 details
+aa   -     admitted  -                     class 2, owner ee, endpoint a.org:443
+ab   -     admitted  -                     -
+bb   f-1   expelled  1970-01-01 00:00:00Z  it cheated
+cc   f-2   replaced  1970-01-01 00:00:00Z  by dd
+",
+        );
+        assert_eq!(keys_text(&decode(&json!({ "keys": [] })).unwrap(), Some("expelled")), "no key is expelled\n");
+    }
+}

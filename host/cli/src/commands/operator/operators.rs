@@ -1,0 +1,203 @@
+//! `operators`: adds, lists and revokes named operators.
+
+use api::request::{AddOperator, Reason};
+use api::view::{self, OperatorView, WhoAmI};
+use clap::builder::{PossibleValuesParser, TypedValueParser};
+use clap::{Args, Subcommand};
+use commands::client::decode;
+use commands::failure::Failure;
+use commands::options::admin::AdminOptions;
+use commands::options::duration::duration_ms;
+use commands::options::values::reason;
+use commands::text::{Columns, NONE, field, format_utc, note, pairs, time};
+use http::Method;
+use kernel::base::id::{Digest, is_name};
+use kernel::base::text::trim_copied;
+use kernel::operator::names::OperatorRole;
+use rest::access::generate_token;
+use serde::de::IgnoredAny;
+
+use super::change::when_supported;
+
+const OPERATORS: &str = "/v1/operators";
+
+/// Give people and programs tokens of their own, each with a name and a role
+#[derive(Debug, Subcommand)]
+pub enum Operators {
+    Add(Add),
+    /// List the named operators, also those whose tokens have expired
+    List(AdminOptions),
+    Revoke(Revoke),
+    /// Show the name and the role of your token
+    Whoami(AdminOptions),
+}
+
+impl Operators {
+    pub async fn run(self) -> Result<(), Failure> {
+        match self {
+            Self::Add(add) => add.run().await,
+            Self::List(admin) => admin.output.show(&admin.client()?.get(OPERATORS).await?, list_text),
+            Self::Revoke(revoke) => revoke.run().await,
+            Self::Whoami(admin) => {
+                admin.output.show(&admin.client_or_anonymous()?.get("/v1/whoami").await?, whoami_text)
+            }
+        }
+    }
+}
+
+/// Add an operator, and print the token once
+///
+/// The token is valid on all supers, which store only its digest. The change log names the operator of each change.
+///
+/// An auditor reads everything, including backups and addresses. An operator also handles bans, objections, classes
+/// and invitations. An admin does the rest.
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  (umask 077; pingward operators add alice --role admin > alice.token)
+  pingward operators add contractor --role auditor --valid 30d --reason \"yearly audit\"")]
+pub struct Add {
+    /// The name for the change log: at most 32 characters of a-z, 0-9 and -
+    #[arg(value_parser = holder_name)]
+    name: String,
+    /// What the operator may do
+    #[arg(long, value_parser = role())]
+    role: OperatorRole,
+    /// How long the token is valid; the default is until it is revoked
+    #[arg(long, alias = "valid-for", value_name = "DURATION", value_parser = duration_ms)]
+    valid: Option<u64>,
+    /// Reason, stored in the change log
+    #[arg(long, value_parser = reason, default_value = "added by hand")]
+    reason: String,
+    #[command(flatten)]
+    admin: AdminOptions,
+}
+
+impl Add {
+    async fn run(self) -> Result<(), Failure> {
+        let Self { name, role, valid, reason, admin } = self;
+        let api = admin.client()?;
+        let token = generate_token().map_err(|error| Failure::plain(error.to_string()))?;
+        let digest = Digest::of(token.as_bytes()).to_string();
+        let body = AddOperator { name, role: role.into(), digest, valid_ms: valid, reason };
+        let mut answer = when_supported(&api, async || api.send(Method::POST, OPERATORS, &body).await).await?;
+        note(&added_text(&decode(&answer)?));
+        if let Some(fields) = answer.as_object_mut() {
+            fields.insert("token".into(), token.as_str().into());
+        }
+        admin.output.print(&answer, |_| format!("{token}\n"))
+    }
+}
+
+/// Make an operator's token invalid on all supers
+///
+/// The operator's changes stay, and so do the tokens and invitations that the operator has created.
+#[derive(Debug, Args)]
+#[command(after_help = "Example:
+  pingward operators revoke alice --reason \"left the team\"")]
+pub struct Revoke {
+    /// The operator's name
+    #[arg(value_parser = holder_name)]
+    name: String,
+    /// Reason, stored in the change log
+    #[arg(long, value_parser = reason, default_value = "revoked by hand")]
+    reason: String,
+    #[command(flatten)]
+    admin: AdminOptions,
+}
+
+impl Revoke {
+    async fn run(self) -> Result<(), Failure> {
+        let Self { name, reason, admin } = self;
+        let message = |_: &IgnoredAny| format!("revoked the token of {name}");
+        let route = format!("{OPERATORS}/{name}");
+        admin.send_change(&admin.client()?, (Method::DELETE, &route), &Reason { reason }, message).await
+    }
+}
+
+/// Parses the name of an operator or an approver.
+pub fn holder_name(text: &str) -> Result<String, &'static str> {
+    let name = trim_copied(text);
+    if is_name(name) { Ok(name.into()) } else { Err("a name has 1 to 32 characters of a-z, 0-9 and -") }
+}
+
+fn role() -> impl TypedValueParser<Value = OperatorRole> {
+    let find = |name: String| OperatorRole::ALL.into_iter().find(|role| role.name() == name).ok_or("no such role");
+    PossibleValuesParser::new(OperatorRole::ALL.map(OperatorRole::name)).try_map(find)
+}
+
+fn added_text(operator: &OperatorView) -> String {
+    let end = operator.expires_ms.map_or_else(|| "it is revoked".into(), format_utc);
+    format!(
+        "added {} with the role {}; the token is valid on all supers until {end}\n\
+         keep it secret, and save it now: it cannot be shown again\n\
+         to use it, add `--api URL --token-file FILE` to a command, set PINGWARD_TOKEN, or enter it in the console",
+        field(&operator.name),
+        field(&operator.role)
+    )
+}
+
+fn expiry_text(expires_ms: Option<u64>) -> String {
+    expires_ms.map_or_else(|| "never".into(), format_utc)
+}
+
+fn list_text(answer: &view::Operators) -> String {
+    let mut columns = Columns::new(&["name", "role", "added", "expires", "valid"]);
+    for OperatorView { name, role, added_ms, expires_ms, expired } in &answer.operators {
+        columns.row([field(name), field(role), time(*added_ms), expiry_text(*expires_ms), field(&!expired)]);
+    }
+    columns.text("no named operators; `pingward operators add NAME --role ROLE` adds one")
+}
+
+fn whoami_text(client: &WhoAmI) -> String {
+    let Some(role) = &client.role else {
+        return "you sent no token, so you have no role; use --token-file FILE or PINGWARD_TOKEN\n".into();
+    };
+    let name = client.name.clone().unwrap_or_else(|| format!("{NONE} (the node's admin socket or admin token)"));
+    pairs(&[("name", name), ("role", field(role)), ("expires", expiry_text(client.expires_ms))])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::check;
+
+    fn operator(name: &str, expires_ms: Option<u64>) -> OperatorView {
+        OperatorView {
+            name: name.into(),
+            role: "auditor".into(),
+            added_ms: 0,
+            expires_ms,
+            expired: expires_ms.is_some(),
+        }
+    }
+
+    #[test]
+    fn the_list_shows_which_tokens_have_expired() {
+        let operators = vec![operator("alice", None), operator("bob", Some(60_000))];
+        check(
+            &list_text(&view::Operators { operators }),
+            "
+name   role     added                 expires               valid
+alice  auditor  1970-01-01 00:00:00Z  never                 yes
+bob    auditor  1970-01-01 00:00:00Z  1970-01-01 00:01:00Z  no
+",
+        );
+    }
+
+    #[test]
+    fn a_new_token_comes_with_its_end() {
+        assert!(added_text(&operator("alice", None)).contains("on all supers until it is revoked\n"));
+        assert!(added_text(&operator("bob", Some(60_000))).contains(&format!("until {}\n", format_utc(60_000))));
+    }
+
+    #[test]
+    fn whoami_distinguishes_a_name_the_admin_and_nobody() {
+        let admin = WhoAmI { role: Some("admin".into()), ..WhoAmI::default() };
+        assert!(whoami_text(&admin).starts_with("name     - (the node's admin socket or admin token)\n"));
+        check(
+            &whoami_text(&WhoAmI { name: Some("alice".into()), ..admin }),
+            "name     alice\nrole     admin\nexpires  never\n",
+        );
+        assert!(whoami_text(&WhoAmI::default()).starts_with("you sent no token"));
+    }
+}

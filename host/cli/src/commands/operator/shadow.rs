@@ -1,0 +1,201 @@
+//! `policy shadow`: runs a staged policy without effect, and shows how its decisions differ.
+
+use api::request::ShadowBody;
+use api::view::{EffectiveFrom, ShadowOf, ShadowView};
+use clap::Args;
+use commands::failure::Failure;
+use commands::options::admin::AdminOptions;
+use commands::options::values::{reason, require_round_slot, slot};
+use commands::text::{Columns, field, pluralize, short};
+use http::Method;
+use kernel::policies::decide::Slot;
+use serde::de::IgnoredAny;
+
+use super::stage::{find_policy, memory_text};
+
+/// Run a staged policy beside the active one, without effect, and compare their decisions
+///
+/// With a digest, the shadow starts in the next round, with its own points and standings. With a slot, this command
+/// shows how the shadow's decisions have differed so far.
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  pingward policy shadow 8a88e3dd --reason \"before we activate it\"
+  pingward policy shadow ban
+  pingward policy shadow ban --end")]
+pub struct ShadowPolicy {
+    /// A staged policy's digest, at least 8 digits of it, or its name; or a slot
+    #[arg(value_name = "DIGEST|SLOT")]
+    what: String,
+    /// End the slot's shadow
+    #[arg(long)]
+    end: bool,
+    /// Reason, stored in the change log
+    #[arg(long, value_parser = reason, default_value = "by hand")]
+    reason: String,
+    #[command(flatten)]
+    admin: AdminOptions,
+}
+
+impl ShadowPolicy {
+    pub async fn run(self) -> Result<(), Failure> {
+        let named_slot = slot(&self.what);
+        if let Ok(slot) = named_slot {
+            require_round_slot(slot)?;
+        }
+        let api = self.admin.client()?;
+        match (named_slot, self.end) {
+            (Ok(slot), true) => {
+                let body = ShadowBody { digest: None, reason: self.reason };
+                let message = |_: &IgnoredAny| format!("the {slot} slot has no shadow policy any more");
+                self.admin
+                    .send_change(&api, (Method::POST, &format!("/v1/policies/{slot}/shadow")), &body, message)
+                    .await
+            }
+            (Ok(slot), false) => {
+                let answer = api.get(&format!("/v1/policies/{slot}/shadow")).await?;
+                self.admin.output.show(&answer, |answer: &ShadowOf| shadow_text(slot, answer.shadow.as_ref()))
+            }
+            (Err(_), true) => Err(Failure::usage(
+                "--end takes a slot",
+                "`pingward policy shadow ban --end` ends the shadow of that slot",
+            )),
+            (Err(_), false) => {
+                let (slot, digest) = find_policy(&api, &self.what).await?;
+                require_round_slot(slot)?;
+                let body = ShadowBody { digest: Some(digest.clone()), reason: self.reason };
+                let message = |answer: &EffectiveFrom| {
+                    let from = field(&answer.round);
+                    format!(
+                        "{digest} runs beside the active {slot} policy from round {from} on, without effect; {}\n\
+                         `pingward policy shadow {slot}` shows where its decisions differ",
+                        memory_text(answer)
+                    )
+                };
+                self.admin
+                    .send_change(&api, (Method::POST, &format!("/v1/policies/{slot}/shadow")), &body, message)
+                    .await
+            }
+        }
+    }
+}
+
+pub fn shadow_text(slot: Slot, shadow: Option<&ShadowView>) -> String {
+    let Some(shadow) = shadow else {
+        return format!("the {slot} slot has no shadow policy; start one with `pingward policy shadow DIGEST`\n");
+    };
+    let mut columns = Columns::new(&["", "points", "warned", "suspended", "banned", "paused", "clamped", "faults"]);
+    for (name, sums) in [("active", &shadow.active), ("shadow", &shadow.shadow)] {
+        let counts = [sums.warned, sums.suspended, sums.banned, sums.held, sums.clamped, sums.faults];
+        columns.row([name.into(), field(&sums.points)].into_iter().chain(counts.iter().map(field)));
+    }
+    let mut text = format!(
+        "{} ({} to {}): {} with different decisions, first in round {}\n{}",
+        pluralize(&shadow.rounds, "round", "rounds"),
+        shadow.since_round + 1,
+        field(&shadow.round),
+        field(&shadow.rounds_otherwise),
+        field(&shadow.first_difference),
+        columns.text("")
+    );
+    if let Some(fault) = &shadow.fault {
+        let (round, kind, message) = (field(&fault.round), field(&fault.kind), field(&fault.message));
+        text.push_str(&format!("last fault of the shadow, in round {round}: {kind}: {message}\n"));
+    }
+    if let Some(round) = shadow.returned {
+        text.push_str(&format!(
+            "the shadow failed too often: the cluster would have returned to the previous policy in round {round}; \
+             the comparison ends there\n"
+        ));
+    }
+    if shadow.late {
+        text.push_str("the first rounds of the shadow are missing: this super's history does not go back that far\n");
+    }
+    if shadow.waits {
+        text.push_str("the shadow waits for a policy that is not compiled on this super; see its log\n");
+    }
+    let members = &shadow.members;
+    if members.is_empty() {
+        text.push_str("no node would get other points or another standing\n");
+        return text;
+    }
+    let mut columns = Columns::new(&[
+        "node",
+        "name",
+        "since round",
+        "standing",
+        "shadow standing",
+        "points",
+        "shadow points",
+        "reason",
+    ]);
+    for member in members {
+        columns.row([
+            short(&member.node),
+            field(&member.name),
+            field(&member.first_difference),
+            field(&member.standing),
+            field(&member.shadow_standing),
+            field(&member.points),
+            field(&member.shadow_points) + if member.unseen_rounds > 0 { " + unknown" } else { "" },
+            field(&member.shadow_reason),
+        ]);
+    }
+    text.push_str(&columns.text(""));
+    for member in members {
+        let unseen = member.unseen_rounds;
+        if unseen > 0 {
+            text.push_str(&format!(
+                "{} {} was banned and so not pinged in {unseen} of these rounds: its shadow points are unknown\n",
+                short(&member.node),
+                field(&member.name),
+            ));
+        }
+    }
+    let all = shadow.members_otherwise;
+    if all > members.len() as u64 {
+        text.push_str(&format!("and {} more\n", all - members.len() as u64));
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use commands::client::decode;
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_shadows_differences_are_shown() {
+        let sums = |points: i64, banned: u64| json!({ "points": points, "warned": 1, "suspended": 0, "banned": banned, "held": 0, "clamped": 0, "faults": 0 });
+        let mut shadow = json!({
+            "policy": "sha256:aa", "suspect_rounds": 0, "recent": [],
+            "since_round": 9, "round": 12, "rounds": 3, "rounds_otherwise": 1, "first_difference": 11, "members_otherwise": 2,
+            "active": sums(90, 0), "shadow": sums(60, 1), "fault": null, "returned": null, "late": false, "waits": false,
+            "members": [{ "node": "8a88e3dd7409", "name": "follower-1", "first_difference": 11, "standing": "warned",
+                "shadow_standing": "banned", "points": 20, "shadow_points": 0, "shadow_reason": "too many misses" }],
+        });
+        assert_eq!(
+            shadow_text(Slot::Ban, Some(&decode(&shadow).unwrap())),
+            "3 rounds (10 to 12): 1 with different decisions, first in round 11\n\
+             \x20       points  warned  suspended  banned  paused  clamped  faults\n\
+             active  90      1       0          0       0       0        0\n\
+             shadow  60      1       0          1       0       0        0\n\
+             node      name        since round  standing  shadow standing  points  shadow points  reason\n\
+             8a88e3dd  follower-1  11           warned    banned           20      0              too many misses\n\
+             and 1 more\n"
+        );
+        shadow["members"][0]["unseen_rounds"] = json!(40);
+        let text = shadow_text(Slot::Ban, Some(&decode(&shadow).unwrap()));
+        assert!(text.contains("8a88e3dd follower-1 was banned and so not pinged in 40 of these rounds"), "{text}");
+        shadow["members"] = json!([]);
+        shadow["waits"] = json!(true);
+        let text = shadow_text(Slot::Ban, Some(&decode(&shadow).unwrap()));
+        assert!(
+            text.contains("the shadow waits for")
+                && text.ends_with("no node would get other points or another standing\n"),
+            "{text}"
+        );
+        assert!(shadow_text(Slot::Ban, None).starts_with("the ban slot has no shadow policy"));
+    }
+}

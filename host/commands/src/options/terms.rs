@@ -1,0 +1,31 @@
+//! The options for what a new follower gets with its invitation or admission.
+
+use clap::Args;
+use kernel::checks::service::{Endpoint, ServiceError};
+
+use super::values::{public_key, server_name};
+
+/// The terms of a new member, in the form of the API's fields.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Args)]
+pub struct TermsOptions {
+    /// The class of the new follower, a number that policies can use
+    #[arg(long, value_name = "N")]
+    pub class: Option<u32>,
+    /// The public key that owns the new follower's points
+    #[arg(long, value_name = "KEY", value_parser = owner)]
+    pub owner: Option<String>,
+    /// Where supers check the new follower's service; needs the role admin
+    #[arg(long, value_name = "HOST:PORT[/PATH]", value_parser = endpoint)]
+    pub endpoint: Option<String>,
+    /// DNS name for the header Host and for TLS; the default is the endpoint's host
+    #[arg(long = "endpoint-name", alias = "server-name", value_name = "NAME", requires = "endpoint", value_parser = server_name)]
+    pub server_name: Option<String>,
+}
+
+fn owner(text: &str) -> Result<String, String> {
+    public_key(text).map(|key| key.to_string())
+}
+
+fn endpoint(text: &str) -> Result<String, ServiceError> {
+    Endpoint::parse(text.trim(), "").map(|endpoint| endpoint.to_string())
+}

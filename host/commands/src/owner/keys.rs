@@ -1,0 +1,221 @@
+//! `owner`: gives a node an owner key, replaces a node's key, and lists the nodes of an owner.
+
+use std::path::{Path, PathBuf};
+
+use api::payload::{KeyReplacementPayload, OwnerPayload};
+use api::view::{NodeView, Ownership};
+use clap::{Args, Subcommand};
+use kernel::base::id::NodeId;
+use net::keys::NodeKey;
+
+use crate::failure::Failure;
+use crate::options::owner::{RequestOptions, Validity};
+use crate::options::source::{PageOptions, ReadOptions};
+use crate::read::nodes::nodes_text;
+use crate::signed::Signer;
+use crate::text::{field, note, short};
+use crate::{block_on, renaming};
+
+/// Keep a node's points under a key that is not on the node; replace a node's key
+#[derive(Debug, Subcommand)]
+pub enum OwnerCommand {
+    Set(SetOwner),
+    ReplaceKey(ReplaceKey),
+    Nodes(OwnedNodes),
+}
+
+impl OwnerCommand {
+    pub fn run(self) -> Result<(), Failure> {
+        match self {
+            Self::Set(command) => block_on(command.execute()),
+            Self::ReplaceKey(command) => block_on(command.execute()),
+            Self::Nodes(command) => block_on(command.execute()),
+        }
+    }
+}
+
+/// Give a node an owner key, or another one
+///
+/// From then on only the owner key claims the node's points, retires it, replaces its key or changes its owner. The
+/// node's key still declares maintenance and objects. Nobody can restore a lost owner key, so keep a copy.
+///
+/// Both keys sign. One key can own many nodes; create it with `pingward key new owner.key`.
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  pingward owner set --key follower-1/node.key --owner-key owner.key
+  pingward owner set --node follower-1 --key owner.key --owner-key buyer.key")]
+pub struct SetOwner {
+    /// The key file that owns the node now: the node's own, or that of its owner with --node
+    #[arg(long, value_name = "FILE")]
+    key: PathBuf,
+    /// The key file of the new owner
+    #[arg(long, value_name = "FILE")]
+    owner_key: PathBuf,
+    /// If the node has an owner: the node's key, at least 8 digits of it, or its name
+    #[arg(long, value_name = "NODE")]
+    node: Option<String>,
+    #[command(flatten)]
+    request: RequestOptions,
+}
+
+impl SetOwner {
+    async fn execute(self) -> Result<(), Failure> {
+        let (sign, api) = (&self.request.sign, self.request.source.api()?);
+        let (signer, new_owner) = (sign.signer(&self.key)?, sign.signer(&self.owner_key)?);
+        let node = match &self.node {
+            Some(node) => sign.resolve(&api, node).await?,
+            None => signer.id(),
+        };
+        let new_key = new_owner.id();
+        if [signer.id(), node].contains(&new_key) {
+            let hint = "name another key in --owner-key; `pingward key new owner.key` creates one";
+            return Err(Failure::usage("the new owner is the node's own key, or the key in --key", hint));
+        }
+        let owner = self.request.connect(api, signer, node).await?;
+        // A repeated command succeeds, although its first signer has lost the node.
+        if let Some(detail) = owner.detail.as_ref().filter(|detail| detail.node.owner == Some(new_key.to_string())) {
+            let answer = api::view::to_json(&ownership(&detail.node));
+            return owner.output().show(&answer, |_: &Ownership| format!("{new_key} owns {} already\n", owner.name()));
+        }
+        let payload = |Validity { cluster, sequence, expires_ms, .. }| OwnerPayload {
+            cluster,
+            sequence,
+            expires_ms,
+            node: node.to_string(),
+            owner: new_key.to_string(),
+        };
+        let with_hint = |failure: Failure| {
+            let hint = format!("name that key with --key FILE --node {}; --owner-key is the new owner", node.short());
+            if failure.has_code("wrong_signer") { Failure { hint: Some(hint), ..failure } } else { failure }
+        };
+        owner.require_owner().map_err(with_hint)?;
+        let Some(answer) = owner.send(Some(new_owner), payload).await.map_err(with_hint)? else { return Ok(()) };
+        owner.output().show(&answer, owner_text)?;
+        if let Some(wallet) = owner.detail.as_ref().map(|detail| detail.wallet).filter(|wallet| *wallet > 0) {
+            note(&format!(
+                "note: the node's key can still spend what it has claimed; to protect that too, run: \
+                 pingward transfer --key NODE_KEY_FILE --amount {wallet} --to {new_key}"
+            ));
+        }
+        Ok(())
+    }
+}
+
+fn ownership(node: &NodeView) -> Ownership {
+    let NodeView { node, name, owner, next_key, former_keys, .. } = node.clone();
+    Ownership { node, name, owner, next_key, former_keys }
+}
+
+fn name(answer: &Ownership) -> String {
+    answer.name.as_ref().map_or_else(|| short(&answer.node), field)
+}
+
+pub(crate) fn owner_text(answer: &Ownership) -> String {
+    format!(
+        "{} now belongs to {}\nonly that key can claim its points, retire it or replace its key: keep a copy of the \
+         key file, away from the node\n",
+        name(answer),
+        field(&answer.owner)
+    )
+}
+
+/// Give a node a new key, because the old one is lost or stolen
+///
+/// The node keeps its age, class, standing, ban and points. At the next settlement the supers disconnect the old key,
+/// and refuse it for good. Then put the new key file on the node, and restart it.
+///
+/// The owner key and the new key sign, so the node needs an owner: see `pingward owner set`.
+#[derive(Debug, Args)]
+#[command(after_help = "Example:
+  pingward owner replace-key follower-1 --owner-key owner.key --new-key new.key")]
+pub struct ReplaceKey {
+    /// The node's current key, at least 8 digits of it, or its name
+    node: String,
+    /// The key file of the node's owner
+    #[arg(long, value_name = "FILE")]
+    owner_key: PathBuf,
+    /// The node's new key file; it is created if it does not exist
+    #[arg(long, value_name = "FILE")]
+    new_key: PathBuf,
+    #[command(flatten)]
+    request: RequestOptions,
+}
+
+impl ReplaceKey {
+    async fn execute(self) -> Result<(), Failure> {
+        let (sign, api) = (&self.request.sign, self.request.source.api()?);
+        let signer = sign.signer(&self.owner_key)?;
+        let (owner_key, node) = (signer.id(), sign.resolve(&api, &self.node).await?);
+        let owner = self.request.connect(api, signer, node).await?;
+        if owner.detail.as_ref().is_some_and(|detail| detail.node.owner.is_none()) {
+            let message = format!("only an owner key can replace a node's key, and {} has none", owner.name());
+            let hint = "give it one: `pingward owner set --key NODE_KEY_FILE --owner-key FILE`";
+            return Err(Failure { code: Some("no_owner".into()), ..Failure::new(message, hint) });
+        }
+        owner.require_owner()?;
+        // The key is on disk before the cluster knows it, so that no interruption can lose the node.
+        create_missing_key(&self.new_key)?;
+        let new_signer = sign.signer(&self.new_key)?;
+        let new_key = new_signer.id();
+        if [owner_key, node].contains(&new_key) {
+            let hint = "name a file that does not exist yet in --new-key";
+            return Err(Failure::usage("the new key is the node's current key, or that of its owner", hint));
+        }
+        let payload = |Validity { cluster, sequence, expires_ms, .. }| KeyReplacementPayload {
+            cluster,
+            sequence,
+            expires_ms,
+            node: node.to_string(),
+            new_key: new_key.to_string(),
+        };
+        let Some(answer) = owner.send(Some(new_signer), payload).await? else { return Ok(()) };
+        owner.output().show(&answer, |answer| replacement_text(answer, Some(&self.new_key)))
+    }
+}
+
+/// Creates a key file, unless `path` exists or is a public key.
+fn create_missing_key(path: &Path) -> Result<(), Failure> {
+    if path.exists() || path.to_str().is_some_and(|text| NodeId::parse(text).is_ok()) {
+        return Ok(());
+    }
+    NodeKey::load_or_create(path).map_err(anyhow::Error::new)?;
+    note(&format!("wrote {}; keep it secret: anyone with this file can act as the node", path.display()));
+    Ok(())
+}
+
+/// `file` has the new key.
+pub(crate) fn replacement_text(answer: &Ownership, file: Option<&Path>) -> String {
+    let state = match &answer.next_key {
+        Some(key) => format!("gets the key {} at the next settlement, within one round", field(key)),
+        None => format!("has the key {}", field(&answer.node)),
+    };
+    let file = file.map_or_else(|| "the new key file".into(), |file| file.display().to_string());
+    format!(
+        "{} {state}\nthe supers then refuse the old key; on the node, at once:\n  1. stop the node\n  2. move {file} over \
+         its node.key (`node.key_file` in its config), with the same owner and mode 600\n  3. start it with the same data \
+         folder, and check it with `{}`\n",
+        name(answer),
+        renaming::hint("pingward doctor")
+    )
+}
+
+/// List the nodes of an owner
+#[derive(Debug, Args)]
+#[command(after_help = "Example:
+  pingward owner nodes owner.key")]
+pub struct OwnedNodes {
+    /// The owner's public key, or its key file
+    #[arg(value_name = "KEY")]
+    owner: PathBuf,
+    #[command(flatten)]
+    source: ReadOptions,
+    #[command(flatten)]
+    page: PageOptions,
+}
+
+impl OwnedNodes {
+    async fn execute(self) -> Result<(), Failure> {
+        let route = format!("{}&owner={}", self.page.route("/v1/nodes")?, Signer::load(&self.owner)?.id());
+        self.source.show(&route, |page: &api::view::Nodes| nodes_text(&page.nodes)).await
+    }
+}

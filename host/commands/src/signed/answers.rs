@@ -1,0 +1,55 @@
+//! The answers to signed requests as text.
+
+use api::view::{ApproverView, ApproversView, PolicyApproved};
+use kernel::base::envelope::{
+    APPROVAL_TYPE, APPROVERS_TYPE, CLAIM_TYPE, KEY_REPLACEMENT_TYPE, MAINTENANCE_END_TYPE, MAINTENANCE_TYPE,
+    OBJECTION_TYPE, OWNER_TYPE, RETIREMENT_TYPE, TRANSFER_TYPE,
+};
+use serde_json::Value;
+
+use crate::client::decode;
+use crate::failure::Failure;
+use crate::owner::{claim, keys, maintenance, object, retire, transfer};
+use crate::text::{Columns, field, pairs};
+
+/// The text that the command which prepared the request would have printed.
+pub(super) fn answer_text(payload_type: &str, answer: &Value) -> Result<String, Failure> {
+    Ok(match payload_type {
+        CLAIM_TYPE => claim::claim_text(&decode(answer)?),
+        TRANSFER_TYPE => transfer::transfer_text(&decode(answer)?),
+        MAINTENANCE_TYPE | MAINTENANCE_END_TYPE => maintenance::node_text(&decode(answer)?),
+        OBJECTION_TYPE => object::objection_text(&decode(answer)?),
+        RETIREMENT_TYPE => retire::retirement_text("the node", &decode(answer)?),
+        OWNER_TYPE => keys::owner_text(&decode(answer)?),
+        KEY_REPLACEMENT_TYPE => keys::replacement_text(&decode(answer)?, None),
+        APPROVAL_TYPE => approval_text(&decode(answer)?),
+        APPROVERS_TYPE => approvers_text(&decode(answer)?),
+        _ => format!("{answer:#}\n"),
+    })
+}
+
+/// A policy with its approvals.
+pub fn approval_text(answer: &PolicyApproved) -> String {
+    let approvals = &answer.approvals;
+    let names = |approvers: &[ApproverView]| field(&approvers.iter().map(|it| it.name.clone()).collect::<Vec<_>>());
+    let state = if approvals.approved { "it can be activated" } else { "it cannot be activated yet" };
+    pairs(&[
+        ("slot", field(&answer.slot)),
+        ("policy", field(&answer.digest)),
+        ("name", field(&answer.name)),
+        ("approvals", format!("{} of {}: {state}", approvals.signed.len(), approvals.threshold)),
+        ("signed", names(&approvals.signed)),
+        ("not signed", names(&approvals.missing)),
+    ])
+}
+
+/// The list of approvers.
+pub fn approvers_text(answer: &ApproversView) -> String {
+    let next = format!("the next list has the version {}\n", answer.next_version);
+    if answer.threshold == 0 {
+        return format!("policies need no approval\n{next}");
+    }
+    let mut columns = Columns::new(&["name", "key"]);
+    answer.keys.iter().for_each(|approver| columns.row([approver.name.clone(), approver.key.clone()]));
+    format!("a policy needs the approval of {} of these keys\n{}{next}", answer.threshold, columns.text("no keys"))
+}

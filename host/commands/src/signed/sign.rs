@@ -1,0 +1,103 @@
+//! `sign`: shows the requests in a file, and adds a signature.
+
+use std::io::IsTerminal as _;
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use net::cluster_time::system_time_ms;
+use serde_json::{Value, json};
+
+use super::request::{self, Request};
+use crate::failure::Failure;
+use crate::options::output::OutputOptions;
+use crate::renaming;
+use crate::text::{is_yes, note, pairs, pluralize, write_note};
+
+/// Show a request from --sign-only, and sign it
+///
+/// This command uses no network, so the key can stay on a machine without one. Read the request before you sign it:
+/// the text comes from the bytes that you sign. Then take the file back, and send it with `pingward submit`.
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  pingward sign claim.json                      only show it
+  pingward sign claim.json --key owner.key")]
+pub struct Sign {
+    /// The file with the request; the signature is added to it
+    file: PathBuf,
+    /// The key file that signs
+    #[arg(long, value_name = "FILE")]
+    key: Option<PathBuf>,
+    /// Do not ask for confirmation in a terminal
+    #[arg(long, requires = "key")]
+    yes: bool,
+    #[command(flatten)]
+    output: OutputOptions,
+}
+
+impl Sign {
+    pub fn run(self) -> Result<(), Failure> {
+        let mut requests = request::read_file(&self.file)?;
+        let text = requests_text(&requests);
+        let is_asking = self.key.is_some() && !self.yes && std::io::stdin().is_terminal();
+        // The request belongs beside the question, even if standard output is redirected.
+        if is_asking {
+            write_note(&text)
+        } else {
+            self.output.explain(&text)?
+        }
+        if requests.iter().any(|request| request.summary.expires_ms <= system_time_ms()) {
+            note("warning: by this machine's clock the request has expired; if so, prepare a new one");
+        }
+        if let Some(key) = &self.key {
+            let key = super::load_key(key)?;
+            let signed = requests.iter_mut().try_for_each(|request| request.sign(&key));
+            signed.map_err(|failure| failure.at(self.file.display().to_string()))?;
+            if is_asking {
+                write_note(&format!(
+                    "Sign {} with {}? [y/N] ",
+                    pluralize(&requests.len(), "request", "requests"),
+                    key.id()
+                ));
+                if !is_yes(&mut std::io::stdin().lock()) {
+                    return Err(Failure::plain("nothing was signed"));
+                }
+            }
+            request::replace_file(&self.file, &requests)?;
+            self.output.explain(&format!("signed with {}\n", key.id()))?;
+        }
+        show_next_step(&self.file, &requests, self.output)
+    }
+}
+
+/// The requests in plain words, with their signatures.
+pub(super) fn requests_text(requests: &[Request]) -> String {
+    let text = |request: &Request| {
+        let mut rows = request.summary.rows.clone();
+        rows.extend(request.signers().map(|key| ("signed by", key.to_string())));
+        rows.extend(request.missing().map(|key| ("to be signed by", key.to_string())));
+        let rows: String = pairs(&rows).lines().map(|line| format!("  {line}\n")).collect();
+        format!("{}\n{rows}\n", request.summary.title)
+    };
+    requests.iter().map(text).collect()
+}
+
+/// Prints what to do with the file, or its state as JSON.
+pub(super) fn show_next_step(file: &Path, requests: &[Request], output: OutputOptions) -> Result<(), Failure> {
+    let state = |request: &Request| {
+        json!({
+            "payload_type": request.kind.payload_type,
+            "expires_ms": request.summary.expires_ms,
+            "signed": request.signers().map(|key| key.to_string()).collect::<Value>(),
+            "missing": request.missing().map(|key| key.to_string()).collect::<Value>(),
+        })
+    };
+    let (file, is_complete) = (file.display().to_string(), requests.iter().all(Request::is_complete));
+    let facts =
+        json!({ "file": file, "complete": is_complete, "requests": requests.iter().map(state).collect::<Value>() });
+    let (sign, submit) = (renaming::hint("pingward sign"), renaming::hint("pingward submit"));
+    output.print(&facts, |_| {
+        let signing = format!("on the machine with the key, run: {sign} {file} --key KEY_FILE\nthen, ");
+        let signing = if is_complete { "" } else { &signing };
+        format!("nothing was sent\n{signing}on a machine with a network, run: {submit} {file} --api URL\n")
+    })
+}

@@ -1,0 +1,128 @@
+//! `submit`: sends signed requests from files.
+
+use std::path::PathBuf;
+
+use clap::Args;
+use serde_json::{Value, json};
+
+use super::answers::answer_text;
+use super::request::{self, Request};
+use crate::block_on;
+use crate::client::{ApiClient, is_outcome_unknown};
+use crate::failure::Failure;
+use crate::options::admin::AdminOptions;
+use crate::options::output::{Format, OutputOptions};
+use crate::options::values::reason;
+use crate::text::{pairs, print};
+
+/// Send signed requests from files
+///
+/// The files come from --sign-only and `pingward sign`. If several people have signed their own copies of a request,
+/// name all copies: their signatures are combined. A request takes effect once, however often you submit it.
+///
+/// Only a list of approvers needs an admin's token or the super's config.
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  pingward submit claim.json --api https://ward.example.org
+  pingward submit approval-anna.json approval-ben.json")]
+pub struct Submit {
+    /// The files; their requests are sent in this order
+    #[arg(required = true, value_name = "FILE")]
+    files: Vec<PathBuf>,
+    /// URL of a super's REST API; the default is http://127.0.0.1:8080
+    #[arg(long, value_name = "URL", env = "PINGWARD_API")]
+    api: Option<String>,
+    /// Send over the admin socket of the super with this config file
+    #[arg(long, value_name = "FILE")]
+    config: Option<PathBuf>,
+    /// Send the operator's token in this file; PINGWARD_TOKEN can hold the token itself
+    #[arg(long, value_name = "FILE")]
+    token_file: Option<PathBuf>,
+    /// For a list of approvers: the reason, stored in the change log
+    #[arg(long, value_parser = reason)]
+    reason: Option<String>,
+    #[command(flatten)]
+    output: OutputOptions,
+}
+
+impl Submit {
+    pub fn run(self) -> Result<(), Failure> {
+        block_on(self.execute())
+    }
+
+    async fn execute(self) -> Result<(), Failure> {
+        let requests = read_requests(&self.files)?;
+        let api = self.client(requests.iter().any(Request::needs_admin))?;
+        if let [request] = requests.as_slice() {
+            let answer = request.submit(&api, self.reason).await.map_err(with_file_hint)?;
+            return match self.output.output {
+                Format::Json => print(&format!("{answer:#}\n")),
+                Format::Table => print(&answer_text(request.kind.payload_type, &answer)?),
+            };
+        }
+        let (mut results, mut failed) = (Vec::new(), 0);
+        for request in &requests {
+            let answer = request.submit(&api, self.reason.clone()).await.map_err(with_file_hint);
+            failed += usize::from(answer.is_err());
+            if self.output.output == Format::Table {
+                let subject = pairs(request.summary.rows.get(..1).unwrap_or_default());
+                print(&format!("{}\n{subject}", request.summary.title))?;
+                match &answer {
+                    Ok(answer) => print(&format!("{}\n", answer_text(request.kind.payload_type, answer)?))?,
+                    Err(failure) => failure.print(false),
+                }
+            }
+            results.push(
+                answer.map_or_else(|failure| json!({ "error": failure.to_json() }), |it| json!({ "answer": it })),
+            );
+        }
+        self.output.print(&json!({ "results": Value::from(results) }), |_| String::new())?;
+        if failed == 0 {
+            return Ok(());
+        }
+        Err(Failure::new(format!("{failed} of {} requests failed", requests.len()), "the others were carried out"))
+    }
+
+    fn client(&self, needs_admin: bool) -> Result<ApiClient, Failure> {
+        let config = self.config.clone().unwrap_or_else(|| "node.toml".into());
+        let admin = AdminOptions::new(config, self.token_file.clone(), self.api.clone(), self.output);
+        if needs_admin || self.config.is_some() { admin.client() } else { admin.reader() }
+    }
+}
+
+/// Reads all files before anything is sent, and combines the copies of a request.
+pub(super) fn read_requests(files: &[PathBuf]) -> Result<Vec<Request>, Failure> {
+    let mut requests: Vec<(&PathBuf, Request)> = Vec::new();
+    for file in files {
+        'read: for request in request::read_file(file)? {
+            for (_, earlier) in requests.iter_mut().filter(|(other, _)| *other != file) {
+                if earlier.merge(&request).map_err(|failure| failure.at(file.display().to_string()))? {
+                    continue 'read;
+                }
+            }
+            requests.push((file, request));
+        }
+    }
+    let checked = |(file, request): (&PathBuf, Request)| {
+        request.check_complete().map(|()| request).map_err(|failure| failure.at(file.display().to_string()))
+    };
+    requests.into_iter().map(checked).collect()
+}
+
+/// The API's hints say how to change a payload, which the holder of a signed file cannot do.
+fn with_file_hint(failure: Failure) -> Failure {
+    let hint = match failure.code.as_deref() {
+        _ if is_outcome_unknown(&failure) => "submit the same file again: it is carried out once",
+        Some("expired") => "prepare and sign the request again, and submit it within the time of --valid",
+        Some("expires_too_late") => {
+            "the clock of the machine that prepared it is ahead: submit it later, or prepare it with a shorter --valid"
+        }
+        Some("expires_too_early") => "prepare and sign the request again, with a longer --valid",
+        Some("stale_sequence") => {
+            "this request was carried out earlier, or a later one of the same key has overtaken it; check that with \
+             `pingward accounts` or `pingward nodes` before you prepare it again"
+        }
+        Some(_) | None => return failure,
+    };
+    Failure { hint: Some(hint.into()), ..failure }
+}

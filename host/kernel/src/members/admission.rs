@@ -1,0 +1,332 @@
+//! Which keys may become members: invitations, direct admissions, and keys that are refused for good. See
+//! `protocol.md#joining`.
+//!
+//! Invariants: closing a network keeps its members. The terms of an invitation apply only to a new member, so no invitation
+//! can give a member's points another owner.
+
+use alloc::boxed::Box;
+use alloc::format;
+use alloc::string::{String, ToString};
+use core::fmt;
+
+use minicbor::{Decode, Encode};
+
+use crate::base::id::{Digest, NodeId};
+use crate::base::limits::{INVITATION_USES, KEY_STATUSES};
+use crate::checks::service::Endpoint;
+use crate::machine::command::Join;
+use crate::machine::features::FeatureLevel;
+use crate::machine::outcome::{Rejection, Reply, RowWrite};
+use crate::machine::state::{Effects, State};
+use crate::members::owner::key::OwnerKey;
+use crate::operator::operate::Decision;
+use crate::points::ledger::Wallet;
+use crate::supers::permits::{Permit, TrustedRole};
+
+/// The names of the values of `cluster.admission`, in the order of their numbers.
+pub const ADMISSION_NAMES: [&str; 2] = ["open", "invited"];
+
+/// What a new member gets with its admission.
+#[derive(Clone, Debug, PartialEq, Eq, Default, Encode, Decode)]
+pub struct Terms {
+    #[n(0)]
+    pub class: u32,
+    /// The key that owns its points.
+    #[n(1)]
+    pub owner: Option<NodeId>,
+    /// The approved endpoint of its service.
+    #[n(2)]
+    pub endpoint: Option<Endpoint>,
+}
+
+/// The part of a [`Permit`] that only those for followers have.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Invitation {
+    /// Number of keys that it admits.
+    #[n(0)]
+    pub uses: u32,
+    /// Number of keys that have joined with it.
+    #[n(1)]
+    pub used: u32,
+    #[n(2)]
+    pub terms: Terms,
+}
+
+/// A decision about a key. It is stored in the key's wallet, which outlives a member.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum KeyStatus {
+    /// An operator has admitted the key, and it has not joined yet.
+    #[n(0)]
+    Admitted(#[n(0)] Terms),
+    /// An operator has expelled the key.
+    #[n(1)]
+    Expelled {
+        /// Ms since 1970.
+        #[n(0)]
+        time_ms: u64,
+        #[n(1)]
+        reason: String,
+    },
+    /// The owner has replaced the key.
+    #[n(2)]
+    Replaced {
+        /// Ms since 1970.
+        #[n(0)]
+        time_ms: u64,
+        /// The member's next key.
+        #[n(1)]
+        by: NodeId,
+    },
+}
+
+/// Why a key may not be a member.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum AdmissionError {
+    /// The network is closed, and the key has no invitation.
+    #[n(0)]
+    NotInvited,
+    /// The invitation has expired, was revoked or was never issued.
+    #[n(1)]
+    UnknownInvitation,
+    /// As many keys as the invitation admits have used it.
+    #[n(2)]
+    UsedInvitation,
+    #[n(3)]
+    Expelled,
+    /// The owner has replaced the key by this one.
+    #[n(4)]
+    Replaced(#[n(0)] NodeId),
+}
+
+impl AdmissionError {
+    /// The error code in messages, metrics and the API.
+    #[must_use]
+    pub const fn code(self) -> &'static str {
+        match self {
+            Self::NotInvited => "not_invited",
+            Self::UnknownInvitation => "unknown_invitation",
+            Self::UsedInvitation => "used_invitation",
+            Self::Expelled => "expelled",
+            Self::Replaced(_) => "key_replaced",
+        }
+    }
+}
+
+impl fmt::Display for AdmissionError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::NotInvited => {
+                f.write_str("this network admits only invited nodes; ask its operator for an invitation")
+            }
+            Self::UnknownInvitation => {
+                f.write_str("the invitation has expired or was revoked; ask the operator for a new one")
+            }
+            Self::UsedInvitation => f.write_str("the invitation is used up; ask the operator for a new one"),
+            Self::Expelled => f.write_str("an operator has expelled this key for good"),
+            Self::Replaced(by) => write!(f, "the owner has replaced this key; run the node with the key {by}"),
+        }
+    }
+}
+
+impl Terms {
+    fn describe(&self) -> String {
+        let class = (self.class != 0).then(|| format!(", class {}", self.class));
+        let owner = self.owner.map(|owner| format!(", owner {owner}"));
+        let endpoint = self.endpoint.as_ref().map(|endpoint| format!(", endpoint {endpoint}"));
+        [class, owner, endpoint].into_iter().flatten().collect()
+    }
+}
+
+impl State {
+    /// Whether a new key needs an invitation or an admission. A cluster that is created closed is so before it has raised its
+    /// feature level.
+    #[must_use]
+    pub fn is_closed(&self) -> bool {
+        self.latest_admission() == 1
+    }
+
+    /// Closing applies at once, since it changes no round; the notice of settings would let in everybody for two more.
+    fn latest_admission(&self) -> u64 {
+        self.meta.settings_next.as_ref().map_or(&self.meta.settings, |(_, next)| next).admission
+    }
+
+    #[must_use]
+    pub fn key_status(&self, key: &NodeId) -> Option<&KeyStatus> {
+        self.wallets.get(key)?.status.as_deref()
+    }
+
+    /// All keys with a status, in ascending order.
+    pub fn key_statuses(&self) -> impl Iterator<Item = (&NodeId, &KeyStatus)> {
+        self.wallets.iter().filter_map(|(key, wallet)| Some((key, wallet.status.as_deref()?)))
+    }
+
+    /// Checks that a key is not refused for good.
+    ///
+    /// # Errors
+    /// [`AdmissionError::Expelled`] or [`AdmissionError::Replaced`].
+    pub fn check_key(&self, key: &NodeId) -> Result<(), AdmissionError> {
+        match self.key_status(key) {
+            Some(KeyStatus::Expelled { .. }) => Err(AdmissionError::Expelled),
+            Some(KeyStatus::Replaced { by, .. }) => Err(AdmissionError::Replaced(*by)),
+            Some(KeyStatus::Admitted(_)) | None => Ok(()),
+        }
+    }
+
+    /// The terms under which a key may join; `None` if it is a member, or has none in an open network. `invitation` is the
+    /// SHA-256 of the secret that the key has shown.
+    ///
+    /// # Errors
+    /// Why it may not join. An invalid invitation is refused in an open network too, because the node would otherwise join
+    /// without the owner that it expects.
+    pub fn check_admission(
+        &self,
+        key: &NodeId,
+        invitation: Option<Digest>,
+        now_ms: u64,
+    ) -> Result<Option<&Terms>, AdmissionError> {
+        self.check_key(key)?;
+        if self.members.contains_key(key) {
+            return Ok(None);
+        }
+        let invited = invitation.filter(|_| self.has_level(FeatureLevel::FIVE));
+        match (invited.map(|digest| self.check_invitation(digest, now_ms)), self.key_status(key)) {
+            // The node has chosen its invitation, so an admission of its key cannot give it another owner.
+            (Some(Ok(terms)), _) | (_, Some(KeyStatus::Admitted(terms))) => Ok(Some(terms)),
+            (Some(Err(error)), _) => Err(error),
+            (None, _) if self.is_closed() => Err(AdmissionError::NotInvited),
+            (None, _) => Ok(None),
+        }
+    }
+
+    fn check_invitation(&self, digest: Digest, now_ms: u64) -> Result<&Terms, AdmissionError> {
+        let permit = self.permits(now_ms).find(|permit| permit.digest == digest);
+        let invitation =
+            permit.and_then(|permit| permit.invitation.as_ref()).ok_or(AdmissionError::UnknownInvitation)?;
+        if invitation.used < invitation.uses { Ok(&invitation.terms) } else { Err(AdmissionError::UsedInvitation) }
+    }
+
+    /// Gives a new member its terms, and uses up its admission and a use of its invitation.
+    pub(super) fn apply_terms(&mut self, join: &Join, terms: Terms, fx: &mut Effects) {
+        if self.key_status(&join.node).is_some() {
+            self.set_key_status(join.node, None, fx);
+        }
+        let now_ms = self.meta.stamp_ms.max(join.now_ms);
+        let valid = join.invitation.filter(|digest| self.check_invitation(*digest, now_ms).is_ok());
+        if let Some(Permit { invitation: Some(invitation), used_by, is_spent, .. }) =
+            valid.and_then(|digest| self.permit_mut(digest))
+        {
+            invitation.used += 1;
+            (*used_by, *is_spent) = (Some(join.node), invitation.used == invitation.uses);
+        }
+        // The endpoint may have been approved for another member since the terms were set.
+        let endpoint = terms.endpoint.filter(|endpoint| self.check_endpoint(&join.node, endpoint).is_ok());
+        let settled = self.meta.settled;
+        let Some(member) = self.members.get_mut(&join.node) else { return };
+        member.profile.class = terms.class;
+        member.profile.change_service(settled, |_, data| data.approved = endpoint);
+        if let Some(owner) = terms.owner.filter(|owner| *owner != join.node) {
+            member.profile.owner.get_or_insert_default().key = Some(OwnerKey::new(owner));
+        }
+    }
+
+    pub(crate) fn set_key_status(&mut self, key: NodeId, status: Option<KeyStatus>, fx: &mut Effects) {
+        let empty = Wallet { empty_since_ms: Some(self.meta.stamp_ms), ..Wallet::default() };
+        let wallet = self.wallets.entry(key).or_insert(empty);
+        wallet.status = status.map(Box::new);
+        fx.writes.push(RowWrite::Wallet(key, Some(wallet.clone())));
+    }
+
+    fn check_terms(&self, node: Option<&NodeId>, terms: &Terms) -> Result<(), Rejection> {
+        self.require_level(FeatureLevel::FIVE)?;
+        if terms.owner.is_some_and(|owner| Some(&owner) == node || NodeId::checked(owner.0).is_err()) {
+            return Err(Rejection::Malformed { what: "the owner: name a valid key other than the node's".into() });
+        }
+        let nobody = NodeId([0; 32]);
+        terms.endpoint.as_ref().map_or(Ok(()), |endpoint| self.check_endpoint(node.unwrap_or(&nobody), endpoint))
+    }
+
+    pub(crate) fn invite(
+        &mut self,
+        (digest, valid_ms, uses, terms): (Digest, u64, u32, &Terms),
+        decision: Decision<'_>,
+        fx: &mut Effects,
+    ) -> Result<Reply, Rejection> {
+        self.check_terms(None, terms)?;
+        let (what, max) =
+            if terms.endpoint.is_some() { ("the uses with an endpoint", 1) } else { ("the uses", INVITATION_USES) };
+        if !(1..=max).contains(&uses) {
+            return Err(Rejection::OutOfBounds { what: what.into(), min: 1, max: max.into() });
+        }
+        let text = format!("issued for {uses} follower{}{}", if uses == 1 { "" } else { "s" }, terms.describe());
+        let invitation = Some(Invitation { uses, used: 0, terms: terms.clone() });
+        self.add_permit((digest, TrustedRole::Follower, valid_ms), (invitation, text), decision, fx)
+    }
+
+    fn check_statuses_capacity(&self, node: &NodeId) -> Result<(), Rejection> {
+        let by_operators =
+            self.key_statuses().filter(|(key, status)| *key != node && !matches!(status, KeyStatus::Replaced { .. }));
+        if by_operators.count() < KEY_STATUSES {
+            return Ok(());
+        }
+        Err(Rejection::Full { what: format!("the list of admitted and expelled keys: at most {KEY_STATUSES}") })
+    }
+
+    /// Lets a key join without an invitation. A member needs no admission, so nothing changes for one.
+    ///
+    /// It also takes back an expulsion. One stolen token could otherwise destroy every member for good.
+    pub(crate) fn admit_key(
+        &mut self,
+        node: NodeId,
+        terms: &Terms,
+        decision: Decision<'_>,
+        fx: &mut Effects,
+    ) -> Result<Reply, Rejection> {
+        self.check_terms(Some(&node), terms)?;
+        let is_expelled = self.check_key(&node) == Err(AdmissionError::Expelled);
+        if !is_expelled {
+            self.check_key(&node).map_err(Rejection::NotAdmitted)?;
+        }
+        if self.trusted_nodes().any(|(other, ..)| other == node) {
+            return Err(Rejection::WrongRole);
+        }
+        if self.is_retired(&node) {
+            return Err(Rejection::Retired);
+        }
+        let is_member = self.members.contains_key(&node);
+        if is_member && *terms != Terms::default() {
+            let what =
+                "the key: it is a member already, and terms apply only to a new one; use `pingward nodes set`".into();
+            return Err(Rejection::Malformed { what });
+        }
+        let status = KeyStatus::Admitted(terms.clone());
+        if is_member && !is_expelled || self.key_status(&node) == Some(&status) {
+            return Ok(Reply::Changed { count: 0 });
+        }
+        self.check_statuses_capacity(&node)?;
+        self.set_key_status(node, (!is_member).then_some(status), fx);
+        let from = if is_expelled { "expelled" } else { "" }.into();
+        decision.log_change(format!("key {node}"), from, format!("admitted{}", terms.describe()), fx);
+        Ok(Reply::Changed { count: 1 })
+    }
+
+    /// Refuses a key until an admin admits it. A member leaves the queue at the next settlement, and can still claim its points.
+    pub(crate) fn expel(&mut self, node: NodeId, decision: Decision<'_>, fx: &mut Effects) -> Result<Reply, Rejection> {
+        self.require_level(FeatureLevel::FIVE)?;
+        match self.check_key(&node) {
+            Err(AdmissionError::Expelled) => return Ok(Reply::Changed { count: 0 }),
+            checked => checked.map_err(Rejection::NotAdmitted)?,
+        }
+        if self.trusted_nodes().any(|(other, ..)| other == node) {
+            return Err(Rejection::WrongRole);
+        }
+        self.check_statuses_capacity(&node)?;
+        let status = KeyStatus::Expelled { time_ms: decision.now_ms, reason: decision.reason.to_string() };
+        self.set_key_status(node, Some(status), fx);
+        self.dequeue(node, fx);
+        decision.log_change(format!("key {node}"), String::new(), "expelled".into(), fx);
+        Ok(Reply::Changed { count: 1 })
+    }
+}
+
+#[cfg(test)]
+mod tests;

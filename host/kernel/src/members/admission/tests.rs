@@ -1,0 +1,154 @@
+use super::*;
+use crate::machine::command::{Command, Ip, Operation, SettingChange};
+use crate::machine::settings::Settings;
+use crate::members::{Hello, HelloRejection};
+use crate::operator::names::OperatorRole;
+use crate::scripts::world::{SimulatedRound, World, node};
+use crate::signed::tests::id;
+
+const HOUR_MS: u64 = 3_600_000;
+
+fn refused(error: AdmissionError) -> Result<Reply, Rejection> {
+    Err(Rejection::NotAdmitted(error))
+}
+
+impl World {
+    fn closed(members: &[u8]) -> Self {
+        let mut world = Self::with_keys(members);
+        let change = SettingChange { key: "cluster.admission".into(), value: "invited".into() };
+        world.operate("", Operation::ChangeSettings(vec![change])).reply.unwrap();
+        world
+    }
+
+    fn invite(&mut self, secret: &str, uses: u32, terms: Terms) -> Result<Reply, Rejection> {
+        self.operate("", Operation::Invite { digest: Digest::of(secret.as_bytes()), valid_ms: HOUR_MS, uses, terms })
+            .reply
+    }
+
+    fn join_with(&mut self, number: u8, secret: &str) -> Result<Reply, Rejection> {
+        let invitation = Some(Digest::of(secret.as_bytes()));
+        self.apply(Command::Join(Join { node: id(number), invitation, ..self.join("n") })).reply
+    }
+}
+
+#[test]
+fn closing_keeps_the_members_and_refuses_strangers_at_once() {
+    let mut world = World::closed(&[1]);
+    let join = Join { node: id(2), ..world.join("n") };
+    let hello = Hello { source_port: join.port, join, cluster: "lab".into(), port_taken: false, busy_ms: None };
+    assert_eq!(world.state.check_hello(&hello), Err(HelloRejection::NotAdmitted(AdmissionError::NotInvited)));
+    assert_eq!(world.join_key(2), refused(AdmissionError::NotInvited));
+    world.operate("", Operation::Ban { node: id(1), rounds: 1 }).reply.unwrap();
+    (0..3).for_each(|_| drop(world.settle(&SimulatedRound::default())));
+    world.join_with(1, "an old invitation").unwrap();
+}
+
+#[test]
+fn an_invitation_admits_its_number_of_keys_with_its_terms_until_it_ends() {
+    let mut world = World::closed(&[1]);
+    world.invite("two", 2, Terms { class: 3, owner: Some(id(50)), endpoint: None }).unwrap();
+    for number in [1, 2, 2, 3] {
+        world.join_with(number, "two").unwrap();
+    }
+    let terms = |number| (world.state.members[&id(number)].profile.class, world.state.members[&id(number)].owner_key());
+    assert_eq!([1, 2, 3].map(terms), [(0, None), (3, Some(id(50))), (3, Some(id(50)))]);
+    assert_eq!(world.join_with(4, "two"), refused(AdmissionError::UsedInvitation));
+
+    for secret in ["revoked", "expired"] {
+        world.invite(secret, 9, Terms::default()).unwrap();
+    }
+    world.operate("", Operation::RevokePermit(Digest::of(b"revoked"))).reply.unwrap();
+    let for_super =
+        Operation::IssuePermit { digest: Digest::of(b"super"), role: TrustedRole::Super, valid_ms: HOUR_MS };
+    world.operate("", for_super).reply.unwrap();
+    for secret in ["revoked", "super", "guessed"] {
+        assert_eq!(world.join_with(4, secret), refused(AdmissionError::UnknownInvitation), "{secret}");
+    }
+    world.now_ms += HOUR_MS;
+    assert_eq!(world.join_with(4, "expired"), refused(AdmissionError::UnknownInvitation));
+}
+
+#[test]
+fn an_endpoint_is_for_one_use_and_used_invitations_make_room() {
+    let mut world = World::closed(&[]);
+    let terms = Terms { endpoint: Endpoint::parse("mirror.example.org:80", "").ok(), ..Terms::default() };
+    assert!(world.invite("many", 2, terms.clone()).is_err());
+    world.invite("one", 1, terms.clone()).unwrap();
+    (1..100).for_each(|number| drop(world.invite(&number.to_string(), 1, Terms::default()).unwrap()));
+    assert!(matches!(world.invite("more", 1, Terms::default()), Err(Rejection::Full { .. })));
+    world.join_with(1, "one").unwrap();
+    assert_eq!(world.state.members[&id(1)].profile.approved_endpoint(), terms.endpoint.as_ref());
+    world.invite("more", 1, Terms::default()).unwrap();
+}
+
+#[test]
+fn an_admitted_key_joins_and_an_expelled_one_never_returns() {
+    let mut world = World::closed(&[1]);
+    world.operate("", Operation::Admit { node: id(2), terms: Terms { class: 5, ..Terms::default() } }).reply.unwrap();
+    world.operate("spam", Operation::Expel(id(1))).reply.unwrap();
+    world.now_ms += 40 * 24 * HOUR_MS;
+    (0..3).for_each(|_| drop(world.settle(&SimulatedRound::default())));
+    assert!(world.state.queue.is_empty());
+    world.join_key(2).unwrap();
+    assert_eq!((world.state.members[&id(2)].profile.class, world.state.key_status(&id(2))), (5, None));
+
+    (0..3).for_each(|_| drop(world.settle(&SimulatedRound::default())));
+    world.operate("", Operation::RemoveMember(id(1))).reply.unwrap();
+    world.invite("again", 1, Terms::default()).unwrap();
+    assert_eq!(world.join_with(1, "again"), refused(AdmissionError::Expelled));
+    assert!(world.balance(1) > 0, "an expelled member keeps its points");
+    assert_eq!(world.operate("", Operation::Expel(node("super"))).reply, Err(Rejection::WrongRole));
+}
+
+#[test]
+fn the_limits_of_a_network_group_also_apply_to_a_48() {
+    for (level, accepted) in [(FeatureLevel::FOUR, [4, 4, 4]), (FeatureLevel::FIVE, [2, 1, 0])] {
+        let mut world = World::create(Settings { group_members: 3, joins_group_round: 2, ..Settings::default() }, &[]);
+        world.raise_level(level);
+        let join = |world: &mut World, site: u16, subnet: u16| {
+            let ip = Ip::V6(core::net::Ipv6Addr::new(0x2a00, 1, site, subnet, 0, 0, 0, 1).octets());
+            let join = Join { ip, ..world.join(&format!("{site}-{subnet}")) };
+            world.apply(Command::Join(join)).reply.is_ok()
+        };
+        let rounds = [0, 4, 0xfffb].map(|first| {
+            world.settle(&SimulatedRound::default());
+            (first..first + 4).filter(|subnet| join(&mut world, 7, *subnet)).count()
+        });
+        assert_eq!(rounds, accepted);
+        assert!(join(&mut world, 8, 0));
+    }
+}
+
+#[test]
+fn only_an_admin_takes_an_expulsion_back_and_the_member_keeps_its_number() {
+    let mut world = World::closed(&[1]);
+    let (number, admit) =
+        (world.state.members[&id(1)].profile.number, Operation::Admit { node: id(1), terms: Terms::default() });
+    assert_eq!(world.state.role_for(&admit), OperatorRole::Operator);
+    world.operate("", Operation::Expel(id(1))).reply.unwrap();
+    world.settle(&SimulatedRound::default());
+    assert_eq!(world.join_key(1), refused(AdmissionError::Expelled));
+    assert_eq!(world.state.role_for(&admit), OperatorRole::Admin);
+    assert_eq!(world.operate("", admit).reply, Ok(Reply::Changed { count: 1 }));
+    world.join_key(1).unwrap();
+    assert_eq!((world.state.members[&id(1)].profile.number, world.state.key_status(&id(1))), (number, None));
+}
+
+#[test]
+fn the_invitation_that_a_node_shows_wins_against_an_admission_of_its_key() {
+    let mut world = World::closed(&[]);
+    let owned_by = |owner| Terms { owner: Some(id(owner)), ..Terms::default() };
+    world.invite("one", 1, owned_by(8)).unwrap();
+    for number in [1, 2] {
+        world.operate("", Operation::Admit { node: id(number), terms: owned_by(9) }).reply.unwrap();
+        world.join_with(number, "one").unwrap();
+    }
+    assert_eq!([1, 2].map(|number| world.state.members[&id(number)].owner_key()), [Some(id(8)), Some(id(9))]);
+}
+
+#[test]
+fn a_cluster_that_is_created_closed_admits_nobody_before_its_feature_level_rises() {
+    let mut world = World::create(Settings { admission: 1, ..Settings::default() }, &["flat", "strikes"]);
+    assert!(!world.state.has_level(FeatureLevel::FIVE));
+    assert_eq!(world.join_key(1), refused(AdmissionError::NotInvited));
+}

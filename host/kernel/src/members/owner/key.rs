@@ -1,0 +1,215 @@
+//! The key that owns a member's points, and the replacement of the member's own key. See `protocol.md#owner-keys`.
+//!
+//! A node's key is on a server, so it can be stolen. Requests of the owner key have their own sequence and their own limit,
+//! so that the thief cannot hold them up.
+//!
+//! The queue is sorted by key and changes only at a settlement, so that is when a key is replaced. Everything else is stored
+//! by the member's number, which stays.
+
+use alloc::format;
+use alloc::string::ToString;
+use alloc::vec::Vec;
+
+use minicbor::{Decode, Encode};
+
+use super::{OwnerChange, RequestSequence};
+use crate::base::id::NodeId;
+use crate::base::limits::{FORMER_KEYS, KEY_REPLACEMENTS_DAY, KEY_REPLACEMENTS_ROUND, SIGNED_EXPIRY_MS};
+use crate::base::units::Points;
+use crate::machine::outcome::{ChangeLogEntry, ClusterEvent, LedgerLine, LineKind, Outcome, Rejection, RowWrite};
+use crate::machine::state::{Effects, State};
+use crate::members::Member;
+use crate::members::admission::KeyStatus;
+use crate::points::ledger::Account;
+
+/// The owner of a member.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct OwnerKey {
+    #[n(0)]
+    pub key: NodeId,
+    /// Whether a key of the node has signed that it has an owner. An invitation names the owner without that, and a super
+    /// could invent such a join for any key. Such an owner therefore never gets the wallet of the node's key.
+    #[n(1)]
+    pub is_accepted: bool,
+    /// The sequence of the owner key's requests. It continues when the owner changes, so no request becomes valid again.
+    #[n(2)]
+    pub sequence: RequestSequence,
+}
+
+impl OwnerKey {
+    pub(crate) fn new(key: NodeId) -> Self {
+        Self { key, is_accepted: false, sequence: RequestSequence::default() }
+    }
+}
+
+/// Why a request about keys is refused.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum KeyError {
+    /// The request needs the signature of this key: the owner's, or the node's if it has no owner.
+    #[n(0)]
+    WrongSigner(#[n(0)] NodeId),
+    /// Only an owner key can replace a node's key, and the node has none.
+    #[n(1)]
+    NoOwner,
+    /// The new key is, or was, that of a node or of the owner.
+    #[n(2)]
+    KeyInUse,
+    /// The node's key is replaced by this one at the next settlement.
+    #[n(3)]
+    Replacing(#[n(0)] NodeId),
+    /// The node's key was replaced too often; the next replacement is possible at this time, ms since 1970.
+    #[n(4)]
+    TooOften(#[n(0)] u64),
+}
+
+impl Member {
+    /// The key that owns its points; `None` if that is its own key.
+    #[must_use]
+    pub fn owner_key(&self) -> Option<NodeId> {
+        Some(self.profile.owner()?.key.as_ref()?.key)
+    }
+
+    /// Its latest earlier keys, oldest first, each with the time of its replacement in ms since 1970.
+    #[must_use]
+    pub fn former_keys(&self) -> &[(NodeId, u64)] {
+        self.profile.owner().and_then(|owner| owner.former_keys.as_deref()).unwrap_or_default()
+    }
+}
+
+impl Outcome {
+    /// The keys that a settlement has replaced, each with the new one.
+    pub fn replaced_keys(&self) -> impl Iterator<Item = (NodeId, NodeId)> {
+        self.events.iter().filter_map(|event| {
+            let ClusterEvent::Owner { node, change: OwnerChange::KeyReplaced { old }, .. } = event else { return None };
+            Some((*old, *node))
+        })
+    }
+}
+
+impl State {
+    /// The members that a key owns, in ascending order of their keys.
+    pub fn owned_by(&self, owner: NodeId) -> impl Iterator<Item = (&NodeId, &Member)> {
+        self.members.iter().filter(move |(_, member)| member.owner_key() == Some(owner))
+    }
+
+    /// The key that replaces a member's key at the next settlement.
+    #[must_use]
+    pub fn next_key(&self, node: &NodeId) -> Option<NodeId> {
+        self.meta.key_replacements.iter().flatten().find(|(old, _)| old == node).map(|(_, new)| *new)
+    }
+
+    /// Whether a key becomes that of a member at the next settlement.
+    pub(crate) fn is_next_key(&self, key: &NodeId) -> bool {
+        self.meta.key_replacements.iter().flatten().any(|(_, new)| new == key)
+    }
+
+    /// The member with a key.
+    pub(crate) fn signing_member(&self, node: &NodeId) -> Result<&Member, Rejection> {
+        self.members.get(node).ok_or_else(|| match self.key_status(node) {
+            Some(KeyStatus::Replaced { by, .. }) => Rejection::NotAdmitted(super::AdmissionError::Replaced(*by)),
+            Some(KeyStatus::Admitted(_) | KeyStatus::Expelled { .. }) | None => Rejection::UnknownNode,
+        })
+    }
+
+    fn is_free_key(&self, key: &NodeId) -> bool {
+        !self.members.contains_key(key)
+            && self.check_key(key).is_ok()
+            && !self.is_retired(key)
+            && self.trusted_nodes().all(|(other, ..)| other != *key)
+    }
+
+    pub(super) fn check_key_replacement(
+        &self,
+        node: &NodeId,
+        member: &Member,
+        new_key: &NodeId,
+        now_ms: u64,
+    ) -> Result<(), Rejection> {
+        self.check_key(node).map_err(Rejection::NotAdmitted)?;
+        let owner = member.owner_key().ok_or(Rejection::Key(KeyError::NoOwner))?;
+        if let Some(next) = self.next_key(node) {
+            return Err(Rejection::Key(KeyError::Replacing(next)));
+        }
+        if *new_key == owner || !self.is_free_key(new_key) || self.is_next_key(new_key) {
+            return Err(Rejection::Key(KeyError::KeyInUse));
+        }
+        // A new key has a grace period, so replacing it again and again would excuse every absence.
+        let oldest = member.former_keys().iter().rev().nth(KEY_REPLACEMENTS_DAY - 1);
+        if let Some(free_ms) = oldest.map(|(_, ms)| ms.saturating_add(SIGNED_EXPIRY_MS)).filter(|ms| *ms > now_ms) {
+            return Err(Rejection::Key(KeyError::TooOften(free_ms)));
+        }
+        let pending = self.meta.key_replacements.as_ref().map_or(0, Vec::len);
+        if pending < KEY_REPLACEMENTS_ROUND { Ok(()) } else { Err(Rejection::SlowDown) }
+    }
+
+    pub(super) fn set_owner(&mut self, node: NodeId, key: NodeId, fx: &mut Effects) {
+        let Some(member) = self.members.get_mut(&node) else { return };
+        if member.owner_key().is_none() {
+            // The node's key can no longer claim, so its sequence is free again, however high a thief has raised it.
+            member
+                .profile
+                .claim
+                .iter_mut()
+                .for_each(|last| (last.sequence, last.request, last.receipts) = (0, None, None));
+        }
+        let owner = &mut member.profile.owner.get_or_insert_default().key;
+        owner.get_or_insert(OwnerKey { is_accepted: true, ..OwnerKey::new(key) }).key = key;
+        fx.store_profile(node, member);
+    }
+
+    /// Replaces the keys whose owners have asked for it. Call this before the queue is rebuilt.
+    pub(crate) fn replace_keys(&mut self, fx: &mut Effects) {
+        for (old, new) in self.meta.key_replacements.take().unwrap_or_default() {
+            // Since the request, an operator may have expelled either key, or given the new one a role.
+            if self.check_key(&old).is_ok() && self.is_free_key(&new) && !self.is_retired(&old) {
+                self.replace_key(old, new, fx);
+            }
+        }
+    }
+
+    fn replace_key(&mut self, old: NodeId, new: NodeId, fx: &mut Effects) {
+        let Some(mut member) = self.members.remove(&old) else { return };
+        let (time_ms, number) = (self.meta.stamp_ms, member.profile.number);
+        let owner = member.profile.owner.get_or_insert_default();
+        let former = owner.former_keys.get_or_insert_default();
+        former.drain(..(former.len() + 1).saturating_sub(FORMER_KEYS));
+        former.push((old, time_ms));
+        // Requests of the old key can no longer name this member.
+        owner.set_node_sequence(RequestSequence::default());
+        let takes_wallet = owner.key.as_ref().is_some_and(|owner| owner.is_accepted);
+        // No super has pinged the new key, so its absence is excused while it connects. A dead member stays dead.
+        if member.hot.trusted_up {
+            (member.hot.last_pinged_by, member.hot.excused_absence_rounds) = (0, 0);
+        }
+        fx.writes.push(RowWrite::Profile(old, None));
+        fx.store_profile(new, &member);
+        fx.store_hot(number);
+        self.members.insert(new, member);
+        self.numbers.insert(number, new);
+        self.set_key_status(old, Some(KeyStatus::Replaced { time_ms, by: new }), fx);
+        if self.key_status(&new).is_some() {
+            self.set_key_status(new, None, fx);
+        }
+        if takes_wallet {
+            self.move_wallet(old, new, fx);
+        }
+        let (subject, from, to) = (format!("key of member {}", number.0), old.to_string(), new.to_string());
+        fx.add_change(ChangeLogEntry { now_ms: time_ms, subject, from, to, ..ChangeLogEntry::default() });
+        fx.events.push(ClusterEvent::Disconnect(Vec::from([old])));
+        fx.events.push(ClusterEvent::Owner { node: new, now_ms: time_ms, change: OwnerChange::KeyReplaced { old } });
+    }
+
+    fn move_wallet(&mut self, old: NodeId, new: NodeId, fx: &mut Effects) {
+        let now_ms = self.meta.stamp_ms;
+        let Some(wallet) = self.wallets.get_mut(&old).filter(|wallet| wallet.balance > Points::ZERO) else { return };
+        let points = wallet.balance;
+        wallet.take(points, now_ms);
+        self.wallets.entry(new).or_default().credit(points);
+        fx.writes.extend([old, new].map(|key| RowWrite::Wallet(key, self.wallets.get(&key).cloned())));
+        let line = self.ledger_line(LineKind::Transfer, Account::Wallet(old), Account::Wallet(new), points, now_ms);
+        fx.add_line(LedgerLine { reason: "the node's key was replaced".into(), ..line });
+    }
+}
+
+#[cfg(test)]
+mod tests;

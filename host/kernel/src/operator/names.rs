@@ -1,0 +1,223 @@
+//! Named operators, their roles, and what each role may decide. See `protocol.md#operators`.
+//!
+//! The state has only the digest of a token, so neither a backup nor the history that validators receive contains one.
+//!
+//! Invariant: a command in the name of an operator takes effect only if that operator has the role for it at that place in
+//! the log. A super that is behind therefore cannot let a revoked token decide.
+
+use alloc::format;
+use alloc::string::String;
+use core::fmt;
+
+use minicbor::{Decode, Encode};
+
+use crate::base::id::{Digest, is_name};
+use crate::base::limits::OPERATORS;
+use crate::machine::command::{Author, Operation};
+use crate::machine::features::FeatureLevel;
+use crate::machine::outcome::{Rejection, Reply};
+use crate::machine::state::{Effects, State};
+use crate::operator::operate::Decision;
+use crate::supers::permits::TrustedRole;
+
+/// What an operator may do. Each role includes those before it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+#[cbor(index_only)]
+pub enum OperatorRole {
+    /// Reads everything.
+    #[n(0)]
+    Auditor,
+    /// Also handles bans, objections, classes and invitations.
+    #[n(1)]
+    Operator,
+    /// Does the rest.
+    #[n(2)]
+    Admin,
+}
+
+impl OperatorRole {
+    pub const ALL: [Self; 3] = [Self::Auditor, Self::Operator, Self::Admin];
+
+    /// The name in commands and the API.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Auditor => "auditor",
+            Self::Operator => "operator",
+            Self::Admin => "admin",
+        }
+    }
+}
+
+impl fmt::Display for OperatorRole {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.name())
+    }
+}
+
+/// A person or program with a token of its own.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct NamedOperator {
+    #[n(0)]
+    pub name: String,
+    #[n(1)]
+    pub role: OperatorRole,
+    /// SHA-256 of the token.
+    #[n(2)]
+    pub digest: Digest,
+    /// When it was added, ms since 1970.
+    #[n(3)]
+    pub added_ms: u64,
+    /// The end of the token's validity, ms since 1970; `None` = never.
+    #[n(4)]
+    pub expires_ms: Option<u64>,
+}
+
+impl NamedOperator {
+    #[must_use]
+    pub fn is_expired(&self, now_ms: u64) -> bool {
+        self.expires_ms.is_some_and(|expires_ms| expires_ms <= now_ms)
+    }
+}
+
+/// Why a request of an operator, or about one, is refused.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum OperatorError {
+    /// The token of the request is revoked or has expired.
+    #[n(0)]
+    InvalidToken,
+    /// The request needs this role.
+    #[n(1)]
+    Forbidden(#[n(0)] OperatorRole),
+    /// No operator has this name.
+    #[n(2)]
+    UnknownName,
+    /// An operator with this name, or with this token, exists already.
+    #[n(3)]
+    Exists,
+}
+
+impl State {
+    /// All named operators, also those whose tokens have expired, in order of name.
+    pub fn operators(&self) -> impl Iterator<Item = &NamedOperator> {
+        self.meta.operators.iter().flatten()
+    }
+
+    /// The lowest role that may make a decision.
+    #[must_use]
+    pub fn role_for(&self, operation: &Operation) -> OperatorRole {
+        let for_permit =
+            |role| if role == TrustedRole::Follower { OperatorRole::Operator } else { OperatorRole::Admin };
+        match operation {
+            Operation::Ban { .. }
+            | Operation::LiftNodes(_)
+            | Operation::LiftPolicy { .. }
+            | Operation::AnswerObjection { .. }
+            | Operation::SetClass { .. } => OperatorRole::Operator,
+            // An endpoint makes the supers dial another machine, so only an admin approves one, by whichever way.
+            Operation::Admit { terms, .. } | Operation::Invite { terms, .. } if terms.endpoint.is_some() => {
+                OperatorRole::Admin
+            }
+            Operation::Admit { node, .. } if self.check_key(node).is_err() => OperatorRole::Admin,
+            Operation::Admit { .. } | Operation::Invite { .. } | Operation::Expel(_) => OperatorRole::Operator,
+            Operation::RevokePermit(digest) => {
+                let permit = self.meta.permits.iter().flatten().find(|permit| permit.digest == *digest);
+                permit.map_or(OperatorRole::Operator, |permit| for_permit(permit.role))
+            }
+            Operation::AcceptRound
+            | Operation::AcceptMoves(_)
+            | Operation::Compensate(_)
+            | Operation::CompensateOnce { .. }
+            | Operation::ChangeSettings(_)
+            | Operation::ApplyFileSettings(_)
+            | Operation::Activate { .. }
+            | Operation::EmergencyActivate { .. }
+            | Operation::Rollback(_)
+            | Operation::SetBuiltin { .. }
+            | Operation::StoreFilePolicy { .. }
+            | Operation::SetShadow { .. }
+            | Operation::AddValidator(_)
+            | Operation::RemoveValidator(_)
+            | Operation::RetryBatch(_)
+            | Operation::RemoveMember(_)
+            | Operation::RemoveAbsentMembers { .. }
+            | Operation::StoreGroupChange { .. }
+            | Operation::IssuePermit { .. }
+            | Operation::UsePermit { .. }
+            | Operation::RewindTime { .. }
+            | Operation::ConfirmTime
+            | Operation::ApproveEndpoint { .. }
+            | Operation::AddOperator { .. }
+            | Operation::RevokeOperator(_)
+            | Operation::SetApprovers(_) => OperatorRole::Admin,
+        }
+    }
+
+    /// Checks the role of a named operator. The admin token, the socket and the config file have all rights.
+    ///
+    /// # Errors
+    /// [`OperatorError::InvalidToken`] or [`OperatorError::Forbidden`].
+    pub fn authorize(&self, author: Option<&Author>, needed: OperatorRole) -> Result<(), Rejection> {
+        let named = author.and_then(|author| author.operator.as_ref()).filter(|_| self.has_level(FeatureLevel::FIVE));
+        let Some((name, digest)) = named else { return Ok(()) };
+        let operator = self.operators().find(|operator| (&operator.name, &operator.digest) == (name, digest));
+        match operator.filter(|operator| !operator.is_expired(self.meta.stamp_ms)) {
+            Some(operator) if operator.role >= needed => Ok(()),
+            Some(_) => Err(Rejection::Operator(OperatorError::Forbidden(needed))),
+            None => Err(Rejection::Operator(OperatorError::InvalidToken)),
+        }
+    }
+
+    /// Adds an operator, or replaces one whose token has expired. Repeating it changes nothing.
+    pub(crate) fn add_operator(
+        &mut self,
+        (name, role, digest, valid_ms): (&str, OperatorRole, Digest, Option<u64>),
+        decision: Decision<'_>,
+        fx: &mut Effects,
+    ) -> Result<Reply, Rejection> {
+        self.require_level(FeatureLevel::FIVE)?;
+        if !is_name(name) {
+            return Err(Rejection::Malformed { what: "the name: use at most 32 characters of a-z, 0-9 and -".into() });
+        }
+        if valid_ms == Some(0) {
+            return Err(Rejection::OutOfBounds { what: "the validity".into(), min: 1, max: u64::MAX });
+        }
+        let now_ms = decision.now_ms;
+        match self.operators().find(|other| other.digest == digest || other.name == name && !other.is_expired(now_ms)) {
+            Some(same) if (&*same.name, same.role, same.digest) == (name, role, digest) => {
+                return Ok(Reply::Changed { count: 0 });
+            }
+            Some(_) => return Err(Rejection::Operator(OperatorError::Exists)),
+            None => {}
+        }
+        if self.operators().filter(|other| other.name != name).count() >= OPERATORS {
+            return Err(Rejection::Full { what: format!("the list of operators: at most {OPERATORS}; revoke one") });
+        }
+        let all = self.meta.operators.get_or_insert_default();
+        all.retain(|other| other.name != name);
+        let expires_ms = valid_ms.map(|valid_ms| now_ms.saturating_add(valid_ms));
+        all.push(NamedOperator { name: name.into(), role, digest, added_ms: now_ms, expires_ms });
+        all.sort_by(|a, b| a.name.cmp(&b.name));
+        decision.log_change(format!("operator {name}"), String::new(), role.name().into(), fx);
+        Ok(Reply::Changed { count: 1 })
+    }
+
+    pub(crate) fn revoke_operator(
+        &mut self,
+        name: &str,
+        decision: Decision<'_>,
+        fx: &mut Effects,
+    ) -> Result<Reply, Rejection> {
+        let role = self.operators().find(|operator| operator.name == name).map(|operator| operator.role);
+        let role = role.ok_or(Rejection::Operator(OperatorError::UnknownName))?;
+        self.meta.operators.take_if(|all| {
+            all.retain(|operator| operator.name != name);
+            all.is_empty()
+        });
+        decision.log_change(format!("operator {name}"), role.name().into(), "revoked".into(), fx);
+        Ok(Reply::Changed { count: 1 })
+    }
+}
+
+#[cfg(test)]
+mod tests;

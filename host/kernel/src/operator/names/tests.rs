@@ -1,0 +1,75 @@
+use super::*;
+use crate::base::id::Genesis;
+use crate::machine::command::{AuthMethod, Command, Operate, Restore};
+use crate::machine::outcome::{Outcome, RowWrite};
+use crate::members::admission::Terms;
+use crate::policies::decide::Slot;
+use crate::scripts::world::{World, node};
+use crate::signed::tests::id;
+
+fn add(name: &str, role: OperatorRole, token: &str) -> Operation {
+    Operation::AddOperator { name: name.into(), role, digest: Digest::of(token.as_bytes()), valid_ms: Some(60_000) }
+}
+
+/// Applies a decision of an operator whose token equals its name.
+fn decide(world: &mut World, name: &str, operation: Operation) -> Outcome {
+    let author = Some(Author { operator: Some((name.into(), Digest::of(name.as_bytes()))), via: None });
+    let operate = Operate { by: AuthMethod::Token, reason: String::new(), now_ms: world.now_ms, operation, author };
+    let mut command = Command::Operate(operate);
+    command.set_via(node("super"));
+    world.apply(command)
+}
+
+fn with_operators() -> World {
+    let mut world = World::with_keys(&[1]);
+    for role in OperatorRole::ALL {
+        world.operate("", add(role.name(), role, role.name())).reply.unwrap();
+    }
+    world
+}
+
+#[test]
+fn each_role_decides_only_its_part() {
+    let endpoint = crate::checks::service::Endpoint::parse("mirror.example.org:80", "").ok();
+    for (operation, needed) in [
+        (Operation::Ban { node: id(1), rounds: 2 }, OperatorRole::Operator),
+        (Operation::Expel(id(1)), OperatorRole::Operator),
+        (Operation::Admit { node: id(2), terms: Terms::default() }, OperatorRole::Operator),
+        (Operation::Admit { node: id(2), terms: Terms { endpoint, ..Terms::default() } }, OperatorRole::Admin),
+        (Operation::AcceptMoves(Slot::Ban), OperatorRole::Admin),
+        (add("second", OperatorRole::Admin, "second"), OperatorRole::Admin),
+    ] {
+        let mut world = with_operators();
+        for role in OperatorRole::ALL {
+            let refusal = (role < needed).then_some(Rejection::Operator(OperatorError::Forbidden(needed)));
+            assert_eq!(decide(&mut world, role.name(), operation.clone()).reply.err(), refusal, "{role} {operation:?}");
+        }
+    }
+}
+
+#[test]
+fn the_change_log_names_the_operator_and_the_super() {
+    let outcome = decide(&mut with_operators(), "operator", Operation::SetClass { node: id(1), class: 2 });
+    let line = outcome.writes.into_iter().find_map(|w| if let RowWrite::Change(line) = w { Some(line) } else { None });
+    assert_eq!(line.map(|line| (line.operator, line.via)), Some((Some("operator".into()), Some(node("super")))));
+}
+
+#[test]
+fn a_revoked_replaced_or_expired_token_decides_nothing() {
+    let (mut world, invalid) = (with_operators(), Err(Rejection::Operator(OperatorError::InvalidToken)));
+    let exists = Err(Rejection::Operator(OperatorError::Exists));
+    assert_eq!(world.operate("", add("admin", OperatorRole::Admin, "admin")).reply, Ok(Reply::Changed { count: 0 }));
+    assert_eq!(world.operate("", add("admin", OperatorRole::Admin, "new")).reply, exists);
+    assert_eq!(world.operate("", add("other", OperatorRole::Admin, "auditor")).reply, exists);
+    world.operate("", Operation::RevokeOperator("admin".into())).reply.unwrap();
+    world.operate("", add("admin", OperatorRole::Admin, "new")).reply.unwrap();
+    assert_eq!(decide(&mut world, "admin", Operation::AcceptRound).reply, invalid);
+    world.now_ms += 60_000;
+    assert_eq!(decide(&mut world, "operator", Operation::Expel(id(1))).reply, invalid);
+    world.operate("", add("operator", OperatorRole::Operator, "renewed")).reply.unwrap();
+
+    let founder = world.state.meta.seats[0].holder.clone();
+    let restore = Restore { genesis: Genesis([9; 16]), founder, now_ms: world.now_ms, level: FeatureLevel::NEWEST };
+    world.apply(Command::Restore(Box::new(restore))).reply.unwrap();
+    assert_eq!(world.state.operators().count(), 0, "a token may have been revoked after the backup");
+}

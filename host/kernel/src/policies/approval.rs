@@ -1,0 +1,276 @@
+//! Approvals: a cluster can require that k of n named keys sign a policy before it decides. See `protocol.md#approvals`.
+//!
+//! Invariants: while approvals are required, no policy becomes active without them, by any way. The list of keys changes only
+//! with k signatures of the keys in it.
+
+use alloc::boxed::Box;
+use alloc::format;
+use alloc::string::{String, ToString};
+use alloc::vec::Vec;
+
+use minicbor::{Decode, Encode};
+
+use super::{PolicyRow, ScheduledActivation, SlotRow};
+use crate::base::id::{Digest, NodeId, RoundId, is_name};
+use crate::base::limits::{APPROVAL_MS, APPROVERS};
+use crate::machine::features::FeatureLevel;
+use crate::machine::outcome::{ChangeLogEntry, ClusterEvent, Rejection, Reply, RowWrite};
+use crate::machine::state::{Effects, State};
+use crate::operator::operate::Decision;
+use crate::policies::decide::Slot;
+use crate::signed::Proof;
+
+/// The keys that approve policies.
+#[derive(Clone, Debug, PartialEq, Eq, Default, Encode, Decode)]
+pub struct Approvers {
+    /// Rises by one with each list, from 1, so that no signed list can be used twice.
+    #[n(0)]
+    pub version: u64,
+    /// Number of keys that must sign; 0 if there are none, and policies need no approval.
+    #[n(1)]
+    pub threshold: u32,
+    #[n(2)]
+    pub keys: Vec<Approver>,
+}
+
+/// A key that approves policies, with the name of its holder.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Approver {
+    #[n(0)]
+    pub name: String,
+    #[n(1)]
+    pub key: NodeId,
+}
+
+/// See [`Command::Approve`](crate::machine::command::Command::Approve).
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Approval {
+    #[n(0)]
+    pub slot: Slot,
+    #[n(1)]
+    pub policy: Digest,
+    /// Latest time to submit it, ms since 1970. An approval that is stored does not expire.
+    #[n(2)]
+    pub expires_ms: u64,
+    /// Time set by the leader, ms since 1970.
+    #[n(3)]
+    pub now_ms: u64,
+    /// Each of its signers approves.
+    #[n(4)]
+    pub proof: Proof,
+    /// The super that proposed it; set by the leader.
+    #[n(5)]
+    pub via: Option<NodeId>,
+}
+
+/// Why an approval or a list of approvers is refused.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum ApprovalError {
+    /// The policy or the new list has too few signatures of approvers.
+    #[n(0)]
+    TooFew {
+        #[n(0)]
+        signed: u32,
+        #[n(1)]
+        needed: u32,
+        /// Names of the approvers that have not signed.
+        #[n(2)]
+        missing: Vec<String>,
+    },
+    /// This signer is not in the list of approvers.
+    #[n(1)]
+    NoApprover(#[n(0)] NodeId),
+    /// The list has changed since the new one was signed.
+    #[n(2)]
+    Version {
+        /// The version that the next list must have.
+        #[n(0)]
+        next: u64,
+    },
+}
+
+impl Approvers {
+    /// The approvers among these keys.
+    pub fn among(&self, keys: impl Iterator<Item = NodeId> + Clone) -> impl Iterator<Item = &Approver> {
+        self.keys.iter().filter(move |approver| keys.clone().any(|key| key == approver.key))
+    }
+
+    fn check_signed(&self, keys: impl Iterator<Item = NodeId> + Clone) -> Result<(), Rejection> {
+        let signed: Vec<&Approver> = self.among(keys).collect();
+        if signed.len() >= self.threshold as usize {
+            return Ok(());
+        }
+        let missing = self.keys.iter().filter(|approver| !signed.contains(approver)).map(|a| a.name.clone()).collect();
+        Err(Rejection::Approval(ApprovalError::TooFew { signed: signed.len() as u32, needed: self.threshold, missing }))
+    }
+
+    fn check_signers(&self, proof: &Proof) -> Result<(), Rejection> {
+        let stranger = proof.signers().find(|signer| self.keys.iter().all(|approver| approver.key != *signer));
+        stranger.map_or(Ok(()), |key| Err(Rejection::Approval(ApprovalError::NoApprover(key))))
+    }
+
+    /// Checks a new list.
+    ///
+    /// # Errors
+    /// [`Rejection::Malformed`] or [`Rejection::OutOfBounds`], with the remedy.
+    pub fn check(&self) -> Result<(), Rejection> {
+        let count = self.keys.len();
+        if count > APPROVERS {
+            return Err(Rejection::OutOfBounds {
+                what: "the number of approvers".into(),
+                min: 0,
+                max: APPROVERS as u64,
+            });
+        }
+        if !(count.min(1)..=count).contains(&(self.threshold as usize)) {
+            return Err(Rejection::OutOfBounds {
+                what: "threshold".into(),
+                min: count.min(1) as u64,
+                max: count as u64,
+            });
+        }
+        let is_invalid = |(at, approver): (usize, &Approver)| {
+            let repeats = |other: &Approver| other.name == approver.name || other.key == approver.key;
+            !is_name(&approver.name) || self.keys.iter().take(at).any(repeats)
+        };
+        if self.keys.iter().enumerate().any(is_invalid) {
+            let what = "the approvers: each needs its own key, and its own name of at most 32 of a-z, 0-9 and -".into();
+            return Err(Rejection::Malformed { what });
+        }
+        Ok(())
+    }
+
+    fn describe(&self) -> String {
+        let keys: Vec<_> = self.keys.iter().map(|approver| format!("{} ({})", approver.name, approver.key)).collect();
+        if keys.is_empty() { "none".into() } else { format!("{} of {}", self.threshold, keys.join(", ")) }
+    }
+}
+
+impl PolicyRow {
+    /// The keys that have approved it. Only those that are still approvers count.
+    pub fn approvals(&self) -> impl Iterator<Item = NodeId> + Clone {
+        self.approvals.iter().flatten().copied()
+    }
+}
+
+fn check_expiry(expires_ms: u64, now_ms: u64) -> Result<(), Rejection> {
+    let latest_ms = now_ms.saturating_add(APPROVAL_MS);
+    match expires_ms {
+        _ if expires_ms <= now_ms => Err(Rejection::Expired { now_ms }),
+        _ if expires_ms > latest_ms => Err(Rejection::ExpiresTooLate { latest_ms }),
+        _ => Ok(()),
+    }
+}
+
+impl State {
+    /// The approvers; `None` if policies need no approval.
+    #[must_use]
+    pub fn approvers(&self) -> Option<&Approvers> {
+        self.meta.approvers.as_ref().filter(|approvers| approvers.threshold > 0)
+    }
+
+    /// The version that the next list of approvers must have.
+    #[must_use]
+    pub fn next_approvers_version(&self) -> u64 {
+        self.meta.approvers.as_ref().map_or(0, |approvers| approvers.version).saturating_add(1)
+    }
+
+    /// Checks that a policy may become active.
+    ///
+    /// # Errors
+    /// [`ApprovalError::TooFew`].
+    pub fn check_approved(&self, policy: &Digest) -> Result<(), Rejection> {
+        let approvals = self.policies.get(policy).into_iter().flat_map(PolicyRow::approvals);
+        self.approvers().map_or(Ok(()), |approvers| approvers.check_signed(approvals))
+    }
+
+    /// Whether an approval adds a signer. Supers call this before they propose it, so that repeats stay out of the log.
+    ///
+    /// # Errors
+    /// The first check that fails.
+    pub fn check_approval(&self, approval: &Approval) -> Result<bool, Rejection> {
+        self.require_level(FeatureLevel::FIVE)?;
+        self.approvers().unwrap_or(&Approvers::default()).check_signers(&approval.proof)?;
+        let row = self.policies.get(&approval.policy).filter(|row| row.slot == approval.slot);
+        let row = row.ok_or(Rejection::UnknownPolicy)?;
+        if approval.proof.signers().all(|signer| row.approvals().any(|key| key == signer)) {
+            return Ok(false);
+        }
+        check_expiry(approval.expires_ms, self.meta.stamp_ms.max(approval.now_ms)).map(|()| true)
+    }
+
+    pub(crate) fn approve(&mut self, approval: &Approval, fx: &mut Effects) -> Result<Reply, Rejection> {
+        let now_ms = self.advance_time(approval.now_ms);
+        if !self.check_approval(approval)? {
+            return Ok(Reply::Done);
+        }
+        let Approval { slot, policy, .. } = *approval;
+        let (Some(approvers), Some(row)) = (&self.meta.approvers, self.policies.get_mut(&policy)) else {
+            return Err(Rejection::UnknownPolicy);
+        };
+        let is_new = |approver: &&Approver| row.approvals().all(|key| key != approver.key);
+        let names: Vec<&str> =
+            approvers.among(approval.proof.signers()).filter(is_new).map(|a| a.name.as_str()).collect();
+        let detail = names.join(", ");
+        let keys =
+            approvers.among(row.approvals().chain(approval.proof.signers())).map(|approver| approver.key).collect();
+        (row.approvals, row.unused_since) = (Some(keys), self.meta.settled);
+        fx.writes.push(RowWrite::Policy(policy, Some(Box::new(row.clone()))));
+        let (subject, reason) = (format!("policy {slot} approved"), format!("by {detail}"));
+        fx.add_change(ChangeLogEntry { now_ms, subject, to: policy.to_string(), reason, ..ChangeLogEntry::default() });
+        fx.events.push(ClusterEvent::Policy {
+            slot,
+            policy: Some(policy),
+            kind: "approved",
+            round: self.meta.settled,
+            detail,
+        });
+        Ok(Reply::Done)
+    }
+
+    /// Replaces the list of approvers. The first list needs signatures of its own keys, so that a mistake in it cannot stop
+    /// all changes of policies for good.
+    pub(crate) fn set_approvers(
+        &mut self,
+        proof: &Proof,
+        decision: Decision<'_>,
+        fx: &mut Effects,
+    ) -> Result<Reply, Rejection> {
+        self.require_level(FeatureLevel::FIVE)?;
+        let Ok((new, expires_ms)) = proof.approvers(&self.meta.cluster) else {
+            return Err(self.note_forgery("list of approvers", fx.author.as_ref().and_then(|author| author.via), fx));
+        };
+        if self.meta.approvers.as_ref() == Some(&new) {
+            return Ok(Reply::Changed { count: 0 });
+        }
+        let next = self.next_approvers_version();
+        if new.version != next {
+            return Err(Rejection::Approval(ApprovalError::Version { next }));
+        }
+        check_expiry(expires_ms, decision.now_ms)?;
+        new.check()?;
+        self.approvers().unwrap_or(&new).check_signed(proof.signers())?;
+        let from = self.meta.approvers.take().unwrap_or_default().describe();
+        decision.log_change("approvers".into(), from, new.describe(), fx);
+        self.meta.approvers = Some(new);
+        Ok(Reply::Changed { count: 1 })
+    }
+
+    /// Stops a change that is due and lacks approvals, because the approvers have changed since it was scheduled. After an
+    /// automatic rollback the failed policy must end, so the slot then becomes neutral.
+    pub(crate) fn stop_unapproved(&mut self, slot: Slot, next: RoundId, fx: &mut Effects) {
+        let Some(due) = self.slot(slot).row.scheduled.filter(|scheduled| scheduled.round <= next) else { return };
+        if due.policy.is_none_or(|policy| self.check_approved(&policy).is_ok()) {
+            return;
+        }
+        let row = &mut self.slot_mut(slot).row;
+        row.scheduled = due.is_rollback.then_some(ScheduledActivation { policy: None, ..due });
+        let instead = row.active.filter(|_| !due.is_rollback);
+        fx.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
+        fx.add_change(ChangeLogEntry { reason: "it lacks approvals".into(), ..self.cancellation(slot, due, instead) });
+        self.note_unused(slot, &SlotRow { scheduled: Some(due), ..SlotRow::default() }, fx);
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,119 @@
+//! Checks the right of a route before its handler runs, and again while its response is streamed.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::Arc;
+use std::task::Poll;
+use std::time::Duration;
+
+use api::problem::{Code, Problem};
+use axum::Router;
+use axum::body::{Body, HttpBody as _};
+use axum::extract::{MatchedPath, Request, State};
+use axum::http::Method;
+use axum::middleware::{Next, from_fn_with_state};
+use axum::response::Response;
+use futures_util::{FutureExt as _, Stream, StreamExt as _, stream};
+use kernel::base::id::Digest;
+use kernel::operator::names::{OperatorError, OperatorRole};
+use tokio_util::task::AbortOnDropHandle;
+
+use super::{OperatorAuth, Right};
+use crate::input::ReadLevel;
+use crate::route_table::Operation;
+use crate::{App, Routes};
+
+/// How often the token of a stream or download is checked again.
+const RECHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+struct Guard {
+    app: App,
+    by_path: BTreeMap<String, Vec<Operation>>,
+}
+
+/// Lets only those requests through to the routes that have the declared right.
+pub(crate) fn protect(Routes { router, operations }: Routes, app: &App) -> Router {
+    let mut by_path = BTreeMap::<_, Vec<_>>::new();
+    for operation in operations {
+        by_path.entry(operation.path.clone()).or_default().push(operation);
+    }
+    router.route_layer(from_fn_with_state(Arc::new(Guard { app: app.clone(), by_path }), check_right))
+}
+
+impl Guard {
+    /// A handler that no operation describes is for admins only.
+    fn right_of(&self, request: &Request) -> Right {
+        let method = if request.method() == Method::HEAD { &Method::GET } else { request.method() };
+        let operations = request.extensions().get::<MatchedPath>().and_then(|path| self.by_path.get(path.as_str()));
+        let operation = operations.into_iter().flatten().find(|operation| operation.method == method);
+        operation.map_or(Right::Admin, |operation| operation.right)
+    }
+}
+
+async fn check_right(State(guard): State<Arc<Guard>>, request: Request, next: Next) -> Result<Response, Problem> {
+    let (app, right) = (&guard.app, guard.right_of(&request));
+    if right.role(app.context.public_reads).is_none() {
+        return Ok(next.run(request).await);
+    }
+    let (mut parts, body) = request.into_parts();
+    let operator = require(OperatorAuth::of(app, &mut parts).await?, right)?;
+    let response = next.run(Request::from_parts(parts, body)).await;
+    if response.body().size_hint().exact().is_some() {
+        return Ok(response);
+    }
+    // The body ends with an error, so that a client does not take a part of a download for the whole.
+    let cut = |why: Problem| Err(axum::Error::new(io::Error::other(why.detail)));
+    Ok(response.map(|body| Body::from_stream(while_valid(app, operator, body.into_data_stream(), cut))))
+}
+
+/// Fails unless the client is an operator whose role has the right.
+pub(crate) fn require(operator: Option<OperatorAuth>, right: Right) -> Result<OperatorAuth, Problem> {
+    let needed = right.role(false).unwrap_or(OperatorRole::Auditor);
+    let problem = match operator {
+        Some(OperatorAuth::Named(named)) if named.role < needed => {
+            let detail =
+                format!("this request needs the role {needed}, and {} has the role {}", named.name, named.role);
+            Problem { detail, ..OperatorError::Forbidden(needed).into() }.with("role", named.role.name())
+        }
+        Some(operator) => return Ok(operator),
+        None if right == Right::Read => {
+            Problem::new(Code::NoToken, "this node answers reads only with a token, because rest.public is false")
+        }
+        None => Problem::new(Code::NoToken, format!("this request needs the role {needed}, and has no token")),
+    };
+    Err(problem.with("needs", needed.name()))
+}
+
+/// Passes on `items` until the operator's token expires, is revoked or is replaced. `cut` then makes the last item.
+pub(crate) fn while_valid<S: Stream + Unpin, F: Fn(Problem) -> S::Item>(
+    app: &App,
+    operator: OperatorAuth,
+    items: S,
+    cut: F,
+) -> impl Stream<Item = S::Item> + use<S, F> {
+    let token = match operator {
+        OperatorAuth::Socket => None,
+        OperatorAuth::AdminToken(digest) => Some(digest),
+        OperatorAuth::Named(named) => Some(named.digest),
+    };
+    // In a task, because nothing polls the stream while the client does not read.
+    let watcher = token.map(|token| AbortOnDropHandle::new(tokio::spawn(wait_until_invalid(app.clone(), token))));
+    let mut open = Some((items, watcher));
+    stream::poll_fn(move |context| {
+        let Some((items, watcher)) = &mut open else { return Poll::Ready(None) };
+        let Some(Poll::Ready(why)) = watcher.as_mut().map(|watcher| watcher.poll_unpin(context)) else {
+            return items.poll_next_unpin(context);
+        };
+        open = None;
+        Poll::Ready(Some(cut(why.unwrap_or_else(|_| Problem::of(Code::Stopping)))))
+    })
+}
+
+async fn wait_until_invalid(app: App, token: Digest) -> Problem {
+    loop {
+        tokio::time::sleep(RECHECK_INTERVAL).await;
+        if let Err(why) = OperatorAuth::by_digest(&app, token, ReadLevel::Local).await {
+            return why;
+        }
+    }
+}

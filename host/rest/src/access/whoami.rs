@@ -1,0 +1,54 @@
+//! Tells a client what it may do.
+
+use std::sync::Arc;
+
+use api::problem::Problem;
+use api::view::WhoAmI;
+use axum::Json;
+use axum::extract::{Request, State};
+use config::Role;
+use serde::Serialize;
+use utoipa::ToSchema;
+
+use super::OperatorAuth;
+use crate::App;
+
+/// Who sent the request, and what a client without a token needs to sign one.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct Identity {
+    #[serde(flatten)]
+    pub client: WhoAmI,
+    /// `token` or `socket`; null for a client without a token.
+    pub by: Option<&'static str>,
+    /// Whether this node answers reads without a token.
+    pub public: bool,
+    /// The cluster, as `id#genesis`; null if this node does not know it yet.
+    pub cluster: Option<String>,
+    /// The cluster's time; null unless this node is a super.
+    pub time_ms: Option<u64>,
+}
+
+/// Returns the name and the role of the client.
+///
+/// Anybody may ask, also if reads need a token. So the answer also has the cluster and its time, which signed requests
+/// contain. A token that is wrong, revoked or expired gives 401.
+#[utoipa::path(get, path = "/v1/whoami", tag = "read",
+    responses((status = 200, body = Identity), (status = 401, description = "bad_token")))]
+pub async fn whoami(State(app): State<App>, request: Request) -> Result<Json<Identity>, Problem> {
+    let (mut parts, _) = request.into_parts();
+    let operator = OperatorAuth::of(&app, &mut parts).await?;
+    let named = operator.as_ref().and_then(OperatorAuth::named);
+    let directory = Arc::clone(&app.context.part).directory(&app).await.unwrap_or_default();
+    Ok(Json(Identity {
+        client: WhoAmI {
+            name: named.map(|named| named.name.clone()),
+            role: operator.as_ref().map(|operator| operator.role().name().into()),
+            expires_ms: named.and_then(|named| named.expires_ms),
+        },
+        by: operator.as_ref().map(|operator| if matches!(operator, OperatorAuth::Socket) { "socket" } else { "token" }),
+        public: app.context.public_reads,
+        // Other nodes have a copy of the directory, with an old time.
+        time_ms: directory.as_ref().filter(|_| app.context.role == Role::Super).map(|directory| directory.time_ms),
+        cluster: directory.map(|directory| directory.cluster),
+    }))
+}

@@ -1,0 +1,37 @@
+//! Damaged commands and keyframes, as a validator or an audit may get them from a super. The single rows are fuzzed by
+//! [`crate::rows::check::round_trip`].
+
+use kernel::base::id::LogIndex;
+
+use super::player::Player;
+use super::{PLENTY, commit};
+use crate::rows::pack::{self, Packer};
+use crate::rows::{decode, encode, keyframe};
+use crate::{Disk, Store};
+
+#[test]
+fn fuzz_commands_and_apply_them() {
+    let (mut player, _) = Player::at_newest_level(1, 5);
+    (0..100).for_each(|_| drop(player.step()));
+    let state = player.state.clone();
+    let mut commands: Vec<_> = (0..60).map(|_| player.command()).collect();
+    commands.push(player.settle().entry.command);
+    fuzz::check(commands.iter().map(|command| encode("t", command).unwrap()), |bytes| {
+        let Ok(command) = decode("t", 0, bytes) else { return false };
+        drop(state.clone().apply(LogIndex(state.meta.applied.0 + 1), &command));
+        true
+    });
+}
+
+#[test]
+fn fuzz_keyframes() {
+    let (mut player, mut steps) = Player::at_newest_level(1, 5);
+    steps.extend((0..100).map(|_| player.step()));
+    let store = Store::open(&Disk::memory(), PLENTY).unwrap();
+    commit(&store, &steps).unwrap();
+    let row = keyframe::pack(&store.reader().unwrap()).unwrap().unwrap();
+    fuzz::check([&row], |row| pack::unpack("t", 0, row).is_ok());
+    // Damage to deflated bytes rarely reaches the rows in them.
+    let rows = pack::unpack("t", 0, &row).unwrap();
+    fuzz::check([rows], |rows| keyframe::unpack(0, &Packer::new().pack(rows)).is_ok());
+}

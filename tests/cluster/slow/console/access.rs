@@ -1,0 +1,178 @@
+//! A closed network with private reads, named operators, approvers and an owner.
+
+use std::path::Path;
+
+use serde_json::{Value, json};
+
+use super::tab::Tab;
+use super::{ROW, admin_token};
+use crate::support::{Site, request, run_ok, until};
+
+const ACTIONS: &str =
+    "[...document.querySelectorAll('main button')].map(e => e.textContent).filter(e => e.endsWith('…')).join()";
+
+struct Network {
+    site: Site,
+    auditor: String,
+    operator: String,
+    admin: String,
+}
+
+impl Network {
+    /// Runs a command in the super's folder, where it finds the admin socket.
+    fn run(&self, command: &str) -> String {
+        self.site.run_ok(&command.split(' ').collect::<Vec<_>>())
+    }
+
+    /// Runs a command that signs a request. Such commands use the REST API.
+    fn submit(&self, command: &str) {
+        self.run(&format!("{command} --api {} --token-file data/admin.token", self.site.api));
+    }
+
+    fn new_key(&self, file: &str) -> String {
+        self.run(&format!("key new {file}"));
+        public_key(&self.site.folder, file)
+    }
+}
+
+fn read(site: &Site, token: &str, path: &str) -> Value {
+    request(&site.api, "GET", path, &[("authorization", &format!("Bearer {token}"))], b"").unwrap().json
+}
+
+fn public_key(folder: &Path, file: &str) -> String {
+    run_ok(folder, &["key", "show", file]).trim().to_owned()
+}
+
+#[test]
+fn console_of_a_closed_network_follows_roles_and_approvals() {
+    let Some(mut tab) = Tab::start() else { return };
+    let folder = tempfile::tempdir().unwrap();
+    let site = Site::of_super(folder.path(), "super-1", 500, "[rest]\npublic = false\n");
+    let config = site.folder.join("node.toml");
+    let closed =
+        std::fs::read_to_string(&config).unwrap().replace("[cluster]\n", "[cluster]\nadmission = \"invited\"\n");
+    std::fs::write(config, closed).unwrap();
+    let _process = site.start();
+    let token = admin_token(&site.folder.join("data"));
+    until("a settled round", || (read(&site, &token, "/v1/status")["round"].as_u64() > Some(1)).then_some(()));
+    let [auditor, operator, admin] = [("ann", "auditor"), ("otto", "operator"), ("ada", "admin")]
+        .map(|(name, role)| site.run_ok(&["operators", "add", name, "--role", role]).trim().to_owned());
+    let network = Network { site, auditor, operator, admin };
+
+    tab.open(&network.site.api, "");
+    tab.see("main h1", "Sign in");
+    tab.sign_in(&network.auditor);
+    tab.see(".identity", "annauditor");
+    tab.see("[role=status]", "Live");
+    tab.see(".page-head", "The network is closed");
+
+    let follower = Site::of_follower(folder.path(), "follower-1", &network.site);
+    let process = follower.start();
+    let key = public_key(&follower.folder, "node.key");
+    tab.open(&follower.api, "");
+    tab.see(".notice", "admits only invited nodes");
+    tab.see("code", &format!("pingward nodes admit {key}"));
+    let owner = network.new_key("owner.key");
+    network.run(&format!("nodes admit {key} --owner {owner}"));
+    // A refused follower waits before it tries again.
+    process.kill();
+    let _process = follower.start();
+    until("the follower to join", || {
+        read(&network.site, &token, &format!("/v1/nodes/{key}"))["owner"].as_str().map(drop)
+    });
+    tab.assert_no_problems(&["net::ERR_"]);
+
+    a_download_sends_the_token(&mut tab, &network, &key, folder.path());
+    each_role_sees_its_buttons(&mut tab, &network, &key);
+    only_an_approved_policy_can_be_activated(&mut tab, &network);
+    a_replaced_key_leads_to_its_successor(&mut tab, &network, &key, &owner);
+    an_operator_expels_and_is_revoked(&mut tab, &network);
+}
+
+fn switch_to(tab: &mut Tab, token: &str) {
+    tab.click("header button", "Sign out");
+    tab.sign_in(token);
+    // A read of several steps can continue after the sign-out.
+    tab.assert_no_problems(&["status of 401"]);
+}
+
+fn a_download_sends_the_token(tab: &mut Tab, network: &Network, key: &str, folder: &Path) {
+    tab.open(&network.site.api, &format!("nodes/{key}"));
+    tab.call("Page.setDownloadBehavior", &json!({ "behavior": "allow", "downloadPath": folder }));
+    tab.click("button", "All entries as CSV");
+    let file = folder.join(format!("entries-{}.csv", &key[..8]));
+    until("the download", || std::fs::read_to_string(&file).ok().filter(|text| text.starts_with("time_utc,")));
+    let has_token = |event: &Value| event["params"]["request"]["url"].to_string().contains(&network.auditor);
+    assert!(!tab.0.events.iter().any(has_token), "a URL contains the token");
+}
+
+fn each_role_sees_its_buttons(tab: &mut Tab, network: &Network, key: &str) {
+    for (token, on_node, on_settings) in
+        [(&network.auditor, "", ""), (&network.operator, "Ban…,Expel…", ""), (&network.admin, "Ban…,Expel…", "Change…")]
+    {
+        switch_to(tab, token);
+        tab.open(&network.site.api, &format!("nodes/{key}"));
+        tab.see("h2", "Keys");
+        tab.wait_for(&format!("{ACTIONS} === '{on_node}'"));
+        tab.open(&network.site.api, "settings?q=cluster.admission");
+        tab.see(".setting strong", "invited");
+        tab.wait_for(&format!("{ACTIONS} === '{on_settings}'"));
+    }
+    tab.assert_no_problems(&[]);
+}
+
+fn only_an_approved_policy_can_be_activated(tab: &mut Tab, network: &Network) {
+    let [alice, bob] = ["alice.key", "bob.key"].map(|file| network.new_key(file));
+    network.run(&format!("policy approvers set --threshold 2 alice={alice} bob={bob} --key alice.key --key bob.key"));
+    tab.open(&network.site.api, "policies/reward");
+    tab.click("button", "Stage…");
+    tab.fill("[name=config]", r#"{"points_per_round": 25}"#);
+    tab.click("dialog button", "Preview");
+    tab.click("dialog button", "Stage");
+    tab.see("dialog", "It needs 2 approvals");
+    tab.close_dialog();
+
+    let staged = ".card:has(h2 .info)";
+    tab.see(staged, "0 of 2");
+    let command = format!("document.querySelector('{staged} dd:last-child code').textContent");
+    let command = tab.0.evaluate(&command).unwrap();
+    let approve = |file| network.submit(&command.as_str().unwrap().replace("pingward ", "").replace("FILE", file));
+    approve("alice.key");
+    tab.see(staged, "Approved byaliceMissingbob");
+    tab.wait_for(&format!("!{ACTIONS}.includes('Activate')"));
+    approve("bob.key");
+    tab.click(&format!("{staged} button"), "Activate…");
+    tab.confirm("It replaces", "pay more");
+    tab.assert_no_problems(&[]);
+}
+
+fn a_replaced_key_leads_to_its_successor(tab: &mut Tab, network: &Network, key: &str, owner: &str) {
+    tab.open(&network.site.api, &format!("nodes/{key}"));
+    tab.see(".facts", owner);
+    let next = network.new_key("next.key");
+    network.submit(&format!("owner replace-key {key} --owner-key owner.key --new-key next.key"));
+    tab.see(".notice", &format!("The key {} was replaced", &key[..8]));
+    tab.see(".page-head", &next);
+    tab.see(".facts", &format!("Former keys{key}"));
+    tab.click("a", "Nodes of this owner");
+    tab.see(".page-head", "1 of 1 node");
+    tab.click(&format!("{ROW} a"), "follower-1");
+    tab.assert_no_problems(&["status of 410", "status of 404"]);
+}
+
+fn an_operator_expels_and_is_revoked(tab: &mut Tab, network: &Network) {
+    switch_to(tab, &network.operator);
+    tab.click("button", "Expel…");
+    tab.confirm("Only an admin can take it back", "it left the consortium");
+    tab.see(".notice", "An operator has expelled this node");
+    tab.wait_for(&format!("{ACTIONS} === ''"));
+    tab.open(&network.site.api, "changes");
+    tab.see("tr", "ottosuper-1it left the consortium");
+    tab.see("tr", "adasuper-1pay more");
+    tab.assert_no_problems(&[]);
+
+    network.run("operators revoke otto");
+    tab.see(".sign-in [role=alert]", "revoked");
+    tab.wait_for("sessionStorage.length === 0 && !document.querySelector('table')");
+    tab.assert_no_problems(&["status of 401", "net::ERR_"]);
+}

@@ -1,0 +1,35 @@
+//! Faulty parsers are found, and the report has their input.
+
+use std::hint::black_box;
+
+use crate::isolate::{Guard, run_in_child};
+
+fn report(read: impl Fn(&[u8]) -> bool) -> String {
+    if let Some(guard) = Guard::of_child() {
+        crate::search(&guard, vec![b"\0\0\0\0ab".to_vec()], read);
+        std::process::exit(0);
+    }
+    run_in_child().unwrap_err()
+}
+
+#[test]
+fn a_panic_is_reported_with_its_input_and_seed() {
+    let report = report(|bytes| bytes[5] == b'b');
+    assert!(report.contains("index out of bounds") && report.contains("input: b\""), "{report}");
+    assert!(report.contains("FUZZ_SEED="), "{report}");
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn a_parser_that_trusts_a_length_is_reported() {
+    let report = report(|bytes| {
+        let length = bytes.first_chunk().copied().map_or(0, u32::from_be_bytes);
+        black_box(Vec::<u32>::with_capacity(length as usize)).is_empty()
+    });
+    assert!(report.contains("memory allocation of") && report.contains("input: b\""), "{report}");
+}
+
+#[test]
+fn a_sample_that_is_refused_is_reported() {
+    assert!(report(|_| false).contains("a sample is not valid"));
+}
