@@ -319,6 +319,8 @@ impl PolicyManager {
         let Reply::Staged { memory_empty, strikes_reset, removed, .. } = reply else {
             return Err(unexpected_reply("staging", &reply));
         };
+        // The leader can answer before this super has applied the command, and the next steps read the local state.
+        self.inner.group.linearizable().await?;
         ignore_retryable(self.acknowledge(policy).await)?;
         Ok(Ok(Staged { policy, memory_empty, strikes_reset, removed }))
     }
