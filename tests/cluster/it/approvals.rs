@@ -47,7 +47,8 @@ fn a_policy_and_a_rollback_wait_for_two_of_three_approvers() {
 
     let error = refused("policy rollback ban");
     assert!(error.contains(&format!("`pingward policy approve ban {first} --key FILE`")), "{error}");
-    assert!(error.contains("the previous policy, ban-strikes, lacks approvals: 0 of 2"), "{error}");
+    let cause = format!("cannot return to ban-strikes: the ban policy {first} has too few approvals: 0 of 2");
+    assert!(error.contains(&cause), "{error}");
     assert!(refused("policy approvers none --key bob.key").contains("not_approved"));
     run("policy approvers none --key bob.key --key carol.key");
     assert!(run("policy rollback ban").starts_with("the previous ban policy decides"));

@@ -63,7 +63,7 @@ impl FromRequestParts<App> for InputsReader {
         if Caller::from_request_parts(parts, app).await?.is_operator() || is_public {
             return Ok(Self);
         }
-        Err(Problem::new(Code::NoToken, "only operators may read the inputs of policies on this node")
+        Err(Problem::new(Code::NoToken, "only operators may read the inputs of policies, because rest.public_inputs is false")
             .hint("use an operator's token or the admin socket, or ask the operator to run the command or to set rest.public_inputs"))
     }
 }

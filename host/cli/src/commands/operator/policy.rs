@@ -206,7 +206,7 @@ impl Rollback {
         let sent = self.admin.send_change(&api, (Method::POST, &route), &body, message).await;
         sent.map_err(|failure| match &before.previous {
             Some(previous) if failure.has_code("not_approved") => {
-                let message = format!("the previous policy, {}, lacks {}", field(&previous.name), failure.message);
+                let message = format!("cannot return to {}: {}", field(&previous.name), failure.message);
                 with_approve_hint(Failure { message, ..failure }, self.slot, &previous.digest)
             }
             Some(_) | None => failure,
