@@ -81,7 +81,8 @@ fn keep_the_points_from_a_copy_of_the_key(lab: &mut Lab) {
     let owner = lab.key("owner.key");
     lab.run(&format!("pingward claim --owner-key {owner} --node library --amount 5 --sign-only claim.json"));
     lab.run("pingward sign claim.json --key owner.key --yes");
-    let wallet = |lab: &mut Lab| lab.json(&format!("pingward accounts {owner}"))["wallet"].as_i64().unwrap();
+    let line = format!("pingward accounts {owner}");
+    let wallet = |lab: &mut Lab| lab.json(&line)["account"]["wallet"].as_i64().unwrap();
     let before = wallet(lab);
     for at in ["super-2", "super-3"] {
         lab.run(&format!("env -u PINGWARD_TOKEN pingward submit claim.json --api {}", lab.url(at)));

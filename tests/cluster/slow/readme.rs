@@ -81,10 +81,12 @@ fn write_config(file: &Path, lines: &[String]) {
 /// Prepares for a command: does what the page asks the user to do first, and waits until the command can succeed.
 fn prepare_for(shell: &mut Shell, line: &str) {
     if line.starts_with("pingward claim") {
-        until("two nodes with earned points", || {
+        // The second follower has retired when the first one gets an owner.
+        let nodes = if line.contains("--owner-key") { 1 } else { 2 };
+        until("nodes with earned points", || {
             let rewards = shell.json("pingward rewards");
             let earned = |row: &Value| row["earned"].as_i64() > Some(0);
-            rewards["rewards"].as_array().unwrap().iter().filter(|row| earned(row)).nth(1).map(|_| ())
+            rewards["rewards"].as_array().unwrap().iter().filter(|row| earned(row)).nth(nodes - 1).map(|_| ())
         });
     }
     if line == "pingward status" {

@@ -137,9 +137,10 @@ fn super_key(lab: &mut Lab, page: &mut Sections) {
     assert!(printed.contains("confirmed: no difference"), "{printed}");
 
     lab.start("super-3");
-    lab.wait_for_log("super-3", "was removed from the group");
+    // The others refuse its key, so it is alone.
+    lab.wait_for_log("super-3", "1 of 3 supers answer");
     lab.wait_for_success(&format!("pingward health started --api {}", lab.url("super-3")));
-    lab.refused(&set_class(2), "not_in_group");
+    lab.run(&format!("{} 2>&1 | grep no_leader", set_class(2)));
     assert_eq!(lab.wait_for_points("follower-1", 1)["class"], 1);
     let group = lab.json(&format!("pingward cluster members {ADMIN}"));
     assert_eq!(column(&group["members"], "name"), ["super-1", "super-2"]);

@@ -72,6 +72,9 @@ fn console_of_a_closed_network_follows_roles_and_approvals() {
     tab.open(&follower.api, "");
     tab.see(".notice", "admits only invited nodes");
     tab.see("code", &format!("pingward nodes admit {key}"));
+    // The follower's page would report the restart below, at a time that the test cannot know.
+    tab.open(&network.site.api, "");
+    tab.see("[role=status]", "Live");
     let owner = network.new_key("owner.key");
     network.run(&format!("nodes admit {key} --owner {owner}"));
     // A refused follower waits before it tries again.
