@@ -1,0 +1,89 @@
+//! Reads whole payouts from a super, and checks their rows.
+
+use api::view::{PayoutRowView, PayoutRows, PayoutView, Payouts};
+use commands::client::ApiClient;
+use commands::failure::Failure;
+use kernel::base::id::NodeId;
+use kernel::base::units::Points;
+use kernel::points::address::PayoutAddress;
+use kernel::points::payout::{PayoutRow, rows_digest};
+
+use super::ROUTE;
+
+/// Maximum number of pages to read of a list: a million items.
+const MAX_PAGES: usize = 1_000;
+
+/// A payout with all its rows, which match its digest.
+pub async fn read(api: &ApiClient, name: &str) -> Result<(PayoutView, Vec<PayoutRow>), Failure> {
+    let route = format!("{ROUTE}/{name}/rows?limit=1000");
+    let PayoutRows { payout, mut rows, mut links } = api.read(&route).await?;
+    for _ in 0..MAX_PAGES {
+        let Some(next) = links.next else { break };
+        let page: PayoutRows = api.read(&format!("{route}&after={next}")).await?;
+        rows.extend(page.rows);
+        links = page.links;
+    }
+    let rows = checked(&payout, rows).ok_or_else(|| {
+        Failure::new(
+            format!("the rows of the payout {name} do not match its digest, so nothing was exported"),
+            "export it from another super, and run `pingward audit` on this one",
+        )
+        .at(api.address())
+    })?;
+    Ok((payout, rows))
+}
+
+/// The payouts before this one, oldest first.
+pub async fn earlier(api: &ApiClient, last: &PayoutView) -> Result<Vec<PayoutView>, Failure> {
+    let (mut payouts, mut after) = (Vec::new(), Some("0".to_owned()));
+    for _ in 0..MAX_PAGES {
+        let Some(position) = after else { break };
+        let page: Payouts = api.read(&format!("{ROUTE}?limit=1000&after={position}")).await?;
+        payouts.extend(page.payouts.into_iter().filter(|payout| payout.number < last.number));
+        after = page.links.next;
+    }
+    if payouts.iter().map(|payout| payout.number).eq(1..last.number) {
+        return Ok(payouts);
+    }
+    Err(Failure::new("the list of earlier payouts has a gap", "export from another super").at(api.address()))
+}
+
+fn checked(payout: &PayoutView, rows: Vec<PayoutRowView>) -> Option<Vec<PayoutRow>> {
+    let convert = |row: PayoutRowView| {
+        Some(PayoutRow {
+            node: NodeId::parse(&row.node).ok()?,
+            name: row.name.unwrap_or_default(),
+            owner: row.owner.as_deref().map(NodeId::parse).transpose().ok()?,
+            address: PayoutAddress::parse(&row.address).ok()?,
+            points: (row.points > 0).then_some(Points(row.points))?,
+        })
+    };
+    let rows = rows.into_iter().map(convert).collect::<Option<Vec<_>>>()?;
+    let points: i128 = rows.iter().map(|row| i128::from(row.points.0)).sum();
+    (rows_digest(&rows).to_string() == payout.digest && points == i128::from(payout.points)).then_some(rows)
+}
+
+#[cfg(test)]
+mod tests {
+    use commands::client::decode;
+    use serde_json::{Value, json};
+
+    use super::super::sheet::tests::{FIRST, SECOND, rows};
+    use super::super::tests::payout;
+    use super::*;
+    use crate::testing::KEY;
+
+    #[test]
+    fn a_changed_or_missing_row_is_noticed() {
+        let stored = rows(&[(FIRST, 7), (SECOND, 5)]);
+        let payout = PayoutView { points: 12, digest: rows_digest(&stored).to_string(), ..payout() };
+        let row = |address, points| json!({ "node": KEY, "address": address, "points": points });
+        let read = |rows: Value| checked(&payout, decode(&rows).unwrap());
+        assert_eq!(read(json!([row(FIRST, 7), row(SECOND, 5)])), Some(stored));
+        for rows in
+            [json!([row(FIRST, 7)]), json!([row(FIRST, 7), row(FIRST, 5)]), json!([row(FIRST, 6), row(SECOND, 6)])]
+        {
+            assert_eq!(read(rows), None);
+        }
+    }
+}
