@@ -3,11 +3,13 @@
 
 pub mod accounts;
 pub mod claim;
+pub mod earnings;
 mod export;
 pub mod keys;
 pub mod maintenance;
 pub mod notify;
 pub mod object;
 pub mod objections;
+pub mod payout_address;
 pub mod retire;
 pub mod transfer;

@@ -3,13 +3,13 @@
 use api::view::{ApproverView, ApproversView, PolicyApproved};
 use kernel::base::envelope::{
     APPROVAL_TYPE, APPROVERS_TYPE, CLAIM_TYPE, KEY_REPLACEMENT_TYPE, MAINTENANCE_END_TYPE, MAINTENANCE_TYPE,
-    OBJECTION_TYPE, OWNER_TYPE, RETIREMENT_TYPE, TRANSFER_TYPE,
+    OBJECTION_TYPE, OWNER_TYPE, PAYOUT_ADDRESS_TYPE, RETIREMENT_TYPE, TRANSFER_TYPE,
 };
 use serde_json::Value;
 
 use crate::client::decode;
 use crate::failure::Failure;
-use crate::owner::{claim, keys, maintenance, object, retire, transfer};
+use crate::owner::{claim, keys, maintenance, object, payout_address, retire, transfer};
 use crate::text::{Columns, field, pairs};
 
 /// The text that the command which prepared the request would have printed.
@@ -22,6 +22,7 @@ pub(super) fn answer_text(payload_type: &str, answer: &Value) -> Result<String, 
         RETIREMENT_TYPE => retire::retirement_text("the node", &decode(answer)?),
         OWNER_TYPE => keys::owner_text(&decode(answer)?),
         KEY_REPLACEMENT_TYPE => keys::replacement_text(&decode(answer)?, None),
+        PAYOUT_ADDRESS_TYPE => payout_address::payout_address_text(&decode(answer)?),
         APPROVAL_TYPE => approval_text(&decode(answer)?),
         APPROVERS_TYPE => approvers_text(&decode(answer)?),
         _ => format!("{answer:#}\n"),

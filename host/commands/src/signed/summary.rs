@@ -5,13 +5,14 @@
 
 use api::payload::{
     ApprovalPayload, ApproversPayload, ClaimAmount, ClaimPayload, KeyReplacementPayload, MaintenanceEndPayload,
-    MaintenancePayload, ObjectionPayload, OwnerPayload, RetirementPayload, TransferPayload,
+    MaintenancePayload, ObjectionPayload, OwnerPayload, PayoutAddressPayload, RetirementPayload, TransferPayload,
 };
 use kernel::base::envelope::{
     APPROVAL_TYPE, APPROVERS_TYPE, CLAIM_TYPE, KEY_REPLACEMENT_TYPE, MAINTENANCE_END_TYPE, MAINTENANCE_TYPE,
-    OBJECTION_TYPE, OWNER_TYPE, RETIREMENT_TYPE, TRANSFER_TYPE,
+    OBJECTION_TYPE, OWNER_TYPE, PAYOUT_ADDRESS_TYPE, RETIREMENT_TYPE, TRANSFER_TYPE,
 };
 use kernel::base::limits::APPROVERS;
+use kernel::points::address::PayoutAddress;
 use serde::de::DeserializeOwned;
 
 use crate::client::printable;
@@ -80,7 +81,7 @@ impl Summary {
             RETIREMENT_TYPE => {
                 let RetirementPayload { cluster, sequence, expires_ms, node, reason } = parse(payload)?;
                 let rows = vec![node_row(node), ("reason", reason)];
-                Self::new("Retire a node for good; this cannot be undone", rows, cluster, Some(sequence), expires_ms)
+                Self::new("Retire a node permanently; this cannot be undone", rows, cluster, Some(sequence), expires_ms)
             }
             OWNER_TYPE => {
                 let OwnerPayload { cluster, sequence, expires_ms, node, owner } = parse(payload)?;
@@ -90,8 +91,20 @@ impl Summary {
             KEY_REPLACEMENT_TYPE => {
                 let KeyReplacementPayload { cluster, sequence, expires_ms, node, new_key } = parse(payload)?;
                 let title =
-                    "Replace the key of a node; the new key gets its wallet, and the old one is refused for good";
+                    "Replace the key of a node; the new key gets its wallet, and the old one is refused permanently";
                 Self::new(title, vec![("node", node), ("new key", new_key)], cluster, Some(sequence), expires_ms)
+            }
+            PAYOUT_ADDRESS_TYPE => {
+                let PayoutAddressPayload { cluster, sequence, expires_ms, node, address } = parse(payload)?;
+                // An invalid address could hide characters from the signer.
+                let checked = address.as_deref().map(PayoutAddress::parse).transpose();
+                checked.map_err(|error| format!("the address: {error}"))?;
+                let title = match address {
+                    Some(_) => "Send the future payouts of a node to an address",
+                    None => "Remove the payout address of a node",
+                };
+                let rows = [node_row(node)].into_iter().chain(address.map(|address| ("address", address))).collect();
+                Self::new(title, rows, cluster, Some(sequence), expires_ms)
             }
             APPROVAL_TYPE => {
                 let ApprovalPayload { cluster, expires_ms, slot, policy } = parse(payload)?;

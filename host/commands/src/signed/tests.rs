@@ -1,4 +1,4 @@
-use api::payload::{ApprovalPayload, ClaimAmount, ClaimPayload, OwnerPayload, RetirementPayload};
+use api::payload::{ApprovalPayload, ClaimAmount, ClaimPayload, OwnerPayload, PayoutAddressPayload, RetirementPayload};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use kernel::base::envelope::{CLAIM_TYPE, OWNER_TYPE};
@@ -96,6 +96,19 @@ fn a_payload_cannot_hide_a_field_or_imitate_one() {
     let payload = RetirementPayload { cluster: "lab".into(), sequence: 1, expires_ms: 1, node: None, reason };
     let text = requests_text(&[Request::new(&payload, &[]).unwrap()]);
     assert!(text.lines().count() == 7 && text.len() < 2_500 && !text.contains('\u{1b}'), "{text}");
+}
+
+#[test]
+fn a_payout_address_is_shown_whole_or_refused() {
+    let text = |address: Option<&str>| {
+        let (cluster, address) = ("lab".into(), address.map(Into::into));
+        let payload = PayoutAddressPayload { cluster, sequence: 1, expires_ms: 1, node: None, address };
+        Request::new(&payload, &[]).map(|request| requests_text(&[request]))
+    };
+    let longest = "z".repeat(kernel::base::limits::PAYOUT_ADDRESS_BYTES);
+    assert!(text(Some(&longest)).unwrap().contains(&format!("address        {longest}\n")));
+    assert!(text(None).unwrap().starts_with("Remove the payout address"));
+    assert!(text(Some("account\u{200b}7")).unwrap_err().message.contains("invisible"));
 }
 
 #[test]

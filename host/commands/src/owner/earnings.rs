@@ -1,0 +1,116 @@
+//! `earnings`: shows what nodes earned in each day or month.
+
+mod tables;
+
+use std::path::PathBuf;
+
+use clap::Args;
+use jiff::Timestamp;
+use jiff::tz::TimeZone;
+use kernel::base::text::trim_copied;
+
+use super::export;
+use crate::block_on;
+use crate::client::{ApiClient, query_text};
+use crate::failure::Failure;
+use crate::options::source::ReadOptions;
+use crate::signed::Signer;
+use crate::text::terminal_width;
+
+/// Show what nodes earned, by day or month
+///
+/// Rewards and compensations are positive, deductions and penalties negative. Claims, payouts and transfers only move
+/// points, so they do not count. Without --from, the command shows the last 31 days or 12 months.
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  pingward earnings --config node.toml
+  pingward earnings home-1 home-2 --by month
+  pingward earnings --owner owner.key --from 2027-01 --to 2027-03 --csv spring.csv")]
+pub struct Earnings {
+    /// Names, keys, or at least 8 digits of keys; the default is the follower of --config
+    #[arg(value_name = "NODE")]
+    nodes: Vec<String>,
+    /// All nodes of this owner: its public key, or its key file
+    #[arg(long, value_name = "KEY", conflicts_with = "nodes")]
+    owner: Option<PathBuf>,
+    /// The length of the periods
+    #[arg(long, value_name = "PERIOD", value_parser = ["day", "month"], default_value = "day")]
+    by: String,
+    /// The time zone of days and months, such as Europe/Berlin, UTC or +05:30; the default is this machine's
+    #[arg(long, value_name = "ZONE", allow_hyphen_values = true)]
+    tz: Option<String>,
+    /// The first day or month, such as 2027-01-31 or 2027-01, or a time such as 2027-01-31T12:00:00Z
+    #[arg(long, value_name = "TIME")]
+    from: Option<String>,
+    /// The last day or month, or the time before which the periods end
+    #[arg(long, value_name = "TIME")]
+    to: Option<String>,
+    /// Write one line per period and node to this file, for a spreadsheet program; `-` = standard output
+    #[arg(long, value_name = "FILE")]
+    csv: Option<PathBuf>,
+    /// Replace an existing file
+    #[arg(long, requires = "csv")]
+    force: bool,
+    #[command(flatten)]
+    source: ReadOptions,
+}
+
+impl Earnings {
+    pub fn run(self) -> Result<(), Failure> {
+        block_on(self.execute())
+    }
+
+    async fn execute(self) -> Result<(), Failure> {
+        let (api, nodes) = self.select().await?;
+        let zone = self.tz.clone().unwrap_or_else(|| zone_name(&TimeZone::system(), Timestamp::now()));
+        let mut route = format!("/v1/earnings?{nodes}&by={}", self.by);
+        for (name, value) in [("tz", Some(&zone)), ("from", self.from.as_ref()), ("to", self.to.as_ref())] {
+            route.extend(value.map(|value| format!("&{name}={}", query_text(value))));
+        }
+        if let Some(file) = &self.csv {
+            let route = format!("{route}&format=csv{}", self.source.parameter());
+            return export::download(&api, &route, file, self.force, self.source.output()).await;
+        }
+        self.source.output().show(&api.get(&route).await?, |answer| tables::text(answer, terminal_width()))
+    }
+
+    /// A super, and the parameter that names the nodes. The super looks up the names.
+    async fn select(&self) -> Result<(ApiClient, String), Failure> {
+        if let Some(owner) = &self.owner {
+            return Ok((self.source.api()?, format!("owner={}", Signer::load(owner)?.id())));
+        }
+        if self.nodes.is_empty() {
+            return self.source.locate(None).await.map(|(api, node)| (api, format!("keys={node}")));
+        }
+        let names: Vec<_> = self.nodes.iter().map(|name| query_text(trim_copied(name))).collect();
+        Ok((self.source.api()?, format!("keys={}", names.join(","))))
+    }
+}
+
+/// The name of a zone for the API. A zone without a name, such as a copied `/etc/localtime`, is sent as its current offset.
+fn zone_name(zone: &TimeZone, now: Timestamp) -> String {
+    if let Some(name) = zone.iana_name() {
+        return name.into();
+    }
+    match zone.to_offset(now).seconds() / 60 {
+        0 => "UTC".into(),
+        minutes => {
+            format!("{}{:02}:{:02}", if minutes < 0 { '-' } else { '+' }, minutes.abs() / 60, minutes.abs() % 60)
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use jiff::tz::Offset;
+
+    use super::*;
+
+    #[test]
+    fn a_zone_without_a_name_is_sent_as_an_offset() {
+        let name = |zone: TimeZone| zone_name(&zone, Timestamp::UNIX_EPOCH);
+        let fixed = |minutes: i32| name(TimeZone::fixed(Offset::from_seconds(minutes * 60).unwrap()));
+        assert_eq!([fixed(330), fixed(-210), fixed(-30), fixed(0)], ["+05:30", "-03:30", "-00:30", "UTC"]);
+        assert_eq!([name(TimeZone::UTC), name(TimeZone::unknown())], ["UTC", "UTC"]);
+    }
+}
