@@ -69,6 +69,7 @@ payloads! {
     RetirementPayload RETIREMENT_TYPE POST "/v1/retirements" 1..=1;
     OwnerPayload OWNER_TYPE POST "/v1/owners" 2..=2;
     KeyReplacementPayload KEY_REPLACEMENT_TYPE POST "/v1/key-replacements" 2..=2;
+    PayoutAddressPayload PAYOUT_ADDRESS_TYPE POST "/v1/payout-addresses" 1..=1;
     ApprovalPayload APPROVAL_TYPE POST "/v1/approvals" 1..=APPROVERS;
     ApproversPayload APPROVERS_TYPE PUT "/v1/approvers" 1..=APPROVERS;
 }
@@ -181,7 +182,7 @@ pub struct ObjectionPayload {
     /// The node, 64 hex digits; the default is the signer. An owner key must name it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<String>,
-    /// Why the decision is wrong: one public line of at most 1,000 bytes.
+    /// Why the decision is wrong: one public line of at most 1,000 characters.
     pub reason: String,
 }
 
@@ -199,7 +200,7 @@ pub struct RetirementPayload {
     /// The node, 64 hex digits; the default is the signer. An owner key must name it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<String>,
-    /// Why the node is retired: one public line of at most 200 bytes.
+    /// Why the node is retired: one public line of at most 200 characters.
     #[serde(default)]
     pub reason: String,
 }
@@ -239,6 +240,29 @@ pub struct KeyReplacementPayload {
     pub node: String,
     /// Its new key, 64 hex digits.
     pub new_key: String,
+}
+
+/// The payload that sets the address to which a node's points are paid out, type
+/// `application/vnd.pingward.payout-address+json`.
+///
+/// The owner key signs it, or the node's key if the node has no owner. A change of the owner clears the address.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct PayoutAddressPayload {
+    /// The cluster, as `id#genesis` from `GET /v1/status`.
+    pub cluster: String,
+    /// Must be at least `next_owner_sequence` of `GET /v1/nodes/{node}`; if the owner key signs,
+    /// `next_owner_key_sequence`.
+    pub sequence: u64,
+    /// Time of expiry, ms since 1970; at most 24 hours ahead.
+    pub expires_ms: u64,
+    /// The node, 64 hex digits; the default is the signer. An owner key must name it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub node: Option<String>,
+    /// One public line of at most 256 bytes; `null` clears the address. The checksum of an Ethereum address is tested.
+    #[serde(deserialize_with = "Option::deserialize")]
+    #[schema(required = true)]
+    pub address: Option<String>,
 }
 
 /// The payload that approves a policy, type `application/vnd.pingward.approval+json`. Each of its signers approves.

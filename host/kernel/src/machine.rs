@@ -7,4 +7,4 @@ pub mod features;
 pub mod outcome;
 pub mod settings;
 pub mod state;
-mod texts;
+pub(crate) mod texts;

@@ -17,9 +17,11 @@ use crate::machine::command::AuthMethod;
 use crate::machine::features::FeatureLevel;
 use crate::machine::outcome::{ChangeLogEntry, ClusterEvent, Rejection, Reply, RowWrite};
 use crate::machine::state::{Effects, State};
+use crate::policies::change::PolicyChangeKind;
 use crate::policies::decide::{Description, Fault, FaultKind, Slot};
 
 pub mod approval;
+pub mod change;
 pub mod columns;
 pub mod decide;
 mod rollback;
@@ -397,11 +399,8 @@ impl State {
     /// The line of the change log for a scheduled activation that is cancelled. `to` decides instead.
     fn cancellation(&self, slot: Slot, cancelled: ScheduledActivation, to: Option<Digest>) -> ChangeLogEntry {
         ChangeLogEntry {
-            now_ms: self.meta.stamp_ms,
             subject: alloc::format!("policy {slot} from round {} cancelled", cancelled.round),
-            from: name_of(cancelled.policy),
-            to: name_of(to),
-            ..ChangeLogEntry::default()
+            ..self.policy_change(PolicyChangeKind::Cancellation, cancelled.policy, to)
         }
     }
 
@@ -482,12 +481,9 @@ impl State {
         if must_roll_back {
             let from = round.plus(NOTICE_ROUNDS);
             fx.add_change(ChangeLogEntry {
-                now_ms: self.meta.stamp_ms,
                 subject: alloc::format!("policy {slot} returned from round {from}"),
-                from: name_of(policy),
-                to: name_of(target),
                 reason: detail,
-                ..ChangeLogEntry::default()
+                ..self.policy_change(PolicyChangeKind::AutomaticRollback, policy, target)
             });
             self.schedule(
                 slot,

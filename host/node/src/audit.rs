@@ -121,9 +121,17 @@ impl Replay<'_> {
             match settlement {
                 _ if !packed.is_complete => {}
                 Some((index, command)) => self.apply(index, &command, Some(round))?,
-                None => return Ok(self.auditor.compare_state(stored)?),
+                None => return self.compare_end(stored),
             }
         }
+    }
+
+    fn compare_end(&self, stored: &State) -> Result<(), AuditError> {
+        self.auditor.compare_state(stored)?;
+        for payout in self.auditor.state().payouts.values() {
+            self.auditor.compare_payout(payout, &self.store.all_payout_rows(payout.number)?)?;
+        }
+        Ok(())
     }
 
     fn apply(&mut self, index: LogIndex, command: &Command, settled: Option<RoundId>) -> Result<(), AuditError> {

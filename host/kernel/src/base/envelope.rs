@@ -27,6 +27,8 @@ pub const OBJECTION_TYPE: &str = "application/vnd.pingward.objection+json";
 pub const OWNER_TYPE: &str = "application/vnd.pingward.owner+json";
 /// An owner's request to replace the key of a node.
 pub const KEY_REPLACEMENT_TYPE: &str = "application/vnd.pingward.key-replacement+json";
+/// An owner's request to set or clear the address to which a node's points are paid out.
+pub const PAYOUT_ADDRESS_TYPE: &str = "application/vnd.pingward.payout-address+json";
 /// An approver's consent to a policy.
 pub const APPROVAL_TYPE: &str = "application/vnd.pingward.approval+json";
 /// A new list of the keys that approve policies.

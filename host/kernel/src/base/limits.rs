@@ -91,8 +91,10 @@ pub const CONFIG_BYTES: usize = 64 << 10;
 /// Most uploaded components that no policy uses yet, complete or not. All of them are in memory. A new upload replaces
 /// the one that has been idle for longest, so that abandoned uploads block nobody.
 pub const UNUSED_COMPONENTS: usize = 4;
-/// Longest reason that an operator or a policy gives for a decision, bytes.
+/// Longest reason that a policy or a node gives, bytes.
 pub const REASON_BYTES: usize = 200;
+/// Longest reason that an operator or an owner gives, characters. Below feature level 5, it counts bytes.
+pub const REASON_CHARS: usize = 200;
 /// Most lines of one compensation, because all its lines are in one log entry.
 pub const COMPENSATIONS: usize = 10_000;
 /// Most points of one compensation line, so that a typing error cannot overflow an account.
@@ -102,6 +104,14 @@ pub const COMPENSATION_POINTS: i64 = 1_000_000_000_000;
 pub const POINTS: i64 = (1 << 53) - 1;
 /// Compensations whose keys are stored, so that the same file is not paid twice.
 pub const COMPENSATION_KEYS: usize = 256;
+/// Most payouts of a cluster. The summary of each stays in the state permanently; this is one an hour for eleven years.
+pub const PAYOUTS: usize = 100_000;
+/// Longest name of a payout, ASCII characters.
+pub const PAYOUT_NAME_CHARS: usize = 64;
+/// Longest payout address, bytes. The unified addresses of Zcash have more than 200.
+pub const PAYOUT_ADDRESS_BYTES: usize = 256;
+/// Days for which an absent member with a payout address waits for a payout before it is forgotten: more than a quarter.
+pub const PAYOUT_WAIT_DAYS: u64 = 100;
 /// How long the answer to an operator's request with an idempotency key is stored. A script that failed at night can
 /// then be repeated in the morning.
 pub const IDEMPOTENCY_KEY_MS: u64 = 24 * HOUR_MS;
@@ -139,8 +149,8 @@ pub const MAINTENANCE_AHEAD_MS: u64 = 90 * 24 * HOUR_MS;
 /// Most stored maintenance windows of a member: enough for one a day, in the last period and as far ahead as possible.
 pub const MAINTENANCE_WINDOWS: usize = 128;
 
-/// Longest text of an objection or of its answer, bytes. Both are part of the state.
-pub const OBJECTION_BYTES: usize = 1_000;
+/// Longest text of an objection or of its answer, counted like [`REASON_CHARS`]. Both are part of the state.
+pub const OBJECTION_CHARS: usize = 1_000;
 
 /// Time after a rejected objection in which the owner cannot object to the same decision again.
 pub const OBJECTION_PAUSE_MS: u64 = 24 * HOUR_MS;

@@ -34,6 +34,10 @@ pub enum TextError {
         bytes: usize,
         max_bytes: usize,
     },
+    TooManyCharacters {
+        chars: usize,
+        max_chars: usize,
+    },
     ChangesLayout {
         found: char,
         /// Counted in characters, from 1.
@@ -45,6 +49,9 @@ impl fmt::Display for TextError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match *self {
             Self::TooLong { bytes, max_bytes } => write!(f, "use at most {max_bytes} bytes, not {bytes}"),
+            Self::TooManyCharacters { chars, max_chars } => {
+                write!(f, "use at most {max_chars} characters, not {chars}")
+            }
             Self::ChangesLayout { found, position } => {
                 let kind = match found {
                     '\n' | '\r' | '\u{2028}' | '\u{2029}' => "a line break",
@@ -70,6 +77,17 @@ pub fn check(text: &str, max_bytes: usize) -> Result<(), TextError> {
     match text.chars().zip(1..).find(|(c, _)| changes_layout(*c)) {
         Some((found, position)) => Err(TextError::ChangesLayout { found, position }),
         None => Ok(()),
+    }
+}
+
+/// Like [`check`], for a text that people type. Its limit is the same in all scripts.
+///
+/// # Errors
+/// As [`check`].
+pub fn check_chars(text: &str, max_chars: usize) -> Result<(), TextError> {
+    match text.chars().count() {
+        chars if chars > max_chars => Err(TextError::TooManyCharacters { chars, max_chars }),
+        _ => check(text, usize::MAX),
     }
 }
 

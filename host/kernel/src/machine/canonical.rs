@@ -59,6 +59,7 @@ impl State {
             add(&mut all, index);
             add(&mut all, answered);
         });
+        self.payouts.values().for_each(|payout| add(&mut all, payout));
         all
     }
 

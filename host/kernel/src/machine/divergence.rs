@@ -18,7 +18,7 @@ use minicbor::Decode;
 
 use crate::base::hasher::Hasher;
 use crate::base::id::{Digest, NodeId, RoundId};
-use crate::machine::command::Command;
+use crate::machine::command::{Command, Operation};
 use crate::machine::state::State;
 use crate::round::{OpenRound, SignedPartialReport, merge};
 
@@ -111,11 +111,12 @@ impl StateCheck {
         !self.opponents.is_empty()
     }
 
-    /// Whether a leader may put a command into the log. The answer to a claim or transfer depends on balances: a wrong
-    /// state would acknowledge one that the majority refuses.
+    /// Whether a leader may put a command into the log. The answer to a claim, transfer or payout depends on balances: a
+    /// wrong state would acknowledge what the majority refuses.
     #[must_use]
     pub fn allows(&self, command: &Command) -> bool {
-        !(self.is_disputed() && matches!(command, Command::Claim(_) | Command::Transfer(_)))
+        let is_payout = matches!(command.operation(), Some(Operation::ClosePayout { .. }));
+        !(self.is_disputed() && (is_payout || matches!(command, Command::Claim(_) | Command::Transfer(_))))
     }
 
     /// Whether a leader may send its state to another super. In a dispute, the copy would count as a second witness and

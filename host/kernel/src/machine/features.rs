@@ -76,6 +76,9 @@
 //!   [`admission`](crate::members::admission).
 //! - Operators can have [`names`](crate::operator::names) and roles, members an owner [`key`](crate::members::owner::key),
 //!   and policies can need [`approval`](crate::policies::approval).
+//! - Members can have a payout address, and operators close [`payout`](crate::points::payout)s.
+//! - The limits of reasons and objections count characters instead of bytes.
+//! - The change log tells a rollback from an activation. The record of a round counts the banned members.
 
 use core::fmt;
 

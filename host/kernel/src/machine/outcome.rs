@@ -21,6 +21,7 @@ use crate::members::reliability::PastBlock;
 use crate::members::{Hot, Profile};
 use crate::operator::idempotency::AnsweredRequest;
 use crate::points::ledger::Wallet;
+use crate::points::payout::{Payout, PayoutRow};
 use crate::policies::decide::Slot;
 use crate::policies::{PolicyRow, SlotRow};
 use crate::records::order::{Batch, BatchContents, OrderResult};
@@ -118,6 +119,15 @@ pub enum Reply {
     /// The transfer was done.
     #[n(9)]
     Transferred(#[n(0)] Transferred),
+    /// The payout is closed.
+    #[n(10)]
+    Payout {
+        #[n(0)]
+        payout: Box<Payout>,
+        /// `false` if an earlier command has closed it, and this one has moved nothing.
+        #[n(1)]
+        is_new: bool,
+    },
 }
 
 /// A candidate that a newer one replaced.
@@ -162,7 +172,7 @@ pub struct Claimed {
     pub wallet: Points,
 }
 
-/// One row for the store. The last four kinds are history, which is not part of the state.
+/// One row for the store. The kinds from [`RowWrite::Round`] on are not part of the state.
 #[derive(Clone, Debug, PartialEq)]
 pub enum RowWrite {
     /// The single row of cluster-wide values.
@@ -202,6 +212,8 @@ pub enum RowWrite {
     Contents(u64, Option<Arc<BatchContents>>),
     /// An operator's request with an idempotency key, by its log index; `None` = dropped.
     Answered(LogIndex, Option<AnsweredRequest>),
+    /// The summary of a payout, by its number. It is never changed or dropped.
+    Payout(Box<Payout>),
 
     /// A settled round.
     Round(Box<RoundRecord>),
@@ -213,6 +225,8 @@ pub enum RowWrite {
     Change(ChangeLogEntry),
     /// A ban with its grounds, in addition to its [`RowWrite::Move`].
     Ban(Box<BanRecord>),
+    /// All rows of the payout with this number. Unlike history, they are stored permanently.
+    PayoutRows(u32, Arc<[PayoutRow]>),
 }
 
 /// An event for watchers. Its content can also be read from state or history.
@@ -259,6 +273,8 @@ pub enum ClusterEvent {
         /// The effect.
         change: OwnerChange,
     },
+    /// A payout was closed.
+    Payout(Box<Payout>),
     /// The leader changed.
     Leader {
         term: Term,

@@ -25,6 +25,7 @@ use crate::operator::idempotency::AnsweredRequest;
 use crate::operator::names::NamedOperator;
 use crate::points::compensate::CompensationKeys;
 use crate::points::ledger::Wallet;
+use crate::points::payout::Payout;
 use crate::points::statement::StatementLink;
 use crate::policies::approval::Approvers;
 use crate::policies::decide::{Slot, Tariff};
@@ -244,6 +245,8 @@ pub struct State {
     pub record_index: RecordIndex,
     /// The latest requests with an idempotency key, by log index.
     pub answered_requests: BTreeMap<LogIndex, AnsweredRequest>,
+    /// The summaries of all payouts, by number.
+    pub payouts: Shared<BTreeMap<u32, Payout>>,
 }
 
 impl State {
@@ -364,7 +367,13 @@ impl State {
             RowWrite::Batch(number, batch) => set(&mut self.batches, number, batch),
             RowWrite::Contents(number, contents) => set(&mut self.contents, number, contents),
             RowWrite::Answered(index, answered) => set(&mut self.answered_requests, index, answered),
-            RowWrite::Round(_) | RowWrite::Move(_) | RowWrite::Line(_) | RowWrite::Change(_) | RowWrite::Ban(_) => {}
+            RowWrite::Payout(payout) => set(&mut self.payouts, payout.number, Some(*payout)),
+            RowWrite::Round(_)
+            | RowWrite::Move(_)
+            | RowWrite::Line(_)
+            | RowWrite::Change(_)
+            | RowWrite::Ban(_)
+            | RowWrite::PayoutRows(..) => {}
         }
     }
 
@@ -440,7 +449,7 @@ impl State {
     pub fn sum(&self) -> i128 {
         let earned: i128 = self.members.values().map(|m| i128::from(m.hot.earned.0)).sum();
         let wallets: i128 = self.wallets.values().map(|w| i128::from(w.balance.0)).sum();
-        i128::from(self.meta.treasury.0) + earned + wallets
+        i128::from(self.meta.treasury.0) + earned + wallets + i128::from(self.paid_points().0)
     }
 
     fn create_cluster(&mut self, create: &CreateCluster) -> Result<Reply, Rejection> {

@@ -1,50 +1,64 @@
-//! Checks the texts of operators and owners in a command, before the command has any effect.
+//! Checks the texts of operators and owners.
+//!
+//! From feature level 5 on, all of them pass [`plain::check_chars`]. Lower levels count bytes and allow more characters, so
+//! that their history replays as it happened.
 
 use alloc::format;
+use core::fmt::Display;
 
+use crate::base::limits::REASON_CHARS;
 use crate::base::plain;
 use crate::machine::command::{Operate, Operation};
 use crate::machine::features::FeatureLevel;
 use crate::machine::outcome::Rejection;
 use crate::machine::state::State;
-use crate::members::owner::OwnerAction;
 
 impl State {
+    /// Checks the texts of a decision, before it has any effect.
     pub(crate) fn check_operator_texts(&self, operate: &Operate) -> Result<(), Rejection> {
-        self.check_layout("the reason", &operate.reason)?;
-        let operation = &operate.operation;
+        self.check_reason(&operate.reason)?;
+        let (operation, level) = (&operate.operation, self.meta.level);
         if let Operation::Compensate(lines) | Operation::CompensateOnce { lines, .. } = operation {
             for (line, number) in lines.iter().zip(1..) {
-                self.check_layout(format_args!("the reason of line {number}"), &line.reason)?;
+                check_typed(format_args!("the reason of line {number}"), &line.reason, REASON_CHARS, level)?;
             }
-        } else if let Operation::AnswerObjection { reason, .. } = operation {
-            self.check_layout("the reason", reason)?;
         } else if let Operation::AddValidator(validator) = operation {
-            self.check_layout("the address", &validator.address)?;
+            check_typed("the address", &validator.address, usize::MAX, level)?;
         }
         Ok(())
     }
 
-    pub(crate) fn check_owner_texts(&self, action: &OwnerAction) -> Result<(), Rejection> {
-        match action {
-            OwnerAction::Retire { reason, .. } | OwnerAction::Object { reason, .. } => {
-                self.check_layout("the reason", reason)
-            }
-            OwnerAction::DeclareMaintenance { .. }
-            | OwnerAction::EndMaintenance { .. }
-            | OwnerAction::SetOwner { .. }
-            | OwnerAction::ReplaceKey { .. } => Ok(()),
+    /// Checks the reason of an operator. Previews call this too.
+    ///
+    /// # Errors
+    /// [`Rejection::Malformed`].
+    pub fn check_reason(&self, reason: &str) -> Result<(), Rejection> {
+        if !self.has_level(FeatureLevel::FIVE) && reason.len() > REASON_CHARS {
+            return Err(Rejection::Malformed { what: format!("the reason: use at most {REASON_CHARS} bytes") });
         }
+        check_typed("the reason", reason, REASON_CHARS, self.meta.level)
     }
+}
 
-    /// Each rule checks the length of its own texts, at all feature levels.
-    fn check_layout(&self, name: impl core::fmt::Display, text: &str) -> Result<(), Rejection> {
-        match plain::check(text, usize::MAX) {
-            Err(error) if self.has_level(FeatureLevel::FIVE) => {
-                Err(Rejection::Malformed { what: format!("{name}: {error}") })
-            }
-            Err(_) | Ok(()) => Ok(()),
-        }
+/// Checks the reason of a retirement, of an objection or of its answer.
+pub(crate) fn check_public_reason(reason: &str, max_chars: usize, level: FeatureLevel) -> Result<(), Rejection> {
+    let changes_layout = |c: char| c.is_control() || matches!(c, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+    let what = if level >= FeatureLevel::FIVE {
+        return check_typed("the reason", reason, max_chars, level);
+    } else if reason.len() > max_chars {
+        format!("the reason has {} bytes: use at most {max_chars}", reason.len())
+    } else if reason.contains(changes_layout) {
+        "the reason: use one line without control characters".into()
+    } else {
+        return Ok(());
+    };
+    Err(Rejection::Malformed { what })
+}
+
+fn check_typed(name: impl Display, text: &str, max_chars: usize, level: FeatureLevel) -> Result<(), Rejection> {
+    match plain::check_chars(text, max_chars) {
+        Err(error) if level >= FeatureLevel::FIVE => Err(Rejection::Malformed { what: format!("{name}: {error}") }),
+        Err(_) | Ok(()) => Ok(()),
     }
 }
 
@@ -75,6 +89,27 @@ mod tests {
             let Err(Rejection::Malformed { what }) = world.apply(Command::Operate(operate)).reply else { panic!() };
             assert!(what.starts_with(name) && what.ends_with("character 3 is a direction mark (U+200F)"), "{what}");
         }
-        assert!(world.state.check_owner_texts(&OwnerAction::Retire { reason: text.into() }).is_err());
+        assert!(check_public_reason(text, REASON_CHARS, FeatureLevel::FIVE).is_err());
+        assert_eq!(check_public_reason(text, REASON_CHARS, FeatureLevel::FOUR), Ok(()));
+    }
+
+    #[test]
+    fn the_limit_of_a_reason_counts_characters_from_level_5_on() {
+        let (longest, too_long) = ("я".repeat(REASON_CHARS), "я".repeat(REASON_CHARS + 1));
+        let mut world = World::create(Settings::default(), &[]);
+        world.apply(Command::Join(world.join("A"))).reply.unwrap();
+        let node = crate::scripts::world::node("A");
+        let line = Compensation { node, points: Points(1), round: RoundId(0), reason: longest.clone() };
+        for (level, is_accepted) in [(FeatureLevel::FOUR, false), (FeatureLevel::FIVE, true)] {
+            world.raise_level(level);
+            assert_eq!(world.operate(&longest, Operation::Ban { node, rounds: 1 }).reply.is_ok(), is_accepted);
+            assert_eq!(world.operate("", Operation::Compensate(vec![line.clone()])).reply.is_ok(), is_accepted);
+            assert_eq!(check_public_reason(&longest, REASON_CHARS, level).is_ok(), is_accepted);
+        }
+        let what = "the reason: use at most 200 characters, not 201".into();
+        assert_eq!(
+            world.operate(&too_long, Operation::Ban { node, rounds: 1 }).reply,
+            Err(Rejection::Malformed { what })
+        );
     }
 }

@@ -1,6 +1,5 @@
-//! Requests that the owner of a member signs with its key: [`maintenance`], retirement, an [`objection`], and changes of a
-//! [`key`]. See
-//! `protocol.md#requests-of-owners`.
+//! Requests that the owner of a member signs with its key: [`maintenance`], retirement, an [`objection`], changes of a
+//! [`key`], and the payout address. See `protocol.md#requests-of-owners`.
 //!
 //! Invariants: a request takes effect at most once. A refused request changes nothing and uses up no sequence.
 
@@ -13,13 +12,15 @@ use minicbor::{Decode, Encode};
 
 use crate::base::envelope;
 use crate::base::id::{Digest, NodeId, RoundId};
-use crate::base::limits::{OWNER_REQUESTS_ROUND, REASON_BYTES};
+use crate::base::limits::{OWNER_REQUESTS_ROUND, REASON_CHARS};
 use crate::base::units::Points;
 use crate::machine::features::FeatureLevel;
 use crate::machine::outcome::{ClusterEvent, Rejection, Reply};
 use crate::machine::state::{Effects, State};
+use crate::machine::texts::check_public_reason;
 use crate::members::admission::AdmissionError;
 use crate::members::{Member, QueueState};
+use crate::points::address::PayoutAddress;
 use crate::points::receipts::{Receipts, SignedRequest, content_digest};
 use crate::signed::Proof;
 
@@ -93,7 +94,8 @@ pub enum OwnerAction {
         #[n(0)]
         start_ms: Option<u64>,
     },
-    /// Takes the member out of the network, and moves its earned points to its wallet.
+    /// Takes the member out of the network, and moves its earned points to its wallet. With a payout address, they
+    /// wait for the next payout instead.
     #[n(2)]
     Retire {
         /// The owner's reason; may be empty.
@@ -119,6 +121,13 @@ pub enum OwnerAction {
         #[n(0)]
         new_key: NodeId,
     },
+    /// Sets the address to which the member's points are paid out. From feature level 5 on.
+    #[n(6)]
+    SetPayoutAddress {
+        /// As it was signed; `None` clears the address.
+        #[n(0)]
+        address: Option<String>,
+    },
 }
 
 impl OwnerAction {
@@ -132,6 +141,7 @@ impl OwnerAction {
             Self::Object { .. } => envelope::OBJECTION_TYPE,
             Self::SetOwner { .. } => envelope::OWNER_TYPE,
             Self::ReplaceKey { .. } => envelope::KEY_REPLACEMENT_TYPE,
+            Self::SetPayoutAddress { .. } => envelope::PAYOUT_ADDRESS_TYPE,
         }
     }
 
@@ -142,7 +152,8 @@ impl OwnerAction {
             Self::DeclareMaintenance { .. }
             | Self::EndMaintenance { .. }
             | Self::Retire { .. }
-            | Self::Object { .. } => None,
+            | Self::Object { .. }
+            | Self::SetPayoutAddress { .. } => None,
         }
     }
 
@@ -228,6 +239,9 @@ pub struct OwnerData {
     /// See [`Member::former_keys`].
     #[n(10)]
     pub former_keys: Option<Vec<(NodeId, u64)>>,
+    /// Cleared when the member gets another owner.
+    #[n(11)]
+    pub payout_address: Option<PayoutAddress>,
 }
 
 /// The retirement of a member.
@@ -255,12 +269,14 @@ pub enum OwnerChange {
     Retired(Retirement),
     /// An objection was made or, if it has an answer, answered.
     Objection(Box<Objection>),
-    /// This key became the owner.
+    /// This key became the owner. The member has no payout address until that key sets one.
     OwnerSet(NodeId),
     /// This key replaces the member's key at the next settlement.
     KeyAnnounced(NodeId),
     /// The member's key was replaced. The event names the new one.
     KeyReplaced { old: NodeId },
+    /// The payout address was set, or cleared.
+    PayoutAddressSet(Option<PayoutAddress>),
 }
 
 impl Member {
@@ -304,7 +320,8 @@ impl State {
             return Err(Rejection::Malformed { what: "the request: it needs feature level 3".into() });
         }
         let now_ms = self.meta.stamp_ms.max(request.now_ms);
-        if request.action.cosigner().is_some() {
+        let sets_address = matches!(request.action, OwnerAction::SetPayoutAddress { .. });
+        if request.action.cosigner().is_some() || sets_address {
             self.require_level(FeatureLevel::FIVE)?;
         }
         if self.has_effect_already(request) {
@@ -325,10 +342,10 @@ impl State {
             return if is_retry { Ok(None) } else { Err(Rejection::StaleSequence { next: sequence.next() }) };
         }
         signed.check_validity(sequence.last.unwrap_or(0), receipts, self.meta.level, now_ms)?;
-        if member.retirement().is_some() {
+        // The last points of a retired member may still wait for a payout.
+        if member.retirement().is_some() && !sets_address {
             return Err(Rejection::Retired);
         }
-        self.check_owner_texts(&request.action)?;
         let change = match &request.action {
             OwnerAction::DeclareMaintenance { start_ms, duration_ms } => {
                 let window = maintenance::plan(member.windows(), *start_ms, *duration_ms, now_ms, &self.meta);
@@ -339,8 +356,9 @@ impl State {
                 OwnerChange::MaintenanceEnded(window.map_err(Rejection::Maintenance)?)
             }
             OwnerAction::Retire { reason } => {
-                check_text("the reason", reason, REASON_BYTES)?;
-                OwnerChange::Retired(Retirement { time_ms: now_ms, reason: reason.clone(), paid: member.hot.earned })
+                check_public_reason(reason, REASON_CHARS, self.meta.level)?;
+                let paid = if member.payout_address().is_some() { Points::ZERO } else { member.hot.earned };
+                OwnerChange::Retired(Retirement { time_ms: now_ms, reason: reason.clone(), paid })
             }
             OwnerAction::Object { reason } => {
                 OwnerChange::Objection(Box::new(member.new_objection(reason, &self.meta, now_ms)?))
@@ -354,6 +372,11 @@ impl State {
             OwnerAction::ReplaceKey { new_key } => {
                 self.check_key_replacement(&request.node, member, new_key, now_ms)?;
                 OwnerChange::KeyAnnounced(*new_key)
+            }
+            OwnerAction::SetPayoutAddress { address } => {
+                let address = address.as_deref().map(PayoutAddress::parse).transpose();
+                let malformed = |error| Rejection::Malformed { what: format!("the address: {error}") };
+                OwnerChange::PayoutAddressSet(address.map_err(malformed)?)
             }
         };
         if sequence.requests_since(self.meta.settled) >= OWNER_REQUESTS_ROUND {
@@ -402,15 +425,18 @@ impl State {
             OwnerChange::KeyAnnounced(new_key) => {
                 self.meta.key_replacements.get_or_insert_default().push((node, *new_key))
             }
+            OwnerChange::PayoutAddressSet(address) => owner.payout_address.clone_from(address),
             OwnerChange::OwnerSet(_) | OwnerChange::KeyReplaced { .. } => {}
         }
         fx.store_profile(node, member);
         if let OwnerChange::OwnerSet(key) = change {
             self.set_owner(node, key, fx);
         }
-        if matches!(change, OwnerChange::Retired(_)) {
+        if let OwnerChange::Retired(retirement) = &change {
             self.dequeue(node, fx);
-            self.pay_out_earned(node, "the node was retired", fx);
+            if retirement.paid > Points::ZERO {
+                self.claim_earned(node, "the node was retired", fx);
+            }
         }
         fx.events.push(ClusterEvent::Owner { node, now_ms, change });
         Ok(Reply::Done)
@@ -427,20 +453,6 @@ impl State {
         fx.store_hot(member.profile.number);
         fx.events.push(ClusterEvent::Disconnect(Vec::from([node])));
     }
-}
-
-/// Checks a text that other people read in terminals, logs and chats.
-fn check_text(name: &str, text: &str, max_bytes: usize) -> Result<(), Rejection> {
-    // History of feature levels 3 and 4 replays with this set. Later levels refuse more: see `machine::texts`.
-    let changes_layout = |c: char| c.is_control() || matches!(c, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
-    let what = if text.len() > max_bytes {
-        format!("{name} has {} bytes: use at most {max_bytes}", text.len())
-    } else if text.contains(changes_layout) {
-        format!("{name}: use one line without control characters")
-    } else {
-        return Ok(());
-    };
-    Err(Rejection::Malformed { what })
 }
 
 #[cfg(test)]

@@ -24,6 +24,7 @@ impl State {
         let keep_rounds = self.meta.settings.rounds_in_days(self.meta.settings.forget_days);
         let confirmed_ms = self.meta.confirmed_ms();
         let removes_abandoned = self.has_level(FeatureLevel::FIVE);
+        let payout_wait = self.payout_wait();
         let mut queue = Vec::with_capacity(self.queue.len() + self.meta.joins as usize);
         let mut disconnected = Vec::new();
         let mut forgotten = Vec::new();
@@ -40,6 +41,7 @@ impl State {
             }
             let rounds_absent = member.rounds_absent(round);
             let has_unexpired_request = member.has_unexpired_request(confirmed_ms);
+            let awaits_payout = payout_wait.holds(member, round);
             let hot = &mut member.hot;
             let before = hot.queue_state;
             hot.queue_state = match before {
@@ -66,6 +68,7 @@ impl State {
             } else if (hot.earned == Points::ZERO || removes_abandoned && forgotten.len() < REMOVED_MEMBERS)
                 && rounds_absent > keep_rounds
                 && !has_unexpired_request
+                && !awaits_payout
                 // If rounds have become longer, the member may have left less than `forget_days` ago. It must not be
                 // forgotten while its last claim can be retried, because the retry would count as a new claim.
                 && member.profile.claim.as_ref().is_none_or(|claim| claim.expires_ms <= confirmed_ms)

@@ -42,6 +42,9 @@ impl State {
         if hot.earned != Points::ZERO && !self.has_level(FeatureLevel::FIVE) {
             return Some(format!("it has earned {} points and not claimed them", hot.earned));
         }
+        if self.payout_wait().holds(member, settled) {
+            return Some(format!("its {} points wait for a payout: close one first", hot.earned));
+        }
         if member.profile.claim.as_ref().is_some_and(|claim| claim.expires_ms > self.meta.confirmed_ms()) {
             return Some("its last claim can still be repeated: retry in a day".into());
         }

@@ -149,6 +149,7 @@ impl State {
             | Operation::ApproveEndpoint { .. }
             | Operation::AddOperator { .. }
             | Operation::RevokeOperator(_)
+            | Operation::ClosePayout { .. }
             | Operation::SetApprovers(_) => OperatorRole::Admin,
         }
     }

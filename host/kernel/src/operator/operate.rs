@@ -8,13 +8,13 @@ use alloc::format;
 use alloc::string::{String, ToString};
 
 use crate::base::id::{Digest, NodeId, RoundId};
-use crate::base::limits::REASON_BYTES;
 use crate::machine::command::{AuthMethod, Operate, Operation};
 use crate::machine::features::FeatureLevel;
 use crate::machine::outcome::{ChangeLogEntry, ClusterEvent, Rejection, Reply, RowWrite};
 use crate::machine::state::{Effects, State};
+use crate::policies::change::PolicyChangeKind;
 use crate::policies::decide::Slot;
-use crate::policies::{EMERGENCY, ShadowRun, SlotRow, name_of};
+use crate::policies::{EMERGENCY, ShadowRun, SlotRow};
 use crate::round::Presence;
 
 mod settings;
@@ -29,7 +29,6 @@ pub(crate) struct Decision<'a> {
 
 impl State {
     pub(crate) fn operate(&mut self, operate: &Operate, fx: &mut Effects) -> Result<Reply, Rejection> {
-        check_reason(&operate.reason)?;
         self.check_operator_texts(operate)?;
         let now_ms = self.advance_time(operate.now_ms);
         self.authorize(operate.author.as_ref(), self.role_for(&operate.operation))?;
@@ -45,6 +44,7 @@ impl State {
             Operation::LiftPolicy { policy, since } => self.lift_policy(*policy, *since, decision, fx),
             Operation::Compensate(lines) => self.compensate(lines, None, decision, fx),
             Operation::CompensateOnce { key, lines } => self.compensate(lines, Some(*key), decision, fx),
+            Operation::ClosePayout { name, minimum } => self.close_payout(name, *minimum, decision, fx),
             Operation::SetClass { node, class } => self.set_class(*node, *class, decision, fx),
             Operation::ApproveEndpoint { node, endpoint } => {
                 self.approve_endpoint(node, endpoint.as_ref(), decision, fx)
@@ -73,7 +73,15 @@ impl State {
                 let reply = self.rollback(*slot, decision.by, fx)?;
                 let scheduled = self.slot(*slot).row.scheduled.filter(|scheduled| Some(*scheduled) != before.scheduled);
                 let after = scheduled.map_or(before.active, |s| s.policy);
-                Ok(decision.log_schedule(*slot, (before.active, after), reply, false, fx))
+                self.log_schedule(
+                    (PolicyChangeKind::Rollback, false),
+                    *slot,
+                    (before.active, after),
+                    &reply,
+                    decision,
+                    fx,
+                );
+                Ok(reply)
             }
             Operation::SetBuiltin { slot, policy } => self.set_builtin(*slot, *policy, decision, fx),
             Operation::StoreFilePolicy { slot, policy } => self.store_file_policy(*slot, *policy, decision, fx),
@@ -107,7 +115,28 @@ impl State {
         if self.has_level(FeatureLevel::FIVE) && scheduled.is_some() && scheduled == self.slot(slot).row.scheduled {
             return Ok(reply);
         }
-        Ok(decision.log_schedule(slot, (before, Some(policy)), reply, emergency, fx))
+        let kind = PolicyChangeKind::Activation;
+        self.log_schedule((kind, emergency), slot, (before, Some(policy)), &reply, decision, fx);
+        Ok(reply)
+    }
+
+    /// Adds a scheduled change of the active policy to the change log.
+    fn log_schedule(
+        &self,
+        (kind, emergency): (PolicyChangeKind, bool),
+        slot: Slot,
+        (from, to): (Option<Digest>, Option<Digest>),
+        reply: &Reply,
+        decision: Decision<'_>,
+        fx: &mut Effects,
+    ) {
+        if let Reply::From { round, .. } = *reply
+            && from != to
+        {
+            let suffix = if emergency { format!("; {EMERGENCY}") } else { String::new() };
+            let subject = format!("policy {slot} from round {round}{suffix}");
+            decision.log(ChangeLogEntry { subject, ..self.policy_change(kind, from, to) }, fx);
+        }
     }
 
     /// Starts or ends a shadow: a staged policy that runs beside the active one without effect.
@@ -273,39 +302,12 @@ impl State {
 impl Decision<'_> {
     /// Adds a line to the change log.
     pub(crate) fn log_change(self, subject: String, from: String, to: String, fx: &mut Effects) {
-        fx.add_change(ChangeLogEntry {
-            now_ms: self.now_ms,
-            by: Some(self.by),
-            subject,
-            from,
-            to,
-            reason: self.reason.to_string(),
-            ..ChangeLogEntry::default()
-        });
+        self.log(ChangeLogEntry { subject, from, to, ..ChangeLogEntry::default() }, fx);
     }
 
-    /// Adds a scheduled change of the active policy to the change log, and returns the reply.
-    fn log_schedule(
-        self,
-        slot: Slot,
-        (from, to): (Option<Digest>, Option<Digest>),
-        reply: Reply,
-        emergency: bool,
-        fx: &mut Effects,
-    ) -> Reply {
-        if let Reply::From { round, .. } = &reply
-            && from != to
-        {
-            let suffix = if emergency { format!("; {EMERGENCY}") } else { String::new() };
-            self.log_change(format!("policy {slot} from round {round}{suffix}"), name_of(from), name_of(to), fx);
-        }
-        reply
+    /// Adds a line to the change log, with the time, author and reason of this decision.
+    fn log(self, change: ChangeLogEntry, fx: &mut Effects) {
+        let reason = self.reason.to_string();
+        fx.add_change(ChangeLogEntry { now_ms: self.now_ms, by: Some(self.by), reason, ..change });
     }
-}
-
-pub(crate) fn check_reason(reason: &str) -> Result<(), Rejection> {
-    if reason.len() <= REASON_BYTES {
-        return Ok(());
-    }
-    Err(Rejection::Malformed { what: format!("the reason: use at most {REASON_BYTES} bytes") })
 }

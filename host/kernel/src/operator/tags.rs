@@ -72,6 +72,7 @@ impl State {
             | Operation::LiftPolicy { .. }
             | Operation::Compensate(_)
             | Operation::CompensateOnce { .. }
+            | Operation::ClosePayout { .. }
             | Operation::RemoveMember(_)
             | Operation::RemoveAbsentMembers { .. }
             | Operation::StoreGroupChange { .. }

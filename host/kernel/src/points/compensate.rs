@@ -17,7 +17,7 @@ use crate::machine::command::Compensation;
 use crate::machine::features::FeatureLevel;
 use crate::machine::outcome::{LedgerLine, LineKind, Rejection, Reply};
 use crate::machine::state::{Effects, State};
-use crate::operator::operate::{Decision, check_reason};
+use crate::operator::operate::Decision;
 use crate::points::ledger::Account;
 
 /// Keys of the latest compensations, oldest first, at most [`COMPENSATION_KEYS`].
@@ -102,7 +102,7 @@ impl State {
     }
 
     fn check_compensation_line(&self, line: &Compensation) -> Result<(), Rejection> {
-        check_reason(&line.reason)?;
+        self.check_reason(&line.reason)?;
         if !(1..=COMPENSATION_POINTS).contains(&line.points.0) {
             return Err(Rejection::OutOfBounds { what: "points".into(), min: 1, max: COMPENSATION_POINTS as u64 });
         }

@@ -1,7 +1,7 @@
 //! Points: integers in double-entry accounts whose sum is always zero. See `protocol.md#points`.
 //!
 //! `treasury` issues points and takes them back; it is the only account that may be below zero. `earned:<node>` holds a
-//! member's unclaimed points, and `wallet:<key>` the claimed ones.
+//! member's unclaimed points, and `wallet:<key>` the claimed ones. `paid` holds the points of all payouts.
 
 use alloc::boxed::Box;
 use alloc::string::String;
@@ -32,6 +32,9 @@ pub enum Account {
     /// Points in the wallet of a key.
     #[n(2)]
     Wallet(#[n(0)] NodeId),
+    /// Points that payouts have taken out of the cluster. They never leave this account.
+    #[n(3)]
+    Paid,
 }
 
 impl fmt::Display for Account {
@@ -40,6 +43,7 @@ impl fmt::Display for Account {
             Self::Treasury => f.write_str("treasury"),
             Self::Earned(node) => write!(f, "earned:{node}"),
             Self::Wallet(key) => write!(f, "wallet:{key}"),
+            Self::Paid => f.write_str("paid"),
         }
     }
 }
@@ -127,8 +131,8 @@ impl State {
         let earned = self.members.get(&claim.node).map_or(Points::ZERO, |member| member.hot.earned);
         match claim.amount {
             Amount::Exactly(amount) if amount > to_unsigned(earned) => Err(self.penalise(claim, amount, now_ms, fx)),
-            Amount::Exactly(amount) => self.pay_out(claim, to_points(amount), now_ms, fx),
-            Amount::All => self.pay_out(claim, earned, now_ms, fx),
+            Amount::Exactly(amount) => self.pay_claim(claim, to_points(amount), now_ms, fx),
+            Amount::All => self.pay_claim(claim, earned, now_ms, fx),
         }
     }
 
@@ -249,7 +253,7 @@ impl State {
         reject
     }
 
-    fn pay_out(&mut self, claim: &Claim, amount: Points, now_ms: u64, fx: &mut Effects) -> Result<Reply, Rejection> {
+    fn pay_claim(&mut self, claim: &Claim, amount: Points, now_ms: u64, fx: &mut Effects) -> Result<Reply, Rejection> {
         let fee = self.claim_fee(claim);
         let Some(member) = self.members.get_mut(&claim.node) else { return Err(Rejection::UnknownNode) };
         let paid = amount.minus(fee);

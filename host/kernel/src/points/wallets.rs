@@ -24,7 +24,7 @@ impl State {
     }
 
     /// Moves all earned points of a member to the wallet of its owner, or else its own, without a fee.
-    pub(crate) fn pay_out_earned(&mut self, node: NodeId, reason: &str, fx: &mut Effects) {
+    pub(crate) fn claim_earned(&mut self, node: NodeId, reason: &str, fx: &mut Effects) {
         let Some(member) = self.members.get_mut(&node).filter(|member| member.hot.earned > Points::ZERO) else {
             return;
         };
@@ -42,7 +42,7 @@ impl State {
 
     /// Moves the points and the retirement of a member to its wallet, before the member is removed.
     pub(crate) fn move_to_wallet(&mut self, node: NodeId, fx: &mut Effects) {
-        self.pay_out_earned(node, "the node was removed", fx);
+        self.claim_earned(node, "the node was removed", fx);
         let Some(retirement) = self.members.get(&node).and_then(Member::retirement) else { return };
         let empty = Wallet { empty_since_ms: Some(self.meta.stamp_ms), ..Wallet::default() };
         let wallet = self.wallets.entry(node).or_insert(empty);

@@ -293,6 +293,7 @@ impl Shadow {
             | Operation::LiftPolicy { .. }
             | Operation::Compensate(_)
             | Operation::CompensateOnce { .. }
+            | Operation::ClosePayout { .. }
             | Operation::SetClass { .. }
             | Operation::ApproveEndpoint { .. }
             | Operation::ChangeSettings(_)

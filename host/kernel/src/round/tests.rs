@@ -265,6 +265,7 @@ impl Sim {
                 | ClusterEvent::Sealed(_)
                 | ClusterEvent::Validators { .. }
                 | ClusterEvent::Checked(_)
+                | ClusterEvent::Payout(_)
                 | ClusterEvent::Changed(_) => {}
             }
         }

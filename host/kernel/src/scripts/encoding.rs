@@ -115,8 +115,7 @@ fn the_encoding_of_rows_does_not_change() {
         from: "from".into(),
         to: "to".into(),
         reason: "why".into(),
-        operator: None,
-        via: None,
+        ..ChangeLogEntry::default()
     };
     let claim = LastClaim {
         sequence: 1,
@@ -242,6 +241,8 @@ fn the_encoding_of_a_settled_round_does_not_change() {
             | RowWrite::Batch(..)
             | RowWrite::Contents(..)
             | RowWrite::Answered(..)
+            | RowWrite::Payout(_)
+            | RowWrite::PayoutRows(..)
             | RowWrite::Move(_)
             | RowWrite::Line(_)
             | RowWrite::Change(_)

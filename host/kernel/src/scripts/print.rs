@@ -51,6 +51,7 @@ fn event_line(world: &World, event: &ClusterEvent, short: bool) -> Option<String
         | ClusterEvent::Moved(_)
         | ClusterEvent::Claimed { .. }
         | ClusterEvent::Owner { .. }
+        | ClusterEvent::Payout(_)
         | ClusterEvent::Leader { .. } => return None,
         ClusterEvent::Policy { slot, policy, kind, round, detail } => {
             let policy = policy.map_or_else(|| "none".into(), |digest| policy_name(world, digest));
@@ -121,6 +122,19 @@ fn reply_line(world: &World, reply: &Result<Reply, Rejection>) -> String {
         }
         Ok(Reply::Transferred(done)) => {
             format!("transferred {}, credited {}, wallet {}", done.amount, done.credited, done.wallet)
+        }
+        Ok(Reply::Payout { payout, is_new }) => {
+            let rows = world.stored_rows.payout_rows[&payout.number].iter();
+            let rows = rows.map(|row| format!("{} {} to {}", name(row.node), row.points, row.address));
+            let kept = [
+                (payout.without_address, "without address"),
+                (payout.below_minimum, "below the minimum"),
+                (payout.expelled, "expelled"),
+            ];
+            let kept = kept.into_iter().filter(|(share, _)| share.members > 0);
+            let kept = kept.map(|(share, why)| format!("{} stay with {} {why}", share.points, share.members));
+            let closed = if *is_new { "closed" } else { "closed before" };
+            format!("payout {} {closed}: [{}]", payout.number, rows.chain(kept).collect::<Vec<_>>().join(", "))
         }
         Err(Rejection::Overclaim { penalty, earned }) => {
             format!("refused overclaim: penalty {penalty}, earned {earned}")

@@ -20,6 +20,7 @@ use crate::machine::command::{
 use crate::machine::features::FeatureLevel;
 use crate::machine::outcome::{ClusterEvent, Outcome, Rejection, Reply, RowWrite};
 use crate::machine::settings::Settings;
+use crate::members::owner::OwnerAction;
 use crate::operator::idempotency::request_digest;
 use crate::policies::decide::{Fault, FaultKind, Slot, Tariff};
 use crate::round::{Bits, Indexed};
@@ -112,6 +113,8 @@ fn invariants_hold_over_100_000_random_commands() {
         "closed",
         "lifted",
         "forgotten",
+        "paid out",
+        "closed before",
     ] {
         assert!(case_counts.get(case).is_some_and(|count| *count >= 5), "{case}: {case_counts:?}");
     }
@@ -124,6 +127,7 @@ fn cases(outcome: &Outcome) -> Vec<&'static str> {
     all.extend(match &outcome.reply {
         Ok(Reply::Settled { .. }) => Some("settled"),
         Ok(Reply::Joined { .. }) => Some("joined"),
+        Ok(Reply::Payout { is_new: false, .. }) => Some("closed before"),
         Ok(_) => None,
         Err(Rejection::StaleSettlement { .. }) => Some("stale"),
         Err(Rejection::Full { .. }) => Some("full"),
@@ -152,6 +156,7 @@ fn cases(outcome: &Outcome) -> Vec<&'static str> {
             | ClusterEvent::Leader { .. }
             | ClusterEvent::Validators { .. }
             | ClusterEvent::Changed(_) => None,
+            ClusterEvent::Payout(payout) => (payout.paid.members > 0).then_some("paid out"),
             ClusterEvent::Ordered(_) => Some("ordered"),
             ClusterEvent::Sealed(_) => Some("sealed"),
             ClusterEvent::Checked(_) => Some("checked"),
@@ -238,7 +243,11 @@ impl CommandGenerator {
                 let version = ProtocolVersion { major: 0, minor: self.below(3) as u16 };
                 Command::ReportOutdated(ReportOutdated { node: self.node(), version, now_ms })
             }
-            67..82 => Command::Claim(self.claim(world)),
+            67..69 => {
+                let address = self.choose(&[None, Some("bank 1"), Some("bank 2"), Some("0x12")]).map(String::from);
+                world.owner_request(self.node(), OwnerAction::SetPayoutAddress { address })
+            }
+            69..82 => Command::Claim(self.claim(world)),
             82..95 => {
                 let operation = self.operation(world);
                 let reason = if self.one_in(50) { "x".repeat(self.below(400) as usize) } else { "by chance".into() };
@@ -404,6 +413,10 @@ impl CommandGenerator {
             4 => {
                 let since = RoundId(settled.0.saturating_sub(self.below(10)));
                 Operation::LiftPolicy { policy: policy(policy_name), since }
+            }
+            5 if self.one_in(3) => {
+                let minimum = if self.one_in(5) { self.any_number() } else { self.below(30) };
+                Operation::ClosePayout { name: self.below(100).to_string(), minimum }
             }
             5 => Operation::Compensate(
                 (0..self.below(3))

@@ -10,8 +10,10 @@
 //!   the feature level), `leader A` (starts a new term with this leader).
 //! - Points: `claim A AMOUNT|all seq=N [to=B] [expires=MS]`, `earn A N` (pays points to A),
 //!   `transfer A AMOUNT seq=N to=B [expires=MS]`.
+//! - Owners: `address A [ADDRESS]` (sets or clears the payout address), `retire A`.
 //! - Operators: `ban A N`, `lift A..`, `lift policy=POLICY since=N`, `accept round|SLOT`, `compensate A N [round=N]`,
-//!   `compensate-once KEY A N`, `class A N`, `set K=V..`, `file K=V..` (the super reads its config file),
+//!   `compensate-once KEY A N`, `payout NAME [minimum=N]`, `expel A`, `admit A`, `class A N`,
+//!   `set K=V..`, `file K=V..` (the super reads its config file),
 //!   `stage POLICY [unready]`, `activate POLICY [round=N]`, `emergency POLICY [round=N]` (activates it without notice),
 //!   `rollback SLOT`, `builtin POLICY`, `shadow POLICY` (starts a shadow), `shadow SLOT` (ends it).
 //!   `once KEY COMMAND` runs one of these decisions, a claim or a transfer with an idempotency key.
@@ -32,6 +34,8 @@ use crate::machine::command::{
 use crate::machine::features::FeatureLevel;
 use crate::machine::outcome::Outcome;
 use crate::machine::settings::Settings;
+use crate::members::admission::Terms;
+use crate::members::owner::OwnerAction;
 use crate::policies::decide::{FaultKind, Slot};
 use crate::round::cause;
 
@@ -124,6 +128,11 @@ impl ScriptRunner {
             }
             "claim" => self.claim(&words),
             "transfer" => self.transfer(&words),
+            "address" => {
+                let address = words.plain.get(1).map(ToString::to_string);
+                self.ask(&words, OwnerAction::SetPayoutAddress { address })
+            }
+            "retire" => self.ask(&words, OwnerAction::Retire { reason: String::new() }),
             "level" => {
                 let raise = RaiseLevel { level: FeatureLevel(words.number(0)? as u32), now_ms: self.world.now_ms };
                 self.world.apply(Command::RaiseLevel(raise));
@@ -207,6 +216,11 @@ impl ScriptRunner {
                 Some(days) => Operation::RemoveAbsentMembers { days },
                 None => Operation::RemoveMember(node(words.plain(0)?)),
             },
+            "payout" => {
+                Operation::ClosePayout { name: words.plain(0)?.into(), minimum: words.named("minimum")?.unwrap_or(0) }
+            }
+            "expel" => Operation::Expel(node(words.plain(0)?)),
+            "admit" => Operation::Admit { node: node(words.plain(0)?), terms: Terms::default() },
             "class" => Operation::SetClass { node: node(words.plain(0)?), class: words.number(1)? as u32 },
             "set" => Operation::ChangeSettings(changes(words)),
             "file" => Operation::ApplyFileSettings(changes(words)),
@@ -353,6 +367,11 @@ impl ScriptRunner {
         let mut after = self.world.state.clone();
         after.meta.applied = before.meta.applied;
         assert!(before == after, "a refused settlement changes nothing");
+        Ok(self.print(&outcome, false))
+    }
+
+    fn ask(&mut self, words: &Words<'_>, action: OwnerAction) -> Result<Vec<String>, String> {
+        let outcome = self.world.apply(self.world.owner_request(node(words.plain(0)?), action));
         Ok(self.print(&outcome, false))
     }
 

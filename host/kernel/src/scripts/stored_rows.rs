@@ -12,6 +12,7 @@ use crate::members::reliability::PastBlock;
 use crate::members::{Hot, Profile};
 use crate::operator::idempotency::AnsweredRequest;
 use crate::points::ledger::Wallet;
+use crate::points::payout::{Payout, PayoutRow};
 use crate::policies::decide::Slot;
 use crate::policies::{PolicyRow, SlotRow};
 use crate::records::order::{Batch, BatchContents};
@@ -34,6 +35,8 @@ pub(crate) struct StoredRows {
     batches: BTreeMap<u64, std::sync::Arc<Batch>>,
     contents: BTreeMap<u64, std::sync::Arc<BatchContents>>,
     answered: BTreeMap<LogIndex, AnsweredRequest>,
+    payouts: BTreeMap<u32, Box<Payout>>,
+    pub payout_rows: BTreeMap<u32, std::sync::Arc<[PayoutRow]>>,
 }
 
 impl StoredRows {
@@ -55,6 +58,8 @@ impl StoredRows {
                 RowWrite::Batch(number, row) => put(&mut self.batches, number, row),
                 RowWrite::Contents(number, row) => put(&mut self.contents, number, row),
                 RowWrite::Answered(index, row) => put(&mut self.answered, index, row),
+                RowWrite::Payout(row) => assert!(self.payouts.insert(row.number, row).is_none(), "a payout changed"),
+                RowWrite::PayoutRows(number, rows) => put(&mut self.payout_rows, number, Some(rows)),
                 RowWrite::Round(_) | RowWrite::Move(_) | RowWrite::Line(_) | RowWrite::Change(_) | RowWrite::Ban(_) => {
                 }
             }
@@ -103,6 +108,9 @@ impl StoredRows {
         for (index, row) in &self.answered {
             state.load(RowWrite::Answered(*index, Some(row.clone())));
         }
+        for row in self.payouts.values() {
+            state.load(RowWrite::Payout(row.clone()));
+        }
         if let Some(meta) = &self.meta {
             state.load(RowWrite::Meta(meta.clone()));
         }
@@ -131,6 +139,8 @@ pub(crate) fn check_encoding(writes: &[RowWrite]) {
             RowWrite::Batch(_, row) => check_roundtrip(&row.as_deref().cloned()),
             RowWrite::Contents(_, row) => check_roundtrip(&row.as_deref().cloned()),
             RowWrite::Answered(_, row) => check_roundtrip(row),
+            RowWrite::Payout(row) => check_roundtrip(&**row),
+            RowWrite::PayoutRows(_, rows) => check_roundtrip(&rows.to_vec()),
             RowWrite::Component(..) | RowWrite::Upload(..) | RowWrite::Memory { .. } => {}
         }
     }

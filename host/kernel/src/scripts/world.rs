@@ -17,10 +17,11 @@ use crate::machine::features::FeatureLevel;
 use crate::machine::outcome::{ClusterEvent, Outcome, RowWrite};
 use crate::machine::settings::Settings;
 use crate::machine::state::{Effects, Mode, State};
-use crate::members::QueueState;
-use crate::members::owner::OwnerChange;
+use crate::members::owner::{OwnerAction, OwnerChange, OwnerRequest};
+use crate::members::{Member, QueueState};
 use crate::operator::idempotency::request_digest;
 use crate::points::ledger::Account;
+use crate::points::payout::rows_digest;
 use crate::policies::decide::{Fault, FaultKind, Slot};
 use crate::round::{Bits, GuardResult, Presence, Report, SeatReport};
 
@@ -209,6 +210,8 @@ impl World {
                 | RowWrite::Batch(..)
                 | RowWrite::Contents(..)
                 | RowWrite::Answered(..)
+                | RowWrite::Payout(_)
+                | RowWrite::PayoutRows(..)
                 | RowWrite::Move(_)
                 | RowWrite::Change(_)
                 | RowWrite::Ban(_) => {}
@@ -221,9 +224,15 @@ impl World {
         let state = &self.state;
         let earned = state.members.iter().map(|(node, member)| (Account::Earned(*node), member.hot.earned.0));
         let wallets = state.wallets.iter().map(|(key, wallet)| (Account::Wallet(*key), wallet.balance.0));
-        let all = [(Account::Treasury, state.meta.treasury.0)].into_iter().chain(earned).chain(wallets);
+        let all = [(Account::Treasury, state.meta.treasury.0), (Account::Paid, state.paid_points().0)];
+        let all = all.into_iter().chain(earned).chain(wallets);
         let balances: BTreeMap<Account, i64> = all.filter(|(_, balance)| *balance != 0).collect();
         assert!(balances == self.balances, "a balance is not the sum of its ledger lines");
+        for payout in state.payouts.values() {
+            let rows = &self.stored_rows.payout_rows[&payout.number];
+            let points = rows.iter().map(|row| row.points.0).sum();
+            assert_eq!((rows_digest(rows.iter()), Points(points)), (payout.digest, payout.paid.points));
+        }
     }
 
     /// Uploads and stages a native policy. `ready`: whether the super also acknowledges it.
@@ -251,6 +260,15 @@ impl World {
 
     pub(crate) fn raise_level(&mut self, level: FeatureLevel) {
         self.apply(Command::RaiseLevel(RaiseLevel { level, now_ms: self.now_ms })).reply.unwrap();
+    }
+
+    /// A request of a member's own key, with its next sequence and without a proof.
+    pub(crate) fn owner_request(&self, node: NodeId, action: OwnerAction) -> Command {
+        let sequence = self.state.members.get(&node).map_or(0, Member::next_owner_sequence);
+        let expires_ms = self.now_ms.max(self.state.meta.stamp_ms).saturating_add(60_000);
+        let request =
+            OwnerRequest { node, sequence, expires_ms, action, now_ms: self.now_ms, key: None, proof: None, via: None };
+        Command::Owner(Box::new(request))
     }
 
     /// Applies an operator's decision.

@@ -93,6 +93,29 @@ impl State {
         }
     }
 
+    /// See [`RoundRecord::banned`](crate::machine::outcome::RoundRecord::banned).
+    pub(crate) fn count_banned_outside_queue(&self) -> u32 {
+        if self.members.len() == self.queue.len() || !self.has_level(FeatureLevel::FIVE) {
+            return 0;
+        }
+        let is_banned =
+            |member: &Member| member.hot.standing == Standing::Banned && !member.hot.queue_state.is_queued();
+        let banned = self.members.iter().filter(|(_, member)| is_banned(member));
+        banned.filter(|(node, member)| member.retirement().is_none() && self.check_key(node).is_ok()).count() as u32
+    }
+
+    /// The last round of an operator's ban. Previews call this too.
+    ///
+    /// # Errors
+    /// The ban is too long, or there is no such member.
+    pub fn check_ban(&self, node: &NodeId, rounds: u64) -> Result<RoundId, Rejection> {
+        let longest = self.meta.settings.longest_ban_rounds();
+        if !(1..=longest).contains(&rounds) {
+            return Err(Rejection::OutOfBounds { what: "rounds".into(), min: 1, max: longest });
+        }
+        if self.members.contains_key(node) { Ok(self.meta.settled.plus(rounds)) } else { Err(self.no_member(node)) }
+    }
+
     /// Bans a member for an operator.
     pub(crate) fn ban_node(
         &mut self,
@@ -101,12 +124,8 @@ impl State {
         decision: Decision<'_>,
         fx: &mut Effects,
     ) -> Result<Reply, Rejection> {
-        let longest = self.meta.settings.longest_ban_rounds();
-        if !(1..=longest).contains(&rounds) {
-            return Err(Rejection::OutOfBounds { what: "rounds".into(), min: 1, max: longest });
-        }
-        let until = self.meta.settled.plus(rounds);
-        let member = self.members.get(&node).ok_or_else(|| self.no_member(&node))?;
+        let until = self.check_ban(&node, rounds)?;
+        let member = self.members.get(&node).ok_or(Rejection::UnknownNode)?;
         let (from, strikes) = (member.hot.standing, member.hot.strikes);
         self.override_standing(node, Standing::Banned, strikes, until, decision, fx);
         self.record_bans(None, fx);

@@ -137,6 +137,7 @@ impl State {
             exceptions: None,
             checks: None,
             failed_checks: None,
+            banned: Some(self.count_banned_outside_queue()).filter(|count| *count > 0),
         }
     }
 

@@ -13,7 +13,7 @@ use serde::de::DeserializeOwned;
 use super::{Proof, ProofError, check_cluster};
 use crate::base::envelope::{
     APPROVAL_TYPE, APPROVERS_TYPE, CLAIM_TYPE, KEY_REPLACEMENT_TYPE, MAINTENANCE_END_TYPE, MAINTENANCE_TYPE,
-    OBJECTION_TYPE, OWNER_TYPE, RETIREMENT_TYPE, TRANSFER_TYPE,
+    OBJECTION_TYPE, OWNER_TYPE, PAYOUT_ADDRESS_TYPE, RETIREMENT_TYPE, TRANSFER_TYPE,
 };
 use crate::base::id::{ClusterId, Digest, NodeId};
 use crate::base::text::decode;
@@ -44,6 +44,12 @@ payload!(ObjectionPayload { node: Option<String>, reason: String });
 payload!(RetirementPayload { node: Option<String>, #[serde(default)] reason: String });
 payload!(OwnerPayload { node: String, owner: String });
 payload!(KeyReplacementPayload { node: String, new_key: String });
+// Only an explicit `null` clears the address.
+payload!(PayoutAddressPayload {
+    node: Option<String>,
+    #[serde(deserialize_with = "Option::deserialize")]
+    address: Option<String>
+});
 
 #[derive(Deserialize)]
 #[serde(untagged)]
@@ -206,6 +212,10 @@ impl Proof {
                 let KeyReplacementPayload { cluster, sequence, expires_ms, node, new_key } = parse(&self.payload)?;
                 let action = OwnerAction::ReplaceKey { new_key: parse_key("new_key", &new_key)? };
                 (cluster, sequence, expires_ms, Some(node), action)
+            }
+            PAYOUT_ADDRESS_TYPE => {
+                let PayoutAddressPayload { cluster, sequence, expires_ms, node, address } = parse(&self.payload)?;
+                (cluster, sequence, expires_ms, node, OwnerAction::SetPayoutAddress { address })
             }
             _ => return Err(ProofError::Type),
         })

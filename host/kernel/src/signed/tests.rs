@@ -5,7 +5,7 @@ use ed25519_dalek::Signer as _;
 use super::*;
 use crate::base::envelope::{
     APPROVAL_TYPE, CLAIM_TYPE, KEY_REPLACEMENT_TYPE, MAINTENANCE_END_TYPE, MAINTENANCE_TYPE, OBJECTION_TYPE,
-    OWNER_TYPE, RETIREMENT_TYPE, TRANSFER_TYPE, pae,
+    OWNER_TYPE, PAYOUT_ADDRESS_TYPE, RETIREMENT_TYPE, TRANSFER_TYPE, pae,
 };
 use crate::base::id::Genesis;
 use crate::machine::command::{Amount, Claim, Command, Join, Transfer};
@@ -117,6 +117,7 @@ fn a_proof_is_valid_only_for_its_cluster_type_and_signers() {
         (RETIREMENT_TYPE, &[1], r#""sequence":1"#.into()),
         (OWNER_TYPE, &[2, 1], format!(r#""sequence":1,"node":"{one}","owner":"{two}""#)),
         (KEY_REPLACEMENT_TYPE, &[3, 2], format!(r#""sequence":1,"node":"{one}","new_key":"{two}""#)),
+        (PAYOUT_ADDRESS_TYPE, &[1], r#""sequence":1,"address":"bank 1""#.into()),
         (APPROVAL_TYPE, &[1], format!(r#""slot":"ban","policy":"{}""#, policy("strikes"))),
     ];
     for (payload_type, signers, fields) in &requests {

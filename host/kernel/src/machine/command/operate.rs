@@ -52,7 +52,7 @@ pub struct Operate {
     /// How the request was authorized.
     #[n(0)]
     pub by: AuthMethod,
-    /// Reason, at most 200 bytes; stored in the change log.
+    /// Reason, at most 200 characters; stored in the change log.
     #[n(1)]
     pub reason: String,
     /// Time set by the leader, ms since 1970.
@@ -364,6 +364,16 @@ pub enum Operation {
     /// Replaces the keys that approve policies by the list in a signed payload. From feature level 5 on.
     #[n(98)]
     SetApprovers(#[n(0)] Proof),
+    /// Pays out the earned points of all members with a payout address, unless a payout with this name is closed already.
+    /// From feature level 5 on.
+    #[n(99)]
+    ClosePayout {
+        #[n(0)]
+        name: String,
+        /// Members with fewer points keep them.
+        #[n(1)]
+        minimum: u64,
+    },
 }
 
 /// One line of a compensation.
@@ -378,7 +388,7 @@ pub struct Compensation {
     /// The round that is compensated.
     #[n(2)]
     pub round: RoundId,
-    /// Reason, at most 200 bytes.
+    /// Reason, at most 200 characters.
     #[n(3)]
     pub reason: String,
 }

@@ -11,6 +11,7 @@ use crate::base::units::Points;
 use crate::checks::report::CheckCounts;
 use crate::machine::command::AuthMethod;
 use crate::points::ledger::Account;
+use crate::policies::change::PolicyChangeKind;
 use crate::policies::decide::{Fault, Slot};
 use crate::round::GuardResult;
 use crate::settlement::exceptions::Exception;
@@ -81,6 +82,10 @@ pub struct RoundRecord {
     /// The members that answered and were down by their check, ascending; `None` if there are none.
     #[n(20)]
     pub failed_checks: Option<Vec<MemberNumber>>,
+    /// Number of banned members that were not in the round's queue, without retired and expelled ones. `None` if there are
+    /// none, and below feature level 5.
+    #[n(21)]
+    pub banned: Option<u32>,
 }
 
 /// A slot's part in a settled round.
@@ -179,6 +184,9 @@ pub enum LineKind {
     Transfer,
     #[n(7)]
     RecordFee,
+    /// Earned points that a payout took. The reason is its name.
+    #[n(8)]
+    Payout,
 }
 
 impl LineKind {
@@ -194,6 +202,7 @@ impl LineKind {
             Self::WalletFee => "wallet_fee",
             Self::Transfer => "transfer",
             Self::RecordFee => "record_fee",
+            Self::Payout => "payout",
         }
     }
 }
@@ -266,4 +275,11 @@ pub struct ChangeLogEntry {
     /// The super that received an operator's request; `None` for other changes, and below feature level 5.
     #[n(9)]
     pub via: Option<NodeId>,
+    /// Set if the line is about the policy that decides; always `None` below feature level 5.
+    #[n(10)]
+    pub policy_change: Option<PolicyChangeKind>,
+    /// The length of a round at that time, ms, for numbers of rounds in a config or a setting. `None` for other lines, and
+    /// below feature level 5.
+    #[n(11)]
+    pub interval_ms: Option<u64>,
 }

@@ -152,8 +152,10 @@ impl State {
                 .iter_mut()
                 .for_each(|last| (last.sequence, last.request, last.receipts) = (0, None, None));
         }
-        let owner = &mut member.profile.owner.get_or_insert_default().key;
-        owner.get_or_insert(OwnerKey { is_accepted: true, ..OwnerKey::new(key) }).key = key;
+        let owner = member.profile.owner.get_or_insert_default();
+        // The former owner chose it, or a thief of the node's key.
+        owner.payout_address = None;
+        owner.key.get_or_insert(OwnerKey { is_accepted: true, ..OwnerKey::new(key) }).key = key;
         fx.store_profile(node, member);
     }
 

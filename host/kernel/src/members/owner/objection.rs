@@ -7,13 +7,14 @@ use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
-use super::{OwnerChange, OwnerData, check_text};
+use super::{OwnerChange, OwnerData};
 use crate::base::id::{NodeId, RoundId};
-use crate::base::limits::{OBJECTION_BYTES, OBJECTION_PAUSE_MS, OPEN_OBJECTIONS};
+use crate::base::limits::{OBJECTION_CHARS, OBJECTION_PAUSE_MS, OPEN_OBJECTIONS};
 use crate::base::standing::Standing;
 use crate::machine::features::FeatureLevel;
 use crate::machine::outcome::{ClusterEvent, Rejection, Reply};
 use crate::machine::state::{Effects, Meta, State};
+use crate::machine::texts::check_public_reason;
 use crate::members::Member;
 use crate::operator::operate::Decision;
 
@@ -176,7 +177,7 @@ impl Member {
 
     /// Checks a new objection. A ban is often over before its owner learns of it, so a past one counts too.
     pub(super) fn new_objection(&self, reason: &str, meta: &Meta, now_ms: u64) -> Result<Objection, Rejection> {
-        check_reason(reason)?;
+        check_reason(reason, meta.level)?;
         if !self.is_restricted() && self.hot.excluded_at == RoundId(0) {
             return Err(Rejection::Objection(ObjectionError::NotExcluded));
         }
@@ -240,7 +241,7 @@ impl State {
         decision: Decision<'_>,
         fx: &mut Effects,
     ) -> Result<Reply, Rejection> {
-        check_reason(reason)?;
+        check_reason(reason, self.meta.level)?;
         let is_numbered = self.has_level(FeatureLevel::FIVE);
         let member = self.members.get_mut(&node).ok_or(Rejection::UnknownNode)?;
         let answer = ObjectionAnswer { time_ms: decision.now_ms, accepted, reason: reason.into() };
@@ -277,9 +278,9 @@ impl State {
     }
 }
 
-fn check_reason(reason: &str) -> Result<(), Rejection> {
+fn check_reason(reason: &str, level: FeatureLevel) -> Result<(), Rejection> {
     if reason.trim().is_empty() {
         return Err(Rejection::Malformed { what: "the reason is empty: write a sentence".into() });
     }
-    check_text("the reason", reason, OBJECTION_BYTES)
+    check_public_reason(reason, OBJECTION_CHARS, level)
 }

@@ -3,7 +3,7 @@ use proptest::prelude::*;
 use super::maintenance::MaintenanceError;
 use super::objection::ObjectionError;
 use super::*;
-use crate::base::limits::{MAINTENANCE_WINDOWS, OBJECTION_BYTES, OPEN_OBJECTIONS};
+use crate::base::limits::{MAINTENANCE_WINDOWS, OBJECTION_CHARS, OPEN_OBJECTIONS};
 use crate::base::standing::Standing;
 use crate::machine::command::{Command, Leave, Operation, RaiseLevel};
 use crate::machine::settings::Settings;
@@ -183,7 +183,7 @@ fn an_objection_gets_one_answer_and_accepting_it_lifts_the_ban() {
     let mut world = cluster();
     assert_eq!(object(&mut world, "why?"), Err(Rejection::Objection(ObjectionError::NotExcluded)));
     settle(&mut world, 4, &down());
-    for text in [" ", "a\nb", "\u{1b}[2J", "a\u{202e}b", &"x".repeat(OBJECTION_BYTES + 1)] {
+    for text in [" ", "a\nb", "\u{1b}[2J", "a\u{202e}b", &"x".repeat(OBJECTION_CHARS + 1)] {
         assert!(matches!(object(&mut world, text), Err(Rejection::Malformed { .. })), "{text:?}");
     }
     object(&mut world, "it was online").unwrap();

@@ -12,7 +12,7 @@ use crate::base::id::{RoundId, VersionRange};
 use crate::base::limits::{NOTICE_ROUNDS, SETTING_CHANGES};
 use crate::machine::command::SettingChange;
 use crate::machine::features::FeatureLevel;
-use crate::machine::outcome::{Rejection, Reply};
+use crate::machine::outcome::{ChangeLogEntry, Rejection, Reply};
 use crate::machine::settings::{SettingError, Settings};
 use crate::machine::state::{Effects, State};
 
@@ -63,7 +63,8 @@ impl State {
         let before = self.latest_settings();
         let (old, new) = (before.entries(), next.entries());
         for ((key, from), (_, to)) in old.into_iter().zip(new).filter(|((_, from), (_, to))| from != to) {
-            decision.log_change(format!("setting {key}"), from, to, fx);
+            let (subject, interval_ms) = (format!("setting {key}"), self.logged_interval_ms());
+            decision.log(ChangeLogEntry { subject, from, to, interval_ms, ..ChangeLogEntry::default() }, fx);
         }
         let round = self.meta.settled.plus(NOTICE_ROUNDS);
         if next == before {

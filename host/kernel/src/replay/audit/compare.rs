@@ -15,6 +15,7 @@ use crate::machine::outcome::{ChangeLogEntry, LedgerLine, Move, MoveCause, Outco
 use crate::machine::state::State;
 use crate::members::{Member, Profile};
 use crate::points::ledger::Account;
+use crate::points::payout::{Payout, PayoutRow, rows_digest};
 use crate::points::statement::Statement;
 use crate::policies::decide::Slot;
 
@@ -59,6 +60,7 @@ impl StoredRows {
         self.moves.iter_mut().filter(|moved| moved.by == MoveCause::Host).for_each(|moved| moved.reason.clear());
         for change in &mut self.changes {
             (change.subject, change.from, change.to, change.reason) = Default::default();
+            (change.policy_change, change.interval_ms) = (None, None);
         }
         self
     }
@@ -72,6 +74,20 @@ impl Auditor {
     pub fn compare_rows(&self, stored: StoredRows, outcome: Outcome) -> Result<(), Stop> {
         let (recorded, derived) = (stored.without_texts(), StoredRows::of(outcome).without_texts());
         rows(&recorded, &derived, &self.state).map_err(|found| self.here(found))
+    }
+
+    /// Compares the stored rows of a payout with its derived summary. The state has that summary permanently, so this also
+    /// covers payouts that history no longer has.
+    ///
+    /// # Errors
+    /// [`Stop::Difference`].
+    pub fn compare_payout(&self, derived: &Payout, rows: &[PayoutRow]) -> Result<(), Stop> {
+        let subject = |part: &str| format!("{part} of the payout {}", derived.name);
+        let points: i128 = rows.iter().map(|row| i128::from(row.points.0)).sum();
+        value(&subject("number of rows"), &rows.len(), &(derived.paid.members as usize))
+            .and_then(|()| value(&subject("points in the rows"), &points, &derived.paid.points.0.into()))
+            .and_then(|()| value(&subject("digest of the rows"), &rows_digest(rows), &derived.digest))
+            .map_err(|found| found.at(derived.round, derived.index))
     }
 
     /// Compares a state that the cluster stored after the last command with the derived one.
@@ -96,7 +112,7 @@ fn rows(recorded: &StoredRows, derived: &StoredRows, state: &State) -> Compared 
     }
     list("stored rounds", recorded.round.as_slice(), derived.round.as_slice(), |_| None)?;
     let owner = |account| match account {
-        Account::Treasury => None,
+        Account::Treasury | Account::Paid => None,
         Account::Earned(key) | Account::Wallet(key) => Some(key),
     };
     list("lines of the ledger", &recorded.lines, &derived.lines, |line| owner(line.from).or(owner(line.to)))?;
@@ -122,6 +138,8 @@ fn states(recorded: &State, derived: &State) -> Compared {
         meta
     });
     fields("cluster", &recorded_meta, &derived_meta)?;
+    let [recorded_payouts, derived_payouts] = both.map(|state| state.payouts.values().collect::<Vec<_>>());
+    list("payouts", &recorded_payouts, &derived_payouts, |_| None)?;
     fields("validators", &recorded.validators, &derived.validators)?;
     for slot in Slot::ALL {
         let active =

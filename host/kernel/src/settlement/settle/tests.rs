@@ -1,7 +1,7 @@
 use super::*;
 use crate::base::id::Seat;
 use crate::base::standing::Standing;
-use crate::machine::command::{BanColumns, Command, RewardColumns};
+use crate::machine::command::{BanColumns, Command, Operation, RewardColumns};
 use crate::machine::settings::Settings;
 use crate::policies::decide::Tariff;
 use crate::policies::encode_delta;
@@ -128,4 +128,24 @@ fn the_seed_of_a_round_is_the_digest_of_the_previous_settlement() {
     world.apply(Command::Settle(Box::new(settle.clone())));
     assert_eq!(world.state.meta.settled_digest, digest);
     assert_ne!(Settle { now_ms: settle.now_ms + 1, ..settle }.digest(), digest);
+}
+
+#[test]
+fn a_round_counts_the_banned_members_outside_of_its_queue() {
+    let mut world = World::create(Settings::default(), &[]);
+    world.raise_level(FeatureLevel::FIVE);
+    let banned = |world: &mut World| {
+        let of_round = |write| if let RowWrite::Round(record) = write { Some(record.banned) } else { None };
+        world.settle(&SimulatedRound::default()).writes.into_iter().find_map(of_round).unwrap()
+    };
+    for name in ["A", "B", "C"] {
+        world.apply(Command::Join(world.join(name))).reply.unwrap();
+    }
+    assert_eq!(banned(&mut world), None);
+    for name in ["A", "B"] {
+        world.operate("", Operation::Ban { node: node(name), rounds: 9 }).reply.unwrap();
+    }
+    assert_eq!([banned(&mut world), banned(&mut world)], [None, Some(2)], "they leave the queue after a round");
+    world.operate("", Operation::Expel(node("B"))).reply.unwrap();
+    assert_eq!(banned(&mut world), Some(1));
 }

@@ -1,0 +1,111 @@
+//! The lines of the change log about a change of the active policy. They name both policies by their digests, under which the
+//! store keeps their configs.
+
+use minicbor::{Decode, Encode};
+
+use super::name_of;
+use crate::base::id::Digest;
+use crate::machine::features::FeatureLevel;
+use crate::machine::outcome::ChangeLogEntry;
+use crate::machine::state::State;
+
+/// How a slot gets another policy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+#[cbor(index_only)]
+pub enum PolicyChangeKind {
+    #[n(0)]
+    Activation,
+    /// An operator has returned to the previous policy.
+    #[n(1)]
+    Rollback,
+    /// The active policy has failed too often.
+    #[n(2)]
+    AutomaticRollback,
+    /// A scheduled policy does not become active, and another one decides instead.
+    #[n(3)]
+    Cancellation,
+}
+
+impl State {
+    /// A line of the change log about a change of policies, without its subject, author and reason.
+    pub(crate) fn policy_change(
+        &self,
+        kind: PolicyChangeKind,
+        from: Option<Digest>,
+        to: Option<Digest>,
+    ) -> ChangeLogEntry {
+        ChangeLogEntry {
+            now_ms: self.meta.stamp_ms,
+            from: name_of(from),
+            to: name_of(to),
+            policy_change: self.has_level(FeatureLevel::FIVE).then_some(kind),
+            interval_ms: self.logged_interval_ms(),
+            ..ChangeLogEntry::default()
+        }
+    }
+
+    /// See [`ChangeLogEntry::interval_ms`].
+    pub(crate) fn logged_interval_ms(&self) -> Option<u64> {
+        self.has_level(FeatureLevel::FIVE).then_some(self.meta.settings.interval_ms)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::machine::command::{Operation, SettingChange};
+    use crate::machine::outcome::{Outcome, RowWrite};
+    use crate::machine::settings::Settings;
+    use crate::policies::decide::{FaultKind, Slot};
+    use crate::scripts::world::{SimulatedRound, World, policy};
+
+    fn lines(outcome: Outcome) -> Vec<ChangeLogEntry> {
+        let line = |write| if let RowWrite::Change(line) = write { Some(line) } else { None };
+        outcome.writes.into_iter().filter_map(line).collect()
+    }
+
+    /// The kinds and policies of all lines, in a cluster that activates a policy, takes it back, and lets it fail.
+    fn changes(level: FeatureLevel) -> Vec<(PolicyChangeKind, Digest, Digest)> {
+        let mut world = World::create(Settings::default(), &["flat"]);
+        world.raise_level(level);
+        world.settle(&SimulatedRound::default());
+        world.stage("count", true);
+        let activate = Operation::Activate { slot: Slot::Reward, policy: policy("count"), round: None };
+        let (rollback, mut all) = (Operation::Rollback(Slot::Reward), Vec::new());
+        for (operation, rounds) in [(&activate, 0), (&rollback, 0), (&activate, 2), (&rollback, 2), (&activate, 2)] {
+            all.extend(lines(world.operate("", operation.clone())));
+            (0..rounds).for_each(|_| drop(world.settle(&SimulatedRound::default())));
+        }
+        let failing = SimulatedRound { reward_fault: Some(FaultKind::Trap), ..SimulatedRound::default() };
+        (0..3).for_each(|_| all.extend(lines(world.settle(&failing))));
+        let summary =
+            |line: ChangeLogEntry| Some((line.policy_change?, line.from.parse().ok()?, line.to.parse().ok()?));
+        all.into_iter().filter_map(summary).collect()
+    }
+
+    #[test]
+    fn a_line_has_both_policies_and_tells_a_rollback_from_an_activation() {
+        use PolicyChangeKind::{Activation, AutomaticRollback, Cancellation, Rollback};
+        let (on, back) =
+            (|kind| (kind, policy("flat"), policy("count")), |kind| (kind, policy("count"), policy("flat")));
+        let expected = [
+            on(Activation),
+            back(Cancellation),
+            on(Activation),
+            back(Rollback),
+            on(Activation),
+            back(AutomaticRollback),
+        ];
+        assert_eq!(changes(FeatureLevel::FIVE), expected);
+        assert_eq!(changes(FeatureLevel::FOUR), [], "supers of earlier releases store the same rows");
+    }
+
+    #[test]
+    fn the_line_of_a_setting_has_the_length_of_a_round() {
+        let mut world = World::create(Settings::default(), &[]);
+        world.raise_level(FeatureLevel::FIVE);
+        let change = SettingChange { key: "guardrails.probation_rounds".into(), value: "4".into() };
+        let line = lines(world.operate("", Operation::ChangeSettings(vec![change]))).remove(0);
+        assert_eq!((&*line.from, &*line.to, line.interval_ms), ("10", "4", Some(10_000)));
+    }
+}
