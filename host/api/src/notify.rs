@@ -32,6 +32,8 @@ pub struct Notification {
     pub name: Option<String>,
     /// One line for people. It can contain the text of other people.
     pub text: String,
+    /// The page of a super's console that explains it; `None` if no super's URL is known.
+    pub link: Option<String>,
 }
 
 impl Notification {
@@ -40,8 +42,35 @@ impl Notification {
     pub fn new(kind: Kind, time_ms: u64, text: &str) -> Self {
         let text = plain::line(text).into_owned();
         let id = Digest::of(format!("{time_ms} {text}").as_bytes()).to_string();
-        Self { id, kind, time_ms, node: None, name: None, text }
+        Self { id, kind, time_ms, node: None, name: None, text, link: None }
     }
+
+    /// Adds the link to the console at `super_url`: to the node's page, or else to the first page.
+    #[must_use]
+    pub fn linked_to(self, super_url: Option<&str>) -> Self {
+        let link = |url: &str| self.node.as_ref().map_or_else(|| format!("{url}/"), |node| node_page(url, node));
+        Self { link: super_url.map(link), ..self }
+    }
+}
+
+/// The page with a node's explanation in the console at `super_url`.
+#[must_use]
+pub fn node_page(super_url: &str, node: &str) -> String {
+    format!("{super_url}/#/nodes/{node}")
+}
+
+/// The rest of a reason that begins with the standing, as those of policies often do. It continues "is warned" without
+/// repeating it: " after 2 misses" for "warned after 2 misses".
+#[must_use]
+pub fn without_standing<'a>(standing: &str, reason: &'a str) -> Option<&'a str> {
+    reason.strip_prefix(standing).filter(|rest| rest.is_empty() || rest.starts_with([' ', ':', ',', ';']))
+}
+
+/// A reason as it follows "is warned" or another standing: [`without_standing`], or else after a colon.
+#[must_use]
+pub fn after_standing(standing: &str, reason: Option<&str>) -> String {
+    let Some(reason) = reason.filter(|reason| !reason.is_empty()) else { return String::new() };
+    without_standing(standing, reason).map_or_else(|| format!(": {reason}"), Into::into)
 }
 
 /// The node and the time of notifications.
@@ -66,14 +95,18 @@ impl Subject<'_> {
 
     /// Reports the node's new standing.
     pub fn standing(self, standing: Standing, reason: Option<&str>, until_ms: Option<u64>) -> Notification {
+        let report = |kind, consequence: &str| {
+            let why = after_standing(standing.name(), reason);
+            self.notification(kind, &format!("is {standing}{why}{consequence}"), None)
+        };
         match standing {
             Standing::Good => self.notification(Kind::Recovered, "is in good standing again", None),
             Standing::Probation => self.notification(Kind::Recovered, "is back after its ban, on probation", None),
-            Standing::Warned => self.notification(Kind::Warned, "is warned", reason),
-            Standing::Suspended => self.notification(Kind::Suspended, "is suspended and not paid", reason),
+            Standing::Warned => report(Kind::Warned, ""),
+            Standing::Suspended => report(Kind::Suspended, " (not paid meanwhile)"),
             Standing::Banned => {
-                let until = until_ms.map(|ms| format!(" until about {}", format_utc(ms))).unwrap_or_default();
-                self.notification(Kind::Banned, &format!("is banned{until}"), reason)
+                let until = until_ms.map(|ms| format!(" (until about {})", format_utc(ms))).unwrap_or_default();
+                report(Kind::Banned, &until)
             }
         }
     }
@@ -97,4 +130,35 @@ impl Subject<'_> {
 /// Reads the name of a standing, as the API writes it.
 pub fn parse_standing(name: &str) -> Option<Standing> {
     Standing::ALL.into_iter().find(|standing| standing.name() == name)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const ATTIC: Subject<'static> = Subject { node: NodeId([0; 32]), name: Some("attic"), time_ms: 0 };
+
+    #[test]
+    fn a_standing_is_named_once() {
+        for (standing, reason, text) in [
+            (Standing::Warned, "warned after 2 misses in a row", "is warned after 2 misses in a row"),
+            (Standing::Warned, "missed a round", "is warned: missed a round"),
+            (Standing::Warned, "warnedly", "is warned: warnedly"),
+            (Standing::Warned, "", "is warned"),
+            (Standing::Suspended, "suspended after 3 misses", "is suspended after 3 misses (not paid meanwhile)"),
+            (Standing::Banned, "banned for 5 rounds", "is banned for 5 rounds (until about 1970-01-01 00:00:01Z)"),
+        ] {
+            assert_eq!(ATTIC.standing(standing, Some(reason), Some(1_000)).text, format!("attic (00000000) {text}"));
+        }
+    }
+
+    #[test]
+    fn a_link_leads_to_the_node_or_else_to_the_first_page() {
+        let url = Some("https://a.example/ward");
+        let page = format!("https://a.example/ward/#/nodes/{}", "0".repeat(64));
+        assert_eq!(ATTIC.warning("late").linked_to(url).link, Some(page));
+        assert_eq!(ATTIC.warning("late").linked_to(None).link, None);
+        let alert = Notification::new(Kind::Alert, 0, "no leader");
+        assert_eq!(alert.linked_to(url).link.as_deref(), Some("https://a.example/ward/"));
+    }
 }

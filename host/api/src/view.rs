@@ -5,12 +5,17 @@
 //! digits.
 
 mod approvals;
+mod builtin_docs;
+mod changes;
 mod checks;
 mod cluster;
 mod decisions;
+mod differences;
+mod earnings;
 pub mod explanation;
 mod forecast_fit;
 mod history;
+mod incident;
 mod inputs;
 mod keys;
 mod ledger;
@@ -18,21 +23,26 @@ mod nodes;
 mod operators;
 mod owner;
 mod paging;
+mod payouts;
 mod policies;
 mod records;
 mod reliability;
 mod rules;
+mod settings;
 mod shadow;
 mod staging;
 mod statements;
 mod status;
+mod summary;
 #[cfg(test)]
 mod tests;
+mod units;
 mod validators;
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 pub use approvals::{ApprovalsView, ApproverView, ApproversView, PolicyApproved};
+pub use changes::{CHANGE_TOPICS, ChangeContext, ChangeView, Changes, NamedNode};
 pub use checks::{
     ApprovedEndpoint, CheckView, ChecksStatus, HealthView, MemberChecks, PoolEntryView, PoolState, PoolView,
     RoundChecks, ServiceView,
@@ -42,11 +52,13 @@ pub use decisions::{
     Accepted, Banned, Changed, Compensated, CompensationDryRun, DryRunLine, EffectiveFrom, Rewound, SettingsChanged,
     SettingsPreview, Warning,
 };
+pub use differences::{ConfigKey, Difference, PolicyAbout, PolicyParts};
+pub use earnings::{Amounts, Earnings, EarningsBy, EarningsPeriod, EntriesTotal, NodeEarnings, SumStatus};
 pub use forecast_fit::{ForecastFit, HorizonScore, ScoredConstants};
 pub use history::{
-    BanView, Bans, ChangeView, Changes, FaultView, MarksView, MoveView, RoundMember, RoundSummary, RoundView, Rounds,
-    SlotPart, cause_names,
+    BanView, Bans, FaultView, MarksView, MoveView, RoundMember, RoundSummary, RoundView, Rounds, SlotPart, cause_names,
 };
+pub use incident::IncidentView;
 pub use inputs::{FaultSaid, InputRow, InputsView, JudgedView, PaidView, RowAnswer, TariffView, hex};
 use kernel::base::id::{NodeId, RoundId};
 use kernel::machine::command::{AuthMethod, Ip};
@@ -63,10 +75,10 @@ pub use owner::{
     RetirementView,
 };
 pub use paging::{HistoryLinks, PageLinks, SinceView};
-pub use policies::{
-    PoliciesView, PolicyView, ReplicaView, ScheduledView, SettingsNext, SettingsView, SlotFault, SlotView, Slots,
-    replicas,
+pub use payouts::{
+    ClosePayoutBody, MembersAndPoints, PayoutAnswer, PayoutPreview, PayoutRowView, PayoutRows, PayoutView, Payouts,
 };
+pub use policies::{PoliciesView, PolicyView, ReplicaView, ScheduledView, SlotFault, SlotView, Slots, replicas};
 pub use records::{CertificateView, RecordView, RecordsPage, SignatureView, Submitted};
 pub use reliability::{
     ForecastColumns, HorizonView, MedianUptime, NetworkForecast, NodeForecast, Percent, ReliabilityColumns,
@@ -75,10 +87,13 @@ pub use reliability::{
 pub use rules::{ComingRule, RuleView, RulesView, SlotRules};
 use serde::Serialize;
 use serde_json::Value;
+pub use settings::{SettingKeyView, SettingKeys, SettingsNext, SettingsView, VersionsNext};
 pub use shadow::{DiffersView, ShadowFault, ShadowOf, ShadowRound, ShadowStatus, ShadowView, SumsView};
 pub use staging::{DryRunView, RemovedView, StagedView};
 pub use statements::{HoldingView, StatementView, StatementsView, ValidatorProgress};
 pub use status::{Alert, Check, ForgeryView, GroupStatus, OwnStatus, Ready, RecordsStatus, Status, ValidatorStatus};
+pub use summary::{HeldMember, MemberCounts, MemberSummary};
+pub use units::Unit;
 pub use validators::{UnsealedView, ValidatorView, ValidatorsView};
 
 /// Converts a view to a JSON value.

@@ -2,7 +2,7 @@
 //!
 //! A command is a struct that clap fills from the command line, with a method `run`. Its doc comments are its help.
 //! Most commands send a request with the [`client`], and print the answer as text or JSON. Results go to standard
-//! output, notes and logs to standard error. To add a command, copy `owner/retire.rs`, and list it in the programs.
+//! output, notes and logs to standard error. To add a command, copy `owner/retire.rs`, and list it in the programs and in a group of [`help`].
 //!
 //! | module | contains |
 //! |---|---|
@@ -12,6 +12,7 @@
 //! | [`read`] | `status`, `nodes`, `explain` and `events` |
 //! | [`records`] | `record`, `statement`, `verify` and `validators` |
 //! | [`options`] | options that several commands have, such as `--api` and `--output` |
+//! | [`help`], [`lists`] | the groups and the layout of the help, and the word `list` |
 //! | [`client`], [`failure`], [`text`] | the client for the REST API, errors with hints, and output |
 //!
 //! A program lists its commands in an enum, describes itself in a [`program::Program`], and calls [`main`]. Texts
@@ -40,7 +41,9 @@ mod entry;
 pub mod external;
 pub mod failure;
 pub mod files;
+pub mod help;
 mod hooks;
+pub mod lists;
 pub mod options;
 pub mod owner;
 pub mod program;
@@ -49,7 +52,8 @@ pub mod records;
 pub mod renaming;
 pub mod setup;
 pub mod signed;
+pub mod super_url;
 pub mod text;
 pub mod version;
 
-pub use entry::{block_on, main};
+pub use entry::{block_on, definition, main};

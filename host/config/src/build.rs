@@ -130,6 +130,7 @@ impl ConfigBuilder<'_> {
             connect_port: u16::try_from(number(values, "follower.connect_port")).unwrap_or_default(),
             address: text("follower.address"),
             tls: self.tls(),
+            public_url: Some(text("rest.public_url")).filter(|url| !url.is_empty()),
             public_reads: get(values, "rest.public") != Some(Value::Switch(false)),
             admin_token: get(values, "rest.admin_token") != Some(Value::Switch(false)),
             public_inputs: get(values, "rest.public_inputs") == Some(Value::Switch(true)),

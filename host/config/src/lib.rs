@@ -36,6 +36,7 @@ mod build;
 mod checks;
 mod command;
 mod notify;
+mod public_url;
 mod read;
 mod value;
 mod web;
@@ -56,6 +57,7 @@ use kernel::policies::decide::Slot;
 use kernel::supers::permits::TrustedRole;
 pub use notify::{Kind, NotifyConfig, WebhookUrl, WebhookUrlError};
 pub use problem::{ConfigError, ConfigProblem, SourceLocation};
+pub use public_url::{PUBLIC_URL_BYTES, PublicUrlError, parse_public_url};
 pub use read::nearest;
 pub use value::{AddressError, parse_address};
 
@@ -242,6 +244,8 @@ pub struct Config {
     pub address: String,
     /// Set if `rest` serves TLS. The files are not read here.
     pub tls: Option<TlsFiles>,
+    /// The value of `rest.public_url`. [`Self::announced_url`] adds the default.
+    pub public_url: Option<String>,
     /// Whether reads need no token.
     pub public_reads: bool,
     /// Whether the token in `data_dir/admin.token` is accepted.
@@ -303,6 +307,7 @@ impl Config {
             connect_port: 0,
             address: String::new(),
             tls: None,
+            public_url: None,
             public_reads: true,
             admin_token: true,
             public_addresses: false,
@@ -367,6 +372,7 @@ impl Config {
             // A reload replaces a certificate, but does not switch TLS on or off.
             ("rest.tls_cert", self.tls.is_some() == new.tls.is_some()),
             ("rest.tls_key", self.tls.is_some() == new.tls.is_some()),
+            ("rest.public_url", self.public_url == new.public_url),
             ("rest.public", self.public_reads == new.public_reads),
             ("rest.public_addresses", self.public_addresses == new.public_addresses),
             ("rest.public_inputs", self.public_inputs == new.public_inputs),

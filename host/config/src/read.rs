@@ -197,6 +197,7 @@ pub const fn is_text(kind: Kind) -> bool {
         | Kind::Path
         | Kind::OptionalPath
         | Kind::Webhook
+        | Kind::PublicUrl
         | Kind::Listen
         | Kind::Printable(_)
         | Kind::Versions

@@ -32,6 +32,8 @@ pub enum Kind {
     Ports,
     /// Empty, or the secret URL of a webhook.
     Webhook,
+    /// Empty, or the URL of a REST API.
+    PublicUrl,
     /// A list of a program and its arguments.
     Command,
     /// A list of kinds of notifications.
@@ -77,7 +79,7 @@ impl Kind {
             Self::Origins => "a list of origins, such as [\"https://dash.example.org\"]".into(),
             Self::Networks => "a list of IP addresses and networks, such as [\"10.0.0.5\", \"10.1.0.0/16\"]".into(),
             Self::Ports => "a list of ports and ranges, such as [443, \"8000-8999\"]".into(),
-            Self::Webhook => "a URL that begins with https:// or http://".into(),
+            Self::Webhook | Self::PublicUrl => "a URL that begins with https:// or http://".into(),
             Self::Command => "a list of a program and its arguments, such as [\"./page.sh\", \"night\"]".into(),
             Self::Notifications => "a list of kinds of notifications, such as [\"warning\", \"banned\"]".into(),
             Self::Port => "a port, 1 to 65535, or 0 for any free one".into(),
@@ -461,6 +463,14 @@ fn build() -> Vec<ConfigKey> {
         "[]",
         NOTIFYING_ROLES,
         "kinds of notifications to send, such as [\"banned\", \"objection\", \"alert\"]; empty = all",
+    );
+    node(
+        "rest.public_url".into(),
+        Kind::PublicUrl,
+        "\"\"",
+        SUPER,
+        "URL at which the owners of nodes reach this super's API and console; followers store it, and notifications \
+         link to it. Empty = `listen.rest` at the advertised host, unless only this machine can reach it",
     );
     node(
         "rest.tls_cert".into(),

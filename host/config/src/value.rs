@@ -16,7 +16,7 @@ use super::notify::{WebhookUrl, parse_kind};
 use super::read::{is_text, nearest, type_name};
 use super::schema::Kind;
 use super::web::{NetworkError, parse_network, parse_origin};
-use super::{PeerAddress, json};
+use super::{PeerAddress, json, parse_public_url};
 
 /// An entry of a list of ports, in words.
 const PORTS: &str = "a port or a range of ports";
@@ -124,6 +124,7 @@ pub fn from_toml(kind: Kind, value: &Spanned<DeValue<'_>>) -> Result<Value, Vec<
             | Kind::Path
             | Kind::OptionalPath
             | Kind::Webhook
+            | Kind::PublicUrl
             | Kind::Listen
             | Kind::Printable(_)
             | Kind::Versions
@@ -208,6 +209,7 @@ pub fn from_text(kind: Kind, text: &str) -> Result<Value, (String, String)> {
         | Kind::Path
         | Kind::OptionalPath
         | Kind::Webhook
+        | Kind::PublicUrl
         | Kind::Listen
         | Kind::Printable(_)
         | Kind::Versions
@@ -267,6 +269,7 @@ fn number_value(kind: Kind, number: i128) -> Result<Value, (String, String)> {
         | Kind::Path
         | Kind::OptionalPath
         | Kind::Webhook
+        | Kind::PublicUrl
         | Kind::Listen
         | Kind::Addresses
         | Kind::Origins
@@ -307,6 +310,11 @@ fn text_value(kind: Kind, text: &str) -> Result<Value, (String, String)> {
             Err(hint) if !text.is_empty() => Err(("is not the URL of a webhook".into(), hint.to_string())),
             Ok(_) | Err(_) => Ok(Value::Text(text.into())),
         },
+        Kind::PublicUrl if text.is_empty() => Ok(Value::Text(String::new())),
+        // The message leaves the text out, because it may contain a password.
+        Kind::PublicUrl => {
+            parse_public_url(text).map(Value::Text).map_err(|hint| ("is not a valid URL".into(), hint.to_string()))
+        }
         Kind::Listen => match trim_copied(text).parse() {
             Ok(address) => Ok(Value::Listen(address)),
             Err(_) if text.starts_with("localhost:") => Err((

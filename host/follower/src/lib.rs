@@ -21,6 +21,7 @@
 
 mod checks;
 pub mod health;
+mod incident;
 pub mod metrics;
 pub mod notify;
 mod part;

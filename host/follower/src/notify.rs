@@ -129,8 +129,8 @@ pub async fn run(
         next.offline =
             offline_at.and_then(|at| next.offline.take().or_else(|| (at <= now).then(|| offline_cause(&view))));
         let subject = Subject { node, name: Some(&name), time_ms: system_time_ms() };
-        reported.service.update(&view, subject).into_iter().for_each(&*sink);
-        next.changes_since(&reported.condition, subject).into_iter().for_each(&*sink);
+        let changes = [reported.service.update(&view, subject), next.changes_since(&reported.condition, subject)];
+        changes.into_iter().flatten().for_each(|change| sink(change.linked_to(view.super_url())));
         (reported.condition, last_status) = (next, view.status);
         file.store(&reported).await;
         let wake_at = offline_at.filter(|at| *at > now);
@@ -177,7 +177,7 @@ mod tests {
             until: None,
         };
         let checks = Some(enforced(&[(outcome, "answered 404")]));
-        let status = Some(FollowerStatus { status, until_ms: None, warning: None, checks });
+        let status = Some(FollowerStatus { status, until_ms: None, warning: None, checks, maintenance: None });
         FollowerView { status, ..FollowerView::default() }
     }
 
@@ -203,7 +203,7 @@ mod tests {
             (checked(Standing::Warned, CheckOutcome::Unknown), None),
             (
                 checked(Standing::Suspended, CheckOutcome::Failed),
-                Some(format!("is suspended and not paid: missed 2; the service fails its checks: {cause}")),
+                Some(format!("is suspended: missed 2; the service fails its checks: {cause} (not paid meanwhile)")),
             ),
             (checked(Standing::Suspended, CheckOutcome::Passed), Some("passes the checks of its service again".into())),
         ] {

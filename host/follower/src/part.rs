@@ -6,12 +6,13 @@ use std::time::Instant;
 use api::directory::Directory;
 use api::problem::Problem;
 use api::view::{self, OwnStatus};
-use api::view::{Check, HealthView, MemberChecks, ServiceView, Status};
+use api::view::{Check, HealthView, MaintenanceWindow, MemberChecks, ServiceView, Status};
 use axum::Json;
 use axum::response::{IntoResponse as _, Response};
 use config::Role;
 use kernel::base::standing::Standing;
 use kernel::members::HelloRejection;
+use net::cluster_time::system_time_ms;
 use records::RecordsPart;
 use records::metrics::add_records_behind;
 use rest::metrics::Series;
@@ -77,17 +78,19 @@ impl Part for FollowerPart {
     }
 
     fn refusal(&self, role: Role, _: &str) -> Problem {
-        let problem = rest::wrong_role(role);
-        match connected_supers(&self.view.borrow()).as_slice() {
-            [] => problem,
-            supers => problem.hint(format!("ask a super: this node is attached to {}", supers.join(", "))),
-        }
+        rest::wrong_role(role).hint(match self.view.borrow().super_url() {
+            Some(url) => format!("ask a super: use --api {url}, or --config with this node's config file"),
+            None => "ask a super; none has announced its URL, so ask the cluster's operator for it".into(),
+        })
     }
 }
 
 fn follower_status(part: &FollowerPart, common: Status) -> Status {
     let follower = part.view.borrow();
     let last_status = follower.status.as_ref();
+    let common = part.records.complete_status(common);
+    let now_ms = common.time_ms.unwrap_or_else(system_time_ms);
+    let window = last_status.and_then(|last| last.maintenance).filter(|window| window.end_ms > now_ms);
     let mut status = OwnStatus {
         standing: last_status.map(|last| last.status.standing.name()).map(Into::into),
         reason: last_status.and_then(|last| view::non_empty(&last.status.reason)),
@@ -105,6 +108,9 @@ fn follower_status(part: &FollowerPart, common: Status) -> Status {
         service: follower.service.as_ref().map(ServiceView::from),
         checks: last_status.and_then(|last| Some(MemberChecks::own(last.status.round, last.checks.as_ref()?))),
         health: follower.health.as_ref().map(HealthView::from),
+        super_url: follower.super_url().map(Into::into),
+        last_incident: follower.last_incident.clone(),
+        maintenance: window.map(|window| MaintenanceWindow::at(window, now_ms)),
     };
     // A banned node receives no status, so the rejection is newer than the last status.
     if let Some(HelloRejection::Banned { until_ms, reason, .. }) =
@@ -120,7 +126,7 @@ fn follower_status(part: &FollowerPart, common: Status) -> Status {
         leader: follower.leader.map(|leader| leader.to_string()),
         round: last_status.map(|last| last.status.round.0),
         own: Some(status),
-        ..part.records.complete_status(common)
+        ..common
     }
 }
 

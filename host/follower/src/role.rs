@@ -18,6 +18,7 @@ use std::sync::atomic::AtomicU32;
 use std::sync::{Arc, Mutex};
 
 use api::events::Events;
+use api::view::IncidentView;
 use config::PeerAddress;
 use futures_util::future::try_join_all;
 use kernel::base::id::{ClusterId, NodeId, ProtocolVersion};
@@ -123,6 +124,10 @@ pub struct FollowerView {
     pub service: Option<Service>,
     /// The latest result of the health command; `None` if there is no such command.
     pub health: Option<Health>,
+    /// The public URLs that supers have announced, with their keys.
+    pub super_urls: Vec<(NodeId, String)>,
+    /// Its current or latest incident.
+    pub last_incident: Option<IncidentView>,
 }
 
 impl server::SuperLinks for FollowerView {
@@ -136,6 +141,14 @@ impl FollowerView {
     #[must_use]
     pub fn is_attached(&self) -> bool {
         self.supers.iter().any(|link| link.attached)
+    }
+
+    /// The URL of a super's API and console. A super that this node is attached to is preferred, because it is up.
+    #[must_use]
+    pub fn super_url(&self) -> Option<&str> {
+        let is_attached = |key: NodeId| self.supers.iter().any(|link| link.attached && link.key == Some(key));
+        let preferred = self.super_urls.iter().find(|(key, _)| is_attached(*key));
+        preferred.or(self.super_urls.first()).map(|(_, url)| url.as_str())
     }
 
     /// The last reported checks of its service; `None` if checks are off.
@@ -265,6 +278,7 @@ pub async fn run(
     view.send_modify(|view| {
         view.cluster = settings.known.cluster();
         view.supers = selector.links();
+        view.super_urls = settings.known.super_urls();
         view.service.clone_from(&settings.service);
         view.health = settings.health.as_ref().map(|health| health.borrow().clone());
     });

@@ -21,7 +21,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::health::{self, Health};
 use crate::role::{FollowerError, FollowerFaults, FollowerView, PreparedFollower};
-use crate::{FollowerPart, notify};
+use crate::{FollowerPart, incident, notify};
 
 /// What the demo and tests change on a follower.
 #[derive(Clone, Default)]
@@ -75,7 +75,11 @@ async fn start_follower(base: Base, options: FollowerOptions) -> anyhow::Result<
         settings.health = Some(receiver);
         health::monitor(command, config.health.clone(), sender, metrics.health_failures.clone())
     });
-    let (view_tx, follower_view) = watch::channel(FollowerView::default());
+    // The first notification may come before the role has filled the view.
+    let (view_tx, follower_view) =
+        watch::channel(FollowerView { super_urls: known.super_urls(), ..FollowerView::default() });
+    let incident_file = folder.map(|folder| folder.join(net::files::INCIDENT_FILE));
+    let reading_incidents = incident::run(dialer.clone(), incident_file, view_tx.clone());
     let records =
         start_records(&base, options.records, dialer, &follower.directory_cache, folder, follower_view.clone());
     records.publish_events(events.clone(), &tasks);
@@ -89,6 +93,7 @@ async fn start_follower(base: Base, options: FollowerOptions) -> anyhow::Result<
         let notifying = notify::run(node, context.name.clone(), notified, follower_view.clone(), sink);
         tasks.spawn("notifications", infallible(run_until(draining.clone(), notifying)));
     }
+    tasks.spawn("the last incident", infallible(run_until(draining.clone(), reading_incidents)));
     if let Some(monitoring) = monitoring {
         tasks.spawn("the health command", infallible(run_until(draining.clone(), monitoring)));
     }

@@ -18,6 +18,8 @@ pub const RECORDS_FILE: &str = FileKind::Records.name();
 pub const DAMAGED_RECORDS_FILE: &str = "records.redb.damaged";
 /// The file in the data folder with the problems that the node has reported to its hooks.
 pub const NOTIFIED_FILE: &str = "notified.json";
+/// The file in a follower's data folder with its last incident.
+pub const INCIDENT_FILE: &str = "incident.json";
 /// Name of the token's file in the data folder.
 pub const TOKEN_FILE: &str = "admin.token";
 /// Name of the socket in the data folder.

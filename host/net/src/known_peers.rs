@@ -1,11 +1,13 @@
-//! Stores what a node has learned: the keys that the config does not pin, its cluster incarnation, the supers, the
-//! timing of rounds, and its retirement. The file `data_dir/known.json` preserves them between starts.
+//! Stores what a node has learned: the keys that the config does not pin, its cluster incarnation, the supers and
+//! their URLs, the timing of rounds, and its retirement. The file `data_dir/known.json` preserves them between
+//! starts.
 //!
 //! Invariant: no message from an unknown node replaces a stored value. A pinned key changes only when the operator edits
 //! the file. The cluster changes only to an incarnation that was restored from its backup, and only if one of
 //! [`KnownPeers::restore_signers`] announces it.
 
 mod supers;
+mod urls;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -48,6 +50,9 @@ struct KnownData {
     keys: BTreeMap<String, String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     supers: Option<StoredSupers>,
+    /// The public URL of each super, by its key.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    urls: BTreeMap<String, String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     timing: Option<RoundTiming>,
     /// This node's key, if its owner has retired it. A node with another key may use the same data folder.
@@ -96,6 +101,7 @@ impl KnownData {
         // An owner removes `cluster` to join another one, which has other supers.
         if data.cluster.is_none() {
             data.supers = None;
+            data.urls.clear();
         }
         Ok(data)
     }

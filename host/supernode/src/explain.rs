@@ -1,15 +1,20 @@
-//! Explains the decisions about a member. [`stored`] reads history, this file builds the JSON, and [`sentences`] and
-//! [`checks`] put it into words.
+//! Explains the decisions about a member. [`stored`] reads history, this file builds the JSON, [`sentences`],
+//! [`situation`] and [`checks`] put it into words, and [`advice`] says what the owner can do.
 //!
-//! Invariants: every cause that is named was recorded by the settlement. No past state is rebuilt, so an old round takes no longer than a new one. The state is never locked while
-//! the disk is read.
+//! Invariants: every cause that is named was recorded by the settlement. No past state is rebuilt, so an old round
+//! takes no longer than a new one. The state is never locked while the disk is read.
 
+mod advice;
 mod checks;
+pub(crate) mod incident;
 mod sentences;
+mod situation;
+mod spans;
 mod stored;
 #[cfg(test)]
 mod tests;
 
+use advice::Observation;
 use api::view::explanation::{
     Explanation, OthersHit, PolicyPart, SeenView, SightingView, Situation, ThresholdView, VerdictView,
 };
@@ -18,20 +23,22 @@ use api::view::{
     non_empty, nonzero_round,
 };
 use kernel::base::id::{Digest, NodeId, RoundId};
+use kernel::base::limits::OBJECTION_PAUSE_MS;
 use kernel::base::standing::Standing;
 use kernel::checks::CheckMode;
 use kernel::machine::outcome::Move;
 use kernel::machine::state::State;
-use kernel::members::Member;
 use kernel::members::admission::AdmissionError;
 use kernel::members::owner::objection::Objection;
+use kernel::members::{Member, QueueState};
 use kernel::policies::decide::Slot;
 use kernel::replay::outlook::Outlook;
 use kernel::round::{Presence, fact};
+use kernel::settlement::exceptions::Exception;
 use kernel::settlement::grounds::{Grounds, PingResult, Sighting};
 use store::{Store, StoreError};
 pub use stored::{StoredChecks, has_failed_check};
-use stored::{StoredRound, read_latest_grounds, reasons_of};
+use stored::{StoredRound, read_member_grounds, reasons_of};
 
 use crate::early_warnings::EarlyWarnings;
 use crate::group::Group;
@@ -72,6 +79,24 @@ pub enum ExplainError {
     Store(#[from] StoreError),
 }
 
+/// What the sentences and the advice need besides the JSON.
+struct Background {
+    /// The exceptions that the explanation names.
+    exceptions: Vec<Exception>,
+    /// The last settled round's observation; `None` if the member had none that counted.
+    latest: Option<Observation>,
+    /// The observation that led to the member's standing, if that is warned or worse.
+    at_cause: Option<Observation>,
+    /// The member's warnings without the early one.
+    cluster_warning: Option<String>,
+    /// Whether the thresholds are later than the ban policy wants.
+    is_delayed_by_guardrail: bool,
+    is_outdated: bool,
+    has_points: bool,
+    /// Whether the cluster has made payouts, and the member has no address for them.
+    lacks_payout_address: bool,
+}
+
 /// Explains a round for a member. Without `round`, this is the round in which it was warned, suspended or banned; for
 /// other members it is the last settled one. Blocks the thread.
 ///
@@ -100,11 +125,22 @@ pub fn explain(
     let reward_policy = part(Slot::Reward, stored.reward.map(|(_, reason)| reason))?;
     let check_policy = part(Slot::Check, Some(0))?;
     let checks = member_checks(cluster, store, stored.round, stored.grounds.as_ref())?;
-    let latest_checks = if stored.round == settled {
-        checks.clone()
+    let (latest, latest_checks) = if stored.round == settled {
+        (stored.grounds.as_ref().and_then(Observation::of), checks.clone())
     } else {
-        member_checks(cluster, store, settled, read_latest_grounds(cluster, store, &member, settled)?.as_ref())?
+        read_latest(cluster, store, &member, settled)?
     };
+    let background = cluster.read_state(|state| Background {
+        exceptions: stored.exceptions.clone(),
+        // In a suspect round, the supers may be the ones at fault.
+        latest: latest.filter(|seen| *seen == Observation::Up || !state.meta.suspect),
+        at_cause: stored.cause_grounds.as_ref().and_then(Observation::of),
+        cluster_warning: state.cluster_warning(&node),
+        is_delayed_by_guardrail: outlook.held.is_some() && outlook.lasting_hold().is_none(),
+        is_outdated: matches!(member.hot.queue_state, QueueState::Outdated | QueueState::OutOutdated),
+        has_points: member.hot.earned.0 > 0,
+        lacks_payout_address: !state.payouts.is_empty() && member.payout_address().is_none(),
+    });
     // The answer of a policy that failed a check is stored, but had no effect.
     let verdict = verdict.filter(|_| ban_policy.as_ref().is_some_and(|part| part.fault.is_none()));
     let mut explanation = cluster.read_state(|state| {
@@ -140,15 +176,35 @@ pub fn explain(
                 checks: latest_checks,
                 in_pool: (state.check_mode() != CheckMode::Off)
                     .then(|| state.pool().iter().any(|entry| *entry.node == node)),
-                ..situation((&node, &member), settled, outlook, state)
+                ..situation_of((&node, &member), settled, outlook, state)
             },
             reliability: ReliabilityView::of(state.members.get(&node).unwrap_or(&member), state),
             ban_rounds: stored.ban_rounds,
+            last_incident: stored.incident.map(Into::into),
+            advice: Vec::new(),
+            sections: Vec::new(),
             text: Vec::new(),
         }
     });
-    explanation.text = sentences::paragraphs(&explanation, &stored.exceptions);
+    explanation.advice = advice::all(&explanation, &background);
+    explanation.sections = sentences::sections(&explanation, &background);
+    explanation.text = sentences::paragraphs(&explanation.sections, &explanation.advice);
     Ok(explanation)
+}
+
+/// A member's observation and checks in the last settled round.
+fn read_latest(
+    cluster: &impl ReadState,
+    store: &Store,
+    member: &Member,
+    settled: RoundId,
+) -> Result<(Option<Observation>, Option<MemberChecks>), StoreError> {
+    // The settlement of a large cluster takes long to read, and would add nothing here.
+    if member.hot.presence != Presence::Down && cluster.read_state(State::check_mode) == CheckMode::Off {
+        return Ok((member.has_answered().then_some(Observation::Up), None));
+    }
+    let grounds = read_member_grounds(cluster, store, member, settled)?;
+    Ok((grounds.as_ref().and_then(Observation::of), member_checks(cluster, store, settled, grounds.as_ref())?))
 }
 
 fn policy_part(
@@ -220,7 +276,7 @@ fn is_still_held(member: &Member, state: &State) -> bool {
     state.slot(Slot::Ban).row.has_held_moves && !member.hot.is_overridden
 }
 
-fn situation((node, member): (&NodeId, &Member), settled: RoundId, outlook: &Outlook, state: &State) -> Situation {
+fn situation_of((node, member): (&NodeId, &Member), settled: RoundId, outlook: &Outlook, state: &State) -> Situation {
     let hot = &member.hot;
     let until_round = nonzero_round(hot.until).filter(|_| hot.standing.is_excluded());
     let thresholds = outlook.thresholds.iter().map(|threshold| ThresholdView {
@@ -228,6 +284,9 @@ fn situation((node, member): (&NodeId, &Member), settled: RoundId, outlook: &Out
         misses: threshold.misses,
         in_ms: threshold.in_ms,
     });
+    let may_object = member.may_object(&state.meta);
+    let rejection = member.objection().and_then(|last| last.answer.as_ref()).filter(|answer| !answer.accepted);
+    let pause_end_ms = rejection.map(|answer| answer.time_ms.saturating_add(OBJECTION_PAUSE_MS));
     Situation {
         round: settled.0,
         standing: hot.standing.name().into(),
@@ -238,12 +297,15 @@ fn situation((node, member): (&NodeId, &Member), settled: RoundId, outlook: &Out
         expelled: KeyView::of(node, state).filter(|_| state.check_key(node) == Err(AdmissionError::Expelled)),
         owner: member.owner_key().map(|key| key.to_string()),
         next_key: state.next_key(node).map(|key| key.to_string()),
+        payout_address: member.payout_address().map(|address| address.as_str().into()),
         former_keys: FormerKey::all_of(member),
         in_pool: None,
         checks: None,
         maintenance: MaintenanceWindow::next(member, state.meta.stamp_ms, state),
         objection: member.objection().map(Objection::status).map(Into::into),
-        may_object: member.may_object(&state.meta),
+        may_object,
+        may_object_ms: pause_end_ms
+            .filter(|ms| !may_object && *ms > state.meta.stamp_ms && member.retirement().is_none()),
         until_round,
         until_ms: until_round.filter(|_| hot.until > settled).map(|_| state.round_end_ms(hot.until)),
         probation_left: (hot.standing == Standing::Probation).then_some(hot.probation_left),

@@ -1,5 +1,5 @@
-//! The setup service of a super: it describes the cluster, checks invitations, calls nodes back, checks their services on request, and
-//! admits supers and validators.
+//! The setup service of a super: it describes the cluster, checks invitations, calls nodes back, checks their
+//! services on request, reports their last incidents, and admits supers and validators.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -15,18 +15,23 @@ use net::dial::host_port;
 use net::grpc::Peer;
 use net::joining::client::CONNECT_TIMEOUT;
 use raft::{Connector as _, Lane};
-use store::Replica;
+use store::{Replica, Store};
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 use tonic::{Request, Response, Status};
+use wire::convert::incident::write_incident;
 use wire::convert::write_admission;
 use wire::pb;
 
+use crate::SuperPart;
 use crate::checks::trial::Trials;
+use crate::explain::incident;
 use crate::group::{Group, SuperConnector};
 
 /// Any key can ask for a call back, so their number at a time is limited.
 const CALLS_BACK: usize = 32;
+/// Any member can ask for its last incident, so the number of such reads of history at a time is limited.
+const INCIDENT_READS: usize = 4;
 const REQUEST_BYTES: usize = 2 << 10;
 
 /// The gRPC service.
@@ -64,13 +69,25 @@ pub struct SetupService {
     listed: ListedNodes,
     calls_back: Semaphore,
     trials: Trials,
+    store: Arc<Store>,
+    incident_reads: Arc<Semaphore>,
+    public_url: Option<String>,
 }
 
 /// Creates the service.
 #[must_use]
-pub fn server(group: Group, connector: SuperConnector, listed: ListedNodes, trials: Trials) -> SetupServer {
-    SetupServer::new(SetupService { group, connector, listed, calls_back: Semaphore::new(CALLS_BACK), trials })
-        .max_decoding_message_size(REQUEST_BYTES)
+pub fn server(part: &SuperPart, connector: SuperConnector, trials: Trials) -> SetupServer {
+    SetupServer::new(SetupService {
+        group: part.group.clone(),
+        connector,
+        listed: part.listed.clone(),
+        calls_back: Semaphore::new(CALLS_BACK),
+        trials,
+        store: Arc::clone(&part.store),
+        incident_reads: Arc::new(Semaphore::new(INCIDENT_READS)),
+        public_url: part.public_url.clone(),
+    })
+    .max_decoding_message_size(REQUEST_BYTES)
 }
 
 wire::service! {
@@ -78,6 +95,7 @@ wire::service! {
         fn describe(pb::DescribeRequest) -> pb::DescribeAnswer;
         fn admit(pb::AdmitRequest) -> pb::AdmitAnswer;
         fn check_service(pb::CheckServiceRequest) -> pb::CheckServiceAnswer;
+        fn last_incident(pb::LastIncidentRequest) -> pb::LastIncidentAnswer;
     }
 }
 
@@ -103,6 +121,7 @@ impl SetupService {
             accept_versions: state.meta.settings.accept_versions.to_string(),
             requires_declared_port: state.meta.settings.require_declared_port != 0,
             caller: from.to_string(),
+            public_url: self.public_url.clone().unwrap_or_default(),
             supers: state.meta.seats.iter().map(|row| format!("{}@{}", row.holder.node, row.holder.address)).collect(),
             ..answer
         })))
@@ -130,6 +149,25 @@ impl SetupService {
     ) -> Result<Response<pb::CheckServiceAnswer>, Status> {
         let (node, from) = caller(&request)?;
         self.trials.answer(node, from.ip(), request.into_inner()).await.map(Response::new)
+    }
+
+    async fn last_incident(
+        &self,
+        request: Request<pb::LastIncidentRequest>,
+    ) -> Result<Response<pb::LastIncidentAnswer>, Status> {
+        let (node, _) = caller(&request)?;
+        let (standing, settled) =
+            self.group.read(|state| (state.members.get(&node).map(|member| member.hot.standing), state.meta.settled));
+        let standing = standing.ok_or_else(|| Status::permission_denied("only members have incidents"))?;
+        let permit = Arc::clone(&self.incident_reads).try_acquire_owned();
+        let (permit, store) = (permit.map_err(|_| unavailable("the super is busy; retry"))?, Arc::clone(&self.store));
+        // The permit moves along, because the read goes on if the caller hangs up.
+        let read = tokio::task::spawn_blocking(move || {
+            let _permit = permit;
+            incident::read_last(&store, node, standing)
+        });
+        let incident = read.await.map_err(unavailable)?.map_err(unavailable)?;
+        Ok(Response::new(pb::LastIncidentAnswer { settled: settled.0, incident: incident.map(write_incident) }))
     }
 
     async fn admit(&self, request: Request<pb::AdmitRequest>) -> Result<Response<pb::AdmitAnswer>, Status> {

@@ -8,6 +8,7 @@ mod open_alerts;
 mod tests;
 
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use api::events::{Event, EventKind, Start, Subscription, Update, WarningEvent};
@@ -41,6 +42,8 @@ pub fn start(context: &Context, part: &SuperPart, file: Option<PathBuf>, sink: S
         Some(_) => Leader::Other,
     };
     let (file, open) = JsonFile::open(file);
+    let url = part.public_url.clone();
+    let sink: Sink = Arc::new(move |notification| sink(notification.linked_to(url.as_deref())));
     let reporter = Reporter::new(context.name.clone(), open, sink);
     tasks.spawn_connection("notifications", reporter.run(events, file, leader, move || alerts.firing()));
 }

@@ -49,6 +49,8 @@ pub struct SuperPart {
     pub warnings: LatestWarnings,
     /// Whether anonymous readers get the inputs and components of policies.
     pub public_inputs: bool,
+    /// The URL that this super announces to the owners of nodes.
+    pub public_url: Option<String>,
     /// The validators that are attached here.
     pub hub: Hub,
     /// How far the validators have checked the rounds. They report only to the leader.

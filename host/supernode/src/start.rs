@@ -161,7 +161,7 @@ async fn start_super(base: Base, options: SuperOptions) -> anyhow::Result<Node> 
         metrics: Arc::clone(&metrics),
         shadows: shadows.clone(),
     });
-    let listed = ListedNodes::default();
+    let public_url = config.announced_url(base.rest_address, &addresses.address);
     let part = Arc::new(SuperPart {
         group: group.clone(),
         store,
@@ -173,11 +173,12 @@ async fn start_super(base: Base, options: SuperOptions) -> anyhow::Result<Node> 
         shadows,
         warnings: warnings.clone(),
         public_inputs: config.public_inputs,
+        public_url: public_url.clone(),
         hub: hub.clone(),
         audit_reports,
         alerts: alerts.clone(),
         key: Arc::new(base.key.clone()),
-        listed: listed.clone(),
+        listed: ListedNodes::default(),
         in_memory,
         node,
         metrics: Arc::clone(&metrics),
@@ -219,8 +220,7 @@ async fn start_super(base: Base, options: SuperOptions) -> anyhow::Result<Node> 
     base.tasks.spawn("validators", validators);
     let records = grpc::records::server(record_orderer, hub, group.clone(), Arc::new(base.key.clone()), announced);
     let clock = group.clone();
-    let setup =
-        setup::server(group.clone(), connector.clone(), listed, Trials::new(checker.clone(), config.name.clone()));
+    let setup = setup::server(&part, connector.clone(), Trials::new(checker.clone(), config.name.clone()));
     let services = Services {
         followers: AttachService::new(mailbox_tx),
         nodes: NodeServices::default().with(records).with(statements).with(setup).with_time(move || clock.now_ms()),
@@ -273,6 +273,7 @@ async fn start_super(base: Base, options: SuperOptions) -> anyhow::Result<Node> 
         gate,
         mailbox,
         super_messages,
+        public_url,
         tasks: base.tasks.clone(),
     });
     let tasks = base.tasks.clone();
@@ -495,7 +496,8 @@ fn log_start(config: &Config, part: &SuperPart, grpc: SocketAddr, rest: SocketAd
     let (cluster, settled, members) =
         part.group.read(|state| (state.meta.cluster.to_string(), state.meta.settled.0, state.queue.len()));
     let message = if created { "created a new cluster" } else { "opened the existing cluster" };
-    tracing::info!(cluster, node = %part.node, %grpc, %rest, settled, members, "{message}");
+    let public_url = part.public_url.as_deref();
+    tracing::info!(cluster, node = %part.node, %grpc, %rest, public_url, settled, members, "{message}");
     for slot in Slot::ALL {
         let active = part.group.read(|state| {
             state.active(slot).map(|(digest, row)| {

@@ -11,6 +11,7 @@ use kernel::base::standing::Standing;
 use kernel::base::units::Points;
 use kernel::machine::outcome::MemberStatus;
 use kernel::members::admission::AdmissionError;
+use kernel::members::owner::maintenance::Window;
 use kernel::members::{HelloRejection, is_printable};
 use kernel::round::Presence;
 
@@ -25,6 +26,7 @@ use crate::pb::to_follower::What as SuperWhat;
 use crate::raft::ADDRESS_BYTES;
 
 pub mod checks;
+pub mod incident;
 mod policies;
 
 /// Maximum length of `id#genesis`: 32 characters, `#`, 32 hex digits.
@@ -168,6 +170,7 @@ pub fn write_super_message(message: ToFollower) -> pb::ToFollower {
             set_version: welcome.validator_set_version,
             policies: welcome.policies.map(policies::write),
             time_ms: welcome.time_ms.unwrap_or(0),
+            public_url: welcome.public_url.unwrap_or_default(),
         }),
         ToFollower::Refused(RefusalMessage { refusal: why, retry_ms }) => {
             SuperWhat::Refusal(pb::Refusal { why: Some(write_refusal(why)), retry_ms: retry_ms.unwrap_or(0) })
@@ -198,6 +201,8 @@ fn read_welcome(welcome: pb::Welcome) -> Result<Welcome, Malformed> {
         validator_set_version: welcome.set_version,
         policies: welcome.policies.map(policies::read).transpose()?,
         time_ms: Some(welcome.time_ms).filter(|ms| *ms > 0),
+        // A follower must not lose its super over a link, so an invalid one is dropped.
+        public_url: Some(welcome.public_url).filter(|url| !url.is_empty() && is_printable(url, TEXT_BYTES)),
     })
 }
 
@@ -321,14 +326,7 @@ fn read_status(own: pb::Own, me: NodeId) -> Result<FollowerStatus, Malformed> {
         pb::Presence::Up => Presence::Up,
         pb::Presence::Down => Presence::Down,
     };
-    let standing = match own.standing() {
-        pb::Standing::Unspecified => return Err(Malformed("a status without a standing")),
-        pb::Standing::Good => Standing::Good,
-        pb::Standing::Warned => Standing::Warned,
-        pb::Standing::Suspended => Standing::Suspended,
-        pb::Standing::Banned => Standing::Banned,
-        pb::Standing::Probation => Standing::Probation,
-    };
+    let standing = read_standing(own.standing()).ok_or(Malformed("a status without a standing"))?;
     let status = MemberStatus {
         node: me,
         round: RoundId(own.round),
@@ -345,6 +343,7 @@ fn read_status(own: pb::Own, me: NodeId) -> Result<FollowerStatus, Malformed> {
         until_ms: own.until_ms,
         warning,
         checks: own.checks.map(checks::read_own).transpose()?,
+        maintenance: own.maintenance.map(|pb::MaintenanceWindow { start_ms, end_ms }| Window { start_ms, end_ms }),
     })
 }
 
@@ -354,17 +353,10 @@ fn write_status(own: FollowerStatus) -> pb::Own {
         Presence::Up => pb::Presence::Up,
         Presence::Down => pb::Presence::Down,
     };
-    let standing = match own.status.standing {
-        Standing::Good => pb::Standing::Good,
-        Standing::Warned => pb::Standing::Warned,
-        Standing::Suspended => pb::Standing::Suspended,
-        Standing::Banned => pb::Standing::Banned,
-        Standing::Probation => pb::Standing::Probation,
-    };
     pb::Own {
         round: own.status.round.0,
         presence: presence.into(),
-        standing: standing.into(),
+        standing: write_standing(own.status.standing).into(),
         reason: sanitize_text(&own.status.reason),
         earned: own.status.earned.0,
         wallet: own.status.wallet.0,
@@ -372,6 +364,28 @@ fn write_status(own: FollowerStatus) -> pb::Own {
         until_ms: own.until_ms,
         warning: own.warning.as_deref().map(sanitize_text),
         checks: own.checks.map(checks::write_own),
+        maintenance: own.maintenance.map(|Window { start_ms, end_ms }| pb::MaintenanceWindow { start_ms, end_ms }),
+    }
+}
+
+const fn read_standing(standing: pb::Standing) -> Option<Standing> {
+    Some(match standing {
+        pb::Standing::Unspecified => return None,
+        pb::Standing::Good => Standing::Good,
+        pb::Standing::Warned => Standing::Warned,
+        pb::Standing::Suspended => Standing::Suspended,
+        pb::Standing::Banned => Standing::Banned,
+        pb::Standing::Probation => Standing::Probation,
+    })
+}
+
+const fn write_standing(standing: Standing) -> pb::Standing {
+    match standing {
+        Standing::Good => pb::Standing::Good,
+        Standing::Warned => pb::Standing::Warned,
+        Standing::Suspended => pb::Standing::Suspended,
+        Standing::Banned => pb::Standing::Banned,
+        Standing::Probation => pb::Standing::Probation,
     }
 }
 

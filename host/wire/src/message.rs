@@ -4,10 +4,12 @@
 use std::fmt;
 
 use kernel::base::id::{ClusterId, Digest, LogIndex, NodeId, ProtocolVersion, RoundId, Term};
+use kernel::base::standing::Standing;
 use kernel::checks::result::CheckOutcome;
 use kernel::checks::service::Service;
 use kernel::machine::outcome::MemberStatus;
 use kernel::members::HelloRejection;
+use kernel::members::owner::maintenance::Window;
 use kernel::policies::decide::Slot;
 pub use kernel::round::walk::Pong;
 
@@ -137,6 +139,8 @@ pub struct Welcome {
     pub policies: Option<Policies>,
     /// The super's clock, ms since 1970; `None` = not reported.
     pub time_ms: Option<u64>,
+    /// The URL of this super's REST API and console; `None` = it announces none. Check it before it becomes a link.
+    pub public_url: Option<String>,
 }
 
 /// Maximum number of supers in a welcome: one for each seat.
@@ -233,6 +237,26 @@ pub struct FollowerStatus {
     pub warning: Option<String>,
     /// The checks of its service in that round; `None` while checks are off.
     pub checks: Option<OwnChecks>,
+    /// Its active or next maintenance window.
+    pub maintenance: Option<Window>,
+}
+
+/// The time from a member's loss of good standing until its return to it. Times are ms since 1970.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Incident {
+    /// The worst standing in that time.
+    pub standing: Standing,
+    /// The reason for the last change to that standing; may be empty.
+    pub reason: String,
+    /// The round of that change.
+    pub round: RoundId,
+    /// The time of that change.
+    pub time_ms: u64,
+    /// Whether an operator made that change.
+    pub by_operator: bool,
+    pub began_ms: u64,
+    /// `None` while the incident lasts.
+    pub ended_ms: Option<u64>,
 }
 
 /// The checks of a follower's service in one round.

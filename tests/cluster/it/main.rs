@@ -17,6 +17,7 @@ mod bombs;
 mod strikes;
 mod support;
 
+mod advice;
 mod approvals;
 mod backtest;
 mod backup;
@@ -34,6 +35,7 @@ mod joining;
 mod languages;
 mod log_and_shutdown;
 mod orchestration;
+mod outputs;
 mod owners;
 mod policies;
 mod profile;

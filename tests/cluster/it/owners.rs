@@ -50,6 +50,7 @@ fn maintenance_spares_a_dead_node_and_its_later_ban_reaches_owner_and_operator()
     wait_until("other", "/presence", "up");
     wait_until("mine", "/presence", "up");
     let as_owner = |words: &[&str]| mine.run_ok(&[words, &["--key", "node.key", "--api", api]].concat());
+    let link = format!("{api}/#/nodes/{}", mine.run_ok(&["key", "show"]).trim());
     let watcher =
         Process::start("watch", folder.path(), &["notify", "watch", "mine", "--api", api, "--", "tee", "-a", "seen"]);
     watcher.wait_for_line("its start", |line| line.contains("watching"));
@@ -57,6 +58,9 @@ fn maintenance_spares_a_dead_node_and_its_later_ban_reaches_owner_and_operator()
 
     as_owner(&["maintenance", "declare", "--for", "1h"]);
     wait_until("mine", "/maintenance/status", "active");
+    until("the follower's own view", || {
+        (get(&mine.api, "/v1/status")["maintenance"]["status"] == "active").then_some(())
+    });
     wait_for_round(api, last_round(api) + 2);
     follower.kill();
     let strikes = wait_until("mine", "/presence", "down")["strikes"].clone();
@@ -66,7 +70,8 @@ fn maintenance_spares_a_dead_node_and_its_later_ban_reaches_owner_and_operator()
 
     as_owner(&["maintenance", "end"]);
     wait_for_hook("if it stays away");
-    wait_for_hook("is banned until about");
+    wait_for_hook("is banned for 60 rounds after 5 misses in a row (until about");
+    wait_for_hook(&link);
     as_owner(&["object", "--reason", "the power\nwas off"]);
     assert!(site.run_ok(&["objections", "--open", "--api", api]).contains("the power was off"));
     site.run_ok(&["objections", "accept", "mine", "--reason", "just this once"]);

@@ -28,6 +28,8 @@ pub struct Condition {
     pub offline: Option<String>,
     /// The answer to its last objection.
     pub answer: Option<Answer>,
+    /// The address to which payouts assign its points.
+    pub payout_address: Option<String>,
     /// Whether the owner has retired the node. Nothing more is reported then.
     pub is_retired: bool,
     /// Whether a ban explains the node's silence. After the ban, this lasts until the node is observed again.
@@ -94,6 +96,7 @@ impl Condition {
             warning: detail.warning.clone().or_else(|| node.check.as_ref()?.warning()),
             offline,
             answer,
+            payout_address: node.payout_address.clone(),
             is_retired: node.retired,
             is_silenced_by_ban,
         })
@@ -102,7 +105,8 @@ impl Condition {
     /// The condition to compare a first one with: current problems are then reported, and old news is not.
     #[must_use]
     pub fn without_problems(&self) -> Self {
-        Self { answer: self.answer.clone(), is_retired: self.is_retired, ..Self::default() }
+        let (answer, payout_address) = (self.answer.clone(), self.payout_address.clone());
+        Self { answer, payout_address, is_retired: self.is_retired, ..Self::default() }
     }
 
     /// The notifications about the change from `before` to this condition.
@@ -111,6 +115,12 @@ impl Condition {
         let mut all = Vec::new();
         if let Some(answer) = self.answer.as_ref().filter(|_| self.answer != before.answer) {
             all.push(subject.answer(&answer.status, Some(&answer.text)));
+        }
+        // This is how an owner learns that a thief uses the key.
+        if self.payout_address != before.payout_address {
+            let predicate = if self.payout_address.is_some() { "has a new" } else { "no longer has a" };
+            let address = self.payout_address.as_deref();
+            all.push(subject.notification(Kind::Alert, &format!("{predicate} payout address"), address));
         }
         if self.is_retired {
             all.extend((!before.is_retired).then(|| subject.retired(None)));
@@ -138,4 +148,23 @@ pub fn is_new_warning(warning: &str, before: Option<&str>) -> bool {
     // Units are short words, and the first letters of a noun are the same in its plural.
     let mut stems = warning.split(|c: char| !c.is_ascii_alphabetic()).filter_map(|word| word.get(..4));
     stems.any(|stem| !before.contains(stem))
+}
+
+#[cfg(test)]
+mod tests {
+    use kernel::base::id::NodeId;
+
+    use super::*;
+
+    #[test]
+    fn each_change_of_the_payout_address_is_reported_but_not_the_first_reading() {
+        let subject = Subject { node: NodeId([0; 32]), name: None, time_ms: 0 };
+        let with = |address: &str| Condition { payout_address: Some(address.into()), ..Condition::default() };
+        let texts = |after: &Condition, before: &Condition| -> Vec<String> {
+            after.changes_since(before, subject).into_iter().map(|notification| notification.text).collect()
+        };
+        assert!(texts(&with("mine"), &with("mine").without_problems()).is_empty());
+        assert_eq!(texts(&with("theirs"), &with("mine")), ["node (00000000) has a new payout address: theirs"]);
+        assert_eq!(texts(&Condition::default(), &with("mine")), ["node (00000000) no longer has a payout address"]);
+    }
 }

@@ -6,7 +6,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
 
-use super::{FaultView, FormerKey, KeyView, MaintenanceWindow, MemberChecks, MoveView, ReliabilityView, RoundSummary};
+use super::{
+    FaultView, FormerKey, IncidentView, KeyView, MaintenanceWindow, MemberChecks, MoveView, ReliabilityView,
+    RoundSummary,
+};
 
 /// What was seen and decided about a member in a round, and what comes next.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
@@ -55,6 +58,16 @@ pub struct Explanation {
     pub reliability: ReliabilityView,
     /// The rounds of its bans, oldest first. Each can be explained.
     pub ban_rounds: Vec<u64>,
+    /// Its current or latest incident, whichever round is explained; null if history has none.
+    pub last_incident: Option<IncidentView>,
+    /// What the owner can do now, the most urgent first.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub advice: Vec<Advice>,
+    /// The sentences of `text` without the advice, in parts that a page can lay out.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub sections: Vec<Section>,
     /// All this in sentences for the node's owner. Their wording may change.
     pub text: Vec<Paragraph>,
 }
@@ -153,6 +166,8 @@ pub struct Situation {
     pub owner: Option<String>,
     /// The key that replaces its key at the next settlement; null if there is none.
     pub next_key: Option<String>,
+    /// The address to which payouts assign its points; null if its owner has set none.
+    pub payout_address: Option<String>,
     /// Its last 16 earlier keys, oldest first.
     #[serde(default)]
     #[schema(required = true)]
@@ -169,6 +184,8 @@ pub struct Situation {
     #[serde(default)]
     #[schema(required = true)]
     pub may_object: bool,
+    /// When the pause after a rejected objection ends, ms since 1970; null if there is no such pause.
+    pub may_object_ms: Option<u64>,
     /// Last round of its ban, or earliest return from its suspension.
     pub until_round: Option<u64>,
     /// Estimated end of that round, ms since 1970; null if it is settled.
@@ -214,4 +231,47 @@ pub struct Paragraph {
     pub title: String,
     /// Plain text. It may contain texts of policies and operators.
     pub sentences: Vec<String>,
+}
+
+/// One thing that the owner of a node can do.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Advice {
+    /// The cause, which stays the same in later releases: `no_connection`, `no_answer`, `late_answer`, `failed_check`,
+    /// `invalid_messages`, `outdated`, `left`, `policy`, `operator`, `recovering`, `banned`, `probation`, `expelled`,
+    /// `retired`, `maintenance`, `objection`, `object`, `incident`, `earlier_ban` or `payout_address`.
+    pub cause: Cow<'static, str>,
+    /// Whole sentences, without the command. Their wording may change.
+    pub text: String,
+    /// The command that does it, to be run in the node's folder; null if there is none. The owner fills in the words in
+    /// capitals.
+    pub command: Option<String>,
+    /// The page of the console that has more, such as `#/objections`; null if there is none.
+    pub link: Option<String>,
+    /// The round whose explanation has more; null if there is none.
+    pub round: Option<u64>,
+}
+
+/// Sentences about one subject, in parts.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct Section {
+    /// `now`, `incident`, `seen`, `checks`, `decided`, `keys` or `uptime`.
+    pub kind: Cow<'static, str>,
+    /// The subject, without a time.
+    pub title: String,
+    /// The time that it is about, ms since 1970; null if there is none.
+    pub time_ms: Option<u64>,
+    /// The sentences. The texts of a sentence's parts, joined without spaces, are the sentence in plain text.
+    pub sentences: Vec<Vec<Span>>,
+}
+
+/// A part of a sentence.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Span {
+    /// `text`; `time`; `code` for a command or a config; or `recent` for a whole sentence that draws the field `recent`
+    /// in characters. Show other kinds as text.
+    pub kind: Cow<'static, str>,
+    /// Plain text. It may contain texts of policies and operators.
+    pub text: String,
+    /// The value of a time, ms since 1970; null for other kinds.
+    pub time_ms: Option<u64>,
 }

@@ -27,8 +27,17 @@ pub struct MaintenanceWindow {
 
 impl MaintenanceWindow {
     fn of(window: Window, now_ms: u64, state: &State) -> Self {
-        let Window { start_ms, end_ms } = window;
-        let status = if window.is_active(&state.meta, now_ms) {
+        Self::new(window, now_ms, window.is_active(&state.meta, now_ms))
+    }
+
+    /// Converts a window on a node that has no state of the cluster.
+    #[must_use]
+    pub fn at(window: Window, now_ms: u64) -> Self {
+        Self::new(window, now_ms, (window.start_ms..window.end_ms).contains(&now_ms))
+    }
+
+    fn new(Window { start_ms, end_ms }: Window, now_ms: u64, is_active: bool) -> Self {
+        let status = if is_active {
             "active"
         } else if now_ms < start_ms {
             "planned"
@@ -85,7 +94,8 @@ pub struct RetirementView {
     pub time_ms: u64,
     /// The owner's reason; null if none was given.
     pub reason: Option<String>,
-    /// The earned points that went to the wallet of the member's owner, or else to its own.
+    /// The earned points that went to the wallet of the member's owner, or else to its own. With a payout address, they
+    /// wait for the next payout instead, and this is 0.
     pub paid: i64,
 }
 
@@ -165,8 +175,8 @@ pub struct OwnerEvent {
     pub node: String,
     /// Display name; null if it has none.
     pub name: Option<String>,
-    /// `maintenance`, `maintenance_ended`, `retired`, `owner_set`, `key_announced`, `key_replaced`, `objection`, or the
-    /// answer to it: `accepted` or `rejected`.
+    /// `maintenance`, `maintenance_ended`, `retired`, `owner_set`, `key_announced`, `key_replaced`, `payout_address`,
+    /// `objection`, or the answer to it: `accepted` or `rejected`.
     pub what: Cow<'static, str>,
     /// Declared start of the maintenance window, ms since 1970; otherwise null.
     pub start_ms: Option<u64>,
@@ -180,13 +190,15 @@ pub struct OwnerEvent {
     pub next_key: Option<String>,
     /// For `key_replaced`: the key that `node` has replaced. Otherwise null.
     pub former_key: Option<String>,
+    /// For `payout_address`: the new address, or null if it was cleared. Otherwise null.
+    pub payout_address: Option<String>,
 }
 
 impl OwnerEvent {
     /// Converts an event of the cluster.
     #[must_use]
     pub fn of(node: &NodeId, time_ms: u64, change: &OwnerChange, state: &State) -> Self {
-        let (mut owner, mut next_key, mut former_key) = (None, None, None);
+        let (mut owner, mut next_key, mut former_key, mut payout_address) = (None, None, None, None);
         let (what, window, reason) = match change {
             OwnerChange::MaintenanceDeclared(window) => ("maintenance", Some(window), ""),
             OwnerChange::MaintenanceEnded(window) => ("maintenance_ended", Some(window), ""),
@@ -198,6 +210,10 @@ impl OwnerEvent {
             OwnerChange::OwnerSet(key) => {
                 owner = Some(key.to_string());
                 ("owner_set", None, "")
+            }
+            OwnerChange::PayoutAddressSet(address) => {
+                payout_address = address.as_ref().map(|address| address.as_str().into());
+                ("payout_address", None, "")
             }
             OwnerChange::KeyAnnounced(key) => {
                 next_key = Some(key.to_string());
@@ -220,6 +236,7 @@ impl OwnerEvent {
             owner,
             next_key,
             former_key,
+            payout_address,
         }
     }
 }
@@ -239,8 +256,10 @@ pub struct NextMaintenance {
 /// A page of members with active or planned maintenance.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct MaintenanceList {
-    /// One window for each member, in ascending order of key.
+    /// One window for each member, in ascending order of key unless the client chose another order.
     pub windows: Vec<NextMaintenance>,
+    /// Number of windows on all pages; null without `sort`.
+    pub total: Option<u64>,
     /// The neighbouring pages.
     #[serde(flatten)]
     pub links: PageLinks,
@@ -249,8 +268,10 @@ pub struct MaintenanceList {
 /// A page of objections.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Objections {
-    /// The objections, in ascending order of the member's key, and oldest first for each member.
+    /// The objections. Without `sort`, in ascending order of the member's key, and oldest first for each member.
     pub objections: Vec<ObjectionView>,
+    /// Number of objections on all pages; null without `sort`.
+    pub total: Option<u64>,
     /// The neighbouring pages.
     #[serde(flatten)]
     pub links: PageLinks,

@@ -10,7 +10,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
 
-use super::{ChecksStatus, HealthView, MemberChecks, RulesView, ServiceView, name_of};
+use super::{ChecksStatus, HealthView, IncidentView, MaintenanceWindow, MemberChecks, RulesView, ServiceView, name_of};
 use crate::problem::ProblemView;
 
 /// The status of a node.
@@ -112,6 +112,8 @@ impl Status {
 pub struct GroupStatus {
     /// `disk`, or `memory` if no data survives a restart.
     pub storage: Cow<'static, str>,
+    /// The URL that this super announces to the owners of nodes; null if it announces none.
+    pub public_url: Option<String>,
     /// The version of the rules and of the stored data. It rises when all supers run a release that supports it.
     #[serde(default)]
     #[schema(required = true)]
@@ -267,6 +269,12 @@ pub struct OwnStatus {
     pub checks: Option<MemberChecks>,
     /// The result of `follower.health_command`; null if there is no such command.
     pub health: Option<HealthView>,
+    /// The URL of a super's API and console, preferably of a connected one; null if no super has announced one.
+    pub super_url: Option<String>,
+    /// Its current or latest incident; null if it knows of none.
+    pub last_incident: Option<IncidentView>,
+    /// The active or next maintenance window; null if there is none.
+    pub maintenance: Option<MaintenanceWindow>,
 }
 
 /// A check of one condition that a node needs for its work.

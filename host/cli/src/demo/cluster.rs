@@ -2,6 +2,7 @@
 
 mod fault;
 mod member;
+mod owner;
 mod services;
 mod show;
 
@@ -24,6 +25,7 @@ use member::DemoNode;
 use net::listen::{Gate, Limits};
 use net::network_faults::NetworkFaults;
 use node::StartOptions;
+use owner::Owner;
 use prometheus_client::metrics::counter::Counter;
 use raft::ChangeError;
 use records::RecordsPart;
@@ -51,7 +53,7 @@ const JOIN_RETRY: Duration = Duration::from_millis(100);
 pub const MAX_LAG: Duration = Duration::from_secs(60);
 /// Config of the ban policy. Four misses lead to a ban of five rounds, so fifteen rounds show the whole script of a
 /// flaky follower.
-const BAN_CONFIG: &str = r#"{"ban":4,"ban_rounds":5,"suspend":2,"warn":1}"#;
+const BAN_CONFIG: &str = r#"{"ban":4,"ban_rounds":5,"suspend":3,"warn":2}"#;
 /// The check, and its config: a mirror must have been updated within six hours.
 const CHECK: &str = "check-http";
 const CHECK_CONFIG: &str = r#"{"max_age":"6h","path":"/lastsync"}"#;
@@ -70,6 +72,7 @@ pub struct Cluster {
     mirrors: BTreeMap<NodeId, Mirror>,
     mirror_gate: Arc<Gate>,
     flaky_count: usize,
+    owner: Owner,
     round_ms: u64,
     network_faults: NetworkFaults,
 }
@@ -90,6 +93,7 @@ impl Cluster {
             // A rejected connection would be a failed check, so the mirrors accept as many as a super does.
             mirror_gate: Gate::new(Limits::GRPC, Counter::default()),
             flaky_count: flaky,
+            owner: Owner::new(options)?,
             round_ms: options.round_ms,
             network_faults,
         };
@@ -348,6 +352,9 @@ impl Cluster {
             Some(excess) => Amount::Exactly(u64::try_from(earned).unwrap_or(0).saturating_add(excess)),
             None => Amount::All,
         };
+        if self.is_owned(key.id()) {
+            return self.claim_as_owner(key.id(), amount).await;
+        }
         claim(&ApiClient::url(&self.rest_url())?, &key, amount, None, None).await.map(drop)
     }
 

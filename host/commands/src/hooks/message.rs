@@ -27,7 +27,9 @@ impl Message {
         let (mut lines, mut length, mut omitted) = (Vec::new(), 0, BTreeMap::<_, usize>::new());
         for notification in &self.notifications {
             // The prefix also keeps a name that begins with `-` from becoming an option in the user's script.
-            let line = format!("pingward: {}", plain::for_chat(&notification.text));
+            // The link stays clickable. It is built from a checked URL and a key, so it needs no filter.
+            let link = notification.link.as_ref().map(|link| format!(" {link}")).unwrap_or_default();
+            let line = format!("pingward: {}{link}", plain::for_chat(&notification.text));
             length += line.encode_utf16().count() + 1;
             if length <= LINES_LENGTH {
                 lines.push(line);

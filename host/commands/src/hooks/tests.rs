@@ -63,3 +63,11 @@ async fn a_command_gets_the_message_as_data() {
     assert_eq!((read("input"), read("text")), (format!("{}\n", message.to_json()), message.text()));
     assert!(hook("exit 3").run(&message).await.unwrap_err().message.ends_with("status: 3"));
 }
+
+#[test]
+fn each_line_ends_with_its_link() {
+    let notification = Notification::new(Kind::Alert, 1, "no leader").linked_to(Some("http://[::1]:8080"));
+    let body = Message { notifications: vec![notification], dropped: 0 }.to_json();
+    assert_eq!(body["text"], "pingward: no leader http://[::1]:8080/");
+    assert_eq!(body["notifications"][0]["link"], "http://[::1]:8080/");
+}

@@ -2,7 +2,7 @@
 
 mod watch;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use api::notify::{Kind, Notification};
 use clap::{Args, Subcommand};
@@ -10,12 +10,12 @@ use config::{self, NotifyConfig, WebhookUrl};
 use net::cluster_time::system_time_ms;
 use serde_json::json;
 
-use crate::block_on;
 use crate::failure::Failure;
 use crate::hooks::{Hook, Message};
 use crate::options::output::OutputOptions;
+use crate::{block_on, super_url};
 
-/// Test the hooks for notifications, or watch your nodes from another machine
+/// Test notifications, or watch your nodes from another machine
 #[derive(Debug, Subcommand)]
 pub enum Notify {
     Test(Test),
@@ -38,9 +38,6 @@ impl Notify {
 /// The hooks of a command.
 #[derive(Debug, Args)]
 struct HookOptions {
-    /// Use the hooks in this node's config file
-    #[arg(long, value_name = "FILE")]
-    config: Option<PathBuf>,
     /// Post to this URL; other users of this machine can see an option, so prefer the variable
     #[arg(long, value_name = "URL", env = "PINGWARD_NOTIFY__WEBHOOK", hide_env_values = true)]
     webhook: Option<String>,
@@ -51,8 +48,8 @@ struct HookOptions {
 
 impl HookOptions {
     /// The hooks of the file, with those of the options in their place.
-    fn load(&self) -> Result<NotifyConfig, Failure> {
-        let mut hooks = match &self.config {
+    fn load(&self, config_file: Option<&Path>) -> Result<NotifyConfig, Failure> {
+        let mut hooks = match config_file {
             Some(file) => config::load(file, &config::environment())?.notify,
             None => NotifyConfig::default(),
         };
@@ -76,6 +73,9 @@ impl HookOptions {
   pingward notify test --config follower-1/node.toml
   pingward notify test -- ./page.sh night")]
 pub struct Test {
+    /// Use the hooks in this node's config file
+    #[arg(long, value_name = "FILE")]
+    config: Option<PathBuf>,
     #[command(flatten)]
     hooks: HookOptions,
     #[command(flatten)]
@@ -84,13 +84,15 @@ pub struct Test {
 
 impl Test {
     async fn run(self) -> Result<(), Failure> {
-        let hooks = Hook::all(&self.hooks.load()?);
+        let hooks = Hook::all(&self.hooks.load(self.config.as_deref())?);
         if hooks.is_empty() {
             let hint = "use --config FILE with notify.webhook or notify.command in it, --webhook URL, or -- PROGRAM";
             return Err(Failure::usage("there is no hook to test", hint));
         }
         let test = Notification::new(Kind::Test, system_time_ms(), "this is a test; notifications arrive here");
-        let message = Message { notifications: vec![test], dropped: 0 };
+        let config = self.config.map(|file| config::load(&file, &config::environment())).transpose()?;
+        let url = config.and_then(|config| super_url::stored(&config).into_iter().next().or(config.public_url));
+        let message = Message { notifications: vec![test.linked_to(url.as_deref())], dropped: 0 };
         let (mut delivered, mut errors) = (Vec::new(), Vec::new());
         for hook in hooks {
             match hook.deliver(&message).await {

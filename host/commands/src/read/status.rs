@@ -1,21 +1,24 @@
 //! `status`: shows one node.
 
-use api::view::{self, ComingRule, GroupStatus, OwnStatus, RulesView, SlotRules};
+use api::notify::after_standing;
+use api::view::{self, ComingRule, GroupStatus, IncidentView, OwnStatus, RulesView, SlotRules};
 use clap::Args;
 
 use super::checks;
 use super::nodes::{connected_first, nodes_text};
 use crate::client::decode;
 use crate::failure::Failure;
+use crate::options::connection::ConnectionOptions;
 use crate::options::output::Format;
-use crate::options::source::ApiOptions;
 use crate::text::{NONE, duration_text, field, format_duration, note, pairs, pluralize, print, rounds, short, time};
 use crate::{block_on, renaming};
 
 /// Maximum number of nodes that `status` lists for a super.
 const STATUS_NODES: usize = 20;
 
-/// Show one node: its role, cluster and round; for a follower also its standing, points and policies
+/// Show how a running node is doing
+///
+/// This shows its role, cluster and round; for a follower also its standing, points and policies.
 ///
 /// For a super, a table of the nodes that it knows follows, with connected nodes first.
 #[derive(Debug, Args)]
@@ -24,7 +27,7 @@ const STATUS_NODES: usize = 20;
   pingward status --api http://127.0.0.1:8081 --output json")]
 pub struct Status {
     #[command(flatten)]
-    source: ApiOptions,
+    source: ConnectionOptions,
 }
 
 impl Status {
@@ -33,7 +36,7 @@ impl Status {
     }
 
     async fn execute(self) -> Result<(), Failure> {
-        let api = self.source.api()?;
+        let api = self.source.node_api()?;
         let status = api.get("/v1/status").await?;
         let output = self.source.output;
         output.show(&status, status_text)?;
@@ -92,11 +95,16 @@ fn follower_rows(own: &OwnStatus, settled: Option<u64>) -> Rows {
         ("warning", field(&own.warning)),
         ("returns", time(own.earliest_return)),
     ];
+    rows.extend(own.last_incident.as_ref().map(|incident| ("last incident", incident_text(incident))));
+    rows.extend(own.maintenance.as_ref().map(|window| {
+        ("maintenance", format!("{} from {} to {}", field(&window.status), time(window.start_ms), time(window.end_ms)))
+    }));
     rows.extend(own.health.as_ref().map(|health| ("health", checks::health_text(health))));
     rows.extend(own.service.as_ref().map(|service| ("service", checks::service_text(service))));
     rows.extend(own.checks.iter().flat_map(checks::result_rows));
     rows.extend(policy_rows(own.rules.as_ref(), settled));
     rows.push(("attached to", field(&own.connected_to)));
+    rows.extend(own.super_url.as_ref().map(|url| ("super URL", field(url))));
     if let Some(refused) = &own.refused {
         rows.push(("refused", format!("{} [{}]", refused.detail, refused.code)));
         rows.push(("hint", renaming::hint(&refused.hint)));
@@ -104,6 +112,12 @@ fn follower_rows(own: &OwnStatus, settled: Option<u64>) -> Rows {
     }
     rows.extend(own.failed.clone().map(|why| ("failed", why)));
     rows
+}
+
+fn incident_text(incident: &IncidentView) -> String {
+    let why = after_standing(&incident.standing, incident.reason.as_deref());
+    let end = incident.ended_ms.map(|ms| format!("; over since {}", time(ms))).unwrap_or_default();
+    field(&format!("{}, {}{why}{end}", time(incident.time_ms), incident.standing))
 }
 
 fn super_rows(group: &GroupStatus) -> Rows {
@@ -117,6 +131,7 @@ fn super_rows(group: &GroupStatus) -> Rows {
         ("validators", format!("{}, {} connected", group.validators, field(&group.validators_connected))),
         ("records", field(&group.records)),
     ];
+    rows.extend(group.public_url.as_ref().map(|url| ("public URL", field(url))));
     rows.extend(group.closed.then(|| ("admission", "only invited nodes".into())));
     for forgery in &group.forgeries {
         let (count, by) = (pluralize(&forgery.count, "request", "requests"), field(&forgery.name));

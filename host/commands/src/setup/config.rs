@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 use config::{self, Role};
+use net::listen::certificate::{Certificate, CertificateError};
 use serde_json::{Map, Value, json};
 
 use crate::failure::Failure;
@@ -23,21 +24,27 @@ pub enum ConfigCommand {
 #[command(after_help = "Example:
   pingward config check node.toml")]
 pub struct CheckConfig {
-    /// The config file
-    #[arg(default_value = "node.toml")]
-    file: PathBuf,
+    /// The config file; the default is node.toml
+    file: Option<PathBuf>,
+    /// The same as FILE
+    #[arg(long, value_name = "FILE", conflicts_with = "file")]
+    config: Option<PathBuf>,
     #[command(flatten)]
     output: OutputOptions,
 }
 
 /// Show every config key with its value and origin: the file, the environment or the default
+///
+/// A running cluster may use other values than its supers' files: `cluster settings` shows those.
 #[derive(Debug, Args)]
 #[command(after_help = "Example:
   pingward config show --config super-1/node.toml --output json")]
 pub struct ShowConfig {
-    /// The config file
-    #[arg(long, value_name = "FILE", default_value = "node.toml")]
-    config: PathBuf,
+    /// The config file; the default is node.toml
+    file: Option<PathBuf>,
+    /// The same as FILE
+    #[arg(long, value_name = "FILE", conflicts_with = "file")]
+    config: Option<PathBuf>,
     #[command(flatten)]
     output: OutputOptions,
 }
@@ -45,10 +52,18 @@ pub struct ShowConfig {
 impl ConfigCommand {
     pub fn run(self, program: &Program) -> Result<(), Failure> {
         match self {
-            Self::Check(CheckConfig { file, output }) => {
+            Self::Check(CheckConfig { file, config, output }) => {
+                let file = file.or(config).unwrap_or_else(|| "node.toml".into());
                 let config = config::load_complete(&file, &config::environment())?;
                 for remark in &config.warnings {
                     note(&format!("note: {remark}"));
+                }
+                if let Some(files) = &config.tls {
+                    let at_file =
+                        |error: CertificateError| Failure::plain(error.to_string()).at(file.display().to_string());
+                    if let Some(expired) = Certificate::load(files).map_err(at_file)?.expired {
+                        note(&format!("note: {expired}"));
+                    }
                 }
                 if config.role == Role::Super {
                     let check_policy = program.check_policy.ok_or_else(|| program.unsupported_role(config.role))?;
@@ -63,7 +78,8 @@ impl ConfigCommand {
                 });
                 output.print(&answer, |_| "ok\n".into())
             }
-            Self::Show(ShowConfig { config, output }) => {
+            Self::Show(ShowConfig { file, config, output }) => {
+                let config = file.or(config).unwrap_or_else(|| "node.toml".into());
                 let values = config::explain(&config, &config::environment())?;
                 let answer: Map<String, Value> = values
                     .iter()

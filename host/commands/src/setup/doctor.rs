@@ -5,6 +5,7 @@ mod files;
 mod network;
 mod service;
 mod system;
+mod url;
 
 use std::fs::Permissions;
 use std::io::IsTerminal as _;
@@ -23,7 +24,9 @@ use crate::options::output::{Format, OutputOptions};
 use crate::text::{is_yes, note, pluralize, write_note};
 use crate::{block_on, renaming};
 
-/// Check a node and its machine: file modes, data files, disk, limits, ports, clock, versions and service
+/// Check a node and its machine, and say how to fix problems
+///
+/// It checks file modes, data files, disk, limits, ports, clock, versions and the service.
 ///
 /// The node may be running or not. A super calls back to check that its port can be reached from outside. For a
 /// follower, the command runs the health command, and asks a super to check the service now. It changes nothing but file

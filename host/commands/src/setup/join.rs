@@ -3,6 +3,7 @@
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 
+use api::notify::node_page;
 use clap::Args;
 use config::text::format_utc;
 use config::{self, Config, Role};
@@ -138,12 +139,20 @@ async fn create_node(mut options: NodeOptions, token: &JoinToken) -> Result<Conf
     // The config comes last: after an interruption, the command then starts from the beginning.
     new.write_key()?;
     store_token(&config, token)?;
+    if token.role == Role::Follower {
+        let known = KnownPeers::open(&config.data_dir).map_err(anyhow::Error::new)?;
+        known.learn_url(client.key, description.public_url.as_deref());
+    }
     new.write_config()?;
     let scheme = if config.tls.is_some() { "https" } else { "http" };
     note(&format!(
         "joining `{}` as the {} {}; its console is at {scheme}://{}",
         token.cluster.id, token.role, config.name, config.rest
     ));
+    if let Some(url) = description.public_url.as_ref().filter(|_| token.role == Role::Follower) {
+        let key = NodeKey::load(&config.key_file).map_err(anyhow::Error::new)?.id();
+        note(&format!("its page on a super: {}", node_page(url, &key.to_string())));
+    }
     if not_admitted.is_some() {
         let key = NodeKey::load(&config.key_file).map_err(anyhow::Error::new)?.id();
         note(&format!(

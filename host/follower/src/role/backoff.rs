@@ -116,6 +116,7 @@ mod tests {
             validator_set_version: 0,
             policies: None,
             time_ms: None,
+            public_url: None,
         }
     }
 

@@ -1,6 +1,7 @@
 //! Texts about a follower, for its log and its status.
 
 use api::announced_policies::{NoticePeriod, PolicyChange, PolicyChangeKind};
+use api::notify::after_standing;
 use config::text::{format_duration, rounds};
 use jiff::Timestamp;
 use kernel::base::standing::Standing;
@@ -130,7 +131,7 @@ pub fn describe_clock(off_ms: i64, cluster_off_ms: i64) -> String {
 /// Describes a change of standing in one line.
 #[must_use]
 pub fn describe_standing(report: &FollowerStatus) -> String {
-    let why = &report.status.reason;
+    let why = after_standing(report.status.standing.name(), Some(&report.status.reason));
     let earliest_return = match (report.status.until, report.until_ms) {
         (Some(round), Some(ms)) => format!("; earliest return after round {round}, about {}", format_time(ms)),
         (Some(round), None) => format!("; earliest return after round {round}"),
@@ -138,9 +139,9 @@ pub fn describe_standing(report: &FollowerStatus) -> String {
     };
     match report.status.standing {
         Standing::Good => "in good standing".into(),
-        Standing::Warned => format!("warned, without consequences yet: {}", or_none(why)),
-        Standing::Suspended => format!("suspended, pinged and not paid: {}{earliest_return}", or_none(why)),
-        Standing::Banned => format!("banned: {}{earliest_return}", or_none(why)),
+        Standing::Warned => format!("warned{why}; no consequences yet"),
+        Standing::Suspended => format!("suspended{why}; pinged and not paid{earliest_return}"),
+        Standing::Banned => format!("banned{why}{earliest_return}"),
         Standing::Probation => "back on probation: paid, with stricter limits".into(),
     }
 }
@@ -239,10 +240,10 @@ mod tests {
             wallet: Points(0),
             until: Some(RoundId(9)),
         };
-        let report = FollowerStatus { status, until_ms: Some(0), warning: None, checks: None };
+        let report = FollowerStatus { status, until_ms: Some(0), warning: None, checks: None, maintenance: None };
         assert_eq!(
             describe_standing(&report),
-            "suspended, pinged and not paid: missed 3 in a row; earliest return after round 9, about \
+            "suspended: missed 3 in a row; pinged and not paid; earliest return after round 9, about \
              1970-01-01T00:00:00Z"
         );
     }

@@ -181,6 +181,7 @@ impl SuperStream<'_> {
         let known = &shared.settings.known;
         known.pin_cluster(&welcome.cluster)?;
         known.learn_supers(&super_list(&welcome));
+        known.learn_url(self.key, welcome.public_url.as_deref());
         known.learn_timing(RoundTiming { interval_ms: welcome.interval_ms, backoff_cap_ms: welcome.backoff_cap_ms });
         let off_ms = welcome
             .time_ms
@@ -208,6 +209,7 @@ impl SuperStream<'_> {
         shared.view.send_modify(|view| {
             view.cluster = Some(welcome.cluster);
             view.leader = welcome.leader;
+            view.super_urls = known.super_urls();
             view.set_version = welcome.validator_set_version;
             view.refused = None;
             view.failed = None;

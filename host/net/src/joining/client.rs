@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use config::{PeerAddress, parse_address};
+use config::{PeerAddress, parse_address, parse_public_url};
 use futures_util::future::BoxFuture;
 use kernel::base::id::{ClusterId, NodeId, VersionRange};
 use kernel::checks::service::Service;
@@ -73,6 +73,8 @@ pub struct Description {
     pub call_back: Option<(String, bool)>,
     /// Why this key may not be a follower; `None` if it may, or if the super does not know.
     pub not_admitted: Option<AdmissionError>,
+    /// The URL of the super's REST API and console; `None` if it announces none.
+    pub public_url: Option<String>,
 }
 
 /// A connection to one super.
@@ -124,6 +126,7 @@ impl SetupClient {
             let not_admitted = answer.not_admitted.as_ref().map_or(Ok(None), read_admission).map_err(|_| invalid())?;
             Ok(Description {
                 not_admitted,
+                public_url: parse_public_url(&answer.public_url).ok(),
                 cluster: cluster.map(|cluster| cluster.parse().map_err(|_| invalid())).transpose()?,
                 time_ms: answer.time_ms,
                 clock_ahead_ms: system_time_ms().wrapping_sub(answer.time_ms).cast_signed(),

@@ -93,7 +93,7 @@ fn status(round: u64, standing: Standing, until: Option<u64>) -> FollowerStatus 
         wallet: Points(0),
         until: until.map(RoundId),
     };
-    FollowerStatus { status, until_ms: None, warning: None, checks: None }
+    FollowerStatus { status, until_ms: None, warning: None, checks: None, maintenance: None }
 }
 
 async fn start_stub() -> StubSuper {
@@ -307,6 +307,24 @@ async fn a_restarted_follower_dials_the_supers_that_it_has_learned() {
     first.stop_without_events().await;
     let _follower = start(from_disk());
     assert_eq!(added.hello().await.hello.cluster, welcome().cluster.to_string());
+}
+
+#[tokio::test]
+async fn a_follower_stores_the_url_of_each_super_and_prefers_that_of_a_connected_one() {
+    let (mut first, mut second) = (start_stub().await, StubSuper::start(3, Limits::GRPC).await);
+    let (dir, peer) = (tempfile::tempdir().unwrap(), first.peer(Some(first.key.id())));
+    let from_disk = || FollowerSettings { known: KnownPeers::open(dir.path()).unwrap(), ..settings(2, peer.clone()) };
+    let both = welcome_with_supers(&[&first, &second]);
+    let announcing = |url: &str| Welcome { public_url: Some(url.into()), ..both.clone() };
+    run_until_welcome(from_disk(), &mut first, announcing("https://first.test")).await;
+    first.stop_without_events().await;
+
+    let mut follower = start(from_disk());
+    let attach = second.hello().await;
+    assert_eq!(follower.view.borrow().super_url(), Some("https://first.test"));
+    attach.answer.send(Ok(announcing("https://second.test"))).unwrap();
+    follower.wait_for_view(|view| view.super_url() == Some("https://second.test")).await;
+    assert_eq!(KnownPeers::read_only(dir.path()).super_urls().len(), 2);
 }
 
 #[tokio::test]

@@ -84,7 +84,13 @@ fn attached(standing: Standing, warning: Option<&str>) -> FollowerView {
     };
     FollowerView {
         supers: vec![KnownSuper { address: "super:1".into(), key: None, attached: true }],
-        status: Some(FollowerStatus { status, until_ms: None, warning: warning.map(Into::into), checks: None }),
+        status: Some(FollowerStatus {
+            status,
+            until_ms: None,
+            warning: warning.map(Into::into),
+            checks: None,
+            maintenance: None,
+        }),
         ..FollowerView::default()
     }
 }

@@ -149,6 +149,7 @@ pub(crate) fn welcome() -> Welcome {
         validator_set_version: 0,
         policies: None,
         time_ms: None,
+        public_url: None,
     }
 }
 

@@ -4,6 +4,7 @@ use api::view::explanation::{Explanation, SeenView, Situation};
 use api::view::{CheckView, MemberChecks};
 
 use super::sentences::policy_sentence;
+use super::spans::Sentence;
 
 /// Whether a failed check made the member down.
 pub(super) fn is_enforced(checks: Option<&MemberChecks>) -> bool {
@@ -16,7 +17,7 @@ pub(super) fn has_answered(seen: &SeenView) -> bool {
 }
 
 /// The checks of the explained round.
-pub(super) fn in_round(explanation: &Explanation) -> Vec<String> {
+pub(super) fn in_round(explanation: &Explanation) -> Vec<Sentence> {
     let Some(checks) = explanation.seen.as_ref().and_then(|seen| seen.checks.as_ref()) else { return Vec::new() };
     let Some(policy) = &explanation.check_policy else {
         return vec!["The slot `check` was empty, so no service was checked.".into()];
@@ -25,8 +26,7 @@ pub(super) fn in_round(explanation: &Explanation) -> Vec<String> {
     if let Some(all) = explanation.summary.as_ref().and_then(|summary| summary.checks.as_ref()) {
         text.push(format!("All services: {} passed, {} failed, {} unknown.", all.passed, all.failed, all.unknown));
     }
-    text.push(policy_sentence("check", policy));
-    text
+    text.into_iter().map(Sentence::from).chain([policy_sentence("check", policy)]).collect()
 }
 
 /// The member's place in the pool, and its latest checks unless they are those of the explained round.
@@ -56,12 +56,11 @@ pub(super) fn now(now: &Situation, explained_round: u64) -> Vec<String> {
     text
 }
 
-/// What the owner can do about a service that failed in the last round, or failed before it left the queue.
-pub(super) fn remedy(explanation: &Explanation) -> Option<String> {
+/// Whether the service failed in the last round, or failed before the member left the queue.
+pub(super) fn has_failed(explanation: &Explanation) -> bool {
     let explained = explanation.seen.as_ref().and_then(|seen| seen.checks.as_ref());
-    let latest = explanation.now.checks.as_ref().or(explained).filter(|_| explanation.now.in_pool.is_some())?;
-    (latest.outcome == "failed" && !explanation.now.retired)
-        .then(|| "After a repair, run `pingward doctor` on the node's machine: a super then checks the service.".into())
+    let latest = explanation.now.checks.as_ref().or(explained.filter(|_| explanation.now.out));
+    explanation.now.in_pool.is_some() && latest.is_some_and(|checks| checks.outcome == "failed")
 }
 
 fn results(checks: &MemberChecks) -> Vec<String> {

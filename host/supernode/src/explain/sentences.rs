@@ -1,60 +1,66 @@
 //! An explanation in sentences for the node's owner. They say nothing that the JSON does not contain.
 
-use api::view::explanation::{Explanation, OthersHit, Paragraph, PolicyPart, SeenView, SightingView, Situation};
-use api::view::{FormerKey, KeyView, MoveView};
+use api::view::MoveView;
+use api::view::explanation::{Advice, Explanation, OthersHit, Paragraph, PolicyPart, Section, SeenView, SightingView};
 use config::text::{format_utc, pluralize, rounds};
-use kernel::operator::preview::format_duration;
 use kernel::settlement::exceptions::Exception;
 use kernel::settlement::judge::BAN_DEFERRED;
 
-use super::checks;
+use super::spans::Sentence;
+use super::{Background, checks, situation};
 
-/// Number of other bans that are named.
-const NAMED_BANS: usize = 5;
 /// A longer config is only in the JSON, characters.
 const CONFIG_CHARS: usize = 400;
 
-/// `exceptions` are those that the explanation names.
-pub(super) fn paragraphs(explanation: &Explanation, exceptions: &[Exception]) -> Vec<Paragraph> {
+pub(super) fn sections(explanation: &Explanation, background: &Background) -> Vec<Section> {
     let time_ms = explanation.summary.as_ref().map(|summary| summary.time_ms);
     let time_ms = time_ms.or(explanation.moves.first().map(|moved| moved.time_ms));
-    let time = time_ms.map(|ms| format!(" ({})", format_utc(ms))).unwrap_or_default();
-    let paragraphs = [
-        ("Now".into(), now(explanation)),
-        (format!("What was seen in round {}{time}", explanation.round), seen(explanation)),
-        (format!("Checks of the service in round {}", explanation.round), checks::in_round(explanation)),
-        ("What was decided".into(), decided(explanation, exceptions)),
-        ("Keys".into(), keys(&explanation.now)),
-        ("Uptime".into(), explanation.reliability.sentences()),
-        ("What you can do".into(), remedies(explanation)),
+    let round = explanation.round;
+    let uptime = explanation.reliability.sentences().into_iter().map(Sentence::from).collect();
+    let sections = [
+        ("now", "Now".into(), None, situation::now(explanation, background)),
+        ("incident", "Last incident".into(), None, situation::incident(explanation)),
+        ("seen", format!("What was seen in round {round}"), time_ms, seen(explanation)),
+        ("checks", format!("Checks of the service in round {round}"), None, checks::in_round(explanation)),
+        ("decided", "What was decided".into(), None, decided(explanation, &background.exceptions)),
+        ("keys", "Keys".into(), None, situation::keys(&explanation.now)),
+        ("uptime", "Uptime".into(), None, uptime),
     ];
-    let paragraphs = paragraphs.into_iter().filter(|(_, sentences)| !sentences.is_empty());
-    paragraphs.map(|(title, sentences)| Paragraph { title, sentences }).collect()
+    let section = |(kind, title, time_ms, sentences): (&'static str, String, Option<u64>, Vec<Sentence>)| {
+        let sentences = sentences.into_iter().map(|sentence| sentence.0).collect();
+        Section { kind: kind.into(), title, time_ms, sentences }
+    };
+    sections.into_iter().map(section).filter(|section| !section.sentences.is_empty()).collect()
+}
+
+/// The sections and the advice in plain text. The advice comes last, because a terminal shows the end of a long text.
+pub(super) fn paragraphs(sections: &[Section], advice: &[Advice]) -> Vec<Paragraph> {
+    let paragraph = |section: &Section| {
+        let time = section.time_ms.map(|ms| format!(" ({})", format_utc(ms))).unwrap_or_default();
+        let sentences = section.sentences.iter().map(|spans| spans.iter().map(|span| span.text.as_str()).collect());
+        Paragraph { title: format!("{}{time}", section.title), sentences: sentences.collect() }
+    };
+    let steps = advice.iter().flat_map(|advice| {
+        [advice.text.clone()].into_iter().chain(advice.command.as_ref().map(|command| format!("Run `{command}`.")))
+    });
+    let steps = Paragraph { title: "What you can do".into(), sentences: steps.collect() };
+    sections.iter().map(paragraph).chain((!advice.is_empty()).then_some(steps)).collect()
 }
 
 /// A name, or the first digits of the key.
-fn label(name: Option<&String>, key: &str) -> String {
+pub(super) fn label(name: Option<&String>, key: &str) -> String {
     name.cloned().unwrap_or_else(|| key.chars().take(8).collect())
 }
 
 /// `a`, `a and b`, `a, b and c`.
-fn enumerate(items: impl Iterator<Item = String>) -> String {
+pub(super) fn enumerate(items: impl Iterator<Item = String>) -> String {
     let mut items: Vec<String> = items.collect();
     let last = items.pop().unwrap_or_default();
     if items.is_empty() { last } else { format!("{} and {last}", items.join(", ")) }
 }
 
-/// A standing as it follows "is".
-fn standing_words(standing: &str) -> &str {
-    match standing {
-        "good" => "in good standing",
-        "probation" => "on probation",
-        other => other,
-    }
-}
-
 /// The end of a sentence, with the reason if there is one.
-fn because(reason: Option<&String>) -> String {
+pub(super) fn because(reason: Option<&String>) -> String {
     match reason.map(String::as_str) {
         None => ".".into(),
         Some(BAN_DEFERRED) => ": its ban is postponed, because the number of bans per round is limited.".into(),
@@ -62,99 +68,7 @@ fn because(reason: Option<&String>) -> String {
     }
 }
 
-fn now(explanation: &Explanation) -> Vec<String> {
-    let now = &explanation.now;
-    let name = label(explanation.name.as_ref(), &explanation.node);
-    let mut text = vec![format!("{name} is {}{}", standing_words(&now.standing), because(now.reason.as_ref()))];
-    let until =
-        now.until_round.zip(now.until_ms).map(|(round, ms)| format!("round {round}, at about {}", format_utc(ms)));
-    if let Some(KeyView { time_ms, reason, .. }) = &now.expelled {
-        let time = time_ms.map(|ms| format!(" at {}", format_utc(ms))).unwrap_or_default();
-        let expelled = format!("An operator expelled {name}{time}{}", because(reason.as_ref()));
-        return vec![expelled, "Its key cannot connect again. Its earned points can still be claimed.".into()];
-    }
-    text.extend(match (now.standing.as_ref(), until) {
-        _ if now.retired => Some("Its owner has retired it, so it cannot connect again.".into()),
-        ("banned", Some(until)) => {
-            Some(format!("The ban ends after {until}. A running node then returns on probation."))
-        }
-        ("banned", None) => Some("The ban is over. The node returns on probation when it connects.".into()),
-        _ if now.out => Some("It has left the queue, so it is neither pinged nor paid until it connects again.".into()),
-        ("suspended", Some(until)) => Some(format!("It is pinged but not paid. The earliest return is {until}.")),
-        ("suspended", None) => Some("It is pinged but not paid, until the ban policy ends the suspension.".into()),
-        ("warned", _) => Some("It is still paid.".into()),
-        _ => now.probation_left.map(|left| {
-            format!("The probation ends after {}.", pluralize(&left.max(1), "trusted round", "trusted rounds"))
-        }),
-    });
-    text.extend(now.maintenance.as_ref().map(|window| {
-        let (start, end) = (format_utc(window.start_ms), format_utc(window.end_ms));
-        format!("Its owner has declared maintenance from {start} to {end}.")
-    }));
-    text.extend(
-        now.held
-            .as_ref()
-            .map(|held| format!("The ban policy wants it {held}, but a guardrail holds this move for an operator.")),
-    );
-    text.extend(match now.suspect_rounds {
-        0 => None,
-        1 => Some("The last round was suspect, so nobody got a strike in it.".into()),
-        count => Some(format!(
-            "The last {count} rounds were suspect, so nobody got a strike in them. If many members are gone for good, \
-             this lasts until an operator runs `pingward rounds accept`."
-        )),
-    });
-    text.extend(checks::now(now, explanation.round));
-    text.extend(now.warning.as_ref().map(|warning| format!("Warning: {warning}.")));
-    text.extend(thresholds(now));
-    text
-}
-
-fn keys(now: &Situation) -> Vec<String> {
-    let owner = now.owner.as_ref().map(|owner| {
-        format!(
-            "The owner key is {}. Only it can claim the points, retire the node or replace its key.",
-            label(None, owner)
-        )
-    });
-    let former = now.former_keys.iter().map(|FormerKey { key, replaced_ms }| {
-        format!(
-            "Its earlier key {} was replaced at {}, and cannot connect again.",
-            label(None, key),
-            format_utc(*replaced_ms)
-        )
-    });
-    let next =
-        now.next_key.as_ref().map(|key| format!("The key {} replaces its key when this round ends.", label(None, key)));
-    owner.into_iter().chain(former).chain(next).collect()
-}
-
-fn thresholds(now: &Situation) -> Vec<String> {
-    let (if_away, miss) = if checks::is_enforced(now.checks.as_ref()) {
-        ("If it were down in every round from now on", "be down for")
-    } else {
-        ("If it missed every round from now on", "miss")
-    };
-    let steps = now.thresholds.iter().map(|step| {
-        format!("{} after {} ({})", step.standing, rounds(step.misses.into()), format_duration(step.in_ms))
-    });
-    let mut text = Vec::new();
-    if !now.thresholds.is_empty() {
-        text.push(format!("{if_away}, it would be {}.", enumerate(steps)));
-    } else if now.rounds_ahead > 0 && now.held_ahead.is_none() {
-        text.push(format!("It can {miss} at least {} without a worse standing.", rounds(now.rounds_ahead.into())));
-    }
-    if let Some(held) = now.held_ahead.as_ref().filter(|_| now.held_ahead != now.held) {
-        text.push(format!("{if_away}, the ban policy would want it {held}; that would wait for an operator."));
-    }
-    if now.suspect_ahead && now.suspect_rounds == 0 {
-        let round = now.round.saturating_add(now.rounds_ahead.into()).saturating_add(1);
-        text.push(format!("{if_away}, too many members would be missing: round {round} would be suspect."));
-    }
-    text
-}
-
-fn seen(explanation: &Explanation) -> Vec<String> {
+fn seen(explanation: &Explanation) -> Vec<Sentence> {
     let Some(seen) = &explanation.seen else {
         let why = match (&explanation.summary, explanation.round) {
             (_, 0) => "No round had been settled yet.",
@@ -164,7 +78,7 @@ fn seen(explanation: &Explanation) -> Vec<String> {
         return vec![why.into()];
     };
     let has_answered = checks::has_answered(seen);
-    let mut text = vec![match seen.presence.as_deref() {
+    let mut text: Vec<String> = vec![match seen.presence.as_deref() {
         Some("down") if has_answered => "The node was down: it answered, but its service failed the check.".into(),
         None if has_answered => "The node answered, but the round counts neither for nor against it.".into(),
         Some(presence) => format!("The node was {presence}."),
@@ -176,6 +90,7 @@ fn seen(explanation: &Explanation) -> Vec<String> {
         let what = if seen.checks.is_some() { "It was last up" } else { "Its last answer was" };
         text.push(format!("{what} in round {last}, {} earlier.", rounds(explanation.round - last)));
     }
+    let mut text: Vec<Sentence> = text.into_iter().map(Sentence::from).collect();
     let recent = explanation.recent.iter().skip_while(|word| **word == "out");
     let strip: String = recent
         .map(|word| match word.as_ref() {
@@ -187,10 +102,11 @@ fn seen(explanation: &Explanation) -> Vec<String> {
         .collect();
     if strip.len() > 1 {
         let failed = if strip.contains('c') { " c failed check," } else { "" };
-        text.push(format!("The {} rounds up to this one: {strip} (+ up, x down,{failed} . not counted)", strip.len()));
+        let legend = format!("+ up, x down,{failed} . not counted");
+        text.push(Sentence::recent(format!("The {} rounds up to this one: {strip} ({legend})", strip.len())));
     }
     if let Some(all) = &explanation.summary {
-        text.push(format!("All members: {} up, {} down, {} unknown.", all.up, all.down, all.unknown));
+        text.push(format!("All members: {} up, {} down, {} unknown.", all.up, all.down, all.unknown).into());
     }
     text
 }
@@ -221,12 +137,12 @@ fn sighting(sighting: &SightingView, seen: &SeenView) -> String {
     }
 }
 
-fn decided(explanation: &Explanation, exceptions: &[Exception]) -> Vec<String> {
-    let mut text = Vec::new();
+fn decided(explanation: &Explanation, exceptions: &[Exception]) -> Vec<Sentence> {
+    let mut text: Vec<Sentence> = Vec::new();
     let suspect = explanation.summary.as_ref().filter(|summary| summary.suspect);
     if let Some(summary) = suspect {
         let causes = enumerate(summary.causes.iter().map(|cause| cause_words(cause, is_enforced(explanation)).into()));
-        text.push(format!("Nobody got a strike, because the observations could not be trusted: {causes}."));
+        text.push(format!("Nobody got a strike, because the observations could not be trusted: {causes}.").into());
     }
     let has_answered = |part: &&PolicyPart| explanation.verdict.is_some() || part.fault.is_some();
     if let Some(part) = explanation.ban_policy.as_ref().filter(|part| suspect.is_none() || has_answered(part)) {
@@ -234,7 +150,7 @@ fn decided(explanation: &Explanation, exceptions: &[Exception]) -> Vec<String> {
         if let Some(verdict) = &explanation.verdict {
             let strikes = pluralize(&verdict.strikes, "strike", "strikes");
             let reason = because(part.reason.as_ref());
-            text.push(format!("Its verdict was {}, with {strikes}{reason}", verdict.standing));
+            text.push(format!("Its verdict was {}, with {strikes}{reason}", verdict.standing).into());
             if explanation.seen.as_ref().is_some_and(|seen| seen.facts.iter().any(|fact| fact == "failed_check")) {
                 text.push("For policies, a failed check is a missed round.".into());
             }
@@ -242,18 +158,20 @@ fn decided(explanation: &Explanation, exceptions: &[Exception]) -> Vec<String> {
                 exceptions
                     .iter()
                     .filter_map(|exception| exception_sentences(*exception, was_expelled(explanation)).0)
-                    .map(String::from),
+                    .map(Sentence::from),
             );
         }
     }
     let said = explanation.ban_policy.as_ref().and_then(|part| part.reason.as_ref());
-    text.extend(explanation.moves.iter().map(|moved| change(moved, said)));
-    text.extend(explanation.others.as_ref().filter(|_| explanation.verdict.is_some()).map(others));
+    text.extend(explanation.moves.iter().map(|moved| Sentence::from(change(moved, said))));
+    text.extend(explanation.others.as_ref().filter(|_| explanation.verdict.is_some()).map(others).map(Sentence::from));
     text.extend(payment(explanation, exceptions));
+    let address = explanation.now.payout_address.as_ref().filter(|_| explanation.points.is_some());
+    text.extend(address.map(|address| Sentence::from("Payouts assign its earned points to ").code(address).text(".")));
     text
 }
 
-fn payment(explanation: &Explanation, exceptions: &[Exception]) -> Vec<String> {
+fn payment(explanation: &Explanation, exceptions: &[Exception]) -> Vec<Sentence> {
     let (Some(part), Some(points)) = (&explanation.reward_policy, explanation.points) else { return Vec::new() };
     let mut text = policy("reward", part);
     let amount = pluralize(&points.unsigned_abs(), "point", "points");
@@ -266,7 +184,7 @@ fn payment(explanation: &Explanation, exceptions: &[Exception]) -> Vec<String> {
     text.push(if lacks_service && points == 0 && part.fault.is_none() {
         "The node got 0 points, because it passed no check.".into()
     } else {
-        format!("The node {verb} {amount}{}", because(reason))
+        format!("The node {verb} {amount}{}", because(reason)).into()
     });
     if part.fault.is_some() {
         return text;
@@ -275,11 +193,11 @@ fn payment(explanation: &Explanation, exceptions: &[Exception]) -> Vec<String> {
         exceptions
             .iter()
             .filter_map(|exception| exception_sentences(*exception, was_expelled(explanation)).1)
-            .map(String::from),
+            .map(Sentence::from),
     );
     if !is_up && explanation.summary.as_ref().is_some_and(|summary| summary.suspect) {
         let condition = if is_enforced(explanation) { "answered and passed their check" } else { "answered" };
-        text.push(format!("In a suspect round, only nodes that {condition} are paid."));
+        text.push(format!("In a suspect round, only nodes that {condition} are paid.").into());
     }
     let is_return = |moved: &MoveView| is_automatic(moved) && moved.from == "suspended" && moved.to != "banned";
     if points == 0 && explanation.moves.iter().any(is_return) {
@@ -357,22 +275,22 @@ fn cause_words(cause: &str, has_enforced_checks: bool) -> &str {
     }
 }
 
-fn policy(slot: &str, part: &PolicyPart) -> Vec<String> {
+fn policy(slot: &str, part: &PolicyPart) -> Vec<Sentence> {
     let fault = part.fault.as_ref().map(|fault| format!("It failed ({}), so it changed nothing.", fault.kind));
-    [policy_sentence(&format!("{slot} policy"), part)].into_iter().chain(fault).collect()
+    [policy_sentence(&format!("{slot} policy"), part)].into_iter().chain(fault.map(Sentence::from)).collect()
 }
 
 /// Names a policy with its config. `role` is what it was, such as `ban policy`.
-pub(super) fn policy_sentence(role: &str, part: &PolicyPart) -> String {
+pub(super) fn policy_sentence(role: &str, part: &PolicyPart) -> Sentence {
     let digest = format!("({})", label(None, part.policy.trim_start_matches("sha256:")));
     let name: Vec<&str> = part.name.iter().chain(&part.version).chain([&digest]).map(String::as_str).collect();
-    let config = match part.config.as_ref().map(ToString::to_string) {
-        None => String::new(),
-        Some(config) if config == "{}" => " with its default config".into(),
-        Some(config) if config.len() > CONFIG_CHARS => " with a long config, which the JSON output has".into(),
-        Some(config) => format!(" with the config {config}"),
-    };
-    format!("The {role} was {}{config}.", name.join(" "))
+    let start = Sentence::from(format!("The {role} was {}", name.join(" ")));
+    match part.config.as_ref().map(ToString::to_string) {
+        None => start.text("."),
+        Some(config) if config == "{}" => start.text(" with its default config."),
+        Some(config) if config.len() > CONFIG_CHARS => start.text(" with a long config, which the JSON output has."),
+        Some(config) => start.text(" with the config ").code(config).text("."),
+    }
 }
 
 /// Describes a change of standing. `said` is a reason that needs no repetition.
@@ -408,24 +326,4 @@ fn others(others: &OthersHit) -> String {
         return "No other member was warned, suspended or banned in this round.".into();
     }
     format!("Other members in this round: {groups}.")
-}
-
-fn remedies(explanation: &Explanation) -> Vec<String> {
-    let (now, mut text) = (&explanation.now, Vec::new());
-    text.extend(checks::remedy(explanation));
-    if let Some(status) = &now.objection {
-        let key = label(None, &explanation.node);
-        text.push(format!("The last objection is {status}. To read it, run `pingward objections {key}`."));
-    }
-    let is_excluded = now.standing == "suspended" || now.standing == "banned" && now.until_ms.is_some();
-    if is_excluded && now.may_object && now.expelled.is_none() {
-        text.push("To object, run `pingward object --key FILE --reason TEXT` with the node's key.".into());
-    }
-    let bans = explanation.ban_rounds.iter().rev().filter(|round| **round != explanation.round);
-    if let Some(latest) = bans.clone().next() {
-        let rounds = enumerate(bans.take(NAMED_BANS).map(|round| format!("round {round}")));
-        let command = format!("pingward explain {} --round {latest}", label(None, &explanation.node));
-        text.push(format!("The node was banned in {rounds}. To see why, run `{command}`."));
-    }
-    text
 }

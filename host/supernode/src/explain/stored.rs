@@ -14,15 +14,16 @@ use kernel::round::Presence;
 use kernel::settlement::exceptions::Exception;
 use kernel::settlement::grounds::{Grounds, Hits};
 use store::{MoveKey, Seek, Store, StoreError};
+use wire::message::Incident;
 
-use super::{ExplainError, ReadState};
+use super::{ExplainError, ReadState, incident};
 
 /// Number of rounds whose presence is shown.
 const RECENT_ROUNDS: u64 = 30;
 /// Number of other members that are named.
 const NAMED_OTHERS: usize = 10;
 /// Changes of standing per read.
-const PAGE: usize = 1_000;
+pub(super) const PAGE: usize = 1_000;
 
 /// One member's part of a round.
 pub(super) struct StoredRound {
@@ -39,6 +40,10 @@ pub(super) struct StoredRound {
     pub moves: Vec<Move>,
     pub others: Option<(Hits, Vec<Move>)>,
     pub ban_rounds: Vec<u64>,
+    /// The member's last incident, whichever round this is.
+    pub incident: Option<Incident>,
+    /// The member's part of the round that led to its standing; `None` if that is neither warned nor worse.
+    pub cause_grounds: Option<Grounds>,
 }
 
 impl StoredRound {
@@ -55,7 +60,8 @@ impl StoredRound {
         let known = || bans.iter().map(|ban| &ban.moved).chain(&latest);
         let standing = member.hot.standing;
         let cause = known().filter(|moved| moved.to == standing && standing.is_worse_than(Standing::Good));
-        let round = requested.or_else(|| cause.map(|moved| moved.round).max()).unwrap_or(settled);
+        let cause_round = cause.map(|moved| moved.round).max();
+        let round = requested.or(cause_round).unwrap_or(settled);
 
         let of_round = || bans.iter().filter(|ban| ban.moved.round == round);
         let mut moves = store.moves(Some(node), Some(start_of(round)), PAGE)?.items;
@@ -98,8 +104,18 @@ impl StoredRound {
             || store.moves_since()?.is_some_and(|since| since.round < Some(round));
         let others = ban.map(|ban| ban.others).or(is_complete.then_some(hits)).map(|hits| (hits, named));
         let ban_rounds = known().filter(|moved| moved.to == Standing::Banned).map(|moved| moved.round.0);
+        let cause_grounds = match cause_round {
+            None => None,
+            Some(cause_round) if cause_round == round => grounds.clone(),
+            Some(cause_round) => match bans.iter().find(|ban| ban.moved.round == cause_round) {
+                Some(ban) => ban.grounds.clone(),
+                None => read_member_grounds(cluster, store, member, cause_round)?,
+            },
+        };
         Ok(Self {
             round,
+            incident: incident::find_last(&latest, bans.last().map(|ban| &ban.moved), standing),
+            cause_grounds,
             grounds,
             reward,
             exceptions,
@@ -201,14 +217,14 @@ pub(super) fn reasons_of(store: &Store, policy: Option<Digest>) -> Result<Vec<St
     Ok(row.map(|row| row.description.reasons).unwrap_or_default())
 }
 
-/// A member's part of the last settled round; `None` unless it was in the queue and the round had checks.
-pub(super) fn read_latest_grounds(
+/// A member's part of a round; `None` unless the round is stored and the member was in its queue.
+pub(super) fn read_member_grounds(
     cluster: &impl ReadState,
     store: &Store,
     member: &Member,
-    settled: RoundId,
+    round: RoundId,
 ) -> Result<Option<Grounds>, StoreError> {
-    let Some(record) = store.round(settled)?.filter(|record| record.checks.is_some()) else { return Ok(None) };
+    let Some(record) = store.round(round)? else { return Ok(None) };
     row_of(&record, &[member.profile.number]).map(|at| read_grounds(cluster, store, &record, at)).transpose()
 }
 

@@ -1,7 +1,7 @@
 //! Compares explanations and early warnings with what a cluster did, over random histories. The expected values come
 //! from the states before and after each round, and never from the recorded exceptions.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use kernel::base::random::Random;
 use kernel::machine::command::{Answer, Command, Leave, Operation, Settle};
@@ -29,6 +29,7 @@ struct Run {
     store: Store,
     /// Each checked phrase, with whether it was expected.
     cases: BTreeSet<(&'static str, bool)>,
+    standings: BTreeMap<NodeId, Vec<Standing>>,
 }
 
 /// What becomes of a member if nothing changes.
@@ -54,7 +55,7 @@ impl Run {
         let mut cluster = TestCluster::new(settings, if seed % 10 < 8 { 12 } else { 2 });
         (cluster.policy.ban_rounds, cluster.policy.is_unusual) = (4, seed % 2 == 1);
         let store = Store::open(&Disk::memory(), u64::MAX).unwrap();
-        Self { seed, random: Random::new(seed), cluster, store, cases: BTreeSet::new() }
+        Self { seed, random: Random::new(seed), cluster, store, cases: BTreeSet::new(), standings: BTreeMap::new() }
     }
 
     /// Lets nodes fail and return, and owners and operators act.
@@ -93,8 +94,10 @@ impl Run {
 
     fn round(&mut self) {
         self.disturb();
+        self.note_standings();
         let before = self.cluster.state.clone();
         let settle = self.cluster.settle(if self.random.below(12) == 0 { cause::LAG } else { 0 });
+        self.note_standings();
         let (entries, outcomes): (Vec<_>, Vec<_>) = self.cluster.log.drain(..).unzip();
         let writes: Vec<_> = outcomes.into_iter().flat_map(|outcome| outcome.writes).collect();
         self.store.commit(&entries, &writes).unwrap();
@@ -105,11 +108,14 @@ impl Run {
                 (hot.standing, hot.presence, hot.queue_state) == (Standing::Good, Presence::Up, QueueState::Queued)
             };
             if at == sample || !is_ordinary(&before) || !is_ordinary(&self.cluster.state) {
-                let text = self.explain(node, &warnings);
+                let explanation = self.explain(node, &warnings);
+                let text = self.text(&explanation);
+                self.check_advice(&text, &explanation, node);
+                self.check_incident(&text, &explanation, node);
                 self.check_standing(&text, &before, &settle, at);
                 self.check_points(&text, &before, &settle, at);
                 self.check_others(&text, &before, node);
-                self.check_future(&text, node);
+                self.check_future(&text, explanation.now.warning.as_deref().unwrap_or_default(), node);
                 let is_excluded = self.cluster.state.members[node].hot.standing.is_excluded();
                 let is_taken = is_excluded && self.cluster.clone().ask_as_owner(*node, objection());
                 assert!(is_taken || !text.contains("To object"), "{text}");
@@ -117,15 +123,54 @@ impl Run {
         }
     }
 
-    /// The sentences about the last round, after a line that identifies the case.
-    fn explain(&self, node: &NodeId, warnings: &EarlyWarnings) -> String {
+    /// Explains the last round.
+    fn explain(&self, node: &NodeId, warnings: &EarlyWarnings) -> Explanation {
         let (state, mut rounds) = (&self.cluster.state, 1..AHEAD);
         let projection = Projection::gather(state, |other, _| other == node);
         let outlooks = projection.map(|projection| projection.run(&self.cluster.policy, || rounds.next().is_some()));
         let outlook = outlooks.and_then(|mut outlooks| outlooks.remove(node)).unwrap_or_default();
-        let explanation = explain(state, &self.store, *node, Some(state.meta.settled), &outlook, warnings).unwrap();
-        let sentences: Vec<String> = explanation.text.into_iter().flat_map(|paragraph| paragraph.sentences).collect();
-        format!("seed {}, round {}\n{}", self.seed, state.meta.settled, sentences.join("\n"))
+        explain(state, &self.store, *node, Some(state.meta.settled), &outlook, warnings).unwrap()
+    }
+
+    /// The sentences, after a line that identifies the case.
+    fn text(&self, explanation: &Explanation) -> String {
+        let sentences: Vec<String> =
+            explanation.text.iter().flat_map(|paragraph| paragraph.sentences.clone()).collect();
+        format!("seed {}, round {}\n{}", self.seed, explanation.round, sentences.join("\n"))
+    }
+
+    fn check_advice(&mut self, text: &str, explanation: &Explanation, node: &NodeId) {
+        let state = self.cluster.state.clone();
+        let member = &state.members[node];
+        let has = |causes: &[&str]| explanation.advice.iter().any(|advice| causes.contains(&advice.cause.as_ref()));
+        let repairs = ["no_connection", "no_answer", "maintenance"];
+        let others = ["left", "policy", "operator", "recovering", "banned", "probation", "retired"];
+        assert!(member.hot.standing == Standing::Good || has(&repairs) || has(&others), "no advice in {text}");
+        let is_active = member.retirement().is_none();
+        assert!(has(&repairs) || !is_active || !state.is_missing(member), "no repair in {text}");
+        assert!(!has(&repairs) || !member.has_answered(), "a repair for a node that is up in {text}");
+        self.expect(text, "On probation, the ban policy", is_active && member.hot.standing == Standing::Probation);
+        assert!(!text.contains("from now on, it would be banned") || !text.contains("banned in about"), "{text}");
+    }
+
+    /// Compares the incident with the standings that the member had before and after each round.
+    fn check_incident(&mut self, text: &str, explanation: &Explanation, node: &NodeId) {
+        let standings = &self.standings[node];
+        let recent = standings.iter().rev().skip_while(|standing| **standing == Standing::Good);
+        let worst = recent
+            .take_while(|standing| **standing != Standing::Good)
+            .copied()
+            .reduce(|worst, other| if other.is_worse_than(worst) { other } else { worst });
+        let incident = explanation.last_incident.as_ref();
+        assert_eq!(incident.map(|incident| incident.standing.as_ref()), worst.map(Standing::name), "{text}");
+        let is_over = worst.is_some() && standings.last() == Some(&Standing::Good);
+        self.expect(text, "It was in good standing again", is_over);
+    }
+
+    fn note_standings(&mut self) {
+        for (node, member) in self.cluster.state.members.iter() {
+            self.standings.entry(*node).or_default().push(member.hot.standing);
+        }
     }
 
     /// Checks that the text has a phrase exactly if it is true.
@@ -237,11 +282,11 @@ impl Run {
         future
     }
 
-    fn check_future(&mut self, text: &str, node: &NodeId) {
+    fn check_future(&mut self, text: &str, warning: &str, node: &NodeId) {
         let (future, state) = (self.future(node), &self.cluster.state);
         let (is_missing, is_in_series) = (state.is_missing(&state.members[node]), state.meta.suspect_rounds > 0);
         let line = |start: &str| text.lines().find(|line| line.starts_with(start)).unwrap_or_default();
-        let (outlook, warning) = (line("If it missed every round from now on, it would be"), line("Warning: "));
+        let outlook = line("If it missed every round from now on, it would be");
         for standing in [Standing::Warned, Standing::Suspended, Standing::Banned] {
             let step = future.steps.iter().find(|(reached, _)| *reached == standing);
             let after = step.map(|(_, rounds)| format!("{rounds} round")).unwrap_or_default();

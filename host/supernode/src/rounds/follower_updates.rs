@@ -120,7 +120,7 @@ impl Supernode {
             .any(|node| self.followers.welcome_version(node).is_some_and(|version| version != self.welcome_version));
         has_changed.then(|| {
             let (spread_ms, now_ms) = (self.spread_ms(), system_time_ms());
-            self.group.read(|state| welcome(state, spread_ms, now_ms))
+            self.group.read(|state| welcome(state, spread_ms, now_ms, self.public_url.clone()))
         })
     }
 
@@ -189,7 +189,8 @@ fn stream_action(
         Some(status) => {
             let until_ms = status.until.map(|until| state.round_end_ms(until));
             let (warning, checks) = (warnings.text(state, node), own_checks(state, checked, node));
-            StreamAction::SendStatus(Box::new(FollowerStatus { status, until_ms, warning, checks }))
+            let maintenance = member.windows().iter().copied().find(|window| window.end_ms > state.meta.stamp_ms);
+            StreamAction::SendStatus(Box::new(FollowerStatus { status, until_ms, warning, checks, maintenance }))
         }
         None => StreamAction::Close(None),
     }

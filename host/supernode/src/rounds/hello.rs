@@ -115,8 +115,9 @@ impl Supernode {
         let AttachRequest { stream, node, hello, ip, source_port, out, answer } = attach;
         let spread_ms = self.spread_ms();
         let now_ms = system_time_ms();
-        let (welcome, requires_declared_port) =
-            self.group.read(|state| (welcome(state, spread_ms, now_ms), state.meta.settings.requires_declared_port()));
+        let (welcome, requires_declared_port) = self.group.read(|state| {
+            (welcome(state, spread_ms, now_ms, self.public_url.clone()), state.meta.settings.requires_declared_port())
+        });
         // Another key may have connected from this address and port while the join was in progress.
         if requires_declared_port && self.followers.is_port_taken(&node, ip, source_port) {
             self.metrics.count_rejection(HelloRejection::PortTaken.code());
@@ -233,7 +234,7 @@ impl WelcomeContent {
 }
 
 /// Builds the message that a super sends to a follower when it attaches, and again when part of the content changes.
-pub(super) fn welcome(state: &State, spread_ms: u64, now_ms: u64) -> Welcome {
+pub(super) fn welcome(state: &State, spread_ms: u64, now_ms: u64, public_url: Option<String>) -> Welcome {
     let settings = &state.meta.settings;
     let grace_ms = grace_rounds(settings, spread_ms).saturating_mul(settings.interval_ms);
     Welcome {
@@ -249,6 +250,7 @@ pub(super) fn welcome(state: &State, spread_ms: u64, now_ms: u64) -> Welcome {
         validator_set_version: state.validators.version,
         policies: Some(policies(state)),
         time_ms: Some(now_ms),
+        public_url,
     }
 }
 

@@ -82,6 +82,8 @@ pub struct SupernodeParts {
     pub mailbox: mpsc::Receiver<FollowerEvent>,
     /// Messages from other supers.
     pub super_messages: mpsc::Receiver<RoundMessage>,
+    /// The URL that welcomes announce.
+    pub public_url: Option<String>,
     /// All tasks of this node.
     pub tasks: Tasks,
 }
@@ -130,6 +132,7 @@ pub struct Supernode {
     /// Increases whenever the content of a welcome changes. `welcome_content` is the current content.
     pub(super) welcome_version: u64,
     pub(super) welcome_content: WelcomeContent,
+    pub(super) public_url: Option<String>,
     pub(super) availability: Availability,
     /// When to check again whether this super is open for followers.
     pub(super) availability_due_us: u64,
@@ -207,6 +210,7 @@ impl Supernode {
             accepted_versions,
             welcome_version: 0,
             welcome_content,
+            public_url: parts.public_url,
             availability: Availability::default(),
             availability_due_us: 0,
             queues,
@@ -521,6 +525,7 @@ impl Supernode {
             ClusterEvent::Round(_)
             | ClusterEvent::Moved(_)
             | ClusterEvent::Claimed { .. }
+            | ClusterEvent::Payout(_)
             | ClusterEvent::Policy { .. }
             | ClusterEvent::AskOperator { .. }
             | ClusterEvent::Owner { .. }

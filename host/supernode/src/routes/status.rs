@@ -18,7 +18,7 @@ use crate::metrics::{StateFigures, add_history};
 pub(super) async fn status(app: &App, common: Status) -> Result<Response, Problem> {
     let part = &app.part;
     let (streams, in_memory) = (part.streams.clone(), part.in_memory);
-    let now_ms = part.group.now_ms();
+    let (now_ms, public_url) = (part.group.now_ms(), part.public_url.clone());
     let alert_source = part.alerts.clone();
     let (health, alerts) = blocking(move || (alert_source.health(), alert_source.firing())).await?;
     let (voters, voters_answering) = health.voters();
@@ -36,6 +36,7 @@ pub(super) async fn status(app: &App, common: Status) -> Result<Response, Proble
             suspect: settled.map(|_| meta.suspect),
             group: Some(GroupStatus {
                 storage: if in_memory { "memory".into() } else { "disk".into() },
+                public_url,
                 feature_level: meta.level.0,
                 term: meta.term.0,
                 settled_ms: settled.map(|_| meta.settled_ms),

@@ -148,6 +148,7 @@ fn a_status() -> impl Strategy<Value = FollowerStatus> {
             until_ms,
             warning,
             checks,
+            maintenance: until.zip(until_ms).map(|(start_ms, end_ms)| Window { start_ms, end_ms }),
         },
     )
 }
@@ -196,6 +197,7 @@ fn a_welcome() -> impl Strategy<Value = Welcome> {
             validator_set_version: e,
             policies,
             time_ms: Some(a).filter(|ms| *ms > 0),
+            public_url: has_leader.then(|| "https://ward.example.org".into()),
         },
     )
 }
@@ -439,6 +441,7 @@ fn the_encoding_is_stable() {
         validator_set_version: 7,
         policies: None,
         time_ms: None,
+        public_url: None,
     };
     let policy = |seed, name: &str| PolicyName { digest: Digest([seed; 32]), name: name.into(), version: "1".into() };
     let scheduled =
@@ -472,7 +475,13 @@ fn the_encoding_is_stable() {
         (ToFollower::Pong { nonce: ping.nonce }, "2209090807060504030201".into()),
         (ToFollower::Alive, "3200".into()),
         (
-            ToFollower::Status(FollowerStatus { status, until_ms: Some(10), warning: Some("w".into()), checks: None }),
+            ToFollower::Status(FollowerStatus {
+                status,
+                until_ms: Some(10),
+                warning: Some("w".into()),
+                checks: None,
+                maintenance: None,
+            }),
             "2a1408071002180322016d2801300a3809400a4a0177".into(),
         ),
     ] {

@@ -92,6 +92,7 @@ fn fuzz_frames_of_supers() {
         validator_set_version: 1,
         policies: None,
         time_ms: Some(1_767_225_600_000),
+        public_url: None,
     };
     let sent = [ToFollower::Welcome(welcome), ToFollower::Ping(PING), ToFollower::Pong { nonce: 7 }, ToFollower::Alive];
     let frame = |message| pb::SuperFrame { message: Some(convert::write_super_message(message)), time_ms: Some(300) };

@@ -186,6 +186,7 @@ fn status(state: &State, node: &NodeId) -> Result<FollowerStatus, Option<HelloRe
         status,
         warning: None,
         checks: None,
+        maintenance: None,
     })
 }
 
@@ -205,5 +206,6 @@ fn welcome(state: &State, wall_ms: u64) -> ToFollower {
         validator_set_version: 0,
         policies: Some(Policies { as_of: state.meta.applied, settled: state.meta.settled, slots: Vec::new() }),
         time_ms: Some(wall_ms),
+        public_url: None,
     })
 }

@@ -11,10 +11,10 @@ use std::time::Duration;
 
 use api::events::WarningEvent;
 use api::notify::{Kind, Notification, Sink};
-use api::view::{MoveView, NodeDetail, OwnerEvent};
+use api::view::{MoveView, NodeDetail, OwnerEvent, Status};
 use clap::Args;
 use clap::builder::PossibleValuesParser;
-use config::NotifyConfig;
+use config::{NotifyConfig, parse_public_url};
 use kernel::base::id::NodeId;
 use net::cluster_time::system_time_ms;
 use net::json_file::JsonFile;
@@ -25,13 +25,14 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::HookOptions;
-use crate::client::{ApiClient, DEFAULT_URL, decode};
+use crate::client::{ApiClient, decode};
 use crate::failure::Failure;
 use crate::hooks::Notifier;
+use crate::options::connection::ConnectionOptions;
 use crate::options::duration::duration_ms;
 use crate::options::logs::Logs;
-use crate::options::output::{Format, OutputOptions};
-use crate::options::{resolve, token};
+use crate::options::output::Format;
+use crate::options::resolve;
 use crate::read::events::{Event, EventReader};
 use crate::text::{format_utc, print};
 
@@ -44,20 +45,16 @@ const MAX_PAUSE: Duration = Duration::from_secs(30);
 ///
 /// A dead node cannot report its own failure, so run this on another machine. It needs no key. It prints
 /// each notification, and sends it to the hooks. At its start it reports the problems that exist already.
+///
+/// With --config, it uses the hooks in that file. With several --api, the next super is used when one fails.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   PINGWARD_NOTIFY__WEBHOOK=https://chat.example.org/hooks/TOKEN pingward notify watch follower-1 8a88e3dd
   pingward notify watch follower-1 --api http://10.0.0.1:8080 --api http://10.0.0.2:8080 -- ./page.sh")]
 pub struct Watch {
-    /// Each node's key, at least 8 digits of it, or its name
-    #[arg(required = true, value_name = "NODE")]
+    /// Each node's key, at least 8 digits of it, or its name; the default is the follower of --config
+    #[arg(value_name = "NODE")]
     nodes: Vec<String>,
-    /// URL of a super's REST API; with several, the next one is used when one fails
-    #[arg(long, value_name = "URL", default_value = DEFAULT_URL, env = "PINGWARD_API")]
-    api: Vec<String>,
-    /// File with an operator's token, for supers whose reads are private; PINGWARD_TOKEN can hold the token itself
-    #[arg(long, value_name = "FILE")]
-    token_file: Option<PathBuf>,
     /// Report a node, or the supers, after this time without an answer
     #[arg(long, value_name = "DURATION", default_value = "1m", value_parser = duration_ms)]
     offline_after: u64,
@@ -70,19 +67,22 @@ pub struct Watch {
     #[command(flatten)]
     hooks: HookOptions,
     #[command(flatten)]
-    output: OutputOptions,
+    connection: ConnectionOptions,
     #[command(flatten)]
     logs: Logs,
 }
 
 impl Watch {
-    pub async fn run(self) -> Result<(), Failure> {
-        let mut config = self.hooks.load()?;
+    pub async fn run(mut self) -> Result<(), Failure> {
+        if self.nodes.is_empty() {
+            self.connection = self.connection.with_default_config();
+            self.nodes.push(self.connection.require_own_node()?.to_string());
+        }
+        let mut config = self.hooks.load(self.connection.config_file())?;
         if !self.kinds.is_empty() {
             config.kinds = self.kinds;
         }
-        let apis = self.api.iter().map(|url| token::reader(url, self.token_file.as_deref()));
-        let apis = apis.collect::<Result<Vec<_>, _>>()?;
+        let apis = self.connection.apis()?;
         let _flush_guard = self.logs.start("info")?;
         let offline_after = Duration::from_millis(self.offline_after);
         let (file, mut reported) = JsonFile::open::<Reported>(self.state);
@@ -97,8 +97,9 @@ impl Watch {
         let listen = |kind| signal(kind).map_err(|error| Failure::plain(format!("cannot handle signals: {error}")));
         let (mut terminate, mut interrupt) = (listen(SignalKind::terminate())?, listen(SignalKind::interrupt())?);
         let notifier = Notifier::start(&config);
-        let (sink, format) = (notifier.sink(), self.output.output);
-        let mut watcher = Watcher { reported, file, offline_after, config, sink, format, outage: None };
+        let (sink, format) = (notifier.sink(), self.connection.output.output);
+        let mut watcher =
+            Watcher { reported, file, offline_after, config, sink, format, outage: None, super_url: None };
         tokio::select! {
             () = Box::pin(watcher.run(&apis)) => {}
             _ = terminate.recv() => {}
@@ -169,6 +170,8 @@ struct Watcher {
     sink: Option<Sink>,
     format: Format,
     outage: Option<Outage>,
+    /// Where links lead: to the console of the super that answered last.
+    super_url: Option<String>,
 }
 
 /// A period in which no super answers.
@@ -196,6 +199,9 @@ impl Watcher {
     /// Follows one super until it fails.
     async fn follow(&mut self, api: &ApiClient) -> Result<Infallible, Failure> {
         let mut events = EventReader::new(api.stream(EVENTS).await?);
+        // The reader of a message may be unable to use the address that this process uses.
+        let announced = api.read::<Status>("/v1/status").await.ok().and_then(|status| status.group?.public_url);
+        self.super_url = announced.into_iter().chain([api.address()]).find_map(|url| parse_public_url(&url).ok());
         tracing::info!(api = api.address(), nodes = self.reported.nodes().len(), "watching");
         loop {
             // A node that was shut down, or is missing in suspect rounds, causes no event.
@@ -234,13 +240,17 @@ impl Watcher {
     }
 
     fn send(&self, notification: Notification) {
-        let Notification { kind, time_ms, text, .. } = &notification;
+        let notification = notification.linked_to(self.super_url.as_deref());
+        let Notification { kind, time_ms, text, link, .. } = &notification;
         if !self.config.wants(*kind) {
             return;
         }
         let line = match self.format {
             Format::Json => format!("{}\n", json!(notification)),
-            Format::Table => format!("{}  {:9}  {text}\n", format_utc(*time_ms), kind.name()),
+            Format::Table => {
+                let link = link.as_ref().map(|link| format!(" {link}")).unwrap_or_default();
+                format!("{}  {:9}  {text}{link}\n", format_utc(*time_ms), kind.name())
+            }
         };
         if let Some(sink) = &self.sink {
             sink(notification);

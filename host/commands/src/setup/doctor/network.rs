@@ -19,10 +19,11 @@ use net::known_peers::{self, KnownPeers};
 use tokio::net::TcpListener;
 use tokio::time::timeout;
 
-use super::super::health::{local_api, probe_api};
-use super::{Finding, Verdict, service};
+use super::super::health::local_api;
+use super::{Finding, Verdict, service, url};
 use crate::client::{ApiClient, decode};
 use crate::failure::Failure;
+use crate::options::connection::own_port;
 use crate::text::format_duration;
 
 const RELEASE: &str = env!("CARGO_PKG_VERSION");
@@ -93,7 +94,7 @@ fn removed_supers(config: &Config, known: &KnownPeers) -> Vec<Finding> {
 
 /// `None` if the node does not run. Another node may answer on its port.
 async fn check_running(config: &Config, api: &ApiClient, node: Option<NodeId>) -> Option<Vec<Finding>> {
-    if let Err(failure) = probe_api(config).ok()?.download("/startupz", &mut |_| Ok(())).await
+    if let Err(failure) = own_port(config).ok()?.download("/startupz", &mut |_| Ok(())).await
         && failure.code.as_deref() == Some("not_ready")
     {
         return Some(vec![Finding::problem("node", format!("it is starting: {}", failure.message), "see its log")]);
@@ -114,6 +115,7 @@ async fn check_running(config: &Config, api: &ApiClient, node: Option<NodeId>) -
         let detail = "the running node declares another service than its config";
         findings.push(Finding::warning("service", detail, "restart the node"));
     }
+    findings.extend(status.group.as_ref().map(url::check_own));
     let alerts = status.group.into_iter().flat_map(|group| group.alerts);
     findings.extend(alerts.map(|alert| Finding::warning("node", alert.summary, alert.hint)));
     let running = status.version;
@@ -157,7 +159,7 @@ async fn check_supers(
     let answers: Vec<Result<_, SetupError>> = join_all(supers.iter().map(ask)).await;
     let has_contact = answers.iter().any(|answer| matches!(answer, Ok(Some(_)) | Err(SetupError::Unsupported)));
     let (mut findings, mut clock, mut answering) = (Vec::new(), None, Vec::new());
-    let mut not_admitted = None;
+    let (mut not_admitted, mut urls) = (None, Vec::new());
     let advertised = match config.advertise.as_ref().filter(|_| call_back.is_some()) {
         Some(address) => Some(Advertised::resolve(address, config.role, key.id()).await),
         None => None,
@@ -170,6 +172,7 @@ async fn check_supers(
                 clock.get_or_insert((description.clock_ahead_ms, description.suspected_offset_ms));
                 not_admitted = not_admitted.or(description.not_admitted);
                 answering.push(peer.clone());
+                urls.extend(description.public_url.clone());
                 findings.push(judge_super(&to, &config.cluster_id, &description));
                 let follower_port = Some(port).filter(|_| config.role == Role::Follower);
                 let mismatch = advertised.as_ref().and_then(|advertised| advertised.judge(&to, &description));
@@ -194,6 +197,10 @@ async fn check_supers(
         judge_clock,
     ));
     if config.role == Role::Follower {
+        if answering.is_empty() {
+            urls.extend(known.super_urls().into_iter().map(|(_, url)| url));
+        }
+        findings.push(url::check_supers(&urls).await);
         match not_admitted.map(explain_admission) {
             Some(Explanation { what, remedy }) => findings.push(Finding::problem("member", what, remedy)),
             None => findings.extend(service::ask_supers(config, key, known, &answering).await),
@@ -321,6 +328,7 @@ mod tests {
             supers: Vec::new(),
             call_back: None,
             not_admitted: None,
+            public_url: None,
         }
     }
 

@@ -44,6 +44,7 @@ fn welcome(observers: u32) -> Welcome {
         validator_set_version: 0,
         policies: None,
         time_ms: None,
+        public_url: None,
     }
 }
 

@@ -14,7 +14,7 @@ use kernel::round::{Bits, Presence, fact, guard};
 use serde_json::{Value, json};
 use supernode::group::Disks;
 
-use super::explain::{assert_says, path, sentences};
+use super::explain::{assert_says, causes, path, sentences};
 use super::idempotency::send;
 use super::rig::{Answer, Rig, RigOptions, key};
 
@@ -289,6 +289,7 @@ async fn a_ban_for_failed_checks_is_explained_with_the_limit_of_that_time() {
     assert_says(&fresh, &lasting);
     assert_says(&fresh, &["++cc (+ up, x down, c failed check, . not counted)", "5 passed, 1 failed, 0 unknown."]);
     assert_says(&fresh, &["The node got 0 points, because it passed no check."]);
+    assert_eq!(causes(&fresh), ["failed_check", "banned", "object"]);
     for wrong in ["no answer", "no connection", "last answer"] {
         assert!(!sentences(&fresh).join(" ").contains(wrong), "{wrong}: {fresh:#}");
     }

@@ -1,5 +1,6 @@
 use kernel::base::id::RoundId;
 use kernel::machine::command::{Command, Leave, Operation};
+use kernel::round::fact;
 use serde_json::{Value, json};
 use supernode::group::Disks;
 
@@ -19,6 +20,59 @@ pub fn assert_says(explanation: &Value, expected: &[&str]) {
     for sentence in expected {
         assert!(all.iter().any(|text| text.contains(sentence)), "{sentence}: {all:#?}");
     }
+}
+
+pub fn causes(explanation: &Value) -> Vec<&str> {
+    explanation["advice"].as_array().unwrap().iter().map(|advice| advice["cause"].as_str().unwrap()).collect()
+}
+
+#[tokio::test]
+async fn the_advice_follows_what_the_supers_saw_last() {
+    for (facts, was_pinged, cause) in [
+        (fact::ABSENT, false, "no_connection"),
+        (fact::MISSED, true, "no_answer"),
+        (fact::MISSED | fact::LATE, true, "late_answer"),
+        (fact::MISSED | fact::FLOOD, true, "invalid_messages"),
+    ] {
+        let mut rig = Rig::new().await.with_followers(4).await;
+        rig.raise_level().await;
+        rig.settle(&[]).await;
+        rig.settle_with(&[1], rig.group.now_ms(), |report, state| {
+            let at = state.queue.binary_search(&key(1).id()).unwrap();
+            (report.facts[at], report.pinged[at]) = (facts, u8::from(was_pinged));
+        })
+        .await;
+        for query in ["", "?round=2"] {
+            let warned = rig.read(&path(1, query)).await;
+            assert_eq!((&warned["now"]["standing"], causes(&warned)[0]), (&json!("warned"), cause), "{query}");
+            assert_eq!(warned["advice"][0]["command"], "pingward doctor --config node.toml");
+        }
+        assert!(causes(&rig.read(&path(2, "")).await).is_empty());
+    }
+}
+
+#[tokio::test]
+async fn a_warning_stays_visible_after_the_recovery() {
+    let mut rig = Rig::new().await.with_followers(4).await;
+    rig.raise_level().await;
+    let start_ms = rig.group.now_ms();
+    for (down, after_ms) in [(&[][..], 0), (&[1], 10_000), (&[], 20_000), (&[], 30_000)] {
+        rig.settle_at(down, start_ms + after_ms).await;
+    }
+    let recovered = rig.read(&path(1, "")).await;
+    let moves = rig.read(&format!("/v1/nodes/{}/moves", key(1).id())).await;
+    let time_of =
+        |to: &str| &moves["moves"].as_array().unwrap().iter().find(|moved| moved["to"] == to).unwrap()["time_ms"];
+    let expected = json!({
+        "standing": "warned", "reason": "missed", "round": 3, "time_ms": time_of("warned"), "by_operator": false,
+        "began_ms": time_of("warned"), "ended_ms": time_of("good"),
+    });
+    assert_eq!((&recovered["round"], &recovered["last_incident"]), (&json!(5), &expected));
+    assert_eq!((causes(&recovered), &recovered["advice"][0]["round"]), (vec!["incident"], &json!(3)));
+    assert_says(&recovered, &["in round 3, the node was warned: \"missed\".", "It was in good standing again at"]);
+    let section = &recovered["sections"][1];
+    assert_eq!((&section["kind"], &section["sentences"][0][1]["time_ms"]), (&json!("incident"), time_of("warned")));
+    assert_eq!(rig.read(&path(2, "")).await["last_incident"], Value::Null);
 }
 
 #[tokio::test]
@@ -56,6 +110,7 @@ async fn a_ban_is_explained_after_history_has_deleted_its_round() {
         assert_eq!(old[field], fresh[field], "{field}");
     }
     assert_says(&old, &lasting);
+    assert_eq!((&old["last_incident"]["round"], causes(&old)), (&json!(4), vec!["no_answer", "banned"]));
     assert_says(&old, &["Other members in this round: 1 warned.", "The ban is over."]);
 }
 
@@ -102,7 +157,9 @@ async fn a_ban_by_an_operator_is_not_blamed_on_the_policy() {
     rig.settle(&[]).await;
     let banned =
         ["Its verdict was good", "an operator changed the standing from good to banned through round 5: \"test\"."];
-    assert_says(&rig.read(&path(1, "")).await, &banned);
+    let explanation = rig.read(&path(1, "")).await;
+    assert_says(&explanation, &banned);
+    assert_eq!(causes(&explanation), ["operator", "banned", "object"]);
     assert_says(&rig.read(&path(1, "?round=1")).await, &["was not in the queue", "The node was banned in round 2."]);
     assert_eq!(rig.get(&path(1, "?round=18446744073709551615")).await.code(), "unknown_round");
 }

@@ -255,7 +255,7 @@ async fn a_follower_exports_its_own_metrics_and_no_unknown_values() {
         wallet: Points(3),
         until: Some(RoundId(20)),
     };
-    let status = Some(FollowerStatus { status, until_ms: Some(5_000), warning: None, checks: None });
+    let status = Some(FollowerStatus { status, until_ms: Some(5_000), warning: None, checks: None, maintenance: None });
     let metrics = FollowerMetrics::default();
     metrics.count_refusal("busy");
     metrics.record_ping(Instant::now(), Duration::from_secs(3_600));

@@ -11,7 +11,7 @@ use kernel::base::id::{Digest, RoundId, Term};
 use kernel::base::standing::Standing;
 use kernel::base::units::Points;
 use kernel::checks::result::CheckOutcome;
-use kernel::machine::command::Amount;
+use kernel::machine::command::{Amount, Operation};
 use kernel::machine::outcome::{Claimed, ClusterEvent, MemberStatus};
 use kernel::members::owner::OwnerChange;
 use kernel::members::owner::maintenance::Window;
@@ -296,6 +296,8 @@ async fn the_data_of_every_event_matches_its_schema() {
     assert!(rig.operate("PUT", "/v1/settings", &settings).await.status.is_success());
     let class = format!("/v1/nodes/{node}/class");
     assert!(rig.operate("PUT", &class, &json!({ "class": 2 })).await.status.is_success());
+    rig.raise_level().await;
+    rig.decide(Operation::ClosePayout { name: "may".into(), minimum: 1 }).await;
     rig.publish();
 
     // Events that this rig does not cause.
@@ -344,7 +346,7 @@ async fn the_data_of_every_event_matches_its_schema() {
         duration_us: 9,
     };
     let checks = Some(OwnChecks { is_enforced: true, lines: vec![line] });
-    rig.events.publish_status(5, &FollowerStatus { status, until_ms: None, warning: None, checks });
+    rig.events.publish_status(5, &FollowerStatus { status, until_ms: None, warning: None, checks, maintenance: None });
     let kind = PolicyChangeKind::Cancelled;
     rig.events.publish_policy_change(5, &PolicyChange { slot: Slot::Ban, policy: None, round: None, kind });
 

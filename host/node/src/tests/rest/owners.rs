@@ -1,5 +1,6 @@
 use serde_json::{Value, json};
 
+use super::explain;
 use super::rig::{Answer, Rig, key};
 
 /// Sends a request that follower `n` has signed.
@@ -52,6 +53,9 @@ async fn the_details_of_a_node_show_the_answer_to_its_objection_and_its_retireme
     let (path, answer) = (format!("/v1/objections/{}/answer", key(1).id()), json!({ "accept": false, "reason": "no" }));
     assert_eq!(rig.operate("POST", &path, &answer).await.json()["status"], "rejected");
     assert_eq!(rig.operate("POST", &path, &answer).await.code(), "no_objection");
+    let rejected = rig.read(&explain::path(1, "")).await;
+    assert_eq!(explain::causes(&rejected), ["no_answer", "banned", "objection"]);
+    explain::assert_says(&rejected, &["The last objection is rejected. The next one is possible from"]);
     assert_eq!(rig.read("/v1/objections?open=true").await["objections"], json!([]));
     assert_eq!(send(&rig, 1, ("/v1/retirements", "retirement"), json!({ "sequence": 2 })).await.json()["paid"], 10);
     let node = rig.read(&format!("/v1/nodes/{}", key(1).id())).await;

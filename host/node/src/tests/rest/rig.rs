@@ -131,6 +131,11 @@ pub fn id(n: u8) -> String {
     key(n).id().to_string()
 }
 
+/// One field of each row of a list.
+pub fn column(rows: &Value, field: &str) -> Value {
+    rows.as_array().unwrap().iter().map(|row| row[field].clone()).collect()
+}
+
 /// An envelope of the type `P`, which the keys with these numbers have signed.
 pub fn sign<P: Payload>(signers: &[u8], payload: &Value) -> Envelope {
     let signed_by = |n: &u8| key(*n).envelope(P::KIND.payload_type, payload.to_string().as_bytes());
@@ -223,7 +228,12 @@ impl Rig {
 
     /// Lets follower `n` ask to join. `invitation` is the digest of its secret.
     pub async fn join(&self, n: u8, invitation: Option<Digest>) -> Result<Reply, Rejection> {
-        let join = Join {
+        self.group.propose(Command::Join(Join { invitation, ..self.join_of(n) })).await.unwrap()
+    }
+
+    /// The request with which follower `n` joins.
+    pub fn join_of(&self, n: u8) -> Join {
+        Join {
             node: key(n).id(),
             name: format!("follower-{n}"),
             version: ProtocolVersion::OURS,
@@ -233,9 +243,8 @@ impl Rig {
             rest: None,
             service: None,
             now_ms: self.group.now_ms(),
-            invitation,
-        };
-        self.group.propose(Command::Join(join)).await.unwrap()
+            invitation: None,
+        }
     }
 
     /// Settles the next round: the given followers are down, all others are up.
@@ -400,6 +409,7 @@ pub fn super_part(node: NodeId, group: Group, store: Arc<Store>, order: watch::R
         shadows: Shadows::default(),
         warnings: watch::channel(Arc::default()).1,
         public_inputs: false,
+        public_url: None,
         alerts: Alerts::new(
             node,
             group.clone(),

@@ -68,6 +68,7 @@ async fn rig() -> (Rig, Supernode) {
         metrics,
         mailbox,
         super_messages,
+        public_url: None,
         tasks: tasks.clone(),
     });
     (Rig { group, mailbox: mailbox_sender, tasks, _other_supers: other_supers }, supernode)

@@ -1,0 +1,149 @@
+//! A member's present situation and its last incident in sentences.
+
+use api::notify::without_standing;
+use api::view::explanation::{Explanation, Situation};
+use api::view::{FormerKey, IncidentView, KeyView};
+use config::text::{pluralize, rounds};
+use kernel::operator::preview::format_duration;
+
+use super::sentences::{because, enumerate, label};
+use super::spans::Sentence;
+use super::{Background, checks};
+
+/// A standing as it follows "is".
+fn standing_words(standing: &str) -> &str {
+    match standing {
+        "good" => "in good standing",
+        "probation" => "on probation",
+        other => other,
+    }
+}
+
+/// A standing with its reason, to the end of the sentence.
+fn standing_because(standing: &str, reason: Option<&String>) -> String {
+    let rest = reason.and_then(|reason| without_standing(standing, reason));
+    format!("{}{}", standing_words(standing), rest.map_or_else(|| because(reason), |rest| format!("{rest}.")))
+}
+
+pub(super) fn now(explanation: &Explanation, background: &Background) -> Vec<Sentence> {
+    let now = &explanation.now;
+    let name = label(explanation.name.as_ref(), &explanation.node);
+    if let Some(KeyView { time_ms, reason, .. }) = &now.expelled {
+        let mut expelled = Sentence::from(format!("An operator expelled {name}"));
+        if let Some(ms) = time_ms {
+            expelled = expelled.text(" at ").time(*ms);
+        }
+        let consequence = "Its key cannot connect again. Its earned points can still be claimed.";
+        return vec![expelled.text(because(reason.as_ref())), consequence.into()];
+    }
+    let mut text: Vec<Sentence> =
+        vec![format!("{name} is {}", standing_because(&now.standing, now.reason.as_ref())).into()];
+    text.extend(consequence(now));
+    text.extend(now.maintenance.as_ref().map(|window| {
+        let start = Sentence::from("Its owner has declared maintenance from ").time(window.start_ms);
+        start.text(" to ").time(window.end_ms).text(".")
+    }));
+    text.extend(now.held.as_ref().map(|held| {
+        Sentence::from(format!("The ban policy wants it {held}, but a guardrail holds this move for an operator."))
+    }));
+    text.extend(suspect_rounds(now.suspect_rounds));
+    text.extend(checks::now(now, explanation.round).into_iter().map(Sentence::from));
+    // An early warning names the same times as the thresholds.
+    let has_times = now.held_ahead.is_some() || now.thresholds.iter().any(|step| step.standing != "warned");
+    let warning = if has_times { &background.cluster_warning } else { &now.warning };
+    text.extend(warning.as_ref().map(|warning| Sentence::from(format!("Warning: {warning}."))));
+    text.extend(thresholds(now).into_iter().map(Sentence::from));
+    if background.is_delayed_by_guardrail {
+        text.push("A guardrail delays this. An operator can allow it earlier.".into());
+    }
+    text
+}
+
+/// What the standing means for the member.
+fn consequence(now: &Situation) -> Option<Sentence> {
+    let until =
+        |start: &str, (round, ms): (u64, u64)| Sentence::from(format!("{start} round {round}, at about ")).time(ms);
+    Some(match (now.standing.as_ref(), now.until_round.zip(now.until_ms)) {
+        _ if now.retired => "Its owner has retired it, so it cannot connect again.".into(),
+        ("banned", Some(end)) => until("The ban ends after", end).text("."),
+        ("banned", None) => "The ban is over. The node returns on probation when it connects.".into(),
+        _ if now.out => "It has left the queue, so it is neither pinged nor paid until it connects again.".into(),
+        ("suspended", Some(end)) => until("It is pinged but not paid. The earliest return is", end).text("."),
+        ("suspended", None) => "It is pinged but not paid, until the ban policy ends the suspension.".into(),
+        ("warned", _) => "The warning itself costs no points.".into(),
+        _ => {
+            let left = pluralize(&now.probation_left?.max(1), "trusted round", "trusted rounds");
+            format!("The probation ends after {left}.").into()
+        }
+    })
+}
+
+fn suspect_rounds(count: u32) -> Option<Sentence> {
+    Some(match count {
+        0 => return None,
+        1 => "The last round was suspect, so nobody got a strike in it.".into(),
+        _ => Sentence::from(format!(
+            "The last {count} rounds were suspect, so nobody got a strike in them. If many members are gone permanently, \
+             this lasts until an operator runs "
+        ))
+        .code("pingward rounds accept")
+        .text("."),
+    })
+}
+
+fn thresholds(now: &Situation) -> Vec<String> {
+    let (if_away, miss) = if checks::is_enforced(now.checks.as_ref()) {
+        ("If it were down in every round from now on", "be down for")
+    } else {
+        ("If it missed every round from now on", "miss")
+    };
+    let steps = now.thresholds.iter().map(|step| {
+        format!("{} after {} ({})", step.standing, rounds(step.misses.into()), format_duration(step.in_ms))
+    });
+    let mut text = Vec::new();
+    if !now.thresholds.is_empty() {
+        text.push(format!("{if_away}, it would be {}.", enumerate(steps)));
+    } else if now.rounds_ahead > 0 && now.held_ahead.is_none() {
+        text.push(format!("It can {miss} at least {} without a worse standing.", rounds(now.rounds_ahead.into())));
+    }
+    if let Some(held) = now.held_ahead.as_ref().filter(|_| now.held_ahead != now.held) {
+        text.push(format!("{if_away}, the ban policy would want it {held}; that would wait for an operator."));
+    }
+    if now.suspect_ahead && now.suspect_rounds == 0 {
+        let round = now.round.saturating_add(now.rounds_ahead.into()).saturating_add(1);
+        text.push(format!("{if_away}, too many members would be missing: round {round} would be suspect."));
+    }
+    text
+}
+
+/// The last incident, unless the present standing is all there is to say about it.
+pub(super) fn incident(explanation: &Explanation) -> Vec<Sentence> {
+    let incident = explanation.last_incident.as_ref().filter(|incident| incident.standing != explanation.now.standing);
+    let Some(IncidentView { standing, reason, round, time_ms, by_operator, began_ms, ended_ms }) = incident else {
+        return Vec::new();
+    };
+    let change = if *by_operator {
+        format!(", an operator {standing} the node{}", because(reason.as_ref()))
+    } else {
+        format!(", in round {round}, the node was {}", standing_because(standing, reason.as_ref()))
+    };
+    let end = ended_ms.map(|ms| {
+        let length = format_duration(ms.saturating_sub(*began_ms));
+        Sentence::from("It was in good standing again at ").time(ms).text(format!(". The incident lasted {length}."))
+    });
+    [Sentence::from("At ").time(*time_ms).text(change)].into_iter().chain(end).collect()
+}
+
+pub(super) fn keys(now: &Situation) -> Vec<Sentence> {
+    let owner = now.owner.as_ref().map(|owner| {
+        let owner = label(None, owner);
+        format!("The owner key is {owner}. Only it can claim the points, retire the node or replace its key.")
+    });
+    let former = now.former_keys.iter().map(|FormerKey { key, replaced_ms }| {
+        let start = Sentence::from(format!("Its earlier key {} was replaced at ", label(None, key)));
+        start.time(*replaced_ms).text(", and cannot connect again.")
+    });
+    let next =
+        now.next_key.as_ref().map(|key| format!("The key {} replaces its key when this round ends.", label(None, key)));
+    owner.map(Sentence::from).into_iter().chain(former).chain(next.map(Sentence::from)).collect()
+}

@@ -1,0 +1,44 @@
+//! A sentence in parts, so that a page can show its times in the reader's zone and its commands as code.
+
+use api::view::explanation::Span;
+use config::text::format_utc;
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Sentence(pub Vec<Span>);
+
+impl Sentence {
+    pub fn text(self, text: impl Into<String>) -> Self {
+        self.with("text", text.into(), None)
+    }
+
+    pub fn time(self, ms: u64) -> Self {
+        self.with("time", format_utc(ms), Some(ms))
+    }
+
+    /// Adds a command or a config.
+    pub fn code(self, code: impl Into<String>) -> Self {
+        self.with("code", code.into(), None)
+    }
+
+    /// The sentence that draws the recent rounds in characters.
+    pub fn recent(text: String) -> Self {
+        Self::default().with("recent", text, None)
+    }
+
+    fn with(mut self, kind: &'static str, text: String, time_ms: Option<u64>) -> Self {
+        self.0.push(Span { kind: kind.into(), text, time_ms });
+        self
+    }
+}
+
+impl From<String> for Sentence {
+    fn from(text: String) -> Self {
+        Self::default().text(text)
+    }
+}
+
+impl From<&str> for Sentence {
+    fn from(text: &str) -> Self {
+        Self::default().text(text)
+    }
+}

@@ -1,0 +1,125 @@
+//! The owner of a follower gets from a notification to the cause and its cure, with nothing but the node's config.
+
+use std::path::Path;
+
+use serde_json::Value;
+
+use crate::support::{
+    Process, Site, find_member, free_port, get, last_round, run, run_err, run_ok, try_get, until, wait_for_round,
+    wait_for_standing,
+};
+
+/// A node is warned soon, and stays so for the rest of a test.
+const ONLY_WARNINGS: &str = "[policy.ban]\nconfig = { warn = 2, suspend = 5000, ban = 5001 }\n";
+const HOOK: &str = "[notify]\ncommand = [\"tee\", \"-a\", \"seen\"]\n";
+
+/// Waits until the hook in `folder` has received a notification of this kind. Returns its delivery and itself.
+fn wait_for_notification(folder: &Path, kind: &str) -> (Value, Value) {
+    until(kind, || {
+        let seen = std::fs::read_to_string(folder.join("seen")).ok()?;
+        seen.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok()).find_map(|delivery| {
+            let notification = delivery["notifications"].as_array()?.iter().find(|one| one["kind"] == kind)?.clone();
+            Some((delivery, notification))
+        })
+    })
+}
+
+fn assert_contains(text: &str, phrases: &[&str]) {
+    for phrase in phrases {
+        assert!(text.contains(phrase), "{phrase}: {text}");
+    }
+}
+
+#[test]
+fn a_warned_owner_learns_why_and_what_to_do_and_sees_the_incident_after_the_recovery() {
+    let folder = tempfile::tempdir().unwrap();
+    let folder = folder.path();
+    let site = Site::of_super(folder, "super-1", 500, &format!("{ONLY_WARNINGS}{HOOK}"));
+    let supernode = site.start();
+    // With these, one missing node makes no round suspect.
+    let _others = ["other-1", "other-2"].map(|name| Site::of_follower(folder, name, &site).start());
+    let (home, token) = (Site::new(folder, "home"), site.run_ok(&["token", "create", "follower"]));
+    let rest = home.api.trim_start_matches("http://");
+    let joined = run(folder, &["join", token.trim(), "--dir", "home", "--rest", rest, "--no-run"]);
+    let page = format!("{}/#/nodes/{}", site.api, home.run_ok(&["key", "show"]).trim());
+    assert_contains(&String::from_utf8_lossy(&joined.stderr), &[&page]);
+
+    let follower = home.start();
+    for name in ["home", "other-1", "other-2"] {
+        until("points", || find_member(&site.api, name).filter(|member| member["earned"].as_i64() > Some(0)));
+    }
+    assert_contains(&run_err(folder, &["explain", "home", "--api", &home.api]).1, &["wrong_role", &site.api]);
+    follower.kill();
+    wait_for_standing(&site.api, "home", "warned");
+    let (delivery, warned) = wait_for_notification(&site.folder, "warned");
+    assert!(warned["text"].as_str().unwrap().ends_with(") is warned after 2 misses in a row"), "{warned}");
+    assert_eq!(warned["link"], page.as_str());
+    assert_contains(delivery["text"].as_str().unwrap(), &[&page]);
+
+    let explain = || home.run_ok(&["explain", "--config", "node.toml"]);
+    let text = until("the advice", || Some(explain()).filter(|text| text.contains("was not connected. Start it.")));
+    let doctor = "pingward doctor --config node.toml";
+    assert_contains(&text, &["home is warned after 2 misses in a row.", "What you can do", doctor]);
+    assert!(!text.contains("still paid") && !text.contains("To object"), "{text}");
+    let report = run(&home.folder, &["doctor", "--config", "node.toml"]).stdout;
+    assert_contains(&String::from_utf8_lossy(&report), &["it is not running", &format!("answer at {}", site.api)]);
+
+    let follower = home.start();
+    let last_incident = || Some(get(&home.api, "/v1/status")["last_incident"].clone());
+    let incident = until("the end of the incident", || last_incident().filter(|last| last["ended_ms"].is_u64()));
+    assert_eq!([&incident["standing"], &incident["reason"]], ["warned", "warned after 2 misses in a row"]);
+    assert_contains(&explain(), &["Last incident", "was warned after 2 misses in a row.", "in good standing again at"]);
+    assert_contains(&home.run_ok(&["status", "--api", &home.api]), &["last incident", "over since", &site.api]);
+
+    // The data folder alone has both.
+    let _ = follower.stop();
+    drop(supernode);
+    let _follower = home.start();
+    until("the stored incident", || last_incident().filter(|last| last["standing"] == "warned"));
+    assert_eq!(get(&home.api, "/v1/status")["super_url"], site.api.as_str());
+}
+
+#[test]
+fn the_commands_of_a_stopped_follower_find_a_super_whose_url_it_has_never_seen() {
+    let folder = tempfile::tempdir().unwrap();
+    let folder = folder.path();
+    let proxy = format!("http://127.0.0.1:{}/ward", free_port());
+    let site = Site::of_super(folder, "super-1", 500, &format!("[rest]\npublic_url = \"{proxy}/\"\n"));
+    let _first = site.start();
+    assert_eq!(get(&site.api, "/v1/status")["public_url"], proxy.as_str());
+    let home = Site::of_follower(folder, "home", &site);
+    home.add_config(HOOK);
+    let follower = home.start();
+    until("the queue", || find_member(&site.api, "home").filter(|member| member["earned"].as_i64() > Some(0)));
+    site.run_ok(&["bans", "add", "home", "--rounds", "1000", "--reason", "a test"]);
+    let link = wait_for_notification(&home.folder, "banned").1["link"].clone();
+    assert!(link.as_str().unwrap().starts_with(&format!("{proxy}/#/nodes/")), "{link}");
+    until("the incident", || (get(&home.api, "/v1/status")["last_incident"]["by_operator"] == true).then_some(()));
+    follower.kill();
+    assert_contains(&run_err(&home.folder, &["explain", "--config", "node.toml"]).1, &[&proxy]);
+
+    let (second, token) = (Site::new(folder, "super-2"), site.run_ok(&["token", "create", "super"]));
+    let rest = second.api.trim_start_matches("http://");
+    let arguments = ["join", token.trim(), "--dir", "super-2", "--rest", rest, "--grpc", &second.grpc];
+    let _second = Process::start("super-2", folder, &arguments);
+    until("the second super", || try_get(&second.api, "/readyz").filter(|ready| ready["ready"] == true));
+    wait_for_round(&site.api, last_round(&site.api) + 1);
+    let file = home.folder.join("node.toml");
+    let (one, both) = (format!("\"{}\"", site.grpc), format!("\"{}\", \"{}\"", site.grpc, second.grpc));
+    std::fs::write(&file, std::fs::read_to_string(&file).unwrap().replace(&one, &both)).unwrap();
+    let text = run_ok(&home.folder, &["explain", "--config", "node.toml"]);
+    assert_contains(&text, &["home is banned: \"a test\".", "An operator made this decision", "pingward object"]);
+}
+
+#[test]
+fn config_check_reports_a_public_url_and_a_tls_key_that_cannot_be_used() {
+    let folder = tempfile::tempdir().unwrap();
+    let refusal = |rest: &str| {
+        let site = Site::of_super(folder.path(), "super-1", 500, &format!("[rest]\n{rest}"));
+        run_err(&site.folder, &["config", "check"]).1
+    };
+    assert_contains(&refusal("public_url = \"ward.example.org\""), &["rest.public_url", "begin with https://"]);
+    let made = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
+    std::fs::write(folder.path().join("super-1/cert.pem"), made.cert.pem()).unwrap();
+    assert_contains(&refusal("tls_cert = \"cert.pem\"\ntls_key = \"cert.pem\""), &["rest.tls_key", "cert.pem"]);
+}
