@@ -3,6 +3,8 @@ use std::path::Path;
 
 use super::*;
 
+mod reference;
+
 fn read(text: &str) -> Result<Config, ConfigError> {
     read_with(text, &[])
 }

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Generates alerts.yml, the dashboards and the table in operations.md from monitoring.toml. Needs Python 3.11."""
+"""Generates alerts.yml, the dashboards and the page alerts.md from monitoring.toml. Needs Python 3.11."""
 
 import argparse
 import json
@@ -8,10 +8,23 @@ import sys
 import textwrap
 import tomllib
 from pathlib import Path
+from typing import Any
 
 FOLDER = Path(__file__).resolve().parent
-MANUAL = FOLDER.parent.parent / "docs/operations.md"
-TABLE_HEADER = "| role | alert rule | severity | after | problem | what to do |\n|---|---|---|---|---|---|\n"
+MANUAL = FOLDER.parent.parent / "docs/alerts.md"
+INTRODUCTION = """\
+<!-- Generated from monitoring.toml by: python3 host/deploy/monitoring/generate.py -->
+
+# Alerts
+
+These are the rules for Prometheus; [Monitoring](monitoring.md) says how to install them. A name in brackets is the
+alert that the supers themselves raise for that problem, in `pingward status` and in notifications. It needs no
+Prometheus, and comes after its own delay.
+
+A rule fires when its problem has lasted for the time in the column *after*, and resolves a minute after the problem
+ends. `critical` needs action at once, `warning` on the same day, and `info` can wait.
+"""
+TABLE_HEADER = "| alert | severity | after | problem | what to do |\n|---|---|---|---|---|\n"
 ROLES = ["super", "follower", "validator", "bootstrap"]
 ABBREVIATIONS = {
     r"\bleader\(([^()]+)\)": r"(\1 and on (cluster, instance) pingward_leading == 1)",
@@ -57,7 +70,7 @@ def read_rows():
         if not set(row["roles"]) <= set(ROLES):
             sys.exit(f"monitoring.toml: {row['title']} has an unknown role; the roles are {ROLES}")
         for alert in row["alert"]:
-            check_keys(alert, {"name", "severity", "expr", "when", "action"}, {"for"})
+            check_keys(alert, {"name", "severity", "expr", "when", "action"}, {"for", "code"})
         for panel in row["panels"]:
             check_keys(panel, {"title", "queries"}, {"unit", "stat"})
     return rows
@@ -77,7 +90,7 @@ def expand(query):
 
 def annotations(alert):
     """The texts of a notification. A relative link would not work there, so the text names the page."""
-    action = re.sub(r"\[(.+?)\]\((.+?)\)", r"\1 (\2)", alert["action"].replace("](#", f"]({MANUAL.name}#"))
+    action = re.sub(r"\[(.+?)\]\((.+?)\)", r"\1 (\2)", alert["action"])
     return {"summary": alert["when"], "description": action}
 
 
@@ -98,20 +111,17 @@ def rule_file(rows):
     return "\n".join(lines) + "\n"
 
 
-def manual(rows):
-    """The text of operations.md with a current table of alert rules."""
-    table = TABLE_HEADER
+def manual(rows: list[dict[str, Any]]) -> str:
+    """The text of alerts.md: a table for each subject."""
+    page = INTRODUCTION
     for row in rows:
         roles = "all" if row["roles"] == ROLES else ", ".join(row["roles"])
+        page += f"\n## {row['title']}\n\nRoles: {roles}.\n\n{TABLE_HEADER}"
         for alert in row["alert"]:
+            names = f"`{alert['name']}`" + (f" (`{alert['code']}`)" if "code" in alert else "")
             texts = [LABEL.sub(lambda label: label[1].upper(), alert[key]) for key in ("when", "action")]
-            cells = [roles, f"`{alert['name']}`", alert["severity"], alert.get("for", "at once"), *texts]
-            table += f"| {' | '.join(cells)} |\n"
-            roles = ""
-    text, count = re.subn(re.escape(TABLE_HEADER) + r"(\|.*\n)*", lambda _: table, MANUAL.read_text())
-    if count != 1:
-        sys.exit(f"{MANUAL} must have exactly one table that begins with:\n{TABLE_HEADER}")
-    return text
+            page += f"| {' | '.join([names, alert['severity'], alert.get('for', 'at once'), *texts])} |\n"
+    return page
 
 
 def metric_names(query):
