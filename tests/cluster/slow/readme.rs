@@ -1,4 +1,4 @@
-//! Runs every command of the README and the manual, in the order in which a new user reads them.
+//! Runs every command of the README and the manual, against the cluster of `first-cluster.md`.
 //!
 //! The test reads the fenced blocks of the pages. One shell runs the lines of all `sh` blocks, and `pingward run` lines
 //! run in the background. The settings of `toml` blocks are written to the super's config, and `python` blocks run as
@@ -18,10 +18,11 @@ use serde_json::Value;
 use crate::manual::{Shell, blocks, in_network_namespace, repository};
 use crate::support::{program, until};
 
-/// The pages, in the order in which they are read.
+/// The pages in the order of the test. The last one replaces the cluster with a restored one.
 const PAGES: &[&str] = &[
     "README.md",
-    "host/docs/operations.md",
+    "host/docs/first-cluster.md",
+    "host/docs/access.md",
     "host/docs/explain.md",
     "host/docs/policies.md",
     "host/docs/records.md",
@@ -30,26 +31,22 @@ const PAGES: &[&str] = &[
     "host/docs/api.md",
     "host/docs/forecast.md",
     "host/docs/owners.md",
+    "host/docs/payouts.md",
     "host/docs/notifications.md",
     "host/docs/performance.md",
+    "host/docs/contributing.md",
+    "host/docs/operations.md",
 ];
-/// The operations page, and the heading of its last part. That part replaces the cluster with a restored one, so it
-/// runs after all other pages.
-const LAST: (&str, &str) = ("host/docs/operations.md", "\n## A group of supers\n");
 
 /// All pages as one text.
 fn pages(repository: &Path) -> String {
-    let read = |page: &str| std::fs::read_to_string(repository.join(page)).unwrap();
-    let (page, heading) = LAST;
-    let (first, last) = read(page).split_once(heading).map(|(a, b)| (a.to_string(), b.to_string())).unwrap();
-    let texts = PAGES.iter().map(|name| if *name == page { first.clone() } else { read(name) });
-    texts.chain([last]).collect::<Vec<_>>().join("\n")
+    PAGES.iter().map(|page| std::fs::read_to_string(repository.join(page)).unwrap()).collect()
 }
 
 /// Runs a demo until its policy suspends a follower. Returns its exit code and its output. The duration on the page
 /// is replaced, because a busy machine may need longer.
 fn run_demo(shell: &mut Shell, line: &str) -> (i32, String) {
-    shell.run_ok(&format!("{} >demo.log 2>&1 & demo=$!", line.replace("--duration 20", "--duration 300")));
+    shell.run_ok(&format!("{} >demo.log 2>&1 & demo=$!", line.replace("--for 20s", "--for 300s")));
     until("a suspension in the demo", || shell.run_line("cat demo.log").1.find("-> suspended"));
     let (code, _) = shell.run_line("kill $demo; wait $demo");
     (code, shell.run_ok("cat demo.log"))
@@ -101,6 +98,17 @@ fn prepare_for(shell: &mut Shell, line: &str) {
         let _pid = shell.send_signal("follower-2", Signal::KILL);
         until("the ban", || (shell.json(line)["standing"] == "banned").then_some(()));
     }
+    if line.starts_with("pingward payout close") {
+        until("points to pay out", || {
+            (shell.json("pingward nodes follower-1")["earned"].as_i64() > Some(0)).then_some(())
+        });
+    }
+    if line.starts_with("pingward policy stage") && line.contains("--dry-run") {
+        until("the new config to be active", || {
+            let policies = shell.json("pingward policy list");
+            (policies["slots"]["ban"]["active"]["config"]["ban"] == 40).then_some(())
+        });
+    }
     if line.starts_with("mv super-1/data") {
         let pid = shell.send_signal("super-1", Signal::TERM);
         until("the super to stop", || (shell.run_line(&format!("kill -0 {pid}")).0 != 0).then_some(()));
@@ -141,6 +149,8 @@ fn check_output(line: &str, printed: &str) {
         "pingward nodes follower-2" => &["banned"],
         "pingward bans" => &["follower-2"],
         "pingward nodes" => &["super-1", "follower-1", "follower-2"],
+        "pingward explain --config follower-2/node.toml" => &["follower-2 is banned"],
+        "pingward cluster settings" => &["round.interval_ms"],
         _ if line.starts_with("pingward explain --replay") => &["byte for byte"],
         _ if line.starts_with("cargo test") => &["test result: ok."],
         _ if line.starts_with("pingward policy bench") => &["ns/member", "100000"],
@@ -148,6 +158,9 @@ fn check_output(line: &str, printed: &str) {
         _ if line.starts_with("pingward policy check") => &["ok\n", "my-ban-rule"],
         _ if line.starts_with("pingward policy stage") && line.contains("--dry-run") => {
             &["nothing was staged", "rounds", "shadow"]
+        }
+        _ if line.starts_with("pingward policy stage ban --policy-config") => {
+            &["ban: 5 → 40 (5 s → 40 s)", "1 of 1 super;"]
         }
         _ if line.starts_with("pingward policy stage") => &["my-ban-rule", "1 of 1 super;"],
         _ if line.starts_with("pingward policy backtest") => &["baseline", "newly "],
@@ -170,6 +183,7 @@ fn check_output(line: &str, printed: &str) {
         _ if line.starts_with("pingward demo") => &["http://127.0.0.1:", "suspended", "missed 3 rounds in a row"],
         _ if line.contains("/v1/policies/ban/accept") => &["\"slot\":\"ban\""],
         _ if line.contains("/v1/rounds/accept") => &["\"up\":"],
+        _ if line.contains("/v1/earnings") => &["\"status\":\"open\"", "follower-1"],
         _ if line.starts_with("curl") => &["\"round\""],
         _ => &[],
     };

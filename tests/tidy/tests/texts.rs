@@ -1,4 +1,4 @@
-//! Rules for texts: references have a target, and phrases that are hard to understand are banned.
+//! Rules for texts: references have a target, the manual stays short, and phrases that are hard to understand are banned.
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a test that fails may panic")]
 
 use std::path::{Path, PathBuf};
@@ -105,6 +105,28 @@ fn links_in_markdown_files_have_a_target() {
             assert!(is_there, "{}: the section of the link {link} does not exist", page.display());
         }
     }
+}
+
+#[test]
+fn the_readme_leads_to_every_page_of_the_manual() {
+    let readme = read(&root().join("README.md"));
+    for page in files(&root().join("host/docs"), ".md") {
+        let link = format!("]({})", page.strip_prefix(root()).unwrap().display());
+        assert!(readme.contains(&link), "add {} to the table of readers in README.md", page.display());
+    }
+}
+
+#[test]
+fn the_manual_is_short_enough_to_be_read() {
+    const MOST_WORDS: usize = 29_000;
+    /// Nobody reads these from top to bottom: two generated tables, and the exact rules.
+    const REFERENCE: [&str; 3] = ["alerts.md", "settings.md", "protocol.md"];
+    let mut pages = files(&root().join("host/docs"), ".md");
+    pages.retain(|page| !REFERENCE.iter().any(|name| page.ends_with(name)));
+    pages.push(root().join("README.md"));
+    // The same count as that of `wc -w`.
+    let words: usize = pages.iter().map(|page| read(page).split_whitespace().count()).sum();
+    assert!(words < MOST_WORDS, "the manual has {words} words; remove repetition until it has under {MOST_WORDS}");
 }
 
 #[test]
