@@ -46,6 +46,15 @@ impl From<LedgerLine> for AccountLine {
     }
 }
 
+/// By how much a line changes the sum of the accounts that `is_own` accepts.
+pub fn signed_points(line: &LedgerLine, is_own: impl Fn(Account) -> bool) -> i64 {
+    match (is_own(line.from), is_own(line.to)) {
+        (false, true) => line.points.0,
+        (true, false) => line.points.0.saturating_neg(),
+        (true, true) | (false, false) => 0,
+    }
+}
+
 /// A row with points of all members.
 enum Source<'a> {
     Day(RoundRow<'a>),
@@ -205,30 +214,7 @@ impl Store {
     /// # Errors
     /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn line_keys_between(&self, from_ms: u64, to_ms: u64) -> Result<(LineKey, LineKey), StoreError> {
-        let reader = self.reader()?;
-        let rounds = reader.open_table(ROUNDS).map_err(disk_error)?;
-        let key_of = |round: u64| {
-            let row = rounds.get(round).map_err(disk_error)?;
-            row.map(|row| round::decode_head(round, row.value()).map(|record| reward_key(&record))).transpose()
-        };
-        let meta = meta::read(&reader)?.unwrap_or_default();
-        let first = first_round(&rounds, |record| meta.ordered_ms(record.index, record.now_ms) >= from_ms)?;
-        let end = first_round(&rounds, |record| meta.ordered_ms(record.index, record.now_ms) >= to_ms)?;
-        let start = first.0.checked_sub(1).map(key_of).transpose()?.flatten();
-        let mut start = start.unwrap_or(LineKey { index: LogIndex(0), part: 0 });
-        let mut end = key_of(end.0)?.unwrap_or(LineKey { index: LogIndex(u64::MAX), part: u32::MAX });
-        each_u64_row(&reader, DAYS, |key, row| {
-            let last = day::decode_row(key, row)?.last;
-            let key = LineKey { index: last.index, part: u32::MAX };
-            let last_ms = meta.ordered_ms(last.index, last.now_ms);
-            if last_ms < from_ms {
-                start = start.max(key);
-            } else if last_ms >= to_ms {
-                end = end.min(key);
-            }
-            Ok(())
-        })?;
-        Ok((start, end))
+        line_keys_between(&self.reader()?, from_ms, to_ms)
     }
 
     /// The first and the last round of a sum that has points of a key, and rounds on both sides of a time. `member` is the
@@ -301,6 +287,37 @@ impl Store {
         };
         Ok(Some(Page { next: page.next.map(mark), previous: page.previous.map(mark), ..page }))
     }
+}
+
+/// See [`Store::line_keys_between`].
+pub(crate) fn line_keys_between(
+    reader: &ReadTransaction,
+    from_ms: u64,
+    to_ms: u64,
+) -> Result<(LineKey, LineKey), StoreError> {
+    let rounds = reader.open_table(ROUNDS).map_err(disk_error)?;
+    let key_of = |round: u64| {
+        let row = rounds.get(round).map_err(disk_error)?;
+        row.map(|row| round::decode_head(round, row.value()).map(|record| reward_key(&record))).transpose()
+    };
+    let meta = meta::read(reader)?.unwrap_or_default();
+    let first = first_round(&rounds, |record| meta.ordered_ms(record.index, record.now_ms) >= from_ms)?;
+    let end = first_round(&rounds, |record| meta.ordered_ms(record.index, record.now_ms) >= to_ms)?;
+    let start = first.0.checked_sub(1).map(key_of).transpose()?.flatten();
+    let mut start = start.unwrap_or(LineKey { index: LogIndex(0), part: 0 });
+    let mut end = key_of(end.0)?.unwrap_or(LineKey { index: LogIndex(u64::MAX), part: u32::MAX });
+    each_u64_row(reader, DAYS, |key, row| {
+        let last = day::decode_row(key, row)?.last;
+        let key = LineKey { index: last.index, part: u32::MAX };
+        let last_ms = meta.ordered_ms(last.index, last.now_ms);
+        if last_ms < from_ms {
+            start = start.max(key);
+        } else if last_ms >= to_ms {
+            end = end.min(key);
+        }
+        Ok(())
+    })?;
+    Ok((start, end))
 }
 
 /// The last day that begins at or before a log index.

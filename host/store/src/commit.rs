@@ -16,8 +16,8 @@ use crate::rows::file_format::{self, HistoryBytes};
 use crate::rows::last_applied::{self, LastApplied};
 use crate::rows::pack::Packer;
 use crate::rows::{
-    answered, ban, batch, change, component, contents, entry, hot, line, memory, meta, moved, pasts, policy, profile,
-    replaced_key, round, slot, upload, validators, wallet,
+    answered, ban, batch, change, component, contents, entry, hot, line, memory, meta, moved, pasts, payout, policy,
+    profile, replaced_key, restore, round, slot, subtotal, upload, validators, wallet,
 };
 use crate::tables::LAST_APPLIED;
 use crate::{Store, deleted, history};
@@ -40,6 +40,7 @@ pub(crate) enum Row {
     Batch(u64),
     Contents(u64),
     Answered(LogIndex),
+    Payout(u32),
 }
 
 impl Store {
@@ -110,6 +111,10 @@ impl Store {
             }
         }
         let level = meta.map(|meta| meta.level).unwrap_or_default();
+        if let Some(meta) = meta.filter(|meta| meta.level >= FeatureLevel::FIVE) {
+            restore::write_if_among(&transaction, entries, meta)?;
+            subtotal::catch_up(&transaction, packer, writes, &mut bytes.span)?;
+        }
         profile::write_all(&transaction, packer, level, writes)?;
         for write in rows.into_values() {
             write_state_row(&transaction, level, write)?;
@@ -117,6 +122,8 @@ impl Store {
         let changes =
             writes.iter().filter_map(|write| if let RowWrite::Change(row) = write { Some(row) } else { None });
         bytes.audit += change::write_all(&transaction, changes)?;
+        let lines = writes.iter().filter_map(|write| if let RowWrite::Line(row) = write { Some(row) } else { None });
+        bytes.span += line::write_all(&transaction, &lines.collect::<Vec<_>>())?;
         bytes.span += entry::write_all(&transaction, packer, entries)?;
         history::trim(&transaction, packer, &mut bytes, self.history_max_bytes, entries.len() + audit_rows)?;
         if let (Some(meta), Some(space)) = (meta, &mut bytes.statements) {
@@ -208,7 +215,13 @@ pub(crate) fn row(write: &RowWrite) -> Option<Row> {
         RowWrite::Batch(number, _) => Some(Row::Batch(*number)),
         RowWrite::Contents(number, _) => Some(Row::Contents(*number)),
         RowWrite::Answered(index, _) => Some(Row::Answered(*index)),
-        RowWrite::Round(_) | RowWrite::Move(_) | RowWrite::Line(_) | RowWrite::Change(_) | RowWrite::Ban(_) => None,
+        RowWrite::Payout(row) => Some(Row::Payout(row.number)),
+        RowWrite::Round(_)
+        | RowWrite::Move(_)
+        | RowWrite::Line(_)
+        | RowWrite::Change(_)
+        | RowWrite::Ban(_)
+        | RowWrite::PayoutRows(..) => None,
     }
 }
 
@@ -232,7 +245,13 @@ fn write_state_row(transaction: &WriteTransaction, level: FeatureLevel, write: &
         RowWrite::Batch(number, row) => batch::write(transaction, *number, row.as_deref()),
         RowWrite::Contents(number, row) => contents::write(transaction, *number, row.as_deref()),
         RowWrite::Answered(index, row) => answered::write(transaction, *index, row.as_ref()),
-        RowWrite::Round(_) | RowWrite::Move(_) | RowWrite::Line(_) | RowWrite::Change(_) | RowWrite::Ban(_) => Ok(()),
+        RowWrite::Payout(row) => payout::write(transaction, row),
+        RowWrite::Round(_)
+        | RowWrite::Move(_)
+        | RowWrite::Line(_)
+        | RowWrite::Change(_)
+        | RowWrite::Ban(_)
+        | RowWrite::PayoutRows(..) => Ok(()),
     }
 }
 
@@ -245,15 +264,17 @@ fn write_history_row(
 ) -> Result<usize, StoreError> {
     match write {
         RowWrite::Round(record) => bytes.span += round::write(transaction, packer, record)?,
-        RowWrite::Line(row) => bytes.span += line::write(transaction, row)?,
+        RowWrite::PayoutRows(number, rows) => payout::write_rows(transaction, packer, *number, rows)?,
         RowWrite::Ban(row) => ban::write(transaction, row)?,
         RowWrite::Move(row) => {
             bytes.audit += moved::write(transaction, row)?;
             return Ok(1);
         }
-        // A commit can have thousands of changes, so the caller writes them together.
+        // A commit can have thousands of changes and lines, so the caller writes them together.
         RowWrite::Change(_) => return Ok(1),
-        RowWrite::Meta(_)
+        RowWrite::Line(_)
+        | RowWrite::Payout(_)
+        | RowWrite::Meta(_)
         | RowWrite::Profile(..)
         | RowWrite::Hot(..)
         | RowWrite::Pasts(..)

@@ -1,9 +1,9 @@
 //! Limits the size of history. The file also stores this size, in bytes. A commit only adjusts it by the rows that it
 //! adds and deletes.
 //!
-//! The limit has two shares. The *span* is for commands, rounds, ledger lines and keyframes. The *audit* share is for
-//! moves and changes. Its rows are stored for longer: the reason for a ban, and the author of a change, must stay
-//! readable when the columns of the round are deleted.
+//! The limit has two shares. The *span* is for commands, rounds, subtotals, ledger lines and keyframes. The *audit*
+//! share is for moves and changes. Its rows are stored for longer: the reason for a ban, and the author of a change,
+//! must stay readable when the columns of the round are deleted.
 //!
 //! Invariant: the span has no gaps. Its oldest entry is deleted together with all rows that resulted from it. Only
 //! its movements of points stay, within [limits of their own](crate::statement_limits).
@@ -15,7 +15,7 @@ use crate::Store;
 use crate::error::{StoreError, disk_error};
 use crate::rows::file_format::HistoryBytes;
 use crate::rows::pack::Packer;
-use crate::rows::{change, day, entry, keyframe, line, moved, past_policy, round};
+use crate::rows::{change, day, entry, keyframe, line, moved, past_policy, round, subtotal};
 use crate::tables::{BytesTable, U64Table};
 
 /// The audit share is the limit divided by this.
@@ -107,7 +107,7 @@ pub(crate) fn trim(
     added: usize,
 ) -> Result<(), StoreError> {
     let audit_max = max_bytes / AUDIT_DIVISOR;
-    let (mut sums, mut rows) = (day::Sums::default(), max_deletions(added));
+    let (mut sums, mut rows) = (day::DeletedRounds::default(), max_deletions(added));
     while let excess @ 1.. = bytes.span.saturating_sub(max_bytes - audit_max) {
         // One step ends at the next round, because its columns may free all the space that is needed.
         let up_to = round::oldest_index(transaction)?.unwrap_or(NO_END);
@@ -117,12 +117,13 @@ pub(crate) fn trim(
         let index = *indexes.end();
         let lines = match &mut bytes.statements {
             Some(statements) => {
+                let mut kept = line::space_at(transaction, &indexes)?;
                 if let Some(record) = round::read_oldest_up_to(transaction, index)? {
                     sums.add(transaction, &record)?;
+                    kept += subtotal::space_at(transaction, record.index)?;
                 }
-                let lines = line::space_at(transaction, &indexes)?;
-                *statements += lines;
-                lines
+                *statements += kept;
+                kept
             }
             None => line::drop_up_to(transaction, index)?,
         };

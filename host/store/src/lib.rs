@@ -36,6 +36,7 @@ mod commit;
 mod damage;
 mod deleted;
 mod disk;
+mod earnings;
 mod error;
 mod excerpt;
 mod history;
@@ -61,10 +62,11 @@ mod tests;
 
 use std::sync::Mutex;
 
-pub use account::AccountLine;
+pub use account::{AccountLine, signed_points};
 pub use audit::{HistoryRows, PackedCommand, PackedRound, unpack_command, unpack_state};
 pub use damage::{Damage, FileKind};
 pub use disk::Disk;
+pub use earnings::{Caveat, Earner, Earnings, Income};
 pub use error::StoreError;
 use error::disk_error;
 pub use excerpt::{Excerpt, ExcerptPage, RoundFilter};

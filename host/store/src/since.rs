@@ -1,11 +1,12 @@
 //! Since when history is complete. Its oldest part is deleted when it reaches its limit.
 
 use kernel::base::id::{LogIndex, RoundId};
-use redb::ReadableTable;
+use redb::{ReadTransaction, ReadableTable};
 
 use crate::Store;
 use crate::account::first_round;
 use crate::error::{StoreError, disk_error};
+use crate::rows::day::{Day, Settled};
 use crate::rows::{change, day, moved, round};
 use crate::tables::{CHANGES, DAYS, MOVES, ROUNDS};
 
@@ -35,10 +36,7 @@ impl Store {
     /// # Errors
     /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn lines_since(&self) -> Result<Option<Since>, StoreError> {
-        match day::oldest(&self.reader()?.open_table(DAYS).map_err(disk_error)?)? {
-            Some(day) => Ok(Some(Since { round: Some(day.first.round), now_ms: day.first.now_ms })),
-            None => self.rounds_since(),
-        }
+        Ok(oldest_summed(&self.reader()?)?.map(|first| Since { round: Some(first.round), now_ms: first.now_ms }))
     }
 
     /// The oldest change of standing; `None` if none is stored.
@@ -65,6 +63,16 @@ impl Store {
         let round = last_round_before(&rounds, change.index)?;
         Ok(Some(Since { round, now_ms: change.now_ms }))
     }
+}
+
+/// The oldest round whose points are stored, alone or in the sum of a day.
+pub(crate) fn oldest_summed(reader: &ReadTransaction) -> Result<Option<Settled>, StoreError> {
+    if let Some(day) = day::oldest(&reader.open_table(DAYS).map_err(disk_error)?)? {
+        return Ok(Some(day.first));
+    }
+    let rounds = reader.open_table(ROUNDS).map_err(disk_error)?;
+    let Some((key, row)) = rounds.first().map_err(disk_error)? else { return Ok(None) };
+    Ok(Some(Day::of(&round::decode_head(key.value(), row.value())?).first))
 }
 
 /// The last round that was settled before a log entry; `None` if it is not stored.

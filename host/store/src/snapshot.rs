@@ -26,7 +26,8 @@ use crate::spool::{Spool, SpoolLocation, SpoolReader};
 use crate::tables::{
     ANSWERED, BANS, BATCHES, BytesTable, CHANGES, COLUMNS, COMPONENTS, CONTENTS, DAY_POINTS, DAYS, ENTRIES, HOT,
     KEYFRAMES, LAST_APPLIED, LINES, LINES_BY_KEY, MEMORY, META, MOVES, MOVES_BY_NODE, PAST_COMPONENTS, PAST_MEMBERS,
-    PAST_POLICIES, PASTS, POLICIES, PROFILE_UPDATES, PROFILES, ROUNDS, SLOTS, U64Table, UPLOADS, VALIDATORS, WALLETS,
+    PAST_POLICIES, PASTS, PAYOUT_ROWS, PAYOUTS, POLICIES, PROFILE_UPDATES, PROFILES, RESTORES, ROUNDS, SLOTS,
+    SUBTOTAL_POINTS, SUBTOTALS, U64Table, UPLOADS, VALIDATORS, WALLETS,
 };
 
 const TABLE: &str = "snapshot";
@@ -50,7 +51,7 @@ const PIECE_BYTES: usize = 256 << 10;
 
 /// The tables of a snapshot. Each row begins with the position of its table in this list. Add new tables only at the
 /// end, so that a release that does not know them rejects the snapshot instead of confusing two tables.
-const TABLES: [Table; 29] = [
+const TABLES: [Table; 34] = [
     Table::Numbered(META),
     Table::Numbered(HOT),
     Table::Numbered(SLOTS),
@@ -80,6 +81,11 @@ const TABLES: [Table; 29] = [
     Table::Named(PAST_COMPONENTS),
     Table::Named(BANS),
     Table::Numbered(PASTS),
+    Table::Numbered(SUBTOTALS),
+    Table::Named(SUBTOTAL_POINTS),
+    Table::Numbered(RESTORES),
+    Table::Numbered(PAYOUTS),
+    Table::Numbered(PAYOUT_ROWS),
 ];
 
 #[derive(Clone, Copy)]
@@ -233,8 +239,9 @@ impl Store {
             each_u64_row(&reader, table, |key, value| hash_row(&mut digest, &key.to_be_bytes(), value))?;
         }
         // Without rows, these tables add nothing: supers of earlier releases lack them, and must get the same digest.
-        each_u64_row(&reader, ANSWERED, |key, value| hash_row(&mut digest, &key.to_be_bytes(), value))?;
-        each_u64_row(&reader, PASTS, |key, value| hash_row(&mut digest, &key.to_be_bytes(), value))?;
+        for table in [ANSWERED, PASTS, PAYOUTS] {
+            each_u64_row(&reader, table, |key, value| hash_row(&mut digest, &key.to_be_bytes(), value))?;
+        }
         Ok(digest.finish())
     }
 }
@@ -483,7 +490,8 @@ mod tests {
             Table::Named(table) => table.name().to_owned(),
         };
         let names: Vec<_> = TABLES.iter().map(|table| name(table)[..2].to_owned()).collect();
-        let expected = "02 04 06 10 20 21 22 28 03 05 07 08 09 23 24 25 26 27 12 13 14 15 29 30 31 32 33 34 61";
+        let expected =
+            "02 04 06 10 20 21 22 28 03 05 07 08 09 23 24 25 26 27 12 13 14 15 29 30 31 32 33 34 61 35 36 37 63 38";
         assert_eq!(names.join(" "), expected);
     }
 }

@@ -2,13 +2,15 @@
 //! of deleted rounds, removed members, and replaced keys.
 //!
 //! Invariant: a stored day has all its ledger lines. A day is therefore deleted before its lines.
+//!
+//! Subtotals only divide a day, so above the size limit all of them are deleted before any day.
 
 use kernel::base::id::LogIndex;
 use redb::{ReadableTable, WriteTransaction};
 
 use crate::error::{StoreError, disk_error};
 use crate::rows::day::{self, DAY_MS};
-use crate::rows::{line, past_member, replaced_key};
+use crate::rows::{line, past_member, replaced_key, subtotal};
 use crate::tables::{DAYS, ENTRIES};
 
 /// How long the movements of accounts are stored after their rounds are deleted.
@@ -44,6 +46,11 @@ impl StatementLimits {
         let oldest_entry = LogIndex(entries.first().map_err(disk_error)?.map_or(u64::MAX, |(key, _)| key.value()));
         for _ in 0..max_deletions {
             let is_due = |time_ms: u64| time_ms <= expired_ms || *space > self.max_bytes;
+            let subtotal = subtotal::oldest(transaction)?.map(|subtotal| subtotal.day.last);
+            if let Some(last) = subtotal.filter(|last| last.index < oldest_entry && is_due(last.now_ms)) {
+                *space = space.saturating_sub(subtotal::delete(transaction, last.index)?);
+                continue;
+            }
             let day = day::oldest(&transaction.open_table(DAYS).map_err(disk_error)?)?;
             let complete_from = day.map_or(oldest_entry, |day| day.first.index);
             let line = line::oldest(transaction)?.filter(|line| line.index < complete_from);
@@ -52,7 +59,7 @@ impl StatementLimits {
             let freed = match (keys, line, day) {
                 (freed @ 1.., ..) => freed,
                 (0, Some(line), _) if is_due(line.now_ms) => line::drop_oldest(transaction)?,
-                (0, None, Some(day)) if is_due(day.last.now_ms) => day::drop_oldest(transaction)?,
+                (0, None, Some(day)) if is_due(day.last.now_ms) => day::delete(transaction, day.first.index)?,
                 _ => break,
             };
             *space = space.saturating_sub(freed);

@@ -53,6 +53,8 @@ pub(crate) const ANSWERED: U64Table = TableDefinition::new("15 answered");
 pub(crate) const PASTS: U64Table = TableDefinition::new("61 pasts");
 /// Number of changes up to and including this row → profiles that replace those in `PROFILES`, deflated.
 pub(crate) const PROFILE_UPDATES: U64Table = TableDefinition::new("62 profile updates");
+/// Number of the payout → `Payout`.
+pub(crate) const PAYOUTS: U64Table = TableDefinition::new("63 payouts");
 
 // History. These tables are read page by page.
 
@@ -86,6 +88,14 @@ pub(crate) const PAST_POLICIES: BytesTable = TableDefinition::new("32 past polic
 pub(crate) const PAST_COMPONENTS: BytesTable = TableDefinition::new("33 past components");
 /// Node, number of its ban → `BanRecord`.
 pub(crate) const BANS: BytesTable = TableDefinition::new("34 bans");
+/// Log index of its last round → `Subtotal`: a day up to the end of a quarter of an hour.
+pub(crate) const SUBTOTALS: U64Table = TableDefinition::new("35 subtotals");
+/// Key of a subtotal, block of members → their points in that subtotal, deflated.
+pub(crate) const SUBTOTAL_POINTS: BytesTable = TableDefinition::new("36 subtotal points");
+/// Log index of a restore → `LostTime`.
+pub(crate) const RESTORES: U64Table = TableDefinition::new("37 restores");
+/// Number of the payout, block of rows → its `PayoutRow`s, deflated. They are never deleted.
+pub(crate) const PAYOUT_ROWS: U64Table = TableDefinition::new("38 payout rows");
 
 // The file of the log, which has `ABOUT` too.
 
@@ -118,7 +128,7 @@ pub(crate) const DIGESTS: TableDefinition<'_, (u64, u64, u32), ()> = TableDefini
 pub(crate) const UNINDEXED: U64Table = TableDefinition::new("60 not indexed");
 
 /// The tables of a state with numbers as keys.
-const NUMBERED: [U64Table; 17] = [
+const NUMBERED: [U64Table; 21] = [
     ABOUT,
     META,
     HOT,
@@ -136,9 +146,13 @@ const NUMBERED: [U64Table; 17] = [
     DAYS,
     PASTS,
     PROFILE_UPDATES,
+    SUBTOTALS,
+    RESTORES,
+    PAYOUTS,
+    PAYOUT_ROWS,
 ];
 /// The tables of a state with byte strings as keys.
-const NAMED: [BytesTable; 15] = [
+const NAMED: [BytesTable; 16] = [
     PROFILES,
     WALLETS,
     POLICIES,
@@ -154,6 +168,7 @@ const NAMED: [BytesTable; 15] = [
     PAST_POLICIES,
     PAST_COMPONENTS,
     BANS,
+    SUBTOTAL_POINTS,
 ];
 
 /// Creates all tables of a state that do not exist yet, so that readers never miss one.

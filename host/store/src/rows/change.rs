@@ -72,6 +72,8 @@ mod tests {
             reason: draw.text(),
             operator: None,
             via: None,
+            policy_change: None,
+            interval_ms: None,
         }
     }
 

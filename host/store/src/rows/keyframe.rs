@@ -15,8 +15,8 @@ use crate::history::{put_numbered, row_space};
 use crate::rows::pack::{self, Packer};
 use crate::rows::{decode, each_bytes_row, each_u64_row, encode, key32, load_all};
 use crate::tables::{
-    ANSWERED, BATCHES, BytesTable, COMPONENTS, CONTENTS, HOT, KEYFRAMES, MEMORY, META, PASTS, POLICIES, PROFILES,
-    SLOTS, U64Table, UPLOADS, VALIDATORS, WALLETS, create_all,
+    ANSWERED, BATCHES, BytesTable, COMPONENTS, CONTENTS, HOT, KEYFRAMES, MEMORY, META, PASTS, PAYOUTS, POLICIES,
+    PROFILES, SLOTS, U64Table, UPLOADS, VALIDATORS, WALLETS, create_all,
 };
 use crate::{Disk, FileKind};
 
@@ -27,7 +27,7 @@ const BYTES_MAX: usize = 128 << 20;
 const CACHE_BYTES: usize = 8 << 20;
 
 /// Tables with numbers as keys. Keyframes store positions in this list, so add new tables only at the end.
-const U64_TABLES: [U64Table; 9] = [META, HOT, SLOTS, MEMORY, VALIDATORS, BATCHES, CONTENTS, ANSWERED, PASTS];
+const U64_TABLES: [U64Table; 10] = [META, HOT, SLOTS, MEMORY, VALIDATORS, BATCHES, CONTENTS, ANSWERED, PASTS, PAYOUTS];
 /// Tables with byte strings as keys. Keyframes store positions in this list, so add new tables only at the end. Of
 /// components, they store only the keys.
 const BYTES_TABLES: [BytesTable; 5] = [PROFILES, WALLETS, POLICIES, UPLOADS, COMPONENTS];
@@ -157,7 +157,7 @@ mod tests {
 
     #[test]
     fn a_row_of_an_unknown_table_is_rejected() {
-        let rows = Rows { u64_rows: vec![(9, 1, vec![1].into())], ..Rows::default() };
+        let rows = Rows { u64_rows: vec![(10, 1, vec![1].into())], ..Rows::default() };
         let row = Packer::new().pack(&encode(TABLE, &rows).unwrap());
         assert!(matches!(unpack(3, &row), Err(StoreError::Damaged { table: "keyframes", .. })));
     }

@@ -8,8 +8,9 @@ use kernel::machine::outcome::LedgerLine;
 use kernel::points::ledger::Account;
 use redb::{ReadableTable, WriteTransaction};
 
+use crate::append::append;
 use crate::error::{StoreError, disk_error};
-use crate::history::{put_named, row_space};
+use crate::history::row_space;
 use crate::read::LineKey;
 use crate::rows::{decode, encode, hex};
 use crate::tables::{LINES, LINES_BY_KEY};
@@ -37,25 +38,35 @@ impl LineKey {
 /// The keys whose accounts a line changes, each once.
 fn holders(line: &LedgerLine) -> impl Iterator<Item = NodeId> {
     let holder = |account: Account| match account {
-        Account::Treasury => None,
+        Account::Treasury | Account::Paid => None,
         Account::Earned(key) | Account::Wallet(key) => Some(key),
     };
     let (from, to) = (holder(line.from), holder(line.to));
     from.into_iter().chain(to.filter(|to| Some(*to) != from))
 }
 
-fn holder_key(holder: &NodeId, key: &[u8]) -> Vec<u8> {
+pub(crate) fn holder_key(holder: &NodeId, key: &[u8]) -> Vec<u8> {
     [holder.0.as_slice(), key].concat()
 }
 
-/// Stores a line; returns the space that it takes.
-pub(crate) fn write(transaction: &WriteTransaction, line: &LedgerLine) -> Result<u64, StoreError> {
-    let key = LineKey::of_line(line).to_bytes();
-    let mut space = put_named(transaction, LINES, &key, &encode(TABLE, line)?)?;
-    for holder in holders(line) {
-        space += put_named(transaction, LINES_BY_KEY, &holder_key(&holder, &key), &[])?;
+/// Stores lines; returns the space that they take.
+pub(crate) fn write_all(transaction: &WriteTransaction, lines: &[&LedgerLine]) -> Result<u64, StoreError> {
+    if lines.is_empty() {
+        return Ok(0);
     }
-    Ok(space)
+    let keys: Vec<_> = lines.iter().map(|line| LineKey::of_line(line).to_bytes()).collect();
+    let mut lines_by_key = transaction.open_table(LINES_BY_KEY).map_err(disk_error)?;
+    let mut taken = 0;
+    let rows = keys.iter().zip(lines).map(|(key, line)| {
+        for holder in holders(line) {
+            lines_by_key.insert(holder_key(&holder, key).as_slice(), [].as_slice()).map_err(disk_error)?;
+        }
+        let row = encode(TABLE, *line)?;
+        taken += space(line, &row);
+        Ok((key.as_slice(), row))
+    });
+    append(&mut transaction.open_table(LINES).map_err(disk_error)?, rows)?;
+    Ok(taken)
 }
 
 pub(crate) fn decode_row(key: &[u8], row: &[u8]) -> Result<LedgerLine, StoreError> {

@@ -29,11 +29,15 @@ pub(crate) fn write(transaction: &WriteTransaction, meta: &Meta) -> Result<(), S
     Ok(())
 }
 
+/// The row, read in a write transaction; `None` on a new disk.
+pub(crate) fn stored(transaction: &WriteTransaction) -> Result<Option<Meta>, StoreError> {
+    let table = transaction.open_table(META).map_err(disk_error)?;
+    table.get(KEY).map_err(disk_error)?.map(|row| decode(TABLE, KEY, row.value())).transpose()
+}
+
 /// The last applied log index; 0 on a new disk.
 pub(crate) fn applied(transaction: &WriteTransaction) -> Result<LogIndex, StoreError> {
-    let table = transaction.open_table(META).map_err(disk_error)?;
-    let row = table.get(KEY).map_err(disk_error)?;
-    row.map_or(Ok(LogIndex(0)), |row| decode::<Meta>(TABLE, KEY, row.value()).map(|meta| meta.applied))
+    Ok(stored(transaction)?.map_or(LogIndex(0), |meta| meta.applied))
 }
 
 /// The row; `None` on a new disk.

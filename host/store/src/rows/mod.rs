@@ -13,6 +13,7 @@ mod hot_columns;
 pub(crate) mod memory;
 pub(crate) mod meta;
 pub(crate) mod pasts;
+pub(crate) mod payout;
 pub(crate) mod policy;
 pub(crate) mod profile;
 pub(crate) mod profile_updates;
@@ -36,7 +37,10 @@ pub(crate) mod past_member;
 pub(crate) mod past_policy;
 pub(crate) mod progress;
 pub(crate) mod replaced_key;
+pub(crate) mod restore;
 pub(crate) mod round;
+pub(crate) mod subtotal;
+pub(crate) mod sums;
 
 use kernel::machine::outcome::RowWrite;
 use minicbor::{Decode, Encode};
@@ -60,6 +64,7 @@ pub(crate) fn load_all(reader: &ReadTransaction, take: &mut dyn FnMut(RowWrite))
     validators::load(reader, take)?;
     batch::load(reader, take)?;
     contents::load(reader, take)?;
+    payout::load(reader, take)?;
     answered::load(reader, take)
 }
 

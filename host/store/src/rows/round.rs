@@ -116,7 +116,7 @@ pub(crate) fn read_oldest_up_to(
     read_from(&rounds, &transaction.open_table(COLUMNS).map_err(disk_error)?, RoundId(round))
 }
 
-fn read_from<T: ReadableTable<u64, &'static [u8]>>(
+pub(crate) fn read_from<T: ReadableTable<u64, &'static [u8]>>(
     rounds: &T,
     columns_table: &T,
     round: RoundId,
@@ -205,6 +205,7 @@ mod tests {
             members,
             checks: None,
             failed_checks: None,
+            banned: None,
         }
     }
 

@@ -3,6 +3,7 @@
 
 use kernel::base::id::LogIndex;
 
+use super::payouts::{close, set_address};
 use super::player::Player;
 use super::{PLENTY, commit};
 use crate::rows::pack::{self, Packer};
@@ -15,6 +16,7 @@ fn fuzz_commands_and_apply_them() {
     (0..100).for_each(|_| drop(player.step()));
     let state = player.state.clone();
     let mut commands: Vec<_> = (0..60).map(|_| player.command()).collect();
+    commands.extend([set_address(&mut player, 0), close(&mut player, "2027-01")]);
     commands.push(player.settle().entry.command);
     fuzz::check(commands.iter().map(|command| encode("t", command).unwrap()), |bytes| {
         let Ok(command) = decode("t", 0, bytes) else { return false };
@@ -27,6 +29,9 @@ fn fuzz_commands_and_apply_them() {
 fn fuzz_keyframes() {
     let (mut player, mut steps) = Player::at_newest_level(1, 5);
     steps.extend((0..100).map(|_| player.step()));
+    for command in [set_address(&mut player, 0), close(&mut player, "2027-01")] {
+        steps.push(player.apply(command));
+    }
     let store = Store::open(&Disk::memory(), PLENTY).unwrap();
     commit(&store, &steps).unwrap();
     let row = keyframe::pack(&store.reader().unwrap()).unwrap().unwrap();

@@ -3,6 +3,7 @@
 
 mod crash;
 pub(crate) mod draw;
+mod earnings;
 mod excerpt;
 mod flips;
 mod fuzzing;
@@ -10,6 +11,7 @@ mod history;
 mod inspect;
 mod install;
 mod open;
+mod payouts;
 pub(crate) mod player;
 mod reads;
 pub(crate) mod records;

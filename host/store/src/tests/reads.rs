@@ -51,6 +51,8 @@ fn store_and_model() -> (Store, Model, Player) {
                     | RowWrite::Validators(_)
                     | RowWrite::Batch(..)
                     | RowWrite::Contents(..)
+                    | RowWrite::Payout(_)
+                    | RowWrite::PayoutRows(..)
                     | RowWrite::Answered(..) => {}
                 }
             }

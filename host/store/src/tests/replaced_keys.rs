@@ -15,7 +15,7 @@ use super::reads::{BEFORE_ALL_MOVES, read_all_pages};
 use super::statements::{SMALL, account, earned, stored};
 use super::{PLENTY, commit};
 use crate::rows::day::DAY_MS;
-use crate::{Disk, LastApplied, LineKey, LogPosition, Seek, SpoolLocation, StatementLimits, Store};
+use crate::{Disk, Earner, LastApplied, LineKey, LogPosition, Seek, SpoolLocation, StatementLimits, Store};
 
 /// A member that was paid, banned and had a claim under each of three keys.
 struct Story {
@@ -97,6 +97,10 @@ fn a_new_key_has_the_account_the_moves_and_the_bans_of_the_old_ones() {
 
         let lines = account(&store, &story.player, last);
         assert_eq!(earned(&lines, last), member.hot.earned.0);
+        let earner = Earner { node: last, member: Some(member.profile.number) };
+        let income = store.earnings(&[earner], &[0, u64::MAX]).unwrap().unwrap().income[0][0];
+        assert!(income.compensations >= 150, "those of all three keys");
+        assert_eq!(super::earnings::sum(&income), member.hot.earned.0 + state.wallets[&last].balance.0);
         let moved_wallet = (Account::Wallet(first), Account::Wallet(second));
         assert_eq!(lines.iter().filter(|item| (item.line.from, item.line.to) == moved_wallet).count(), 1);
         let (mut backwards, mut seek) = (Vec::new(), Some(LineKey { index: LogIndex(u64::MAX), part: 0 }));

@@ -9,7 +9,7 @@ use super::player::{Player, Step};
 use super::reads::{BEFORE_ALL_LINES, read_all_pages};
 use super::{PLENTY, commit};
 use crate::rows::day::DAY_MS;
-use crate::{AccountLine, Disk, LineKey, Seek, StatementLimits, Store};
+use crate::{AccountLine, Disk, Earner, LineKey, Seek, StatementLimits, Store};
 
 /// A limit for history that holds a few rounds.
 pub(super) const SMALL: u64 = 100_000;
@@ -111,10 +111,11 @@ fn old_days_are_deleted_by_age_and_by_size() {
         crate::rows::file_format::read_history_size(&reader).unwrap().statements.unwrap()
     };
     let all = stored(&steps, SMALL, defaults);
-    let max_bytes = bytes(&all) / 2;
-    let half = stored(&steps, SMALL, StatementLimits { max_bytes, ..defaults });
-    assert!((max_bytes / 2..=max_bytes).contains(&bytes(&half)), "{} of {max_bytes}", bytes(&half));
-    assert!(age(&half) < age(&all));
+    // Subtotals are deleted first, and take most of the space.
+    let max_bytes = bytes(&all) / 8;
+    let part = stored(&steps, SMALL, StatementLimits { max_bytes, ..defaults });
+    assert!((max_bytes / 2..=max_bytes).contains(&bytes(&part)), "{} of {max_bytes}", bytes(&part));
+    assert!(age(&part) < age(&all));
     let none = stored(&steps, SMALL, StatementLimits { days: 0, ..defaults });
     assert_eq!(none.lines_since().unwrap(), none.rounds_since().unwrap());
     assert_eq!(bytes(&none), 0);
@@ -143,6 +144,9 @@ fn a_removed_member_keeps_its_rewards() {
         let lines = account(&store, &player, node);
         assert!(lines.iter().any(|item| item.line.kind == LineKind::Reward));
         assert_eq!(earned(&lines, node), 0, "all rewards were claimed");
+        let income = store.earnings(&[Earner { node, member: None }], &[0, u64::MAX]).unwrap().unwrap().income[0][0];
+        let rewards = lines.iter().filter(|item| item.line.kind == LineKind::Reward).map(|item| item.line.points.0);
+        assert_eq!(income.rewards, rewards.sum::<i64>());
         assert_eq!(store.past_members(&[number]).unwrap(), [Some(node)]);
         assert!(store.has_past_account(node).unwrap() && !store.has_past_account(NodeId([9; 32])).unwrap());
     }

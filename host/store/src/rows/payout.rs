@@ -1,0 +1,143 @@
+//! A payout: its summary, which is a row of the state, and its rows. Both are stored permanently, outside of the limits of
+//! history.
+
+use std::ops::Range;
+
+use kernel::machine::outcome::RowWrite;
+use kernel::points::payout::{Payout, PayoutRow};
+use redb::{ReadTransaction, WriteTransaction};
+
+use crate::Store;
+use crate::error::{StoreError, disk_error};
+use crate::history::put_numbered;
+use crate::rows::pack::{self, Packer};
+use crate::rows::{decode, each_u64_row, encode};
+use crate::tables::{PAYOUT_ROWS, PAYOUTS};
+
+const TABLE: &str = "payouts";
+const ROWS_TABLE: &str = "payout rows";
+/// Rows of a payout per row of the table. Their positions follow from this number, so it must never change.
+const BLOCK_ROWS: usize = 256;
+
+pub(crate) fn load(reader: &ReadTransaction, take: &mut dyn FnMut(RowWrite)) -> Result<(), StoreError> {
+    each_u64_row(reader, PAYOUTS, |key, bytes| {
+        take(RowWrite::Payout(Box::new(decode(TABLE, key, bytes)?)));
+        Ok(())
+    })
+}
+
+pub(crate) fn write(transaction: &WriteTransaction, payout: &Payout) -> Result<(), StoreError> {
+    put_numbered(transaction, PAYOUTS, payout.number.into(), &encode(TABLE, payout)?).map(drop)
+}
+
+/// The key of the block that has the row at a position.
+fn block_key(payout: u32, position: usize) -> u64 {
+    (u64::from(payout) << 32) | u64::from(u32::try_from(position / BLOCK_ROWS).unwrap_or(u32::MAX))
+}
+
+pub(crate) fn write_rows(
+    transaction: &WriteTransaction,
+    packer: &mut Packer,
+    payout: u32,
+    rows: &[PayoutRow],
+) -> Result<(), StoreError> {
+    for (block, rows) in rows.chunks(BLOCK_ROWS).enumerate() {
+        let row = packer.pack(&encode(ROWS_TABLE, &rows)?);
+        put_numbered(transaction, PAYOUT_ROWS, block_key(payout, block * BLOCK_ROWS), &row)?;
+    }
+    Ok(())
+}
+
+impl Store {
+    /// All rows of a payout; none if it is not stored.
+    ///
+    /// # Errors
+    /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
+    pub fn all_payout_rows(&self, payout: u32) -> Result<Vec<PayoutRow>, StoreError> {
+        self.payout_rows(payout, 0..usize::MAX)
+    }
+
+    /// The rows of a payout at some positions, which count from 0.
+    ///
+    /// # Errors
+    /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
+    pub fn payout_rows(&self, payout: u32, positions: Range<usize>) -> Result<Vec<PayoutRow>, StoreError> {
+        let mut rows = Vec::new();
+        if positions.is_empty() {
+            return Ok(rows);
+        }
+        let table = self.reader()?.open_table(PAYOUT_ROWS).map_err(disk_error)?;
+        let keys = block_key(payout, positions.start)..=block_key(payout, positions.end - 1);
+        for block in table.range(keys).map_err(disk_error)? {
+            let (key, block) = block.map_err(disk_error)?;
+            let bytes = pack::unpack(ROWS_TABLE, key.value(), block.value())?;
+            rows.extend(decode::<Vec<PayoutRow>>(ROWS_TABLE, key.value(), &bytes)?);
+        }
+        Ok(rows.into_iter().skip(positions.start % BLOCK_ROWS).take(positions.len()).collect())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kernel::base::id::{LogIndex, RoundId};
+    use kernel::base::units::Points;
+    use kernel::points::address::PayoutAddress;
+    use kernel::points::payout::Share;
+
+    use super::*;
+    use crate::Disk;
+    use crate::rows::check;
+    use crate::tests::draw::Draw;
+
+    fn any_row(draw: &mut Draw) -> PayoutRow {
+        PayoutRow {
+            node: draw.node(),
+            name: draw.text(),
+            owner: draw.maybe(Draw::node),
+            address: PayoutAddress::parse(&format!("account-{}", draw.number())).unwrap(),
+            points: Points(draw.number() as i64),
+        }
+    }
+
+    #[test]
+    fn a_payout_round_trips() {
+        let share = |draw: &mut Draw| Share { members: draw.number() as u32, points: Points(draw.number() as i64) };
+        let any = |draw: &mut Draw| Payout {
+            number: draw.number() as u32,
+            name: draw.text(),
+            index: LogIndex(draw.number()),
+            round: RoundId(draw.number()),
+            time_ms: draw.number(),
+            minimum: Points(draw.number() as i64),
+            paid: share(draw),
+            without_address: share(draw),
+            below_minimum: share(draw),
+            expelled: share(draw),
+            digest: draw.digest(),
+        };
+        check::round_trip(any, |row| encode(TABLE, row), |bytes| decode(TABLE, 0, bytes), "b7c71947d9dd6408");
+    }
+
+    #[test]
+    fn rows_round_trip() {
+        let any = |draw: &mut Draw| draw.some(any_row);
+        check::round_trip(any, |rows| encode(TABLE, rows), |bytes| decode(TABLE, 0, bytes), "42f91fc803946777");
+    }
+
+    #[test]
+    fn any_part_of_the_rows_can_be_read() {
+        let draw = &mut Draw::new(1);
+        let rows: Vec<_> = (0..600).map(|_| any_row(draw)).collect();
+        let store = Store::open(&Disk::memory(), 0).unwrap();
+        let writes = [(1, &rows[..]), (2, &[][..]), (3, &rows[..1])];
+        store.commit(&[], &writes.map(|(number, rows)| RowWrite::PayoutRows(number, rows.into()))).unwrap();
+        for (number, rows) in writes {
+            assert_eq!(store.all_payout_rows(number).unwrap(), rows);
+        }
+        for positions in [0..0, 0..1, 255..257, 256..512, 300..600, 599..600] {
+            assert_eq!(store.payout_rows(1, positions.clone()).unwrap(), rows[positions]);
+        }
+        assert_eq!(store.payout_rows(1, 590..5_000).unwrap(), rows[590..]);
+        assert_eq!(store.payout_rows(1, 600..5_000).unwrap(), []);
+    }
+}
