@@ -30,8 +30,8 @@ mod data;
 mod subscription;
 
 pub use data::{
-    ClaimEvent, ClockEvent, LaggedEvent, LeaderEvent, OwnRoundEvent, PolicyEvent, RecordEvent, RecordsLaggedEvent,
-    ShadowEvent, SuspectEvent, WarningEvent,
+    ClaimEvent, ClockEvent, LaggedEvent, LeaderEvent, OwnRoundEvent, PayoutEvent, PolicyEvent, RecordEvent,
+    RecordsLaggedEvent, ShadowEvent, SuspectEvent, WarningEvent,
 };
 pub use subscription::{Gap, Start, Subscription, Update};
 
@@ -51,6 +51,8 @@ pub enum EventKind {
     Warning,
     /// A claim was paid or penalised.
     Claim,
+    /// A payout was closed.
+    Payout,
     /// A batch of records was sealed or is stuck, or the set of validators changed.
     Record,
     /// A policy was staged, scheduled, activated or restored automatically, or it failed. On a follower: the policy
@@ -64,8 +66,8 @@ pub enum EventKind {
     Settings,
     /// An operator or the cluster itself changed something else.
     Change,
-    /// An owner declared or ended maintenance, retired a node, changed one of its keys or objected to a ban, or an
-    /// operator answered.
+    /// An owner declared or ended maintenance, retired a node, changed one of its keys or its payout address, or
+    /// objected to a ban, or an operator answered.
     Owner,
     /// Several rounds in a row were suspect: an operator should check whether the missing nodes are really gone.
     Suspect,
@@ -75,12 +77,13 @@ pub enum EventKind {
 
 impl EventKind {
     /// All kinds.
-    pub const ALL: [Self; 14] = [
+    pub const ALL: [Self; 15] = [
         Self::Round,
         Self::Standing,
         Self::Ban,
         Self::Warning,
         Self::Claim,
+        Self::Payout,
         Self::Record,
         Self::Policy,
         Self::Shadow,
@@ -101,6 +104,7 @@ impl EventKind {
             Self::Ban => "ban",
             Self::Warning => "warning",
             Self::Claim => "claim",
+            Self::Payout => "payout",
             Self::Record => "record",
             Self::Policy => "policy",
             Self::Shadow => "shadow",
@@ -274,12 +278,14 @@ impl Events {
                 );
             }
             ClusterEvent::Changed(change) => {
-                self.publish(kind_of(change), change.now_ms, view::ChangeView::of(change));
+                let context = view::ChangeContext::read(std::slice::from_ref(change), state);
+                self.publish(kind_of(change), change.now_ms, view::ChangeView::of(change, &context));
             }
             ClusterEvent::Owner { node, now_ms, change } => {
                 let event = view::OwnerEvent::of(node, *now_ms, change, state);
                 self.publish(EventKind::Owner, *now_ms, event);
             }
+            ClusterEvent::Payout(payout) => self.publish(EventKind::Payout, payout.time_ms, PayoutEvent::of(payout)),
             ClusterEvent::Sealed(batch) => self.publish_sealed(now_ms, batch),
             ClusterEvent::Validators { version } => {
                 let set = state.validators.set.len();

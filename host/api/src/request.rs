@@ -15,7 +15,7 @@ use crate::envelope::Envelope;
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Reason {
-    /// Reason for the change log, at most 200 bytes.
+    /// Reason for the change log, at most 200 characters.
     #[serde(default)]
     pub reason: String,
 }
@@ -26,7 +26,7 @@ pub struct Reason {
 pub struct RewindBody {
     /// The current time by a clock that you trust, ms since 1970. The supers' clocks must be within 5 minutes of it.
     pub time_ms: u64,
-    /// Reason for the change log, at most 200 bytes.
+    /// Reason for the change log, at most 200 characters.
     #[serde(default)]
     pub reason: String,
 }
@@ -40,8 +40,11 @@ pub struct BanBody {
     /// Length of the ban in rounds, from the last settled one.
     #[schema(minimum = 1)]
     pub rounds: u64,
-    /// Reason for the change log and the member, at most 200 bytes.
+    /// Reason for the change log and the member, at most 200 characters.
     pub reason: String,
+    /// Only check the request, and return when the ban would end.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub dry_run: bool,
 }
 
 /// The members whose bans and suspensions are lifted: `node`, `nodes`, or `policy` with `since`.
@@ -56,7 +59,7 @@ pub struct LiftBody {
     pub policy: Option<String>,
     /// With `policy`: the first round of its decisions to lift.
     pub since: Option<u64>,
-    /// Reason for the change log, at most 200 bytes.
+    /// Reason for the change log, at most 200 characters.
     pub reason: String,
 }
 
@@ -66,7 +69,7 @@ pub struct LiftBody {
 pub struct CompensateBody {
     /// The payments, at most 10,000.
     pub lines: Vec<CompensateLine>,
-    /// Reason for the change log, at most 200 bytes.
+    /// Reason for the change log, at most 200 characters.
     pub reason: String,
     /// Identifies the compensation, at most 200 bytes: a second request with the same key is rejected as `paid_before`.
     /// Without a key, each request pays. The key is ignored until the cluster has feature level 1, which it reaches
@@ -90,7 +93,7 @@ pub struct CompensateLine {
     pub points: i64,
     /// The settled round that the payment compensates for.
     pub round: u64,
-    /// Reason for this payment, at most 200 bytes; the default is the reason of the compensation.
+    /// Reason for this payment, at most 200 characters; the default is the reason of the compensation.
     pub reason: Option<String>,
 }
 
@@ -100,7 +103,7 @@ pub struct CompensateLine {
 pub struct ClassBody {
     /// The class, a number that is an input of policies.
     pub class: u32,
-    /// Reason for the change log, at most 200 bytes.
+    /// Reason for the change log, at most 200 characters.
     #[serde(default)]
     pub reason: String,
 }
@@ -114,7 +117,7 @@ pub struct EndpointBody {
     /// The name for the header `Host` and for TLS; the default is the host.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub server_name: Option<String>,
-    /// Reason for the change log, at most 200 bytes.
+    /// Reason for the change log, at most 200 characters.
     #[serde(default)]
     pub reason: String,
 }
@@ -126,7 +129,7 @@ pub struct SetBody {
     /// Values by key, such as `round.interval_ms`: a whole number, `true` or `false`, or text.
     #[schema(value_type = Object)]
     pub settings: BTreeMap<String, Value>,
-    /// Reason for the change log, at most 200 bytes.
+    /// Reason for the change log, at most 200 characters.
     #[serde(default)]
     pub reason: String,
 }
@@ -144,7 +147,7 @@ pub struct AddBody {
 /// The reason for a removal.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct RemoveBody {
-    /// Reason for the change log and the removed super, at most 200 bytes.
+    /// Reason for the change log and the removed super, at most 200 characters.
     #[serde(default)]
     pub reason: String,
 }
@@ -158,7 +161,7 @@ pub struct RemoveAbsentBody {
     /// Remove nothing: return how many members would be removed.
     #[serde(default)]
     pub dry_run: bool,
-    /// Reason for the change log, at most 200 bytes.
+    /// Reason for the change log, at most 200 characters.
     #[serde(default)]
     pub reason: String,
 }
@@ -169,7 +172,7 @@ pub struct RemoveAbsentBody {
 pub struct ObjectionAnswerBody {
     /// `true` ends the contested decision, and leaves later ones in force; `false` changes no standing.
     pub accept: bool,
-    /// The text for the owner and the change log: one public line of at most 1,000 bytes.
+    /// The text for the owner and the change log: one public line of at most 1,000 characters.
     pub reason: String,
     /// The `number` of the objection; the default is the member's oldest open one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -215,7 +218,7 @@ pub struct IssuePermit {
     /// With `endpoint`: the name for the header `Host` and for TLS; the default is the host.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub server_name: Option<String>,
-    /// Reason for the change log, at most 200 bytes.
+    /// Reason for the change log, at most 200 characters.
     #[serde(default)]
     pub reason: String,
 }
@@ -226,7 +229,7 @@ pub struct IssuePermit {
 pub struct RevokePermit {
     /// SHA-256 of its secret, as in the list of permits.
     pub digest: String,
-    /// Reason for the change log, at most 200 bytes.
+    /// Reason for the change log, at most 200 characters.
     #[serde(default)]
     pub reason: String,
 }
@@ -247,7 +250,7 @@ pub struct AdmitBody {
     /// With `endpoint`: the name for the header `Host` and for TLS; the default is the host.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub server_name: Option<String>,
-    /// Reason for the change log, at most 200 bytes.
+    /// Reason for the change log, at most 200 characters.
     #[serde(default)]
     pub reason: String,
 }
@@ -256,7 +259,7 @@ pub struct AdmitBody {
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ExpelBody {
-    /// Reason for the change log and the node's owner, at most 200 bytes.
+    /// Reason for the change log and the node's owner, at most 200 characters.
     pub reason: String,
 }
 
@@ -306,7 +309,7 @@ pub struct AddOperator {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(minimum = 1)]
     pub valid_ms: Option<u64>,
-    /// Reason for the change log, at most 200 bytes.
+    /// Reason for the change log, at most 200 characters.
     #[serde(default)]
     pub reason: String,
 }
@@ -317,7 +320,7 @@ pub struct SetApprovers {
     /// The signed ApproversPayload.
     #[serde(flatten)]
     pub envelope: Envelope,
-    /// Reason for the change log, at most 200 bytes.
+    /// Reason for the change log, at most 200 characters.
     #[serde(default)]
     pub reason: String,
 }
@@ -334,7 +337,7 @@ pub struct ActivateBody {
     /// notified of it.
     #[serde(default)]
     pub emergency: bool,
-    /// Reason for the change log, at most 200 bytes.
+    /// Reason for the change log, at most 200 characters.
     #[serde(default)]
     pub reason: String,
 }
@@ -346,7 +349,7 @@ pub struct ShadowBody {
     /// Digest of a staged policy; null ends the simulation.
     #[serde(default)]
     pub digest: Option<String>,
-    /// Reason for the change log, at most 200 bytes.
+    /// Reason for the change log, at most 200 characters.
     #[serde(default)]
     pub reason: String,
 }
@@ -362,7 +365,7 @@ pub struct AddValidator {
     /// Display name.
     #[serde(default)]
     pub name: String,
-    /// Reason for the change log, at most 200 bytes.
+    /// Reason for the change log, at most 200 characters.
     #[serde(default)]
     pub reason: String,
 }
@@ -373,7 +376,7 @@ pub struct AddValidator {
 pub struct RetryBody {
     /// Number of the batch.
     pub batch: u64,
-    /// Reason for the change log, at most 200 bytes.
+    /// Reason for the change log, at most 200 characters.
     #[serde(default)]
     pub reason: String,
 }

@@ -45,6 +45,16 @@ impl From<LogIndex> for Tag {
 }
 
 impl Tag {
+    /// The tag of a response that also depends on a value on which changes do not depend. `If-Match` ignores that part.
+    pub fn with_variant(digest: Digest, variant: u64) -> Self {
+        Self(format!("\"{digest}/{variant}\""))
+    }
+
+    /// The digest in a tag that a client sent, without quotes.
+    pub fn digest_in(text: &str) -> Option<Digest> {
+        text.split_once('/').map_or(text, |(digest, _)| digest).parse().ok()
+    }
+
     /// The value for the header `ETag`.
     pub fn as_str(&self) -> &str {
         &self.0

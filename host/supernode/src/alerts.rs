@@ -237,7 +237,7 @@ impl Health {
         for member in self.members.iter().filter(|member| member.reachable == Some(false) && !member.diverged) {
             let name = if member.name.is_empty() { member.key.to_string() } else { member.name.clone() };
             let hint = format!(
-                "start it again; if it is lost for good, `pingward cluster remove {name}`. `pingward cluster members` \
+                "start it again; if it is lost permanently, `pingward cluster remove {name}`. `pingward cluster members` \
                  shows all"
             );
             let alert =
@@ -248,7 +248,7 @@ impl Health {
             all.push(Alert::new(
                 "no_majority",
                 format!("{lost}: rounds are not settled, and no change is possible"),
-                "start a majority of the supers again; if they are lost for good, `pingward cluster backup FILE \
+                "start a majority of the supers again; if they are lost permanently, `pingward cluster backup FILE \
                  --read local` on this super and `pingward cluster restore FILE` create a new cluster from its \
                  state",
             ));

@@ -10,9 +10,12 @@ mod accounts;
 mod approvals;
 mod backup;
 mod bans;
+mod changes;
 pub mod claims;
 mod cluster;
 mod conditions;
+mod csv_file;
+pub mod earnings;
 mod endpoints;
 mod entries;
 mod excerpt;
@@ -31,6 +34,7 @@ mod operate;
 mod operators;
 pub mod owner;
 mod path;
+mod payouts;
 mod permits;
 mod policies;
 pub mod pool;
@@ -46,6 +50,7 @@ mod shadow;
 mod shared;
 mod short_ids;
 mod signed;
+mod sorted;
 mod stage;
 mod statements;
 mod status;
@@ -92,6 +97,7 @@ pub const ROUTES: &[Route<App>] = &[
     || routes!(Public: owner::retire),
     || routes!(Public: owner::set_owner),
     || routes!(Public: owner::replace_key),
+    || routes!(Public: owner::set_payout_address),
     || routes!(Admin: validators::retry),
     || routes!(Read: validators::validators, Admin: validators::add),
     || routes!(Admin: validators::remove),
@@ -100,6 +106,10 @@ pub const ROUTES: &[Route<App>] = &[
     || routes!(Read: statements::node_statement),
     || routes!(Read: accounts::account),
     || routes!(Read: entries::entries),
+    || routes!(Read: earnings::earnings),
+    || routes!(Read: payouts::list, Admin: payouts::close),
+    || routes!(Read: payouts::one),
+    || routes!(Read: payouts::rows),
     || routes!(Read: bans::bans, Operator: operate::ban),
     || routes!(Operator: operate::lift),
     || routes!(Read: rounds::rounds),
@@ -128,7 +138,7 @@ pub const ROUTES: &[Route<App>] = &[
     || routes!(Read: settings::settings, Admin: operate::set),
     || routes!(Admin: operate::preview),
     || routes!(Read: settings::setting_keys),
-    || routes!(Read: settings::changes),
+    || routes!(Read: changes::changes),
     || routes!(Auditor: cluster::members, Admin: cluster::add),
     || routes!(Auditor: cluster::state),
     || routes!(Auditor: backup::backup),

@@ -1,12 +1,13 @@
 //! The data of the events that are not a [`view`](crate::view).
 
+use kernel::points::payout::Payout;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::view::MemberChecks;
 
 /// The standing of a follower after a settled round.
-#[derive(Clone, Debug, Serialize, ToSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct OwnRoundEvent {
     /// Time of the event, ms since 1970.
     pub time_ms: u64,
@@ -46,7 +47,7 @@ pub struct WarningEvent {
 }
 
 /// A claim.
-#[derive(Clone, Debug, Serialize, ToSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct ClaimEvent {
     /// Time of the event, ms since 1970.
     pub time_ms: u64,
@@ -69,8 +70,28 @@ pub struct ClaimEvent {
     pub wallet: Option<i64>,
 }
 
+/// A payout that was closed.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct PayoutEvent {
+    /// Time of the event, ms since 1970.
+    pub time_ms: u64,
+    /// Name of the payout.
+    pub name: String,
+    /// Number of members that it pays.
+    pub members: u32,
+    /// Total of their points.
+    pub points: i64,
+}
+
+impl PayoutEvent {
+    pub(super) fn of(payout: &Payout) -> Self {
+        let Payout { time_ms, name, paid, .. } = payout;
+        Self { time_ms: *time_ms, name: name.clone(), members: paid.members, points: paid.points.0 }
+    }
+}
+
 /// A change of records or validators. `what` determines which other fields exist.
-#[derive(Clone, Debug, Default, Serialize, ToSchema)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct RecordEvent {
     /// Time of the event, ms since 1970.
     pub time_ms: u64,
@@ -107,7 +128,7 @@ pub struct RecordEvent {
 
 /// A change of a policy's state, or a fault.
 // Supers leave out the last three fields. Followers always send them, as null if they are unknown.
-#[derive(Clone, Debug, Serialize, ToSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct PolicyEvent {
     /// Time of the event, ms since 1970.
     pub time_ms: u64,
@@ -140,7 +161,7 @@ pub struct PolicyEvent {
 }
 
 /// The difference between a shadow policy and reality in a round.
-#[derive(Clone, Debug, Serialize, ToSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct ShadowEvent {
     /// Time of the event, ms since 1970.
     pub time_ms: u64,
@@ -163,7 +184,7 @@ pub struct ShadowEvent {
 }
 
 /// A change of leader.
-#[derive(Clone, Debug, Serialize, ToSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct LeaderEvent {
     /// Time of the event, ms since 1970.
     pub time_ms: u64,
@@ -174,7 +195,7 @@ pub struct LeaderEvent {
 }
 
 /// A warning that several rounds in a row were suspect.
-#[derive(Clone, Debug, Serialize, ToSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct SuspectEvent {
     /// Time of the event, ms since 1970.
     pub time_ms: u64,
@@ -187,7 +208,7 @@ pub struct SuspectEvent {
 }
 
 /// A warning that the leader's clock is off.
-#[derive(Clone, Debug, Serialize, ToSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct ClockEvent {
     /// Time of the event, ms since 1970.
     pub time_ms: u64,
@@ -198,7 +219,7 @@ pub struct ClockEvent {
 }
 
 /// A notification that the client missed events.
-#[derive(Clone, Debug, Serialize, ToSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct LaggedEvent {
     /// Number of missed events; null if it is unknown.
     pub missed: Option<u64>,

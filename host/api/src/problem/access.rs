@@ -60,7 +60,7 @@ impl From<OperatorError> for Problem {
         match error {
             OperatorError::InvalidToken => Self::new(Code::BadToken, "the token has expired or was revoked"),
             OperatorError::Forbidden(role) => Self::new(Code::Forbidden, format!("this request needs the role {role}"))
-                .hint(format!("use a token with the role {role}; GET /v1/whoami shows the role of yours"))
+                .hint(format!("use a token with the role {role}, or ask an operator who has one"))
                 .with("needs", role.name()),
             OperatorError::UnknownName => Self::of(Code::UnknownOperator),
             OperatorError::Exists => Self::of(Code::OperatorExists),

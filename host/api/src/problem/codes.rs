@@ -49,16 +49,16 @@ codes! {
         "the route exists, but supports other methods", "see the Allow header and GET /openapi.json";
     WrongRole "wrong_role" 404 "the node has the wrong role for this request",
         "nodes of this role do not serve the route, or the key in the request belongs to a node with another role",
-        "ask a super; GET /v1/nodes shows the role of each node";
+        "ask a super; `pingward nodes` shows the role of each node";
     BadHost "bad_host" 400 "the Host header is repeated",
         "a request may have only one Host header", "send `Host` once, with the address from the URL, as HTTP libraries do";
     BadQuery "bad_query" 400 "the query is invalid",
-        "a parameter is unknown, out of bounds or of the wrong type", "GET /openapi.json lists each route's parameters";
+        "a parameter is unknown, out of bounds or of the wrong type", "correct the parameter that the error names";
     BadPath "bad_path" 400 "the path is invalid",
-        "a part of the path has the wrong type", "nodes and accounts are 64 hex digits, rounds are whole numbers";
+        "a part of the path has the wrong type", "name a node by its key, the first 8 digits or its name, and a round by its number";
     BadJson "bad_json" 400 "the body is not the JSON that this route expects",
         "the body is not JSON, a field is unknown or missing, or a value has the wrong type",
-        "GET /openapi.json describes each route's body";
+        "correct the value that the error names; nothing was done";
     BodyTooLarge "body_too_large" 413 "the body is too large",
         "the body has more bytes than this route accepts", "send less; split a compensation into several";
     BodyTruncated "body_truncated" 400 "the body is incomplete",
@@ -66,15 +66,15 @@ codes! {
     BodyTimeout "body_timeout" 408 "the body arrived too slowly",
         "the body was not complete before the timeout", "send the request again without pauses";
     Busy "busy" 503 "this node is busy",
-        "the node is processing its maximum number of requests", "retry after the seconds in Retry-After";
+        "the node is processing its maximum number of requests", "retry in a few seconds";
     TooManyStreams "too_many_streams" 503 "too many clients read the event stream",
         "this node is serving its maximum number of event streams", "close a stream, or use another node";
     OutcomeUnknown "outcome_unknown" 504 "the request timed out; its outcome is unknown",
         "the request was accepted, but no result arrived in time: it may have been applied or not",
-        "retrying a signed request unchanged is safe; read GET /v1/changes before repeating a decision";
+        "retrying a signed request unchanged is safe; look at the change log (`pingward changes`) before you repeat a decision";
     NoLeader "no_leader" 503 "the supers have no leader",
         "a majority of the supers does not answer, or an election is running: nothing was done",
-        "retry in a second; GET /v1/status names the leader";
+        "retry in a second; `pingward status` names the leader";
     NotInGroup "not_in_group" 503 "this super belongs to no group yet",
         "it has not been added to a group",
         "run the `pingward cluster add` command from this super's log on a super of the group";
@@ -93,12 +93,14 @@ codes! {
         "use a token from `pingward operators add`, or the content of data_dir/admin.token of the node that gets the request";
     Forbidden "forbidden" 403 "the operator's role does not allow this",
         "the request needs a higher role than the token has: nothing was done",
-        "ask an operator with the role in `needs`; GET /v1/whoami shows the role of your token";
+        "ask an operator with a higher role";
     UnknownOperator "unknown_operator" 404 "there is no such operator",
         "no operator has this name", "`pingward operators list` shows the names";
     OperatorExists "operator_exists" 409 "the operator exists already",
         "an operator with this name or this token exists",
         "choose another name; for a new token or role, run `pingward operators revoke NAME` first";
+    UnknownPayout "unknown_payout" 404 "there is no such payout",
+        "no payout has this name", "`pingward payout list` shows the names";
     CrossSite "cross_site" 403 "a browser sent this request from another site",
         "a page of another origin made the request, or a proxy did not forward the Host header",
         "use the command line, or a page that this node serves; let the proxy send the Host header that it received";
@@ -130,10 +132,10 @@ codes! {
         "sign the payload again with `earliest_ms` as expires_ms";
     Overclaim "overclaim" 409 "the claim exceeds the earned points",
         "the amount is above the earned points: nothing is paid, a penalty is taken once, the sequence is used up",
-        "read GET /v1/accounts/{key} first, or claim \"all\"";
+        "look at the earned points with `pingward accounts NODE` first, or claim \"all\"";
     StaleSequence "stale_sequence" 409 "the sequence was used before",
         "the sequence is not above the last one of this key",
-        "see what was done: GET /v1/accounts/{key}/entries, or `pingward accounts`; \
+        "see what was done with `pingward accounts`; \
          only if this is still to be done, sign it again with a free sequence";
     PaidBefore "paid_before" 409 "this compensation was paid already",
         "a compensation with the same key was paid before: this request paid nothing",
@@ -143,7 +145,7 @@ codes! {
         "update all supers, then retry after the next round";
     NotRemovable "not_removable" 409 "the node cannot be removed",
         "it is in the queue, is suspended or banned, or has left only now: nothing was done",
-        "the detail names what to do first; GET /v1/nodes/{node} shows the node";
+        "remove the obstacle first; `pingward nodes NODE` shows the node";
     BadWindow "bad_window" 400 "the maintenance window is not possible",
         "it starts too early or too late, is shorter than a round, or overlaps another window",
         "choose another start or length";
@@ -162,20 +164,20 @@ codes! {
         "the owner has retired this node", "to run a node again, give it a new key";
     WrongSigner "wrong_signer" 403 "this key may not make the request",
         "only the owner key of a node claims, retires or changes keys; without an owner, only the node's own key does",
-        "sign the request with the key in `signer`; on the command line, pass an owner key with --owner-key FILE";
+        "sign the request with that key; on the command line, pass an owner key with --owner-key FILE";
     NoOwner "no_owner" 409 "the node has no owner key",
         "only an owner key can replace the key of a node",
         "set one first: `pingward owner set --key NODE_KEY --owner-key FILE`";
     KeyInUse "key_in_use" 409 "the new key is not free",
         "the new key is, or was, the key of a node or of this node's owner", "create another key with `pingward key new`";
     KeyReplacing "key_replacing" 409 "the node's key is being replaced",
-        "another replacement takes effect at the next settlement", "wait for the next round, then name the key in `next_key`";
+        "another replacement takes effect at the next settlement", "wait for the next round, then name the node by its new key";
     TooManyReplacements "too_many_replacements" 409 "the node's key was replaced too often",
-        "the limit of replacements within 24 hours is reached", "sign the request again after `earliest_ms`";
+        "the limit of replacements within 24 hours is reached", "wait until the limit allows another replacement, then sign the request again";
     KeyReplaced "key_replaced" 410 "the key was replaced",
-        "the owner has given the node another key, and this one is refused for good", "use the key in `successor`";
+        "the owner has given the node another key, and this one is refused permanently", "use the new key";
     Expelled "expelled" 403 "the key is expelled",
-        "an operator has expelled this key for good", "`pingward explain KEY` shows the reason; earned points can still be claimed";
+        "an operator has expelled this key permanently", "`pingward explain KEY` shows the reason; earned points can still be claimed";
     NotInvited "not_invited" 403 "the network admits only invited nodes",
         "cluster.admission is `invited`, and the key has no invitation and is not admitted",
         "ask an operator for an invitation (`pingward token create follower`), or to run `pingward nodes admit KEY`";
@@ -189,16 +191,16 @@ codes! {
         "use a new key for each change, and the same one only to repeat a request unchanged";
     KeysUnsupported "keys_unsupported" 503 "the cluster does not support Idempotency-Key yet",
         "a super runs an older release, or the cluster was just created: nothing was done",
-        "retry in a minute, or upgrade all supers; without the header, the request works, but repeat it only after a look at GET /v1/changes";
+        "retry in a minute, or upgrade all supers; without the header, the request works, but repeat it only after a look at the change log";
     NothingToPay "nothing_to_pay" 409 "there is nothing to pay",
         "nothing is earned, or the amount does not cover the fee of a new wallet",
-        "claim at least the amount in `least`";
+        "wait until the node has earned enough, and claim at least that amount";
     Insufficient "insufficient" 409 "the wallet's balance is too low",
         "the cost is above the wallet's balance: nothing was done, and no sequence is used up",
-        "claim earned points into this wallet first, or ask for less; GET /v1/accounts/{key} shows the balance";
+        "claim earned points into this wallet first, or ask for less; `pingward accounts KEY` shows the balance";
     AskANode "ask_a_node" 403 "supers accept no records",
         "clients send records to followers and validators, which forward them",
-        "send the record to a follower or a validator; GET /v1/directory lists the validators";
+        "send the record to a follower or a validator; `pingward validators list` shows the validators";
     SignIt "sign_it" 401 "the author's signature is missing",
         "the node itself authors and pays for an unsigned body, so only its operator may submit one",
         "send a DSSE envelope, as `pingward record submit --key FILE` does; \
@@ -216,35 +218,35 @@ codes! {
         "retry later; `pingward validators list` shows whether validators are connected";
     NoSuper "no_super" 503 "no super can be reached",
         "this node is attached to no super, or none answers",
-        "look at GET /v1/status of this node; the same record can be sent again";
+        "`pingward status` of this node shows why; the same record can be sent again";
     UnknownRecord "unknown_record" 404 "there is no such record",
         "no record with this digest was ordered, it is not sealed yet, or it is no longer stored",
         "check the digest; if the record may not be sealed yet, ask a super: other nodes know only sealed records";
     UnknownBatch "unknown_batch" 404 "there is no such batch",
-        "the batch does not exist or is sealed", "GET /v1/validators lists batches that are stuck";
+        "the batch does not exist or is sealed", "`pingward validators list` shows the batches that are stuck";
     StaleSet "stale_set" 409 "the set of validators changed",
         "the signatures belong to an earlier set", "nothing to do: the new set signs the batch automatically";
     Unsigned "unsigned" 409 "the signatures are no valid proof",
-        "a signature does not verify, or the two attestations do not conflict", "see `detail`";
+        "a signature does not verify, or the two attestations do not conflict", "send the signatures unchanged, as the validators made them";
     UnknownValidator "unknown_validator" 404 "there is no such validator",
-        "the key is not in the set", "GET /v1/validators lists the set";
+        "the key is not in the set", "`pingward validators list` shows the set";
     UnknownNode "unknown_node" 404 "there is no such node",
-        "no member and no super has this key", "GET /v1/nodes lists all nodes";
+        "no member and no super has this key", "check the key or name; `pingward nodes` lists all nodes";
     UnknownAccount "unknown_account" 404 "there is no such account",
         "the key is no member and has no wallet",
-        "GET /v1/rewards lists members; a wallet is created with its first points";
+        "`pingward rewards` lists members; a wallet is created with its first points";
     NoStatement "no_statement" 404 "there is no such statement",
         "the cluster makes no statements, no quorum has signed one yet, or history no longer has it",
-        "GET /v1/statements (`pingward statement status`) shows the progress of the validators";
+        "`pingward statement status` shows the progress of the validators";
     StatementMismatch "statement_mismatch" 409 "this super derives other balances than the validators signed",
         "the history of this super is damaged or was changed, or a quorum of the validators is wrong",
         "ask another super; an operator finds the cause with `pingward audit`";
     UnknownRound "unknown_round" 404 "this round cannot be shown",
         "it is not settled yet, or is older than the stored history",
-        "GET /v1/rounds?after=0 begins with the oldest stored round";
+        "choose another round; `pingward rounds` lists the latest ones";
     NotCalled "not_called" 409 "the policy was not called in this round",
         "the slot had no policy, the policy was not prepared, or the round was suspect and no member was judged",
-        "see the round's `slots` in GET /v1/rounds/{round}; choose another round";
+        "choose another round; `pingward rounds ROUND` shows which policies were called";
     InputsUnknown "inputs_unknown" 409 "the policy's inputs cannot be rebuilt exactly",
         "the stored history is too short, or another release settled the round and this one rebuilds it differently",
         "choose a later round; a node with the release that settled the round can show its inputs";
@@ -265,31 +267,31 @@ codes! {
         "an operator approved the same host and port for another member",
         "withdraw that approval first: `pingward nodes set NODE --endpoint none`";
     UnknownPolicy "unknown_policy" 404 "there is no such policy in the slot",
-        "no policy with this digest is staged or in use", "GET /v1/policies lists them";
+        "no policy with this digest is staged or in use", "`pingward policy list` shows the policies; stage this one again if it was removed";
     NothingToRollBack "nothing_to_roll_back" 409 "the slot has no previous policy",
         "no other policy was active before, or the previous policy failed and was removed",
         "activate a staged policy instead";
     PolicyNotReady "policy_not_ready" 409 "the policy is not ready",
         "a majority of the supers must first compile and test it; in the slot `signing`, also a quorum of validators",
-        "`missing` names the supers that are not ready, and why; GET /v1/policies shows when they are ready";
+        "retry in a moment; `pingward policy list` shows which supers are ready, or why they are not";
     NotAdmitted "not_admitted" 422 "the component is not admitted",
         "it failed an admission check; it was not sent to the cluster, and the active policy stays",
-        "`findings` lists the errors and their fixes; `pingward policy check` runs the same checks without a node";
+        "correct the component or its config; `pingward policy check` runs the same checks without a node";
     NotApproved "not_approved" 409 "approvals are missing",
         "fewer approvers have signed the policy, or the new list of approvers, than the cluster requires: nothing was done",
-        "`missing` names the approvers that have not signed; they approve a policy with `pingward policy approve`";
+        "ask the approvers that have not signed; they approve a policy with `pingward policy approve`";
     NotAnApprover "not_an_approver" 403 "the signer is not an approver",
         "a key that signed the approval is not in the list of approvers, or policies need no approval",
         "`pingward policy approvers` lists the keys; send the approval with only their signatures";
     StaleApprovers "stale_approvers" 409 "the list of approvers has another version",
         "the list changed after this one was signed, or `version` is not the next one: nothing was done",
-        "read GET /v1/approvers, and sign the list again with its `next_version`";
+        "look at the current list with `pingward policy approvers`, then make and sign the new one again";
     BadForm "bad_form" 400 "the form is invalid",
         "the body is not multipart/form-data, or a part is unknown, missing or of the wrong type",
-        "send the parts `component`, a file, and `config`, JSON text";
+        "send a component file or the name of a built-in one, a config as JSON, or both";
     TooEarly "too_early" 409 "the round is too early",
         "a policy change applies after its notice period, which has at least two rounds",
-        "use the round in `earliest` or a later one";
+        "choose a later round, or leave the round out to get the earliest";
     BadChunk "bad_chunk" 400 "a chunk of the component is invalid",
         "it is out of order or too large, or the complete component has another digest",
         "continue after the first `received` bytes";
@@ -298,18 +300,18 @@ codes! {
     TooLittleHistory "too_little_history" 409 "there is too little history to learn from",
         "the cluster is too young, or its nodes hardly fail", "keep the current constants; the forecast works without learning";
     OutOfBounds "out_of_bounds" 400 "a number is out of bounds",
-        "a length, count or amount is below its minimum or above its maximum", "use a value from `min` to `max`";
+        "a length, count or amount is below its minimum or above its maximum", "choose a value within these bounds; nothing was done";
     BadSetting "bad_setting" 400 "a setting is invalid",
         "the key is unknown, or the value has the wrong type, is out of bounds or conflicts with another",
-        "GET /v1/settings lists all keys; nothing was changed";
-    Malformed "malformed" 400 "a text is too long or has characters that are not allowed",
-        "a name, address or reason is invalid", "see `detail`";
+        "nothing was changed; `pingward cluster settings` lists all keys";
+    Malformed "malformed" 400 "a text is not valid",
+        "a name, address or reason is invalid", "correct it and try again; nothing was done";
     AlreadyFounded "already_founded" 409 "the cluster exists already",
         "a cluster is created only once", "use another data_dir for another cluster";
     ClusterNotCreated "not_founded" 503 "there is no cluster yet",
         "this super has not created or joined a cluster", "wait, or see the node's log";
     StaleTerm "stale_term" 409 "another leader has taken over",
-        "the term is not above the current one", "ask the leader that GET /v1/status names";
+        "the term is not above the current one", "ask the leader that `pingward status` names";
     StaleSettlement "stale_settlement" 409 "the settlement is outdated",
         "its round, digests or settings are not the current ones",
         "nothing to do: another settlement ends the round";
@@ -332,7 +334,7 @@ codes! {
         "retry after the next round; send a signed request unchanged";
     Changed "changed" 412 "the resource changed since you read it",
         "the tag in If-Match is outdated: another client changed the resource",
-        "read it again, decide again, and send the new tag, given in `etag`, in If-Match";
+        "somebody else has changed it: look at the current values, then decide again";
     BadIfMatch "bad_if_match" 400 "the If-Match header is invalid",
         "the header is empty or not plain text, or the route changes a resource without a tag",
         "send the ETag from your read, or omit the header";
@@ -351,17 +353,17 @@ codes! {
         "it has not received all log entries yet", "retry later; `pingward cluster members` shows how many are missing";
     Quorum "quorum" 409 "the group would lose its quorum",
         "too few voters answer, before or after the change",
-        "bring a voter back first; if a majority is lost for good, run `pingward cluster backup --read local` on a \
+        "bring a voter back first; if a majority is lost permanently, run `pingward cluster backup --read local` on a \
          remaining super and `pingward cluster restore` on an empty one";
     Invitation "invitation" 409 "the super does not join",
         "it is not empty, belongs to another cluster, or does not name this group",
         "give it an empty data_dir, the group's cluster.id, and supers of the group in cluster.supers";
     ChangeRefused "change_refused" 409 "the group was not changed",
-        "the group rejected the change", "see `detail`";
+        "the group rejected the change", "`pingward cluster members` shows the state of the group";
     NoPermit "no_permit" 409 "there is no such permit",
         "the join token was used or revoked, or has expired", "`pingward token list` shows the valid tokens";
     CannotProfile "cannot_profile" 409 "no profile can be recorded",
-        "another profile is being recorded, or the node cannot read /proc/self", "see `detail`";
+        "another profile is being recorded, or the node cannot read /proc/self", "wait until the other profile is done, or let the node read /proc/self";
     NotReady "not_ready" 503 "this node is not ready",
-        "see `checks`", "see the hint of each check";
+        "a check that the node needs for its work has failed", "`pingward doctor` shows what is wrong, and how to fix it";
 }

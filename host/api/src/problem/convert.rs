@@ -31,7 +31,7 @@ impl From<GroupError> for Problem {
             GroupError::TooLong => Self::of(Code::BodyTooLarge),
             GroupError::NotInGroup => Self::of(Code::NotInGroup),
             GroupError::Excluded => Self::new(Code::NotInGroup, error.to_string())
-                .hint("GET /readyz of this super shows why, and what to do"),
+                .hint("`pingward doctor` on this super shows why, and what to do"),
         }
     }
 }
@@ -50,7 +50,7 @@ impl From<Rejection> for Problem {
                 Code::WrongRole,
                 "a super cannot be banned, compensated or assigned a class or an endpoint, and a key can have only one role",
             )
-            .hint("name a follower, or use another key: GET /v1/nodes shows each node's role"),
+            .hint("name a follower, or use another key: `pingward nodes` shows each node's role"),
             Rejection::Banned { until, reason } => {
                 Self::new(Code::Banned, format!("banned through round {until}: {reason}"))
                     .with("until_round", until.0)

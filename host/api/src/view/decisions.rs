@@ -5,6 +5,8 @@ use std::borrow::Cow;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use super::Difference;
+
 /// When a change takes effect.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[schema(as = From)]
@@ -124,6 +126,10 @@ pub struct SettingsChanged {
 /// The effects that a change of settings would have.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct SettingsPreview {
+    /// The settings that would change, compared with the latest ones, which may be scheduled and not active yet.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub diff: Vec<Difference>,
     /// Effects of the change on members; empty if there are none.
     pub warnings: Vec<Warning>,
 }

@@ -1,9 +1,9 @@
-//! Settled rounds, changes of standing and the change log as JSON.
+//! Settled rounds and changes of standing as JSON.
 
 use std::borrow::Cow;
 
 use kernel::base::id::RoundId;
-use kernel::machine::outcome::{ChangeLogEntry, Move, MoveCause, RoundRecord, SlotRecord};
+use kernel::machine::outcome::{Move, MoveCause, RoundRecord, SlotRecord};
 use kernel::machine::state::State;
 use kernel::policies::decide::Slot;
 use kernel::round::{Presence, cause};
@@ -31,6 +31,10 @@ pub struct RoundSummary {
     pub down: u32,
     /// Number of members that had no fair chance to answer.
     pub unknown: u32,
+    /// Number of banned members outside of the queue, without retired and expelled ones; 0 before feature level 5.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub banned: u32,
     /// The checks of services; null if they were off.
     pub checks: Option<RoundChecks>,
     /// Points issued in this round.
@@ -82,6 +86,7 @@ impl RoundSummary {
             up,
             down,
             unknown,
+            banned: record.banned.unwrap_or_default(),
             checks: record.checks.as_ref().map(RoundChecks::from),
             issued: record.issued.0,
             moves: record.moves,
@@ -320,64 +325,9 @@ impl BanView {
     }
 }
 
-/// An entry of the change log.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-pub struct ChangeView {
-    /// Log index of the change.
-    pub index: u64,
-    /// Number of this change among those with the same log index.
-    pub part: u32,
-    /// Time of the change, ms since 1970.
-    pub time_ms: u64,
-    /// Who made the change: an operator (`token`, `socket`, `file`, `console`), or `cluster` for an automatic change.
-    pub by: Cow<'static, str>,
-    /// The named operator whose token made the change; null for all other changes.
-    pub operator: Option<String>,
-    /// Public key of the super that received an operator's request; null for other changes, and before feature level 5.
-    #[serde(rename = "super")]
-    pub via: Option<String>,
-    /// What changed.
-    pub what: String,
-    /// The value before; null if there was none.
-    pub from: Option<String>,
-    /// The value after; null if there is none.
-    pub to: Option<String>,
-    /// Why it changed; null if no reason was given.
-    pub reason: Option<String>,
-}
-
-impl ChangeView {
-    /// Converts a change from history or from an event.
-    #[must_use]
-    pub fn of(change: &ChangeLogEntry) -> Self {
-        Self {
-            index: change.index.0,
-            part: change.part,
-            time_ms: change.now_ms,
-            by: change.by.map_or("cluster", operator_name).into(),
-            operator: change.operator.clone(),
-            via: change.via.map(|node| node.to_string()),
-            what: change.subject.clone(),
-            from: non_empty(&change.from),
-            to: non_empty(&change.to),
-            reason: non_empty(&change.reason),
-        }
-    }
-}
-
 /// Names of the bits of [`cause`] that are set.
 pub fn cause_names(causes: u8) -> impl Iterator<Item = &'static str> {
     cause::NAMES.into_iter().enumerate().filter(move |(bit, _)| causes & (1 << bit) != 0).map(|(_, name)| name)
-}
-
-/// A page of the change log.
-#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
-pub struct Changes {
-    /// The changes, oldest first.
-    pub changes: Vec<ChangeView>,
-    /// The neighbouring pages.
-    #[serde(flatten)]
-    pub links: HistoryLinks,
 }
 
 /// A page of bans.

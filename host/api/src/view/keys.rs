@@ -36,7 +36,7 @@ impl From<&Terms> for TermsView {
     }
 }
 
-/// A key that is admitted and has not joined yet, or that is refused for good.
+/// A key that is admitted and has not joined yet, or that is refused permanently.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct KeyView {
     /// The public key, 64 hex digits.
@@ -125,7 +125,7 @@ impl FormerKey {
     }
 }
 
-/// The keys of a node.
+/// The keys of a node, and its payout address.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Ownership {
     /// The node's current key.
@@ -134,6 +134,8 @@ pub struct Ownership {
     pub name: Option<String>,
     /// The key that owns its points; null if that is its own key.
     pub owner: Option<String>,
+    /// The address to which its points are paid out; null if it has none.
+    pub payout_address: Option<String>,
     /// The key that replaces `node` at the next settlement; null if there is none.
     pub next_key: Option<String>,
     /// Its last 16 earlier keys, oldest first.
@@ -148,6 +150,7 @@ impl Ownership {
             node: node.to_string(),
             name: non_empty(&member.profile.name),
             owner: member.owner_key().map(|key| key.to_string()),
+            payout_address: member.payout_address().map(|address| address.as_str().into()),
             next_key: state.next_key(node).map(|key| key.to_string()),
             former_keys: FormerKey::all_of(member),
         }

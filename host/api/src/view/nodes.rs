@@ -114,12 +114,14 @@ pub struct NodeView {
     #[serde(default)]
     #[schema(required = true)]
     pub retired: bool,
-    /// Whether an operator has expelled its key for good.
+    /// Whether an operator has expelled its key permanently.
     #[serde(default)]
     #[schema(required = true)]
     pub expelled: bool,
     /// The key that owns its points; null if that is its own key.
     pub owner: Option<String>,
+    /// The address to which its points are paid out; null if it has none.
+    pub payout_address: Option<String>,
     /// The key that replaces `node` at the next settlement; null if there is none.
     pub next_key: Option<String>,
     /// Its last 16 earlier keys, oldest first.
@@ -187,6 +189,7 @@ impl NodeView {
             retired: member.retirement().is_some(),
             expelled: state.check_key(node) == Err(AdmissionError::Expelled),
             owner: member.owner_key().map(|key| key.to_string()),
+            payout_address: member.payout_address().map(|address| address.as_str().into()),
             next_key: state.next_key(node).map(|key| key.to_string()),
             former_keys: FormerKey::all_of(member),
             presence: hot.presence.name().filter(|_| hot.queue_state.is_queued()).map(Cow::from),
@@ -261,6 +264,7 @@ pub fn other_view(node: &NodeId, other: OtherNode<'_>, observation: &NodeObserva
         retired: false,
         expelled: false,
         owner: None,
+        payout_address: None,
         next_key: None,
         former_keys: Vec::new(),
         presence: None,

@@ -1,11 +1,9 @@
-//! Policies and settings as JSON.
+//! Policies as JSON.
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
 
 use kernel::base::id::{Digest, RoundId};
 use kernel::machine::outcome::RoundRecord;
-use kernel::machine::settings::Settings;
 use kernel::machine::state::State;
 use kernel::policies::PolicyRow;
 use kernel::policies::decide::Slot;
@@ -14,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
 
-use super::{ApprovalsView, non_empty};
+use super::{ApprovalsView, Difference, PolicyAbout, non_empty};
 
 /// The policies of all slots.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
@@ -35,12 +33,6 @@ pub struct Slots {
     /// The slot of the component that checks the services of members; absent while it is empty.
     #[serde(default, skip_serializing_if = "SlotView::is_empty")]
     pub check: SlotView,
-}
-
-impl SlotView {
-    fn is_empty(&self) -> bool {
-        *self == Self::default()
-    }
 }
 
 impl Slots {
@@ -142,6 +134,14 @@ pub struct PolicyView {
     pub validators: Vec<ReplicaView>,
     /// Who has approved `digest`, and who has not; null if policies need no approval.
     pub approvals: Option<ApprovalsView>,
+    /// What the policy does, and what its config means.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub about: PolicyAbout,
+    /// What changes if it replaces the active policy, by an activation or a rollback. Empty for the active one.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub diff: Vec<Difference>,
 }
 
 /// The readiness of a policy on a super or validator.
@@ -235,6 +235,10 @@ pub struct ScheduledView {
 }
 
 impl SlotView {
+    fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+
     fn of(slot: Slot, state: &State, rounds: &[RoundRecord]) -> Self {
         let row = &state.slot(slot).row;
         let view = |digest: Option<Digest>, state_name: &'static str| {
@@ -283,65 +287,8 @@ impl PolicyView {
             replicas: replicas(row, state),
             validators: validators(row, state),
             approvals: ApprovalsView::of(digest, state),
+            about: PolicyAbout::of(row.into(), state.meta.settings.interval_ms),
+            diff: Difference::to_active(row.slot, row.into(), state),
         }
     }
-}
-
-/// The cluster's settings.
-#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
-pub struct SettingsView {
-    /// Version of the settings, which increases with each change.
-    pub version: u64,
-    /// The active settings, by key.
-    #[schema(value_type = Object)]
-    pub settings: BTreeMap<&'static str, Value>,
-    /// The next change; null if there is none.
-    pub next: Option<SettingsNext>,
-    /// The next narrower range of accepted versions; null if there is none.
-    pub next_versions: Option<VersionsNext>,
-}
-
-/// A scheduled range of accepted protocol versions.
-#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
-pub struct VersionsNext {
-    /// The first round in which it applies.
-    pub round: u64,
-    /// The range of versions.
-    pub accept_versions: String,
-}
-
-/// A scheduled change of settings.
-#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
-pub struct SettingsNext {
-    /// The first round in which it applies.
-    pub round: u64,
-    /// Only the keys that change.
-    #[schema(value_type = Object)]
-    pub settings: BTreeMap<&'static str, Value>,
-}
-
-impl SettingsView {
-    /// Reads the settings from the state.
-    #[must_use]
-    pub fn of(state: &State) -> Self {
-        let settings = values(&state.meta.settings);
-        let next = state.meta.settings_next.as_ref().map(|(round, next)| {
-            let mut changed = values(next);
-            changed.retain(|key, value| settings.get(key) != Some(value));
-            SettingsNext { round: round.0, settings: changed }
-        });
-        let versions = state.meta.versions_next.as_ref();
-        let next_versions =
-            versions.map(|(round, range)| VersionsNext { round: round.0, accept_versions: range.to_string() });
-        Self { version: state.meta.settings_version, settings, next, next_versions }
-    }
-}
-
-fn values(settings: &Settings) -> BTreeMap<&'static str, Value> {
-    let value = |text: String| match text.as_str() {
-        "true" => Value::Bool(true),
-        "false" => Value::Bool(false),
-        digits => digits.parse::<u64>().map_or_else(|_| Value::String(text.clone()), Value::from),
-    };
-    settings.entries().into_iter().map(|(key, text)| (key, value(text))).collect()
 }

@@ -94,9 +94,12 @@ pub struct ReliabilityColumns {
 }
 
 impl ReliabilityColumns {
-    /// Reads a member's figures.
+    /// Reads a member's figures. A retired member has none, because each round would lower its uptime.
     #[must_use]
     pub fn of(member: &Member, state: &State) -> Self {
+        if member.retirement().is_some() {
+            return Self::default();
+        }
         let [uptime_hour_percent, uptime_day_percent, uptime_month_percent] =
             state.uptimes(member).map(|uptime| uptime.millionths().map(Percent));
         let forecast = ForecastColumns::of(member, state);
@@ -140,7 +143,7 @@ impl UptimeView {
 /// How reliable a follower was, and how likely it is to go down.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ReliabilityView {
-    /// Uptime over an hour, a day and a month; empty until the cluster has counted a round.
+    /// Uptime over an hour, a day and a month; empty until the cluster has counted a round, and for a retired node.
     pub uptime: Vec<UptimeView>,
     /// Failures and forecast.
     #[serde(flatten)]
@@ -153,7 +156,8 @@ impl ReliabilityView {
     /// Reads a member's figures as of the last settled round. The medians take one pass over the queue.
     #[must_use]
     pub fn of(member: &Member, state: &State) -> Self {
-        let periods = PERIODS.into_iter().zip(state.uptime_starts_ms().into_iter().flatten());
+        let starts_ms = state.uptime_starts_ms().filter(|_| member.retirement().is_none());
+        let periods = PERIODS.into_iter().zip(starts_ms.into_iter().flatten());
         let figures = state.uptimes(member).into_iter().zip(state.median_uptimes());
         let view = |((period, start_ms), (uptime, median)): ((&'static str, u64), (Uptime, Option<u32>))| UptimeView {
             period: period.into(),

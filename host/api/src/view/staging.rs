@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{ApprovalsView, ReplicaView, ShadowView};
+use super::{ApprovalsView, Difference, PolicyAbout, ReplicaView, ShadowView};
 
 /// A staged policy.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
@@ -38,6 +38,14 @@ pub struct StagedView {
     pub replicas: Vec<ReplicaView>,
     /// Who has approved `digest`, and who has not; null if policies need no approval.
     pub approvals: Option<ApprovalsView>,
+    /// What the policy does, and what its config means.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub about: PolicyAbout,
+    /// What changes if it replaces the active policy.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub diff: Vec<Difference>,
 }
 
 /// A candidate that was replaced by a newer one.
@@ -50,7 +58,7 @@ pub struct RemovedView {
 }
 
 /// The result of a dry run.
-#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct DryRunView {
     /// Digest that the policy gets if it is staged.
     pub digest: String,
@@ -58,8 +66,16 @@ pub struct DryRunView {
     pub name: Option<String>,
     /// The policy's version, from its own description.
     pub version: Option<String>,
-    /// How its decisions differ from the real ones; null if there are no past rounds to simulate.
+    /// How its decisions differ from the real ones; null if there are no past rounds to simulate, and in a preview.
     pub differences: Option<ShadowView>,
     /// Who has approved `digest`, and who has not; null if policies need no approval.
     pub approvals: Option<ApprovalsView>,
+    /// What the policy does, and what its config means.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub about: PolicyAbout,
+    /// What changes if it replaces the active policy.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub diff: Vec<Difference>,
 }

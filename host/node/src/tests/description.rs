@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use api::header::Header;
 use api::payload::{
     All, ApprovalPayload, ApproversPayload, ClaimAmount, ClaimPayload, KeyReplacementPayload, MaintenanceEndPayload,
-    MaintenancePayload, ObjectionPayload, OwnerPayload, RetirementPayload, TransferPayload,
+    MaintenancePayload, ObjectionPayload, OwnerPayload, PayoutAddressPayload, RetirementPayload, TransferPayload,
 };
 use api::problem;
 use api::problem::ProblemView;
@@ -31,7 +31,8 @@ use utoipa::{OpenApi as _, PartialSchema as _};
     info(
         title = "pingward",
         description = "A network of nodes that other people operate: which nodes are online, paid or banned, and which \
-                       policy decided it. Times are whole ms since 1970. Unknown values are null, never 0. Errors follow \
+                       policy decided it. Times are whole ms since 1970. Unknown values are null, never 0. Programs \
+                       name nodes by their keys; people may also use the first 8 digits, or a unique name. Errors follow \
                        RFC 9457; GET /v1/problems lists their codes. `x-right` of an operation says who may call it: \
                        `public` is anybody; `read` is anybody, or any operator if `rest.public` is false; `auditor`, \
                        `operator` and `admin` are that role and those after it.",
@@ -48,6 +49,7 @@ use utoipa::{OpenApi as _, PartialSchema as _};
         RetirementPayload,
         OwnerPayload,
         KeyReplacementPayload,
+        PayoutAddressPayload,
         ApprovalPayload,
         ApproversPayload,
         Header,
@@ -228,7 +230,9 @@ fn pattern(place: Place<'_>, name: &str) -> Option<&'static str> {
         (Place::Route, "digest") => PATH_DIGEST,
         (Place::Route, "key") | (Place::Field("AccountView"), "key") => ACCOUNT,
         (Place::Route, _) => return None,
-        (Place::Field("ServiceView" | "PoolEntryView"), "path") => return None,
+        (Place::Field("ServiceView" | "PoolEntryView"), "path") | (Place::Field("ChangeView"), "author") => {
+            return None;
+        }
         (Place::Field("Digests"), "check") => DIGEST,
         (Place::Field("ClaimPayload" | "TransferPayload"), "to") => KEY,
         (Place::Field(_), "node" | "nodes" | "author" | "keyid" | "leader" | "validator" | "collector" | "seed") => KEY,

@@ -10,7 +10,7 @@ use config::Role;
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use super::OperatorAuth;
+use super::{Caller, OperatorAuth};
 use crate::App;
 
 /// Who sent the request, and what a client without a token needs to sign one.
@@ -22,6 +22,8 @@ pub struct Identity {
     pub by: Option<&'static str>,
     /// Whether this node answers reads without a token.
     pub public: bool,
+    /// Whether this client sees the addresses of nodes.
+    pub shows_addresses: bool,
     /// The cluster, as `id#genesis`; null if this node does not know it yet.
     pub cluster: Option<String>,
     /// The cluster's time; null unless this node is a super.
@@ -47,6 +49,7 @@ pub async fn whoami(State(app): State<App>, request: Request) -> Result<Json<Ide
         },
         by: operator.as_ref().map(|operator| if matches!(operator, OperatorAuth::Socket) { "socket" } else { "token" }),
         public: app.context.public_reads,
+        shows_addresses: app.shows_addresses(Caller { role: operator.as_ref().map(OperatorAuth::role) }),
         // Other nodes have a copy of the directory, with an old time.
         time_ms: directory.as_ref().filter(|_| app.context.role == Role::Super).map(|directory| directory.time_ms),
         cluster: directory.map(|directory| directory.cluster),

@@ -3,7 +3,7 @@
 use api::problem::{Code, Problem};
 use api::view::AccountView;
 use axum::extract::State;
-use kernel::base::id::{IdPrefix, NodeId};
+use kernel::base::id::NodeId;
 use rest::input::{QueryParams, ReadQuery};
 
 use super::App;
@@ -26,18 +26,18 @@ impl PathValue for AccountOwner {
         }
         let key = NodeId::parse(text).map_err(|error| {
             Problem::new(Code::BadPath, format!("the account: {error}"))
-                .hint("use a key of 64 hex digits, or `treasury`")
+                .hint("use a key of 64 hex digits, a node's name, or `treasury`")
         })?;
         Ok(Self::Key(key))
     }
 
     async fn find(text: &str, app: &App) -> Result<Self, Problem> {
         match Self::read(text) {
-            Err(problem) if IdPrefix::parse(text).is_some() => {
+            Err(problem) => {
                 let key = find_node(app, ("the account", Code::BadPath), text).await;
                 key.map(Self::Key).map_err(|error| Problem { hint: error.hint.or(problem.hint), ..error })
             }
-            read => read,
+            Ok(owner) => Ok(owner),
         }
     }
 }

@@ -217,7 +217,7 @@ async fn change_now(app: &App, by: &ChangeAuthor, change: ChangeRequest) -> Resu
 fn change_problem(error: ChangeError) -> Problem {
     match error {
         ChangeError::Group(GroupError::Unknown) => Problem::from(GroupError::Unknown)
-            .hint("read GET /v1/cluster/members before you retry: the change may have been applied"),
+            .hint("look at `pingward cluster members` before you retry: the change may have been applied"),
         ChangeError::Group(error) => error.into(),
         ChangeError::Refused { code, detail } => {
             let code = match code.as_str() {

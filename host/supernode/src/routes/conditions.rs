@@ -70,7 +70,7 @@ impl IfMatch {
     /// `no_leader`, only if the client sent several tags.
     pub async fn tag_for(&self, app: &App, operation: &Operation) -> Result<Option<Digest>, Problem> {
         // A tag in another format becomes a digest that never matches.
-        let mut tags = self.0.iter().map(|tag| tag.parse().unwrap_or(Digest([0; 32])));
+        let mut tags = self.0.iter().map(|tag| Tag::digest_in(tag).unwrap_or(Digest([0; 32])));
         let Some(first) = tags.next() else { return Ok(None) };
         let others: Vec<Digest> = tags.collect();
         if others.is_empty() {

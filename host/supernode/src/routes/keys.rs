@@ -1,4 +1,4 @@
-//! Decisions about keys: operators admit a key without an invitation, or expel one for good.
+//! Decisions about keys: operators admit a key without an invitation, or expel one permanently.
 
 use api::problem::{Code, Problem};
 use api::request::{AdmitBody, ExpelBody};
@@ -95,7 +95,7 @@ pub async fn admit(
     decide(&app, by, body.reason, Operation::Admit { node, terms }).await
 }
 
-/// Refuses a key for good, whether it is a member or not.
+/// Refuses a key permanently, whether it is a member or not.
 ///
 /// A member is disconnected, and leaves the queue at the next settlement. Its earned points can still be claimed.
 /// Only an admin can take this back, by admitting the key.

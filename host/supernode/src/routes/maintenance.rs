@@ -7,13 +7,17 @@ use api::view::{MaintenanceList, MaintenanceView, MaintenanceWindow, NextMainten
 use axum::extract::{Request, State};
 use kernel::base::id::NodeId;
 use kernel::machine::state::State as Cluster;
-use rest::input::{QueryParams, ReadQuery};
-use rest::paging::{HISTORY_PAGE, ListQuery, filtered_page_of_map};
+use kernel::members::Member;
+use rest::input::{QueryParams, ReadLevel, ReadQuery};
+use rest::paging::{self, HISTORY_PAGE, filtered_page_of_map, page_links};
+use serde::Deserialize;
+use utoipa::IntoParams;
 
 use super::App;
 use super::nodes::no_member;
 use super::owner::{require_support, respond, submit};
 use super::response::{ChangeResponse, ReadResponse};
+use super::sorted::{SortValue, SortedPage, parse_sort};
 use crate::routes::path::PathParam;
 
 /// Declares a maintenance window for a node.
@@ -60,21 +64,58 @@ pub async fn of_node(
     app.read(app.await_freshness(query.level()).await?, read).await?.transpose()
 }
 
+/// Parameters of the list of maintenance.
+#[derive(Clone, Debug, Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub struct MaintenanceQuery {
+    /// `start` lists the earliest window first, and `-start` the latest. The default is the order of the members' keys.
+    pub sort: Option<String>,
+    /// Maximum number of items per page, 1 to 1000.
+    #[param(minimum = 1, maximum = 1000)]
+    pub limit: Option<u16>,
+    /// Continue after this position, the `next` of the previous page.
+    pub after: Option<String>,
+    /// Return the items before this position, the `previous` of the page that follows.
+    pub before: Option<String>,
+    /// How fresh the data must be; the default is `linearizable`.
+    pub read: Option<ReadLevel>,
+}
+
 /// Lists the active or next maintenance window of each member that has one.
-#[utoipa::path(get, path = "/v1/maintenance", operation_id = "maintenance", tag = "read", params(ListQuery),
+#[utoipa::path(get, path = "/v1/maintenance", operation_id = "maintenance", tag = "read", params(MaintenanceQuery),
     responses((status = 200, body = MaintenanceList)))]
 pub async fn list(
     State(app): State<App>,
-    QueryParams(query): QueryParams<ListQuery>,
+    QueryParams(query): QueryParams<MaintenanceQuery>,
 ) -> Result<ReadResponse<MaintenanceList>, Problem> {
-    let (limit, seek) = (query.limit(HISTORY_PAGE)?, query.seek::<NodeId>()?);
+    let limit = paging::limit(query.limit, HISTORY_PAGE)?;
+    let (after, before, level) = (query.after.as_deref(), query.before.as_deref(), query.read.unwrap_or_default());
     let now_ms = app.part.group.now_ms();
-    let read = move |state: &Cluster| {
-        let (windows, links) = filtered_page_of_map(&state.members, seek, limit, |node, member| {
-            let window = MaintenanceWindow::next(member, now_ms, state)?;
-            Some(NextMaintenance { node: node.to_string(), name: non_empty(&member.profile.name), window })
-        });
-        MaintenanceList { windows, links }
+    let view = move |node: &NodeId, member: &Member, state: &Cluster| {
+        let window = MaintenanceWindow::next(member, now_ms, state)?;
+        Some(NextMaintenance { node: node.to_string(), name: non_empty(&member.profile.name), window })
     };
-    app.read_limited(app.await_freshness(query.level()).await?, &app.capacity.lists, read).await
+    let Some(((), is_descending)) = query.sort.as_deref().map(|text| parse_sort(text, &[("start", ())])).transpose()?
+    else {
+        let seek = paging::seek::<NodeId>(after, before)?;
+        let read = move |state: &Cluster| {
+            let (windows, links) =
+                filtered_page_of_map(&state.members, seek, limit, |node, member| view(node, member, state));
+            MaintenanceList { windows, total: None, links }
+        };
+        return app.read_limited(app.await_freshness(level).await?, &app.capacity.lists, read).await;
+    };
+    let page = SortedPage::new(is_descending, after, before, limit)?;
+    let add = move |page: &mut SortedPage, node: &NodeId, member: &Member, state: &Cluster| {
+        if let Some(window) = MaintenanceWindow::next(member, now_ms, state) {
+            page.add(node, Some(SortValue::Number(window.start_ms)));
+        }
+    };
+    let finish = move |page: SortedPage, state: &Cluster| {
+        let (total, page) = (Some(page.total), page.into_page());
+        let windows = page.items.iter().filter_map(|at| view(&at.node, state.members.get(&at.node)?, state));
+        MaintenanceList { windows: windows.collect(), total, links: page_links(&page) }
+    };
+    app.fold_members(app.await_freshness(level).await?, page, add, finish).await
 }

@@ -1,13 +1,14 @@
 //! The list of nodes, with its filters and orders.
 
 use std::collections::BTreeSet;
-use std::ops::RangeBounds as _;
+use std::ops::{RangeBounds as _, RangeInclusive};
+use std::sync::Arc;
 
 use api::problem::{Code, Problem};
 use api::view::{NodeView, Nodes, OtherNode, is_connected, other_view};
 use axum::extract::State;
 use config::Role;
-use kernel::base::id::{NodeId, ParseIdError};
+use kernel::base::id::{IdPrefix, NodeId, ParseIdError};
 use kernel::machine::state::State as Cluster;
 use kernel::members::Member;
 use rest::access::Caller;
@@ -19,9 +20,11 @@ use store::{Direction, Page, Seek};
 use utoipa::IntoParams;
 
 use super::App;
-use super::node_order::{Order, SortedNodes, SortedPosition};
+use super::node_order::Order;
 use super::observations::Observations;
 use super::response::ReadResponse;
+use super::short_ids::may_be_name;
+use super::sorted::{SortedPage, SortedPosition};
 
 /// Parameters of the list of nodes.
 #[derive(Clone, Debug, Default, Deserialize, IntoParams)]
@@ -35,7 +38,7 @@ pub struct NodesQuery {
     pub after: Option<String>,
     /// Return the items before this position, the `previous` of the page that follows.
     pub before: Option<String>,
-    /// Only nodes with these keys: up to 100, each of 64 hex digits, separated by commas.
+    /// Only these nodes: up to 100 keys, first digits of keys or names, separated by commas.
     #[param(value_type = Option<String>)]
     pub keys: Option<KeyList>,
     /// Only the nodes of this owner key, 64 hex digits.
@@ -64,10 +67,21 @@ pub struct NodesQuery {
 /// Maximum number of keys in a query. More would exceed the length of URLs that proxies accept.
 const MAX_KEYS: usize = 100;
 
-/// The keys that a query selects.
-#[derive(Clone, Debug, Deserialize)]
+/// The nodes that a query selects. A name or the first digits select every node that has them.
+#[derive(Clone, Debug, Default, Deserialize)]
 #[serde(try_from = "String")]
-pub struct KeyList(BTreeSet<NodeId>);
+pub struct KeyList {
+    keys: BTreeSet<NodeId>,
+    prefixes: Vec<RangeInclusive<NodeId>>,
+    names: BTreeSet<String>,
+}
+
+impl KeyList {
+    /// Whether the list has a node.
+    pub fn selects(&self, node: &NodeId, name: &str) -> bool {
+        self.keys.contains(node) || self.names.contains(name) || self.prefixes.iter().any(|keys| keys.contains(node))
+    }
+}
 
 impl TryFrom<String> for KeyList {
     type Error = String;
@@ -76,15 +90,25 @@ impl TryFrom<String> for KeyList {
         if text.split(',').count() > MAX_KEYS {
             return Err(format!("name at most {MAX_KEYS} keys"));
         }
-        let keys = text.split(',').map(NodeId::parse).collect::<Result<_, _>>();
-        keys.map(Self).map_err(|error| error.to_string())
+        let mut list = Self::default();
+        for item in text.split(',') {
+            match NodeId::parse(item) {
+                Ok(key) => _ = list.keys.insert(key),
+                Err(error) if may_be_name(item, &error) => {
+                    list.prefixes.extend(IdPrefix::parse(item).map(|prefix| prefix.keys()));
+                    list.names.insert(item.trim().into());
+                }
+                Err(error) => return Err(error.to_string()),
+            }
+        }
+        Ok(list)
     }
 }
 
 /// The owner that a query selects.
 #[derive(Clone, Copy, Debug, Deserialize)]
 #[serde(try_from = "String")]
-pub struct OwnerFilter(NodeId);
+pub struct OwnerFilter(pub NodeId);
 
 impl TryFrom<String> for OwnerFilter {
     type Error = ParseIdError;
@@ -142,7 +166,7 @@ impl Row<'_> {
 impl NodesQuery {
     /// Whether the row matches the filters. This runs before a view is created, because most rows may not match.
     pub fn matches(&self, node: &NodeId, row: Row<'_>, observations: &Observations, state: &Cluster) -> bool {
-        if self.keys.as_ref().is_some_and(|keys| !keys.0.contains(node)) {
+        if self.keys.as_ref().is_some_and(|keys| !keys.selects(node, row.name())) {
             return false;
         }
         let (standing, owner) = match row {
@@ -202,20 +226,31 @@ pub async fn nodes(
         let read = move |state: &Cluster| page(state, &query, &observations, seek, limit, MAX_ROWS_READ);
         return app.read_limited(freshness, &app.capacity.lists, read).await;
     };
-    let seek = paging::seek::<SortedPosition>(after, before)?;
+    let page = SortedPage::new(order.is_descending, after, before, limit)?;
     let freshness = app.await_freshness(query.read.unwrap_or_default()).await?;
-    let group = app.part.group.clone();
-    let read = move || {
-        let mut sorted = SortedNodes::new(order, seek, limit);
-        // The order needs all members. Commands can be applied between two parts.
-        let mut after = None;
-        while let Some(last) = group.read(|state| sorted.read(state, &query, &observations, after, MAX_ROWS_READ)) {
-            after = Some(last);
+    let observations = Arc::new(observations);
+    let add = {
+        let observations = Arc::clone(&observations);
+        move |page: &mut SortedPage, node: &NodeId, row: Row<'_>, state: &Cluster| {
+            if query.matches(node, row, &observations, state) {
+                page.add(node, order.value(node, row, &observations, state));
+            }
         }
-        let sorted_page = sorted.into_page();
-        group.read(|state| freshness.read(state, |state| view_sorted(&sorted_page, &observations, state)))
     };
-    app.capacity.lists.run(app.capacity_timeout(), read).await
+    let add_other = add.clone();
+    let finish = move |mut page: SortedPage, state: &Cluster| {
+        for (node, other) in observations.others(state) {
+            add_other(&mut page, &node, Row::Other(other), state);
+        }
+        view_sorted(&page.into_page(), &observations, state)
+    };
+    app.fold_members(
+        freshness,
+        page,
+        move |page, node, member, state| add(page, node, Row::Member(member), state),
+        finish,
+    )
+    .await
 }
 
 fn view_sorted(page: &Page<SortedPosition, SortedPosition>, observations: &Observations, state: &Cluster) -> Nodes {

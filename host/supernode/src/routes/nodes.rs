@@ -70,7 +70,7 @@ pub fn explain_status(key: &NodeId, state: &Cluster) -> Option<Problem> {
             .hint("start a follower with this key"),
         KeyStatus::Expelled { time_ms, reason } => {
             let detail = format!("{key} is no member: an operator expelled it at {}: {reason}", format_utc(*time_ms));
-            Problem::new(Code::UnknownNode, detail).hint("the key is refused for good")
+            Problem::new(Code::UnknownNode, detail).hint("the key is refused permanently")
         }
         KeyStatus::Replaced { by, .. } => AdmissionError::Replaced(*by).into(),
     })

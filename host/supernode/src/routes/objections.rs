@@ -10,9 +10,11 @@ use kernel::base::id::NodeId;
 use kernel::machine::command::Operation;
 use kernel::machine::features::FeatureLevel;
 use kernel::machine::state::State as Cluster;
+use kernel::members::Member;
+use kernel::members::owner::objection::Objection;
 use rest::input::{JsonBody, QueryParams, ReadLevel};
 use rest::paging;
-use rest::paging::{HISTORY_PAGE, filtered_page_of_map};
+use rest::paging::{HISTORY_PAGE, filtered_page_of_map, page_links};
 use serde::Deserialize;
 use utoipa::IntoParams;
 
@@ -20,6 +22,7 @@ use super::App;
 use super::operate::{apply_change, require_members};
 use super::owner::{require_support, respond, submit};
 use super::response::{ChangeResponse, ReadResponse};
+use super::sorted::{SortValue, SortedPage, SortedPosition, parse_sort};
 use crate::routes::conditions::ChangeAuthor;
 use crate::routes::path::PathParam;
 
@@ -78,7 +81,9 @@ pub async fn answer(
 pub struct ObjectionsQuery {
     /// `true` lists only objections without an answer, `false` only the others.
     pub open: Option<bool>,
-    /// Maximum number of members per page, 1 to 1000.
+    /// `time` lists the oldest objection first, and `-time` the newest. The default is the order of the members' keys.
+    pub sort: Option<String>,
+    /// Maximum number of objections per page, 1 to 1000; without `sort`, of members.
     #[param(minimum = 1, maximum = 1000)]
     pub limit: Option<u16>,
     /// Continue after this position, the `next` of the previous page.
@@ -97,16 +102,37 @@ pub async fn list(
     QueryParams(query): QueryParams<ObjectionsQuery>,
 ) -> Result<ReadResponse<Objections>, Problem> {
     let limit = paging::limit(query.limit, HISTORY_PAGE)?;
-    let seek = paging::seek::<NodeId>(query.after.as_deref(), query.before.as_deref())?;
-    let read = move |state: &Cluster| {
-        let (objections, links) = filtered_page_of_map(&state.members, seek, limit, |node, member| {
-            let wanted = member
-                .objections()
-                .filter(|objection| query.open.is_none_or(|open| open == objection.answer.is_none()));
-            let views: Vec<_> = wanted.map(|objection| ObjectionView::of(node, objection, state)).collect();
-            Some(views).filter(|views| !views.is_empty())
-        });
-        Objections { objections: objections.into_iter().flatten().collect(), links }
+    let (after, before, open) = (query.after.as_deref(), query.before.as_deref(), query.open);
+    let level = query.read.unwrap_or_default();
+    let Some(((), is_descending)) = query.sort.as_deref().map(|text| parse_sort(text, &[("time", ())])).transpose()?
+    else {
+        let seek = paging::seek::<NodeId>(after, before)?;
+        let read = move |state: &Cluster| {
+            let (objections, links) = filtered_page_of_map(&state.members, seek, limit, |node, member| {
+                let views: Vec<_> = wanted(member, open).map(|found| ObjectionView::of(node, found, state)).collect();
+                Some(views).filter(|views| !views.is_empty())
+            });
+            Objections { objections: objections.into_iter().flatten().collect(), total: None, links }
+        };
+        return app.read_limited(app.await_freshness(level).await?, &app.capacity.lists, read).await;
     };
-    app.read_limited(app.await_freshness(query.read.unwrap_or_default()).await?, &app.capacity.lists, read).await
+    let page = SortedPage::new(is_descending, after, before, limit)?;
+    let time = |objection: &Objection| Some(SortValue::Number(objection.time_ms));
+    let add = move |page: &mut SortedPage, node: &NodeId, member: &Member, _: &Cluster| {
+        wanted(member, open).for_each(|objection| page.add(node, time(objection)));
+    };
+    let finish = move |page: SortedPage, state: &Cluster| {
+        let (total, page, mut objections) = (Some(page.total), page.into_page(), Vec::new());
+        for SortedPosition { node, value } in &page.items {
+            let all = state.members.get(node).into_iter().flat_map(|member| wanted(member, open));
+            let here = all.filter(|objection| time(objection) == *value);
+            objections.extend(here.map(|objection| ObjectionView::of(node, objection, state)));
+        }
+        Objections { objections, total, links: page_links(&page) }
+    };
+    app.fold_members(app.await_freshness(level).await?, page, add, finish).await
+}
+
+fn wanted(member: &Member, open: Option<bool>) -> impl Iterator<Item = &Objection> {
+    member.objections().filter(move |objection| open.is_none_or(|open| open == objection.answer.is_none()))
 }

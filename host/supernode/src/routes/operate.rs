@@ -4,7 +4,7 @@ use super::conditions::require_key_support;
 use api::problem::{Code, Problem};
 use api::request::{BanBody, ClassBody, CompensateBody, LiftBody, Reason, SetBody};
 use api::view::{
-    Accepted, Banned, Changed, Compensated, CompensationDryRun, DryRunLine, EffectiveFrom, SettingsChanged,
+    Accepted, Banned, Changed, Compensated, CompensationDryRun, Difference, DryRunLine, EffectiveFrom, SettingsChanged,
     SettingsPreview, Warning, non_empty,
 };
 use axum::extract::State;
@@ -27,8 +27,9 @@ use utoipa::ToSchema;
 
 use super::approvals::ask_for_approval;
 use super::nodes::unknown_node;
+use super::policies::etag;
 use super::response::{ChangeResponse, Freshness};
-use super::short_ids::{find_node, find_policy};
+use super::short_ids::{find_node, find_nodes, find_policy};
 use super::{App, unexpected_reply};
 use crate::routes::conditions::ChangeAuthor;
 use crate::routes::path::PathParam;
@@ -41,6 +42,14 @@ pub(super) async fn propose_operation(
 ) -> Result<Reply, Problem> {
     let group = &app.part.group;
     let tag = by.if_match.tag_for(app, &operation).await?;
+    let is_about_policies = matches!(
+        operation,
+        Operation::Activate { .. }
+            | Operation::EmergencyActivate { .. }
+            | Operation::SetShadow { .. }
+            | Operation::Rollback(_)
+            | Operation::AcceptMoves(_)
+    );
     let operate = by.decide(operation, reason, group.now_ms());
     let command = match (by.key, tag) {
         (Some(key), tag) => {
@@ -51,7 +60,12 @@ pub(super) async fn propose_operation(
         (None, Some(tag)) => Command::OperateIf(OperateIf { tag, operate }),
         (None, None) => Command::Operate(operate),
     };
-    Ok(group.propose(command).await??)
+    match group.propose(command).await? {
+        Err(Rejection::Changed { tag }) if is_about_policies => {
+            Err(app.read(Freshness::LOCAL, move |state| etag(tag, state)).await?.body.changed_problem("the resource"))
+        }
+        reply => Ok(reply?),
+    }
 }
 
 /// The last settled round when a request with this key was applied; `None` without a key.
@@ -153,7 +167,7 @@ pub async fn rollback(
 
 /// Bans a member for a number of rounds.
 #[utoipa::path(post, path = "/v1/bans", tag = "operator", request_body = BanBody,
-    responses((status = 201, body = Banned)))]
+    responses((status = 201, body = Banned), (status = 200, description = "`dry_run`: nobody was banned", body = Banned)))]
 pub async fn ban(
     by: ChangeAuthor,
     State(app): State<App>,
@@ -163,6 +177,15 @@ pub async fn ban(
     require_text("reason", &body.reason)?;
     let (key, rounds) = (by.key, body.rounds);
     require_members(&app, key, vec![node]).await?;
+    if body.dry_run {
+        let preview = move |state: &Cluster| -> Result<Banned, Rejection> {
+            state.check_reason(&body.reason)?;
+            let until = state.check_ban(&node, rounds)?;
+            let (until_round, until_ms) = (until.0, state.round_end_ms(until));
+            Ok(Banned { node: node.to_string(), until_round, until_ms, reason: body.reason })
+        };
+        return Ok(ChangeResponse(StatusCode::OK, app.read(Freshness::LOCAL, preview).await?.body?));
+    }
     apply_change(&app, by, body.reason.clone(), Operation::Ban { node, rounds }).await?;
     let until = app.read(app.await_linearizable().await?, move |state| {
         // After a repeated request, the member may have another standing already.
@@ -185,11 +208,8 @@ async fn lift_operation(body: &LiftBody, app: &App) -> Result<Operation, Problem
             Ok(Operation::LiftNodes(vec![find_node(app, ("node", Code::BadJson), node).await?]))
         }
         (None, Some(nodes), None, None) if !nodes.is_empty() => {
-            let mut keys = Vec::with_capacity(nodes.len());
-            for (at, node) in nodes.iter().enumerate() {
-                keys.push(find_node(app, (&format!("nodes[{at}]"), Code::BadJson), node).await?);
-            }
-            Ok(Operation::LiftNodes(keys))
+            let texts: Vec<&str> = nodes.iter().map(String::as_str).collect();
+            Ok(Operation::LiftNodes(find_nodes(app, ("nodes[]", Code::BadJson), &texts).await?))
         }
         (None, None, Some(policy), Some(since)) => {
             let policy = find_policy(app, ("policy", Code::BadJson), policy).await?;
@@ -256,10 +276,12 @@ pub async fn compensate(
     JsonBody(body): JsonBody<CompensateBody, COMPENSATION_BYTES>,
 ) -> Result<ChangeResponse<CompensateAnswer>, Problem> {
     require_text("reason", &body.reason)?;
+    let texts: Vec<&str> = body.lines.iter().map(|line| line.node.as_str()).collect();
+    let nodes = find_nodes(&app, ("lines[].node", Code::BadJson), &texts).await?;
     let mut lines = Vec::with_capacity(body.lines.len());
-    for (at, line) in body.lines.iter().enumerate() {
+    for (line, node) in body.lines.iter().zip(nodes) {
         lines.push(Compensation {
-            node: find_node(&app, (&format!("lines[{at}].node"), Code::BadJson), &line.node).await?,
+            node,
             points: Points(line.points),
             round: RoundId(line.round),
             reason: line.reason.clone().unwrap_or_else(|| body.reason.clone()),
@@ -354,7 +376,7 @@ pub async fn set(
     Ok(ChangeResponse(status, SettingsChanged { round, memory_empty, applies_in_ms: Some(applies_in_ms), warnings }))
 }
 
-/// Returns the effects that a change of settings would have on members, without changing anything.
+/// Returns the old and new values of a change of settings, and its effects on members, without changing anything.
 #[utoipa::path(post, path = "/v1/settings/preview", tag = "operator", request_body = SetBody,
     responses((status = 200, body = SettingsPreview)))]
 pub async fn preview(
@@ -362,9 +384,11 @@ pub async fn preview(
     JsonBody(body): JsonBody<SetBody>,
 ) -> Result<ChangeResponse<SettingsPreview>, Problem> {
     let changes = setting_changes(&body)?;
-    let warnings =
-        app.read(app.await_linearizable().await?, move |state| setting_warnings(state, &changes)).await?.body?;
-    Ok(ChangeResponse(StatusCode::OK, SettingsPreview { warnings }))
+    let preview = move |state: &Cluster| -> Result<SettingsPreview, Rejection> {
+        let diff = Difference::of_settings(&state.latest_settings(), &state.settings_with(&changes)?);
+        Ok(SettingsPreview { diff, warnings: setting_warnings(state, &changes)? })
+    };
+    Ok(ChangeResponse(StatusCode::OK, app.read(app.await_linearizable().await?, preview).await?.body?))
 }
 
 pub(super) fn require_text(field: &str, text: &str) -> Result<(), Problem> {

@@ -1,7 +1,8 @@
-//! The steps that all signed requests of owners share, the retirement of a node, and the changes of its keys.
+//! The steps that all signed requests of owners share, the retirement of a node, and the changes of its keys and
+//! payout address.
 
 use api::envelope::Envelope;
-use api::payload::{KeyReplacementPayload, OwnerPayload, Payload, RetirementPayload};
+use api::payload::{KeyReplacementPayload, OwnerPayload, Payload, PayoutAddressPayload, RetirementPayload};
 use api::problem::{Code, Problem};
 use api::view::{Ownership, RetirementView, current_key};
 use axum::extract::{Request, State};
@@ -27,8 +28,11 @@ pub async fn submit<P: Payload>(app: &App, request: Request) -> Result<NodeId, P
     // A request that changes nothing is answered from the state, so that clients cannot fill the log.
     let check = move |state: &Cluster| {
         require_support(state)?;
-        let changes_key = matches!(request.action, OwnerAction::SetOwner { .. } | OwnerAction::ReplaceKey { .. });
-        if changes_key && !state.has_level(FeatureLevel::FIVE) {
+        let is_of_level_five = matches!(
+            request.action,
+            OwnerAction::SetOwner { .. } | OwnerAction::ReplaceKey { .. } | OwnerAction::SetPayoutAddress { .. }
+        );
+        if is_of_level_five && !state.has_level(FeatureLevel::FIVE) {
             return Err(Problem::of(Code::Unsupported));
         }
         match state.check_owner_request(&request) {
@@ -49,7 +53,7 @@ fn explain(rejection: Rejection, request: &OwnerRequest, state: &Cluster) -> Pro
     } else if problem.code == Code::SlowDown {
         problem.with("retry_ms", state.meta.settings.interval_ms)
     } else if problem.code == Code::StaleSequence {
-        problem.hint("GET /v1/nodes/{node} shows what was done; for a new request, sign it with a free sequence")
+        problem.hint("`pingward nodes NODE` shows what was done; for a new request, sign it with a free sequence")
     } else {
         problem
     }
@@ -77,7 +81,8 @@ pub async fn respond<T: Send + 'static>(
 /// Retires a node.
 ///
 /// The node leaves the queue without a strike, its earned points go to its owner's wallet, and the supers refuse its
-/// key. The owner cannot undo this. If the node has an owner key, only that key may sign.
+/// key. With a payout address, the points wait for the next payout instead. The owner cannot undo this.
+/// If the node has an owner key, only that key may sign.
 #[utoipa::path(post, path = "/v1/retirements", tag = "signed",
     request_body(content = Envelope, description = "The payload is a RetirementPayload, type application/vnd.pingward.retirement+json"),
     responses((status = 200, body = RetirementView), (status = 403, description = "wrong_signer"),
@@ -96,21 +101,35 @@ pub async fn retire(State(app): State<App>, request: Request) -> Result<ChangeRe
     responses((status = 200, body = Ownership), (status = 403, description = "wrong_signer"),
         (status = 409, description = "key_in_use, retired, stale_sequence")))]
 pub async fn set_owner(State(app): State<App>, request: Request) -> Result<ChangeResponse<Ownership>, Problem> {
-    change_keys::<OwnerPayload>(&app, request).await
+    change_ownership::<OwnerPayload>(&app, request).await
 }
 
 /// Replaces a node's key at the next settlement.
 ///
-/// The member keeps its age, class, standing, ban, policy memory and points. The old key is refused for good.
+/// The member keeps its age, class, standing, ban, policy memory and points. The old key is refused permanently.
 #[utoipa::path(post, path = "/v1/key-replacements", tag = "signed",
     request_body(content = Envelope, description = "The payload is a KeyReplacementPayload, type application/vnd.pingward.key-replacement+json, with two signatures"),
     responses((status = 200, body = Ownership), (status = 403, description = "wrong_signer, expelled"),
         (status = 409, description = "no_owner, key_in_use, key_replacing, too_many_replacements, retired, stale_sequence")))]
 pub async fn replace_key(State(app): State<App>, request: Request) -> Result<ChangeResponse<Ownership>, Problem> {
-    change_keys::<KeyReplacementPayload>(&app, request).await
+    change_ownership::<KeyReplacementPayload>(&app, request).await
 }
 
-async fn change_keys<P: Payload>(app: &App, request: Request) -> Result<ChangeResponse<Ownership>, Problem> {
+/// Sets or clears the address to which a node's points are paid out.
+///
+/// The address is public. If the node has an owner key, only that key may sign, and a change of the owner clears it.
+#[utoipa::path(post, path = "/v1/payout-addresses", tag = "signed",
+    request_body(content = Envelope, description = "The payload is a PayoutAddressPayload, type application/vnd.pingward.payout-address+json"),
+    responses((status = 200, body = Ownership), (status = 400, description = "malformed: for example a wrong checksum"),
+        (status = 403, description = "wrong_signer, expelled"), (status = 409, description = "stale_sequence")))]
+pub async fn set_payout_address(
+    State(app): State<App>,
+    request: Request,
+) -> Result<ChangeResponse<Ownership>, Problem> {
+    change_ownership::<PayoutAddressPayload>(&app, request).await
+}
+
+async fn change_ownership<P: Payload>(app: &App, request: Request) -> Result<ChangeResponse<Ownership>, Problem> {
     let node = submit::<P>(app, request).await?;
     respond(app, node, |node, member, state| Some(Ownership::of(node, member, state))).await
 }

@@ -5,7 +5,7 @@ use std::str::FromStr;
 use api::problem::{Code, Problem};
 use axum::extract::{FromRequestParts, Path};
 use axum::http::request::Parts;
-use kernel::base::id::{IdPrefix, NodeId, RoundId};
+use kernel::base::id::{NodeId, RoundId};
 use kernel::policies::decide::Slot;
 use rest::idempotency;
 
@@ -21,13 +21,13 @@ impl<T: PathValue> FromRequestParts<App> for PathParam<T> {
     async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Problem> {
         let text = Path::<String>::from_request_parts(parts, app).await;
         let Path(text) = text.map_err(|error| Problem::new(Code::BadPath, error.body_text()))?;
-        // After a removal, the first digits would no longer be found, and its repetition would not get the first answer.
+        // After a removal, the first digits or the name would no longer be found, and its repetition would not get the first answer.
         if !parts.method.is_safe() && parts.headers.contains_key(idempotency::HEADER) {
-            return T::read(&text).map(Self).map_err(|problem| match IdPrefix::parse(&text) {
-                Some(prefix) if prefix.digits().len() < 64 => {
-                    problem.hint("a request with an Idempotency-Key must name the complete key")
+            return T::read(&text).map(Self).map_err(|problem| {
+                match problem.code == Code::BadPath && text.len() < 64 {
+                    true => problem.hint("a request with an Idempotency-Key must name the complete key"),
+                    false => problem,
                 }
-                Some(_) | None => problem,
             });
         }
         T::find(&text, app).await.map(Self)

@@ -3,11 +3,18 @@
 use api::problem::Problem;
 use api::view::PoliciesView;
 use axum::extract::State;
+use kernel::base::id::Digest;
+use kernel::machine::state::State as Cluster;
 use rest::input::{QueryParams, ReadQuery};
-use rest::tag::IfNoneMatch;
+use rest::tag::{IfNoneMatch, Tag};
 
 use super::App;
 use crate::routes::conditions::Tagged;
+
+/// The `ETag` for a tag of the policies. Their view shows rounds as durations, so it also depends on the interval.
+pub fn etag(tag: Digest, state: &Cluster) -> Tag {
+    Tag::with_variant(tag, state.meta.settings.interval_ms)
+}
 
 /// Returns the policies of each slot: active, previous, staged, shadowed and scheduled.
 #[utoipa::path(get, path = "/v1/policies", tag = "read",
@@ -25,7 +32,7 @@ pub async fn policies(
         move |store| {
             rounds.into_iter().filter_map(|round| store.round(round).transpose()).collect::<Result<Vec<_>, _>>()
         },
-        |rounds, state| (state.policies_tag(), PoliciesView::of(state, &rounds)),
+        |rounds, state| (etag(state.policies_tag(), state), PoliciesView::of(state, &rounds)),
     );
     Ok(Tagged::cacheable(read.await?, &known))
 }

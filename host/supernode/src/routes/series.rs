@@ -62,6 +62,8 @@ pub struct RoundBucket {
     pub down: u64,
     /// Members that had no fair chance to answer.
     pub unknown: u64,
+    /// Banned members outside of the queue. A member that stays away moves from `down` to here, so plot both.
+    pub banned: u64,
     /// Points issued.
     pub issued: i64,
     /// Fuel that the reward policy used.
@@ -80,6 +82,7 @@ impl RoundBucket {
         self.up += u64::from(up);
         self.down += u64::from(down);
         self.unknown += u64::from(unknown);
+        self.banned += u64::from(record.banned.unwrap_or_default());
         self.issued = self.issued.saturating_add(record.issued.0);
         self.reward_fuel = self.reward_fuel.saturating_add(fuel(Slot::Reward));
         self.ban_fuel = self.ban_fuel.saturating_add(fuel(Slot::Ban));

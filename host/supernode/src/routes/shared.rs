@@ -32,6 +32,7 @@ impl Part for SuperPart {
             "/v1/nodes",
             "/v1/pool",
             "/v1/rewards",
+            "/v1/payouts",
             "/v1/forecast",
             "/v1/bans",
             "/v1/objections",

@@ -1,39 +1,94 @@
-//! Completes shortened keys and digests, which people copy from tables.
+//! Completes shortened keys and digests, which people copy from tables, and finds nodes by name.
 //!
-//! A request can name a node or a policy by at least 8 digits of its key or digest.
-//! If several begin with the digits, the error lists them.
+//! A request can name a node or a policy by at least 8 digits of its key or digest, and a node also by its display name.
+//! If several match, the error lists them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use api::problem::{Code, Problem};
-use kernel::base::id::{Digest, IdPrefix, NodeId, ParseIdError};
+use kernel::base::id::{Digest, IdPrefix, NodeId, ParseIdError, is_name};
 use kernel::machine::state::State;
+use kernel::members::Member;
 use rest::short_ids::single;
 
 use super::App;
 use super::response::Freshness;
 
-/// Reads the key of a node or wallet, or completes it. `name` is the parameter, and `invalid` the code for a text that is
-/// neither.
+/// Reads the key of a node or wallet, completes it, or finds it by the node's name. `name` is the parameter, and
+/// `invalid` the code for a text that is none of these.
 ///
 /// # Errors
-/// `invalid`, also if several keys begin with the digits; `unknown_node` if none does; `wrong_role` if this node is no
-/// super.
-pub async fn find_node(app: &App, (name, invalid): (&str, Code), text: &str) -> Result<NodeId, Problem> {
-    let error = match NodeId::parse(text) {
-        Ok(node) => return Ok(node),
-        Err(error) => error,
+/// `invalid`, also if several nodes match; `unknown_node` if none does.
+pub async fn find_node(app: &App, parameter: (&str, Code), text: &str) -> Result<NodeId, Problem> {
+    find_nodes(app, parameter, &[text]).await?.pop().ok_or_else(|| Problem::of(Code::Internal))
+}
+
+/// Like [`find_node`] for several texts, with one pass over the members. In the name of the parameter, `[]` gets the
+/// position of the text that an error is about.
+///
+/// # Errors
+/// The error for the first text that has one.
+pub async fn find_nodes(app: &App, (name, invalid): (&str, Code), texts: &[&str]) -> Result<Vec<NodeId>, Problem> {
+    let parsed: Vec<_> = texts.iter().map(|text| NodeId::parse(text)).collect();
+    let is_open = |(text, key): (&&str, &Result<NodeId, ParseIdError>)| {
+        key.as_ref().is_err_and(|error| may_be_name(text, error)).then(|| text.trim().to_owned())
     };
-    let prefix = IdPrefix::parse(text).filter(|_| error != ParseIdError::WeakKey);
-    let prefix = prefix.ok_or_else(|| Problem::new(invalid, format!("{name}: {error}")))?;
-    let digits = prefix.digits().to_owned();
+    let candidates = candidates(app, texts.iter().zip(&parsed).filter_map(is_open).collect()).await?;
+    let complete = |(at, (text, key)): (usize, (&&str, Result<NodeId, ParseIdError>))| {
+        key.or_else(|error| {
+            let (name, text) = (name.replace("[]", &format!("[{at}]")), text.trim());
+            let malformed = || Problem::new(invalid, format!("{name}: {error}"));
+            let found = candidates.get(text).cloned().ok_or_else(malformed)?;
+            if let Some(prefix) = IdPrefix::parse(text) {
+                let digits = prefix.digits();
+                let unknown = || Problem::new(Code::UnknownNode, format!("{name}: no key begins with {digits}"));
+                return single(found, unknown, || (invalid, format!("{name}: several keys begin with {digits}")));
+            }
+            let unknown = || match text.bytes().all(|byte| byte.is_ascii_hexdigit()) {
+                true => malformed(),
+                false => Problem::new(Code::UnknownNode, format!("{name}: no node has the name `{text}`")),
+            };
+            let is_ambiguous = found.len() > 1;
+            single(found, unknown, || (invalid, format!("{name}: several nodes have the name `{text}`")))
+                .map_err(|problem| if is_ambiguous { problem.hint("use the key of one of them") } else { problem })
+        })
+    };
+    texts.iter().zip(parsed).enumerate().map(complete).collect()
+}
+
+/// Whether a text that is no key can be a name, or the first digits of a key.
+pub fn may_be_name(text: &str, error: &ParseIdError) -> bool {
+    *error != ParseIdError::WeakKey && (is_name(text.trim()) || IdPrefix::parse(text).is_some())
+}
+
+type Candidates = BTreeMap<String, BTreeSet<NodeId>>;
+
+/// The nodes that each text can mean. Anybody can choose a name, so a name never hides a key that begins with it.
+async fn candidates(app: &App, texts: BTreeSet<String>) -> Result<Candidates, Problem> {
+    if texts.is_empty() {
+        return Ok(Candidates::new());
+    }
     let announced: Vec<NodeId> = app.part.announced.current().into_keys().collect();
-    let found = app.read(Freshness::LOCAL, move |state| nodes_with(&prefix, &announced, state)).await?.body;
-    single(
-        found,
-        || Problem::new(Code::UnknownNode, format!("{name}: no key begins with {digits}")),
-        || (invalid, format!("{name}: several keys begin with {digits}")),
-    )
+    let by_digits = move |state: &State| -> Candidates {
+        let with = |text: &str| IdPrefix::parse(text).map(|prefix| nodes_with(&prefix, &announced, state));
+        texts.iter().map(|text| (text.clone(), with(text).unwrap_or_default())).collect()
+    };
+    let found = app.read(Freshness::LOCAL, by_digits).await?.body;
+    let (names, mut found): (Candidates, Candidates) = found.into_iter().partition(|(_, keys)| keys.is_empty());
+    if names.is_empty() {
+        return Ok(found);
+    }
+    let add =
+        |names: &mut Candidates, node: &NodeId, name: &str| _ = names.get_mut(name).map(|keys| keys.insert(*node));
+    let add_member =
+        move |names: &mut Candidates, node: &NodeId, member: &Member, _: &State| add(names, node, &member.profile.name);
+    let add_others = move |mut names: Candidates, state: &State| {
+        state.meta.seats.iter().for_each(|row| add(&mut names, &row.holder.node, &row.holder.name));
+        state.validators.set.iter().for_each(|validator| add(&mut names, &validator.node, &validator.name));
+        names
+    };
+    found.extend(app.fold_members(Freshness::LOCAL, names, add_member, add_others).await?.body);
+    Ok(found)
 }
 
 /// Reads the digest of a policy, or completes it, like [`find_node`].

@@ -1,14 +1,14 @@
 //! Counts of members and of records, for clients that would otherwise read whole lists.
 
 use std::collections::BTreeMap;
-use std::ops::Bound;
 use std::sync::Arc;
 
 use api::problem::Problem;
-use api::view::non_empty;
+use api::view::{HeldMember, MemberSummary, non_empty};
 use axum::extract::State;
 use kernel::base::id::{NodeId, RoundId};
 use kernel::machine::state::State as Cluster;
+use kernel::members::Member;
 use kernel::policies::decide::Slot;
 use kernel::records::certificate::Verdict;
 use rest::input::{QueryParams, ReadQuery};
@@ -16,7 +16,7 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 use super::App;
-use super::node_list::{MAX_ROWS_READ, STANDINGS};
+use super::node_list::STANDINGS;
 use super::response::ReadResponse;
 
 /// Maximum number of held members, and of reasons, in a summary.
@@ -26,69 +26,41 @@ const BATCHES: usize = 256;
 /// Period over which the rate of records is measured, ms.
 const RATE_MS: u64 = 60_000;
 
-/// Counts over all members.
-#[derive(Clone, Debug, Serialize, ToSchema)]
-pub struct MemberSummary {
-    /// Number of members by standing, including those outside of the queue.
-    pub standings: BTreeMap<String, u64>,
-    /// Up to 100 members whose suspension or ban was held last; empty if no moves wait for an operator.
-    pub held: Vec<HeldMember>,
-}
-
-/// A member whose suspension or ban waits for an operator.
-#[derive(Clone, Debug, Serialize, ToSchema)]
-pub struct HeldMember {
-    /// The member's public key.
-    pub node: String,
-    /// Display name; null if it has none.
-    pub name: Option<String>,
-    /// Number of strikes.
-    pub strikes: u16,
-}
-
-impl MemberSummary {
-    /// Adds a part of the members, and returns the last one. `held_at` is the round of the members in `held`.
-    fn add(&mut self, state: &Cluster, from: Bound<NodeId>, held_at: &mut RoundId) -> Option<NodeId> {
-        let has_held_moves = state.slot(Slot::Ban).row.has_held_moves;
-        let mut last = None;
-        for (node, member) in state.members.range((from, Bound::Unbounded)).take(MAX_ROWS_READ) {
-            let hot = &member.hot;
-            if let Some(count) = self.standings.get_mut(hot.standing.name()) {
-                *count += 1;
-            }
-            if has_held_moves && hot.held_by.is_some() && hot.held_at >= *held_at {
-                if std::mem::replace(held_at, hot.held_at) < hot.held_at {
-                    self.held.clear();
-                }
-                if self.held.len() < MAX_LISTED {
-                    let name = non_empty(&member.profile.name);
-                    self.held.push(HeldMember { node: node.to_string(), name, strikes: hot.strikes });
-                }
-            }
-            last = Some(*node);
-        }
-        last
-    }
-}
-
-/// Counts the members by standing, and names those whose moves wait for an operator.
+/// Counts the members by standing and by what they are doing, and names those whose moves wait for an operator.
 #[utoipa::path(get, path = "/v1/followers/summary", tag = "read", params(ReadQuery), responses((status = 200, body = MemberSummary)))]
 pub async fn member_summary(
     State(app): State<App>,
     QueryParams(query): QueryParams<ReadQuery>,
 ) -> Result<ReadResponse<MemberSummary>, Problem> {
     let freshness = app.await_freshness(query.level()).await?;
-    let group = app.part.group.clone();
-    let read = move || {
-        let mut summary = MemberSummary { standings: STANDINGS.map(|name| (name.into(), 0)).into(), held: Vec::new() };
-        let (mut from, mut held_at) = (Bound::Unbounded, RoundId(0));
-        // Commands can be applied between two parts.
-        while let Some(last) = group.read(|state| summary.add(state, from, &mut held_at)) {
-            from = Bound::Excluded(last);
-        }
-        group.read(|state| freshness.read(state, |_| summary))
+    let empty = MemberSummary {
+        standings: STANDINGS.map(|name| (name.into(), 0)).into(),
+        shown_standings: STANDINGS.into_iter().chain(["retired", "expelled"]).map(|name| (name.into(), 0)).collect(),
+        ..MemberSummary::default()
     };
-    app.capacity.lists.run(app.capacity_timeout(), read).await
+    let finish =
+        |(summary, _): (MemberSummary, RoundId), _: &Cluster| MemberSummary { text: summary.counts.text(), ..summary };
+    app.fold_members(freshness, (empty, RoundId(0)), add_member, finish).await
+}
+
+/// `held_at` is the round of the members in `held`.
+fn add_member((summary, held_at): &mut (MemberSummary, RoundId), node: &NodeId, member: &Member, state: &Cluster) {
+    let hot = &member.hot;
+    if let Some(count) = summary.shown_standings.get_mut(summary.counts.add(node, member, state)) {
+        *count += 1;
+    }
+    if let Some(count) = summary.standings.get_mut(hot.standing.name()) {
+        *count += 1;
+    }
+    if state.slot(Slot::Ban).row.has_held_moves && hot.held_by.is_some() && hot.held_at >= *held_at {
+        if std::mem::replace(held_at, hot.held_at) < hot.held_at {
+            summary.held.clear();
+        }
+        if summary.held.len() < MAX_LISTED {
+            let name = non_empty(&member.profile.name);
+            summary.held.push(HeldMember { node: node.to_string(), name, strikes: hot.strikes });
+        }
+    }
 }
 
 /// The recent flow of records.

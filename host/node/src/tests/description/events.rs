@@ -4,8 +4,8 @@
 #![allow(dead_code, reason = "these types only describe the form of events")]
 
 use api::events::{
-    ClaimEvent, ClockEvent, LaggedEvent, LeaderEvent, OwnRoundEvent, PolicyEvent, RecordEvent, ShadowEvent,
-    SuspectEvent, WarningEvent,
+    ClaimEvent, ClockEvent, LaggedEvent, LeaderEvent, OwnRoundEvent, PayoutEvent, PolicyEvent, RecordEvent,
+    ShadowEvent, SuspectEvent, WarningEvent,
 };
 use api::view::{ChangeView, MoveView, OwnerEvent, RoundSummary};
 use utoipa::ToSchema;
@@ -24,7 +24,9 @@ pub struct EventData {
     warning: WarningEvent,
     /// A claim was paid, or was an over-claim.
     claim: ClaimEvent,
-    /// An owner declared or ended maintenance, retired a node or objected to a ban, or an operator answered.
+    /// A payout was closed.
+    payout: PayoutEvent,
+    /// An owner made a signed request, such as a declaration of maintenance, or an operator answered an objection.
     owner: OwnerEvent,
     /// A batch of records was sealed or gets no quorum, or the set of validators changed.
     record: RecordEvent,

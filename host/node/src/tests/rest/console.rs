@@ -5,15 +5,11 @@ use std::path::Path;
 use axum::body::Body;
 use axum::http::{Request, StatusCode};
 use follower::role::FollowerView;
-use serde_json::{Value, json};
+use serde_json::json;
 
-use super::rig::{Rig, ask, follower, key};
+use super::rig::{Rig, ask, column, follower, key};
 
 /// One field of each item of a list.
-fn column(list: &Value, field: &str) -> Value {
-    list.as_array().unwrap().iter().map(|item| item[field].clone()).collect()
-}
-
 #[tokio::test]
 async fn every_file_of_the_console_is_served_with_a_tag_and_a_strict_policy() {
     let router = follower(FollowerView::default());
@@ -88,7 +84,7 @@ async fn nodes_are_selected_by_their_keys() {
     let keys = [1, 3, 99].map(|number| key(number).id().to_string()).join(",");
     let found = rig.read(&format!("/v1/nodes?sort=name&keys={keys}")).await;
     assert_eq!(column(&found["nodes"], "name"), json!(["follower-1", "follower-3"]));
-    for keys in ["follower-1".to_owned(), [keys.as_str(); 34].join(",")] {
+    for keys in ["no_key".to_owned(), [keys.as_str(); 34].join(",")] {
         assert_eq!(rig.get(&format!("/v1/nodes?keys={keys}")).await.code(), "bad_query");
     }
 }

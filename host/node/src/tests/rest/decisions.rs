@@ -111,10 +111,8 @@ async fn each_change_is_applied_answered_and_in_the_change_log() {
         response_body["applies_in_ms"].as_u64().is_some_and(|ms| ms <= 7_000),
         "a shorter interval ends the round: {response_body}"
     );
-    assert_eq!(
-        rig.read("/v1/settings").await["next"],
-        json!({ "round": 4, "settings": { "round.interval_ms": 5000 } })
-    );
+    let next = rig.read("/v1/settings").await["next"].clone();
+    assert_eq!(json!([next["round"], next["settings"]]), json!([4, { "round.interval_ms": 5000 }]));
 
     let changes = rig.read("/v1/changes").await;
     let by_token: Vec<_> =
@@ -135,7 +133,7 @@ async fn an_invalid_change_has_no_effect_and_names_the_field() {
     let line = |node: &str, points: i64, round: u64| json!({ "lines": [{ "node": node, "points": points, "round": round }], "reason": "x" });
     let long = "x".repeat(201);
     for (method, path, body, code, detail) in [
-        ("POST", "/v1/bans", json!({ "node": "x", "rounds": 3, "reason": "r" }), "bad_json", "node"),
+        ("POST", "/v1/bans", json!({ "node": "x!", "rounds": 3, "reason": "r" }), "bad_json", "node"),
         ("POST", "/v1/bans", json!({ "node": stranger, "rounds": 3, "reason": "r" }), "unknown_node", &stranger),
         ("POST", "/v1/bans", json!({ "node": a_super, "rounds": 3, "reason": "r" }), "wrong_role", "a super"),
         ("POST", "/v1/bans/lift", json!({ "node": a_super, "reason": "r" }), "wrong_role", "a super"),
@@ -147,13 +145,13 @@ async fn an_invalid_change_has_no_effect_and_names_the_field() {
         ("POST", "/v1/bans/lift", json!({ "reason": "r" }), "bad_json", "node"),
         ("POST", "/v1/bans/lift", json!({ "node": node, "policy": "x", "reason": "r" }), "bad_json", "either"),
         ("POST", "/v1/bans/lift", json!({ "policy": "x", "since": 1, "reason": "r" }), "bad_json", "policy"),
-        ("POST", "/v1/bans/lift", json!({ "nodes": [node, "x"], "reason": "r" }), "bad_json", "nodes[1]"),
+        ("POST", "/v1/bans/lift", json!({ "nodes": [node, "x!"], "reason": "r" }), "bad_json", "nodes[1]"),
         ("POST", "/v1/bans/lift", json!({ "node": stranger, "reason": "r" }), "unknown_node", &stranger),
         ("POST", "/v1/compensations", json!({ "lines": [], "reason": "r" }), "out_of_bounds", "lines"),
         ("POST", "/v1/compensations", line(&node, 0, 1), "out_of_bounds", "points"),
         ("POST", "/v1/compensations", line(&node, 5, 9), "out_of_bounds", "round"),
         ("POST", "/v1/compensations", line(&stranger, 5, 1), "unknown_node", &stranger),
-        ("POST", "/v1/compensations", line("x", 5, 1), "bad_json", "lines[0].node"),
+        ("POST", "/v1/compensations", line("x!", 5, 1), "bad_json", "lines[0].node"),
         ("PUT", "/v1/settings", json!({ "settings": {} }), "out_of_bounds", "settings"),
         ("PUT", "/v1/settings", json!({ "settings": { "round.intervall_ms": 1 } }), "bad_setting", "round.interval_ms"),
         ("PUT", "/v1/settings", json!({ "settings": { "round.interval_ms": 1 } }), "bad_setting", "from 500"),

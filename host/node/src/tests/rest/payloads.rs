@@ -2,8 +2,8 @@
 
 use api::payload::{
     ApprovalPayload, ApproverKey, ApproversPayload, ClaimAmount, ClaimPayload, KeyReplacementPayload,
-    MaintenanceEndPayload, MaintenancePayload, ObjectionPayload, OwnerPayload, Payload, RetirementPayload,
-    TransferPayload,
+    MaintenanceEndPayload, MaintenancePayload, ObjectionPayload, OwnerPayload, Payload, PayoutAddressPayload,
+    RetirementPayload, TransferPayload,
 };
 use api::view::to_json;
 use kernel::base::id::{ClusterId, Digest, Genesis};
@@ -72,6 +72,14 @@ fn the_kernel_reads_the_requests_of_owners_as_clients_write_them() {
         ),
         (request!([2], ObjectionPayload { node: node(), reason: reason() }), OwnerAction::Object { reason: reason() }),
         (request!([2], RetirementPayload { node: node(), reason: reason() }), OwnerAction::Retire { reason: reason() }),
+        (
+            request!([2], PayoutAddressPayload { node: node(), address: Some("IBAN".into()) }),
+            OwnerAction::SetPayoutAddress { address: Some("IBAN".into()) },
+        ),
+        (
+            request!([1], PayoutAddressPayload { node: None, address: None }),
+            OwnerAction::SetPayoutAddress { address: None },
+        ),
         (request!([1, 2], OwnerPayload { node: id(1), owner: id(2) }), OwnerAction::SetOwner { owner: key(2).id() }),
         (
             request!([3, 2], KeyReplacementPayload { node: id(1), new_key: id(3) }),

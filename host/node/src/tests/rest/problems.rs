@@ -42,7 +42,7 @@ async fn every_invalid_request_gives_a_problem_with_a_code() {
         ("GET", format!("/v1/nodes/{}", key(90).id()), "unknown_node", 404),
         ("GET", format!("/v1/accounts/{}", key(90).id()), "unknown_account", 404),
         ("GET", format!("/v1/accounts/{}/entries", key(90).id()), "unknown_account", 404),
-        ("GET", "/v1/accounts/bank".into(), "bad_path", 400),
+        ("GET", "/v1/accounts/the_bank".into(), "bad_path", 400),
         ("GET", "/v1/rounds/99".into(), "unknown_round", 404),
         ("GET", "/v1/rounds/0".into(), "unknown_round", 404),
         ("GET", "/v1/rounds/-1".into(), "bad_path", 400),

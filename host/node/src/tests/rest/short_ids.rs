@@ -1,7 +1,8 @@
 use axum::http::StatusCode;
+use kernel::machine::command::{Command, Join};
 use serde_json::json;
 
-use super::rig::{Rig, key};
+use super::rig::{Rig, id, key};
 
 #[tokio::test]
 async fn keys_are_understood_as_people_copy_them() {
@@ -48,4 +49,25 @@ async fn a_record_is_not_found_by_unknown_digits() {
     let rig = Rig::new().await;
     assert_eq!(rig.get("/v1/records/00000000").await.code(), "unknown_record");
     assert_eq!(rig.get("/v1/records/0000").await.code(), "bad_path");
+}
+
+#[tokio::test]
+async fn a_name_stands_for_a_key_while_only_one_node_has_it() {
+    let rig = Rig::new().await.with_followers(2).await;
+    for (path, field, n) in
+        [("nodes/follower-2", "node", 2), ("accounts/follower-1", "key", 1), ("nodes/super-1", "node", 200)]
+    {
+        assert_eq!(rig.read(&format!("/v1/{path}")).await[field], id(n), "{path}");
+    }
+    let lift = json!({ "nodes": ["follower-1", "nobody"], "reason": "test" });
+    let unknown = rig.operate("POST", "/v1/bans/lift", &lift).await.json();
+    assert_eq!(unknown["detail"], "nodes[1]: no node has the name `nobody`");
+
+    for (n, name) in [(3, "follower-1"), (4, &id(2)[..8])] {
+        rig.propose(Command::Join(Join { name: name.into(), ..rig.join_of(n) })).await;
+    }
+    let ban = json!({ "node": "follower-1", "rounds": 5, "reason": "test" });
+    let several = rig.operate("POST", "/v1/bans", &ban).await;
+    assert_eq!((several.code().as_str(), several.json()["candidates"].as_array().unwrap().len()), ("bad_json", 2));
+    assert_eq!(rig.read(&format!("/v1/nodes/{}", &id(2)[..8])).await["node"], id(2), "a name hides no key");
 }

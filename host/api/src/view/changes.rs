@@ -1,0 +1,249 @@
+//! The change log as JSON, with names in place of keys and digests.
+
+mod sentences;
+
+use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
+
+use kernel::base::id::{Digest, NodeId};
+use kernel::machine::command::AuthMethod;
+use kernel::machine::outcome::ChangeLogEntry;
+use kernel::machine::settings::Settings;
+use kernel::machine::state::State;
+use kernel::policies::PolicyRow;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use super::{Difference, HistoryLinks, PolicyParts, current_key, name_of, non_empty, operator_name};
+use sentences::Sentence;
+
+/// The values of `topic` in a change.
+pub const CHANGE_TOPICS: [&str; 6] = ["policies", "settings", "nodes", "points", "access", "cluster"];
+
+/// An entry of the change log.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct ChangeView {
+    /// Log index of the change.
+    pub index: u64,
+    /// Number of this change among those with the same log index.
+    pub part: u32,
+    /// Time of the change, ms since 1970.
+    pub time_ms: u64,
+    /// Who made the change: an operator (`token`, `socket`, `file`, `console`), or `cluster` for an automatic change.
+    pub by: Cow<'static, str>,
+    /// The named operator whose token made the change; null for all other changes.
+    pub operator: Option<String>,
+    /// Public key of the super that received an operator's request; null for other changes, and before feature level 5.
+    #[serde(rename = "super")]
+    pub via: Option<String>,
+    /// Display name of that super; null if it has none, or has left the group.
+    pub super_name: Option<String>,
+    /// What changed.
+    pub what: String,
+    /// The value before; null if there was none.
+    pub from: Option<String>,
+    /// The value after; null if there is none.
+    pub to: Option<String>,
+    /// Why it changed; null if no reason was given.
+    pub reason: Option<String>,
+    /// Who made the change, for people: the operator's name, or else `admin token`, `admin socket`, `config file`,
+    /// `console` or `cluster`.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub author: String,
+    /// The change as one line for people, such as `banned home-1 (6a1ae8e9) through round 599`.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub text: String,
+    /// `policies`, `settings`, `nodes`, `points`, `access` or `cluster`.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub topic: Cow<'static, str>,
+    /// What happened. Later releases can add kinds.
+    ///
+    /// Policies: `staged`, `approved`, `shadow`, `activation`, `rollback`, `automatic_rollback`, `cancelled`,
+    /// `moves_accepted`, `builtin`, `file_policy`, `approvers`. Releases before 0.6.0 stored a rollback as an activation.
+    /// Settings: `setting`. Nodes: `ban`, `lift`, `objection`, `removal`, `class`, `endpoint`, `admission`, `expulsion`,
+    /// `key_replaced`. Points: `compensation`, `payout`. Access: `operator`, `token`. Cluster: `super`,
+    /// `validator`, `presence`, `batch`, `forgery`, `time`, `feature_level`, `restore`, `other`.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub kind: Cow<'static, str>,
+    /// Whether this is only bookkeeping of a super that starts or reads its config file.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub routine: bool,
+    /// The slot of a change of policies; otherwise null.
+    pub slot: Option<String>,
+    /// The name of a closed payout; otherwise null.
+    pub payout: Option<String>,
+    /// The nodes that `text` names.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub nodes: Vec<NamedNode>,
+    /// The values that a setting or a change of the active policy changed. Empty for other changes, and if a
+    /// policy is no longer stored.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub diff: Vec<Difference>,
+}
+
+/// A node that a text names.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct NamedNode {
+    /// The node's current public key.
+    pub node: String,
+    /// Display name; null if it has none.
+    pub name: Option<String>,
+    /// The words that stand for the node in the text.
+    pub label: String,
+}
+
+/// A page of the change log.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct Changes {
+    /// The changes, oldest first.
+    pub changes: Vec<ChangeView>,
+    /// The neighbouring pages.
+    #[serde(flatten)]
+    pub links: HistoryLinks,
+}
+
+/// What the views of some changes need from the state. Comparing policies is too slow to do it while the state is locked.
+#[derive(Clone, Debug)]
+pub struct ChangeContext {
+    settings: Settings,
+    /// The nodes that the cluster knows, by the key that a change has.
+    nodes: BTreeMap<NodeId, NamedNode>,
+    policies: BTreeMap<Digest, Option<PolicyRow>>,
+}
+
+impl ChangeContext {
+    /// Reads the nodes and the policies that the changes name.
+    #[must_use]
+    pub fn read(changes: &[ChangeLogEntry], state: &State) -> Self {
+        let words = || changes.iter().flat_map(words_of);
+        let keys = words().filter_map(key_in).chain(changes.iter().filter_map(|change| change.via));
+        let named = |key: NodeId| {
+            let node = current_key(&key, state);
+            let validator = state.validators.get(&node);
+            let is_super = state.meta.seats.iter().any(|row| row.holder.node == node);
+            let name = name_of(state, &node).or_else(|| non_empty(&validator?.name));
+            let label = name.as_ref().map_or_else(|| key.short(), |name| format!("{name} ({})", key.short()));
+            let is_known = state.members.contains_key(&node) || validator.is_some() || is_super;
+            is_known.then(|| (key, NamedNode { node: node.to_string(), name, label }))
+        };
+        let digests: BTreeSet<Digest> = words().filter_map(digest_in).collect();
+        Self {
+            settings: state.meta.settings.clone(),
+            nodes: keys.collect::<BTreeSet<_>>().into_iter().filter_map(named).collect(),
+            policies: digests.into_iter().map(|digest| (digest, state.policies.get(&digest).cloned())).collect(),
+        }
+    }
+
+    /// Adds the policies that the state has dropped.
+    ///
+    /// # Errors
+    /// The first error of `past_policy`.
+    pub fn complete<E>(&mut self, past_policy: impl Fn(Digest) -> Result<Option<PolicyRow>, E>) -> Result<(), E> {
+        for (digest, row) in self.policies.iter_mut().filter(|(_, row)| row.is_none()) {
+            *row = past_policy(*digest)?;
+        }
+        Ok(())
+    }
+
+    fn policy(&self, word: &str) -> Option<&PolicyRow> {
+        self.policies.get(&digest_in(word)?)?.as_ref()
+    }
+
+    /// The text with labels in place of keys and digests.
+    fn with_labels(&self, text: &str) -> String {
+        let label = |word: &str| {
+            if let Some(key) = key_in(word) {
+                return Some(self.nodes.get(&key).map_or_else(|| key.short(), |node| node.label.clone()));
+            }
+            let short = digest_in(word).and_then(|_| word.strip_prefix("sha256:")?.get(..8))?;
+            Some(self.policy(word).map_or_else(|| short.into(), |row| format!("{} ({short})", row.description.name)))
+        };
+        let replace = |word: &str| {
+            let bare = word.trim_end_matches(PUNCTUATION);
+            label(bare).map_or_else(|| word.into(), |label| word.replacen(bare, &label, 1))
+        };
+        text.split(' ').map(replace).collect::<Vec<String>>().join(" ")
+    }
+
+    fn diff(&self, change: &ChangeLogEntry, kind: &str) -> Vec<Difference> {
+        let (from, to) = (change.from.as_str(), change.to.as_str());
+        // Rows of earlier releases lack the interval of their time.
+        let interval_ms = change.interval_ms.unwrap_or(self.settings.interval_ms);
+        if let Some(key) = change.subject.strip_prefix("setting ") {
+            let others = Settings { interval_ms, ..self.settings.clone() };
+            return vec![Difference::of_setting(key, (from, &others), (to, &others))];
+        }
+        let (old, new) = (self.policy(from), self.policy(to));
+        // A policy that is no longer stored must not look like an empty slot.
+        let is_complete = old.is_some() && (new.is_some() || to == "neutral");
+        if !is_complete || !["activation", "rollback", "automatic_rollback"].contains(&kind) {
+            return Vec::new();
+        }
+        Difference::of_policies(old.map(PolicyParts::from), new.map(PolicyParts::from), interval_ms)
+    }
+}
+
+const PUNCTUATION: [char; 3] = [',', ';', ':'];
+
+fn words_of(change: &ChangeLogEntry) -> impl Iterator<Item = &str> {
+    let texts = [&change.subject, &change.from, &change.to];
+    texts.into_iter().flat_map(|text| text.split(' ')).map(|word| word.trim_end_matches(PUNCTUATION))
+}
+
+/// `NodeId::parse` would also check that the key is valid, which takes too long for thousands of rows.
+fn key_in(word: &str) -> Option<NodeId> {
+    (word.len() == 64).then(|| word.parse::<Digest>().ok())?.map(|digest| NodeId(digest.0))
+}
+
+fn digest_in(word: &str) -> Option<Digest> {
+    word.starts_with("sha256:").then(|| word.parse().ok())?
+}
+
+impl ChangeView {
+    /// Converts a change from history or from an event.
+    #[must_use]
+    pub fn of(change: &ChangeLogEntry, context: &ChangeContext) -> Self {
+        let Sentence { topic, kind, text, slot } = Sentence::of(change);
+        let diff = context.diff(change, kind);
+        let text = match diff.first().filter(|_| kind == "setting") {
+            Some(difference) => format!("set {}", difference.text),
+            None => context.with_labels(&text),
+        };
+        let keys: BTreeSet<NodeId> = words_of(change).filter_map(key_in).collect();
+        let method = change.by.map_or("cluster", |by| match by {
+            AuthMethod::Token => "admin token",
+            AuthMethod::Socket => "admin socket",
+            AuthMethod::File => "config file",
+            AuthMethod::Console => "console",
+        });
+        Self {
+            index: change.index.0,
+            part: change.part,
+            time_ms: change.now_ms,
+            by: change.by.map_or("cluster", operator_name).into(),
+            operator: change.operator.clone(),
+            via: change.via.map(|node| node.to_string()),
+            super_name: change.via.and_then(|node| context.nodes.get(&node)?.name.clone()),
+            what: change.subject.clone(),
+            from: non_empty(&change.from),
+            to: non_empty(&change.to),
+            reason: non_empty(&change.reason),
+            author: change.operator.clone().unwrap_or_else(|| method.into()),
+            text,
+            topic: topic.into(),
+            kind: kind.into(),
+            routine: matches!((kind, change.by), ("builtin" | "file_policy", _) | ("staged", Some(AuthMethod::File))),
+            slot: slot.map(Into::into),
+            payout: change.subject.strip_prefix("payout ").filter(|_| kind == "payout").map(Into::into),
+            nodes: keys.iter().filter_map(|key| context.nodes.get(key).cloned()).collect(),
+            diff,
+        }
+    }
+}

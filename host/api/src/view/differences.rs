@@ -1,0 +1,336 @@
+//! What changes if a policy replaces another one, or if settings change.
+
+use std::collections::BTreeSet;
+
+use kernel::base::id::Digest;
+use kernel::base::plain;
+use kernel::machine::settings::Settings;
+use kernel::machine::state::State;
+use kernel::policies::PolicyRow;
+use kernel::policies::decide::{Description, Slot};
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
+use utoipa::ToSchema;
+
+use super::builtin_docs::{self, Docs};
+use super::{Unit, settings};
+
+/// Maximum bytes of a value in a text. `old` and `new` are complete.
+const VALUE_BYTES: usize = 80;
+/// Maximum number of reasons in the description of a policy, which can have 1,000.
+const MAX_REASONS: usize = 32;
+
+/// A value that changes.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Difference {
+    /// The setting, or the key of the policy's config. The keys of nested tables are joined with dots. `(component)`
+    /// stands for the code of the policy.
+    pub key: String,
+    /// The value before. For a key that was left out, this is its default, or null if that is not known.
+    pub old: Value,
+    /// The value after, in the same way.
+    pub new: Value,
+    /// One line for people, such as `ban: 5 → 40 (50 s → 6 min 40 s)`. Rounds are converted with the interval of that time.
+    pub text: String,
+    /// What the key means; null if that is not known.
+    pub meaning: Option<String>,
+}
+
+/// One side of a difference.
+struct Side {
+    value: Value,
+    /// The value with its unit in words, if that says more than the number.
+    readable: Option<String>,
+    /// The text for a missing value.
+    missing: &'static str,
+}
+
+impl Side {
+    fn text(&self) -> String {
+        let text = match &self.value {
+            Value::Null => return self.missing.into(),
+            Value::String(text) if !text.is_empty() => text.clone(),
+            Value::String(_) | Value::Bool(_) | Value::Number(_) | Value::Array(_) | Value::Object(_) => {
+                self.value.to_string()
+            }
+        };
+        plain::shortened(&text, VALUE_BYTES)
+    }
+}
+
+impl Difference {
+    fn new(key: &str, old: Side, new: Side, meaning: Option<&str>) -> Self {
+        let (from, to) = (old.text(), new.text());
+        let readable = match (old.readable, new.readable) {
+            (None, None) => String::new(),
+            (old, new) => format!(" ({} → {})", old.as_ref().unwrap_or(&from), new.as_ref().unwrap_or(&to)),
+        };
+        let text = format!("{}: {from} → {to}{readable}", plain::shortened(key, VALUE_BYTES));
+        Self { key: key.into(), old: old.value, new: new.value, text, meaning: meaning.map(Into::into) }
+    }
+
+    /// The difference of one setting, from its values as text. `before` and `after` have the other settings.
+    #[must_use]
+    pub fn of_setting(key: &str, (old, before): (&str, &Settings), (new, after): (&str, &Settings)) -> Self {
+        let side = |text, others| {
+            let value = settings::value(text);
+            let readable = value.as_u64().and_then(|number| settings::readable(key, number, others));
+            Side { value, readable, missing: "none" }
+        };
+        let meaning = Settings::KEYS.iter().find(|known| known.name == key).map(|known| known.doc);
+        Self::new(key, side(old, before), side(new, after), meaning)
+    }
+
+    /// The settings that differ, in the order of their table.
+    #[must_use]
+    pub fn of_settings(before: &Settings, after: &Settings) -> Vec<Self> {
+        let pairs = before.entries().into_iter().zip(after.entries()).filter(|(old, new)| old != new);
+        pairs.map(|((key, old), (_, new))| Self::of_setting(key, (&old, before), (&new, after))).collect()
+    }
+
+    /// What changes if a policy replaces the active one of a slot.
+    #[must_use]
+    pub fn to_active(slot: Slot, policy: PolicyParts<'_>, state: &State) -> Vec<Self> {
+        Self::of_policies(state.active(slot).map(|(_, row)| row.into()), Some(policy), state.meta.settings.interval_ms)
+    }
+
+    /// What changes if `new` replaces `old`. `None` is a slot without a policy.
+    #[must_use]
+    pub fn of_policies(old: Option<PolicyParts<'_>>, new: Option<PolicyParts<'_>>, interval_ms: u64) -> Vec<Self> {
+        let name = |policy: Option<PolicyParts<'_>>| policy.map(|policy| policy.description.name.clone());
+        let is_same_name = name(old) == name(new);
+        let mut differences = Vec::new();
+        if old.map(|old| old.component) != new.map(|new| new.component) {
+            let side = |policy: Option<PolicyParts<'_>>| Side {
+                value: policy.map_or(Value::Null, |policy| policy.component_text().into()),
+                readable: None,
+                missing: "none",
+            };
+            differences.push(Self::new("(component)", side(old), side(new), Some("the code of the policy")));
+        }
+        let Some(new) = new else { return differences };
+        let (old, new) = (old.map(Config::of).unwrap_or_default(), Config::of(new));
+        // A key that only another kind of policy has does not return to a default: it no longer exists.
+        let missing = if is_same_name { "default" } else { "none" };
+        for key in old.values.keys().chain(new.values.keys()).collect::<BTreeSet<_>>() {
+            let (before, after) = (old.side(key, missing, interval_ms), new.side(key, missing, interval_ms));
+            if before.value != after.value {
+                differences.push(Self::new(key, before, after, new.meaning(key).or_else(|| old.meaning(key))));
+            }
+        }
+        differences
+    }
+}
+
+/// The parts of a policy that people compare. It need not be staged.
+#[derive(Clone, Copy, Debug)]
+pub struct PolicyParts<'a> {
+    /// SHA-256 of the component's bytes.
+    pub component: Digest,
+    /// The config, as JSON.
+    pub config: &'a str,
+    /// The policy's description of itself.
+    pub description: &'a Description,
+}
+
+impl<'a> From<&'a PolicyRow> for PolicyParts<'a> {
+    fn from(row: &'a PolicyRow) -> Self {
+        Self { component: row.component, config: &row.config, description: &row.description }
+    }
+}
+
+impl PolicyParts<'_> {
+    fn component_text(self) -> String {
+        let Description { name, version, .. } = self.description;
+        let digest = self.component.to_string();
+        format!("{name} {version} [{}]", digest.trim_start_matches("sha256:").get(..8).unwrap_or_default())
+    }
+}
+
+/// A config with its known defaults, and without nested tables.
+#[derive(Default)]
+struct Config {
+    values: Map<String, Value>,
+    docs: Option<&'static Docs>,
+}
+
+impl Config {
+    fn of(policy: PolicyParts<'_>) -> Self {
+        let mut config = Self { values: Map::new(), docs: builtin_docs::of(&policy.component) };
+        for key in config.docs.iter().flat_map(|docs| docs.keys) {
+            config.values.insert(key.key.into(), serde_json::from_str(key.default).unwrap_or_default());
+        }
+        config.add("", serde_json::from_str(policy.config).unwrap_or_default());
+        config
+    }
+
+    /// The JSON parser limits the depth of tables, and so that of this recursion.
+    fn add(&mut self, prefix: &str, table: Map<String, Value>) {
+        for (key, value) in table {
+            match value {
+                // Each key of a table repeats the prefix, so a long one would multiply the size of the answer.
+                Value::Object(inner) if !inner.is_empty() && prefix.len() + key.len() <= VALUE_BYTES => {
+                    self.add(&format!("{prefix}{key}."), inner);
+                }
+                Value::Null
+                | Value::Bool(_)
+                | Value::Number(_)
+                | Value::String(_)
+                | Value::Array(_)
+                | Value::Object(_) => drop(self.values.insert(format!("{prefix}{key}"), value)),
+            }
+        }
+    }
+
+    fn meaning(&self, key: &str) -> Option<&'static str> {
+        let outer = key.split('.').next()?;
+        self.docs?.keys.iter().find(|known| known.key == outer).map(|known| known.meaning)
+    }
+
+    fn unit(&self, key: &str) -> Option<Unit> {
+        let documented = self.docs.and_then(|docs| docs.keys.iter().find(|known| known.key == key)?.unit);
+        documented.or_else(|| Unit::of_key(key))
+    }
+
+    fn side(&self, key: &str, missing: &'static str, interval_ms: u64) -> Side {
+        let value = self.values.get(key).cloned().unwrap_or_default();
+        let readable = self.unit(key).zip(value.as_u64()).map(|(unit, number)| unit.readable(number, interval_ms));
+        // All defaults of a documented policy are known, so a missing value is really none.
+        Side { value, readable, missing: if self.docs.is_some() { "none" } else { missing } }
+    }
+}
+
+/// What a policy does, and what its config means.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct PolicyAbout {
+    /// What it does, in a sentence or two; null unless its component is built in.
+    pub summary: Option<String>,
+    /// The first 32 reasons that it can give for a decision. They state its rules with the values of its config.
+    pub reasons: Vec<String>,
+    /// All config keys of a built-in component. For other components, the keys that the config has.
+    pub keys: Vec<ConfigKey>,
+}
+
+/// A key of a policy's config.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct ConfigKey {
+    /// The key.
+    pub key: String,
+    /// The value that applies: that of the config, or else the default.
+    pub value: Value,
+    /// The value in words, such as `6 min 40 s`; null if it has no known unit.
+    pub readable: Option<String>,
+    /// The value without the key; null if there is none, or if it is not known.
+    pub default: Value,
+    /// `rounds`, `ms`, `minutes`, `days`, `bp`, `milli` or `bytes`; null if it is not known. A key of any policy can
+    /// name its unit in its last word, as `ban_rounds` does.
+    pub unit: Option<String>,
+    /// What the key means; null unless the component is built in.
+    pub meaning: Option<String>,
+}
+
+impl PolicyAbout {
+    /// Describes a policy. Rounds are converted with `interval_ms`.
+    #[must_use]
+    pub fn of(policy: PolicyParts<'_>, interval_ms: u64) -> Self {
+        let config = Config::of(policy);
+        let written: Map<String, Value> = serde_json::from_str(policy.config).unwrap_or_default();
+        let view = |key: &str, default: &str| {
+            let default: Value = serde_json::from_str(default).unwrap_or_default();
+            ConfigKey {
+                key: key.into(),
+                value: written.get(key).unwrap_or(&default).clone(),
+                readable: config.side(key, "", interval_ms).readable,
+                default,
+                unit: config.unit(key).map(|unit| unit.name().into()),
+                meaning: config.meaning(key).map(Into::into),
+            }
+        };
+        Self {
+            summary: config.docs.map(|docs| docs.summary.into()),
+            reasons: policy.description.reasons.iter().take(MAX_REASONS).cloned().collect(),
+            keys: match config.docs {
+                Some(docs) => docs.keys.iter().map(|key| view(key.key, key.default)).collect(),
+                None => written.keys().map(|key| view(key, "null")).collect(),
+            },
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use config::builtin;
+
+    use super::*;
+
+    fn texts(old: (&[u8], &str, &str), new: (&[u8], &str, &str)) -> Vec<String> {
+        let describe = |name: &str| Description { name: name.into(), version: "1".into(), ..Description::default() };
+        let (before, after) = (describe(old.1), describe(new.1));
+        let old = PolicyParts { component: Digest::of(old.0), config: old.2, description: &before };
+        let new = PolicyParts { component: Digest::of(new.0), config: new.2, description: &after };
+        Difference::of_policies(Some(old), Some(new), 10_000).into_iter().map(|difference| difference.text).collect()
+    }
+
+    #[test]
+    fn a_key_that_is_left_out_has_the_default_of_a_builtin() {
+        let strikes = |config| (builtin::BAN.component, "ban-strikes", config);
+        let raised = ["ban: 5 → 40 (50 s → 6 min 40 s)"];
+        assert_eq!(texts(strikes(builtin::BAN.config), strikes(r#"{"ban":40}"#)), raised);
+        assert_eq!(texts(strikes("{}"), strikes(r#"{"ban":40}"#)), raised);
+        assert_eq!(texts(strikes(r#"{"ban_rounds":6}"#), strikes("{}")), ["ban_rounds: 6 → 60 (1 min → 10 min)"]);
+        assert!(texts(strikes(builtin::BAN.config), strikes("{}")).is_empty());
+    }
+
+    #[test]
+    fn other_policies_get_units_from_their_keys() {
+        let own = |config| (b"own".as_slice(), "ban-strikes", config);
+        assert_eq!(
+            texts(
+                own(r#"{"ban":5,"limits":{"a":1,"share_bp":500}}"#),
+                own(r#"{"limits":{"a":1,"share_bp":750},"wait_ms":1500}"#)
+            ),
+            [
+                "ban: 5 → default",
+                "limits.share_bp: 500 → 750 (5 % → 7.5 %)",
+                "wait_ms: default → 1500 (default → 1.5 s)"
+            ]
+        );
+    }
+
+    #[test]
+    fn another_component_comes_first() {
+        let texts = texts((b"a", "first", r#"{"x":1}"#), (b"b", "second", r#"{"y":true}"#));
+        assert_eq!(texts, ["(component): first 1 [ca978112] → second 1 [3e23e816]", "x: 1 → none", "y: none → true"]);
+    }
+
+    #[test]
+    fn a_text_stays_one_short_line() {
+        let long = format!(r#"{{"a\nb":"\u001b[31m{}"}}"#, "x".repeat(1_000));
+        let texts = texts((b"a", "own", "{}"), (b"a", "own", &long));
+        assert!(texts[0].len() < 3 * VALUE_BYTES && !texts[0].contains(['\n', '\u{1b}']), "{texts:?}");
+    }
+
+    #[test]
+    fn settings_have_units_and_derived_values() {
+        let before = Settings::default();
+        let after = Settings {
+            ping_timeout_ms: 500,
+            require_declared_port: 0,
+            suspect_share_bp: 5_000,
+            probation_rounds: 4,
+            ban_rounds_max: 360,
+            ..before.clone()
+        };
+        let texts: Vec<_> = Difference::of_settings(&before, &after).into_iter().map(|found| found.text).collect();
+        assert_eq!(
+            texts,
+            [
+                "round.ping_timeout_ms: 0 → 500 (2 s → 500 ms)",
+                "round.require_declared_port: true → false",
+                "round.suspect_share_bp: 3000 → 5000 (30 % → 50 %)",
+                "guardrails.probation_rounds: 10 → 4 (1 min 40 s → 40 s)",
+                "guardrails.ban_rounds_max: 0 → 360 (30 d → 1 h)",
+            ]
+        );
+    }
+}

@@ -1,0 +1,116 @@
+//! The units of settings and of config keys, and their values in words for people.
+
+/// The unit of a number.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Unit {
+    /// A number of rounds, which people read as a duration.
+    Rounds,
+    /// Milliseconds.
+    Ms,
+    /// Minutes.
+    Minutes,
+    /// Days.
+    Days,
+    /// Basis points: hundredths of a percent.
+    BasisPoints,
+    /// Thousandths.
+    Thousandths,
+    /// Bytes.
+    Bytes,
+}
+
+/// Each unit with the word by which a key names it.
+const WORDS: [(Unit, &str); 7] = [
+    (Unit::Rounds, "rounds"),
+    (Unit::Ms, "ms"),
+    (Unit::Minutes, "minutes"),
+    (Unit::Days, "days"),
+    (Unit::BasisPoints, "bp"),
+    (Unit::Thousandths, "milli"),
+    (Unit::Bytes, "bytes"),
+];
+
+impl Unit {
+    /// The unit that a key names in its last word, as `ban_rounds` and `round.interval_ms` do.
+    #[must_use]
+    pub fn of_key(key: &str) -> Option<Self> {
+        let last = key.strip_suffix("_max").unwrap_or(key).rsplit(['.', '_']).next()?;
+        WORDS.into_iter().find_map(|(unit, word)| (word == last).then_some(unit))
+    }
+
+    /// The name in the API.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        WORDS.into_iter().find_map(|(unit, word)| (unit == self).then_some(word)).unwrap_or_default()
+    }
+
+    /// A number of this unit in words. It is never rounded, because two different values must not look the same.
+    #[must_use]
+    pub fn readable(self, number: u64, interval_ms: u64) -> String {
+        let number = u128::from(number);
+        match self {
+            Self::Rounds => duration(number * u128::from(interval_ms)),
+            Self::Ms => duration(number),
+            Self::Minutes => duration(number * 60_000),
+            Self::Days => duration(number * 86_400_000),
+            Self::BasisPoints => format!("{} %", decimal(number, 2)),
+            Self::Thousandths => decimal(number, 3),
+            Self::Bytes => {
+                let units = [(1 << 30, "GiB"), (1 << 20, "MiB"), (1 << 10, "KiB")];
+                let unit = units.into_iter().find(|(size, _)| number > 0 && number.is_multiple_of(*size));
+                unit.map_or_else(|| format!("{number} bytes"), |(size, name)| format!("{} {name}", number / size))
+            }
+        }
+    }
+}
+
+fn duration(ms: u128) -> String {
+    if (1..1_000).contains(&ms) {
+        return format!("{ms} ms");
+    }
+    let whole = [(ms / 86_400_000, "d"), (ms / 3_600_000 % 24, "h"), (ms / 60_000 % 60, "min")];
+    let mut parts: Vec<String> =
+        whole.into_iter().filter(|(count, _)| *count > 0).map(|(count, name)| format!("{count} {name}")).collect();
+    if parts.is_empty() || !ms.is_multiple_of(60_000) {
+        parts.push(format!("{} s", decimal(ms % 60_000, 3)));
+    }
+    parts.join(" ")
+}
+
+/// The number with its last digits as a fraction, without trailing zeros.
+fn decimal(number: u128, digits: u32) -> String {
+    let (scale, width) = (10_u128.pow(digits), digits as usize);
+    format!("{}.{:0width$}", number / scale, number % scale).trim_end_matches('0').trim_end_matches('.').into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_key_names_its_unit_in_its_last_word() {
+        for (key, number, expected) in [
+            ("ban_rounds", 40, Some("6 min 40 s")),
+            ("guardrails.ban_rounds_max", 259_200, Some("30 d")),
+            ("statements.rounds", 361, Some("1 h 10 s")),
+            ("round.interval_ms", 500, Some("500 ms")),
+            ("round.interval_ms", 61_250, Some("1 min 1.25 s")),
+            ("records.batch_ms", 0, Some("0 s")),
+            ("guardrails.maintenance_minutes", 480, Some("8 h")),
+            ("round.suspect_share_bp", 3_000, Some("30 %")),
+            ("guardrails.moves_bp", 5, Some("0.05 %")),
+            ("forecast.prior_failures_milli", 175, Some("0.175")),
+            ("max_bytes", 65_536, Some("64 KiB")),
+            ("max_bytes", 65_537, Some("65537 bytes")),
+            ("guardrails.joins_round", 500, None),
+            ("items", 3, None),
+        ] {
+            assert_eq!(Unit::of_key(key).map(|unit| unit.readable(number, 10_000)).as_deref(), expected, "{key}");
+        }
+    }
+
+    #[test]
+    fn the_largest_values_do_not_overflow() {
+        assert!(Unit::Rounds.readable(u64::MAX, u64::MAX).contains(" d "));
+    }
+}
