@@ -5,12 +5,12 @@ use std::borrow::Cow;
 use kernel::base::id::NodeId;
 use kernel::machine::state::State;
 use kernel::members::Member;
-use kernel::points::ledger::Wallet;
+use kernel::points::ledger::{Account, Wallet};
 use serde::{Deserialize, Serialize};
-use store::AccountLine;
+use store::{AccountLine, signed_points};
 use utoipa::ToSchema;
 
-use super::{HistoryLinks, PageLinks, name_of, non_empty, nonzero_round, successor};
+use super::{EntriesTotal, HistoryLinks, PageLinks, name_of, non_empty, nonzero_round, successor};
 
 /// A member's points.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -129,14 +129,18 @@ pub struct EntryView {
     pub first_round: Option<u64>,
     /// Time of the movement, ms since 1970.
     pub time_ms: u64,
-    /// `reward`, `deduction`, `claim`, `penalty`, `compensation`, `wallet_fee`, `transfer`, `record_fee`.
+    /// `reward`, `deduction`, `claim`, `penalty`, `compensation`, `wallet_fee`, `transfer`, `record_fee`, `payout`.
     pub kind: Cow<'static, str>,
     /// The account that was debited: `treasury`, `earned:<node>` or `wallet:<key>`.
     pub from: String,
-    /// The account that was credited.
+    /// The account that was credited; `paid` for a payout.
     pub to: String,
     /// Amount in points, above zero.
     pub points: i64,
+    /// By how much the key's earned points and wallet changed together: `points`, minus `points`, or 0 for a claim to its
+    /// own wallet.
+    #[serde(default)]
+    pub amount: i64,
     /// Digest of the policy that caused the movement; null if none did.
     pub policy: Option<String>,
     /// Why the points were moved; null if no reason was given.
@@ -144,9 +148,14 @@ pub struct EntryView {
 }
 
 impl EntryView {
-    /// Converts a movement. The text of a reward's reason is in the policy's description.
+    /// Converts a movement of a key, or of the treasury for `None`. The text of a reward's reason is in the policy's
+    /// description.
     #[must_use]
-    pub fn of(item: &AccountLine, state: &State) -> Self {
+    pub fn of(item: &AccountLine, key: Option<NodeId>, state: &State) -> Self {
+        let is_own = |account| match key {
+            Some(key) => account == Account::Earned(key) || account == Account::Wallet(key),
+            None => account == Account::Treasury,
+        };
         let (line, code) = (&item.line, item.code);
         let sum = item.first_round.map(|first| format!("sum of rounds {first} to {}", line.round));
         let row = line.policy.and_then(|digest| state.policies.get(&digest));
@@ -162,6 +171,7 @@ impl EntryView {
             from: line.from.to_string(),
             to: line.to.to_string(),
             points: line.points.0,
+            amount: signed_points(line, is_own),
             policy: line.policy.map(|digest| digest.to_string()),
             reason: non_empty(&line.reason).or(sum).or_else(|| policy_reason.flatten()),
         }
@@ -173,6 +183,10 @@ impl EntryView {
 pub struct Entries {
     /// The movements, oldest first.
     pub entries: Vec<EntryView>,
+    /// The sums of a key's movements in the whole period. Only on the first page of a request with `from` or `to`; absent
+    /// if the period has too many movements.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub total: Option<EntriesTotal>,
     /// The neighbouring pages.
     #[serde(flatten)]
     pub links: HistoryLinks,

@@ -1,27 +1,25 @@
 //! Movements of points of an account, as pages of JSON or as one CSV file.
 
-use std::io;
-
 use api::period::Period;
 use api::problem::{Code, Problem};
-use api::view::{Entries, EntryView};
-use axum::body::{Body, Bytes};
+use api::view::{Amounts, Entries, EntriesTotal, EntryView, name_of};
 use axum::extract::State;
-use axum::http::{HeaderMap, HeaderValue, header};
+use axum::http::HeaderMap;
 use axum::response::{IntoResponse as _, Response};
 use config::text::format_utc;
-use futures_util::stream::try_unfold;
-use kernel::base::id::{MemberNumber, RoundId};
+use kernel::base::id::{LogIndex, MemberNumber, NodeId, RoundId};
 use kernel::base::plain;
 use rest::input::{QueryParams, ReadLevel};
 use rest::paging;
 use rest::paging::{HISTORY_PAGE, MAX_PAGE_ITEMS, history_links};
 use serde::Deserialize;
-use store::{AccountLine, LineKey, Page, Seek, Store, StoreError};
-use utoipa::{IntoParams, ToSchema};
+use store::{AccountLine, Earner, LineKey, Page, Seek, Store, StoreError};
+use utoipa::IntoParams;
 
 use super::App;
 use super::accounts::{AccountOwner, unknown_account};
+use super::csv_file::{self, Format};
+use super::earnings::caveats;
 use super::response::Freshness;
 use crate::routes::path::PathParam;
 
@@ -50,27 +48,6 @@ pub struct EntriesQuery {
     pub read: Option<ReadLevel>,
 }
 
-/// The format of the list.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, ToSchema)]
-#[serde(rename_all = "lowercase")]
-pub enum Format {
-    /// Pages of JSON.
-    Json,
-    /// A file for spreadsheet programs.
-    Csv,
-}
-
-impl Format {
-    /// The format that a client accepts. Browsers accept everything, and get JSON.
-    fn accepted(headers: &HeaderMap) -> Self {
-        let accept = headers.get(header::ACCEPT).and_then(|value| value.to_str().ok()).unwrap_or_default();
-        let mut types = accept.split(',').map(|range| range.split(';').next().unwrap_or_default().trim());
-        let first =
-            types.find(|name| name.eq_ignore_ascii_case("text/csv") || name.eq_ignore_ascii_case("application/json"));
-        if first.is_some_and(|name| name.eq_ignore_ascii_case("text/csv")) { Self::Csv } else { Self::Json }
-    }
-}
-
 /// Lists movements of a key's points, each with its round and policy.
 ///
 /// Without a position, this is the newest page; within a page, the oldest comes first. Entries are stored for
@@ -89,15 +66,11 @@ pub async fn entries(
     QueryParams(query): QueryParams<EntriesQuery>,
 ) -> Result<Response, Problem> {
     let period = Period::parse(query.from.as_deref(), query.to.as_deref())?;
-    let is_csv = query.format.unwrap_or_else(|| Format::accepted(&headers)) == Format::Csv;
+    let is_csv = Format::requested(query.format, &headers) == Format::Csv;
     let limit = paging::limit(query.limit, HISTORY_PAGE)?;
     let seek = paging::seek::<LineKey>(query.after.as_deref(), query.before.as_deref())?;
     if is_csv && (query.limit.is_some() || seek.is_some()) {
-        return Err(Problem::new(
-            Code::BadQuery,
-            "a CSV file has no pages: `limit`, `after` and `before` are not allowed",
-        )
-        .hint("use `from` and `to` for a part of the movements"));
+        return Err(csv_file::has_no_pages().hint("use `from` and `to` for a part of the movements"));
     }
     let freshness = app.await_freshness(query.read.unwrap_or_default()).await?;
     let is_in_history = move |store: &Store| match owner {
@@ -114,16 +87,20 @@ pub async fn entries(
     let known = known.await?;
     let (applied, account) = (known.applied, Account { owner, member: known.body? });
     if is_csv {
-        let mut response = csv_response(&app, account, period).await?;
+        let mut response = csv_response(app, account, period, &query).await?;
         freshness.set_header(applied, &mut response);
         return Ok(response);
     }
     let page = app.history(
         freshness,
-        move |store| Ok((account.read_checked(store, period, seek, limit)?, store.lines_since()?)),
-        move |(page, since), state| {
+        move |store| {
+            let total = if seek.is_none() && period != Period::ALL { account.total(store, period)? } else { None };
+            Ok((account.read_checked(store, period, seek, limit)?, total, store.lines_since()?))
+        },
+        move |(page, total, since), state| {
             page.map(|page| Entries {
-                entries: page.items.iter().map(|item| EntryView::of(item, state)).collect(),
+                entries: page.items.iter().map(|item| EntryView::of(item, account.key(), state)).collect(),
+                total,
                 links: history_links(&page, seek.as_ref(), since, state),
             })
         },
@@ -140,6 +117,30 @@ struct Account {
 }
 
 impl Account {
+    /// The key; `None` for the treasury.
+    const fn key(self) -> Option<NodeId> {
+        match self.owner {
+            AccountOwner::Key(key) => Some(key),
+            AccountOwner::Treasury => None,
+        }
+    }
+
+    /// The sums of a key's lines in a period.
+    fn total(self, store: &Store, period: Period) -> Result<Option<EntriesTotal>, StoreError> {
+        let Some(node) = self.key() else { return Ok(None) };
+        let sums = store.earnings(&[Earner { node, member: self.member }], &[period.from_ms, period.to_ms])?;
+        Ok(sums.and_then(|sums| {
+            let (income, found) = (sums.income.first()?.first()?, sums.caveats.first()?);
+            let earnings = Amounts::of(income);
+            Some(EntriesTotal {
+                amount: earnings.points.saturating_add(income.moved),
+                earnings,
+                status: caveats::status(found),
+                notes: caveats::notes([("this period", found)]),
+            })
+        }))
+    }
+
     /// Reads a page, unless its position or an edge of the period lies within rounds that were added up.
     fn read_checked(
         self,
@@ -221,101 +222,67 @@ fn divided_sum(parameter: &str, edge_ms: u64, (first, last): (RoundId, RoundId))
     Problem::new(Code::BadQuery, detail).hint(format!("use midnight in UTC as `{parameter}`: {before} or {after}"))
 }
 
-/// The columns of a CSV file.
-const COLUMNS: [&str; 10] = ["time_utc", "round", "kind", "points", "from", "to", "reason", "policy", "index", "part"];
+/// The columns of a CSV file. Programs may rely on their positions, so new ones go to the end.
+const COLUMNS: [&str; 11] =
+    ["time_utc", "round", "kind", "points", "from", "to", "reason", "policy", "index", "part", "amount"];
 
-/// Sends all lines of a period. Only one page of them is in memory at a time. The first page is read before the
-/// response begins, so that the client gets an error if the history cannot be read.
-async fn csv_response(app: &App, account: Account, period: Period) -> Result<Response, Problem> {
-    let start = Seek::After(LineKey { index: kernel::base::id::LogIndex(0), part: 0 });
-    let first = if period == Period::ALL { Some(start) } else { None };
-    let (text, next) = read_csv(app, account, period, first, true).await?;
-    let app = app.clone();
-    let pages = try_unfold(Some((Some(text), next)), move |state| {
-        let app = app.clone();
-        async move {
-            match state {
-                None => Ok(None),
-                Some((Some(text), next)) => Ok(Some((text, next.map(|next| (None, Some(next)))))),
-                Some((None, next)) => {
-                    let seek = next.map(Seek::After);
-                    let read = read_csv(&app, account, period, seek, false).await;
-                    let (text, next) = read.map_err(|problem| io::Error::other(problem.detail))?;
-                    Ok::<_, io::Error>(Some((text, next.map(|next| (None, Some(next))))))
-                }
-            }
+/// Sends all lines of a period, in a file whose name has the account and the period.
+async fn csv_response(app: App, account: Account, period: Period, query: &EntriesQuery) -> Result<Response, Problem> {
+    let subject = match account.key() {
+        Some(key) => {
+            let name = app.read(Freshness::LOCAL, move |state| name_of(state, &key)).await?.body;
+            csv_file::word_for(&key.to_string(), name.as_deref())
         }
-    });
-    let mut response = Response::new(Body::from_stream(pages));
-    let headers = response.headers_mut();
-    headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("text/csv; charset=utf-8; header=present"));
-    headers.insert(header::CONTENT_DISPOSITION, HeaderValue::from_static("attachment; filename=\"entries.csv\""));
-    Ok(response)
+        None => "treasury".into(),
+    };
+    let mut words = vec!["entries", subject.as_str()];
+    match (query.from.as_deref(), query.to.as_deref()) {
+        (Some(from), Some(to)) if from == to => words.push(from),
+        (Some(from), Some(to)) => words.extend([from, "to", to]),
+        (Some(from), None) => words.extend(["from", from]),
+        (None, Some(to)) => words.extend(["to", to]),
+        (None, None) => {}
+    }
+    let start = (period == Period::ALL).then_some(LineKey { index: LogIndex(0), part: 0 });
+    let first = read_csv(app.clone(), account, period, start, true).await?;
+    let body = csv_file::in_parts(first, move |after| read_csv(app.clone(), account, period, Some(after), false));
+    Ok(csv_file::response(&words, body))
 }
 
 /// Reads a page of a CSV file, and the position after which the next one begins.
 async fn read_csv(
-    app: &App,
+    app: App,
     account: Account,
     period: Period,
-    seek: Option<Seek<LineKey>>,
+    after: Option<LineKey>,
     with_header: bool,
-) -> Result<(Bytes, Option<LineKey>), Problem> {
+) -> Result<csv_file::Part<LineKey>, Problem> {
     let page = app.history(
         Freshness::LOCAL,
-        move |store| account.read_checked(store, period, seek, MAX_PAGE_ITEMS.into()),
+        move |store| account.read_checked(store, period, after.map(Seek::After), MAX_PAGE_ITEMS.into()),
         move |page, state| {
             let page = page?;
-            let entries = page.items.iter().map(|item| EntryView::of(item, state));
-            Ok::<_, Problem>((write_csv(entries, with_header), page.next))
+            let rows = page.items.iter().map(|item| csv_line(EntryView::of(item, account.key(), state)));
+            Ok::<_, Problem>((csv_file::lines(with_header.then_some(COLUMNS), rows)?, page.next))
         },
     );
-    let (text, next) = page.await?.body?;
-    let text = text.map_err(|error| {
-        tracing::error!(%error, "cannot write CSV");
-        Problem::of(Code::Internal)
-    })?;
-    Ok((text.into(), next))
+    page.await?.body
 }
 
-fn write_csv(entries: impl Iterator<Item = EntryView>, with_header: bool) -> Result<Vec<u8>, csv::Error> {
-    let mut writer = csv::Writer::from_writer(Vec::new());
-    if with_header {
-        writer.write_record(COLUMNS)?;
-    }
-    for entry in entries {
+fn csv_line(entry: EntryView) -> [String; COLUMNS.len()] {
+    let optional = |text: Option<String>| text.map(|text| plain::for_spreadsheet(&text)).unwrap_or_default();
+    [
         // Spreadsheet programs read a time without a zone as a time.
-        let time = format_utc(entry.time_ms);
-        let optional = |text: Option<String>| text.map(|text| plain::for_spreadsheet(&text)).unwrap_or_default();
-        writer.write_record([
-            time.trim_end_matches('Z'),
-            &entry.round.map(|round| round.to_string()).unwrap_or_default(),
-            &entry.kind,
-            &entry.points.to_string(),
-            &entry.from,
-            &entry.to,
-            &optional(entry.reason),
-            &optional(entry.policy),
-            &entry.index.to_string(),
-            &entry.part.to_string(),
-        ])?;
-    }
-    writer.into_inner().map_err(|error| error.into_error().into())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_clients_that_prefer_csv_get_it() {
-        let accepted = |accept: &'static str| {
-            Format::accepted(&HeaderMap::from_iter([(header::ACCEPT, HeaderValue::from_static(accept))]))
-        };
-        assert_eq!(accepted("text/csv"), Format::Csv);
-        assert_eq!(accepted("Text/CSV; q=0.9, */*"), Format::Csv);
-        assert_eq!(accepted("application/json, text/csv"), Format::Json);
-        assert_eq!(accepted("text/html,application/xhtml+xml,*/*;q=0.8"), Format::Json);
-        assert_eq!(Format::accepted(&HeaderMap::new()), Format::Json);
-    }
+        format_utc(entry.time_ms).trim_end_matches('Z').into(),
+        entry.round.map(|round| round.to_string()).unwrap_or_default(),
+        entry.kind.into_owned(),
+        entry.points.to_string(),
+        entry.from,
+        entry.to,
+        optional(entry.reason),
+        optional(entry.policy),
+        entry.index.to_string(),
+        entry.part.to_string(),
+        entry.amount.to_string(),
+    ]
 }

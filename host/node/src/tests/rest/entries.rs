@@ -1,10 +1,11 @@
+use api::payload::ClaimPayload;
 use axum::body::Body;
 use axum::http::Request;
 use config::text::format_utc;
-use serde_json::Value;
+use serde_json::{Value, json};
 use supernode::group::Disks;
 
-use super::rig::{Rig, RigOptions, key};
+use super::rig::{Rig, RigOptions, id, key};
 
 #[tokio::test]
 async fn an_account_is_exported_as_csv() {
@@ -18,14 +19,21 @@ async fn an_account_is_exported_as_csv() {
     assert_eq!(entries.len(), 3);
     let answer = rig.get(&format!("{path}?format=csv")).await;
     assert_eq!(answer.headers["content-type"], "text/csv; charset=utf-8; header=present");
-    assert!(answer.headers["content-disposition"].to_str().unwrap().starts_with("attachment"));
+    for (period, name) in [("", ""), ("&from=2026-01&to=2026-01", "-2026-01"), ("&to=2026-01-31", "-to-2026-01-31")] {
+        let file = rig.get(&format!("{path}?format=csv{period}")).await;
+        assert_eq!(
+            file.headers["content-disposition"],
+            format!("attachment; filename=\"entries-follower-1{name}.csv\"")
+        );
+    }
     let mut lines = answer.text.lines();
-    assert_eq!(lines.next(), Some("time_utc,round,kind,points,from,to,reason,policy,index,part"));
+    assert_eq!(lines.next(), Some("time_utc,round,kind,points,from,to,reason,policy,index,part,amount"));
     for (entry, line) in entries.iter().zip(lines.by_ref()) {
         let (time, rest) = line.split_once(',').unwrap();
         assert_eq!(time.len(), "2026-01-31 12:00:00".len(), "{time}");
         let text = |name: &str| entry[name].as_str().map_or_else(|| entry[name].to_string(), Into::into);
-        let expected = ["round", "kind", "points", "from", "to", "reason", "policy", "index", "part"].map(text);
+        let expected =
+            ["round", "kind", "points", "from", "to", "reason", "policy", "index", "part", "amount"].map(text);
         assert_eq!(rest, expected.join(","));
     }
     assert_eq!(lines.next(), None);
@@ -49,6 +57,7 @@ async fn entries_are_limited_to_a_period() {
     };
     let first = rig.read(&format!("{path}?limit=2&from=2000-01-01")).await;
     assert_eq!((rounds(&first), &first["previous"]), (vec![2, 3], &Value::Null), "the oldest entries come first");
+    assert_eq!([&first["total"]["amount"], &first["total"]["earnings"]["rewards"]], [30, 30], "of all pages");
     let next = first["next"].as_str().unwrap();
     let rest = rig.read(&format!("{path}?limit=2&from=2000-01-01&after={next}")).await;
     assert_eq!((rounds(&rest), &rest["next"]), (vec![4], &Value::Null));
@@ -86,4 +95,23 @@ async fn a_period_that_divides_the_sum_of_a_day_is_refused() {
     let day = rig.read(&path(format!("limit=100&from={}&to={}", time(midnight), time(midnight + DAY_MS)))).await;
     let points = day["entries"].as_array().unwrap().iter().map(|entry| entry["points"].as_i64().unwrap());
     assert_eq!(points.sum::<i64>(), 800);
+    assert_eq!(day["total"]["amount"], 800);
+}
+
+#[tokio::test]
+async fn signed_amounts_add_up_to_what_a_key_holds() {
+    let mut rig = Rig::new().await.with_followers(2).await;
+    rig.settle(&[]).await;
+    for (sequence, to) in [(1, 1), (2, 2)] {
+        rig.send::<ClaimPayload>(&[1], json!({ "sequence": sequence, "amount": 3, "to": id(to) })).await.ok();
+    }
+    // The first credit to the other wallet costs a fee of one point.
+    for (node, amounts, total) in [(1, json!([10, 0, -2, -1]), 7), (2, json!([10, 2]), 12)] {
+        let page = rig.read(&format!("/v1/accounts/{}/entries?from=2000-01-01", id(node))).await;
+        let shown: Value = page["entries"].as_array().unwrap().iter().map(|entry| entry["amount"].clone()).collect();
+        assert_eq!(
+            json!([shown, page["total"]["amount"], page["total"]["earnings"]["points"]]),
+            json!([amounts, total, 10])
+        );
+    }
 }

@@ -1,0 +1,137 @@
+//! Earnings by day and month. A follower that is up gets 10 points in a round.
+
+use api::payload::{ClaimPayload, KeyReplacementPayload, OwnerPayload};
+use config::text::format_utc;
+use kernel::machine::command::{Command, RaiseLevel};
+use kernel::machine::features::FeatureLevel;
+use serde_json::{Value, json};
+use supernode::group::Disks;
+
+use super::rig::{Rig, RigOptions, id};
+
+const HOUR_MS: u64 = 3_600_000;
+const DAY_MS: u64 = 24 * HOUR_MS;
+
+/// Two followers, with a round 20 minutes after each hour of three days in UTC. Returns the dates of those days.
+async fn three_days(level: FeatureLevel) -> (Rig, [String; 3]) {
+    let options = RigOptions { history_bytes: 20_000, ..RigOptions::default() };
+    let mut rig = Rig::with_options(&Disks::memory(), options).await.with_followers(2).await;
+    rig.propose(Command::RaiseLevel(RaiseLevel { level, now_ms: rig.group.now_ms() })).await;
+    let midnight = rig.group.now_ms().next_multiple_of(DAY_MS) + DAY_MS;
+    for hour in 0..72 {
+        rig.settle_at(&[], midnight + hour * HOUR_MS + 20 * 60_000).await;
+    }
+    assert!(rig.read("/v1/rounds").await["since"]["round"].as_u64() > Some(50), "the rounds of two days are deleted");
+    (rig, [0, 1, 2].map(|day| format_utc(midnight + day * DAY_MS)[..10].to_owned()))
+}
+
+/// The points and the status of each period.
+fn periods(answer: &Value) -> Vec<String> {
+    let describe = |period: &Value| format!("{} {}", period["total"]["points"], period["status"].as_str().unwrap());
+    answer["periods"].as_array().unwrap().iter().map(describe).collect()
+}
+
+#[tokio::test]
+async fn days_are_exact_in_every_zone_after_their_rounds_are_deleted() {
+    let (rig, [first, second, last]) = three_days(FeatureLevel::NEWEST).await;
+    let path = |zone: &str| format!("/v1/earnings?keys=follower-1&tz={zone}&from={first}&to={last}");
+    assert_eq!(periods(&rig.read(&path("UTC")).await), ["240 exact", "240 exact", "240 open"]);
+    // These days begin at 18:30 and at 18:15 in UTC, on both sides of a round.
+    assert_eq!(periods(&rig.read(&path("Asia/Kolkata")).await), ["190 exact", "240 exact", "240 exact"]);
+    let answer = rig.read(&path("asia/kathmandu")).await;
+    assert_eq!(periods(&answer), ["180 exact", "240 exact", "240 exact"]);
+    assert_eq!(json!([answer["tz"], answer["status"], answer["notes"]]), json!(["Asia/Kathmandu", "exact", []]));
+    assert_eq!(answer["periods"][1]["period"], second);
+    assert_eq!(rig.read(&path("%2B05:45")).await["periods"], answer["periods"]);
+
+    let months = rig.read(&format!("/v1/earnings?keys={},follower-1,{}&by=month&to={last}", id(2), &id(1)[..8])).await;
+    let nodes = months["nodes"].as_array().unwrap().iter().map(|node| json!([node["name"], node["total"]["points"]]));
+    assert_eq!(nodes.collect::<Value>(), json!([["follower-1", 720], ["follower-2", 720]]));
+    assert_eq!(months["total"]["rewards"], 1_440);
+    assert!(periods(&months).len() <= 2, "months before the first round are left out");
+}
+
+#[tokio::test]
+async fn local_days_of_an_earlier_release_are_approximate() {
+    let (rig, [first, second, _]) = three_days(FeatureLevel::FOUR).await;
+    let path = |zone: &str| format!("/v1/earnings?keys=follower-1&tz={zone}&from={first}&to={second}");
+    assert_eq!(periods(&rig.read(&path("UTC")).await), ["240 exact", "240 exact"]);
+    let answer = rig.read(&path("Asia/Kolkata")).await;
+    assert_eq!(periods(&answer), ["240 approximate", "240 approximate"]);
+    assert_eq!(answer["status"], "approximate");
+    assert!(answer["notes"][0].as_str().unwrap().starts_with(&format!("The sums of {first} and {second} are approx")));
+    let file = rig.get(&format!("{}&format=csv", path("Asia/Kolkata"))).await;
+    assert!(file.text.lines().nth(1).unwrap().ends_with(",240,approximate"), "{}", file.text);
+}
+
+#[tokio::test]
+async fn penalties_and_compensations_count_and_claims_do_not_also_under_a_new_key() {
+    let mut rig = Rig::new().await.with_followers(3).await;
+    rig.raise_level().await;
+    for _ in 0..3 {
+        rig.settle(&[]).await;
+    }
+    for node in [1, 2] {
+        rig.send::<OwnerPayload>(&[node, 50], json!({ "sequence": 1, "node": id(node), "owner": id(50) })).await.ok();
+    }
+    let lines = json!({ "reason": "outage", "lines": [{ "node": id(1), "points": 7, "round": 1 }] });
+    rig.operate("POST", "/v1/compensations", &lines).await.ok();
+    let claim = |sequence: u64, amount: u64| json!({ "sequence": sequence, "node": id(1), "amount": amount });
+    rig.send::<ClaimPayload>(&[50], claim(1, 5)).await.ok();
+    assert!(!rig.send::<ClaimPayload>(&[50], claim(2, 60)).await.status.is_success());
+    let penalties = rig.read(&format!("/v1/accounts/{}", id(1))).await["penalties"].as_i64().unwrap();
+    assert!(penalties > 0);
+    let total = |rewards: i64| {
+        let points = rewards + 7 - penalties;
+        json!({ "rewards": rewards, "deductions": 0, "penalties": -penalties, "compensations": 7, "points": points })
+    };
+    let old_key = format!("/v1/earnings?keys={}", id(1));
+    assert_eq!(rig.read(&old_key).await["total"], total(30));
+
+    rig.send::<KeyReplacementPayload>(&[50, 9], json!({ "sequence": 9, "node": id(1), "new_key": id(9) })).await.ok();
+    rig.settle(&[]).await;
+    let answer = rig.read(&format!("{old_key},{}", id(9))).await;
+    assert_eq!(
+        json!([answer["nodes"][0]["node"], answer["nodes"][1], answer["total"]]),
+        json!([id(9), null, total(40)])
+    );
+    assert_eq!(answer["nodes"][0]["earned"], 42 - penalties);
+    let owned = rig.read(&format!("/v1/earnings?owner={}", id(50))).await;
+    assert_eq!(owned["total"], total(80));
+    assert!(owned["notes"][0].as_str().unwrap().contains("the 2 nodes that this key owns today"));
+}
+
+#[tokio::test]
+async fn earnings_are_exported_as_csv() {
+    let (rig, [first, second, _]) = three_days(FeatureLevel::NEWEST).await;
+    let file = rig.get(&format!("/v1/earnings?keys=follower-2,follower-1&from={first}&to={second}&format=csv")).await;
+    let name = format!("attachment; filename=\"earnings-2-nodes-{first}-to-{second}.csv\"");
+    assert_eq!(file.headers["content-disposition"], name);
+    let line = |day: &str, node: u8| format!("{day},{},follower-{node},240,0,0,0,240,exact\n", id(node));
+    let header = "period,node,name,rewards,deductions,penalties,compensations,points,status\n".into();
+    assert_eq!(file.text, [header, line(&first, 1), line(&first, 2), line(&second, 1), line(&second, 2)].concat());
+    let one = rig.get(&format!("/v1/earnings?keys=follower-2&from={first}&to={first}&format=csv")).await;
+    assert_eq!(one.headers["content-disposition"], format!("attachment; filename=\"earnings-follower-2-{first}.csv\""));
+}
+
+#[tokio::test]
+async fn invalid_queries_for_earnings_say_what_is_wrong() {
+    let rig = Rig::new().await.with_followers(1).await;
+    for (query, code, detail) in [
+        ("by=day".to_owned(), "bad_query", "either `keys` or `owner`"),
+        (format!("keys=follower-1&owner={}", id(50)), "bad_query", "either `keys` or `owner`"),
+        ("keys=,".into(), "bad_query", "1 to 1000 nodes"),
+        (format!("keys={}", "x,".repeat(1_001)), "bad_query", "1 to 1000 nodes"),
+        ("owner=follower-1".into(), "bad_query", "owner: "),
+        ("keys=follower-1&by=week".into(), "bad_query", "month"),
+        ("keys=follower-1&tz=Berlin".into(), "bad_query", "not a time zone"),
+        ("keys=follower-1&from=2000-01".into(), "bad_query", "more than 1100 days"),
+        ("keys=follower-1,nobody".into(), "unknown_node", "`nobody`"),
+        (format!("keys={}", id(50)), "unknown_node", "is not a follower"),
+    ] {
+        let answer = rig.get(&format!("/v1/earnings?{query}")).await;
+        assert!(answer.code() == code && answer.text.contains(detail), "{query}: {}", answer.text);
+    }
+    let nothing = rig.read(&format!("/v1/earnings?owner={}", id(50))).await;
+    assert!(nothing["nodes"] == json!([]) && nothing["notes"][0].as_str().unwrap().contains("owns no node"));
+}
