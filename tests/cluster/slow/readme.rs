@@ -232,6 +232,10 @@ fn all_commands_in_the_docs_work() {
                 if has_wasm_target {
                     write_config(&sandbox.path().join("lab/super-1/node.toml"), &block.lines);
                     let _pid = shell.send_signal("super-1", Signal::HUP);
+                    until("the policy of the config file", || {
+                        let policies = shell.json("pingward policy list");
+                        (policies["slots"]["ban"]["active"]["config"]["limit"] == 3).then_some(())
+                    });
                 }
                 continue;
             }
