@@ -12,7 +12,7 @@ super:
   forecast: [prior_failures_milli, prior_hours_milli]
   policy: [reward, ban, signing, check]
   notify: [webhook, command, kinds]
-  rest: [public, admin_token, public_addresses, public_inputs, allowed_origins, trusted_proxies]
+  rest: [public_url, public, admin_token, public_addresses, public_inputs, allowed_origins, trusted_proxies]
   history: [max_bytes, statements_days, statements_max_bytes]
 validator:
   cluster: [bootstrap]
