@@ -67,6 +67,17 @@ fn start(format: &Path, site: &Site) -> Process {
     site.start()
 }
 
+/// Checks that the rows of a payout open, and that its name is still closed.
+fn check_payout(format: &Path, site: &Site) {
+    let was = expected(format, "payout");
+    let name = was["payout"]["name"].as_str().unwrap();
+    site.run_ok(&["payout", "close", name, "--yes"]);
+    let now = get(&site.api, &format!("/v1/payouts/{name}/rows"));
+    assert!(!was["rows"].as_array().unwrap().is_empty());
+    assert!(["payout", "rows"].iter().all(|part| contains_fields(&now[*part], &was[*part])), "{now}, was {was}");
+    assert_eq!(get(&site.api, "/v1/payouts")["total_points"], was["payout"]["points"]);
+}
+
 #[test]
 fn all_data_of_every_format_is_readable() {
     for format in formats() {
@@ -88,6 +99,9 @@ fn all_data_of_every_format_is_readable() {
             let now = rewards["rewards"].as_array().unwrap().iter().find(|now| now["node"] == then["node"]).unwrap();
             assert_eq!((&now["claimed"], &now["penalties"]), (&then["claimed"], &then["penalties"]));
             assert!(now["earned"].as_i64() >= then["earned"].as_i64(), "{now}, was {then}");
+        }
+        if format.join("expected/payout.json").exists() {
+            check_payout(&format, &site);
         }
 
         let records = expected(&format, "records");

@@ -32,6 +32,7 @@ mod faults;
 mod follower;
 mod net;
 mod operator;
+mod payouts;
 mod real;
 mod services;
 mod supers;
@@ -118,6 +119,8 @@ pub struct Options {
     pub scenario: Scenario,
     /// Simulated time until faults stop, µs; 0 = the scenario's default.
     pub length_us: Micros,
+    /// Whether owners set payout addresses, and the operator closes payouts, in addition to the scenario.
+    pub closes_payouts: bool,
 }
 
 #[derive(Clone, Debug)]

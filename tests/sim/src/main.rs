@@ -12,6 +12,7 @@
 //! runs 100,000 rounds for each seed. `--real` uses the program's real Raft. `--seconds` sets the simulated time
 //! until the faults stop. `--failovers` lets supers fail in quick succession. `--services` enforces checks, and
 //! breaks services, their origin, the check and the supers' routes. `--keys` replaces the keys of followers and forges claims.
+//! `--payouts` adds payouts to any of these.
 //!
 //! If a seed fails, the program prints the command that repeats the seed, and exits with 1.
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "this is a command line tool")]
@@ -48,6 +49,10 @@ fn main() -> ExitCode {
             options.scenario = scenario;
             continue;
         }
+        if argument == "--payouts" {
+            options.closes_payouts = true;
+            continue;
+        }
         let value = match argument.as_str() {
             "--seed" | "--seeds" | "--seconds" => arguments.next(),
             _ => None,
@@ -59,7 +64,7 @@ fn main() -> ExitCode {
             _ => {
                 eprintln!(
                     "unknown or incomplete option `{argument}`\n\
-                     usage: sim [--paths | --short-paths | --failovers | --services | --keys | --long | --real] [--seconds N] [--seed N | --seeds A..B]"
+                     usage: sim [--paths | --short-paths | --failovers | --services | --keys | --long | --real] [--payouts] [--seconds N] [--seed N | --seeds A..B]"
                 );
                 return ExitCode::from(2);
             }
@@ -181,7 +186,8 @@ fn repeat_command(seed: u64, options: Options) -> String {
     };
     let seconds =
         if options.length_us > 0 { format!("--seconds {} ", options.length_us / sim::S) } else { String::new() };
-    format!("cargo run --release --bin sim -- {scenario}{seconds}--seed {seed}")
+    let payouts = if options.closes_payouts { "--payouts " } else { "" };
+    format!("cargo run --release --bin sim -- {scenario}{payouts}{seconds}--seed {seed}")
 }
 
 /// For runs in which lossy paths are the only faults: prints how many turns followers missed, and how often one was

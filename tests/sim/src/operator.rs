@@ -104,6 +104,9 @@ impl World {
         }
         self.watch_followers();
         self.accept_losses();
+        if self.options.closes_payouts {
+            self.run_payouts();
+        }
         if self.real.is_some() {
             if self.leader().is_some_and(|leader| self.voters_of(leader).len() == 2) {
                 self.change_group(true, 0);

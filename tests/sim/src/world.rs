@@ -175,6 +175,9 @@ impl World {
             self.now_us = now_us;
             if now_us == end_us {
                 self.check_recovery();
+                if self.options.closes_payouts {
+                    self.check_stored_payouts();
+                }
                 break;
             }
             if let Some(notification) = notification {

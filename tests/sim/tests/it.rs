@@ -28,6 +28,15 @@ fn a_run_with_checks_of_services_keeps_all_invariants() {
 }
 
 #[test]
+fn a_run_with_payouts_pays_every_point_once() {
+    let result =
+        check(Options { scenario: Scenario::Real, length_us: 160 * S, closes_payouts: true, ..Options::default() });
+    for counter in ["rows paid out", "payouts repeated", "stored payouts compared"] {
+        assert!(result.counts.get(counter) > Some(&10), "{counter}: {:#?}", result.counts);
+    }
+}
+
+#[test]
 fn the_oracle_detects_a_deliberate_bug() {
     let options = Options { bug: PlantedBug::SettledTwice, ..Options::default() };
     let mut violations = (0..10).filter_map(|seed| run_seed(seed, options).violation);

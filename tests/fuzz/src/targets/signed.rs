@@ -6,7 +6,7 @@ use api::payload::PayloadKind;
 use commands::signed::Request;
 use kernel::base::envelope::{
     APPROVAL_TYPE, APPROVERS_TYPE, CLAIM_TYPE, KEY_REPLACEMENT_TYPE, MAINTENANCE_END_TYPE, MAINTENANCE_TYPE,
-    OBJECTION_TYPE, OWNER_TYPE, RETIREMENT_TYPE, TRANSFER_TYPE,
+    OBJECTION_TYPE, OWNER_TYPE, PAYOUT_ADDRESS_TYPE, RETIREMENT_TYPE, TRANSFER_TYPE,
 };
 use kernel::base::id::Digest;
 use kernel::machine::command::Command;
@@ -29,6 +29,8 @@ fn payloads() -> Vec<(&'static str, String)> {
         (RETIREMENT_TYPE, json!({ "sequence": 1, "reason": "sold" })),
         (OWNER_TYPE, json!({ "sequence": 1, "node": node, "owner": new })),
         (KEY_REPLACEMENT_TYPE, json!({ "sequence": 1, "node": node, "new_key": new })),
+        (PAYOUT_ADDRESS_TYPE, json!({ "sequence": 1, "address": "0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed" })),
+        (PAYOUT_ADDRESS_TYPE, json!({ "sequence": 1, "node": node, "address": null })),
         (APPROVAL_TYPE, json!({ "slot": "ban", "policy": Digest::of(b"policy").to_string() })),
         (APPROVERS_TYPE, json!({ "version": 1, "threshold": 1, "keys": [{ "name": "ada", "key": node }] })),
     ];

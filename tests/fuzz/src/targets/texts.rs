@@ -8,6 +8,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use kernel::base::id::{ClusterId, Digest, NodeId, ProtocolVersion};
 use kernel::checks::service::Endpoint;
+use kernel::points::address::PayoutAddress;
 use net::joining::token::JoinToken;
 use wire::setup::TokenContent;
 
@@ -44,6 +45,16 @@ fn token_content() -> Vec<u8> {
 fn token_text(content: &[u8]) -> String {
     let checksum = Digest::of_parts(&[b"follower", content]);
     format!("pingward-follower.{}", BASE64.encode([content, &checksum.0[..4]].concat()))
+}
+
+#[test]
+fn fuzz_payout_addresses() {
+    let samples = ["0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed", "DE89 3704 0044 0532 0130 00", "Конто 7"];
+    crate::round_trip(
+        samples.map(|text| PayoutAddress::parse(text).unwrap()),
+        |address| address.to_string().into(),
+        |bytes| PayoutAddress::parse(str::from_utf8(bytes).ok()?).ok(),
+    );
 }
 
 #[test]

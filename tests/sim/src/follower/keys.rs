@@ -3,7 +3,7 @@
 
 use std::sync::LazyLock;
 
-use kernel::base::envelope::{CLAIM_TYPE, KEY_REPLACEMENT_TYPE, OWNER_TYPE};
+use kernel::base::envelope::{CLAIM_TYPE, KEY_REPLACEMENT_TYPE, OWNER_TYPE, PAYOUT_ADDRESS_TYPE};
 use kernel::base::id::NodeId;
 use kernel::machine::command::{Claim, Command};
 use kernel::members::Member;
@@ -70,7 +70,7 @@ impl World {
         claim
     }
 
-    fn propose_all(&mut self, commands: Vec<Command>) {
+    pub(crate) fn propose_all(&mut self, commands: Vec<Command>) {
         let Some(leader) = self.leader() else { return };
         for command in commands {
             self.propose(leader, Payload::Command(command));
@@ -90,6 +90,15 @@ impl World {
         let fields = json!({ "new_key": next.id().to_string() });
         commands.push(self.sign(at, KEY_REPLACEMENT_TYPE, &[owner, next], fields));
         self.propose_all(commands);
+    }
+
+    /// Sets or clears a follower's payout address. Sometimes the node's key asks for it although the node has an owner.
+    pub(crate) fn request_address(&mut self, at: usize) {
+        let (draw, follower) = (self.random.below(8), &self.followers[at]);
+        let key = if self.has_owner_key(at) && draw > 2 { &follower.keys.owner } else { &follower.key }.clone();
+        let address = (draw < 7).then(|| format!("account {draw} of {}", key.id().short()));
+        let request = self.sign(at, PAYOUT_ADDRESS_TYPE, &[key], json!({ "address": address }));
+        self.propose_all(vec![request]);
     }
 
     /// Gives the follower the key that the cluster has just made its own.

@@ -24,6 +24,11 @@ impl Ledger {
         *self.earned.entry(node).or_default() += points;
     }
 
+    /// Takes all earned points of a member, unless they are fewer than `minimum`.
+    pub(super) fn take_earned(&mut self, node: NodeId, minimum: i64) -> i64 {
+        self.earned.get_mut(&node).filter(|earned| **earned >= minimum).map_or(0, std::mem::take)
+    }
+
     /// The earned points and the wallet of a member follow its key.
     pub(super) fn replace_key(&mut self, old: NodeId, new: NodeId) {
         for accounts in [&mut self.earned, &mut self.wallets] {

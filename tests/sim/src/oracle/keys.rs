@@ -27,6 +27,7 @@ impl World {
             // No super has pinged the new key, so a death is noticed later.
             oracle.dead_rounds.entry(at).and_modify(|(_, rounds)| *rounds = u32::MAX);
             oracle.ledger.replace_key(old, new);
+            oracle.payouts.replace_key(old, new);
             self.count("keys replaced");
             if was_excluded {
                 self.count("keys replaced while excluded");

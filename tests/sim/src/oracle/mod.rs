@@ -9,6 +9,7 @@ mod claims;
 mod followers;
 mod keys;
 mod liveness;
+mod payouts;
 mod rounds;
 
 use std::collections::BTreeMap;
@@ -59,6 +60,7 @@ pub struct Oracle {
     pub(crate) followers: BTreeMap<NodeId, usize>,
     former_keys: Vec<NodeId>,
     ledger: Ledger,
+    payouts: payouts::Payouts,
     /// Number of current faults of supers.
     pub(crate) active_faults: u32,
     /// Time when a fault of a super last began or ended.

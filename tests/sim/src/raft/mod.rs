@@ -52,6 +52,7 @@ impl Config {
 
 /// The content of an entry.
 #[derive(Clone, Debug, PartialEq)]
+#[allow(clippy::large_enum_variant, reason = "nearly all entries are commands")]
 pub enum Payload {
     /// A command for the state.
     Command(Command),

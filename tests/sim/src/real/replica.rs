@@ -6,6 +6,7 @@ use std::sync::Arc;
 use kernel::base::id::{LogIndex, NodeId};
 use kernel::machine::command::Command;
 use kernel::machine::state::State;
+use kernel::points::payout::PayoutRow;
 use raft::Group;
 use store::{Store, StoreError};
 
@@ -67,6 +68,11 @@ impl Replica {
     /// The applied command at an index; `None` if the entry is not a command.
     pub(super) fn entry(&self, index: u64) -> Result<Option<Command>, StoreError> {
         self.store.entry(LogIndex(index))
+    }
+
+    /// All stored rows of a payout.
+    pub(crate) fn payout_rows(&self, number: u32) -> Result<Vec<PayoutRow>, StoreError> {
+        self.store.all_payout_rows(number)
     }
 
     /// The applied index on its disk.

@@ -86,6 +86,15 @@ fn members_keep_everything_under_new_keys_and_no_thief_is_paid() {
 }
 
 #[test]
+fn every_point_is_paid_out_once_while_supers_fail_and_keys_change() {
+    let all =
+        run_seeds(0..6, Options { scenario: Scenario::Keys, closes_payouts: true, ..Options::default() }, |_| false);
+    assert_no_violation(&all, "--keys --payouts ");
+    assert_counts(&all, &[("payouts closed", 100), ("payouts repeated", 100), ("rows paid out", 1_000)]);
+    assert_counts(&all, &[("leaders", 10), ("keys replaced", 30)]);
+}
+
+#[test]
 fn runs_are_deterministic() {
     for seed in [1, 8] {
         let options = Options { logs_events: true, length_us: 120 * S, ..Options::default() };

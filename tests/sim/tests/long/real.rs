@@ -7,7 +7,13 @@ use sim::{Options, PlantedBug, S, Scenario, run_seed};
 const SEEDS: u64 = 10;
 const LEAST_US: u64 = 600 * S;
 
-const REAL: Options = Options { bug: PlantedBug::Nothing, logs_events: false, scenario: Scenario::Real, length_us: 0 };
+const REAL: Options = Options {
+    bug: PlantedBug::Nothing,
+    logs_events: false,
+    scenario: Scenario::Real,
+    length_us: 0,
+    closes_payouts: false,
+};
 
 #[test]
 fn random_clusters_with_the_real_raft_keep_all_invariants() {
@@ -41,6 +47,13 @@ fn random_clusters_with_the_real_raft_keep_all_invariants() {
             ("healthy and up", 3_000),
         ],
     );
+}
+
+#[test]
+fn every_store_keeps_the_rows_of_every_payout() {
+    let all = run_seeds(0..3, Options { closes_payouts: true, ..REAL }, |_| false);
+    assert_no_violation(&all, "--real --payouts ");
+    assert_counts(&all, &[("rows paid out", 200), ("snapshots installed", 3), ("stored payouts compared", 200)]);
 }
 
 #[test]

@@ -1,9 +1,13 @@
 //! Tests statements and audits with whole nodes and real policies.
 
 use config::Storage;
+use kernel::base::envelope::PAYOUT_ADDRESS_TYPE;
 use kernel::base::id::LogIndex;
 use kernel::machine::command::{Answer, AuthMethod, Entry, Operate, Operation, SettingChange};
 use kernel::machine::features::FeatureLevel;
+use kernel::machine::outcome::RowWrite;
+use kernel::points::address::PayoutAddress;
+use kernel::points::payout::PayoutRow;
 use kernel::policies::columns::DecisionInputs;
 use kernel::policies::decide::Policy;
 use kernel::records::validators::Validator;
@@ -239,4 +243,37 @@ async fn an_audit_finds_one_flipped_byte_and_accepts_trimmed_history() {
     let trimmed = auditing.store(&trimmed_copy(&auditing.open(&backup).unwrap())).unwrap();
     assert_eq!((&trimmed.difference, &trimmed.first_skipped), (&None, &None));
     assert!(trimmed.trusted_until > RoundId(0) && trimmed.totals.policy_calls > 0, "{trimmed:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn statements_and_audits_cover_a_payout() {
+    let (cluster, mut nodes) = start_cluster(1).await;
+    let (leader, key) = (cluster.supers()[0], follower_key(0));
+    nodes.push(start_validator(&cluster, 1, 0).await);
+    until(leader, "the level", |state| state.has_level(FeatureLevel::FIVE).then_some(())).await;
+    let request = signed(&group(leader), PAYOUT_ADDRESS_TYPE, json!({ "sequence": 1, "address": "bank 1" }), &[&key]);
+    group(leader).propose(request).await.unwrap().unwrap();
+    operate(&cluster, Operation::ClosePayout { name: "march".into(), minimum: 0 }).await;
+    let paid = group(leader).read(State::paid_points).0;
+    next_statement(leader).await;
+    let holding = http::get(leader, &format!("/v1/statements/{}", key.id())).await;
+    assert!(paid > 0 && holding["claimed"] == paid && holding["wallet"] == 0, "{paid}: {holding}");
+    let (backup, auditing) = (backup(leader), Auditing::new());
+    end(nodes).await;
+    cluster.stop().await;
+
+    let whole = auditing.open(&backup).unwrap();
+    let trimmed = trimmed_copy(&whole);
+    for store in [whole, trimmed] {
+        assert_eq!(auditing.store(&store).unwrap().difference, None);
+        let row = PayoutRow {
+            address: PayoutAddress::parse("bank 2").unwrap(),
+            ..store.all_payout_rows(1).unwrap().remove(0)
+        };
+        store.commit(&[], &[RowWrite::PayoutRows(1, [row].into())]).unwrap();
+        assert_eq!(
+            auditing.store(&store).unwrap().difference.unwrap().subject,
+            "digest of the rows of the payout march"
+        );
+    }
 }

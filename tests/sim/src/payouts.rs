@@ -1,0 +1,39 @@
+//! Owners change their payout addresses, and the operator closes one period after the other. The operator gets no answers,
+//! so it repeats each command until it sees the payout, and sometimes long after.
+
+use kernel::machine::command::{AuthMethod, Command, Operate, Operation};
+
+use crate::random::Draw as _;
+use crate::world::World;
+use crate::{Micros, S};
+
+/// Length of a period.
+pub(crate) const PERIOD_US: Micros = 15 * S;
+/// Probabilities at each check of the operator, in basis points.
+const ADDRESS_BP: u64 = 3_000;
+const REPEAT_BP: u64 = 500;
+
+impl World {
+    pub(crate) fn run_payouts(&mut self) {
+        if self.random.chance_bp(ADDRESS_BP) {
+            let at = self.random.index(self.followers.len());
+            self.request_address(at);
+        }
+        let closed = self.oracle.state.payouts.len() as u64;
+        if self.now_us >= (closed + 1) * PERIOD_US {
+            self.close_period(closed);
+        }
+        if closed > 0 && self.random.chance_bp(REPEAT_BP) {
+            let period = self.random.below(closed);
+            self.close_period(period);
+        }
+    }
+
+    fn close_period(&mut self, period: u64) {
+        let Some(leader) = self.leader() else { return };
+        let (name, minimum) = (format!("period-{period}"), self.random.one_of(&[0, 0, 60]));
+        let (operation, now_ms) = (Operation::ClosePayout { name, minimum }, self.stamp(leader));
+        let operate = Operate { by: AuthMethod::Socket, reason: String::new(), now_ms, operation, author: None };
+        self.propose_all(vec![Command::Operate(operate)]);
+    }
+}
