@@ -6,7 +6,6 @@ use kernel::base::id::LogIndex;
 use kernel::machine::command::{Claim, Command};
 use kernel::machine::features::FeatureLevel;
 use kernel::machine::settings::Settings;
-use kernel::policies::columns::DecisionInputs;
 use serde_json::json;
 use store::{Disk, Store};
 
@@ -28,14 +27,7 @@ impl Claimants {
         let store = Store::open(&Disk::memory(), u64::MAX)?;
         let mut cluster =
             BenchCluster::at_level(store, SIGNERS, &policies.initial_policies(), Settings::default(), level)?;
-        for _ in 0..5 {
-            let (report, partials) = cluster.observe()?;
-            cluster.now_ms += cluster.state.meta.settings.interval_ms;
-            let inputs = DecisionInputs::gather(&cluster.state, report, partials, cluster.now_ms);
-            let (ban, reward) = (&policies.ban.policy, &policies.reward.policy);
-            let (settle, _) = inputs.run(Some(ban), Some(reward), policy::engine_name());
-            cluster.apply(Command::Settle(Box::new(settle)))?;
-        }
+        (0..5).try_for_each(|_| cluster.settle(policies))?;
         Ok(Self { cluster, times: Samples::default(), bytes: 0 })
     }
 

@@ -13,6 +13,7 @@ use kernel::machine::features::FeatureLevel;
 use kernel::machine::outcome::{Rejection, RowWrite};
 use kernel::machine::settings::Settings;
 use kernel::machine::state::State;
+use kernel::policies::columns::DecisionInputs;
 use kernel::policies::decide::{Description, LimitSettings, Slot};
 use kernel::round::{
     Bits, GuardResult, Indexed, OpenRound, PartialReport, Report, SeatReport, SignedPartialReport, fact, rtt_code,
@@ -165,6 +166,15 @@ impl BenchCluster {
         Ok(())
     }
 
+    /// Observes, decides and applies the next round.
+    pub(crate) fn settle(&mut self, policies: &DefaultPolicies) -> Result<()> {
+        let (report, partials) = self.observe()?;
+        self.now_ms += self.state.meta.settings.interval_ms;
+        let inputs = DecisionInputs::gather(&self.state, report, partials, self.now_ms);
+        let (settle, _) = inputs.run(Some(&policies.ban.policy), Some(&policies.reward.policy), policy::engine_name());
+        self.apply(Command::Settle(Box::new(settle)))
+    }
+
     /// A claim of one of the first [`SIGNERS`] members, as the leader appends it.
     pub(crate) fn signed_claim(&self, member: u32, sequence: u64, amount: &Value) -> Result<Claim> {
         let (key, cluster) = (member_key(member), &self.state.meta.cluster);
@@ -312,7 +322,8 @@ pub(crate) fn founder() -> NodeKey {
     NodeKey::from_seed(&[7; 32])
 }
 
-fn member_key(number: u32) -> NodeKey {
+/// The private key of the member with this number. Only the first [`SIGNERS`] have it in [`join`].
+pub(crate) fn member_key(number: u32) -> NodeKey {
     NodeKey::from_seed(&Digest::of(&number.to_be_bytes()).0)
 }
 

@@ -12,6 +12,8 @@
 //! cargo run --release --bin bench -- absent
 //! cargo run --release --bin bench -- records
 //! cargo run --release --bin bench -- audit
+//! cargo run --release --bin bench -- earnings
+//! cargo run --release --bin bench -- payout
 //! cargo run --release --bin bench -- forecast
 //! cargo run --release --bin bench -- console
 //! cargo run --release --bin bench -- memory
@@ -29,6 +31,7 @@ mod clients;
 mod cluster;
 mod commits;
 mod console;
+mod earnings;
 mod etcd;
 mod explain;
 mod figures;
@@ -39,6 +42,7 @@ mod growth;
 mod load;
 mod memory;
 mod native;
+mod payout;
 mod process;
 mod records;
 mod rules;
@@ -86,6 +90,10 @@ enum Command {
     Records(records::Options),
     /// Simulate a month of rounds, and measure the audit of its history.
     Audit(audit::Options),
+    /// Simulate a year of rounds, and measure the earnings of 100 nodes by day and month.
+    Earnings(earnings::Options),
+    /// Measure how long a payout to all members of a large cluster delays a round.
+    Payout(payout::Options),
     /// Measure what a month of uptimes and forecasts costs a large cluster, in settlements and in reads.
     Forecast(forecast::Options),
     /// Measure the resources of one or more supers with many followers, and check that all pongs are counted.
@@ -128,6 +136,8 @@ fn run(command: Command) -> anyhow::Result<bool> {
         Command::Absent(options) => absent::run(&options)?,
         Command::Records(options) => records::run(&options)?,
         Command::Audit(options) => audit::run(&options)?,
+        Command::Earnings(options) => earnings::run(&options)?,
+        Command::Payout(options) => payout::run(&options)?,
         Command::Forecast(options) => forecast::run(&options)?,
         Command::Console(options) => console::run(&options)?,
         Command::Memory(options) => memory::run(&options)?,

@@ -101,11 +101,7 @@ pub(crate) fn run(options: &Options) -> Result<bool> {
 fn written_with_checkpoints(cluster: &mut BenchCluster, policies: &DefaultPolicies, rounds: u32) -> Result<u64> {
     let (before, rounds) = (bytes_written()?, u64::from(rounds.max(1)).next_multiple_of(CHECKPOINT_ROUNDS));
     for round in 1..=rounds {
-        let (report, partials) = cluster.observe()?;
-        cluster.now_ms += ROUND_MS;
-        let inputs = DecisionInputs::gather(&cluster.state, report, partials, cluster.now_ms);
-        let (settle, _) = inputs.run(Some(&policies.ban.policy), Some(&policies.reward.policy), policy::engine_name());
-        cluster.apply(Command::Settle(Box::new(settle)))?;
+        cluster.settle(policies)?;
         if round % CHECKPOINT_ROUNDS == 0 {
             cluster.commit()?;
         }
