@@ -3,6 +3,7 @@
 mod access;
 mod browser;
 mod checks;
+mod owners;
 mod tab;
 
 use std::path::Path;
@@ -67,8 +68,7 @@ fn console_shows_and_changes_a_running_demo() {
 }
 
 fn every_screen_fits_a_phone(tab: &mut Tab, api: &str) {
-    let phone = json!({ "width": 360, "height": 740, "deviceScaleFactor": 1, "mobile": false });
-    tab.call("Emulation.setDeviceMetricsOverride", &phone);
+    tab.use_phone();
     let (follower, validator) = (api_of(api, "follower-1"), api_of(api, "validator-1"));
     let node = format!("nodes/{}", node_field(api, "follower-1", "node"));
     for (api, screen, selector, text) in [
@@ -81,16 +81,13 @@ fn every_screen_fits_a_phone(tab: &mut Tab, api: &str) {
         (api, "supers", "td", "leader"),
         (api, "records", "td", "signed"),
         (api, "settings", ".setting", "Length of a round"),
-        (api, "changes", "td", "validator"),
+        (api, "changes?topic=all", "td", "validator"),
         (&follower, "", ".notice", "Your node is doing well"),
         (&follower, "records", "td", "signed"),
         (&follower, "settings", "h1", "Not found"),
         (&validator, "", "td", "in the certificate"),
     ] {
-        tab.open(api, screen);
-        tab.see(selector, text);
-        tab.wait_for("!document.querySelector('[aria-busy], [role=alert]')");
-        tab.wait_for("document.documentElement.scrollWidth <= innerWidth");
+        tab.see_without_overflow(api, screen, selector, text);
     }
     tab.call("Emulation.clearDeviceMetricsOverride", &json!({}));
     tab.assert_no_problems(&[]);
@@ -131,12 +128,14 @@ fn policy_is_changed(tab: &mut Tab, api: &str, data_dir: &Path) {
     tab.assert_no_problems(&["status of 401"]);
 
     tab.click("button", "Stage…");
+    tab.click("dialog button", "Edit as JSON");
     tab.fill("[name=config]", r#"{"points_per_round": 25}"#);
     tab.click("dialog button", "Preview");
     tab.see(".preview td", "follower-1");
     tab.click("dialog button", "Stage");
     tab.close_dialog();
     tab.see(".card:has(h2 .info)", "super-1 ready");
+    tab.see(".card:has(h2 .info)", "points_per_round: 10 → 25");
     tab.click("button", "Run as shadow…");
     tab.confirm("No node is affected", "try it");
     tab.see(".card td a", "follower-1");
@@ -156,7 +155,7 @@ fn setting_is_changed(tab: &mut Tab, api: &str) {
     tab.click("button", "Change…");
     tab.fill("[name=text]", "900");
     tab.press("Enter", "\r");
-    tab.confirm("900", MARKUP);
+    tab.confirm("guardrails.points_member: 1000 → 900", MARKUP);
     tab.see(".setting", "900");
     tab.open(api, "changes");
     tab.see("td", MARKUP);
@@ -248,6 +247,7 @@ fn console_shows_a_ban_live_and_reconnects() {
 
     process.kill();
     tab.see("[role=status]", "Offline");
+    tab.wait_for("document.title.startsWith('Offline · Nodes')");
     tab.see(ROW, "follower-1");
     let _process = site.start();
     tab.see("[role=status]", "Live");

@@ -4,24 +4,43 @@ import { html, render, useEffect, useErrorBoundary } from "./vendor/preact.js";
 import { startLive, status } from "./lib/live.js";
 import { filterRenderedTexts } from "./lib/plain.js";
 import { useResource } from "./lib/resource.js";
-import { route } from "./lib/router.js";
+import { pageTitle, route } from "./lib/router.js";
 import { useStore } from "./lib/store.js";
 import { Loaded, Notice, Page } from "./parts/basics.js";
 import { Shell } from "./parts/shell.js";
 
 // `screen` and `detail` are files in `screens`. `detail` shows one item, as in `#/nodes/KEY`.
-// A section with `isListed` is in the navigation only if that function accepts the node's status.
+// A section with `isListed` is in the navigation only if that function accepts the node's status and the session.
+// `parts/navigation.js` describes `group` and `bar`.
 const RECORDS = { path: "records", title: "Records", screen: "records", detail: "record" };
+const hasChecks = (status) => status?.service_checks;
+const isSignedIn = (_, who) => who?.role;
+const group = (name, sections) => sections.map((section) => ({ ...section, group: name }));
 const SECTIONS = {
   super: [
-    { path: "", title: "Network", screen: "network" },
-    { path: "nodes", title: "Nodes", screen: "nodes", detail: "node" },
-    { path: "pool", title: "Pool", screen: "pool", isListed: (status) => status?.service_checks },
-    { path: "policies", title: "Policies", screen: "policies", detail: "policies" },
-    { path: "supers", title: "Supers", screen: "group" },
-    RECORDS,
-    { path: "settings", title: "Settings", screen: "settings" },
-    { path: "changes", title: "Changes", screen: "changes" },
+    ...group("Watch", [
+      { path: "", title: "Network", screen: "network", bar: "always" },
+      { path: "nodes", title: "Nodes", screen: "nodes", detail: "node", bar: "always" },
+      { path: "pool", title: "Pool", screen: "pool", bar: "wide", isListed: hasChecks },
+      { path: "supers", title: "Supers", screen: "group" },
+      RECORDS,
+    ]),
+    ...group("Owners", [
+      { path: "my-nodes", title: "My nodes", screen: "my-nodes", bar: "always" },
+      { path: "payouts", title: "Payouts", screen: "payouts", detail: "payout" },
+      { path: "objections", title: "Objections", screen: "objections" },
+      { path: "maintenance", title: "Maintenance", screen: "maintenance" },
+      { path: "statements", title: "Statements", screen: "statements" },
+    ]),
+    ...group("Rules", [
+      { path: "policies", title: "Policies", screen: "policies", detail: "policies", bar: "wide" },
+      { path: "settings", title: "Settings", screen: "settings", bar: "wide" },
+      { path: "changes", title: "Changes", screen: "changes", bar: "wide" },
+    ]),
+    ...group("Access", [
+      { path: "invitations", title: "Invitations", screen: "invitations", isListed: isSignedIn },
+      { path: "operators", title: "Operators", screen: "operators", isListed: isSignedIn },
+    ]),
   ],
   follower: [{ path: "", title: "My node", screen: "follower" }, RECORDS],
   validator: [{ path: "", title: "Validator", screen: "validator" }, RECORDS],
@@ -46,12 +65,14 @@ function Screen({ file, ...props }) {
 
 function App({ role, name }) {
   const { path, item, query } = useStore(route);
-  const cluster = useStore(status).data?.cluster;
+  const node = useStore(status);
+  const cluster = node.data?.cluster;
   const section = SECTIONS[role].find((section) => section.path === path);
   const file = item ? section?.detail : section?.screen;
+  const title = [node.error && "Offline", useStore(pageTitle) || section?.title, name || role, "pingward"];
   useEffect(() => {
-    document.title = `${section?.title ?? "Not found"} · ${name || role} · pingward`;
-  }, [section]);
+    document.title = title.filter(Boolean).join(" · ");
+  }, title);
   // The key discards a screen's data when the cluster is restored or created again.
   const content = file
     ? html`<${Screen} key=${`${cluster}/${file}/${item}`} file=${file} item=${item} query=${query} />`

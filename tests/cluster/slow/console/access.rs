@@ -5,8 +5,8 @@ use std::path::Path;
 use serde_json::{Value, json};
 
 use super::tab::Tab;
-use super::{ROW, admin_token};
-use crate::support::{Site, request, run_ok, until};
+use super::{MARKUP, ROW, admin_token};
+use crate::support::{Process, Site, request, run_ok, until};
 
 const ACTIONS: &str =
     "[...document.querySelectorAll('main button')].map(e => e.textContent).filter(e => e.endsWith('…')).join()";
@@ -90,6 +90,8 @@ fn console_of_a_closed_network_follows_roles_and_approvals() {
     only_an_approved_policy_can_be_activated(&mut tab, &network);
     a_replaced_key_leads_to_its_successor(&mut tab, &network, &key, &owner);
     an_operator_expels_and_is_revoked(&mut tab, &network);
+    let token = an_admin_adds_an_operator(&mut tab, &network);
+    an_operator_invites(&mut tab, &network, &token, folder.path());
 }
 
 fn switch_to(tab: &mut Tab, token: &str) {
@@ -110,16 +112,28 @@ fn a_download_sends_the_token(tab: &mut Tab, network: &Network, key: &str, folde
 }
 
 fn each_role_sees_its_buttons(tab: &mut Tab, network: &Network, key: &str) {
-    for (token, on_node, on_settings) in
-        [(&network.auditor, "", ""), (&network.operator, "Ban…,Expel…", ""), (&network.admin, "Ban…,Expel…", "Change…")]
-    {
+    let invitations = "Invite…,Admit a key…";
+    for (token, on_node, on_invitations, is_admin) in [
+        (&network.auditor, "", "", false),
+        (&network.operator, "Ban…,Expel…", invitations, false),
+        (&network.admin, "Ban…,Expel…", invitations, true),
+    ] {
         switch_to(tab, token);
         tab.open(&network.site.api, &format!("nodes/{key}"));
         tab.see("h2", "Keys");
         tab.wait_for(&format!("{ACTIONS} === '{on_node}'"));
-        tab.open(&network.site.api, "settings?q=cluster.admission");
-        tab.see(".setting strong", "invited");
-        tab.wait_for(&format!("{ACTIONS} === '{on_settings}'"));
+        tab.open(&network.site.api, "invitations");
+        tab.see(".card", "There is no valid invitation");
+        tab.wait_for(&format!("{ACTIONS} === '{on_invitations}'"));
+        for (screen, selector, text, for_admins) in [
+            ("settings?q=cluster.admission", ".setting strong", "invited", "Change…"),
+            ("payouts", ".card", "No payout", "Close a payout…"),
+            ("operators", "td", "otto", "Add…,Revoke…,Revoke…,Revoke…"),
+        ] {
+            tab.open(&network.site.api, screen);
+            tab.see(selector, text);
+            tab.wait_for(&format!("{ACTIONS} === '{}'", if is_admin { for_admins } else { "" }));
+        }
     }
     tab.assert_no_problems(&[]);
 }
@@ -129,7 +143,7 @@ fn only_an_approved_policy_can_be_activated(tab: &mut Tab, network: &Network) {
     network.run(&format!("policy approvers set --threshold 2 alice={alice} bob={bob} --key alice.key --key bob.key"));
     tab.open(&network.site.api, "policies/reward");
     tab.click("button", "Stage…");
-    tab.fill("[name=config]", r#"{"points_per_round": 25}"#);
+    tab.fill("[name='config.points_per_round']", "25");
     tab.click("dialog button", "Preview");
     tab.click("dialog button", "Stage");
     tab.see("dialog", "It needs 2 approvals");
@@ -170,12 +184,67 @@ fn an_operator_expels_and_is_revoked(tab: &mut Tab, network: &Network) {
     tab.see(".notice", "An operator has expelled this node");
     tab.wait_for(&format!("{ACTIONS} === ''"));
     tab.open(&network.site.api, "changes");
-    tab.see("tr", "ottosuper-1it left the consortium");
-    tab.see("tr", "adasuper-1pay more");
+    tab.see("tr", "ottoon super-1it left the consortium");
+    tab.see("tr", "adaon super-1pay more");
     tab.assert_no_problems(&[]);
 
     network.run("operators revoke otto");
     tab.see(".sign-in [role=alert]", "revoked");
     tab.wait_for("sessionStorage.length === 0 && !document.querySelector('table')");
     tab.assert_no_problems(&["status of 401", "net::ERR_"]);
+}
+
+/// Confirms the open dialog, and returns the secret that it shows. No request may have contained that.
+fn confirm_and_copy(tab: &mut Tab, preview: &str) -> String {
+    tab.see(".preview", preview);
+    tab.fill("[name=reason]", MARKUP);
+    tab.press("Enter", "\r");
+    let shown = tab.0.wait_for("document.querySelector('.secret code').textContent").unwrap();
+    let secret = shown.as_str().unwrap().trim_start_matches("pingward join ").to_owned();
+    tab.close_dialog();
+    assert!(!tab.0.events.iter().any(|event| event.to_string().contains(&secret)), "the page has sent the secret");
+    secret
+}
+
+fn an_admin_adds_an_operator(tab: &mut Tab, network: &Network) -> String {
+    tab.sign_in(&network.admin);
+    tab.open(&network.site.api, "operators");
+    tab.click("[title='Revoke the token of ann']", "");
+    tab.confirm("stops working", "the audit is over");
+    assert_eq!(read(&network.site, &network.auditor, "/v1/status")["code"], "bad_token");
+    tab.click("button", "Add…");
+    tab.fill("[name=name]", "olga");
+    tab.choose("[name=role]", "operator");
+    tab.fill("[name=length]", "7");
+    tab.press("Enter", "\r");
+    let token = confirm_and_copy(tab, "for 7 d");
+    tab.see("tr", "olgaoperator");
+    token
+}
+
+/// The page encodes the join token itself, so a real follower must accept it.
+fn an_operator_invites(tab: &mut Tab, network: &Network, token: &str, folder: &Path) {
+    switch_to(tab, token);
+    tab.open(&network.site.api, "invitations");
+    tab.click("button", "Invite…");
+    tab.fill("[name=uses]", "2");
+    tab.fill("[name=class]", "3");
+    tab.press("Enter", "\r");
+    let invitation = confirm_and_copy(tab, "2 followers");
+    let _guest = Process::start("guest", folder, &["join", &invitation, "--dir", "guest", "--rest", "127.0.0.1:0"]);
+    tab.see("[data-label=Used]", "1 of 2");
+    tab.see("[data-label=Terms]", "class 3");
+    tab.click("button", "Revoke…");
+    tab.confirm("Nodes that have joined stay", "one is enough");
+    tab.see(".card", "There is no valid invitation");
+
+    let key = network.new_key("friend.key");
+    tab.click("button", "Admit a key…");
+    tab.fill("[name=key]", &key);
+    tab.press("Enter", "\r");
+    tab.confirm(&key, "a friend");
+    tab.see("tr", &format!("{} admitted", &key[..8]));
+    tab.open(&network.site.api, "changes?operator=olga");
+    tab.see("td", MARKUP);
+    tab.assert_no_problems(&[]);
 }

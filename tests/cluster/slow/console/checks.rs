@@ -41,7 +41,7 @@ pub fn mode_is_changed(tab: &mut Tab, api: &str) {
         tab.confirm(preview, "a trial");
         tab.see(".setting strong", mode);
     };
-    choose(tab, "observe", "Fromenforce");
+    choose(tab, "observe", "checks.mode: enforce → observe");
     until("all followers to be up", || (get(api, "/v1/rounds?limit=1")["rounds"][0]["up"] == 3).then_some(()));
     choose(tab, "enforce", "1 of 3 members would no longer be up");
 }
@@ -67,6 +67,7 @@ pub fn a_wrong_check_is_rolled_back(tab: &mut Tab, api: &str) {
     tab.fill("[name=config]", &format!(r#"{{"contains": "{MARKUP}"}}"#));
     tab.click("dialog button", "Preview");
     tab.see(".preview", "A check has no dry run");
+    tab.see(".preview .changed-values", MARKUP);
     tab.click("dialog button", "Stage");
     tab.close_dialog();
     tab.see(".card:has(h2 .info)", "super-1 ready");

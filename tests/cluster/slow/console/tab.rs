@@ -1,5 +1,7 @@
 //! What a user does in the console, and what must never happen there.
 
+use std::path::Path;
+
 use serde_json::{Value, json};
 
 use super::browser::{Browser, HOST, find_chromium};
@@ -51,6 +53,34 @@ impl Tab {
     pub fn fill(&mut self, selector: &str, text: &str) {
         self.wait_for(&format!("(field => (field.focus(), field.select(), true))({})", element(selector, "")));
         self.call("Input.insertText", &json!({ "text": text }));
+    }
+
+    /// Selects an option of a list.
+    #[track_caller]
+    pub fn choose(&mut self, selector: &str, value: &str) {
+        let choose = format!("list => (list.value = {}, list.dispatchEvent(new Event('change')))", json!(value));
+        self.wait_for(&format!("({choose})({})", element(selector, "")));
+    }
+
+    #[track_caller]
+    pub fn choose_file(&mut self, selector: &str, file: &Path) {
+        self.see(selector, "");
+        let field = self.call("Runtime.evaluate", &json!({ "expression": element(selector, "") }));
+        self.call("DOM.setFileInputFiles", &json!({ "objectId": field["result"]["objectId"], "files": [file] }));
+    }
+
+    pub fn use_phone(&mut self) {
+        let phone = json!({ "width": 360, "height": 740, "deviceScaleFactor": 1, "mobile": false });
+        self.call("Emulation.setDeviceMetricsOverride", &phone);
+    }
+
+    /// Opens a screen, which must load completely and must not scroll sideways.
+    #[track_caller]
+    pub fn see_without_overflow(&mut self, api: &str, screen: &str, selector: &str, text: &str) {
+        self.open(api, screen);
+        self.see(selector, text);
+        self.wait_for("!document.querySelector('[aria-busy], [role=alert]')");
+        self.wait_for("document.documentElement.scrollWidth <= innerWidth");
     }
 
     /// Presses a key, which types `text`.

@@ -12,11 +12,11 @@ export const token = createSavedStore("sessionStorage", `pingward.token${ROOT.pa
 /** Why and when the node has rejected the stored token, as `{ error, timeMs }`; null after a sign-in. */
 export const rejection = createStore(null);
 
-/** An error with the `code` and `hint` of the API's problems. A replaced key also has a `successor`. */
+/** An error with the `code` and `hint` of the API's problems. A replaced key also has a `successor`, and an ambiguous name `candidates`. */
 export class Problem extends Error {
-  constructor({ detail, hint, code, successor }) {
+  constructor({ detail, hint, code, successor, candidates }) {
     super(detail);
-    Object.assign(this, { hint, code, successor });
+    Object.assign(this, { hint, code, successor, candidates });
   }
 }
 

@@ -15,7 +15,12 @@ export const compact = optional(COMPACT.format);
 export const percent = optional((value) => `${PERCENT.format(value)} %`);
 export const roundTrip = optional((us) => `${(us / 1000).toFixed(1)} ms`);
 export const count = (value, one, many = `${one}s`) => `${number(value)} ${value === 1 ? one : many}`;
+/** An amount with its sign. */
+export const signed = optional((value) => (value > 0 ? "+" : "") + number(value));
 export const capitalize = (text) => text.charAt(0).toUpperCase() + text.slice(1);
+
+/** The items of a list that somebody has typed or pasted. */
+export const splitList = (text) => [...new Set(text.toLowerCase().match(/[^\s,;]+/g))];
 
 /** The first 8 digits of a key or digest, which the API and the commands accept too. */
 export const short = optional((id) => id.replace("sha256:", "").slice(0, 8));
@@ -23,9 +28,8 @@ export const nodeName = (node) => node.name || short(node.node);
 export const policyName = (policy) =>
   policy?.digest ? `${policy.name ?? "unnamed"} (${short(policy.digest)})` : "no policy";
 
-/** Who made a change. The API's `console` is the demo's terminal, not this page. */
-export const actor = (by) =>
-  ["policy", "host", "cluster"].includes(by) ? by : `operator (${by === "console" ? "demo" : by})`;
+/** Who changed a standing. The change log has the operator's name. */
+export const actor = (by) => (["policy", "host", "cluster"].includes(by) ? by : "operator");
 
 /** The time of day, in the browser's zone. */
 export function clock(ms) {
@@ -45,6 +49,13 @@ export const duration = optional((ms) => {
   const [unit, size] = units.find(([, size]) => ms >= 2 * size) ?? ["s", 1000];
   return `${Math.max(0, Math.round(ms / size))} ${unit}`;
 });
+
+/** A duration that is not rounded, such as `6 min 40 s`, so that two different values never look the same. */
+export function exactDuration(ms) {
+  const units = Object.entries({ d: 86_400_000, h: 3_600_000, min: 60_000, s: 1000, ms: 1 });
+  const parts = units.map(([unit, size], at) => [Math.floor((ms % (units[at - 1]?.[1] ?? Infinity)) / size), unit]);
+  return parts.flatMap((part) => (part[0] > 0 ? part.join(" ") : [])).join(" ") || "0 s";
+}
 
 export const bytes = optional((value) => {
   const power = Math.min(4, Math.floor(Math.log2(value || 1) / 10));

@@ -12,7 +12,7 @@ export const MAX_NODES = 50_000;
 const GAP_MS_PER_NODE = 30;
 const MIN_GAP_MS = 2_000;
 /** The API accepts this number of keys in a query. */
-const MAX_KEYS = 100;
+export const MAX_KEYS = 100;
 
 /** Applies an event to the nodes, and returns whether one of them changed. */
 function applyEvent(nodes, { kind, data }) {

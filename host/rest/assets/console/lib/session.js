@@ -8,7 +8,7 @@ const ROLES = ["auditor", "operator", "admin"];
 /** Most public reads ignore the token, so only a new check notices that it has expired or was revoked. */
 const CHECK_GAP_MS = 4_000;
 
-/** `/v1/whoami`, as `{ name, role, expires_ms, public }`; null until the node has answered. */
+/** `/v1/whoami`, as `{ name, role, expires_ms, public, shows_addresses }`; null until the node has answered. */
 export const session = createStore(null);
 let checkedMs = 0;
 

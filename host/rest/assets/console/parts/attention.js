@@ -1,11 +1,11 @@
 // What needs attention now, each with the command or button that helps.
 
 import { html } from "../vendor/preact.js";
-import { capitalize, count, nodeName } from "../lib/format.js";
+import { capitalize, count, nodeName, time } from "../lib/format.js";
 import { useResource } from "../lib/resource.js";
 import { Loaded, Notice } from "./basics.js";
 import { actionButton } from "./dialog.js";
-import { acceptLoss, answerObjection, confirmTime } from "./node-actions.js";
+import { acceptLoss, confirmTime } from "./node-actions.js";
 import { acceptMoves, rollBack } from "./policy-actions.js";
 
 const CAUSES = {
@@ -19,37 +19,34 @@ const CAUSES = {
 
 export const alertNotice = ({ code, summary, hint }) =>
   code === "time_jumped"
-    ? html`<${Notice} tone="warn" title=${capitalize(summary)} hint=${hint}>${actionButton(confirmTime)}<//>`
+    ? html`<${Notice} key=${code} tone="warn" title=${capitalize(summary)} hint=${hint}>${actionButton(confirmTime)}<//>`
     : html`<${Notice} tone="bad" title=${capitalize(summary)} hint=${hint} />`;
 
 export const heldNotice = (slot) => html`
-  <${Notice} tone="bad" title="The ${slot} policy wants to exclude more nodes than the guardrails allow"
+  <${Notice} key="held/${slot}" tone="bad" title="The ${slot} policy wants to exclude more nodes than the guardrails allow"
     hint="Its moves are held. Accept them if the policy is right; otherwise roll it back.">
     ${actionButton(acceptMoves(slot))}${actionButton(rollBack(slot))}
   <//>`;
 
-function describeContested({ contested_until_round: until, contested_reason: reason, in_force: inForce }) {
-  return [
-    until && `The ban lasts through round ${until}.`,
-    reason && `The reason for the decision: ${reason}.`,
-    inForce === false && "The decision is no longer in force, so accepting changes no standing.",
-  ]
-    .filter(Boolean)
-    .join(" ");
+function objectionsNotice({ objections: [oldest], total }) {
+  const title = `${count(total, "objection waits", "objections wait")} for an answer`;
+  const hint =
+    oldest && `${total > 1 ? "The oldest" : "It"} is from ${nodeName(oldest)}, made at ${time(oldest.time_ms)}.`;
+  return (
+    oldest &&
+    html`<${Notice} key="objections" tone="warn" title=${title} hint=${hint}><a href="#/objections">Show the objections</a><//>`
+  );
 }
-
-export const objectionNotice = (objection) => html`
-  <${Notice} tone="warn" title="${nodeName(objection)} objects to a ban or suspension" quote=${objection.reason}
-    hint=${describeContested(objection)}>
-    ${actionButton(answerObjection(objection, true))}${actionButton(answerObjection(objection, false))}
-  <//>`;
 
 function Suspect({ rounds }) {
   const { causes = [], checks } = useResource("v1/rounds?limit=1").data?.rounds[0] ?? {};
-  const failed = checks?.mode === "enforce" && checks.failed > 0 ? [`Checks failed for ${count(checks.failed, "node")}.`] : [];
+  const failed =
+    checks?.mode === "enforce" && checks.failed > 0 ? [`Checks failed for ${count(checks.failed, "node")}.`] : [];
   // Nodes that fail an enforced check count as missing too, although they answer.
   const shown = causes.filter((cause) => cause !== "many_missing" || !causes.includes("checks"));
-  const hint = [...shown.map((cause) => CAUSES[cause] ?? cause), ...failed, "No node gets a strike meanwhile."].join(" ");
+  const hint = [...shown.map((cause) => CAUSES[cause] ?? cause), ...failed, "No node gets a strike meanwhile."].join(
+    " ",
+  );
   const title = rounds === 1 ? "The last round is suspect" : `The last ${rounds} rounds are suspect`;
   return html`<${Notice} tone="warn" title=${title} hint=${hint}>
     ${failed.length > 0 && html`<a href="#/nodes?sort=check">Show the reasons</a>`}
@@ -60,22 +57,22 @@ function Suspect({ rounds }) {
 const faultNotice = ([slot, { faults }]) =>
   faults.length > 0 &&
   html`
-  <${Notice} tone="bad" title="The ${slot} policy failed ${count(faults.length, "time")} in the last 10 rounds"
+  <${Notice} key="faults/${slot}" tone="bad" title="The ${slot} policy failed ${count(faults.length, "time")} in the last 10 rounds"
     quote=${faults.at(-1).message}>
     <a href="#/policies/${slot}">Show the faults</a>${actionButton(rollBack(slot))}
   <//>`;
 
 const limitNotice = (limit) => html`
-  <${Notice} tone="bad" title="A lowered limit rejects the answers of a policy" hint=${`Raise \`${limit}\` again.`}>
+  <${Notice} key=${limit} tone="bad" title="A lowered limit rejects the answers of a policy" hint=${`Raise \`${limit}\` again.`}>
     <a href="#/settings?q=policy_limits">Open the settings</a>
   <//>`;
 
 const noFollowerNotice = (isClosed) => html`<${Notice} tone="info" title="No follower has joined yet"
-  hint=${isClosed ? "Invite one with `pingward token create follower`." : "Set one up with `pingward init --role follower --dir follower-1`."} />`;
+  hint=${isClosed ? "Invite one on the screen Invitations, or with `pingward token create follower`." : "Set one up with `pingward init --role follower --dir follower-1`."} />`;
 
 export function Attention({ status }) {
   const policies = useResource("v1/policies", { gapMs: 5_000 });
-  const objections = useResource("v1/objections?open=true&limit=3", { gapMs: 10_000 });
+  const objections = useResource("v1/objections?open=true&sort=time&limit=1", { gapMs: 10_000 });
   const alerts = status.alerts.filter(({ code }) => !["moves_held", "rounds_suspect"].includes(code));
   const isForgery = ({ code }) => code === "forged_command";
   const notices = [
@@ -84,8 +81,8 @@ export function Attention({ status }) {
     ...status.held.map(heldNotice),
     ...status.refused_by.map(limitNotice),
     ...Object.entries(policies.data?.slots ?? {}).map(faultNotice),
-    status.suspect_rounds > 0 && html`<${Suspect} rounds=${status.suspect_rounds} />`,
-    ...(objections.data?.objections ?? []).map(objectionNotice),
+    status.suspect_rounds > 0 && html`<${Suspect} key="suspect" rounds=${status.suspect_rounds} />`,
+    objections.data && objectionsNotice(objections.data),
     status.members === 0 && noFollowerNotice(status.closed),
   ].filter(Boolean);
   const allClear = html`<${Loaded} from=${policies.data ? objections : policies}>

@@ -1,14 +1,15 @@
 // The building blocks of all screens.
 
-import { html } from "../vendor/preact.js";
+import { html, useLayoutEffect } from "../vendor/preact.js";
 import { NONE, capitalize, nodeName } from "../lib/format.js";
+import { pageTitle } from "../lib/router.js";
 
 const TONES = {
-  good: ["good", "up", "ready", "signed", "passed", "connected", "active", "leader"],
-  warn: ["warned", "waiting", "ordered", "suspect", "not checked"],
+  good: ["good", "up", "ready", "signed", "passed", "connected", "active", "leader", "accepted", "admitted"],
+  warn: ["warned", "waiting", "ordered", "suspect", "not checked", "open"],
   severe: ["suspended", "check failed"],
   bad: ["banned", "expelled", "down", "failed", "refused", "disconnected"],
-  info: ["probation", "scheduled", "shadow", "staged"],
+  info: ["probation", "scheduled", "shadow", "staged", "planned"],
 };
 export const STANDINGS = ["good", "probation", "warned", "suspended", "banned"];
 export const toneOf = (word) => Object.keys(TONES).find((tone) => TONES[tone].includes(word)) ?? "plain";
@@ -17,18 +18,26 @@ export const toneOf = (word) => Object.keys(TONES).find((tone) => TONES[tone].in
 export const badge = (word) => (word ? html`<span class="badge ${toneOf(word)}">${word}</span>` : NONE);
 export const connection = (isConnected) => badge(isConnected ? "connected" : "disconnected");
 export const nodeLink = (node) => html`<a class="nowrap" href="#/nodes/${node.node}">${nodeName(node)}</a>`;
+/** An expelled or retired node keeps its last standing, which no longer means anything. */
+export const standingOf = (node) => (node.expelled ? "expelled" : node.retired ? "retired" : node.standing);
 /** A key or command, which one click selects. */
 export const code = (text) => text && html`<code>${text}</code>`;
 export const empty = (text) => html`<p class="empty">${withCode(text)}</p>`;
 /** Shows the parts between backticks as commands. It is only for our own texts, not for reasons. */
 export const withCode = (text) => text.split("`").map((part, at) => (at % 2 ? code(part) : part));
 
-export const Page = ({ title, about, actions, children }) => html`
-  <div class="page-head">
-    <div><h1>${title}</h1>${about && html`<p class="muted">${about}</p>`}</div>
-    <div class="actions">${actions}</div>
-  </div>
-  ${children}`;
+export function Page({ title, about, actions, children }) {
+  useLayoutEffect(() => {
+    pageTitle.set(title);
+    return () => pageTitle.get() === title && pageTitle.set("");
+  }, [title]);
+  return html`
+    <div class="page-head">
+      <div><h1 tabindex="-1">${title}</h1>${about && html`<p class="muted">${about}</p>`}</div>
+      <div class="actions">${actions}</div>
+    </div>
+    ${children}`;
+}
 
 export const Card = ({ title, actions, children }) => html`<section class="card">
   <div class="card-head"><h2>${title}</h2><div class="actions">${actions}</div></div>

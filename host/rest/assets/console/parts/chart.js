@@ -1,4 +1,4 @@
-// Plots of rounds over time.
+// Plots: lines over the time of rounds, and bars for days or months.
 
 import { html, useEffect, useRef } from "../vendor/preact.js";
 import uPlot from "../vendor/uplot.js";
@@ -16,6 +16,23 @@ function resolveColor(element, name) {
   return getComputedStyle(element).outlineColor;
 }
 
+/** The two kinds of x axis. `describe` names a row in the legend. */
+const ROUNDS = {
+  label: "Round",
+  x: (row) => row.time_ms,
+  describe: (row) => `${row.round}, ${time(row.time_ms)}${row.suspect_rounds ? ", suspect" : ""}`,
+  tick: (ms) => (ms % 1000 ? "" : clock(ms)),
+};
+const PERIODS = {
+  label: "Period",
+  x: (_, at) => at,
+  describe: (row) => row.period,
+  tick: (at, rows) => rows[at]?.period ?? "",
+  scale: { time: false, range: (plot) => [-0.5, (plot.data[0]?.length ?? 1) - 0.5] },
+  axis: { incrs: WHOLE_STEPS },
+  series: (color) => ({ paths: uPlot.paths.bars({ size: [0.7, 64] }), width: 0, fill: color }),
+};
+
 function shadeSuspect(plot, rows, color) {
   const { ctx, bbox } = plot;
   const x = (row) => plot.valToPos(row.time_ms, "x", true);
@@ -29,10 +46,10 @@ function shadeSuspect(plot, rows, color) {
   ctx.restore();
 }
 
-function createPlot(element, lines, height, rows) {
+function createPlot(element, kind, lines, height, rows) {
   const color = (name) => () => resolveColor(element, name);
   const axis = { stroke: color("muted"), font: "12px system-ui", ticks: { show: false } };
-  // Without a cursor, the legend shows the latest round.
+  // Without a cursor, the legend shows the latest row.
   const legend = (format) => (_plot, _value, _series, at) => format(rows.current[at] ?? rows.current.at(-1));
   const options = {
     width: element.clientWidth,
@@ -47,14 +64,15 @@ function createPlot(element, lines, height, rows) {
         fill: () => null,
       },
     },
-    scales: { y: { range: (_, min, max) => [Math.min(0, min), Math.max(1, max * 1.1)] } },
+    scales: { x: { ...kind.scale }, y: { range: (_, min, max) => [Math.min(0, min), Math.max(1, max * 1.1)] } },
     axes: [
       {
         ...axis,
         size: 28,
         space: 90,
         grid: { show: false },
-        values: (_, ticks) => ticks.map((ms) => (ms % 1000 ? "" : clock(ms))),
+        values: (_, ticks) => ticks.map((x) => kind.tick(x, rows.current)),
+        ...kind.axis,
       },
       {
         ...axis,
@@ -65,10 +83,7 @@ function createPlot(element, lines, height, rows) {
       },
     ],
     series: [
-      {
-        label: "Round",
-        value: legend((row) => `${row.round}, ${time(row.time_ms)}${row.suspect_rounds ? ", suspect" : ""}`),
-      },
+      { label: kind.label, value: legend(kind.describe) },
       ...lines.map((line, at) => ({
         label: line.label,
         stroke: color(line.color),
@@ -77,6 +92,7 @@ function createPlot(element, lines, height, rows) {
         dash: DASHES[at].map((length) => length * devicePixelRatio),
         points: { show: false },
         value: legend((row) => number(line.value(row))),
+        ...kind.series?.(color(line.color)),
       })),
     ],
     hooks: { draw: [(plot) => shadeSuspect(plot, rows.current, resolveColor(element, "shade"))] },
@@ -84,11 +100,11 @@ function createPlot(element, lines, height, rows) {
   return new uPlot(options, [], element);
 }
 
-function Plot({ rows, lines, height = 180 }) {
+function Plot({ kind, rows, lines, height = 180 }) {
   const [element, plot, latest] = [useRef(), useRef(), useRef()];
   latest.current = rows;
   useEffect(() => {
-    plot.current = createPlot(element.current, lines, height, latest);
+    plot.current = createPlot(element.current, kind, lines, height, latest);
     const resizes = new ResizeObserver(([{ contentRect }]) => {
       requestAnimationFrame(() => plot.current.setSize({ width: contentRect.width, height }));
     });
@@ -104,7 +120,7 @@ function Plot({ rows, lines, height = 180 }) {
     };
   }, []);
   useEffect(() => {
-    plot.current.setData([rows.map((row) => row.time_ms), ...lines.map((line) => rows.map(line.value))]);
+    plot.current.setData([rows.map(kind.x), ...lines.map((line) => rows.map(line.value))]);
   }, [rows]);
   const describe = ({ label, value }) => {
     const values = rows.map(value);
@@ -115,7 +131,12 @@ function Plot({ rows, lines, height = 180 }) {
 
 /** `rows` have `round` and `time_ms`. Each of up to three `lines` has `label`, `color` and `value(row)`. */
 export const Chart = (props) =>
-  props.rows.length < 2 ? empty("There are too few rounds for a plot yet.") : html`<${Plot} ...${props} />`;
+  props.rows.length < 2
+    ? empty("There are too few rounds for a plot yet.")
+    : html`<${Plot} kind=${ROUNDS} ...${props} />`;
+
+/** One bar for each of the `rows`, which have a `period`. `lines` has one item. */
+export const BarChart = (props) => html`<${Plot} kind=${PERIODS} ...${props} />`;
 
 /** A line with the mean per round of a field of `/v1/rounds/series`. */
 export const meanLine = (label, color, field) => ({ label, color, value: (bucket) => bucket[field] / bucket.rounds });

@@ -2,14 +2,17 @@
 
 import { html } from "../vendor/preact.js";
 import { get, send } from "../lib/api.js";
-import { count, nodeName, time } from "../lib/format.js";
+import { count, exactDuration, nodeName, time } from "../lib/format.js";
 import { status } from "../lib/live.js";
 import { Facts, Notice, badge, code } from "./basics.js";
+import { ExactField, LengthField, readLength } from "./fields.js";
+
+const ANSWER_LENGTH = 1_000;
 
 /** Shows the key too, because names are not unique. */
-async function describeNode(key, effect) {
+async function describeNode(key, effect, more) {
   const node = await get(`v1/nodes/${key}`);
-  const facts = { Node: nodeName(node), Key: code(key), Standing: badge(node.standing), Because: node.reason };
+  const facts = { Node: nodeName(node), Key: code(key), Standing: badge(node.standing), Because: node.reason, ...more };
   return html`<${Facts} of=${facts} /><p>${effect}</p>`;
 }
 
@@ -31,17 +34,24 @@ export const ban = (node) => ({
   title: `Ban ${nodeName(node)}`,
   needs: "operator",
   isHarmful: true,
-  fields: html`<label>Length in rounds<input name="rounds" type="number" min="1" defaultValue="100" required /></label>`,
-  preview: async ({ rounds }) => ({
-    effect: await describeNode(
-      node.node,
-      `This node is neither pinged nor paid for ${count(Number(rounds), "round")}.`,
-    ),
-    async apply(reason, key) {
-      const done = await send("POST", "v1/bans", { node: node.node, rounds: Number(rounds), reason }, { key });
-      return `${nodeName(node)} is banned through round ${done.until_round}, until about ${time(done.until_ms)}.`;
-    },
-  }),
+  fields: html`<${LengthField} label="Length" amount="1" unit="hours" units=${["minutes", "hours", "days", "rounds"]} />`,
+  async preview(values) {
+    const { settings } = await get("v1/settings");
+    const roundMs = settings["round.interval_ms"];
+    const rounds = Math.ceil(readLength(values, roundMs) / roundMs);
+    const trial = await send("POST", "v1/bans", { node: node.node, rounds, reason: "preview", dry_run: true });
+    const length = `${exactDuration(rounds * roundMs)} (${count(rounds, "round")})`;
+    return {
+      effect: await describeNode(
+        node.node,
+        `This node is neither pinged nor paid for ${length}, until about ${time(trial.until_ms)}.`,
+      ),
+      async apply(reason, key) {
+        const done = await send("POST", "v1/bans", { node: node.node, rounds, reason }, { key });
+        return `${nodeName(node)} is banned until about ${time(done.until_ms)}, through round ${done.until_round}.`;
+      },
+    };
+  },
 });
 
 export const expel = (node) => ({
@@ -52,7 +62,7 @@ export const expel = (node) => ({
   preview: async () => ({
     effect: html`
       <${Notice} tone="bad" title="An expulsion does not end"
-        hint=${"Only an admin can take it back, with `pingward nodes admit`. To exclude the node for a while, ban it instead."} />
+        hint=${"Only an admin can take it back, by admitting the key. To exclude the node for a while, ban it instead."} />
       ${await describeNode(node.node, "The node is disconnected, and its key is refused. Its earned points can still be claimed.")}
       ${!status.get().data?.closed && html`<p>This network is open, so the node can join again with a new key.</p>`}`,
     async apply(reason, key) {
@@ -62,19 +72,21 @@ export const expel = (node) => ({
   }),
 });
 
-export const answerObjection = (node, accept) => ({
+export const answerObjection = (objection, accept) => ({
   label: accept ? "Accept" : "Reject",
-  title: `${accept ? "Accept" : "Reject"} the objection of ${nodeName(node)}`,
+  title: `${accept ? "Accept" : "Reject"} the objection of ${nodeName(objection)}`,
   needs: "operator",
+  reason: { label: "Your answer, for the owner and the change log", maxLength: ANSWER_LENGTH },
   preview: async () => ({
     effect: await describeNode(
-      node.node,
-      accept && node.in_force !== false ? "It returns to good standing." : "Its standing stays.",
+      objection.node,
+      accept && objection.in_force !== false ? "It returns to good standing." : "Its standing stays.",
+      { Objection: html`<q>${objection.reason}</q>`, Made: time(objection.time_ms) },
     ),
     async apply(reason, key) {
-      const answer = { accept, reason, number: node.number ?? undefined };
-      const { status } = await send("POST", `v1/objections/${node.node}/answer`, answer, { key });
-      return `The objection is ${status}. The owner can read your reason.`;
+      const answer = { accept, reason, number: objection.number ?? undefined };
+      const { status } = await send("POST", `v1/objections/${objection.node}/answer`, answer, { key });
+      return `The objection is ${status}. The owner can read your answer.`;
     },
   }),
 });
@@ -85,15 +97,9 @@ export const approveEndpoint = (node) => ({
   needs: "admin",
   fields: html`
     <p>Supers then check this endpoint instead of the node's own address, and the pool publishes it.</p>
-    <label>
-      Endpoint, such as mirror.example.org:443/debian
-      <input name="endpoint" defaultValue=${node.endpoint} autocapitalize="off" autocomplete="off" spellcheck=${false} required />
-    </label>
-    <label>
-      Server name for HTTP and TLS, if it is not the endpoint's host
-      <input name="name" defaultValue=${node.endpoint?.startsWith(`${node.server_name}:`) ? "" : node.server_name}
-        autocapitalize="off" autocomplete="off" spellcheck=${false} />
-    </label>`,
+    <${ExactField} label="Endpoint, such as mirror.example.org:443/debian" name="endpoint" defaultValue=${node.endpoint} required />
+    <${ExactField} label="Server name for HTTP and TLS, if it is not the endpoint's host" name="name"
+      defaultValue=${node.endpoint?.startsWith(`${node.server_name}:`) ? "" : node.server_name} />`,
   async preview(values) {
     const [endpoint, name] = [values.endpoint.trim(), values.name.trim() || undefined];
     const now = await get(`v1/nodes/${node.node}`);
@@ -102,7 +108,12 @@ export const approveEndpoint = (node) => ({
       effect: html`<${Facts} of=${{ ...facts, "Server name": code(name) }} />
         <p>Make sure that the node's owner runs this service. A new endpoint enters the pool when it passes a check.</p>`,
       async apply(reason, key) {
-        const done = await send("PUT", `v1/nodes/${node.node}/endpoint`, { endpoint, server_name: name, reason }, { key });
+        const done = await send(
+          "PUT",
+          `v1/nodes/${node.node}/endpoint`,
+          { endpoint, server_name: name, reason },
+          { key },
+        );
         return `Supers check ${nodeName(node)} at ${done.endpoint}.`;
       },
     };

@@ -6,20 +6,33 @@ import { count, nodeName, policyName } from "../lib/format.js";
 import { useOnce } from "../lib/resource.js";
 import { approveCommand, isApproved } from "./approvals.js";
 import { Loaded, withCode } from "./basics.js";
+import { ChangedValues, confirmChanges } from "./changed-values.js";
+import { actionButton } from "./dialog.js";
 import { Differences } from "./differences.js";
+import { PolicyFields, Reasons } from "./policy-config.js";
 import { Table } from "./table.js";
 
 const MAX_COMPONENT_BYTES = 4 << 20;
 /** Longer than the node waits for its compiler. */
 const COMPILE_TIMEOUT_MS = 660_000;
-const EMPTY_SLOT = { active: null, previous: null, shadow: null, scheduled: null, staged: [], faults: [], faults_total: 0 };
+const NO_CHANGE = "Its component and its values are those of the active policy.";
+const EMPTY_SLOT = {
+  active: null,
+  previous: null,
+  shadow: null,
+  scheduled: null,
+  staged: [],
+  faults: [],
+  faults_total: 0,
+};
 
 /** A slot of `/v1/policies`, which leaves out the slot `check` while it is empty. */
 export const slotOf = (policies, slot) => policies.slots[slot] ?? EMPTY_SLOT;
 
 /** What the slots that decide no rounds show instead of a dry run. */
 const WITHOUT_DRY_RUN = {
-  signing: "A signing policy judges new records only. `pingward policy stage signing FILE --dry-run` tries it on stored ones.",
+  signing:
+    "A signing policy judges new records only. `pingward policy stage signing FILE --dry-run` tries it on stored ones.",
   check:
     "A check has no dry run, because replies are not stored. `pingward check URL` tries it on one service. " +
     "While `checks.mode` is `observe`, it runs on all nodes without making any of them down.",
@@ -36,17 +49,22 @@ async function upload(path, component, config) {
   return (await request(path, { method: "POST", body, timeoutMs: COMPILE_TIMEOUT_MS })).json();
 }
 
-async function dryRun(slot, component, config) {
-  if (!decidesRounds(slot)) return html`<p>${withCode(WITHOUT_DRY_RUN[slot])}</p>`;
-  const { differences } = await upload(`v1/policies/${slot}?dry_run=true`, component, config);
-  return html`<${Differences} report=${differences} />`;
-}
+const dryRun = (slot, component, config) => upload(`v1/policies/${slot}?dry_run=true`, component, config);
+const describe = (slot, component, config) => upload(`v1/policies/${slot}?preview=true`, component, config);
+const withoutDryRun = (slot) => html`<p>${withCode(WITHOUT_DRY_RUN[slot])}</p>`;
+const dryRunReport = ({ differences }) => html`<${Differences} report=${differences} />
+  <p class="muted">${withCode("For a longer past, run `pingward policy backtest`.")}</p>`;
 
 /** Runs beside the confirmation, so that a slow or failed dry run never blocks an urgent change. */
-function DryRun({ slot, policy, component, config = JSON.stringify(policy.config) }) {
-  const effect = useOnce(async () => dryRun(slot, component ?? (await download(policy)), config));
-  return html`<${Loaded} from=${effect} label="Repeating the latest rounds with this policy…">${(view) => view}<//>`;
+function DryRun({ slot, policy }) {
+  const result = useOnce(async () => dryRun(slot, await download(policy), JSON.stringify(policy.config)));
+  return html`<${Loaded} from=${result} label="Repeating the latest rounds with this policy…">${dryRunReport}<//>`;
 }
+
+/** What changes if a stored policy replaces the active one. */
+const Switch = ({ slot, policy }) => html`
+  <${ChangedValues} diff=${policy.diff} none=${NO_CHANGE} />
+  ${decidesRounds(slot) ? html`<${DryRun} slot=${slot} policy=${policy} />` : withoutDryRun(slot)}`;
 
 /**
  * Reads a slot for a preview. With the result of `readTag`, a change fails if the slot has other policies by then.
@@ -82,15 +100,7 @@ export const stage = (slot, active) => ({
   title: `Stage a ${slot} policy`,
   needs: "admin",
   hasNoReason: true,
-  fields: html`
-    <label>
-      Component${active && `; leave it empty to give ${active.name ?? "the active policy"} another config`}
-      <input name="file" type="file" accept=".wasm" required=${!active} />
-    </label>
-    <label>
-      Config, as JSON
-      <textarea name="config" rows="8" spellcheck=${false} defaultValue=${JSON.stringify(active?.config ?? {}, null, 2)} />
-    </label>`,
+  fields: html`<${PolicyFields} active=${active} />`,
   async preview({ file, config: text }) {
     if (file.size > MAX_COMPONENT_BYTES) {
       throw new Problem({
@@ -98,29 +108,46 @@ export const stage = (slot, active) => ({
         hint: "Choose the output of `pingward policy build`.",
       });
     }
+    // The super might have another active policy by the confirmation, so the component is sent along.
     const [component, config] = [file.name ? file : await download(active), checkJson(text.trim() || "{}")];
+    const trial = await (decidesRounds(slot) ? dryRun : describe)(slot, component, config);
     return {
-      effect: html`<p>Staging affects no node: each super only compiles and tests the policy.</p>
-        <${DryRun} slot=${slot} component=${component} config=${config} />`,
+      effect: html`<${ChangedValues} diff=${trial.diff} none=${NO_CHANGE} />
+        <p>Staging affects no node: each super only compiles and tests the policy.</p>
+        ${decidesRounds(slot) ? dryRunReport(trial) : withoutDryRun(slot)}
+        <${Reasons} reasons=${trial.about.reasons} />`,
       async apply() {
         const staged = await upload(`v1/policies/${slot}`, component, config);
         const removed = staged.removed ? ` It replaces the candidate ${policyName(staged.removed)}.` : "";
-        const waits = isApproved(staged) ? "" : ` It needs ${count(staged.approvals.threshold, "approval")} before it can be activated.`;
-        return `${policyName(staged)} is staged.${removed}${waits}${describeResets(staged)}`;
+        const waits = isApproved(staged)
+          ? ""
+          : ` It needs ${count(staged.approvals.threshold, "approval")} before it can be activated.`;
+        const next =
+          isApproved(staged) &&
+          staged.diff.length > 0 &&
+          html`<p>It decides nothing yet. ${actionButton(activate(slot, staged))}</p>`;
+        return confirmChanges(
+          `${policyName(staged)} is staged.${removed}${waits}${describeResets(staged)}`,
+          staged.diff,
+          next,
+        );
       },
     };
   },
 });
 
-export const activate = (slot, policy) => ({
+export const activate = (slot, candidate) => ({
   label: "Activate",
-  title: `Activate ${policyName(policy)}`,
+  title: `Activate ${policyName(candidate)}`,
   needs: "admin",
   async preview() {
     const { view, readTag } = await readSlot(slot);
+    const stored = [...view.staged, view.shadow, view.previous, view.scheduled?.policy, view.active];
+    const policy = stored.find((one) => one?.digest === candidate.digest);
+    if (!policy) throw new Problem({ detail: `${policyName(candidate)} is no longer staged`, hint: "Stage it again." });
     return {
       effect: html`<p>It replaces ${policyName(view.active)} for all nodes, after the notice period.</p>
-        <${DryRun} slot=${slot} policy=${policy} />`,
+        <${Switch} slot=${slot} policy=${policy} />`,
       async apply(reason, key) {
         const from = await send(
           "POST",
@@ -128,7 +155,10 @@ export const activate = (slot, policy) => ({
           { digest: policy.digest, reason },
           { key, tag: await readTag() },
         );
-        return `${policyName(policy)} decides from round ${from.round}.${describeResets(from)}`;
+        return confirmChanges(
+          `${policyName(policy)} decides from round ${from.round}.${describeResets(from)}`,
+          policy.diff,
+        );
       },
     };
   },
@@ -159,10 +189,13 @@ export const rollBack = (slot) => ({
         ? html`<p>This cancels the switch to ${policyName(scheduled.policy)}. ${policyName(active)} stays active.</p>`
         : html`<p>${policyName(previous)} replaces ${policyName(active)}. Past bans and payments stay.</p>
             ${scheduled && scheduled.digest !== previous.digest && html`<p>The scheduled switch is cancelled.</p>`}
-            <${DryRun} slot=${slot} policy=${previous} />`,
+            <${Switch} slot=${slot} policy=${previous} />`,
       async apply(reason, key) {
         const from = await send("POST", `v1/policies/${slot}/rollback`, { reason }, { key, tag: await readTag() });
-        return `The rollback applies from round ${from.round}.${describeResets(from)}`;
+        return confirmChanges(
+          `The rollback applies from round ${from.round}.${describeResets(from)}`,
+          previous?.diff ?? [],
+        );
       },
     };
   },
@@ -174,7 +207,8 @@ export const shadow = (slot, policy) => ({
   title: policy ? `Run ${policyName(policy)} as a shadow` : `End the shadow of the ${slot} policy`,
   needs: "admin",
   preview: () => ({
-    effect: html`<p>No node is affected: a shadow decides beside the active policy, without effect.</p>`,
+    effect: html`<p>No node is affected: a shadow decides beside the active policy, without effect.</p>
+      ${policy && html`<${ChangedValues} diff=${policy.diff} />`}`,
     async apply(reason, key) {
       const from = await send(
         "POST",

@@ -8,6 +8,7 @@ import { isLocked, session } from "../lib/session.js";
 import { createSavedStore, useStore } from "../lib/store.js";
 import { Notice, Select } from "./basics.js";
 import { Dialogs, openSignIn } from "./dialog.js";
+import { Navigation } from "./navigation.js";
 import { RejectionNotice, SignInPage, SignedIn } from "./sign-in.js";
 
 export const theme = createSavedStore("localStorage", "pingward.theme", "system");
@@ -47,9 +48,7 @@ export function Shell({ role, name, sections, current, children }) {
     : html`
       <${RejectionNotice}>${signInButton}<button onClick=${() => rejection.set(null)}>Dismiss</button><//>
       <${Staleness} ...${node} />${children}`;
-  const isListed = (section) => section === current || !section.isListed || section.isListed(node.data);
-  const link = (section) =>
-    html`<a key=${section.path} href="#/${section.path}" aria-current=${section === current && "page"}>${section.title}</a>`;
+  const isListed = (section) => section === current || !section.isListed || section.isListed(node.data, who);
   return html`
     <header>
       <button class="skip" onClick=${() => document.querySelector("main").focus()}>Skip to content</button>
@@ -57,7 +56,7 @@ export function Shell({ role, name, sections, current, children }) {
         <img src=${new URL("console/icon.svg", ROOT).href} alt="" width="28" height="28" />
         <span><strong>pingward</strong><small>${name || role}</small></span>
       </a>
-      <nav aria-label="Screens">${!locked && sections.filter(isListed).map(link)}</nav>
+      <${Navigation} sections=${locked ? [] : sections.filter(isListed)} current=${current} />
       <div class="actions">
         ${!locked && html`<${ConnectionState} error=${node.error} />`}
         <${Select} label="Theme" value=${useStore(theme)} options=${THEMES} onChange=${theme.set} />
@@ -65,5 +64,6 @@ export function Shell({ role, name, sections, current, children }) {
       </div>
     </header>
     <main tabindex="-1" class=${node.error ? "offline" : ""}>${content}</main>
+    <footer><a href=${new URL("openapi.json", ROOT).href}>Description of this node's API</a></footer>
     <${Dialogs} />`;
 }

@@ -10,7 +10,7 @@ function presenceOf(round) {
   return round.presence === "down" && round.failed_check ? CHECK_FAILED : (round.presence ?? "unknown");
 }
 
-const presenceMark = (word) => html`<i class="presence" data-is=${word}></i>`;
+export const presenceMark = (word) => html`<i class="presence" data-is=${word}></i>`;
 const standingMark = (word) => html`<i class="standing ${toneOf(word)}">${word !== "good" && word?.[0]}</i>`;
 
 function describe(round) {

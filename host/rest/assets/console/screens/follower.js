@@ -3,11 +3,12 @@
 import { html } from "../vendor/preact.js";
 import { request } from "../lib/api.js";
 import { readEvents } from "../lib/event-stream.js";
-import { capitalize, count, duration, nodeName, number, percent, policyName, short, time } from "../lib/format.js";
+import { capitalize, count, duration, nodeName, number, percent, policyName, time } from "../lib/format.js";
 import { useResource } from "../lib/resource.js";
-import { Card, Facts, Loaded, Notice, Page, Stat, badge, code, toneOf } from "../parts/basics.js";
+import { Card, Facts, Loaded, Notice, Page, Stat, badge, code, toneOf, withCode } from "../parts/basics.js";
 import { Chart } from "../parts/chart.js";
 import { CheckTable, checkNotice } from "../parts/checks.js";
+import { incidentNotice, maintenanceNotice } from "../parts/incident.js";
 import { storageNotice } from "../parts/record-list.js";
 import { Strip } from "../parts/strip.js";
 
@@ -17,16 +18,27 @@ const POINTS = [
   { label: "Wallet", color: "good", value: (round) => round.wallet },
 ];
 const STANDING_TEXTS = {
-  warned: ["Your node has been warned", "It is still paid. Check its connection and its load."],
+  warned: ["Your node has been warned", "The warning itself costs no points. Check its connection and its load."],
   probation: ["Your node is on probation", "It is paid. Keep it running to return to good standing."],
   suspended: ["Your node is suspended", "It earns nothing. Keep it running, so that it can recover."],
   banned: ["Your node is banned", "It earns nothing. Keep it running: it reconnects when the ban is over."],
+};
+const COMMANDS = {
+  "Ask why": code("pingward explain --config node.toml"),
+  "Find a fault": code("pingward doctor --config node.toml"),
+  "Claim points": code("pingward claim --config node.toml --amount all"),
+  "Plan a break": code("pingward maintenance declare --config node.toml --for 30m"),
+  "Contest a ban": code("pingward object --config node.toml --reason TEXT"),
 };
 /** The codes of refusals that an invitation or an admission ends, and of those that exclude the key itself. */
 const NOT_ADMITTED = ["not_invited", "unknown_invitation", "used_invitation"];
 const KEY_REFUSED = ["expelled", "key_replaced"];
 
 const isDownByCheck = ({ checks }) => checks?.mode === "enforce" && checks.outcome === "failed";
+
+/** A link to a screen of the super; null unless a super has announced a web address. */
+const superLink = ({ super_url: url }, screen, text) =>
+  /^https?:\/\//.test(url) ? html`<a href="${url.replace(/\/$/, "")}/#/${screen}">${text}</a>` : null;
 
 /** A follower has no history, but it stores its latest events. Rounds without an event are filled in as unknown. */
 async function readRounds(path) {
@@ -60,7 +72,10 @@ function Problems({ status }) {
       html`<${Notice} tone="bad" title="Your node answers no pings, because its health command does not pass"
       quote=${status.health.why} hint=${"The node answers again as soon as `follower.health_command` succeeds."} />`,
     checkNotice(status.checks, "Your service"),
-    title && html`<${Notice} tone=${toneOf(standing)} title=${title} quote=${status.reason} hint=${advice + back} />`,
+    title &&
+      html`<${Notice} tone=${toneOf(standing)} title=${title} quote=${status.reason} hint=${advice + back}>
+      ${superLink(status, `nodes/${status.node}`, "Show why, and what to do")}
+    <//>`,
     refused &&
       refused.code !== standing &&
       html`<${Notice} tone="bad" title="A super refuses your node" quote=${refused.detail} hint=${refused.hint} />`,
@@ -74,7 +89,7 @@ function Problems({ status }) {
       status.presence === "down" &&
       !isUnhealthy &&
       !isDownByCheck(status) &&
-      html`<${Notice} tone="warn" title="Your node missed the last round" />`,
+      html`<${Notice} tone="warn" title="Your node missed the last round">${superLink(status, `nodes/${status.node}`, "Show why")}<//>`,
     status.warning && html`<${Notice} tone="warn" title=${capitalize(status.warning)} />`,
     offMs &&
       html`<${Notice} tone="warn" title="The clock differs from the super's by ${duration(Math.abs(offMs))}"
@@ -96,7 +111,11 @@ function policyFact([slot, rules]) {
 }
 
 function Service({ status: { service, checks } }) {
-  const facts = { Port: service?.port ?? html`none: set ${code("service.port")}`, Path: code(service?.path), Name: code(service?.name) };
+  const facts = {
+    Port: service?.port ?? html`none: set ${code("service.port")}`,
+    Path: code(service?.path),
+    Name: code(service?.name),
+  };
   return html`<${Card} title="Your service"><${Facts} of=${facts} /><${CheckTable} checks=${checks} /><//>`;
 }
 
@@ -106,20 +125,22 @@ export default function Follower({ status }) {
   const up = all.filter(({ presence }) => presence === "up").length;
   const facts = {
     "Connected to": status.connected_to.map((address) => address.split("@").at(-1)).join(", ") || "no super",
+    "Console of the super": superLink(status, "", status.super_url),
     Cluster: code(status.cluster),
     ...Object.fromEntries(Object.entries(status.rules ?? {}).map(policyFact)),
     "Health command": status.health && badge(status.health.ok ? "passed" : "failed"),
     Version: status.version,
     "Running for": duration(status.uptime_ms),
   };
-  const commands = {
-    "Claim points": code("pingward claim --key node.key --amount all"),
-    "Ask why": code(`pingward explain ${short(status.node)}`),
-    "Plan a break": code("pingward maintenance declare --key node.key --for 30m"),
-    "Contest a ban": code("pingward object --key node.key --reason TEXT"),
-  };
-  return html`<${Page} title=${nodeName(status)} about=${code(status.node)}>
+  const incident = status.last_incident;
+  const links = [
+    superLink(status, `nodes/${status.node}`, "Its page on the super"),
+    superLink(status, `my-nodes?keys=${status.node}`, "Earnings by day and month"),
+  ];
+  return html`<${Page} title=${nodeName(status)} about=${code(status.node)} actions=${links}>
     <${Problems} status=${status} />
+    ${incidentNotice(status.standing, incident, incident && superLink(status, `nodes/${status.node}?round=${incident.round}`, "Show why"))}
+    ${maintenanceNotice(status.maintenance)}
     <div class="stats">
       <${Stat} label="Standing" value=${badge(status.standing)} note=${status.round > 0 && `after round ${status.round}`} />
       <${Stat} label="Seen up" value=${percent(all.length ? (100 * up) / all.length : null)}
@@ -138,10 +159,10 @@ export default function Follower({ status }) {
     <div class="columns">
       <${Card} title="Details"><${Facts} of=${facts} /><//>
       <${Card} title="What you can do">
-        <${Facts} of=${commands} />
+        <${Facts} of=${COMMANDS} />
         <p class="muted">
-          Add ${code("--api URL")} with the address of a super. If the node has an owner key, only that key can claim:${" "}
-          ${code("--owner-key FILE")}.
+          ${withCode("Run them in the node's folder. If the node has an owner key, only that key can claim: `--owner-key FILE`.")}
+          ${!status.super_url && withCode(" No super has announced its web address, so add `--api URL`.")}
         </p>
       <//>
     </div>

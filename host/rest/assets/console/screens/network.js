@@ -1,7 +1,7 @@
 // The whole network at a glance.
 
 import { html } from "../vendor/preact.js";
-import { actor, count, duration, number, percent, time } from "../lib/format.js";
+import { NONE, actor, count, duration, number, percent, time } from "../lib/format.js";
 import { useResource } from "../lib/resource.js";
 import { setQuery } from "../lib/router.js";
 import { useRole } from "../lib/session.js";
@@ -17,28 +17,34 @@ const BUCKETS = 120;
 const STEPS = [1, 3, 18, 72];
 const PRESENCE = [
   meanLine("Up", "good", "up"),
-  meanLine("Down", "bad", "down"),
+  // A ban takes a dead node out of the queue. Without the banned nodes, that would look like a recovery.
+  { label: "Down or banned", color: "bad", value: (bucket) => (bucket.down + bucket.banned) / bucket.rounds },
   meanLine("Unknown", "muted", "unknown"),
 ];
 const LiftButton = ({ ban }) => (useRole("operator") ? actionButton(liftBan(ban), "link") : "in force");
-const BAN_COLUMNS = {
+const banColumns = (status, roundMs) => ({
   Node: nodeLink,
   Time: (ban) => time(ban.time_ms),
   Reason: (ban) => ban.reason,
   By: (ban) => actor(ban.by),
-  "Through round": (ban) => ban.until_round,
+  Ends: ({ active, over, until_round: round }) =>
+    active && !over && roundMs
+      ? html`<span title="after round ${round}">about ${time(status.settled_ms + (round - status.round) * roundMs)}</span>`
+      : NONE,
   State: (ban) =>
     ban.active && !ban.over ? html`<${LiftButton} ban=${ban} />` : html`<span class="muted">ended</span>`,
-};
+});
+const OTHER_STATES = ["down", "unknown", "banned", "retired", "expelled", "outdated", "left"];
 
-function Stats({ status }) {
+function Stats({ status, counts }) {
   const round = useResource("v1/rounds?limit=1", { gapMs: 500 }).data?.rounds[0];
   const treasury = useResource("v1/accounts/treasury").data;
   const uptime = useResource("v1/forecast", { gapMs: 60_000 }).data?.uptime.find(({ period }) => period === "day");
   const checks = status.service_checks;
+  const others = OTHER_STATES.filter((state) => counts?.[state] > 0);
   return html`<div class="stats">
-    <${Stat} label="Nodes up" value=${number(round?.up)}
-      note=${round && `${number(round.down)} down, ${number(round.unknown)} unknown`} />
+    <${Stat} label="Nodes up" value=${counts ? `${number(counts.up)} of ${number(counts.total)}` : NONE}
+      note=${others.map((state) => `${number(counts[state])} ${state}`).join(", ")} />
     <${Stat} label="Round" value=${status.round} note=${status.settled_ms && `settled at ${time(status.settled_ms)}`} />
     <${Stat} label="Points issued" value=${number(treasury && 0 - treasury.balance)}
       note=${round && `${number(round.issued)} in the last round`} />
@@ -51,21 +57,21 @@ function Stats({ status }) {
   </div>`;
 }
 
-function Standings({ total }) {
+function Standings({ counts: { total }, shown_standings: standings }) {
   const row = (name, members) => html`<a href="#/nodes?standing=${name}">
     <span>${badge(name)}</span>
     <span class="bar ${toneOf(name)}"><i style=${{ width: `${(100 * members) / (total || 1)}%` }}></i></span>
     <strong>${number(members)}</strong>
   </a>`;
-  return html`<${Loaded} from=${useResource("v1/followers/summary")}>
-    ${({ standings }) => html`<div class="bars">${STANDINGS.map((name) => row(name, standings[name]))}</div>`}
-  <//>`;
+  const names = [...STANDINGS, ...["retired", "expelled"].filter((name) => standings[name] > 0)];
+  return html`<div class="bars">${names.map((name) => row(name, standings[name]))}</div>`;
 }
 
 export default function Network({ status, query }) {
   const step = STEPS.find((step) => step === Number(query.step)) ?? 1;
   const series = useResource(`v1/rounds/series?step=${step}&limit=${BUCKETS}`, { gapMs: step * 1_000 });
   const roundMs = useResource("v1/settings", { gapMs: 60_000 }).data?.settings["round.interval_ms"];
+  const summary = useResource("v1/followers/summary");
   const length = (rounds) => (roundMs ? duration(rounds * roundMs) : count(rounds, "round"));
   const period = html`<${Select} label="Period" value=${step} onChange=${(step) => setQuery({ step })}
     options=${STEPS.map((step) => [step, `Last ${length(step * BUCKETS)}`])} />`;
@@ -73,7 +79,7 @@ export default function Network({ status, query }) {
     ${({ buckets }) => html`<${Chart} rows=${buckets} lines=${lines} height=${height} />`}
   <//>`;
   const sizes = [
-    count(status.members, "follower"),
+    count(summary.data?.counts.total ?? status.members, "follower"),
     count(status.voters, "super"),
     count(status.validators, "validator"),
   ];
@@ -84,12 +90,12 @@ export default function Network({ status, query }) {
   const legend = html`<div class="legend"><span><i class="shade"></i>suspect rounds</span></div>`;
   return html`<${Page} title="Network" about=${about} actions=${period}>
     <${Attention} status=${status} />
-    <${Stats} status=${status} />
+    <${Stats} status=${status} counts=${summary.data?.counts} />
     <${Card} title="Presence" actions=${legend}>${chart(PRESENCE, 200)}<//>
     <div class="columns">
       <${Card} title="Points issued per round">${chart([meanLine("Points", "info", "issued")], 150)}<//>
-      <${Card} title="Standing"><${Standings} total=${status.members} /><//>
+      <${Card} title="Standing"><${Loaded} from=${summary}>${(data) => html`<${Standings} ...${data} />`}<//><//>
     </div>
-    <${Card} title="Bans"><${History} path="v1/bans" field="bans" columns=${BAN_COLUMNS} none="No node has been banned." /><//>
+    <${Card} title="Bans"><${History} path="v1/bans" field="bans" columns=${banColumns(status, roundMs)} none="No node has been banned." /><//>
   <//>`;
 }

@@ -3,15 +3,32 @@
 import { html, useEffect } from "../vendor/preact.js";
 import { get } from "../lib/api.js";
 import { actor, capitalize, count, nodeName, number, percent, roundTrip, short, time } from "../lib/format.js";
+import { addToMyNodes, canAddToMyNodes, isInMyNodes, myNodes } from "../lib/my-nodes.js";
 import { useResource } from "../lib/resource.js";
-import { setQuery } from "../lib/router.js";
-import { objectionNotice } from "../parts/attention.js";
-import { Card, Facts, Loaded, Notice, Page, Stat, badge, code, connection, empty, toneOf } from "../parts/basics.js";
+import { useStore } from "../lib/store.js";
+import { readmit } from "../parts/access-actions.js";
+import {
+  Card,
+  Facts,
+  Loaded,
+  Notice,
+  Page,
+  Stat,
+  badge,
+  code,
+  connection,
+  empty,
+  standingOf,
+  toneOf,
+} from "../parts/basics.js";
 import { Chart } from "../parts/chart.js";
 import { CheckTable, checkNotice } from "../parts/checks.js";
 import { actionButton } from "../parts/dialog.js";
 import { Download } from "../parts/download.js";
+import { Advice, Explanation, explain, explainButton, useExplanation } from "../parts/explanation.js";
+import { incidentNotice, maintenanceNotice } from "../parts/incident.js";
 import { approveEndpoint, ban, expel, liftBan, withdrawEndpoint } from "../parts/node-actions.js";
+import { objectionList } from "../parts/objection.js";
 import { Strip } from "../parts/strip.js";
 import { History, Table } from "../parts/table.js";
 
@@ -23,18 +40,12 @@ const uptimeColumns = (node) => ({
   "Median of all": (row) => percent(row.median_percent),
 });
 
-function explain(round) {
-  setQuery({ round });
-  document.getElementById("explanation").focus();
-}
-
 const MOVE_COLUMNS = {
   Time: (move) => time(move.time_ms),
   Change: (move) => html`<span class="nowrap">${badge(move.from)} → ${badge(move.to)}</span>`,
   Reason: (move) => move.reason,
   By: (move) => actor(move.by),
-  Explanation: ({ round }) =>
-    round && html`<button class="link" onClick=${() => explain(round)}>Round ${round}</button>`,
+  Explanation: ({ round }) => round && explainButton(round),
 };
 
 /** Reads only the rounds that are new, and adds the standing after each round. */
@@ -44,21 +55,6 @@ async function readRounds(path, known = []) {
   const { moves } = await get(`${path}/moves?limit=${2 * ROUNDS}`);
   const standingAfter = (round) => moves.findLast((move) => move.round <= round)?.to ?? moves[0]?.from;
   return rounds.slice(-ROUNDS).map((round) => ({ ...round, standing: standingAfter(round.round) }));
-}
-
-/** An explanation runs the ban policy, so it is read again only after a minute, or if the node's state changes. */
-function Explanation({ node, round }) {
-  const path = `v1/nodes/${node.node}/explain${round ? `?round=${round}` : ""}`;
-  const explanation = useResource(`${path} ${node.standing} ${node.expelled} ${node.owner}`, { load: () => get(path), gapMs: 60_000 });
-  const paragraph = ({ title, sentences }) =>
-    html`<div><h3>${title}</h3>${sentences.map((text) => html`<p>${text}</p>`)}</div>`;
-  const reset = round && html`<button onClick=${() => setQuery({ round: "" })}>Explain the current standing</button>`;
-  const asOf = explanation.data && html`<span class="muted">as of round ${explanation.data.now.round}</span>`;
-  return html`<div id="explanation" tabindex="-1">
-    <${Card} title=${round ? `Explanation of round ${round}` : "Explanation"} actions=${[asOf, reset]}>
-      <${Loaded} from=${explanation}>${({ text }) => html`<div class="columns">${text.map(paragraph)}</div>`}<//>
-    <//>
-  </div>`;
 }
 
 function KeyNotices({ node, replaced }) {
@@ -79,8 +75,10 @@ function KeyNotices({ node, replaced }) {
 function Notices({ node }) {
   if (node.expelled) {
     return html`<${Notice} tone="bad" title="An operator has expelled this node"
-      hint=${`The explanation below has the reason. Its earned points can still be claimed. An admin can take the expulsion back: \`pingward nodes admit ${node.node}\`.`} />`;
+      hint="The explanation below has the reason. Its earned points can still be claimed. An admin can take the expulsion back." />`;
   }
+  if (node.retired)
+    return html`<${Notice} tone="info" title="Its owner has retired this node" quote=${node.retirement?.reason} />`;
   const { standing, maintenance } = node;
   const back = node.ban?.over
     ? "The ban is over. The node returns on probation when it connects."
@@ -93,13 +91,12 @@ function Notices({ node }) {
       html`<${Notice} tone=${toneOf(standing)} title=${capitalize(standing)} quote=${node.reason}
       hint=${node.probation_left ? `${count(node.probation_left, "round")} left.` : back} />`
     }
-    ${[...(node.earlier_objections ?? []), node.objection].filter((one) => one?.status === "open").map(objectionNotice)}
-    ${node.retired && html`<${Notice} tone="info" title="Its owner has retired this node" quote=${node.retirement?.reason} />`}
-    ${
-      maintenance &&
-      html`<${Notice} tone="info"
-      title="Maintenance from ${time(maintenance.start_ms)} to ${time(maintenance.end_ms)}" />`
-    }`;
+    ${maintenanceNotice(maintenance)}`;
+}
+
+function Objections({ node }) {
+  const all = [...(node.earlier_objections ?? []), node.objection].filter(Boolean);
+  return all.length > 0 && html`<${Card} title="Objections">${objectionList(all)}<//>`;
 }
 
 function Service({ node }) {
@@ -127,6 +124,10 @@ function Member({ node, round, hasChecks }) {
   const history = useResource(path, { load: readRounds, gapMs: 1_000 });
   const forecast = useResource(`${path}/forecast`, { gapMs: 30_000 });
   const account = useResource(`v1/accounts/${node.node}`, { gapMs: 5_000 }).data;
+  const explanation = useExplanation(node, round);
+  const { advice = [], last_incident: incident } = explanation.data ?? {};
+  const needsAction = standingOf(node) !== "good" || node.presence === "down" || !node.queued;
+  const adviceCard = html`<${Advice} advice=${advice} />`;
   const median = forecast.data?.uptime.find(({ period }) => period === "day")?.median_percent;
   const rounds = history.data
     ?.filter(({ round }) => round > node.joined_round)
@@ -136,8 +137,10 @@ function Member({ node, round, hasChecks }) {
   <//>`;
   return html`
     <${Notices} node=${node} />
+    ${incidentNotice(node.standing, incident, incident && explainButton(incident.round, "Show why"))}
+    ${needsAction && adviceCard}
     <div class="stats">
-      <${Stat} label="Standing" value=${badge(node.expelled ? "expelled" : node.standing)} note=${count(node.strikes, "strike")} />
+      <${Stat} label="Standing" value=${badge(standingOf(node))} note=${count(node.strikes, "strike")} />
       <${Stat} label="Uptime, last day" value=${percent(node.uptime_day_percent)} note="median ${percent(median)}" />
       <${Stat} label="Earned, not claimed" value=${number(node.earned)} note="${number(account?.penalties)} lost to penalties" />
       <${Stat} label="Wallet" value=${number(node.wallet)} note="${number(account?.claimed)} claimed in all" />
@@ -145,13 +148,15 @@ function Member({ node, round, hasChecks }) {
     <${Card} title="Latest rounds" actions=${html`<span class="muted">Select a round to explain it</span>`}>
       <${Loaded} from=${history}>${() => html`<${Strip} rounds=${rounds} selected=${round} onSelect=${explain} />`}<//>
     <//>
+    <${Explanation} from=${explanation} round=${round} />
+    ${!needsAction && adviceCard}
+    <${Objections} node=${node} />
     ${hasChecks && html`<${Service} node=${node} />`}
-    <${Explanation} node=${node} round=${round} />
-    <${Card} title="Changes of standing">
+    <${Card} title="Changes of standing" actions=${html`<a href="#/changes?node=${node.node}">In the change log</a>`}>
       <${History} path="${path}/moves" field="moves" columns=${MOVE_COLUMNS} none="History has no change of its standing." />
     <//>
     <div class="columns">
-      <${Card} title="Earnings per round" actions=${csv}>
+      <${Card} title="Earnings per round" actions=${[html`<a href="#/my-nodes?keys=${node.node}">By day and month</a>`, csv]}>
         <${Loaded} from=${history}>${() => html`<${Chart} rows=${rounds} lines=${POINTS} height=${140} />`}<//>
       <//>
       <${Card} title="Uptime">
@@ -169,6 +174,7 @@ function Keys({ node }) {
     Owner: node.owner
       ? html`${code(node.owner)} <a class="nowrap" href="#/nodes?owner=${node.owner}">Nodes of this owner</a>`
       : "none: the node's own key claims its points",
+    "Payout address": code(node.payout_address) ?? "none",
     "Next key": code(node.next_key),
     "Former keys": node.former_keys.length > 0 && node.former_keys.toReversed().map(former),
   };
@@ -184,22 +190,45 @@ function useSuccessor(item, query, error) {
   return successor;
 }
 
+function NoNode({ item, resource }) {
+  const candidates = resource.error?.candidates;
+  const link = (key) => html`<p><a class="mono" href="#/nodes/${key}">${key}</a></p>`;
+  return html`<${Page} title="Node">
+    ${candidates ? html`<${Card} title="Several nodes match ${item}">${candidates.map(link)}<//>` : html`<${Loaded} from=${resource} />`}
+    <a href="#/nodes">Show all nodes</a>
+  <//>`;
+}
+
+function MyNodesButton({ node }) {
+  useStore(myNodes);
+  if (isInMyNodes(node)) return html`<a href="#/my-nodes">In my nodes</a>`;
+  function onClick() {
+    addToMyNodes(node);
+    location.hash = "#/my-nodes";
+  }
+  return canAddToMyNodes() && html`<button onClick=${onClick}>Add to my nodes</button>`;
+}
+
 export default function Node({ status, item, query }) {
-  const resource = useResource(`v1/nodes/${item}`, { gapMs: 500 });
+  // A name is looked up once: another node can take it at any time.
+  const resource = useResource(item, { load: (_, known) => get(`v1/nodes/${known?.node ?? item}`), gapMs: 500 });
   const node = resource.data;
-  if (useSuccessor(item, query, resource.error)) return null;
-  if (!node) return html`<${Page} title="Node"><${Loaded} from=${resource} /><a href="#/nodes">Show all nodes</a><//>`;
+  if (useSuccessor(node?.node ?? item, query, resource.error)) return null;
+  if (!node) return html`<${NoNode} item=${item} resource=${resource} />`;
   const isMember = node.role === "follower";
-  const actions = isMember && !node.expelled && [
-    ["banned", "suspended"].includes(node.standing) && actionButton(liftBan(node), "primary"),
-    node.standing !== "banned" && actionButton(ban(node)),
-    actionButton(expel(node)),
+  const standing = standingOf(node);
+  const actions = isMember && [
+    html`<${MyNodesButton} key="mine" node=${node} />`,
+    ["banned", "suspended"].includes(standing) && actionButton(liftBan(node), "primary"),
+    !["banned", "retired", "expelled"].includes(standing) && actionButton(ban(node)),
+    actionButton(node.expelled ? readmit(node.node) : expel(node)),
   ];
   const facts = {
     Role: node.role,
     Connection: connection(node.connected),
     "Round trip": roundTrip(node.rtt_us),
     Address: node.ip && `${node.ip}, port ${node.port}`,
+    "Address in its pongs": isMember && code(node.address),
     "REST address": code(node.rest),
     Version: node.software,
     Protocol: node.outdated ? `${node.version}; the cluster accepts ${node.outdated}` : node.version,

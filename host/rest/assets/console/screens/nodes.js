@@ -1,11 +1,25 @@
 // The table of all nodes. Only the rows in view are in the document.
 
 import { html, useLayoutEffect, useMemo, useRef, useState } from "../vendor/preact.js";
-import { NONE, count, nodeName, number, percent, roundTrip, short, time } from "../lib/format.js";
+import { NONE, count, nodeName, number, percent, roundTrip, short, splitList, time } from "../lib/format.js";
 import { reload, status } from "../lib/live.js";
 import { MAX_NODES, useFreshRows, useNodeList } from "../lib/node-list.js";
 import { setQuery } from "../lib/router.js";
-import { Loaded, Notice, Page, STANDINGS, Search, Select, badge, code, empty, nodeLink } from "../parts/basics.js";
+import { session } from "../lib/session.js";
+import { useStore } from "../lib/store.js";
+import {
+  Loaded,
+  Notice,
+  Page,
+  STANDINGS,
+  Search,
+  Select,
+  badge,
+  code,
+  empty,
+  nodeLink,
+  standingOf,
+} from "../parts/basics.js";
 import { CHECK_FAILED } from "../parts/checks.js";
 
 /** The height of a row in `components.css`, px. */
@@ -20,9 +34,7 @@ const hasChecks = () => Boolean(status.get().data?.service_checks);
 
 function presenceOf(node) {
   if (node.role !== "follower") return node.connected ? "up" : "down";
-  if (node.expelled) return "expelled";
-  if (node.retired) return "retired";
-  if (!node.queued) return "not pinged";
+  if (!node.queued || node.expelled || node.retired) return "not pinged";
   return node.presence === "down" && node.answered ? CHECK_FAILED : (node.presence ?? "unknown");
 }
 
@@ -37,8 +49,9 @@ const COLUMNS = {
   key: field("Key", "node", short, "wide mono optional"),
   role: field("Role", "role", String, "wide"),
   standing: {
-    ...field("Standing", "standing", badge),
-    value: (node) => node.standing && STANDINGS.indexOf(node.standing),
+    title: "Standing",
+    value: (node) => node.standing && STANDINGS.indexOf(standingOf(node)),
+    cell: (node) => badge(standingOf(node)),
   },
   presence: { title: "Presence", value: presenceOf, cell: (node) => badge(presenceOf(node)) },
   check: {
@@ -70,13 +83,14 @@ function sortNodes(nodes, sort) {
 }
 
 function filterNodes(nodes, search, role, standing) {
-  const text = search.trim().toLowerCase();
+  const terms = splitList(search);
   const keysOf = (node) => [node.node, node.owner, node.next_key, ...node.former_keys.map(({ key }) => key)];
-  const isFound = (node) =>
+  const matches = (node, text) =>
     keysOf(node).some((key) => key?.startsWith(text)) ||
     [node.name, node.ip, node.software].some((field) => field?.includes(text));
+  const isFound = (node) => terms.length === 0 || terms.some((text) => matches(node, text));
   return nodes.filter(
-    (node) => (!role || node.role === role) && (!standing || node.standing === standing) && isFound(node),
+    (node) => (!role || node.role === role) && (!standing || standingOf(node) === standing) && isFound(node),
   );
 }
 
@@ -131,15 +145,20 @@ export default function Nodes({ query }) {
   const rows = useMemo(() => sortNodes(filterNodes(byName, q, role, standing), sort), [byName, version, query]);
   const filter = (name, value, words) => html`<${Select} label="Filter by ${name}" value=${value}
     options=${[["", `Any ${name}`], ...words.map((word) => [word, word])]} onChange=${(word) => setQuery({ [name]: word })} />`;
+  const hasAddresses = useStore(session).shows_addresses;
   const actions = html`
-    <${Search} label="Name, key, IP or version" value=${q} onInput=${(event) => setQuery({ q: event.target.value })} />
-    ${filter("role", role, ROLES)}${filter("standing", standing, STANDINGS)}`;
+    <${Search} label=${hasAddresses ? "Names, keys, IPs or versions" : "Names, keys or versions"} value=${q} onInput=${(event) => setQuery({ q: event.target.value })} />
+    ${filter("role", role, ROLES)}${filter("standing", standing, [...STANDINGS, "retired", "expelled"])}`;
   const age = data?.isLoading
     ? "loading more…"
     : html`listed at ${time(data?.readMs)} · <button class="link" onClick=${reload}>Refresh</button>`;
   const about = data && html`${number(rows.length)} of ${count(byName.length, "node")} · ${age}`;
   return html`<${Page} title=${owner ? "Nodes of one owner" : "Nodes"} about=${about} actions=${actions}>
-    ${owner && html`<p>Owner ${code(owner)} <a class="nowrap" href="#/nodes">Show all nodes</a></p>`}
+    ${
+      owner &&
+      html`<p>Owner ${code(owner)} <a class="nowrap" href="#/my-nodes?owner=${owner}">Show the earnings</a>
+      ${" · "}<a class="nowrap" href="#/nodes">Show all nodes</a></p>`
+    }
     ${
       data?.isCut &&
       html`<${Notice} tone="warn" title="This table has only the first ${number(MAX_NODES)} nodes"

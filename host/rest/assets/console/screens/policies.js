@@ -6,10 +6,12 @@ import { useResource } from "../lib/resource.js";
 import { approvalFacts, isApproved } from "../parts/approvals.js";
 import { heldNotice } from "../parts/attention.js";
 import { Card, Facts, Loaded, Notice, Page, badge, code, empty, nodeLink } from "../parts/basics.js";
+import { ChangedValues } from "../parts/changed-values.js";
 import { Chart, meanLine } from "../parts/chart.js";
 import { actionButton } from "../parts/dialog.js";
 import { Differences } from "../parts/differences.js";
 import { activate, decidesRounds, rollBack, shadow, slotOf, stage } from "../parts/policy-actions.js";
+import { ConfigKeys, Reasons } from "../parts/policy-config.js";
 import { Table } from "../parts/table.js";
 
 const SLOTS = {
@@ -39,14 +41,20 @@ function Policy({ slot, policy, state, note, actions, none = "The slot is neutra
   const facts = policy && {
     Digest: code(short(policy.digest)),
     Transport: policy.transport?.toUpperCase(),
-    Config: html`<pre>${JSON.stringify(policy.config, null, 1).replace(/\n\s*/g, " ")}</pre>`,
+    [state === "previous" ? "A return changes" : "It changes"]:
+      policy.diff.length > 0 && html`<${ChangedValues} diff=${policy.diff} isBrief />`,
     Supers: readiness(policy.replicas),
     Validators: readiness(policy.validators),
     ...approvalFacts(slot, policy, UNAPPROVED[state]),
   };
+  const { summary, keys, reasons } = policy?.about ?? {};
+  const config =
+    policy &&
+    html`${summary && html`<p>${summary}</p>`}<${ConfigKeys} keys=${keys} /><${Reasons} reasons=${reasons} />`;
   return html`<${Card} title=${title} actions=${actions}>
     ${note && html`<p>${note}</p>`}
-    ${policy ? html`<${Facts} of=${facts} />` : empty(none)}
+    ${policy ? html`${state === "active" && config}<${Facts} of=${facts} />` : empty(none)}
+    ${policy && state !== "active" && html`<details><summary>Its config</summary><div class="stack">${config}</div></details>`}
     ${children}
   <//>`;
 }
@@ -69,7 +77,8 @@ function Cost({ slot, members }) {
 
 function Slot({ slot, view, status }) {
   const { active, scheduled, previous } = view;
-  const activateButton = (policy) => isApproved(policy) && actionButton(activate(slot, policy), policy.builtin ? "" : "primary");
+  const activateButton = (policy) =>
+    isApproved(policy) && actionButton(activate(slot, policy), policy.builtin ? "" : "primary");
   const previousAction =
     previous && (view.rolled_back ? activateButton(previous) : isApproved(previous) && actionButton(rollBack(slot)));
   const cause = scheduled?.returned ? ", because the active policy failed too often" : "";
@@ -132,7 +141,12 @@ export default function Policies({ status, item }) {
   const policies = useResource("v1/policies", { gapMs: 500 });
   const actions = policies.data && actionButton(stage(slot, slotOf(policies.data, slot).active), "primary");
   const isListed = (name, view) =>
-    name !== "check" || name === slot || status.service_checks || view.active || view.scheduled || view.staged.length > 0;
+    name !== "check" ||
+    name === slot ||
+    status.service_checks ||
+    view.active ||
+    view.scheduled ||
+    view.staged.length > 0;
   return html`<${Page} title="Policies" about="The ${slot} policy decides ${SLOTS[slot]}." actions=${actions}>
     <${Loaded} from=${policies}>
       ${(data) => html`

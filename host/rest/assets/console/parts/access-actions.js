@@ -1,0 +1,167 @@
+// Who may join, and who may operate. `dialog.js` describes the form of an action.
+
+import { html } from "../vendor/preact.js";
+import { Problem, get, getTagged, send } from "../lib/api.js";
+import { count, exactDuration, short, time } from "../lib/format.js";
+import { status } from "../lib/live.js";
+import { hasRole, session } from "../lib/session.js";
+import { createInvitationSecret, createOperatorToken, encodeFollowerToken } from "../lib/tokens.js";
+import { Facts, Notice, code } from "./basics.js";
+import { ExactField, KeyField, LengthField, readLength } from "./fields.js";
+
+const MAX_INVITATION_MS = 30 * 86_400_000;
+const MAX_USES = 1_000_000;
+const LOCAL_ADDRESS = /^(localhost|127\.[\d.]+|0\.0\.0\.0|\[::1?\]):/;
+export const ROLE_RIGHTS = {
+  auditor: "reads everything, including backups and addresses",
+  operator: "also handles bans, objections, classes and invitations",
+  admin: "does everything, including policies, settings, payouts and operators",
+};
+
+/** The id by which the commands name a permit. */
+export const permitId = ({ digest }) => digest.replace("sha256:", "").slice(0, 12);
+
+const secretView = (text, use) => html`<div class="stack secret">
+  ${code(text)}<p>Copy it now: it is shown only once. ${use}</p>
+</div>`;
+
+const TermsFields = () => html`
+  <label>Class, if policies use one<input name="class" type="number" min="0" /></label>
+  <${KeyField} label="Owner key, if another key owns the points" name="owner" />
+  ${hasRole(session.get(), "admin") && html`<${ExactField} label="Approved endpoint, if any, such as mirror.example.org:443/debian" name="endpoint" />`}`;
+
+const readTerms = (values) => ({
+  class: values.class ? Number(values.class) : undefined,
+  owner: values.owner?.trim().toLowerCase() || undefined,
+  endpoint: values.endpoint?.trim() || undefined,
+});
+const termsFacts = (terms) => ({ Class: terms.class, Owner: code(terms.owner), Endpoint: code(terms.endpoint) });
+
+export const invite = {
+  label: "Invite",
+  title: "Invite followers",
+  needs: "operator",
+  fields: html`
+    <label>Number of followers<input name="uses" type="number" min="1" max=${MAX_USES} defaultValue="1" required /></label>
+    <${LengthField} label="Valid for" amount="1" unit="days" />
+    <${TermsFields} />`,
+  async preview(values) {
+    const [uses, validMs, terms] = [Number(values.uses), readLength(values), readTerms(values)];
+    if (validMs > MAX_INVITATION_MS) throw new Problem({ detail: "An invitation is valid for at most 30 days" });
+    if (terms.endpoint && uses > 1) {
+      throw new Problem({ detail: "An endpoint belongs to one node", hint: "Create an invitation for each endpoint." });
+    }
+    const { payload } = await get("v1/directory");
+    const directory = JSON.parse(atob(payload));
+    const { secret, digest } = createInvitationSecret();
+    return {
+      effect: html`<${Facts} of=${{ Admits: count(uses, "follower"), "Valid for": exactDuration(validMs), ...termsFacts(terms) }} />
+        ${!status.get().data?.closed && html`<p>This network is open, so others can join without an invitation.</p>`}
+        ${
+          directory.supers.every(({ address }) => LOCAL_ADDRESS.test(address)) &&
+          html`<${Notice} tone="warn" title="The token works only on the machine of the supers"
+          hint=${"For others, set `listen.grpc` and `listen.advertise` of the supers."} />`
+        }`,
+      async apply(reason, key) {
+        await send(
+          "POST",
+          "v1/permits",
+          { digest, role: "follower", valid_ms: validMs, uses, ...terms, reason },
+          { key },
+        );
+        const { data } = await getTagged("v1/permits");
+        const expiresMs = data.permits.find((permit) => permit.digest === digest)?.expires_ms;
+        if (!expiresMs)
+          throw new Problem({ detail: "The invitation has expired or was revoked", hint: "Cancel and start again." });
+        return {
+          text: `This token admits ${count(uses, "follower")} until ${time(expiresMs)}.`,
+          more: secretView(
+            `pingward join ${encodeFollowerToken(directory, secret, expiresMs)}`,
+            "The owner runs this command on the new node.",
+          ),
+        };
+      },
+    };
+  },
+};
+
+export const revokePermit = (permit) => ({
+  label: "Revoke",
+  title: `Revoke the token ${permitId(permit)}`,
+  needs: permit.role === "follower" ? "operator" : "admin",
+  isHarmful: true,
+  preview: () => ({
+    effect: html`<p>No further ${permit.role} can join with it. Nodes that have joined stay.</p>`,
+    async apply(reason, key) {
+      await send("POST", "v1/permits/revoke", { digest: permit.digest, reason }, { key });
+      return "The token is revoked.";
+    },
+  }),
+});
+
+function planAdmission(node, terms, effect) {
+  return {
+    effect: html`<${Facts} of=${{ Key: code(node), ...termsFacts(terms) }} /><p>${effect}</p>`,
+    async apply(reason, key) {
+      const { changed } = await send("POST", `v1/keys/${node}/admit`, { ...terms, reason }, { key });
+      return `The key ${short(node)} ${changed ? "is admitted" : "was already admitted"}.`;
+    },
+  };
+}
+
+export const admit = {
+  label: "Admit a key",
+  title: "Admit a key",
+  needs: "operator",
+  fields: html`<${KeyField} label="The node's key, which its own page shows" name="key" required /><${TermsFields} />`,
+  preview: (values) =>
+    planAdmission(values.key.trim().toLowerCase(), readTerms(values), "A node with this key can join without a token."),
+};
+
+export const readmit = (node) => ({
+  label: "Admit again",
+  title: `Take back the expulsion of ${short(node)}`,
+  needs: "admin",
+  preview: () => planAdmission(node, {}, "The node can connect again."),
+});
+
+export const addOperator = {
+  label: "Add",
+  title: "Add an operator",
+  needs: "admin",
+  fields: html`
+    <${ExactField} label="Name: up to 32 characters of a-z, 0-9 and -" name="name" pattern="[a-z0-9\\-]{1,32}" required />
+    <label>Role<select name="role">${Object.keys(ROLE_RIGHTS).map((role) => html`<option>${role}</option>`)}</select></label>
+    <${LengthField} label="Valid for; leave it empty for a token that does not expire" unit="days" isOptional />`,
+  preview(values) {
+    const [{ name, role }, validMs] = [values, readLength(values)];
+    const { token, digest } = createOperatorToken();
+    const facts = {
+      Name: name,
+      Role: `${role}: ${ROLE_RIGHTS[role]}`,
+      Valid: validMs ? `for ${exactDuration(validMs)}` : "until it is revoked",
+    };
+    return {
+      effect: html`<${Facts} of=${facts} />`,
+      async apply(reason, key) {
+        await send("POST", "v1/operators", { name, role, digest, valid_ms: validMs, reason }, { key });
+        return { text: `${name} can sign in with this token.`, more: secretView(token, "It is valid on all supers.") };
+      },
+    };
+  },
+};
+
+export const revokeOperator = ({ name }) => ({
+  label: "Revoke",
+  title: `Revoke the token of ${name}`,
+  needs: "admin",
+  isHarmful: true,
+  preview: () => ({
+    effect: html`<p>The token stops working on all supers. Earlier changes stay, with the name ${name}.</p>
+      ${name === session.get().name && html`<${Notice} tone="warn" title="This is your own token, so you will be signed out" />`}`,
+    async apply(reason, key) {
+      await send("DELETE", `v1/operators/${name}`, { reason }, { key });
+      return `The token of ${name} is revoked.`;
+    },
+  }),
+});

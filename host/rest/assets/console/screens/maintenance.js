@@ -1,0 +1,34 @@
+// The maintenance that owners have declared.
+
+import { html } from "../vendor/preact.js";
+import { count, duration, time } from "../lib/format.js";
+import { useResource } from "../lib/resource.js";
+import { Card, Facts, Loaded, Page, badge, code, nodeLink } from "../parts/basics.js";
+import { Table, usePage } from "../parts/table.js";
+
+const COLUMNS = {
+  Node: nodeLink,
+  State: (window) => badge(window.status),
+  From: (window) => time(window.start_ms),
+  To: (window) => time(window.end_ms),
+  Length: (window) => duration(window.end_ms - window.start_ms),
+};
+
+export default function Maintenance() {
+  const page = usePage("v1/maintenance?sort=start", "windows", { gapMs: 5_000 });
+  const total = page.data?.total;
+  const quota = useResource("v1/settings", { gapMs: 60_000 }).data?.readable["guardrails.maintenance_minutes"];
+  const facts = {
+    "Allowed in 30 days": quota,
+    Declare: code("pingward maintenance declare --config node.toml --for 30m"),
+    "End early": code("pingward maintenance end --config node.toml"),
+  };
+  const none = total ? "This page has no entries." : "No maintenance is declared.";
+  return html`<${Page} title="Maintenance" about="The current or next break of each node, as its owner has declared it.">
+    <${Card} title=${total ? `${count(total, "node")} with maintenance` : "Declared maintenance"}>
+      <${Loaded} from=${page}>${() => html`<${Table} rows=${page.rows} columns=${COLUMNS} rowKey=${({ node }) => node} none=${none} />`}<//>
+      ${page.pager}
+    <//>
+    <${Card} title="For owners"><${Facts} of=${facts} /><//>
+  <//>`;
+}

@@ -1,0 +1,186 @@
+// Several nodes together: how they are doing, and what they earned.
+
+import { html, useLayoutEffect } from "../vendor/preact.js";
+import { NONE, count, nodeName, number, percent, signed } from "../lib/format.js";
+import { decodeSelection, encodeSelection, myNodes } from "../lib/my-nodes.js";
+import { MAX_KEYS } from "../lib/node-list.js";
+import { PERIODS, ZONES, readPeriod } from "../lib/periods.js";
+import { useResource } from "../lib/resource.js";
+import { setQuery } from "../lib/router.js";
+import { useStore } from "../lib/store.js";
+import {
+  Card,
+  Loaded,
+  Notice,
+  Page,
+  Select,
+  Stat,
+  badge,
+  code,
+  nodeLink,
+  standingOf,
+  withCode,
+} from "../parts/basics.js";
+import { BarChart } from "../parts/chart.js";
+import { Download } from "../parts/download.js";
+import { NodePicker } from "../parts/node-picker.js";
+import { Table } from "../parts/table.js";
+
+const POINTS = [{ label: "Points", color: "info", value: (period) => period.total.points }];
+const KINDS = { Rewards: "rewards", Deductions: "deductions", Penalties: "penalties", Compensations: "compensations" };
+const STATUS_TEXTS = { open: "not over yet", approximate: "approximate", incomplete: "incomplete" };
+const BY = [
+  ["day", "By day"],
+  ["month", "By month"],
+];
+
+const sum = (values) => values.reduce((total, value) => total + (value ?? 0), 0);
+const showInAddress = ({ keys = [], owner = "" }) => setQuery({ keys: keys.join(), owner });
+
+/** The columns of signed amounts. The kinds have columns only if there is more than rewards. */
+function amountColumns({ total }) {
+  const kinds = Object.entries(KINDS).filter(([, kind]) => total[kind] !== 0);
+  const shown = [...(kinds.some(([, kind]) => kind !== "rewards") ? kinds : []), ["Points", "points"]];
+  return Object.fromEntries(shown.map(([title, kind]) => [title, (row) => signed(row.total[kind])]));
+}
+const totalsOf = (columns, earnings) =>
+  Object.fromEntries(Object.entries(columns).map(([title, cell]) => [title, cell(earnings)]));
+
+function NodeTable({ earnings, states, onRemove }) {
+  const state = (row) => states.get(row.node);
+  const amounts = amountColumns(earnings);
+  const remove = (row) =>
+    html`<button class="link" aria-label="Remove ${nodeName(row)}" onClick=${() => onRemove(row.node)}>Remove</button>`;
+  const columns = {
+    Node: (row) => (row.earned === null ? nodeName(row) : nodeLink(row)),
+    Standing: (row) => badge(row.earned === null ? "removed" : state(row) && standingOf(state(row))),
+    Presence: (row) => badge(state(row) && (state(row).queued ? (state(row).presence ?? "unknown") : "not pinged")),
+    "Uptime, 30 days": (row) => percent(state(row)?.uptime_month_percent),
+    ...amounts,
+    Unclaimed: (row) => number(row.earned),
+    "Payout address": (row) =>
+      state(row)
+        ? state(row).payout_address
+          ? html`<span title=${state(row).payout_address}>set</span>`
+          : "none"
+        : NONE,
+    ...(onRemove && { List: remove }),
+  };
+  const total = {
+    Node: "Total",
+    ...totalsOf(amounts, earnings),
+    Unclaimed: number(sum(earnings.nodes.map((row) => row.earned))),
+  };
+  return html`<${Table} rows=${earnings.nodes} columns=${columns} total=${total} rowKey=${(row) => row.node}
+    essential=${["Node", "Standing", "Points", "List"]}
+    numbers=${["Uptime, 30 days", ...Object.keys(amounts), "Unclaimed"]} none="This owner has no nodes." />`;
+}
+
+function PeriodTable({ earnings }) {
+  const amounts = amountColumns(earnings);
+  const columns = {
+    Period: (row) =>
+      html`<span class="nowrap">${row.period}</span> <span class="muted">${STATUS_TEXTS[row.status]}</span>`,
+    ...amounts,
+  };
+  return html`<details>
+    <summary>The figures of each ${earnings.by}</summary>
+    <${Table} rows=${earnings.periods.toReversed()} columns=${columns} numbers=${Object.keys(amounts)} essential=${["Period", "Points"]}
+      total=${{ Period: "Total", ...totalsOf(amounts, earnings) }} />
+  </details>`;
+}
+
+function Report({ earnings, selection, period, path, onRemove }) {
+  const { nodes, periods, total, notes, status } = earnings;
+  const filter = selection.owner ? encodeSelection(selection) : `keys=${nodes.map(({ node }) => node)}`;
+  const listed = useResource(
+    nodes.length > 0 && (selection.owner || nodes.length <= MAX_KEYS) ? `v1/nodes?limit=1000&${filter}` : null,
+  ).data?.nodes;
+  const states = new Map(listed?.map((node) => [node.node, node]));
+  const up = listed?.filter((node) => node.queued && node.presence === "up").length;
+  const troubled = listed?.filter((node) => !["good", "retired"].includes(standingOf(node))).length;
+  const span = [...new Set([period.from, period.to])];
+  const csv = html`<${Download} path="${path}&format=csv" name="earnings-${span.join("-to-")}.csv">Download as CSV<//>`;
+  const isDoubtful = ["approximate", "incomplete"].includes(status);
+  return html`
+    ${isDoubtful && html`<${Notice} tone="warn" title="Some sums are ${status}" hint=${notes.join(" ")} />`}
+    <div class="stats">
+      <${Stat} label="Points earned" value=${number(total.points)} note=${html`<span class="nowrap">${span[0]}</span> ${span[1] && html`<span class="nowrap">to ${span[1]}</span>`}`} />
+      <${Stat} label="Unclaimed" value=${number(sum(nodes.map((row) => row.earned)))} note="neither claimed nor paid out" />
+      <${Stat} label="Nodes up" value="${number(up)} of ${number(nodes.length)}"
+        note=${troubled > 0 && `${count(troubled, "node")} not in good standing`} />
+    </div>
+    <${Card} title="Nodes" actions=${csv}>
+      <${NodeTable} earnings=${earnings} states=${states} onRemove=${onRemove} />
+      ${!isDoubtful && notes.map((note) => html`<p class="muted">${withCode(note)}</p>`)}
+    <//>
+    <${Card} title="Points by ${earnings.by}">
+      <${BarChart} rows=${periods} lines=${POINTS} /><${PeriodTable} earnings=${earnings} />
+    <//>`;
+}
+
+function PeriodFields({ period: { period, by, tz, from, to } }) {
+  const periods = [...Object.entries(PERIODS).map(([name, { title }]) => [name, title]), ["", "Other dates"]];
+  const choose = (name) => setQuery(name ? { period: name, by: "", from: "", to: "" } : { period: "", by, from, to });
+  const day = (label, name, value) => html`<input type="date" aria-label=${label} value=${value}
+    onChange=${({ target }) => target.value >= "2000" && setQuery({ [name]: target.value })} />`;
+  return html`
+    <${Select} label="Period" value=${period} options=${periods} onChange=${choose} />
+    ${!period && [day("First day", "from", from), day("Last day", "to", to)]}
+    <${Select} label="Sums" value=${by} options=${BY} onChange=${(by) => setQuery({ by })} />
+    <${Select} label="Time zone" value=${tz} options=${[...new Set([...ZONES, tz])].map((zone) => [zone, zone])}
+      onChange=${(tz) => setQuery({ tz })} />`;
+}
+
+export default function MyNodes({ query }) {
+  const saved = useStore(myNodes);
+  const selection = decodeSelection(query.keys || query.owner ? query : saved);
+  const selected = encodeSelection(selection);
+  const period = readPeriod(query);
+  const { by, tz, from, to } = period;
+  // The address has the nodes and the zone, so that others who open it see the same sums.
+  useLayoutEffect(() => {
+    if (selected) setQuery({ keys: selection.owner ? "" : selection.keys.join(), owner: selection.owner, tz });
+  }, [selected, query.keys, query.owner, query.tz]);
+  const path = `v1/earnings?${selected}&${new URLSearchParams({ by, tz, from, to })}`;
+  const earnings = useResource(selected ? path : null, { gapMs: 10_000 });
+  // A link from somebody else must not replace the user's own list.
+  const isOwn = !saved || saved === selected;
+  function select(next) {
+    if (isOwn) myNodes.set(encodeSelection(next));
+    showInAddress(next);
+  }
+  // The answer has the current keys, also if the address has names or replaced keys.
+  const keys = selection.owner ? [] : (earnings.data?.nodes.map(({ node }) => node) ?? selection.keys);
+  function remove(key) {
+    select({ keys: keys.filter((other) => other !== key) });
+    document.querySelector("main h1").focus({ preventScroll: true });
+  }
+  // The cluster forgets a node some time after it has left.
+  const gone =
+    earnings.error?.code === "unknown_node" && selection.keys.find((key) => earnings.error.message.includes(key));
+  const about =
+    selected && saved === selected
+      ? "This browser remembers the list. Share it with the address of this page."
+      : "The state and the earnings of several nodes.";
+  return html`<${Page} title="My nodes" about=${about} actions=${selected && html`<${PeriodFields} period=${period} />`}>
+    ${
+      selected &&
+      saved !== selected &&
+      html`<${Notice} tone="info" title=${saved ? "This is not the list that this browser remembers" : "This browser does not remember this list"}>
+      ${saved && html`<a href="#/my-nodes">Show my list</a>`}<button onClick=${() => myNodes.set(selected)}>Remember this list</button>
+    <//>`
+    }
+    ${
+      selected &&
+      html`<${Loaded} key="report" from=${earnings}>
+      ${(data) => html`<${Report} earnings=${data} selection=${selection} period=${period} path=${path} onRemove=${!selection.owner && remove} />`}
+    <//>`
+    }
+    ${gone && html`<p><button onClick=${() => remove(gone)}>Remove this node from the list</button></p>`}
+    <${Card} key="picker" title=${selected ? "Change the list" : "Choose your nodes"}
+      actions=${selected && isOwn && html`<button onClick=${() => select({ keys: [] })}>Clear the list</button>`}>
+      ${selection.owner ? html`<p>It has all nodes of the owner ${code(selection.owner)}.</p>` : html`<${NodePicker} keys=${keys} onChange=${select} />`}
+    <//>
+  <//>`;
+}

@@ -1,0 +1,34 @@
+// The payouts that have been closed.
+
+import { html } from "../vendor/preact.js";
+import { number, time } from "../lib/format.js";
+import { useResource } from "../lib/resource.js";
+import { Card, Facts, Page, code } from "../parts/basics.js";
+import { actionButton } from "../parts/dialog.js";
+import { closePayout } from "../parts/payout.js";
+import { History } from "../parts/table.js";
+
+const COLUMNS = {
+  Name: ({ name }) => html`<a href="#/payouts/${name}">${name}</a>`,
+  Closed: (payout) => time(payout.time_ms),
+  Minimum: (payout) => number(payout.minimum),
+  Members: (payout) => number(payout.rows),
+  Points: (payout) => number(payout.points),
+};
+const FOR_OWNERS = {
+  "Get paid": html`${code("pingward owner payout-address ADDRESS --config node.toml")}
+    <p class="muted">A node without an address keeps its points.</p>`,
+  "See your earnings": html`<a href="#/my-nodes">My nodes</a>`,
+};
+
+export default function Payouts() {
+  const total = useResource("v1/payouts?limit=1").data?.total_points;
+  const about = "A payout moves earned points out, and stores who gets them. pingward sends no money.";
+  return html`<${Page} title="Payouts" about=${about} actions=${actionButton(closePayout, "primary")}>
+    <${Card} title="Closed payouts" actions=${total > 0 && html`<span class="muted">${number(total)} points in all</span>`}>
+      <${History} path="v1/payouts" field="payouts" limit=${24} columns=${COLUMNS} numbers=${["Minimum", "Members", "Points"]}
+        rowKey=${(payout) => payout.number} none="No payout has been closed yet." />
+    <//>
+    <${Card} title="For owners"><${Facts} of=${FOR_OWNERS} /><//>
+  <//>`;
+}

@@ -1,0 +1,244 @@
+//! What owners do in the console, and what operators do for them.
+
+use std::path::Path;
+
+use serde_json::json;
+
+use super::tab::Tab;
+use super::{MARKUP, admin_token, node_field};
+use crate::support::{Process, Site, get, start_followers, until, wait_for_standing};
+
+/// A node that misses rounds stays warned for the whole test.
+const LENIENT: &str = "[policy.ban]\ncomponent = \"builtin:ban-strikes\"\nconfig = { suspend = 900, ban = 901 }\n";
+const TOTAL: &str = "document.querySelector('tfoot [data-label=Points]').textContent";
+
+#[test]
+fn console_leads_owners_from_a_warning_to_a_payout() {
+    let Some(mut tab) = Tab::start() else { return };
+    let folder = tempfile::tempdir().unwrap();
+    let site = Site::of_super(folder.path(), "super-1", 500, LENIENT);
+    site.add_config(&format!("[rest]\npublic_url = \"{}\"\n", site.api));
+    let _process = site.start();
+    let (followers, mut processes): (Vec<_>, Vec<_>) = start_followers(&site, folder.path(), 4).into_iter().unzip();
+
+    let _restarted = a_warning_leads_to_advice(&mut tab, &site, &followers[0], processes.remove(0));
+    maintenance_is_shown(&mut tab, &site, &followers[0]);
+    tab.open(&site.api, "payouts");
+    tab.see(".card", "No payout has been closed yet");
+    tab.wait_for("!document.querySelector('main button')");
+    tab.click("header button", "Sign in");
+    tab.sign_in(&admin_token(&site.folder.join("data")));
+    objections_are_answered(&mut tab, &site, &followers[2..]);
+    earnings_are_added_up(&mut tab, &site.api, folder.path());
+    a_payout_is_closed(&mut tab, &site, &followers[2]);
+    a_retired_node_has_no_standing(&mut tab, &site, &followers[1]);
+    bans_become_more_lenient(&mut tab, &site.api, folder.path());
+    new_screens_fit_a_phone(&mut tab, &site.api);
+}
+
+/// Runs a command as the owner does: with nothing but the node's config.
+fn run_as_owner(follower: &Site, arguments: &[&str]) {
+    follower.run_ok(&[arguments, &["--config", "node.toml"]].concat());
+}
+
+/// One step leads from the link in a message to the advice, and one from the node's own page to the evidence.
+fn a_warning_leads_to_advice(tab: &mut Tab, site: &Site, follower: &Site, process: Process) -> Process {
+    process.kill();
+    wait_for_standing(&site.api, "f-1", "warned");
+    tab.open(&site.api, "nodes/f-1");
+    tab.see(".advice", "The node was not connected. Start it.");
+    tab.see(".advice code", "pingward doctor --config node.toml");
+    tab.see("#explanation .recent [data-is=down]", "");
+    tab.wait_for(r"!/`|\+x|\dZ/.test(document.querySelector('main').textContent)");
+    tab.wait_for("document.title.startsWith('f-1 ·')");
+
+    let process = follower.start();
+    wait_for_standing(&site.api, "f-1", "good");
+    tab.open(&follower.api, "");
+    tab.see(".notice", "Last incident: warned");
+    let link = tab.0.wait_for("document.querySelector('.notice.plain a').href").unwrap();
+    tab.0.open(link.as_str().unwrap()).unwrap();
+    tab.see("#explanation", "The node was down");
+    tab.wait_for("document.activeElement.id === 'explanation'");
+    tab.assert_no_problems(&[]);
+    process
+}
+
+fn maintenance_is_shown(tab: &mut Tab, site: &Site, follower: &Site) {
+    run_as_owner(follower, &["maintenance", "declare", "--for", "30m"]);
+    tab.open(&follower.api, "");
+    tab.see(".notice.info", "aintenance");
+    tab.open(&site.api, "");
+    tab.click("header summary", "More");
+    tab.click(".menu a", "Maintenance");
+    tab.see("tr", "f-1");
+    tab.see("[data-label=Length]", "30 min");
+    tab.wait_for("!document.querySelector('header details').open");
+}
+
+/// Leaves both followers banned.
+fn objections_are_answered(tab: &mut Tab, site: &Site, followers: &[Site]) {
+    // A sentence of 150 characters has more than 200 bytes in this script.
+    let reason = "я".repeat(150);
+    for follower in followers {
+        tab.open(&site.api, &format!("nodes/{}", follower.name));
+        tab.see("h1", &follower.name);
+        tab.click("button", "Ban…");
+        tab.fill("[name=length]", "99999999");
+        tab.press("Enter", "\r");
+        tab.see("dialog [role=alert]", "");
+        tab.fill("[name=length]", "2");
+        tab.press("Enter", "\r");
+        tab.confirm("2 h (14,400 rounds)", &reason);
+        run_as_owner(follower, &["object", "--reason", MARKUP]);
+    }
+    tab.open(&site.api, "");
+    tab.see(".stat", "2 of 42 banned");
+    tab.see(".notice", "2 objections wait for an answerThe oldest is from f-3");
+    tab.click("a", "Show the objections");
+    tab.see("h2", "2 open objections");
+    tab.click(".objection button", "Reject…");
+    tab.see("dialog h2", "f-3");
+    tab.fill("[name=reason]", &"x".repeat(1_001));
+    tab.see(".problem", "the limit is 1,000");
+    let answer = format!("{MARKUP} {}", "x".repeat(300));
+    tab.confirm(MARKUP, &answer);
+    tab.see("h2", "1 open objection");
+    tab.wait_for("document.activeElement.tagName === 'H1'");
+    tab.click(".objection:has(.badge.plain) a", "Show the evidence");
+    tab.see("h1", "f-3");
+    tab.see(".objection q", &answer);
+    tab.assert_no_problems(&["status of 4"]);
+}
+
+/// Two steps lead to the sums of a month: the names, and the period. Banned nodes earn nothing, so the sums stay.
+fn earnings_are_added_up(tab: &mut Tab, api: &str, folder: &Path) {
+    tab.click("header nav a", "My nodes");
+    tab.fill("[name=nodes]", "f-3 f-9");
+    tab.press("Enter", "\r");
+    tab.see("[role=alert]", "No follower has the name or key f-9");
+    tab.fill("[name=nodes]", "f-3, f-4");
+    tab.press("Enter", "\r");
+    tab.choose("[aria-label=Period]", "12-months");
+    tab.see("h2", "Points by month");
+    let keys = ["f-3", "f-4"].map(|name| node_field(api, name, "node"));
+    let earned: i64 = keys.iter().map(|key| get(api, &format!("/v1/nodes/{key}"))["earned"].as_i64().unwrap()).sum();
+    let has_total = format!("{TOTAL}.replaceAll(',', '') === '+{earned}'");
+    tab.wait_for(&has_total);
+    tab.see(".chart canvas", "");
+    tab.wait_for(&format!("location.hash.includes('keys={}') && location.hash.includes('tz=')", keys.join(",")));
+
+    tab.call("Page.setDownloadBehavior", &json!({ "behavior": "allow", "downloadPath": folder.join("downloads") }));
+    tab.click("a", "Download as CSV");
+    let csv = until("the download", || {
+        let file = folder.join("downloads").read_dir().ok()?.next()?.ok()?.path();
+        (file.extension()? == "csv").then(|| std::fs::read_to_string(file).unwrap())
+    });
+    let column = csv.lines().next().unwrap().split(',').position(|name| name == "points").unwrap();
+    let points = csv.lines().skip(1).map(|line| line.split(',').nth(column).unwrap().parse::<i64>().unwrap());
+    assert_eq!(points.sum::<i64>(), earned, "{csv}");
+
+    tab.open(api, "my-nodes?keys=f-1&tz=UTC");
+    tab.see("td a", "f-1");
+    tab.click("a", "Show my list");
+    tab.wait_for(&has_total);
+    tab.click("[aria-label='Remove f-4']", "");
+    tab.wait_for(&format!("Object.values(localStorage).join() === 'keys={}'", keys[0]));
+    tab.assert_no_problems(&[]);
+}
+
+fn a_payout_is_closed(tab: &mut Tab, site: &Site, follower: &Site) {
+    let address = "<b>IBAN</b>";
+    run_as_owner(follower, &["owner", "payout-address", address]);
+    let earned = get(&site.api, "/v1/nodes/f-3")["earned"].as_i64().unwrap();
+    let close = |tab: &mut Tab| {
+        tab.open(&site.api, "payouts");
+        tab.click("button", "Close a payout…");
+        tab.fill("[name=name]", "2027.01");
+        tab.press("Enter", "\r");
+    };
+    close(tab);
+    tab.see(".preview tr", "no payout address3");
+    tab.confirm(address, "the first month");
+    tab.see("h1", "Payout 2027.01");
+    tab.wait_for(&format!(
+        "document.querySelector('tbody').textContent.replaceAll(',', '') === 'f-3{address}{earned}'"
+    ));
+    close(tab);
+    tab.see("dialog [role=alert]", "The payout 2027.01 was closed");
+    tab.click("dialog button", "Cancel");
+    tab.open(&site.api, "changes?topic=points");
+    tab.click("td a", "payout");
+    tab.see("h1", "Payout 2027.01");
+    tab.assert_no_problems(&[]);
+}
+
+fn a_retired_node_has_no_standing(tab: &mut Tab, site: &Site, follower: &Site) {
+    run_as_owner(follower, &["retire", "--yes"]);
+    tab.open(&site.api, "");
+    tab.see(".stat", "1 of 42 banned, 1 retired");
+    tab.see(".bars", "good1probation0warned0suspended0banned2retired1");
+    tab.open(&site.api, "nodes/f-2");
+    tab.see(".stat", "Standingretired");
+    tab.wait_for("!document.querySelector('main').textContent.includes('Ban…')");
+}
+
+/// The preview, the confirmation and the change log all say what changes.
+fn bans_become_more_lenient(tab: &mut Tab, api: &str, folder: &Path) {
+    let (forwards, back) = ("ban: 901 → 1200 (7 min 30.5 s → 10 min)", "ban: 1200 → 901 (10 min → 7 min 30.5 s)");
+    tab.open(api, "settings?q=ban");
+    tab.click(".card:has([href='#/policies/ban']) button", "Stage…");
+    tab.see(".config-key", "Misses in a row after which a node is banned");
+    tab.fill("[name='config.ban']", "1200");
+    tab.press("Enter", "\r");
+    tab.see(".preview", forwards);
+    tab.click("dialog button", "Stage");
+    until("the policy to be ready", || {
+        let staged = get(api, "/v1/policies")["slots"]["ban"]["staged"].take();
+        let policy = staged.as_array()?.iter().find(|policy| policy["config"]["ban"] == 1200)?;
+        (policy["replicas"][0]["state"] == "ready").then_some(())
+    });
+    tab.click("dialog button", "Activate…");
+    tab.see(".preview", "It replaces");
+    tab.confirm(forwards, "homes have outages");
+    tab.open(api, "policies/ban");
+    tab.see(".card:has(h2 .plain)", back);
+    tab.click("button", "Roll back…");
+    tab.confirm(back, "too lenient");
+
+    tab.open(api, "changes?topic=policies");
+    tab.see("tr:has(> [data-label=Kind] a)", forwards);
+    tab.fill("input[type=search]", "too lenient");
+    tab.wait_for("[...document.querySelectorAll('[data-label=Kind]')].map(e => e.textContent).join() === 'rollback'");
+    tab.see("td", back);
+    tab.open(api, "changes?node=f-4");
+    tab.click("[data-label=Change] a", "f-4");
+    tab.see("h1", "f-4");
+
+    let file = folder.join("other.wasm");
+    std::fs::write(&file, "").unwrap();
+    tab.open(api, "policies/ban");
+    tab.click("button", "Stage…");
+    tab.choose_file("[name=file]", &file);
+    tab.wait_for("document.querySelector('textarea').value === '{}'");
+    tab.click("dialog button", "Cancel");
+    tab.assert_no_problems(&[]);
+}
+
+fn new_screens_fit_a_phone(tab: &mut Tab, api: &str) {
+    tab.use_phone();
+    for (screen, selector, text) in [
+        ("my-nodes", "td", "f-3"),
+        ("objections", "q", MARKUP),
+        ("maintenance", "td", "f-1"),
+        ("payouts", "td", "2027.01"),
+        ("payouts/2027.01", "td", "f-3"),
+        ("statements", "h2", "Latest statement"),
+        ("invitations", "h2", "Valid tokens"),
+        ("operators", ".card", "No operator"),
+    ] {
+        tab.see_without_overflow(api, screen, selector, text);
+    }
+    tab.wait_for("document.querySelector('header nav').offsetHeight < 60");
+    tab.assert_no_problems(&[]);
+}
