@@ -27,12 +27,12 @@ pub fn is_report(file: &Path) -> bool {
 }
 
 pub fn page(document: &Document) -> String {
-    let mut html = format!("{START}{META}\n<style>\n{STYLE}</style>\n<h1>pingward backtest</h1>\n<dl>\n");
+    let mut html = format!("{START}{META}\n<style>\n{STYLE}</style>\n<main>\n<h1>pingward backtest</h1>\n<dl>\n");
     html.extend(document.facts.iter().map(|(name, value)| format!("<dt>{name}</dt><dd>{}</dd>\n", for_html(value))));
     html += "</dl>\n";
     html.extend(document.notes.iter().map(|note| format!("<p class=\"note\">Note: {}</p>\n", for_html(note))));
     html.extend(document.sections.iter().filter(|section| !section.rows.is_empty()).map(section));
-    html + "</html>\n"
+    html + "</main>\n</html>\n"
 }
 
 fn section(section: &Section) -> String {
@@ -50,7 +50,7 @@ fn section(section: &Section) -> String {
         table.extend(section.headings.iter().zip(row).map(|(heading, text)| cell("td", heading, text)));
     }
     let (title, explanation) = (for_html(&section.title), for_html(&section.explanation));
-    let body = format!("<p>{explanation}</p>\n<div class=\"table\"><table>{table}</tr></table></div>\n");
+    let body = format!("<p>{explanation}</p>\n<div class=\"table\" tabindex=\"0\"><table>{table}</tr></table></div>\n");
     if section.is_list {
         return format!("<details><summary>{title}</summary>{body}</details>\n");
     }
