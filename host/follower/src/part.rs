@@ -112,6 +112,13 @@ fn follower_status(part: &FollowerPart, common: Status) -> Status {
         last_incident: follower.last_incident.clone(),
         maintenance: window.map(|window| MaintenanceWindow::at(window, now_ms)),
     };
+    // Until the first settlement after a return, the last status is from before the incident.
+    if let Some((last, incident)) = last_status.zip(follower.last_incident.as_ref())
+        && incident.ended_ms.is_none()
+        && last.status.round.0 < incident.round.saturating_add(incident.by_operator.into())
+    {
+        (status.standing, status.reason, status.warning, status.earliest_return) = (None, None, None, None);
+    }
     // A banned node receives no status, so the rejection is newer than the last status.
     if let Some(HelloRejection::Banned { until_ms, reason, .. }) =
         follower.refused.as_ref().map(|refused| &refused.refusal)

@@ -406,7 +406,7 @@ async fn a_follower_shows_its_status_and_names_a_super_for_other_routes() {
     };
     let own =
         FollowerStatus { status: member_status, until_ms: Some(5_000), warning: None, checks: None, maintenance: None };
-    let suspended = follower(FollowerView { status: Some(own), ..FollowerView::default() });
+    let suspended = follower(FollowerView { status: Some(own.clone()), ..FollowerView::default() });
     let status = ask(&suspended, get("/v1/status")).await.json();
     assert_eq!(
         (&status["standing"], &status["reason"], &status["round"]),
@@ -417,6 +417,16 @@ async fn a_follower_shows_its_status_and_names_a_super_for_other_routes() {
         (&json!(12), &json!(3), &json!(5_000))
     );
     assert_eq!(status["presence"], Value::Null, "no super pinged it, which does not mean down");
+
+    for (round, by_operator, standing) in
+        [(9, false, json!("suspended")), (9, true, json!(null)), (10, false, json!(null))]
+    {
+        let incident =
+            json!({ "standing": "banned", "round": round, "time_ms": 1, "by_operator": by_operator, "began_ms": 1 });
+        let last_incident = serde_json::from_value(incident).unwrap();
+        let returned = follower(FollowerView { status: Some(own.clone()), last_incident, ..FollowerView::default() });
+        assert_eq!(ask(&returned, get("/v1/status")).await.json()["standing"], standing, "a status older than a ban");
+    }
 }
 
 #[tokio::test]
