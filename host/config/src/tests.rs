@@ -424,6 +424,7 @@ fn every_changed_node_setting_is_reported() {
             "notify.command" | "notify.kinds" | "follower.health_command" => "[\"test\"]",
             "rest.public_addresses" | "rest.public_inputs" => "true",
             "rest.public" => "false",
+            "rest.public_url" => "\"https://ward.example.org\"",
             "rest.tls_cert" => "\"a.pem\"\ntls_key = \"b.pem\"",
             "rest.tls_key" => "\"a.pem\"\ntls_cert = \"b.pem\"",
             "rest.allowed_origins" => "[\"https://dash.example.org\"]",

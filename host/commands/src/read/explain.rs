@@ -12,6 +12,9 @@ use crate::options::source::ReadOptions;
 use crate::text::{field, sentence};
 use crate::{block_on, renaming};
 
+/// The options of the commands in a super's advice.
+const DEFAULT_OPTIONS: &str = " --config node.toml";
+
 /// The first line of the help. `pingward` has the same help, and more options.
 pub const ABOUT: &str = "Explain why a node was warned, banned or paid, and what to do";
 
@@ -58,18 +61,21 @@ impl Question {
             let (api, node) = source.locate(self.node.as_deref()).await?;
             let query = self.round.map(|round| format!("?round={round}")).unwrap_or_default();
             let explanation = api.get(&format!("/v1/nodes/{node}/explain{query}")).await?;
-            source.output().show(&explanation, text)?;
+            let is_own = source.connection.own_node().is_ok_and(|own| own == Some(node));
+            let options = if is_own { source.connection.as_typed() } else { DEFAULT_OPTIONS.into() };
+            source.output().show(&explanation, |explanation| text(explanation, &options))?;
             Ok((api, explanation))
         })
     }
 }
 
-fn text(explanation: &Explanation) -> String {
+/// The commands in the advice get `options`, because the super cannot know where the owner has the config.
+fn text(explanation: &Explanation, options: &str) -> String {
     let paragraph = |paragraph: &Paragraph| {
         let line = |text: &String| {
             let line = format!("  {}", renaming::hint(&plain::line(text)));
             // A command must stay on one line, so that it can be copied.
-            if text.starts_with("Run `") { line + "\n" } else { sentence(&line, 4) }
+            if text.starts_with("Run `") { line.replace(DEFAULT_OPTIONS, options) + "\n" } else { sentence(&line, 4) }
         };
         let sentences: String = paragraph.sentences.iter().map(line).collect();
         format!("{}\n{sentences}", field(&paragraph.title))

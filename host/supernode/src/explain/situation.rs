@@ -128,7 +128,7 @@ pub(super) fn incident(explanation: &Explanation) -> Vec<Sentence> {
         format!(", in round {round}, the node was {}", standing_because(standing, reason.as_ref()))
     };
     let end = ended_ms.map(|ms| {
-        let length = format_duration(ms.saturating_sub(*began_ms));
+        let length = config::text::format_duration(ms.saturating_sub(*began_ms));
         Sentence::from("It was in good standing again at ").time(ms).text(format!(". The incident lasted {length}."))
     });
     [Sentence::from("At ").time(*time_ms).text(change)].into_iter().chain(end).collect()

@@ -283,7 +283,7 @@ async fn a_ban_for_failed_checks_is_explained_with_the_limit_of_that_time() {
         "super-1's check failed after 2.0 ms: 3 days behind, limit 6 h.",
         "with the config {\"max_age\":\"6 h\"}.",
         "It was last up in round",
-        "run `pingward doctor`",
+        "Run `pingward doctor --config node.toml`",
     ];
     let fresh = rig.read(&path(1, "")).await;
     assert_says(&fresh, &lasting);
