@@ -129,7 +129,7 @@ pub fn read(path: &Path, options: &TraceOptions, filter: &RoundFilter) -> Result
     let files = [Some(&path), snapshots.as_ref()].into_iter().flatten().map(|path| file_name(path)).collect();
     let (mut trace, summary) = content.into_trace(observed, files, &clock, options).map_err(at_file)?;
     if !clock.has_dates() && filter.from_ms.or(filter.to_ms).is_some() {
-        return Err(at_file(Failure::usage("the trace has no dates", "use round numbers in --since and --until")));
+        return Err(at_file(Failure::usage("the trace has no dates", "use round numbers in --from and --to")));
     }
     let skipped_rounds = timeline::select(&mut trace, filter).map_err(at_file)?;
     Ok(TraceFile { trace: Arc::new(trace), skipped_rounds, has_dates: clock.has_dates(), summary })

@@ -7,14 +7,15 @@ mod connection;
 mod response;
 mod signed;
 pub(crate) mod tls;
+mod token;
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use api::view::to_json;
 use body::{RequestBody, form};
-pub(crate) use change::is_outcome_unknown;
+pub use change::is_outcome_unknown;
 use change::no_answer;
 use futures_util::future::{BoxFuture, LocalBoxFuture};
 use http::header::{ACCEPT, ETAG, IF_NONE_MATCH};
@@ -23,14 +24,15 @@ use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
 use kernel::base::limits::{REASON_BYTES, STAGE_S};
 use kernel::base::plain;
-pub use response::decode;
 use response::{collect, parse_response};
+pub use response::{decode, is_bad_request};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 pub use signed::{SigningContext, account, claim};
 pub(crate) use signed::{claim_payload, unless_private, with_sequence};
 use tls::Tls;
+pub(crate) use token::Token;
 use tokio::time::timeout;
 
 use crate::failure::Failure;
@@ -55,9 +57,7 @@ pub type TaggedAnswer = (Value, Option<String>);
 pub struct ApiClient {
     target: Target,
     tls: Tls,
-    token: Option<String>,
-    /// Sent only after the node has asked for a token.
-    spare_token: Option<String>,
+    token: Option<Token>,
     read_level: Option<&'static str>,
 }
 
@@ -100,7 +100,6 @@ impl ApiClient {
             target: Target::Tcp { is_tls, host, port: uri.port_u16().unwrap_or(default_port), prefix },
             tls: Tls::default(),
             token: None,
-            spare_token: None,
             read_level: None,
         })
     }
@@ -112,23 +111,31 @@ impl ApiClient {
 
     /// Creates a client over the node's admin socket.
     pub fn socket(path: &Path) -> Self {
-        Self {
-            target: Target::Unix(path.into()),
-            tls: Tls::default(),
-            token: None,
-            spare_token: None,
-            read_level: None,
-        }
+        Self { target: Target::Unix(path.into()), tls: Tls::default(), token: None, read_level: None }
     }
 
     /// Sends this operator's token with every request.
     pub fn with_token(self, token: String) -> Self {
-        Self { token: Some(token), ..self }
+        self.authorized(Some(Token::Always(token)))
     }
 
-    /// Repeats a request with this token if the node asks for one.
-    pub(crate) fn with_spare_token(self, spare_token: Option<String>) -> Self {
-        Self { spare_token, ..self }
+    pub(crate) fn authorized(self, token: Option<Token>) -> Self {
+        Self { token, ..self }
+    }
+
+    #[cfg(test)]
+    pub(crate) const fn token(&self) -> Option<&Token> {
+        self.token.as_ref()
+    }
+
+    /// Whether the client certainly reaches the server that listens at this address on this machine.
+    pub(crate) fn is_at(&self, server: SocketAddr) -> bool {
+        let Target::Tcp { host, port, .. } = &self.target else { return false };
+        let is_its_host = match host.parse::<IpAddr>() {
+            Ok(ip) => ip == server.ip() || (ip.is_loopback() && server.ip().is_unspecified()),
+            Err(_) => host == "localhost" && (server.ip().is_loopback() || server.ip().is_unspecified()),
+        };
+        is_its_host && *port == server.port()
     }
 
     /// Sets the read level. `None` = the node's default.
@@ -314,6 +321,15 @@ async fn within<T>(time_limit: Duration, exchange: impl Future<Output = Result<T
             "the node is overloaded or stopped: check its log; it may still carry out the request",
         ))
     })
+}
+
+/// A text as the value of a parameter in a URL.
+pub fn query_text(text: &str) -> String {
+    let escape = |byte: u8| {
+        let is_plain = byte.is_ascii_alphanumeric() || b"-._".contains(&byte);
+        if is_plain { char::from(byte).to_string() } else { format!("%{byte:02X}") }
+    };
+    text.bytes().map(escape).collect()
 }
 
 /// Text from another node, made safe for a terminal and cut to a maximum length.

@@ -2,6 +2,7 @@
 //!
 //! Exit code 0 = done, 1 = rejected or failed, 2 = wrong command line, 78 = the node is retired. A failure shows what
 //! happened and, if known, where it happened and how to fix it. With `--output json`, it is one line of JSON.
+//! Scripts and container probes rely on 1 for every failure, so only the JSON tells causes apart, in `code` or `cause`.
 
 use std::ffi::OsString;
 use std::pin::Pin;
@@ -13,8 +14,8 @@ use clap::{ArgMatches, Command, Parser};
 use crate::failure::Failure;
 use crate::options::output::Format;
 use crate::program::Program;
-use crate::renaming;
-use crate::text::{print, print_coloured};
+use crate::text::{fit_terminal, print, print_coloured};
+use crate::{help, lists, renaming};
 
 /// Parses the command line as `C`, passes it to `run`, prints a failure, and returns the exit code.
 #[must_use]
@@ -22,9 +23,10 @@ pub fn main<C: Parser>(program: &Program, run: fn(C) -> Result<ExitCode, Failure
     if let Some(commit) = program.build.commit {
         rest::metrics::COMMIT.get_or_init(|| commit);
     }
-    let arguments: Vec<OsString> = std::env::args_os().collect();
+    fit_terminal();
+    let arguments = lists::without_word(std::env::args_os().collect());
     let done = |()| ExitCode::SUCCESS;
-    let (outcome, format) = match parse(renaming::adapt(program, C::command()), &arguments) {
+    let (outcome, format) = match parse(definition(program, C::command()), &arguments) {
         Ok((cli, format)) => (run(cli), format),
         Err(error) if asks_for_json(&arguments) && error.kind() == ErrorKind::DisplayVersion => {
             (print(&format!("{:#}\n", program.build.facts())).map(done), Format::Json)
@@ -39,7 +41,7 @@ pub fn main<C: Parser>(program: &Program, run: fn(C) -> Result<ExitCode, Failure
             return ExitCode::from(2);
         }
         // clap also returns the text of `--help` and `--version` as an error.
-        Err(text) => (print_coloured(&text.render().ansi().to_string()).map(done), Format::Table),
+        Err(text) => (print_coloured(&help::fit_usage(&text.render().ansi().to_string())).map(done), Format::Table),
     };
     match outcome {
         Ok(code) => code,
@@ -54,6 +56,11 @@ pub fn main<C: Parser>(program: &Program, run: fn(C) -> Result<ExitCode, Failure
             }
         }
     }
+}
+
+/// A program's commands with their help, as that program shows it.
+pub fn definition(program: &Program, command: Command) -> Command {
+    help::arrange(renaming::adapt(program, command))
 }
 
 /// Parses the command line. Also returns the output format, in which a failure is printed.

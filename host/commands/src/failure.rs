@@ -1,13 +1,14 @@
 //! Why a command failed: what happened, where, and how to fix it.
 
 use std::fmt;
-use std::io::Write as _;
+use std::io::{IsTerminal as _, Write as _};
 use std::time::Duration;
 
 use kernel::base::plain;
 use serde_json::{Map, Value, json};
 
 use crate::renaming;
+use crate::text::sentences;
 
 /// How long to wait until a blocked terminal accepts the output.
 const PRINT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -107,11 +108,21 @@ impl Failure {
         problem.into()
     }
 
+    /// The failure as text, whose hint fits a terminal.
+    fn fitted(&self) -> String {
+        let Some(hint) = self.hint.as_ref().filter(|_| std::io::stderr().is_terminal()) else {
+            return self.to_string();
+        };
+        // The program's name changes the length.
+        let hint = sentences(&renaming::hint(&format!("  hint: {hint}")));
+        Self { hint: None, ..self.clone() }.to_string() + &hint
+    }
+
     /// Prints the failure to standard error: as text, or as one line of JSON. A blocked terminal does not keep the
     /// process from ending.
     pub fn print(&self, as_json: bool) {
         let (done_tx, done_rx) = std::sync::mpsc::channel();
-        let text = if as_json { format!("{}\n", plain::lines(&self.to_json().to_string())) } else { self.to_string() };
+        let text = if as_json { format!("{}\n", plain::lines(&self.to_json().to_string())) } else { self.fitted() };
         std::thread::spawn(move || {
             // If standard error is closed, the error cannot be shown anywhere.
             let _ = write!(anstream::stderr().lock(), "{}", renaming::hint(&text));

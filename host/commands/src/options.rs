@@ -1,6 +1,6 @@
 //! Options that several commands share, and the parsers of their values.
 
-pub mod admin;
+pub mod connection;
 pub mod duration;
 mod log_aliases;
 mod log_writer;
@@ -10,5 +10,4 @@ pub mod owner;
 pub mod resolve;
 pub mod source;
 pub mod terms;
-pub mod token;
 pub mod values;

@@ -2,19 +2,60 @@
 //!
 //! Outputs contain other people's texts, so they pass the filter of [`plain`], and each field is one line.
 
+mod table;
 #[cfg(test)]
 pub(crate) mod testing;
+pub mod wrap;
 
 use std::borrow::Cow;
 use std::io::{ErrorKind, Write};
+use std::sync::OnceLock;
 
-use comfy_table::{ContentArrangement, Table, presets};
 pub use config::text::{capture_hint, format_duration, format_utc, pluralize, rounds};
 use kernel::base::plain;
 use serde_json::Value;
+pub use table::Columns;
 
 use crate::failure::Failure;
 use crate::renaming;
+
+/// The width of the terminal at standard output. Empty for pipes and files, and in tests.
+static TERMINAL_WIDTH: OnceLock<usize> = OnceLock::new();
+
+/// From now on, outputs fit the terminal at standard output, if there is one.
+pub(crate) fn fit_terminal() {
+    if let Some((terminal_size::Width(width), _)) = terminal_size::terminal_size_of(std::io::stdout()) {
+        TERMINAL_WIDTH.get_or_init(|| width.into());
+    }
+}
+
+pub(crate) fn terminal_width() -> Option<usize> {
+    TERMINAL_WIDTH.get().copied()
+}
+
+/// One line of prose, with its line break. In a terminal it is broken between words, and continues with this indentation.
+pub fn sentence(line: &str, indent: usize) -> String {
+    sentence_within(line, indent, terminal_width())
+}
+
+/// A line break must not damage what people copy: a command in backticks, a key or a URL.
+fn sentence_within(line: &str, indent: usize, width: Option<usize>) -> String {
+    /// Stands for a space within backticks.
+    const GLUE: &str = "\u{e000}";
+    let line = plain::line(line);
+    let Some(width) = width.filter(|_| !line.contains(GLUE)) else { return format!("{line}\n") };
+    let glue = |(at, part): (usize, &str)| if at % 2 == 1 { part.replace(' ', GLUE) } else { part.into() };
+    let glued = line.split('`').enumerate().map(glue).collect::<Vec<_>>().join("`");
+    if glued.split(' ').any(|word| indent + wrap::text_width(word) > width) {
+        return format!("{line}\n");
+    }
+    wrap::wrap_with_indent(&glued, width, indent).join("\n").replace(GLUE, " ") + "\n"
+}
+
+/// Each line of a text as a [`sentence`], which continues a little further right than it began.
+pub fn sentences(text: &str) -> String {
+    text.lines().map(|line| sentence(line, line.len() - line.trim_start().len() + 2)).collect()
+}
 
 /// Writes results to standard output. If the reader has closed the pipe, as `head` does, the command succeeds.
 pub fn print(text: &str) -> Result<(), Failure> {
@@ -63,36 +104,17 @@ fn write_to_stderr(text: &str) {
     let _ = std::io::stderr().lock().write_all(text.as_bytes());
 }
 
-/// A table without borders, so that `grep` and `awk` can process it.
-pub struct Columns(Table);
-
-impl Columns {
-    /// Creates an empty table with these headings.
-    pub fn new(headings: &[&str]) -> Self {
-        let mut table = Table::new();
-        table.load_style(presets::NOTHING).set_content_arrangement(ContentArrangement::Disabled);
-        table.set_header(headings.iter().map(|heading| (*heading).to_string()));
-        Self(table)
-    }
-
-    /// Adds a row.
-    pub fn row(&mut self, cells: impl IntoIterator<Item = String>) {
-        self.0.add_row(cells.into_iter().map(|cell| field(&cell)));
-    }
-
-    /// The table as text, or `none` if it has no rows.
-    pub fn text(&self, none: &str) -> String {
-        if self.0.row_count() == 0 {
-            return format!("{none}\n");
-        }
-        self.0.lines().map(|line| format!("{}\n", line.strip_prefix(' ').unwrap_or(&line).trim_end())).collect()
-    }
-}
-
 /// Names and their values, one pair per line.
 pub fn pairs(rows: &[(&str, String)]) -> String {
     let width = rows.iter().map(|(name, _)| name.len()).max().unwrap_or_default();
-    rows.iter().map(|(name, value)| format!("{name:width$}  {}\n", plain::line(value))).collect()
+    let line = |(name, value): &(&str, String)| {
+        // A key that does not fit beside its name gets a line of its own, from which it can be copied.
+        let is_long_word =
+            terminal_width().is_some_and(|columns| width + 2 + value.len() > columns) && !value.contains(' ');
+        let beside = || sentence(&format!("{name:width$}  {value}"), width + 2);
+        if is_long_word { format!("{name}\n  {}\n", plain::line(value)) } else { beside() }
+    };
+    rows.iter().map(line).collect()
 }
 
 /// The text for an unknown value.
@@ -218,15 +240,6 @@ mod tests {
     }
 
     #[test]
-    fn a_table_has_no_borders() {
-        let mut columns = Columns::new(&["name", "points"]);
-        assert_eq!(columns.text("nobody"), "nobody\n");
-        columns.row(["a".into(), "10".into()]);
-        columns.row(["follower-2".into(), "5".into()]);
-        assert_eq!(columns.text("nobody"), "name        points\na           10\nfollower-2  5\n");
-    }
-
-    #[test]
     fn a_text_cannot_imitate_a_further_row() {
         let (text, shown) = ("a\nb\u{1b}[2J\u{202e}".to_owned(), "a b\\u001b[2J\\u202e");
         let mut columns = Columns::new(&["reason"]);
@@ -241,6 +254,15 @@ mod tests {
         let printed = plain::lines(&format!("{value:#}")).into_owned();
         assert!(printed.is_ascii(), "{printed}");
         assert_eq!(serde_json::from_str::<Value>(&printed).unwrap(), value);
+    }
+
+    #[test]
+    fn a_sentence_is_not_broken_within_a_command_or_a_key() {
+        let line = "to object, run `pingward object --yes` today";
+        assert_eq!(sentence_within(line, 2, Some(30)), "to object, run\n  `pingward object --yes`\n  today\n");
+        for width in [None, Some(0), Some(20)] {
+            assert_eq!(sentence_within(line, 2, width), format!("{line}\n"));
+        }
     }
 
     #[test]

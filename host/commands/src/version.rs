@@ -1,10 +1,27 @@
-//! The facts about this build that `--version` shows.
+//! The facts about this build, which `version` and `--version` show.
 
+use clap::Args;
 use kernel::base::id::ProtocolVersion;
 use kernel::machine::features::FeatureLevel;
 use serde_json::{Value, json};
 
+use crate::failure::Failure;
+use crate::options::output::OutputOptions;
+use crate::program::Program;
 use crate::text::{field, pairs};
+
+/// Show the release, and how this program was built
+#[derive(Debug, Args)]
+pub struct Version {
+    #[command(flatten)]
+    output: OutputOptions,
+}
+
+impl Version {
+    pub fn run(self, program: &Program) -> Result<(), Failure> {
+        self.output.print(&program.build.facts(), |_| format!("{} {}\n", program.name, program.build.text()))
+    }
+}
 
 /// The facts that only a program knows. Its build script finds the commit, so that a commit does not rebuild this crate.
 #[derive(Clone, Copy, Debug)]

@@ -7,8 +7,8 @@ use std::process::ExitCode;
 use clap::{CommandFactory as _, Parser, Subcommand};
 use commands::failure::Failure;
 use commands::program::Program;
-use commands::version::Build;
-use commands::{owner, read, records, renaming, setup, signed};
+use commands::version::{Build, Version};
+use commands::{owner, read, records, setup, signed};
 use config::Role;
 
 const PROGRAM: Program = Program {
@@ -33,17 +33,14 @@ const PROGRAM: Program = Program {
     name = PROGRAM.name,
     version,
     long_version = PROGRAM.build.text(),
-    max_term_width = 100,
     subcommand_required = true,
     arg_required_else_help = true,
-    after_help = "Start here:
-  pingward-follower join TOKEN                      join a cluster with a token from its operator
-  pingward-follower run                             start the node of this folder again
-  pingward-follower doctor                          check the node and its machine
-  pingward-follower status --api 127.0.0.1:8081     show its standing and points
+    after_help = format!("Start here:
+  pingward-follower join TOKEN    join a cluster with a token from its operator
+  pingward-follower run           start the node of this folder again
+  pingward-follower explain       see how that node is doing, and what to do
 
-Commands read from http://127.0.0.1:8080 unless you set --api. Exit codes: 0 done, 1 rejected or failed, 2 wrong usage,
-78 the node is retired."
+{}", commands::help::CONVENTIONS)
 )]
 struct Cli {
     #[command(subcommand)]
@@ -65,6 +62,7 @@ enum Command {
     Explain(read::explain::Explain),
     Nodes(read::nodes::Nodes),
     Events(read::events::Watch),
+    Earnings(owner::earnings::Earnings),
     Accounts(owner::accounts::Accounts),
     Claim(owner::claim::Claim),
     Transfer(owner::transfer::Transfer),
@@ -85,6 +83,7 @@ enum Command {
     Verify(records::verify::Verify),
     #[command(subcommand)]
     Validators(records::validators::Validators),
+    Version(Version),
     Completions(setup::completions::Completions),
     Manpages(setup::manpages::Manpages),
 }
@@ -95,7 +94,7 @@ fn main() -> ExitCode {
 
 /// All commands with their help, as this program shows it.
 fn definition() -> clap::Command {
-    renaming::adapt(&PROGRAM, Cli::command())
+    commands::definition(&PROGRAM, Cli::command())
 }
 
 impl Command {
@@ -113,6 +112,7 @@ impl Command {
             Self::Explain(command) => command.run().map(done),
             Self::Nodes(command) => command.run().map(done),
             Self::Events(command) => command.run().map(done),
+            Self::Earnings(command) => command.run().map(done),
             Self::Accounts(command) => command.run().map(done),
             Self::Claim(command) => command.run().map(done),
             Self::Transfer(command) => command.run().map(done),
@@ -128,6 +128,7 @@ impl Command {
             Self::Statement(command) => command.run().map(done),
             Self::Verify(command) => command.run().map(done),
             Self::Validators(command) => command.run().map(done),
+            Self::Version(command) => command.run(&PROGRAM).map(done),
             Self::Completions(command) => command.run(&mut definition()).map(done),
             Self::Manpages(command) => command.run(definition().long_version(None)).map(done),
         }

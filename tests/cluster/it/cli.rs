@@ -3,6 +3,7 @@
 use std::io::{Read as _, Write as _};
 use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt as _;
+use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::Arc;
 
@@ -10,7 +11,7 @@ use rustls::crypto::ring;
 use rustls::pki_types::PrivatePkcs8KeyDer;
 use serde_json::Value;
 
-use crate::support::{free_port, program, run, run_err, run_ok};
+use crate::support::{Process, Site, free_port, last_round, program, run, run_err, run_ok, start_followers};
 
 #[test]
 fn invalid_command_line_exits_with_2_and_a_suggestion() {
@@ -165,4 +166,96 @@ fn completions_exist_for_known_shells_only() {
         assert!(run_ok(folder.path(), &["completions", shell]).contains("pingward"), "{shell}");
     }
     assert_eq!(run_err(folder.path(), &["completions", "tcl"]).0, 2);
+}
+
+/// A super with one paid follower, `f-1`.
+fn small_cluster(folder: &Path) -> (Site, Site, [Process; 2]) {
+    let site = Site::of_super(folder, "super-1", 500, "");
+    let running = site.start();
+    let (follower, process) = start_followers(&site, folder, 1).remove(0);
+    (site, follower, [process, running])
+}
+
+#[test]
+fn an_owner_needs_only_the_config_even_while_the_follower_is_stopped() {
+    let folder = tempfile::tempdir().unwrap();
+    let (site, follower, [process, _running]) = small_cluster(folder.path());
+    let as_owner = |line: &str| {
+        let words: Vec<&str> = line.split(' ').chain(["--config", "f-1/node.toml"]).collect();
+        run_ok(folder.path(), &words)
+    };
+    assert!(as_owner("status").contains("follower"));
+    process.stop();
+    for (line, expected) in [
+        ("explain", "f-1"),
+        ("accounts", "reward"),
+        ("forecast", "Forecasts begin"),
+        ("claim", "wallet"),
+        ("maintenance declare --for 5m", "quota"),
+        ("maintenance list", "quota"),
+        ("objections", "the node has no objection"),
+        ("nodes list", "super-1"),
+    ] {
+        let text = as_owner(line);
+        assert!(text.contains(expected), "{line}: {text}");
+    }
+    site.run_ok(&["bans", "add", "f-1", "--for", "1h", "--reason", "a test"]);
+    assert!(as_owner("explain").contains("pingward object --reason TEXT --config f-1/node.toml"));
+    assert_eq!(run_err(&follower.folder, &["object", "--reason", " "]).0, 2);
+    assert!(follower.run_ok(&["object", "--reason", "it was up"]).contains("the objection is open"));
+
+    // The follower's own token opens nothing on a super, so it is not sent there.
+    for address in [&[][..], &["--api", site.api.as_str()][..]] {
+        let (code, text) =
+            run_err(&follower.folder, &[&["bans", "lift", "f-1", "--reason", "mine"][..], address].concat());
+        assert!(code == 2 && text.contains("config of a follower"), "{text}");
+    }
+}
+
+#[test]
+fn an_operator_writes_durations_and_sees_what_changes() {
+    let folder = tempfile::tempdir().unwrap();
+    let (site, _, _running) = small_cluster(folder.path());
+    let expect = |line: &str, expected: &str| {
+        let text = site.run_ok(&line.split(' ').collect::<Vec<_>>());
+        assert!(text.contains(expected), "{line}: {text}");
+        text
+    };
+    expect("cluster set guardrails.probation_rounds 2s", "guardrails.probation_rounds: 10 → 4 (5 s → 2 s)");
+    expect("cluster settings --changed", "round.interval_ms");
+
+    let staged = expect("policy stage ban --policy-config {\"ban\":40} --config node.toml --wait", "→ 40 (");
+    let digits = staged.split("policy activate ").nth(1).unwrap().strip_suffix(" --config node.toml\n").unwrap();
+    expect("policy stage ban --policy-config {\"ban\":40} --dry-run", "→ 40 (");
+    // The spelling of earlier releases stages the same policy.
+    expect("policy stage ban builtin:ban-strikes --config {\"ban\":40} --node-config node.toml", digits);
+    expect(&format!("policy activate {digits}"), "→ 40 (");
+    expect("changes list --kind activation --config node.toml", "→ 40 (");
+
+    let before = last_round(&site.api);
+    let ban: Value = serde_json::from_str(&expect("bans add f-1 --for 1m --reason test -o json", "until_ms")).unwrap();
+    assert!((before + 120..=last_round(&site.api) + 120).contains(&ban["until_round"].as_u64().unwrap()), "{ban}");
+    expect("changes --node f-1 --config node.toml", "banned f-1");
+    let (_, text) = run_err(&site.folder, &["bans", "add", "f-1", "--for", "90d", "--reason", "test"]);
+    assert!(text.contains("the longest ban is 30 d"), "{text}");
+}
+
+#[test]
+fn the_variables_work_for_reads_and_changes() {
+    let folder = tempfile::tempdir().unwrap();
+    let (site, _, _running) = small_cluster(folder.path());
+    let with_token = |token: &str, line: &str| {
+        let mut command = Command::new(program());
+        command.args(line.split(' ')).env("PINGWARD_API", &site.api).env("PINGWARD_TOKEN", token);
+        let output = command.current_dir(folder.path()).output().unwrap();
+        serde_json::from_slice::<Value>(if output.status.success() { &output.stdout } else { &output.stderr }).unwrap()
+    };
+    let token = std::fs::read_to_string(site.folder.join("data/admin.token")).unwrap();
+    assert_eq!(with_token(&token, "nodes f-1 -o json")["ip"], "127.0.0.1");
+    let as_visitor = with_token("of-another-cluster", "nodes f-1 -o json");
+    assert!(as_visitor["name"] == "f-1" && as_visitor["ip"].is_null(), "{as_visitor}");
+    assert_eq!(with_token(&token, "nodes nobody -o json")["cause"], "unknown_name");
+    let change = "cluster set guardrails.wallet_fee 2 -o json";
+    assert_eq!(with_token("of-another-cluster", change)["code"], "bad_token");
+    assert!(with_token(&token, change)["round"].is_u64());
 }

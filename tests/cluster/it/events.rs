@@ -12,5 +12,5 @@ fn last_events_of_some_kinds_are_shown() {
     // Rounds are events too, and must not hide the change.
     wait_for_round(&site.api, last_round(&site.api) + 3);
     let shown = run_ok(folder.path(), &["events", "--api", &site.api, "--kinds", "settings", "--last", "1"]);
-    assert!(shown.lines().count() == 1 && shown.contains("to=900"), "{shown}");
+    assert!(shown.lines().count() == 1 && shown.contains("→ 900"), "{shown}");
 }

@@ -1,8 +1,10 @@
-//! What the tests of several crates share: [`skip`] for tests that need a program, and [`openapi`] for responses.
+//! What the tests of several crates share: [`skip`] for tests that need a program, [`openapi`] for responses, and
+//! [`assert_snapshot`] for texts.
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing, reason = "a test that fails may panic")]
 #![forbid(unsafe_code)]
 
 use std::io::Write;
+use std::path::Path;
 
 pub mod openapi;
 
@@ -14,4 +16,24 @@ pub fn skip(reason: &str) {
     assert!(std::env::var_os("CI").is_none(), "{reason} (CI is set, so no check may be skipped)");
     // The test runner hides the output of `eprintln!` for a test that passes, but not a direct write.
     let _ = writeln!(std::io::stderr(), "SKIPPED: {reason}");
+}
+
+/// Compares a text with a checked-in file. With the variable `PINGWARD_WRITE_SNAPSHOTS`, it writes the file first.
+///
+/// # Panics
+/// They differ.
+#[track_caller]
+pub fn assert_snapshot(file: &Path, text: &str) {
+    if std::env::var_os("PINGWARD_WRITE_SNAPSHOTS").is_some() {
+        std::fs::write(file, text).unwrap();
+    }
+    let checked_in = std::fs::read_to_string(file).unwrap_or_default();
+    let same = checked_in.lines().zip(text.lines()).take_while(|(old, new)| old == new).count();
+    let [old, new] = [checked_in.as_str(), text].map(|text| text.lines().nth(same).unwrap_or("(the end)"));
+    assert!(
+        checked_in == text,
+        "{}:{} differs\n- {old}\n+ {new}\nif that is intended, run `PINGWARD_WRITE_SNAPSHOTS=1 cargo test snapshot`",
+        file.display(),
+        same + 1
+    );
 }

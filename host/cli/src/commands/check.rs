@@ -26,13 +26,15 @@ use self::report::Report;
 use self::url::{HTTP_CHECK, ServiceUrl, TCP_CHECK};
 use super::author::component::{create_engine, read_component, read_config, rejected, slot_of};
 
-/// Try a check on a service from this machine, without a node; the exit code is 0 only if it passes
+/// Try a check on a service from this machine, without a node
+///
+/// The exit code is 0 only if the service passes.
 ///
 /// The request and the verdict are those of a super. Unlike a super, this command dials any address and port.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
-  pingward check https://mirror.example.org/debian --config '{\"path\":\"/lastsync\",\"max_age\":\"6h\"}'
-  pingward check tcp://192.0.2.7:6379 --config '{\"send\":\"PING\\r\\n\",\"expect\":\"+PONG\"}'
+  pingward check https://mirror.example.org/debian --policy-config '{\"path\":\"/lastsync\",\"max_age\":\"6h\"}'
+  pingward check tcp://192.0.2.7:6379 --policy-config '{\"send\":\"PING\\r\\n\",\"expect\":\"+PONG\"}'
   pingward check ntp://time.example.org
   pingward check udp://192.0.2.7:53 --component my-check.wasm")]
 pub struct Options {
@@ -43,7 +45,7 @@ pub struct Options {
     #[arg(long, value_name = "FILE")]
     component: Option<PathBuf>,
     /// The check's config: JSON, or a file with JSON
-    #[arg(long, value_name = "JSON|FILE", default_value = "{}")]
+    #[arg(long = "policy-config", alias = "config", value_name = "JSON|FILE", default_value = "{}")]
     config: String,
     /// The name for the header Host and for TLS, like `service.name`; the default is the URL's host
     #[arg(long)]

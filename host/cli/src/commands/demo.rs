@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
+use commands::options::duration::{seconds, whole_units};
 use commands::options::logs::Logs;
 use commands::options::values::slot;
 use config::{PolicySource, json};
@@ -29,18 +30,18 @@ const MAX_FOLLOWERS: i64 = 2_000;
 /// earned, and at last the right amount. Everything is real except the disks, which are in memory unless you set
 /// --data-dir. The first line shows the address of the REST API.
 #[derive(Debug, Args)]
-#[command(after_help = "The demo reads commands from standard input: kill NAME, restart NAME, break NAME,
-repair NAME, pool, lag NAME 300ms, partition A,B|C, heal, overclaim NAME, swap SLOT FILE|builtin:NAME [JSON],
+#[command(after_help = "The demo reads commands from standard input: kill NAME, restart NAME, break NAME, \
+repair NAME, pool, lag NAME 300ms, partition A,B|C, heal, overclaim NAME, swap SLOT FILE|builtin:NAME [JSON], \
 accept rounds|SLOT, rollback SLOT, status, help, quit.
 
 Examples:
   pingward demo
-  pingward demo --duration 20
+  pingward demo --for 20s
   pingward demo --supers 3
   pingward demo --followers 100 --flaky 5 --rest 127.0.0.1:0
   pingward demo --policy ban=my-ban.wasm
   pingward demo --policy-config 'ban={\"warn\":2,\"suspend\":3,\"ban\":5}'
-  echo 'kill follower-1' | pingward demo --duration 20")]
+  echo 'kill follower-1' | pingward demo --for 20s")]
 pub struct Demo {
     /// Number of supers, preferably 1, 3 or 5; a majority of them must run
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=i64::from(SEATS)))]
@@ -54,14 +55,14 @@ pub struct Demo {
     /// Number of flaky followers, which are included in --followers; they have the highest numbers
     #[arg(long, value_name = "N", default_value_t = 2)]
     flaky: u16,
-    /// Length of a round, ms
-    #[arg(long, value_name = "MS", default_value_t = 1_000, value_parser = clap::value_parser!(u64).range(500..=3_600_000))]
+    /// Length of a round
+    #[arg(long = "interval", alias = "round-ms", value_name = "DURATION", default_value = "1s", value_parser = round_ms)]
     round_ms: u64,
     /// Address of the REST API; port 0 = any free port
     #[arg(long, value_name = "IP:PORT", default_value = "127.0.0.1:8080")]
     rest: SocketAddr,
-    /// Stop after S seconds
-    #[arg(long, value_name = "S", value_parser = clap::value_parser!(u64).range(1..=31_536_000))]
+    /// Stop after this time
+    #[arg(long = "for", alias = "duration", value_name = "DURATION", value_parser = run_seconds)]
     duration: Option<u64>,
     /// Use another policy for a slot (`reward`, `ban`, `signing` or `check`): a .wasm file or builtin:NAME; repeatable
     #[arg(long = "policy", value_name = "SLOT=FILE", value_parser = policy)]
@@ -74,6 +75,15 @@ pub struct Demo {
     data_dir: Option<PathBuf>,
     #[command(flatten)]
     logs: Logs,
+}
+
+fn round_ms(text: &str) -> Result<u64, String> {
+    let ms = whole_units(text, 1, "milliseconds")?;
+    if (500..=3_600_000).contains(&ms) { Ok(ms) } else { Err("a round lasts from 500ms to 1h".into()) }
+}
+
+fn run_seconds(text: &str) -> Result<u64, String> {
+    seconds(text, 365 * 86_400)
 }
 
 fn policy(text: &str) -> Result<(Slot, PolicySource), String> {

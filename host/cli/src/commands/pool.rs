@@ -17,14 +17,16 @@ const OFF_HINT: &str = "turn them on with `pingward cluster set checks.mode obse
 const STALE: &str = "the super has no leader, or settles no rounds";
 const STALE_HINT: &str = "`pingward status` shows why";
 
-/// Show the members whose service passes its checks and may get traffic; keep them in a file for a load balancer
+/// Show the members that may get traffic; feed a load balancer
+///
+/// The pool has the members whose service passes its checks.
 #[derive(Debug, Args)]
 #[command(
     args_conflicts_with_subcommands = true,
     after_help = "Examples:
   pingward pool
   pingward pool --class 2 --output json
-  pingward pool watch --out /etc/nginx/pool.conf --format nginx -- nginx -s reload"
+  pingward pool watch --out-file /etc/nginx/pool.conf --format nginx -- nginx -s reload"
 )]
 pub struct Pool {
     /// Show only members of this class

@@ -9,7 +9,6 @@ mod prompt;
 mod table;
 mod terminal;
 mod view;
-mod wrap;
 
 use std::io;
 use std::path::{Path, PathBuf};

@@ -274,7 +274,7 @@ pub fn select(trace: &mut Trace, filter: &RoundFilter) -> Result<u64, Failure> {
     let last = (1..=count).rfind(|round| !filter.is_too_late(*round, time_of(*round))).unwrap_or_default();
     let first = (1..=last).find(|round| !filter.is_too_early(*round, time_of(*round), time_of(last)));
     let first = first.ok_or_else(|| {
-        Failure::new(format!("none of the trace's {count} rounds is in this period"), "change --since or --until")
+        Failure::new(format!("none of the trace's {count} rounds is in this period"), "change --from or --to")
     })?;
     trace.start_ms = time_of(first);
     trace.rounds.truncate(last as usize);

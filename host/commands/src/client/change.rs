@@ -25,7 +25,7 @@ pub(super) fn no_answer(message: impl Into<String>, hint: impl Into<String>) -> 
 }
 
 /// Whether the failed request may have been carried out.
-pub(crate) fn is_outcome_unknown(failure: &Failure) -> bool {
+pub fn is_outcome_unknown(failure: &Failure) -> bool {
     let is_lost = failure.more.as_ref().is_some_and(|more| more.contains_key(OUTCOME));
     is_lost || failure.code.as_deref() == Some("outcome_unknown")
 }

@@ -1,6 +1,7 @@
 //! Connects to a node's API, and sends one request on that connection.
 
 use std::net::IpAddr;
+use std::path::Path;
 use std::sync::Once;
 
 use bytes::Bytes;
@@ -17,7 +18,7 @@ use tokio::time::timeout;
 
 use super::body::RequestBody;
 use super::change::no_answer;
-use super::{ApiClient, Target, printable};
+use super::{ApiClient, DEFAULT_URL, Target, Token, printable};
 use crate::failure::Failure;
 use crate::text::note;
 
@@ -39,14 +40,24 @@ impl ApiClient {
         body: Option<RequestBody>,
         headers: &[(HeaderName, &str)],
     ) -> Result<Response<Incoming>, Failure> {
-        let mut tokens = (self.token.as_deref(), self.spare_token.as_deref());
-        loop {
-            let response = self.send_once(method.clone(), route, body.clone(), headers, tokens.0).await?;
-            match tokens {
-                (None, Some(spare)) if response.status() == StatusCode::UNAUTHORIZED => tokens = (Some(spare), None),
-                _ => return Ok(response),
+        let (first, second) = match &self.token {
+            None => (None, None),
+            Some(Token::Always(token)) => (Some(token.as_str()), None),
+            Some(Token::UnlessRefused(token)) => (Some(token.as_str()), Some(None)),
+            Some(Token::OnRequest(token)) => (None, Some(Some(token.as_str()))),
+        };
+        let mut refused = None;
+        for token in std::iter::once(first).chain(second) {
+            let response = self.send_once(method.clone(), route, body.clone(), headers, token).await?;
+            if response.status() != StatusCode::UNAUTHORIZED {
+                return Ok(response);
+            }
+            // The answer to the token says more than the answer to its absence.
+            if token.is_some() || refused.is_none() {
+                refused = Some(response);
             }
         }
+        refused.ok_or_else(|| Failure::plain("no request was sent"))
     }
 
     async fn send_once(
@@ -139,14 +150,18 @@ impl ApiClient {
 
     fn unreachable(&self, error: &std::io::Error) -> Failure {
         let hint = match &self.target {
+            Target::Tcp { .. } if self.address() == DEFAULT_URL && Path::new("node.toml").exists() => {
+                "for the node of this folder, add --config node.toml; for another one, --api URL"
+            }
             Target::Tcp { .. } => {
-                "start a node there (`pingward run --config FILE`, or `pingward demo`), or name another with --api URL"
+                "start a node there (`pingward run --config FILE`, or `pingward demo`), or name another with --api URL \
+                 or --config FILE"
             }
             Target::Unix(_) => {
                 "is the node of this config running, and may you read its data_dir? Over TCP, use --api URL with --token-file FILE"
             }
         };
-        Failure::new(format!("cannot reach {}: {error}", self.address()), hint)
+        Failure::new(format!("cannot reach {}: {error}", self.address()), hint).with("cause", "unreachable")
     }
 }
 

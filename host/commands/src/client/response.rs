@@ -19,6 +19,11 @@ pub fn decode<T: DeserializeOwned>(answer: &Value) -> Result<T, Failure> {
     T::deserialize(answer).map_err(|error| unreadable(&error))
 }
 
+/// Whether the node has refused the request as malformed, as older releases do if they do not know a parameter.
+pub fn is_bad_request(failure: &Failure) -> bool {
+    failure.fact("status").and_then(Value::as_u64) == Some(400)
+}
+
 /// The request may have been a change, so the message must not suggest that it failed.
 fn unreadable(error: &serde_json::Error) -> Failure {
     let message = format!("the request succeeded, but this release cannot read the answer: {error}");

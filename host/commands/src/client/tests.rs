@@ -274,7 +274,7 @@ async fn private_reads_get_the_spare_token_and_signing_needs_none() {
         assert!(api.get("/v1/status").await.unwrap_err().hint.unwrap().contains("--token-file"));
         assert_eq!(SigningContext::fetch(&api).await.unwrap().now_ms, 5);
         assert!(account(&api, NodeKey::from_seed(&[1; 32]).id()).await.unwrap().is_none());
-        let with_token = api.clone().with_spare_token(Some("secret".into()));
+        let with_token = api.clone().authorized(Some(Token::OnRequest("secret".into())));
         with_token.get("/v1/whoami").await.unwrap();
         with_token.get("/v1/status").await.unwrap();
     };
@@ -283,6 +283,29 @@ async fn private_reads_get_the_spare_token_and_signing_needs_none() {
         () = ask => {}
     }
     assert_eq!(requests.iter().filter(|request| request.contains("secret")).count(), 1, "only when the node asks");
+}
+
+#[tokio::test]
+async fn a_public_read_succeeds_with_the_token_of_another_cluster() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let api = ApiClient::url(&listener.local_addr().unwrap().to_string()).unwrap();
+    let api = api.authorized(Some(Token::UnlessRefused("secret".into())));
+    let refusal =
+        |code: &str| format!("HTTP/1.1 401 -\r\ncontent-length: {}\r\n\r\n{{\"code\":\"{code}\"}}", code.len() + 11);
+    let (bad_token, no_token) = (refusal("bad_token"), refusal("no_token"));
+    let answers = [bad_token.as_str(), "{}", bad_token.as_str(), no_token.as_str()];
+    let read_twice = async { (api.get("/v1/nodes").await, api.get("/v1/nodes").await) };
+    let (requests, (public, private)) = tokio::join!(serve(listener, &answers), read_twice);
+    assert_eq!(
+        requests.iter().map(|request| request.contains("secret")).collect::<Vec<_>>(),
+        [true, false, true, false]
+    );
+    assert!(public.is_ok() && private.unwrap_err().has_code("bad_token"));
+}
+
+#[test]
+fn a_text_cannot_add_a_parameter_to_a_url() {
+    assert_eq!(query_text("a b&c=ü"), "a%20b%26c%3D%C3%BC");
 }
 
 #[test]

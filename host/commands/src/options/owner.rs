@@ -1,6 +1,6 @@
 //! The options with which the owner of a node signs a request.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use api::payload::Payload;
 use api::view::{NodeDetail, NodeView, Nodes};
@@ -8,11 +8,11 @@ use clap::Args;
 use kernel::base::id::NodeId;
 use serde_json::Value;
 
+use super::connection::ConnectionOptions;
 use super::output::OutputOptions;
-use super::source::ApiOptions;
-use crate::client::{ApiClient, SigningContext, unless_private};
+use crate::client::{ApiClient, DEFAULT_URL, SigningContext, unless_private};
 use crate::failure::Failure;
-use crate::signed::{SignOptions, Signer};
+use crate::signed::{Request, SignOptions, Signer};
 use crate::text::{field, short};
 
 /// Maximum number of pages of an owner's nodes to read: a million nodes.
@@ -21,14 +21,14 @@ const MAX_PAGES: usize = 1_000;
 /// A node, and the key that signs a request about it.
 #[derive(Debug, Args)]
 pub struct OwnerOptions {
-    /// The node's key file; with --owner-key it only names the node
-    #[arg(long, value_name = "FILE", required_unless_present = "owner_key")]
+    /// The node's key file, by default that of --config; with --owner-key it only names the node
+    #[arg(long, value_name = "FILE")]
     key: Option<PathBuf>,
     /// The key file of the node's owner, which signs instead of the node's key
     #[arg(long, value_name = "FILE")]
     owner_key: Option<PathBuf>,
     /// With --owner-key: the node's key, at least 8 digits of it, or its name
-    #[arg(long = "node", id = "owned_node", value_name = "NODE", conflicts_with = "key")]
+    #[arg(long = "node", id = "owned_node", value_name = "NODE", conflicts_with = "key", requires = "owner_key")]
     node: Option<String>,
     #[command(flatten)]
     pub request: RequestOptions,
@@ -42,7 +42,7 @@ pub struct RequestOptions {
     #[arg(long, value_name = "N")]
     pub sequence: Option<u64>,
     #[command(flatten)]
-    pub source: ApiOptions,
+    pub source: ConnectionOptions,
     #[command(flatten)]
     pub sign: SignOptions,
 }
@@ -68,25 +68,37 @@ pub(crate) struct Validity {
 }
 
 impl OwnerOptions {
-    /// The key that signs, and the node if the options name one.
-    pub(crate) async fn load(&self, api: &ApiClient) -> Result<(Signer, Option<NodeId>), Failure> {
+    /// The connection options, with `./node.toml` if the key comes from there.
+    pub(crate) fn connection(&self) -> ConnectionOptions {
+        let source = &self.request.source;
+        if self.key.is_none() && self.owner_key.is_none() { source.with_default_config() } else { source.clone() }
+    }
+
+    /// A super, the key that signs, and the node if the options name one.
+    pub(crate) async fn load(&self) -> Result<(ApiClient, Signer, Option<NodeId>), Failure> {
         let sign = &self.request.sign;
-        let file = self.owner_key.as_ref().or(self.key.as_ref());
-        let file = file.ok_or_else(|| Failure::usage("no key is named", "add --key FILE or --owner-key FILE"))?;
-        let signer = sign.signer(file)?;
-        let node = match (&self.node, &self.key) {
-            (Some(node), _) => Some(sign.resolve(api, node).await?),
-            (None, Some(_)) if self.owner_key.is_none() => Some(signer.id()),
-            (None, Some(key)) => Some(Signer::load(key)?.id()),
-            (None, None) => None,
+        let (api, signer, node) = match &self.owner_key {
+            None => {
+                let (api, signer) = self.request.signer(self.key.as_deref())?;
+                let node = signer.id();
+                (api, signer, Some(node))
+            }
+            Some(owner_key) => {
+                let (signer, api) = (sign.signer(owner_key)?, self.request.api()?);
+                let node = match (&self.node, &self.key) {
+                    (Some(node), _) => Some(sign.resolve(&api, node).await?),
+                    (None, Some(key)) => Some(Signer::load(key)?.id()),
+                    (None, None) => self.request.source.own_node()?,
+                };
+                (api, signer, node)
+            }
         };
-        Ok((signer, node))
+        Ok((api, signer, node))
     }
 
     /// Loads the key, and reads the details of its node. An owner with one node need not name it.
     pub(crate) async fn connect(&self) -> Result<Owner<'_>, Failure> {
-        let api = self.request.source.api()?;
-        let (signer, node) = self.load(&api).await?;
+        let (api, signer, node) = self.load().await?;
         let node = match node {
             Some(node) => node,
             None => only_node(&self.request.active_nodes(&api, signer.id()).await?)?,
@@ -96,6 +108,30 @@ impl OwnerOptions {
 }
 
 impl RequestOptions {
+    /// The super for the request.
+    pub(crate) fn api(&self) -> Result<ApiClient, Failure> {
+        self.api_of(&self.source)
+    }
+
+    fn api_of(&self, source: &ConnectionOptions) -> Result<ApiClient, Failure> {
+        // Offline the client is never used, so a follower need not know its super.
+        if self.sign.is_offline() { ApiClient::url(DEFAULT_URL) } else { source.api() }
+    }
+
+    /// The super for the request, and the key in `key_file`, or else that of the follower of the config.
+    pub(crate) fn signer(&self, key_file: Option<&Path>) -> Result<(ApiClient, Signer), Failure> {
+        if let Some(file) = key_file {
+            let signer = self.sign.signer(file)?;
+            return Ok((self.api()?, signer));
+        }
+        let source = self.source.with_default_config();
+        let file = source.own_key_file()?.ok_or_else(|| {
+            Failure::usage("no key is named", "add your follower's config with --config FILE, or a key with --key FILE")
+        })?;
+        let signer = self.sign.signer(&file)?;
+        Ok((self.api_of(&source)?, signer))
+    }
+
     pub(crate) async fn connect(&self, api: ApiClient, signer: Signer, node: NodeId) -> Result<Owner<'_>, Failure> {
         let detail =
             if self.sign.is_offline() { None } else { unless_private(api.read(&format!("/v1/nodes/{node}")).await)? };
@@ -105,12 +141,22 @@ impl RequestOptions {
 
     /// The nodes of an owner that are not retired; at least one.
     pub(crate) async fn active_nodes(&self, api: &ApiClient, owner: NodeId) -> Result<Vec<NodeView>, Failure> {
+        self.nodes_where(api, owner, |node| !node.retired).await
+    }
+
+    /// The wanted nodes of an owner; at least one.
+    pub(crate) async fn nodes_where(
+        &self,
+        api: &ApiClient,
+        owner: NodeId,
+        is_wanted: fn(&NodeView) -> bool,
+    ) -> Result<Vec<NodeView>, Failure> {
         let nodes = if self.sign.is_offline() { None } else { unless_private(owned_nodes(api, owner).await)? };
         let mut nodes = nodes.ok_or_else(|| {
             let why = if self.sign.is_offline() { "with --cluster" } else { "without a token" };
             Failure::usage(format!("the nodes of an owner cannot be looked up {why}"), "name one with --node KEY")
         })?;
-        nodes.retain(|node| !node.retired);
+        nodes.retain(is_wanted);
         if nodes.is_empty() {
             return Err(Failure::new(
                 format!("the key {owner} owns no node"),
@@ -190,19 +236,27 @@ impl Owner<'_> {
         new_key: Option<Signer>,
         payload: impl Fn(Validity) -> P,
     ) -> Result<Option<Value>, Failure> {
-        let is_by_owner_key = self.signer.id() != self.node;
-        if is_by_owner_key {
+        if self.signer.id() != self.node {
             self.require_owner()?;
         }
+        let signers: Vec<_> = [self.signer.clone()].into_iter().chain(new_key).collect();
+        let payload = |expires_ms| payload(self.validity(expires_ms));
+        self.options.sign.send(&self.api, &self.signing, &signers, self.output(), payload).await
+    }
+
+    /// Builds a request for a file that has those of several nodes.
+    pub(crate) fn prepare<P: Payload>(&self, payload: impl FnOnce(Validity) -> P) -> Result<Request, Failure> {
+        let signers = std::slice::from_ref(&self.signer);
+        self.options.sign.prepare(&self.signing, signers, |expires_ms| payload(self.validity(expires_ms)))
+    }
+
+    fn validity(&self, expires_ms: u64) -> Validity {
+        let is_by_owner_key = self.signer.id() != self.node;
         let next = self.detail.as_ref().and_then(|detail| {
             if is_by_owner_key { detail.next_owner_key_sequence } else { detail.next_owner_sequence }
         });
         let sequence = self.options.sequence.unwrap_or_else(|| self.signing.sequence(next));
-        let payload = |expires_ms| {
-            let node = is_by_owner_key.then(|| self.node.to_string());
-            payload(Validity { cluster: self.signing.cluster.to_string(), sequence, expires_ms, node })
-        };
-        let signers: Vec<_> = [self.signer.clone()].into_iter().chain(new_key).collect();
-        self.options.sign.send(&self.api, &self.signing, &signers, self.output(), payload).await
+        let node = is_by_owner_key.then(|| self.node.to_string());
+        Validity { cluster: self.signing.cluster.to_string(), sequence, expires_ms, node }
     }
 }

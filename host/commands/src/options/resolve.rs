@@ -132,7 +132,7 @@ fn single_match(text: &str, matches: &[Candidate], list: &str) -> Result<NodeId,
             } else {
                 format!("`pingward {list}` lists names and keys")
             };
-            Err(Failure::new(format!("no node has the name or the key `{text}`"), hint))
+            Err(Failure::new(format!("no node has the name or the key `{text}`"), hint).with("cause", "unknown_name"))
         }
         several => {
             let mut message = format!("`{text}` matches {} nodes:", several.len());

@@ -1,34 +1,18 @@
-//! Options of commands that read: the node, the read level, and the page of a list.
+//! Options of commands that read: the read level, and the page of a list.
 
-use std::path::PathBuf;
-
+use api::view::HistoryLinks;
 use clap::{Args, ValueEnum};
+use futures_util::future::BoxFuture;
+use kernel::base::id::NodeId;
 use serde::de::DeserializeOwned;
+use serde_json::Value;
 
+use super::connection::{ConnectionOptions, HEADING};
 use super::output::{Format, OutputOptions, print_list_notes};
-use super::token;
-use crate::client::{ApiClient, DEFAULT_URL, decode};
+use super::resolve;
+use crate::client::{ApiClient, decode, is_bad_request};
 use crate::failure::Failure;
-
-/// The node to read from.
-#[derive(Clone, Debug, Args)]
-pub struct ApiOptions {
-    /// URL of the node's REST API
-    #[arg(long, value_name = "URL", default_value = DEFAULT_URL, env = "PINGWARD_API")]
-    pub api: String,
-    /// File with an operator's token, for a node whose reads are private; PINGWARD_TOKEN can hold the token itself
-    #[arg(long, value_name = "FILE")]
-    token_file: Option<PathBuf>,
-    #[command(flatten)]
-    pub output: OutputOptions,
-}
-
-impl ApiOptions {
-    /// The client for this node.
-    pub fn api(&self) -> Result<ApiClient, Failure> {
-        token::reader(&self.api, self.token_file.as_deref())
-    }
-}
+use crate::text::note;
 
 /// How fresh a read must be.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -53,16 +37,38 @@ impl ReadLevel {
 #[derive(Clone, Debug, Args)]
 pub struct ReadOptions {
     #[command(flatten)]
-    from: ApiOptions,
+    pub connection: ConnectionOptions,
     /// How fresh the answer must be; the default is `linearizable`
-    #[arg(long, value_enum, value_name = "LEVEL")]
+    #[arg(long, value_enum, value_name = "LEVEL", help_heading = HEADING)]
     read: Option<ReadLevel>,
 }
 
 impl ReadOptions {
-    /// The client for this node.
+    /// [`ConnectionOptions::api`] with the read level.
     pub fn api(&self) -> Result<ApiClient, Failure> {
-        Ok(self.from.api()?.with_read_level(self.read.map(ReadLevel::name)))
+        Ok(self.with_level(self.connection.api()?))
+    }
+
+    /// Adds the read level to a client.
+    pub fn with_level(&self, api: ApiClient) -> ApiClient {
+        api.with_read_level(self.read.map(ReadLevel::name))
+    }
+
+    /// [`ConnectionOptions::locate`] with the read level.
+    pub fn locate<'a>(&'a self, node: Option<&'a str>) -> BoxFuture<'a, Result<(ApiClient, NodeId), Failure>> {
+        Box::pin(async move {
+            let Some(node) = node else {
+                return self.connection.locate(None).await.map(|(api, node)| (self.with_level(api), node));
+            };
+            let api = self.api()?;
+            let node = resolve::node(&api, node).await?;
+            Ok((api, node))
+        })
+    }
+
+    /// The named node, or else the key of the follower of `--config`; for commands that list all nodes without one.
+    pub fn named_or_own(&self, node: Option<String>) -> Result<Option<String>, Failure> {
+        if node.is_some() { Ok(node) } else { Ok(self.connection.own_node()?.map(|node| node.to_string())) }
     }
 
     /// The read level as a parameter of a query; empty for the node's default.
@@ -71,7 +77,7 @@ impl ReadOptions {
     }
 
     pub const fn output(&self) -> OutputOptions {
-        self.from.output
+        self.connection.output
     }
 
     /// Reads a route and prints it.
@@ -80,13 +86,51 @@ impl ReadOptions {
         route: &str,
         table: impl FnOnce(&T) -> String,
     ) -> Result<(), Failure> {
-        let answer = self.api()?.get(route).await?;
+        self.show_from(&self.api()?, route, table).await
+    }
+
+    /// Like [`Self::show`], with a client that the command has already.
+    pub async fn show_from<T: DeserializeOwned>(
+        &self,
+        api: &ApiClient,
+        route: &str,
+        table: impl FnOnce(&T) -> String,
+    ) -> Result<(), Failure> {
+        let answer = api.get(route).await?;
         self.output().show(&answer, table)?;
         if self.output().output == Format::Table {
             // The links of every list have these names, and all of them are optional.
             print_list_notes(&decode(&answer)?);
         }
         Ok(())
+    }
+
+    /// Shows a page of a list that has `--sort`. Without that option and a position, a table is sorted by name.
+    pub async fn show_sorted<T: DeserializeOwned>(
+        &self,
+        route: &str,
+        (page, sort): (&PageOptions, Option<&str>),
+        table: impl FnOnce(&T) -> String,
+    ) -> Result<(), Failure> {
+        let api = self.api()?;
+        if sort.is_some() || page.has_position() || self.output().output == Format::Json {
+            let sort = sort.map(|sort| format!("&sort={sort}")).unwrap_or_default();
+            return self.show_from(&api, &format!("{route}{sort}"), table).await;
+        }
+        let (answer, option) = read_by_name(&api, route).await?;
+        self.output().show(&answer, table)?;
+        if let Some(next) = decode::<HistoryLinks>(&answer)?.next {
+            note(&format!("there is more: add{option} --after {next}"));
+        }
+        Ok(())
+    }
+}
+
+/// Reads a list sorted by name, or unsorted from an older super. Also returns the option that continues in this order.
+pub(crate) async fn read_by_name(api: &ApiClient, route: &str) -> Result<(Value, &'static str), Failure> {
+    match api.get(&format!("{route}&sort=name")).await {
+        Err(failure) if is_bad_request(&failure) => Ok((api.get(route).await?, "")),
+        answer => Ok((answer?, " --sort name")),
     }
 }
 
@@ -105,6 +149,11 @@ pub struct PageOptions {
 }
 
 impl PageOptions {
+    /// Whether this is not the first page.
+    pub const fn has_position(&self) -> bool {
+        self.after.is_some() || self.before.is_some()
+    }
+
     /// A list's route with the query of this page.
     pub fn route(&self, route: &str) -> Result<String, Failure> {
         let mut route = format!("{route}?limit={}", self.limit);

@@ -2,7 +2,7 @@
 
 use config::{self, PeerAddress, Role};
 use kernel::base::id::NodeId;
-use kernel::base::limits::REASON_BYTES;
+use kernel::base::limits::{OBJECTION_CHARS, REASON_CHARS};
 use kernel::base::plain;
 use kernel::checks::service::{Service, ServiceError};
 
@@ -11,8 +11,23 @@ use crate::failure::Failure;
 pub fn reason(text: &str) -> Result<String, String> {
     match text.trim() {
         "" => Err("give a short reason: it is stored in the change log".into()),
-        text => plain::check(text, REASON_BYTES).map(|()| text.into()).map_err(|error| error.to_string()),
+        text => plain::check_chars(text, REASON_CHARS).map(|()| text.into()).map_err(|error| error.to_string()),
     }
+}
+
+/// Parses a reason that may be left empty.
+pub fn optional_reason(text: &str) -> Result<String, String> {
+    if text.trim().is_empty() { Ok(String::new()) } else { reason(text) }
+}
+
+/// Parses an objection or its answer. The lines of a pasted text are joined, because the cluster accepts only one.
+pub fn public_text(text: &str) -> Result<String, String> {
+    let line = text.split_whitespace().collect::<Vec<_>>().join(" ");
+    if line.is_empty() {
+        return Err("the text is empty: write a sentence".into());
+    }
+    plain::check_chars(&line, OBJECTION_CHARS).map_err(|error| error.to_string())?;
+    Ok(line)
 }
 
 /// Parses a whole public key.
@@ -95,9 +110,17 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_text_that_the_cluster_would_refuse_is_not_signed() {
+        assert_eq!(public_text(" my node\n was up "), Ok("my node was up".into()));
+        for wrong in ["", " \n", "a\u{202e}b", &"x".repeat(OBJECTION_CHARS + 1)] {
+            assert!(public_text(wrong).is_err(), "{wrong:?}");
+        }
+    }
+
+    #[test]
     fn a_reason_is_one_short_line() {
         assert_eq!(reason(" gone "), Ok("gone".into()));
-        for wrong in ["", "  ", "a\nb", &"x".repeat(REASON_BYTES + 1)] {
+        for wrong in ["", "  ", "a\nb", &"x".repeat(REASON_CHARS + 1)] {
             assert!(reason(wrong).is_err(), "{wrong:?}");
         }
     }

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use api::view::{AccountView, Entries};
+use api::view::{AccountView, Entries, EntriesTotal};
 use clap::Args;
 
 use super::export;
@@ -10,19 +10,19 @@ use crate::block_on;
 use crate::client::decode;
 use crate::failure::Failure;
 use crate::options::output::{Format, print_list_notes};
-use crate::options::resolve;
 use crate::options::source::{PageOptions, ReadOptions};
-use crate::text::{Columns, field, pairs, print, time};
+use crate::text::{Columns, field, pairs, print, sentence, time};
 
 /// Show a key's points and its ledger entries
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
-  pingward accounts follower-1
+  pingward accounts --config node.toml
   pingward accounts treasury --output json
   pingward accounts follower-1 --csv 2026.csv --from 2026-01-01 --to 2026-12-31")]
 pub struct Accounts {
-    /// A key of 64 hex digits, at least 8 digits of a node's key, a node's name, or `treasury`
-    key: String,
+    /// A key of 64 hex digits, at least 8 digits of a node's key, a node's name, or `treasury`; the default is the
+    /// follower of --config
+    key: Option<String>,
     /// Write all entries to this file, for a spreadsheet program; `-` = standard output
     #[arg(long, value_name = "FILE", conflicts_with_all = ["after", "before", "limit"])]
     csv: Option<PathBuf>,
@@ -30,10 +30,10 @@ pub struct Accounts {
     #[arg(long, requires = "csv")]
     force: bool,
     /// Show only entries since this time: a date in UTC, or a time such as 2026-01-31T12:00:00Z
-    #[arg(long, value_name = "TIME", value_parser = time_text)]
+    #[arg(long, alias = "since", value_name = "TIME", value_parser = time_text)]
     from: Option<String>,
     /// Show only entries before this time; a date includes the whole day
-    #[arg(long, value_name = "TIME", value_parser = time_text)]
+    #[arg(long, alias = "until", value_name = "TIME", value_parser = time_text)]
     to: Option<String>,
     #[command(flatten)]
     source: ReadOptions,
@@ -53,8 +53,11 @@ impl Accounts {
     }
 
     async fn execute(self) -> Result<(), Failure> {
-        let (api, period) = (self.source.api()?, self.period());
-        let key = if self.key == "treasury" { self.key } else { resolve::node(&api, &self.key).await?.to_string() };
+        let period = self.period();
+        let (api, key) = match self.key.as_deref() {
+            Some("treasury") => (self.source.api()?, "treasury".to_owned()),
+            node => self.source.locate(node).await.map(|(api, node)| (api, node.to_string()))?,
+        };
         let entries = format!("/v1/accounts/{key}/entries");
         if let Some(file) = &self.csv {
             let route = format!("{entries}?format=csv{period}{}", self.source.parameter());
@@ -70,7 +73,7 @@ impl Accounts {
             Format::Json => {
                 let of = |name: &str| entries.get(name).cloned().unwrap_or_default();
                 let both = serde_json::json!({
-                    "account": account, "entries": of("entries"),
+                    "account": account, "entries": of("entries"), "total": of("total"),
                     "next": of("next"), "previous": of("previous"), "since": of("since"),
                 });
                 print(&format!("{both:#}\n"))
@@ -119,7 +122,17 @@ fn account_text(account: &AccountView, entries: &Entries) -> String {
             field(&entry.reason),
         ]);
     }
-    format!("{}\n{}", pairs(&rows), columns.text("no ledger entries"))
+    let total = entries.total.as_ref().map(total_text).unwrap_or_default();
+    format!("{}\n{}{total}", pairs(&rows), columns.text("no ledger entries"))
+}
+
+/// The sums of a period, over all pages.
+fn total_text(total: &EntriesTotal) -> String {
+    let sums = pairs(&[
+        ("earned in this period", format!("{} ({})", total.earnings.points, total.status.name())),
+        ("change of earned and wallet", field(&total.amount)),
+    ]);
+    format!("\n{sums}{}", total.notes.iter().map(|note| sentence(note, 2)).collect::<String>())
 }
 
 /// Shortens the key in `earned:<64 hex>` to 8 digits.
@@ -155,6 +168,17 @@ next sequence  5
 round  time                  kind    points  from      to               reason
 2      2025-11-25 09:55:02Z  reward  10      treasury  earned:8a88e3dd  -
 ",
+        );
+    }
+
+    #[test]
+    fn a_period_has_a_total_that_does_not_count_a_payout_as_income() {
+        let earnings = json!({ "rewards": 70, "deductions": 0, "penalties": -5, "compensations": 0, "points": 65 });
+        let total = json!({ "amount": -35, "earnings": earnings, "status": "open", "notes": [] });
+        let text = account_text(&AccountView::default(), &decode(&json!({ "entries": [], "total": total })).unwrap());
+        assert!(
+            text.ends_with("\nearned in this period        65 (open)\nchange of earned and wallet  -35\n"),
+            "{text}"
         );
     }
 

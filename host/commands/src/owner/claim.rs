@@ -16,8 +16,8 @@ use crate::text::{Columns, field, pairs, pluralize, short};
 
 /// Move earned points to a wallet
 ///
-/// The claim is signed with the node's key, or with its owner key if it has one. With --owner-key, `--amount all` and no
-/// node, it claims the points of all nodes of that owner.
+/// The claim is signed with the node's key, or with its owner key if it has one. With --owner-key and neither a node nor
+/// an amount, it claims the points of all nodes of that owner.
 ///
 /// If you claim more than was earned, this command sends nothing and shows how many points there are. Such a claim sent
 /// to the API pays nothing and costs a penalty: 10 % of the excess, at least 1 point, unless the reward policy sets
@@ -26,12 +26,12 @@ use crate::text::{Columns, field, pairs, pluralize, short};
 /// Each sequence number is paid once. If an answer was lost, repeat the claim with the same --sequence.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
-  pingward claim --key follower-1/node.key --amount all
-  pingward claim --key follower-1/node.key --amount 50 --to 8a88e3dd7409f195fd52db2d3cba5d72ca6709bf1d94121bf3748801b40f6f5c
-  pingward claim --owner-key owner.key --amount all")]
+  pingward claim --config node.toml
+  pingward claim --key node.key --amount 50 --to KEY --api https://ward.example.org
+  pingward claim --owner-key owner.key")]
 pub struct Claim {
     /// Number of points, or `all`
-    #[arg(long, value_name = "N|all", value_parser = amount)]
+    #[arg(long, value_name = "N|all", value_parser = amount, default_value = "all")]
     amount: Amount,
     /// The receiving wallet: a key, 8 digits of a node's key, or a node's name; the default is that of the key that signs
     #[arg(long, value_name = "KEY")]
@@ -57,8 +57,7 @@ impl Claim {
 
     async fn execute(self) -> Result<(), Failure> {
         let options = &self.owner.request;
-        let api = options.source.api()?;
-        let (signer, node) = self.owner.load(&api).await?;
+        let (api, signer, node) = self.owner.load().await?;
         let to = match &self.to {
             Some(to) => Some(options.sign.resolve(&api, to).await?),
             None => None,

@@ -8,6 +8,7 @@ use clap::{Args, Subcommand};
 use kernel::base::id::NodeId;
 use net::keys::NodeKey;
 
+use super::payout_address::SetPayoutAddress;
 use crate::failure::Failure;
 use crate::options::owner::{RequestOptions, Validity};
 use crate::options::source::{PageOptions, ReadOptions};
@@ -16,17 +17,20 @@ use crate::signed::Signer;
 use crate::text::{field, note, short};
 use crate::{block_on, renaming};
 
-/// Keep a node's points under a key that is not on the node; replace a node's key
+/// Set a node's payout address or owner key, or replace its key
 #[derive(Debug, Subcommand)]
 pub enum OwnerCommand {
+    PayoutAddress(SetPayoutAddress),
     Set(SetOwner),
     ReplaceKey(ReplaceKey),
+    #[command(alias = "list")]
     Nodes(OwnedNodes),
 }
 
 impl OwnerCommand {
     pub fn run(self) -> Result<(), Failure> {
         match self {
+            Self::PayoutAddress(command) => block_on(command.execute()),
             Self::Set(command) => block_on(command.execute()),
             Self::ReplaceKey(command) => block_on(command.execute()),
             Self::Nodes(command) => block_on(command.execute()),
@@ -37,17 +41,18 @@ impl OwnerCommand {
 /// Give a node an owner key, or another one
 ///
 /// From then on only the owner key claims the node's points, retires it, replaces its key or changes its owner. The
-/// node's key still declares maintenance and objects. Nobody can restore a lost owner key, so keep a copy.
+/// node's key still declares maintenance and objects. Nobody can restore a lost owner key, so keep a copy. The change
+/// clears the node's payout address.
 ///
 /// Both keys sign. One key can own many nodes; create it with `pingward key new owner.key`.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
-  pingward owner set --key follower-1/node.key --owner-key owner.key
+  pingward owner set --config node.toml --owner-key owner.key
   pingward owner set --node follower-1 --key owner.key --owner-key buyer.key")]
 pub struct SetOwner {
-    /// The key file that owns the node now: the node's own, or that of its owner with --node
+    /// The key file that owns the node now: the node's own, or that of its owner with --node; the default is that of --config
     #[arg(long, value_name = "FILE")]
-    key: PathBuf,
+    key: Option<PathBuf>,
     /// The key file of the new owner
     #[arg(long, value_name = "FILE")]
     owner_key: PathBuf,
@@ -60,11 +65,11 @@ pub struct SetOwner {
 
 impl SetOwner {
     async fn execute(self) -> Result<(), Failure> {
-        let (sign, api) = (&self.request.sign, self.request.source.api()?);
-        let (signer, new_owner) = (sign.signer(&self.key)?, sign.signer(&self.owner_key)?);
+        let (sign, (api, signer)) = (&self.request.sign, self.request.signer(self.key.as_deref())?);
+        let new_owner = sign.signer(&self.owner_key)?;
         let node = match &self.node {
             Some(node) => sign.resolve(&api, node).await?,
-            None => signer.id(),
+            None => self.request.source.own_node()?.unwrap_or_else(|| signer.id()),
         };
         let new_key = new_owner.id();
         if [signer.id(), node].contains(&new_key) {
@@ -102,27 +107,28 @@ impl SetOwner {
 }
 
 fn ownership(node: &NodeView) -> Ownership {
-    let NodeView { node, name, owner, next_key, former_keys, .. } = node.clone();
-    Ownership { node, name, owner, next_key, former_keys }
+    let NodeView { node, name, owner, payout_address, next_key, former_keys, .. } = node.clone();
+    Ownership { node, name, owner, payout_address, next_key, former_keys }
 }
 
-fn name(answer: &Ownership) -> String {
+pub(super) fn name(answer: &Ownership) -> String {
     answer.name.as_ref().map_or_else(|| short(&answer.node), field)
 }
 
 pub(crate) fn owner_text(answer: &Ownership) -> String {
     format!(
         "{} now belongs to {}\nonly that key can claim its points, retire it or replace its key: keep a copy of the \
-         key file, away from the node\n",
+         key file, away from the node\n{}",
         name(answer),
-        field(&answer.owner)
+        field(&answer.owner),
+        renaming::hint("a new owner starts without a payout address: `pingward owner payout-address`\n")
     )
 }
 
 /// Give a node a new key, because the old one is lost or stolen
 ///
 /// The node keeps its age, class, standing, ban and points. At the next settlement the supers disconnect the old key,
-/// and refuse it for good. Then put the new key file on the node, and restart it.
+/// and refuse it permanently. Then put the new key file on the node, and restart it.
 ///
 /// The owner key and the new key sign, so the node needs an owner: see `pingward owner set`.
 #[derive(Debug, Args)]
@@ -143,7 +149,7 @@ pub struct ReplaceKey {
 
 impl ReplaceKey {
     async fn execute(self) -> Result<(), Failure> {
-        let (sign, api) = (&self.request.sign, self.request.source.api()?);
+        let (sign, api) = (&self.request.sign, self.request.api()?);
         let signer = sign.signer(&self.owner_key)?;
         let (owner_key, node) = (signer.id(), sign.resolve(&api, &self.node).await?);
         let owner = self.request.connect(api, signer, node).await?;
@@ -207,6 +213,9 @@ pub struct OwnedNodes {
     /// The owner's public key, or its key file
     #[arg(value_name = "KEY")]
     owner: PathBuf,
+    /// Sort by this field; the default for tables is the name
+    #[arg(long, value_name = "FIELD", value_parser = ["name", "standing", "joined_round"])]
+    sort: Option<String>,
     #[command(flatten)]
     source: ReadOptions,
     #[command(flatten)]
@@ -216,6 +225,7 @@ pub struct OwnedNodes {
 impl OwnedNodes {
     async fn execute(self) -> Result<(), Failure> {
         let route = format!("{}&owner={}", self.page.route("/v1/nodes")?, Signer::load(&self.owner)?.id());
-        self.source.show(&route, |page: &api::view::Nodes| nodes_text(&page.nodes)).await
+        let text = |page: &api::view::Nodes| nodes_text(&page.nodes);
+        self.source.show_sorted(&route, (&self.page, self.sort.as_deref()), text).await
     }
 }

@@ -20,13 +20,14 @@ use crate::text::{Columns, duration_text, field, note, short, time};
 #[command(
     args_conflicts_with_subcommands = true,
     after_help = "Examples:
-  pingward maintenance declare --key node.key --for 30m
-  pingward maintenance declare --key node.key --start 2027-01-31T22:00+01:00 --for 2h
-  pingward maintenance end --key node.key
+  pingward maintenance declare --config node.toml --for 30m
+  pingward maintenance declare --config node.toml --start 2027-01-31T22:00+01:00 --for 2h
+  pingward maintenance end --config node.toml
   pingward maintenance follower-1"
 )]
 pub struct Maintenance {
-    /// Show all windows and the quota of this node: its key, at least 8 digits of it, or its name
+    /// Show all windows and the quota of this node: its key, at least 8 digits of it, or its name; the default is the
+    /// follower of --config
     node: Option<String>,
     #[command(flatten)]
     source: ReadOptions,
@@ -72,7 +73,8 @@ impl Maintenance {
     }
 
     async fn execute(self) -> Result<(), Failure> {
-        match (self.change, self.node) {
+        let node = if self.change.is_some() { None } else { self.source.named_or_own(self.node)? };
+        match (self.change, node) {
             (Some(Change::Declare { duration: duration_ms, start: start_ms, end: end_ms, owner }), _) => {
                 let payload = |Validity { cluster, sequence, expires_ms, node }| MaintenancePayload {
                     cluster,

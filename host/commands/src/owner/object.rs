@@ -4,9 +4,9 @@ use api::payload::ObjectionPayload;
 use api::view::ObjectionView;
 use clap::Args;
 
-use super::objections::one_line;
 use crate::failure::Failure;
 use crate::options::owner::{OwnerOptions, Validity};
+use crate::options::values::public_text;
 use crate::text::short;
 use crate::{block_on, renaming};
 
@@ -15,10 +15,10 @@ use crate::{block_on, renaming};
 /// The operator of the supers sees the objection, and accepts or rejects it. The ban continues meanwhile.
 #[derive(Debug, Args)]
 #[command(after_help = "Example:
-  pingward object --key follower-1/node.key --reason \"my node was online; the route to super-2 was down\"")]
+  pingward object --config node.toml --reason \"my node was online; the route to super-2 was down\"")]
 pub struct Object {
     /// Why the decision is wrong, at most 1,000 bytes; anybody can read this
-    #[arg(long, value_name = "TEXT")]
+    #[arg(long, value_name = "TEXT", value_parser = public_text)]
     reason: String,
     #[command(flatten)]
     owner: OwnerOptions,
@@ -35,15 +35,22 @@ impl Object {
             sequence,
             expires_ms,
             node,
-            reason: one_line(&self.reason),
+            reason: self.reason.clone(),
         };
         let owner = self.owner.connect().await?;
         let Some(answer) = owner.send(None, payload).await? else { return Ok(()) };
-        owner.output().show(&answer, objection_text)
+        let options = self.owner.connection().as_typed();
+        owner.output().show(&answer, |answer| text_with_options(answer, &options))
     }
 }
 
 pub(crate) fn objection_text(answer: &ObjectionView) -> String {
+    text_with_options(answer, "")
+}
+
+fn text_with_options(answer: &ObjectionView, options: &str) -> String {
     let node = short(&answer.node);
-    renaming::hint(&format!("the objection is open; `pingward objections {node}` will show the answer\n"))
+    renaming::hint(&format!(
+        "the objection is open; this will show the answer:\n  pingward objections {node}{options}\n"
+    ))
 }

@@ -9,18 +9,22 @@ use serde_json::Value;
 use crate::block_on;
 use crate::client::decode;
 use crate::failure::Failure;
-use crate::options::admin::AdminOptions;
+use crate::options::connection::ConnectionOptions;
 use crate::options::resolve;
 use crate::options::source::{PageOptions, ReadOptions};
+use crate::options::values::public_text;
 use crate::text::{Columns, field, pairs, short, time};
 
-/// Show objections to bans and their answers; accept or reject one as the operator
+/// Show objections and their answers; accept or reject one
+///
+/// With a follower's --config, this shows the objections of that follower.
 #[derive(Debug, Args)]
 #[command(
     args_conflicts_with_subcommands = true,
     after_help = "Examples:
   pingward objections --open
   pingward objections follower-1
+  pingward objections --config node.toml
   pingward objections accept follower-1 --reason \"our uplink was down\" --config super-1/node.toml"
 )]
 pub struct Objections {
@@ -50,13 +54,13 @@ struct Answer {
     /// The node's key, at least 8 digits of it, or its name
     node: String,
     /// The answer for the owner, at most 1,000 bytes; anybody can read this
-    #[arg(long, value_name = "TEXT")]
+    #[arg(long, value_name = "TEXT", value_parser = public_text)]
     reason: String,
     /// The objection's number, if the node has several open ones; the default is the oldest
     #[arg(long, value_name = "N")]
     number: Option<u32>,
     #[command(flatten)]
-    admin: AdminOptions,
+    connection: ConnectionOptions,
 }
 
 impl Objections {
@@ -65,7 +69,9 @@ impl Objections {
     }
 
     async fn execute(self) -> Result<(), Failure> {
-        match (self.decision, self.node) {
+        let is_list = self.decision.is_some() || self.open;
+        let node = if is_list { None } else { self.source.named_or_own(self.node)? };
+        match (self.decision, node) {
             (Some(Decision::Accept(answer)), _) => answer.send(true).await,
             (Some(Decision::Reject(answer)), _) => answer.send(false).await,
             (None, Some(node)) => {
@@ -88,13 +94,13 @@ impl Objections {
 
 impl Answer {
     async fn send(self, accept: bool) -> Result<(), Failure> {
-        let api = self.admin.client()?;
+        let api = self.connection.operator_api()?;
         let node = resolve::node(&api, &self.node).await?;
-        let body = ObjectionAnswerBody { accept, reason: one_line(&self.reason), number: self.number };
+        let body = ObjectionAnswerBody { accept, reason: self.reason, number: self.number };
         let answer = api.send(Method::POST, &format!("/v1/objections/{node}/answer"), &body).await?;
         // The answer is given, so a failed read only shortens the message.
         let detail = api.read::<NodeDetail>(&format!("/v1/nodes/{node}")).await.ok();
-        self.admin.output.show(&answer, |answer| answer_text(&self.node, answer, detail.as_ref()))
+        self.connection.output.show(&answer, |answer| answer_text(&self.node, answer, detail.as_ref()))
     }
 }
 
@@ -118,13 +124,9 @@ fn answer_text(node: &str, answered: &ObjectionView, detail: Option<&NodeDetail>
     text
 }
 
-/// Joins the lines of a pasted text, because the cluster accepts only one.
-pub(super) fn one_line(text: &str) -> String {
-    text.split_whitespace().collect::<Vec<_>>().join(" ")
-}
-
 fn table(page: &view::Objections) -> Columns {
-    let mut columns = Columns::new(&["name", "key", "number", "time", "status", "contests", "reason"]);
+    let mut columns = Columns::new(&["name", "key", "number", "time", "status", "contests", "reason"])
+        .hiding_first(&["number", "time"]);
     for row in &page.objections {
         let reason = field(&row.reason);
         let (name, key, status) = (field(&row.name), short(&row.node), field(&row.status));

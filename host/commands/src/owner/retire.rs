@@ -10,13 +10,14 @@ use crate::options::values::reason;
 use crate::text::pluralize;
 use crate::{block_on, renaming};
 
-/// Take your node out of the network for good
+/// Take your node out of the network permanently
 ///
 /// The node leaves without a strike, and its earned points go to the wallet of the key that signs: its owner key, or
-/// else its own. The supers then refuse the node's key, and the node stops if it still runs. You cannot undo this.
+/// else its own. With a payout address, they wait for the next payout instead.
+/// The supers then refuse the node's key, and the node stops if it still runs. You cannot undo this.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
-  pingward retire --key follower-1/node.key --reason \"the machine was sold\" --yes
+  pingward retire --config node.toml --reason \"the machine was sold\" --yes
   pingward retire --owner-key owner.key --node follower-1 --yes")]
 pub struct Retire {
     /// Why you retire the node; anybody can read this
@@ -56,6 +57,9 @@ impl Retire {
 }
 
 pub(crate) fn retirement_text(name: &str, answer: &RetirementView) -> String {
+    if answer.paid == 0 {
+        return format!("retired {name}; if it has a payout address, its points wait for the next payout\n");
+    }
     let points = pluralize(&answer.paid, "point", "points");
     renaming::hint(&format!(
         "retired {name}; {points} went to the wallet of the key that signed\nkeep that key file: `pingward transfer` needs it\n"

@@ -17,12 +17,13 @@ use crate::text::{field, pairs};
 /// The transfer is signed with the paying wallet's key. The first transfer to a new wallet costs a fee, by default 1
 /// point. If an answer was lost, repeat the transfer with the same --sequence: it is carried out once.
 #[derive(Debug, Args)]
-#[command(after_help = "Example:
-  pingward transfer --key author.key --amount 50 --to 8a88e3dd7409f195fd52db2d3cba5d72ca6709bf1d94121bf3748801b40f6f5c")]
+#[command(after_help = "Examples:
+  pingward transfer --config node.toml --amount 50 --to follower-2
+  pingward transfer --key author.key --amount 50 --to KEY")]
 pub struct Transfer {
-    /// The paying wallet's key file
+    /// The paying wallet's key file; the default is the key of the follower of --config
     #[arg(long, value_name = "FILE")]
-    key: PathBuf,
+    key: Option<PathBuf>,
     /// Number of points to transfer
     #[arg(long, value_name = "N")]
     amount: u64,
@@ -39,8 +40,8 @@ impl Transfer {
     }
 
     pub(crate) async fn execute(self) -> Result<(), Failure> {
+        let (api, signer) = self.request.signer(self.key.as_deref())?;
         let RequestOptions { sequence, source, sign } = self.request;
-        let (signer, api) = (sign.signer(&self.key)?, source.api()?);
         let (to, signing) = (sign.resolve(&api, &self.to).await?, sign.context(&api).await?);
         let sequence = match sequence {
             Some(sequence) => sequence,

@@ -1,25 +1,26 @@
 //! `pingward events`: shows a node's events, and reads streams of server-sent events.
 
+mod sentences;
+
 use std::time::Duration;
 
-use api::events::{EventKind, WarningEvent};
-use api::view::{MoveView, OwnerEvent, RoundSummary};
+use api::events::EventKind;
 use clap::Args;
 use clap::builder::PossibleValuesParser;
 use futures_util::future::BoxFuture;
 use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
+use sentences::line;
+pub use sentences::{author, change_text};
 use serde_json::{Value, json};
 
 use crate::block_on;
-use crate::client::{decode, printable};
+use crate::client::printable;
 use crate::failure::Failure;
+use crate::options::connection::ConnectionOptions;
 use crate::options::output::Format;
-use crate::options::source::ApiOptions;
-use crate::text::{field, print, short, time};
+use crate::text::{note, print};
 
-/// The field that events of all kinds have, including kinds that this release does not know.
-const TIME_FIELD: &str = "time_ms";
 /// Largest event. A node's events are short lines.
 const EVENT_BYTES: usize = 1 << 20;
 /// Longest time without data on a stream. The node sends keep-alives more often.
@@ -32,20 +33,20 @@ const STREAM_TIMEOUT: Duration = Duration::from_secs(60);
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward events
-  pingward events --kinds ban,change --last 5
+  pingward events --kinds ban,change --limit 5
   pingward events --follow --output json | jq .")]
 pub struct Watch {
     /// Continue with new events until Ctrl-C
     #[arg(long, short)]
     follow: bool,
     /// Start with the last N events; with --kinds, of these kinds
-    #[arg(long, value_name = "N", default_value_t = 20)]
-    last: u16,
+    #[arg(long, alias = "last", value_name = "N", default_value_t = 20)]
+    limit: u16,
     /// Show only these kinds of events, separated by commas
     #[arg(long, value_name = "KIND,...", value_delimiter = ',', value_parser = kind_names())]
     kinds: Vec<String>,
     #[command(flatten)]
-    source: ApiOptions,
+    source: ConnectionOptions,
 }
 
 impl Watch {
@@ -54,14 +55,16 @@ impl Watch {
     }
 
     async fn execute(self) -> Result<(), Failure> {
-        let api = self.source.api()?;
-        let mut route = format!("/v1/events?recent={}&follow={}", self.last, self.follow);
+        let api = self.source.node_api()?;
+        let mut route = format!("/v1/events?recent={}&follow={}", self.limit, self.follow);
         if !self.kinds.is_empty() {
             route.push_str("&kinds=");
             route.push_str(&self.kinds.join(","));
         }
         let mut reader = EventReader::new(api.stream(&route).await?);
+        let mut is_empty = true;
         while let Some(event) = reader.next_event().await? {
+            is_empty = false;
             let text = match self.source.output.output {
                 Format::Json => format!("{}\n", json!({ "id": event.id, "event": event.kind, "data": event.data })),
                 Format::Table => line(&event.kind, &event.data),
@@ -75,55 +78,15 @@ impl Watch {
             )
             .at(api.address()));
         }
+        if is_empty && self.source.output.output == Format::Table {
+            note("no events since the node started");
+        }
         Ok(())
     }
 }
 
 fn kind_names() -> PossibleValuesParser {
     PossibleValuesParser::new(EventKind::ALL.map(EventKind::name))
-}
-
-/// One event as a line of text.
-fn line(kind: &str, data: &Value) -> String {
-    let description = describe(kind, data).unwrap_or_else(|| fields(data));
-    format!("{}  {kind:8}  {description}\n", time(data.get(TIME_FIELD).and_then(Value::as_u64)))
-}
-
-/// The text of an event that has a format of its own. A follower's `round` event has none.
-fn describe(kind: &str, data: &Value) -> Option<String> {
-    match kind {
-        "round" => {
-            let RoundSummary { round, up, down, unknown, issued, suspect, causes, .. } = decode(data).ok()?;
-            let causes = if suspect { format!(", suspect: {}", field(&causes)) } else { String::new() };
-            Some(format!("round {round}: up {up}, down {down}, unknown {unknown}, issued {issued}{causes}"))
-        }
-        "warning" => {
-            let WarningEvent { node, name, warning, .. } = decode(data).ok()?;
-            Some(format!("{} {}: {warning}", field(&name), short(&node)))
-        }
-        "standing" | "ban" => {
-            let MoveView { node, name, from, to, reason, .. } = decode(data).ok()?;
-            Some(format!("{} {}: {from} -> {to}, {}", field(&name), short(&node), field(&reason)))
-        }
-        "owner" => {
-            let OwnerEvent { node, name, owner, next_key, former_key, .. } = decode(data).ok()?;
-            let change = match (owner, next_key, former_key) {
-                (Some(owner), ..) => format!("its owner is now {}", field(&owner)),
-                (_, Some(next), _) => format!("gets the key {} at the next settlement", field(&next)),
-                (.., Some(former)) => format!("has a new key; the old one was {}", field(&former)),
-                (None, None, None) => return None,
-            };
-            Some(format!("{} {}: {change}", field(&name), short(&node)))
-        }
-        _ => None,
-    }
-}
-
-/// The fields of an event that has no format of its own.
-fn fields(data: &Value) -> String {
-    let Some(object) = data.as_object() else { return printable(&data.to_string()) };
-    let known = object.iter().filter(|(name, value)| *name != TIME_FIELD && !value.is_null());
-    known.map(|(name, value)| format!("{name}={}", field(value))).collect::<Vec<_>>().join(" ")
 }
 
 /// A server-sent event.
@@ -243,23 +206,5 @@ mod tests {
         let mut parser = Parser::default();
         parser.push(&vec![b'x'; EVENT_BYTES + 1]);
         assert!(parser.event().is_err());
-    }
-
-    #[test]
-    fn an_event_is_one_line() {
-        let at = 1_764_064_502_123_u64;
-        let round =
-            json!(RoundSummary { round: 3, up: 2, down: 1, issued: 20, time_ms: at, ..RoundSummary::default() });
-        assert_eq!(
-            line("round", &round),
-            "2025-11-25 09:55:02Z  round     round 3: up 2, down 1, unknown 0, issued 20\n"
-        );
-        let moved = json!({ "name": "f", "node": "8a88e3dd74", "from": "good", "to": "warned", "reason": "1 miss",
-            "index": 1, "strikes": 1, "by": "policy", "time_ms": at });
-        assert_eq!(line("standing", &moved), "2025-11-25 09:55:02Z  standing  f 8a88e3dd: good -> warned, 1 miss\n");
-        assert_eq!(
-            line("leader", &json!({ "term": 2, "leader": null, "time_ms": at })),
-            "2025-11-25 09:55:02Z  leader    term=2\n"
-        );
     }
 }

@@ -10,18 +10,19 @@ use serde::de::IgnoredAny;
 use set::SetNode;
 
 use crate::block_on;
-use crate::client::ApiClient;
+use crate::client::{ApiClient, decode};
 use crate::failure::Failure;
-use crate::options::admin::AdminOptions;
+use crate::options::connection::ConnectionOptions;
+use crate::options::duration::whole_units;
 use crate::options::output::Format;
 use crate::options::resolve;
-use crate::options::source::{PageOptions, ReadOptions};
+use crate::options::source::{PageOptions, ReadOptions, read_by_name};
 use crate::options::values::reason;
 use crate::read::checks;
 use crate::read::figures::known_figures;
 use crate::text::{Columns, NONE, duration_text, field, note, pairs, pluralize, print, rtt, short, time};
 
-/// Show the nodes, or one of them with its strikes, ban and checks; set a node's class or endpoint, or remove nodes
+/// Show the nodes, or one of them with its strikes and checks
 #[derive(Debug, Args)]
 #[command(
     args_conflicts_with_subcommands = true,
@@ -33,7 +34,7 @@ use crate::text::{Columns, NONE, duration_text, field, note, pairs, pluralize, p
   pingward nodes --sort=-joined_round
   pingward nodes --sort=-failures_7d
   pingward nodes set follower-1 --class 2
-  pingward nodes remove --absent-days 7 --dry-run"
+  pingward nodes remove --absent-for 7d --dry-run"
 )]
 pub struct Nodes {
     /// The node's key, at least 8 digits of it, or its name
@@ -83,14 +84,14 @@ enum NodesChange {
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward nodes remove follower-3 --reason \"switched off\"
-  pingward nodes remove --absent-days 7 --dry-run      count them first
-  pingward nodes remove --absent-days 7")]
+  pingward nodes remove --absent-for 7d --dry-run      count them first
+  pingward nodes remove --absent-for 7d")]
 pub struct RemoveNodes {
     /// The node's key, at least 8 digits of it, or its name
     #[arg(required_unless_present = "absent_days", conflicts_with = "absent_days")]
     node: Option<String>,
-    /// Remove all nodes that could have connected for N days, but did not
-    #[arg(long, value_name = "N")]
+    /// Remove all nodes that could have connected for this many days, such as 30d, but did not
+    #[arg(long = "absent-for", alias = "absent-days", value_name = "DURATION", value_parser = days)]
     absent_days: Option<u64>,
     /// Show how many nodes would be removed, and remove none
     #[arg(long, requires = "absent_days")]
@@ -99,22 +100,22 @@ pub struct RemoveNodes {
     #[arg(long, value_parser = reason, default_value = "removed by hand")]
     reason: String,
     #[command(flatten)]
-    admin: AdminOptions,
+    connection: ConnectionOptions,
 }
 
 impl RemoveNodes {
     async fn run(self) -> Result<(), Failure> {
-        let api = self.admin.client()?;
+        let api = self.connection.operator_api()?;
         if let Some(node) = &self.node {
             let node = resolve::node(&api, node).await?;
             let (route, body) = (format!("/v1/nodes/{node}"), Reason { reason: self.reason });
             let message = |_: &IgnoredAny| format!("removed {node}");
-            return self.admin.send_change(&api, (Method::DELETE, &route), &body, message).await;
+            return self.connection.send_change(&api, (Method::DELETE, &route), &body, message).await;
         }
         let absent_days =
-            self.absent_days.ok_or_else(|| Failure::usage("no node is named", "name one, or use --absent-days N"))?;
+            self.absent_days.ok_or_else(|| Failure::usage("no node is named", "name one, or use --absent-for 30d"))?;
         let body = RemoveAbsentBody { absent_days, dry_run: self.dry_run, reason: self.reason };
-        self.admin
+        self.connection
             .send_change(&api, (Method::POST, "/v1/nodes/remove"), &body, |answer| removal_text(answer, self.dry_run))
             .await
     }
@@ -139,16 +140,15 @@ impl Nodes {
             (Some(NodesChange::Set(set)), _) => set.run().await,
             (Some(NodesChange::Remove(remove)), _) => remove.run().await,
             (None, Some(node)) => {
-                let node = resolve::node(&self.source.api()?, &node).await?;
-                self.source.show(&format!("/v1/nodes/{node}"), node_text).await
+                let (api, node) = self.source.locate(Some(&node)).await?;
+                self.source.show_from(&api, &format!("/v1/nodes/{node}"), node_text).await
             }
             (None, None) => {
                 let filters = [("standing", &self.standing), ("role", &self.role), ("name", &self.name)];
                 let filters =
                     filters.into_iter().filter_map(|(name, value)| Some(format!("&{name}={}", value.as_ref()?)));
                 let filters: String = filters.collect();
-                let has_position = self.page.after.is_some() || self.page.before.is_some();
-                let is_plain = self.open.is_none() && self.sort.is_none() && !has_position;
+                let is_plain = self.open.is_none() && self.sort.is_none() && !self.page.has_position();
                 if is_plain && self.source.output().output == Format::Table {
                     let api = self.source.api()?;
                     let limit = usize::try_from(self.page.limit).unwrap_or(usize::MAX);
@@ -160,14 +160,16 @@ impl Nodes {
                     return Ok(());
                 }
                 let open = self.open.map(|open| format!("&open={open}")).unwrap_or_default();
-                let sort = self.sort.as_ref().map(|sort| format!("&sort={sort}")).unwrap_or_default();
-                let route = format!("{}{open}{filters}{sort}", self.page.route("/v1/nodes")?);
-                self.source
-                    .show(&route, |page: &view::Nodes| sorted_nodes_text(&page.nodes, self.sort.as_deref()))
-                    .await
+                let (route, sort) = (format!("{}{open}{filters}", self.page.route("/v1/nodes")?), self.sort.as_deref());
+                let text = |page: &view::Nodes| sorted_nodes_text(&page.nodes, sort);
+                self.source.show_sorted(&route, (&self.page, sort), text).await
             }
         }
     }
+}
+
+fn days(text: &str) -> Result<u64, String> {
+    whole_units(text, 86_400_000, "days")
 }
 
 /// Parses a display name, which goes into the request as it is.
@@ -186,7 +188,7 @@ fn sort_field(text: &str) -> Result<String, String> {
     if is_field { Ok(text.into()) } else { Err("use a field such as `name` or `joined_round`".into()) }
 }
 
-/// Lists connected nodes first, because nodes that left long ago must not hide them. Returns at most `limit` nodes. If
+/// Lists nodes by name, and connected ones first, because nodes that left long ago must not hide them. Returns at most `limit` nodes. If
 /// there are more, also returns the command-line options that continue the list.
 pub(crate) async fn connected_first(
     api: &ApiClient,
@@ -201,11 +203,12 @@ pub(crate) async fn connected_first(
             let remaining = limit.saturating_sub(nodes.len());
             let from = after.as_ref().map(|after| format!("&after={after}")).unwrap_or_default();
             // At the limit, request one more node to see whether there are more.
-            let page: view::Nodes =
-                api.read(&format!("/v1/nodes?limit={}&open={open}{from}{filter}", remaining.max(1))).await?;
+            let route = format!("/v1/nodes?limit={}&open={open}{from}{filter}", remaining.max(1));
+            let (answer, sort) = read_by_name(api, &route).await?;
+            let page: view::Nodes = decode(&answer)?;
             if remaining == 0 && !page.nodes.is_empty() {
                 let from = after.as_ref().map(|after| format!(" --after {after}")).unwrap_or_default();
-                more = Some(format!("{option}{from}"));
+                more = Some(format!("{option}{sort}{from}"));
                 break;
             }
             nodes.extend(page.nodes);
@@ -231,7 +234,7 @@ fn sorted_nodes_text(nodes: &[NodeView], sort: Option<&str>) -> String {
     let has_checks = nodes.iter().any(|node| node.check.is_some());
     headings.extend(has_checks.then_some("check"));
     headings.extend(figures.iter().map(|figure| figure.heading));
-    let mut columns = Columns::new(&headings);
+    let mut columns = Columns::new(&headings).hiding_first(&["rtt", "stream"]);
     for node in nodes {
         let cells = [
             field(&node.name),
@@ -281,6 +284,7 @@ pub fn node_text(detail: &NodeDetail) -> String {
         ("earned", field(&detail.earned)),
         ("warning", field(&detail.warning)),
     ];
+    rows.extend(node.payout_address.as_ref().map(|address| ("payout address", field(address))));
     rows.extend(checks::node_rows(detail));
     let figures = known_figures(std::slice::from_ref(node), |_| true);
     rows.extend(figures.into_iter().map(|figure| (figure.heading, field(&figure.text(node)))));

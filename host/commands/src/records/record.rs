@@ -20,17 +20,18 @@ use serde::de::IgnoredAny;
 use crate::block_on;
 use crate::client::{SigningContext, decode};
 use crate::failure::Failure;
-use crate::options::admin::AdminOptions;
+use crate::options::connection::ConnectionOptions;
 use crate::options::output::Format;
 use crate::options::resolve;
-use crate::options::source::{ApiOptions, PageOptions, ReadOptions};
+use crate::options::source::{PageOptions, ReadOptions};
+use crate::options::values::optional_reason;
 use crate::read::events::{Event, EventReader};
 use crate::text::{Columns, field, note, pairs, pluralize, print_bytes, time};
 
 /// How long a submitted record may wait until it is ordered.
 const EXPIRES_MS: u64 = 10 * 60 * 1_000;
 
-/// Submit, get and list users' records, which a quorum of validators signs
+/// Submit, get and list records, which the validators sign
 #[derive(Debug, Subcommand)]
 pub enum RecordCommand {
     Submit(Submit),
@@ -86,7 +87,7 @@ pub struct Submit {
     #[arg(long, value_enum, value_name = "FOR", default_value = "sealed")]
     wait: WaitFor,
     #[command(flatten)]
-    admin: AdminOptions,
+    connection: ConnectionOptions,
 }
 
 impl Submit {
@@ -98,13 +99,13 @@ impl Submit {
             Some(file) => {
                 let key = NodeKey::load(file)
                     .map_err(|error| Failure::new(error.to_string(), "create a key with `pingward key new FILE`"))?;
-                let api = self.admin.reader()?;
+                let api = self.connection.node_api()?;
                 let envelope = sign_record(&key, &SigningContext::fetch(&api).await?, &body)?;
                 api.send(Method::POST, &route, &envelope).await?
             }
-            None => self.admin.client_or_anonymous()?.send_bytes(&route, body).await?,
+            None => self.connection.node_api_with_any_rights()?.send_bytes(&route, body).await?,
         };
-        self.admin.output.show(&answer, receipt_text)
+        self.connection.output.show(&answer, receipt_text)
     }
 }
 
@@ -177,12 +178,12 @@ pub struct Get {
     #[arg(long)]
     body: bool,
     #[command(flatten)]
-    source: ApiOptions,
+    source: ConnectionOptions,
 }
 
 impl Get {
     async fn run(self) -> Result<(), Failure> {
-        let answer = self.source.api()?.get(&format!("/v1/records/{}", resolve::record(&self.digest)?)).await?;
+        let answer = self.source.node_api()?.get(&format!("/v1/records/{}", resolve::record(&self.digest)?)).await?;
         if !self.body {
             return self.source.output.show(&answer, record_text);
         }
@@ -246,8 +247,9 @@ impl List {
             let and = if route.contains('?') { '&' } else { '?' };
             route = format!("{route}{and}cluster={}", cluster.replace('#', "%23"));
         }
+        let api = self.source.with_level(self.source.connection.node_api()?);
         self.source
-            .show(&route, |answer: &RecordsPage| {
+            .show_from(&api, &route, |answer: &RecordsPage| {
                 let mut columns = Columns::new(&["sequence", "digest", "author", "state", "bytes", "reason"]);
                 for record in &answer.records {
                     let digest = field(&record.digest);
@@ -274,7 +276,7 @@ impl List {
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward record watch --api http://127.0.0.1:8081
-  pingward record watch --after 0 --no-follow --output json > all.jsonl     all records that this node stores
+  pingward record watch --after 0 --once --output json > all.jsonl     all records that this node stores
   pingward record watch --author 8a88e3dd…")]
 pub struct Watch {
     /// Start after the record with this `place` in --output json; 0 starts with the oldest record that the node stores
@@ -284,16 +286,16 @@ pub struct Watch {
     #[arg(long, value_name = "KEY", value_parser = author)]
     author: Option<IdPrefix>,
     /// Exit after the existing records
-    #[arg(long)]
-    no_follow: bool,
+    #[arg(long, alias = "no-follow")]
+    once: bool,
     #[command(flatten)]
-    source: ApiOptions,
+    source: ConnectionOptions,
 }
 
 impl Watch {
     async fn run(self) -> Result<(), Failure> {
-        let api = self.source.api()?;
-        let mut query = vec![format!("follow={}", !self.no_follow)];
+        let api = self.source.node_api()?;
+        let mut query = vec![format!("follow={}", !self.once)];
         query.extend(self.after.as_ref().map(|after| format!("after={after}")));
         // The node selects by complete keys only.
         let complete_author = self.author.as_ref().filter(|author| author.digits().len() == 64);
@@ -320,7 +322,7 @@ impl Watch {
                 Format::Table => record_line(&decode(&data)?),
             })?;
         }
-        if self.no_follow {
+        if self.once {
             return Ok(());
         }
         Err(Failure::new("the node closed the stream", "the node is stopping: restart it, then continue with --after")
@@ -361,16 +363,16 @@ pub struct Retry {
     #[arg(value_name = "BATCH")]
     batch: u64,
     /// Reason for the change log
-    #[arg(long, value_name = "TEXT", default_value = "")]
+    #[arg(long, value_name = "TEXT", default_value = "", value_parser = optional_reason)]
     reason: String,
     #[command(flatten)]
-    admin: AdminOptions,
+    connection: ConnectionOptions,
 }
 
 impl Retry {
     async fn run(self) -> Result<(), Failure> {
         let body = RetryBody { batch: self.batch, reason: self.reason };
-        let answer = self.admin.client()?.send(Method::POST, "/v1/records/retry", &body).await?;
-        self.admin.output.show(&answer, |_: &IgnoredAny| format!("retrying batch {}\n", self.batch))
+        let answer = self.connection.operator_api()?.send(Method::POST, "/v1/records/retry", &body).await?;
+        self.connection.output.show(&answer, |_: &IgnoredAny| format!("retrying batch {}\n", self.batch))
     }
 }

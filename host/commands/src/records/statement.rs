@@ -7,11 +7,10 @@ use super::verify::Verify;
 use crate::block_on;
 use crate::client::printable;
 use crate::failure::Failure;
-use crate::options::resolve;
 use crate::options::source::ReadOptions;
 use crate::text::{Columns, field, pairs, pluralize, short, time};
 
-/// Get balances and standings that the validators have derived and signed
+/// Get balances and standings that the validators have signed
 #[derive(Debug, Subcommand)]
 pub enum StatementCommand {
     Get(GetStatement),
@@ -42,8 +41,9 @@ impl StatementCommand {
   pingward statement get follower-1
   pingward statement get follower-1 --round 720 --output json > statement.json")]
 pub struct GetStatement {
-    /// The node's key, at least 8 digits of it, or its name; or the key of a wallet
-    node: String,
+    /// The node's key, at least 8 digits of it, or its name; or the key of a wallet. The default is the follower of
+    /// --config
+    node: Option<String>,
     /// Show the newest statement of this round or an earlier one; the default is the latest statement
     #[arg(long, value_name = "N")]
     round: Option<u64>,
@@ -53,9 +53,9 @@ pub struct GetStatement {
 
 impl GetStatement {
     async fn run(self) -> Result<(), Failure> {
-        let node = resolve::node(&self.reading.api()?, &self.node).await?;
+        let (api, node) = self.reading.locate(self.node.as_deref()).await?;
         let query = self.round.map(|round| format!("?round={round}")).unwrap_or_default();
-        self.reading.show(&format!("/v1/statements/{node}{query}"), holding_text).await
+        self.reading.show_from(&api, &format!("/v1/statements/{node}{query}"), holding_text).await
     }
 }
 

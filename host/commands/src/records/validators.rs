@@ -8,7 +8,7 @@ use serde::de::IgnoredAny;
 
 use crate::block_on;
 use crate::failure::Failure;
-use crate::options::admin::AdminOptions;
+use crate::options::connection::ConnectionOptions;
 use crate::options::resolve;
 use crate::options::source::ReadOptions;
 use crate::options::values::{KeyedAddress, parse_keyed_address};
@@ -16,7 +16,7 @@ use crate::text::{Columns, field, pairs, pluralize, short};
 
 const ROUTE: &str = "/v1/validators";
 
-/// Show and change the set of validators, a quorum of which signs users' records
+/// Show and change the validators, which sign users' records
 #[derive(Debug, Subcommand)]
 pub enum Validators {
     List(ListValidators),
@@ -99,18 +99,13 @@ fn validators_text(answer: &ValidatorsView) -> String {
 #[command(after_help = "Example:
   pingward validators keys > keys.json")]
 pub struct Keys {
-    /// URL of the super's REST API
-    #[arg(long, value_name = "URL", default_value = crate::client::DEFAULT_URL, env = "PINGWARD_API")]
-    api: String,
-    /// File with an operator's token, for a node whose reads are private; PINGWARD_TOKEN can hold the token itself
-    #[arg(long, value_name = "FILE")]
-    token_file: Option<std::path::PathBuf>,
+    #[command(flatten)]
+    connection: ConnectionOptions,
 }
 
 impl Keys {
     async fn run(self) -> Result<(), Failure> {
-        let directory =
-            crate::options::token::reader(&self.api, self.token_file.as_deref())?.get("/v1/directory").await?;
+        let directory = self.connection.api()?.get("/v1/directory").await?;
         crate::text::print(&format!("{directory}\n"))
     }
 }
@@ -121,7 +116,7 @@ impl Keys {
 /// unsealed batches again.
 #[derive(Debug, Args)]
 #[command(after_help = "Example:
-  pingward validators add 8a88e3dd7409f195fd52db2d3cba5d72ca6709bf1d94121bf3748801b40f6f5c@10.0.0.9:7201 --name validator-1")]
+  pingward validators add KEY@10.0.0.9:7201 --name validator-1")]
 pub struct AddValidator {
     /// The validator's key and gRPC address, <64 hex>@host:port
     #[arg(value_name = "KEY@HOST:PORT", value_parser = parse_keyed_address)]
@@ -133,7 +128,7 @@ pub struct AddValidator {
     #[arg(long, value_name = "TEXT", default_value = "")]
     reason: String,
     #[command(flatten)]
-    admin: AdminOptions,
+    connection: ConnectionOptions,
 }
 
 impl AddValidator {
@@ -145,8 +140,8 @@ impl AddValidator {
             name: self.name,
             reason: self.reason,
         };
-        let answer = self.admin.client()?.send(Method::POST, ROUTE, &body).await?;
-        self.admin.output.show(&answer, |answer: &Changed| match answer.changed {
+        let answer = self.connection.operator_api()?.send(Method::POST, ROUTE, &body).await?;
+        self.connection.output.show(&answer, |answer: &Changed| match answer.changed {
             0 => format!("{key} is in the set of validators already\n"),
             _ => format!("added {key} to the set of validators\n"),
         })
@@ -164,15 +159,15 @@ pub struct RemoveValidator {
     #[arg(long, value_name = "TEXT", default_value = "")]
     reason: String,
     #[command(flatten)]
-    admin: AdminOptions,
+    connection: ConnectionOptions,
 }
 
 impl RemoveValidator {
     async fn run(self) -> Result<(), Failure> {
-        let api = self.admin.client()?;
+        let api = self.connection.operator_api()?;
         let key = resolve::validator(&api, &self.node).await?;
         let body = Reason { reason: self.reason };
         let answer = api.send(Method::DELETE, &format!("{ROUTE}/{key}"), &body).await?;
-        self.admin.output.show(&answer, |_: &IgnoredAny| format!("removed {key} from the set of validators\n"))
+        self.connection.output.show(&answer, |_: &IgnoredAny| format!("removed {key} from the set of validators\n"))
     }
 }

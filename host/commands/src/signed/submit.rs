@@ -8,10 +8,10 @@ use serde_json::{Value, json};
 use super::answers::answer_text;
 use super::request::{self, Request};
 use crate::block_on;
-use crate::client::{ApiClient, is_outcome_unknown};
+use crate::client::is_outcome_unknown;
 use crate::failure::Failure;
-use crate::options::admin::AdminOptions;
-use crate::options::output::{Format, OutputOptions};
+use crate::options::connection::ConnectionOptions;
+use crate::options::output::Format;
 use crate::options::values::reason;
 use crate::text::{pairs, print};
 
@@ -29,20 +29,11 @@ pub struct Submit {
     /// The files; their requests are sent in this order
     #[arg(required = true, value_name = "FILE")]
     files: Vec<PathBuf>,
-    /// URL of a super's REST API; the default is http://127.0.0.1:8080
-    #[arg(long, value_name = "URL", env = "PINGWARD_API")]
-    api: Option<String>,
-    /// Send over the admin socket of the super with this config file
-    #[arg(long, value_name = "FILE")]
-    config: Option<PathBuf>,
-    /// Send the operator's token in this file; PINGWARD_TOKEN can hold the token itself
-    #[arg(long, value_name = "FILE")]
-    token_file: Option<PathBuf>,
     /// For a list of approvers: the reason, stored in the change log
     #[arg(long, value_parser = reason)]
     reason: Option<String>,
     #[command(flatten)]
-    output: OutputOptions,
+    connection: ConnectionOptions,
 }
 
 impl Submit {
@@ -52,10 +43,11 @@ impl Submit {
 
     async fn execute(self) -> Result<(), Failure> {
         let requests = read_requests(&self.files)?;
-        let api = self.client(requests.iter().any(Request::needs_admin))?;
+        let needs_admin = requests.iter().any(Request::needs_admin);
+        let api = if needs_admin { self.connection.operator_api()? } else { self.connection.api()? };
         if let [request] = requests.as_slice() {
             let answer = request.submit(&api, self.reason).await.map_err(with_file_hint)?;
-            return match self.output.output {
+            return match self.connection.output.output {
                 Format::Json => print(&format!("{answer:#}\n")),
                 Format::Table => print(&answer_text(request.kind.payload_type, &answer)?),
             };
@@ -64,7 +56,7 @@ impl Submit {
         for request in &requests {
             let answer = request.submit(&api, self.reason.clone()).await.map_err(with_file_hint);
             failed += usize::from(answer.is_err());
-            if self.output.output == Format::Table {
+            if self.connection.output.output == Format::Table {
                 let subject = pairs(request.summary.rows.get(..1).unwrap_or_default());
                 print(&format!("{}\n{subject}", request.summary.title))?;
                 match &answer {
@@ -76,17 +68,11 @@ impl Submit {
                 answer.map_or_else(|failure| json!({ "error": failure.to_json() }), |it| json!({ "answer": it })),
             );
         }
-        self.output.print(&json!({ "results": Value::from(results) }), |_| String::new())?;
+        self.connection.output.print(&json!({ "results": Value::from(results) }), |_| String::new())?;
         if failed == 0 {
             return Ok(());
         }
         Err(Failure::new(format!("{failed} of {} requests failed", requests.len()), "the others were carried out"))
-    }
-
-    fn client(&self, needs_admin: bool) -> Result<ApiClient, Failure> {
-        let config = self.config.clone().unwrap_or_else(|| "node.toml".into());
-        let admin = AdminOptions::new(config, self.token_file.clone(), self.api.clone(), self.output);
-        if needs_admin || self.config.is_some() { admin.client() } else { admin.reader() }
     }
 }
 
@@ -113,11 +99,11 @@ pub(super) fn read_requests(files: &[PathBuf]) -> Result<Vec<Request>, Failure> 
 fn with_file_hint(failure: Failure) -> Failure {
     let hint = match failure.code.as_deref() {
         _ if is_outcome_unknown(&failure) => "submit the same file again: it is carried out once",
-        Some("expired") => "prepare and sign the request again, and submit it within the time of --valid",
+        Some("expired") => "prepare and sign the request again, and submit it within the time of --valid-for",
         Some("expires_too_late") => {
-            "the clock of the machine that prepared it is ahead: submit it later, or prepare it with a shorter --valid"
+            "the clock of the machine that prepared it is ahead: submit it later, or prepare it with a shorter --valid-for"
         }
-        Some("expires_too_early") => "prepare and sign the request again, with a longer --valid",
+        Some("expires_too_early") => "prepare and sign the request again, with a longer --valid-for",
         Some("stale_sequence") => {
             "this request was carried out earlier, or a later one of the same key has overtaken it; check that with \
              `pingward accounts` or `pingward nodes` before you prepare it again"

@@ -22,13 +22,14 @@ use candidates::{Candidate, Library};
 use clap::Args;
 use commands::client::printable;
 use commands::failure::Failure;
-use commands::options::admin::AdminOptions;
+use commands::options::connection::ConnectionOptions;
 use commands::options::duration::duration_ms;
 use commands::options::values::assignment;
 use commands::text::{note, pluralize};
 use document::Document;
 pub use dry_run::{DryRun, dry_run};
 use history::History;
+pub use history::fetch;
 use kernel::machine::command::Command;
 use kernel::policies::decide::Slot;
 use kernel::replay::backtest::{Score, Step, Trial};
@@ -54,7 +55,7 @@ const HOUR_MS: u64 = 3_600_000;
 /// policies judge the stored records. The policies run on this machine, and the cluster does not change.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
-  pingward policy backtest my-ban.wasm --config super-1/node.toml --since 7d
+  pingward policy backtest my-ban.wasm --config super-1/node.toml --from 7d
   pingward policy backtest 'my-ban.wasm={\"limit\":2}' my-ban.wasm=mild.json --html report.html
   pingward policy backtest my-ban.wasm --trace uptime.csv      # columns: node,time,status
   pingward policy backtest my-ban.wasm --trace log.csv --node-column host,port --status-column code --up 200-399")]
@@ -64,7 +65,7 @@ pub struct Backtest {
     candidates: Vec<String>,
     /// The policy to compare with, written like a candidate; `active` is what the cluster decided, or for a trace the
     /// default policies
-    #[arg(long, value_name = "active|FILE", default_value = ACTIVE)]
+    #[arg(long, value_name = "active|CANDIDATE", default_value = ACTIVE)]
     baseline: String,
     #[command(flatten)]
     period: PeriodOptions,
@@ -84,7 +85,7 @@ pub struct Backtest {
     #[arg(long, value_name = "N")]
     threads: Option<NonZeroUsize>,
     #[command(flatten)]
-    admin: AdminOptions,
+    connection: ConnectionOptions,
     /// Use an uptime trace instead of a super's history: CSV, or the JSON of Prometheus or Gatus
     #[arg(long, value_name = "FILE", help_heading = "Trace", conflicts_with_all = ["config", "api", "token_file"])]
     trace: Option<PathBuf>,
@@ -118,7 +119,7 @@ impl Backtest {
             Ok(())
         });
         let text = |_: &Value| results.document(self.limit.unwrap_or(5)).text();
-        written.and(self.admin.output.print(&results.json(self.limit.unwrap_or(1_000)), text))
+        written.and(self.connection.output.print(&results.json(self.limit.unwrap_or(1_000)), text))
     }
 
     fn on_history(&self) -> Result<Box<dyn Results>, Failure> {
@@ -129,7 +130,7 @@ impl Backtest {
                 hint,
             ));
         }
-        let api = self.admin.client().map_err(|failure| Failure {
+        let api = self.connection.operator_api().map_err(|failure| Failure {
             hint: failure.hint.map(|hint| format!("{hint}; without a cluster, use --trace CSV")),
             ..failure
         })?;
@@ -150,7 +151,7 @@ impl Backtest {
         let mut steps =
             history.by_ref().inspect(|step| unchecked_rounds += u64::from(step.as_ref().is_ok_and(is_unchecked)));
         let trials = plan.run(policies.iter().map(trial).collect(), &mut steps, &library)?;
-        note_missing_checks(&policies, unchecked_rounds, "choose rounds with checks with --since and --until");
+        note_missing_checks(&policies, unchecked_rounds, "choose rounds with checks with --from and --to");
         let source = Source::History { cluster: state.meta.cluster.to_string(), first_round: history.first_round() };
         Ok(Box::new(Report::new(source, policies, &trials, self.accept)))
     }

@@ -26,7 +26,7 @@ use crate::commands::author::component::{create_engine, read_component, read_con
 /// no default policy to compare with.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
-  pingward policy bench my-ban.wasm --config '{\"limit\":3}'
+  pingward policy bench my-ban.wasm --policy-config '{\"limit\":3}'
   pingward policy bench my-signing.wasm --records 1 --records 512 --bytes 2048
   pingward policy bench my-check.wasm --checks 256 --bytes 65536")]
 pub struct Bench {
@@ -36,7 +36,7 @@ pub struct Bench {
     #[arg(long, value_parser = slot)]
     slot: Option<Slot>,
     /// The policy's config: JSON, or a file with JSON
-    #[arg(long, value_name = "JSON|FILE", default_value = "{}")]
+    #[arg(long = "policy-config", alias = "config", value_name = "JSON|FILE", default_value = "{}")]
     config: String,
     /// Number of members; repeat for more measurements. The default is 100, 10000 and 100000
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1_000_000))]

@@ -15,12 +15,12 @@ use commands::text::{note, pairs};
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward policy build my-ban-rule
-  pingward policy build my-ban-rule --out my-ban.wasm")]
+  pingward policy build my-ban-rule --out-file my-ban.wasm")]
 pub struct Build {
     /// The policy's folder
     dir: PathBuf,
     /// The file to write the component to
-    #[arg(long, value_name = "FILE")]
+    #[arg(long = "out-file", alias = "out", value_name = "FILE")]
     out: Option<PathBuf>,
     /// The folder for intermediate files, which Rust policies can share; the default is `target`, or for Rust
     /// CARGO_TARGET_DIR

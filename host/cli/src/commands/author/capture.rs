@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use api::view::{InputsView, RowAnswer};
 use clap::Args;
 use commands::failure::Failure;
-use commands::options::admin::AdminOptions;
+use commands::options::connection::ConnectionOptions;
 use commands::options::resolve;
 use commands::options::values::{require_round_slot, slot};
 use commands::text::{note, pluralize, print};
@@ -33,7 +33,7 @@ pub const MAX_CASES_BYTES: usize = 64 << 20;
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward policy capture --slot ban --round 812 --config super-1/node.toml
-  pingward policy capture --slot ban --round 812 --nodes follower-3,follower-7 --out two.toml
+  pingward policy capture --slot ban --round 812 --nodes follower-3,follower-7 --out-file two.toml
   pingward policy capture --slot ban --round 812 --component my-ban.wasm
   pingward policy test my-ban.wasm --cases ban-round-812.toml")]
 pub struct Capture {
@@ -51,13 +51,13 @@ pub struct Capture {
     nodes: Vec<String>,
     /// The file to write, or `-` for standard output; existing files are never overwritten. The default is
     /// SLOT-round-N.toml
-    #[arg(long, value_name = "FILE")]
+    #[arg(long = "out-file", alias = "out", value_name = "FILE")]
     out: Option<PathBuf>,
-    /// Also run the case with this component, and reduce a fault to the fewest members that cause it
+    /// Also run the case with this component file or builtin:NAME, and reduce a fault to the fewest members that cause it
     #[arg(long, value_name = "FILE")]
     component: Option<PathBuf>,
     #[command(flatten)]
-    admin: AdminOptions,
+    connection: ConnectionOptions,
 }
 
 /// A recorded round and the case made from it.
@@ -80,7 +80,7 @@ impl Capture {
             Some(file) => Some((file, read_component(file)?)),
             None => None,
         };
-        let api = self.admin.client()?;
+        let api = self.connection.operator_api()?;
         let mut query = format!("slot={}", self.slot);
         let mut nodes = Vec::new();
         for node in &self.nodes {
@@ -115,7 +115,7 @@ impl Capture {
         }
         let path = self.write(&text)?;
         let answer = json!({ "file": path.display().to_string(), "cases": cases.len() });
-        self.admin.output.print(&answer, |_| summary(&path, &cases, self.component.as_deref()))?;
+        self.connection.output.print(&answer, |_| summary(&path, &cases, self.component.as_deref()))?;
         match outcome {
             Some(Err(failure)) => Err(failure),
             Some(Ok(())) | None => Ok(()),
@@ -124,7 +124,7 @@ impl Capture {
 
     fn write(&self, text: &str) -> Result<PathBuf, Failure> {
         let failed = |path: &Path, error: std::io::Error| {
-            Failure::new(format!("the case cannot be written: {error}"), "name another file with --out FILE")
+            Failure::new(format!("the case cannot be written: {error}"), "name another file with --out-file FILE")
                 .at(path.display().to_string())
         };
         match &self.out {
@@ -151,7 +151,7 @@ impl Capture {
 }
 
 fn already_exists(out: &Path) -> Failure {
-    Failure::new("the file exists already, and nothing is overwritten", "name another file with --out FILE")
+    Failure::new("the file exists already, and nothing is overwritten", "name another file with --out-file FILE")
         .at(out.display().to_string())
 }
 

@@ -23,8 +23,8 @@ use crate::commands::author::component::{create_engine, read_component, read_con
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward policy check my-ban.wasm
-  pingward policy check my-ban.wasm --config '{\"ban\":5}'
-  pingward policy check my-ban.wasm --slot ban --config config.json")]
+  pingward policy check my-ban.wasm --policy-config '{\"ban\":5}'
+  pingward policy check my-ban.wasm --slot ban --policy-config config.json")]
 pub struct Check {
     /// The component file, or builtin:NAME
     file: PathBuf,
@@ -32,7 +32,7 @@ pub struct Check {
     #[arg(long, value_parser = slot)]
     slot: Option<Slot>,
     /// The policy's config: JSON, or a file with JSON
-    #[arg(long, value_name = "JSON|FILE", default_value = "{}")]
+    #[arg(long = "policy-config", alias = "config", value_name = "JSON|FILE", default_value = "{}")]
     config: String,
     #[command(flatten)]
     under: SettingOverrides,

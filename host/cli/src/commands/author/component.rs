@@ -63,9 +63,9 @@ const CONFIG_FILE_BYTES: u64 = 1 << 20;
 /// Reads a config that is given as JSON, as `FILE` or as `@FILE`, and returns its canonical form.
 pub fn read_config(text: &str) -> Result<String, Failure> {
     let (json, location) = if text.trim_start().starts_with('{') {
-        (text.to_string(), "--config".to_string())
+        (text.to_string(), "--policy-config".to_string())
     } else {
-        let hint = "--config takes JSON that begins with { or the path of a file";
+        let hint = "--policy-config takes JSON that begins with { or the path of a file";
         let file = text.strip_prefix('@').filter(|_| !Path::new(text).exists()).unwrap_or(text);
         (read_text(Path::new(file), "the config", CONFIG_FILE_BYTES, hint)?, file.to_string())
     };

@@ -21,7 +21,7 @@ pub struct Inspect {
     /// The component file, or builtin:NAME
     file: PathBuf,
     /// The policy's config, which its description may depend on: JSON, or a file with JSON
-    #[arg(long, value_name = "JSON|FILE", default_value = "{}")]
+    #[arg(long = "policy-config", alias = "config", value_name = "JSON|FILE", default_value = "{}")]
     config: String,
     #[command(flatten)]
     output: OutputOptions,

@@ -30,7 +30,7 @@ use crate::commands::author::component::{create_engine, read_component, read_con
 #[command(after_help = "Examples:
   pingward policy test my-ban-rule/my-ban-rule.wasm
   pingward policy test my-ban.wasm --cases cases.toml
-  pingward policy test my-ban.wasm --cases ban-round-812.toml --config '{\"ban\":5}'")]
+  pingward policy test my-ban.wasm --cases ban-round-812.toml --policy-config '{\"ban\":5}'")]
 pub struct Test {
     /// The component file, or builtin:NAME
     file: PathBuf,
@@ -41,7 +41,7 @@ pub struct Test {
     #[arg(long, value_parser = slot)]
     slot: Option<Slot>,
     /// Use this config instead of the cases' own: JSON, or a file with JSON
-    #[arg(long, value_name = "JSON|FILE")]
+    #[arg(long = "policy-config", alias = "config", value_name = "JSON|FILE")]
     config: Option<String>,
     #[command(flatten)]
     output: OutputOptions,
@@ -75,8 +75,8 @@ impl Test {
                         let call = (slot, config.as_str(), &settings);
                         explain_self_test_fault(&engine, call, &bytes, &self.file, findings, self.output)?;
                         if self.config.is_none() && config != "{}" {
-                            let hint = "the config is from the case; use another one with `--config JSON`, such as \
-                                        `--config '{}'`";
+                            let hint = "the config is from the case; use another one with `--policy-config JSON`, such as \
+                                        `--policy-config '{}'`";
                             return Err(Failure { hint: Some(hint.into()), ..case_failure(&error, &location) });
                         }
                     }

@@ -78,7 +78,7 @@ impl ServiceUrl {
         let (wanted, named) = (of_check.name(), self.transport.name());
         Err(Failure::usage(
             format!("the check uses {wanted} with this config, but the URL is for {named}"),
-            format!("begin the URL with {wanted}://, or change --component or --config"),
+            format!("begin the URL with {wanted}://, or change --component or --policy-config"),
         ))
     }
 

@@ -7,7 +7,7 @@ use api::view::{ApprovalsView, ApproverView, ApproversView, PoliciesView};
 use clap::Args;
 use commands::client::ApiClient;
 use commands::failure::Failure;
-use commands::options::source::ApiOptions;
+use commands::options::connection::ConnectionOptions;
 use commands::options::values::slot;
 use commands::signed::{SignOptions, approval_text};
 use commands::text::{NONE, field, note};
@@ -25,7 +25,7 @@ use crate::commands::author::component::{read_component, read_config};
 /// This command needs no token. When enough approvers have signed, an admin can activate the policy.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
-  pingward policy approve ban my-ban.wasm --config '{\"ban\":5}' --key alice.key
+  pingward policy approve ban my-ban.wasm --policy-config '{\"ban\":5}' --key alice.key
   pingward policy approve ban my-ban.wasm --key bob.key --sign-only approval.json")]
 pub struct Approve {
     /// The policy's slot
@@ -36,14 +36,14 @@ pub struct Approve {
     policy: PathBuf,
     /// The policy's config: JSON, or a file with JSON; the default is {}
     #[arg(long, value_name = "JSON|FILE")]
-    config: Option<String>,
+    policy_config: Option<String>,
     /// An approver's key file; repeat it for several
     #[arg(long, value_name = "FILE", required_unless_present = "sign_only")]
     key: Vec<PathBuf>,
     #[command(flatten)]
     sign: SignOptions,
     #[command(flatten)]
-    source: ApiOptions,
+    source: ConnectionOptions,
 }
 
 /// What an approver signs.
@@ -56,7 +56,7 @@ struct Subject {
 
 impl Approve {
     pub async fn run(self) -> Result<(), Failure> {
-        let Self { slot, policy, config, key, sign, source } = self;
+        let Self { slot, policy, policy_config: config, key, sign, source } = self;
         let subject = Subject::read(&policy, config.as_deref())?;
         let signers = key.iter().map(|key| sign.signer(key)).collect::<Result<Vec<_>, _>>()?;
         if let Some((component, config)) = &subject.parts {
@@ -86,7 +86,7 @@ impl Subject {
             (Ok(policy), None) => Ok(Self { policy, parts: None }),
             (Ok(_), Some(_)) => Err(Failure::usage(
                 "a policy's digest includes its config",
-                "leave out --config, or name the component file instead of the digest; --api names the super",
+                "leave out --policy-config, or name the component file instead of the digest",
             )),
             (Err(_), _) if IdPrefix::parse(text).is_some() => Err(Failure::usage(
                 format!("`{text}` is only part of a digest, which is not enough for a signature"),
@@ -115,7 +115,7 @@ impl Subject {
         let mut staged = row.staged.iter().chain(&row.shadow);
         match staged.find(|policy| Some(&policy.component) == component.as_ref()) {
             Some(other) => format!(
-                "this component is staged with another config, {}; if you approve of it, pass it with --config",
+                "this component is staged with another config, {}; if you approve of it, pass it with --policy-config",
                 field(&other.config)
             ),
             None => format!(
@@ -177,7 +177,7 @@ pub fn with_approve_hint(failure: Failure, slot: Slot, digest: &str) -> Failure 
         return failure;
     }
     let hint = format!(
-        "approvers run `{}`, or name the component file and its --config instead of the digest; then repeat this command",
+        "approvers run `{}`, or name the component file and its --policy-config instead of the digest; then repeat this command",
         approve_command(slot.name(), digest)
     );
     Failure { hint: Some(hint), ..failure }

@@ -6,7 +6,7 @@ use api::payload::{ApproverKey, ApproversPayload};
 use api::view::ApproversView;
 use clap::{Args, Subcommand};
 use commands::failure::Failure;
-use commands::options::admin::AdminOptions;
+use commands::options::connection::ConnectionOptions;
 use commands::options::source::ReadOptions;
 use commands::options::values::{public_key, reason};
 use commands::signed::{SignOptions, approvers_text};
@@ -78,7 +78,7 @@ struct Signatures {
     #[command(flatten)]
     sign: SignOptions,
     #[command(flatten)]
-    admin: AdminOptions,
+    connection: ConnectionOptions,
 }
 
 impl Approvers {
@@ -99,9 +99,10 @@ impl Approvers {
 
 impl Signatures {
     async fn send(self, threshold: u32, approvers: &[Approver]) -> Result<(), Failure> {
-        let Self { key, next_version, reason, sign, admin } = self;
+        let Self { key, next_version, reason, sign, connection } = self;
         let signers = key.iter().map(|key| sign.signer(key)).collect::<Result<Vec<_>, _>>()?;
-        let api = if sign.is_sign_only() { admin.client_or_anonymous()? } else { admin.client()? };
+        let api =
+            if sign.is_sign_only() { connection.node_api_with_any_rights()? } else { connection.operator_api()? };
         let version = match next_version {
             Some(version) => version,
             None if sign.is_offline() => {
@@ -119,12 +120,12 @@ impl Signatures {
             threshold,
             keys: approvers.iter().map(entry).collect(),
         })?;
-        if sign.write(std::slice::from_ref(&request), admin.output)? {
+        if sign.write(std::slice::from_ref(&request), connection.output)? {
             note("more approvers sign it with `pingward sign FILE --key KEY`; only an admin can submit it");
             return Ok(());
         }
         let answer = when_supported(&api, async || request.submit(&api, Some(reason.clone())).await).await;
-        admin.output.show(&answer.map_err(with_signature_hint)?, approvers_text)
+        connection.output.show(&answer.map_err(with_signature_hint)?, approvers_text)
     }
 }
 

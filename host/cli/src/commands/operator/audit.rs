@@ -7,7 +7,7 @@ use clap::Args;
 use commands::block_on;
 use commands::client::printable;
 use commands::failure::Failure;
-use commands::options::admin::AdminOptions;
+use commands::options::connection::ConnectionOptions;
 use commands::options::source::ReadLevel;
 use commands::text::{pairs, pluralize, write_note, write_progress};
 use kernel::replay::audit::Totals;
@@ -19,7 +19,7 @@ use supernode::restore::open_backup;
 
 use super::backup::restore_failure;
 
-/// Derive every balance and standing again from the stored history, and name the first difference
+/// Derive every balance and standing again from the history
 ///
 /// The audit starts from the oldest stored state. For each round it verifies the supers' signed reports, merges them,
 /// evaluates the guard, runs the policies, and compares the results with the stored ones. It also verifies the
@@ -37,7 +37,7 @@ pub struct Audit {
     #[arg(long, value_enum, value_name = "LEVEL")]
     read: Option<ReadLevel>,
     #[command(flatten)]
-    admin: AdminOptions,
+    connection: ConnectionOptions,
 }
 
 impl Audit {
@@ -67,14 +67,14 @@ impl Audit {
             AuditError::Stopped(stop) => Failure::new(stop.to_string(), "upgrade pingward on this machine"),
         })?;
         let (name, verdict) = verdict(&result);
-        let printed = self.admin.output.print(&to_json(&result, name), |_| text(&result, name));
+        let printed = self.connection.output.print(&to_json(&result, name), |_| text(&result, name));
         // A closed pipe must not turn a difference into exit code 0.
         verdict.and(printed)
     }
 
     async fn download(&self) -> Result<Backup, Failure> {
         let level = self.read.unwrap_or(ReadLevel::Linearizable).name();
-        let (api, (mut file, ())) = (self.admin.client()?, temporary(|_| ())?);
+        let (api, (mut file, ())) = (self.connection.operator_api()?, temporary(|_| ())?);
         let route = format!("/v1/cluster/backup?read={level}");
         api.download(&route, &mut |piece| file.write_all(piece).map_err(temporary_failed)).await?;
         Backup::read(file).map_err(store_failed)

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use commands::failure::Failure;
-use commands::options::admin::AdminOptions;
+use commands::options::connection::ConnectionOptions;
 use commands::options::output::OutputOptions;
 use commands::options::source::ReadLevel;
 use commands::text::{field, note};
@@ -34,7 +34,7 @@ pub struct Backup {
     #[arg(long, value_enum, value_name = "LEVEL")]
     read: Option<ReadLevel>,
     #[command(flatten)]
-    admin: AdminOptions,
+    connection: ConnectionOptions,
 }
 
 impl Backup {
@@ -46,7 +46,7 @@ impl Backup {
         let route = self
             .read
             .map_or_else(|| "/v1/cluster/backup".into(), |level| format!("/v1/cluster/backup?read={}", level.name()));
-        let api = self.admin.client()?;
+        let api = self.connection.operator_api()?;
         let write_failed = |error: std::io::Error| {
             Failure::new(format!("the backup cannot be written: {error}"), "check the folder and the free disk space")
                 .at(location.clone())
@@ -79,7 +79,7 @@ impl Backup {
             "file": location, "bytes": backup.len(), "cluster": backup.cluster().to_string(), "applied": applied,
             "release": backup.release(),
         });
-        self.admin.output.print(&summary, |_| {
+        self.connection.output.print(&summary, |_| {
             let (bytes, cluster, applied) = (backup.len(), backup.cluster(), field(&applied));
             format!(
                 "wrote {location}: {bytes} bytes, cluster {cluster}, up to log index {applied}

@@ -3,19 +3,22 @@
 use std::collections::BTreeSet;
 
 use api::request::{BanBody, LiftBody};
-use api::view::{self, BanView, Banned, Changed};
+use api::view::{self, BanView, Banned, Changed, Unit};
 use clap::{Args, Subcommand};
 use commands::client::ApiClient;
 use commands::failure::Failure;
-use commands::options::admin::AdminOptions;
+use commands::options::connection::ConnectionOptions;
+use commands::options::duration::duration_ms;
 use commands::options::resolve;
 use commands::options::source::{PageOptions, ReadOptions};
 use commands::options::values::reason;
-use commands::text::{Columns, field, pluralize, short};
+use commands::text::{Columns, field, pluralize, short, time};
 use http::Method;
 use kernel::base::id::{Digest, IdPrefix};
+use serde_json::Value;
 
 use super::stage::find_policy;
+use super::units::{interval_ms, rounds_for, settled_round};
 
 /// Show bans; ban a node, or lift bans
 #[derive(Debug, Args)]
@@ -23,9 +26,9 @@ use super::stage::find_policy;
     args_conflicts_with_subcommands = true,
     after_help = "Examples:
   pingward bans
-  pingward bans add follower-3 --rounds 60 --reason \"asked to leave\"
+  pingward bans add follower-3 --for 1h --reason \"asked to leave\"
   pingward bans lift follower-3 --reason \"back in order\"
-  pingward bans lift --policy sha256:... --since 120 --reason \"the policy was wrong\""
+  pingward bans lift --policy 8a88e3dd --from 2h --reason \"the policy was wrong\""
 )]
 pub struct Bans {
     #[command(flatten)]
@@ -53,13 +56,14 @@ enum BansChange {
 }
 
 fn bans_text(answer: &view::Bans) -> String {
-    let mut columns = Columns::new(&["round", "name", "key", "until round", "active", "by", "policy", "reason"]);
+    let mut columns = Columns::new(&["round", "name", "key", "until", "active", "by", "policy", "reason"])
+        .hiding_first(&["policy", "round"]);
     for BanView { began: ban, active, .. } in &answer.bans {
         columns.row([
             field(&ban.round),
             field(&ban.name),
             short(&ban.node),
-            field(&ban.until_round),
+            time(ban.until_ms),
             field(active),
             field(&ban.by),
             short(&ban.policy),
@@ -72,27 +76,43 @@ fn bans_text(answer: &view::Bans) -> String {
 /// Ban a node
 #[derive(Debug, Args)]
 #[command(after_help = "Example:
-  pingward bans add follower-3 --rounds 60 --reason \"asked to leave\"")]
+  pingward bans add follower-3 --for 1h --reason \"asked to leave\"")]
 pub struct BanAdd {
     /// The node's key, at least 8 digits of it, or its name
     node: String,
-    /// Length of the ban in rounds
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
-    rounds: u64,
+    /// Length of the ban, such as 30m or 7d; it is rounded up to whole rounds
+    #[arg(long = "for", value_name = "DURATION", value_parser = duration_ms, required_unless_present = "rounds")]
+    duration: Option<u64>,
+    /// Length of the ban in rounds, instead of --for
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..), conflicts_with = "duration")]
+    rounds: Option<u64>,
     /// Reason, also shown to the node
     #[arg(long, value_parser = reason)]
     reason: String,
     #[command(flatten)]
-    admin: AdminOptions,
+    connection: ConnectionOptions,
 }
 
 impl BanAdd {
     pub async fn run(self) -> Result<(), Failure> {
-        let api = self.admin.client()?;
+        let api = self.connection.operator_api()?;
         let node = resolve::node(&api, &self.node).await?;
-        let body = BanBody { node: node.to_string(), rounds: self.rounds, reason: self.reason };
-        let message = |answer: &Banned| format!("banned {node} through round {}", field(&answer.until_round));
-        self.admin.send_change(&api, (Method::POST, "/v1/bans"), &body, message).await
+        let rounds = match self.duration {
+            Some(ms) => rounds_for(&api, ms).await?,
+            None => self.rounds.unwrap_or_default(),
+        };
+        let body = BanBody { node: node.to_string(), rounds, reason: self.reason, dry_run: false };
+        let message = |answer: &Banned| {
+            format!("banned {} through round {}, until about {}", self.node, answer.until_round, time(answer.until_ms))
+        };
+        let Err(failure) = self.connection.send_change(&api, (Method::POST, "/v1/bans"), &body, message).await else {
+            return Ok(());
+        };
+        let Some(longest) = failure.fact("max").and_then(Value::as_u64) else { return Err(failure) };
+        let longest = Unit::Rounds.readable(longest, interval_ms(&api).await?);
+        let hint =
+            format!("the longest ban is {longest} (guardrails.ban_rounds_max); `pingward nodes expel` has no end");
+        Err(Failure { hint: Some(hint), ..failure })
     }
 }
 
@@ -103,7 +123,7 @@ impl BanAdd {
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward bans lift follower-3 --reason \"back in order\"
-  pingward bans lift --policy sha256:... --since 120 --reason \"the policy was wrong\"")]
+  pingward bans lift --policy 8a88e3dd --from 2h --reason \"the policy was wrong\"")]
 pub struct BanLift {
     /// The node's key, at least 8 digits of it, or its name
     #[arg(required_unless_present = "policy", conflicts_with = "policy")]
@@ -111,34 +131,49 @@ pub struct BanLift {
     /// Lift the decisions of this policy: its digest, at least 8 digits of it, or its name
     #[arg(long, value_name = "DIGEST", requires = "since")]
     policy: Option<String>,
-    /// Lift decisions from this round on
-    #[arg(long, value_name = "ROUND", requires = "policy")]
-    since: Option<u64>,
+    /// Lift decisions from this round on, or those of the last minutes, hours or days, such as 2h
+    #[arg(long = "from", alias = "since", value_name = "ROUND|DURATION", value_parser = start, requires = "policy")]
+    since: Option<Start>,
     /// Reason, stored in the change log
     #[arg(long, value_parser = reason)]
     reason: String,
     #[command(flatten)]
-    admin: AdminOptions,
+    connection: ConnectionOptions,
+}
+
+/// The beginning of a period that lasts until now.
+#[derive(Clone, Copy, Debug)]
+enum Start {
+    Round(u64),
+    AgoMs(u64),
+}
+
+fn start(text: &str) -> Result<Start, &'static str> {
+    text.parse().map(Start::Round).or_else(|_| duration_ms(text).map(Start::AgoMs))
 }
 
 impl BanLift {
     pub async fn run(self) -> Result<(), Failure> {
-        let api = self.admin.client()?;
+        let api = self.connection.operator_api()?;
         let (node, policy) = match (&self.node, &self.policy) {
             (Some(node), _) => (Some(resolve::node(&api, node).await?.to_string()), None),
             (None, policy) => (None, Some(resolve_policy(&api, policy.as_deref().unwrap_or_default()).await?)),
         };
-        let since = self.since.filter(|_| policy.is_some());
+        let since = match self.since.filter(|_| policy.is_some()) {
+            None => None,
+            Some(Start::Round(round)) => Some(round),
+            Some(Start::AgoMs(ms)) => Some(settled_round(&api).await?.saturating_sub(rounds_for(&api, ms).await?)),
+        };
         let body = LiftBody { node, nodes: None, policy, since, reason: self.reason };
         let message = |answer: &Changed| {
             let members = pluralize(&answer.changed, "member", "members");
             // If a guardrail only held a policy's ban, lifting the ban does not change the member's standing.
-            match &self.policy {
-                Some(_) => format!("lifted this policy's suspensions and bans: {members}"),
+            match since {
+                Some(round) => format!("lifted this policy's suspensions and bans: {members}, from round {round} on"),
                 None => format!("lifted: good standing for {members}"),
             }
         };
-        self.admin.send_change(&api, (Method::POST, "/v1/bans/lift"), &body, message).await
+        self.connection.send_change(&api, (Method::POST, "/v1/bans/lift"), &body, message).await
     }
 }
 
@@ -186,8 +221,8 @@ mod tests {
         check(
             &bans_text(&decode(&answer).unwrap()),
             "
-round  name  key       until round  active  by      policy    reason
-12     f     8a88e3dd  17           yes     policy  ba7816bf  4 misses
+round  name  key       until                 active  by      policy    reason
+12     f     8a88e3dd  1970-01-01 00:00:00Z  yes     policy  ba7816bf  4 misses
 ",
         );
     }

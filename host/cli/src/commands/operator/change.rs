@@ -4,10 +4,15 @@ use std::io::IsTerminal as _;
 use std::sync::Once;
 use std::time::Duration;
 
-use api::view::Status;
+use api::view::{Difference, Status};
 use commands::client::ApiClient;
 use commands::failure::Failure;
-use commands::text::{is_yes, note};
+use commands::text::{field, is_yes, note};
+
+/// The values that change, one in each line, to follow a message that has no line break yet.
+pub fn diff_lines(diff: &[Difference]) -> String {
+    diff.iter().map(|difference| format!("\n  {}", field(&difference.text))).collect()
+}
 
 /// Asks a question if the command runs in a terminal. Scripts continue without an answer.
 pub fn confirm(question: &str) -> Result<(), Failure> {

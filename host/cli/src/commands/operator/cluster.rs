@@ -4,7 +4,7 @@ use api::request::{AddBody, RemoveBody};
 use api::view::{self, MemberChanged};
 use clap::{Args, Subcommand};
 use commands::failure::Failure;
-use commands::options::admin::AdminOptions;
+use commands::options::connection::ConnectionOptions;
 use commands::options::resolve;
 use commands::options::source::ReadLevel;
 use commands::options::values::{KeyedAddress, parse_keyed_address, reason};
@@ -14,17 +14,20 @@ use serde_json::json;
 
 use super::backup::{Backup, Restore};
 use super::set::Set;
+use super::settings::ShowSettings;
 use super::time::Time;
 
 const MEMBERS: &str = "/v1/cluster/members";
 
-/// Show and change the group of supers; change cluster settings; back up and restore
+/// Manage the supers, the settings and backups
 #[derive(Debug, Subcommand)]
 pub enum Cluster {
+    #[command(alias = "list")]
     Members(Members),
     Add(Add),
     Promote(Promote),
     Remove(Remove),
+    Settings(ShowSettings),
     Set(Set),
     Time(Time),
     Backup(Backup),
@@ -38,6 +41,7 @@ impl Cluster {
             Self::Add(add) => add.run().await,
             Self::Promote(promote) => promote.run().await,
             Self::Remove(remove) => remove.run().await,
+            Self::Settings(settings) => settings.run().await,
             Self::Set(set) => set.run().await,
             Self::Time(time) => time.run().await,
             Self::Backup(backup) => backup.run().await,
@@ -59,14 +63,14 @@ pub struct Members {
     #[arg(long, value_enum, value_name = "LEVEL")]
     read: Option<ReadLevel>,
     #[command(flatten)]
-    admin: AdminOptions,
+    connection: ConnectionOptions,
 }
 
 impl Members {
     async fn run(self) -> Result<(), Failure> {
-        let api = self.admin.client()?.with_read_level(self.read.map(ReadLevel::name));
+        let api = self.connection.operator_api()?.with_read_level(self.read.map(ReadLevel::name));
         let answer = api.get(MEMBERS).await?;
-        self.admin.output.show(&answer, members_text)
+        self.connection.output.show(&answer, members_text)
     }
 }
 
@@ -101,13 +105,13 @@ fn members_text(answer: &view::Members) -> String {
 /// it prints this command with its key and address. When it has caught up, run `pingward cluster promote`.
 #[derive(Debug, Args)]
 #[command(after_help = "Example:
-  pingward cluster add 8a88e3dd7409f195fd52db2d3cba5d72ca6709bf1d94121bf3748801b40f6f5c@10.0.0.2:7001")]
+  pingward cluster add KEY@10.0.0.2:7001")]
 pub struct Add {
     /// The super's key and address, <64 hex>@host:port
     #[arg(value_name = "KEY@HOST:PORT", value_parser = parse_keyed_address)]
     node: KeyedAddress,
     #[command(flatten)]
-    admin: AdminOptions,
+    connection: ConnectionOptions,
 }
 
 impl Add {
@@ -121,7 +125,7 @@ impl Add {
                  {key}`"
             )
         };
-        self.admin.send_change(&self.admin.client()?, (Method::POST, MEMBERS), &body, message).await
+        self.connection.send_change(&self.connection.operator_api()?, (Method::POST, MEMBERS), &body, message).await
     }
 }
 
@@ -136,18 +140,18 @@ pub struct Promote {
     /// The super's key, at least 8 digits of it, or its name
     node: String,
     #[command(flatten)]
-    admin: AdminOptions,
+    connection: ConnectionOptions,
 }
 
 impl Promote {
     async fn run(self) -> Result<(), Failure> {
-        let api = self.admin.client()?;
+        let api = self.connection.operator_api()?;
         let node = resolve::member(&api, &self.node).await?;
         let message = |answer: &MemberChanged| {
             format!("promoted {node}: replica {} votes{}", field(&answer.replica), tolerance(answer))
         };
         let route = format!("{MEMBERS}/{node}/promote");
-        self.admin.send_change(&api, (Method::POST, &route), &json!({}), message).await
+        self.connection.send_change(&api, (Method::POST, &route), &json!({}), message).await
     }
 }
 
@@ -175,17 +179,17 @@ pub struct Remove {
     #[arg(long, value_parser = reason)]
     reason: Option<String>,
     #[command(flatten)]
-    admin: AdminOptions,
+    connection: ConnectionOptions,
 }
 
 impl Remove {
     async fn run(self) -> Result<(), Failure> {
-        let api = self.admin.client()?;
+        let api = self.connection.operator_api()?;
         let node = resolve::member(&api, &self.node).await?;
         let message =
             |answer: &MemberChanged| format!("removed {node}, replica {}{}", field(&answer.replica), tolerance(answer));
         let body = RemoveBody { reason: self.reason.unwrap_or_default() };
-        self.admin.send_change(&api, (Method::DELETE, &format!("{MEMBERS}/{node}")), &body, message).await
+        self.connection.send_change(&api, (Method::DELETE, &format!("{MEMBERS}/{node}")), &body, message).await
     }
 }
 

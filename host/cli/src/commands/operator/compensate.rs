@@ -9,7 +9,7 @@ use api::view::{Compensated, CompensationDryRun, DryRunLine, to_json};
 use clap::Args;
 use commands::client::{ApiClient, decode};
 use commands::failure::Failure;
-use commands::options::admin::AdminOptions;
+use commands::options::connection::ConnectionOptions;
 use commands::options::resolve;
 use commands::options::values::reason;
 use commands::text::{Columns, NONE, field, pluralize, short};
@@ -50,13 +50,13 @@ pub struct Compensate {
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
-    admin: AdminOptions,
+    connection: ConnectionOptions,
 }
 
 impl Compensate {
     pub async fn run(self) -> Result<(), Failure> {
         let lines = file::read(&self.file)?;
-        let api = self.admin.client()?;
+        let api = self.connection.operator_api()?;
         if self.dry_run {
             return self.show(&api, &lines).await;
         }
@@ -68,7 +68,7 @@ impl Compensate {
             let points = pluralize(&answer.points, "point", "points");
             format!("paid {points} in {}", pluralize(&answer.lines, "line", "lines"))
         };
-        let paid = self.admin.send_change(&api, (Method::POST, ROUTE), &self.body(payments), message).await;
+        let paid = self.connection.send_change(&api, (Method::POST, ROUTE), &self.body(payments), message).await;
         paid.map_err(|failure| {
             let hint = "nothing was paid; to pay the same lines again, add `--again`";
             if failure.code.as_deref() == Some("paid_before") {
@@ -115,7 +115,7 @@ impl Compensate {
             answer.insert("accepted".into(), accepted.into());
             answer.insert("lines".into(), lines.collect());
         }
-        self.admin.output.print(&answer, |_| text)
+        self.connection.output.print(&answer, |_| text)
     }
 
     fn location(&self, line: &Line) -> String {

@@ -6,7 +6,7 @@ use clap::{Args, Subcommand};
 use commands::block_on;
 use commands::client::decode;
 use commands::failure::Failure;
-use commands::options::admin::AdminOptions;
+use commands::options::connection::ConnectionOptions;
 use commands::options::output::{Format, print_list_notes};
 use commands::options::resolve;
 use commands::options::source::PageOptions;
@@ -19,7 +19,7 @@ use kernel::base::id::NodeId;
 
 use super::change::{confirm, when_supported};
 
-/// Show the nodes, or one of them with its strikes, ban and checks; change, admit, expel or remove nodes
+/// Show the nodes; change, admit, expel or remove one
 #[derive(Debug, Args)]
 pub struct NodesAndKeys {
     #[command(flatten)]
@@ -63,17 +63,17 @@ struct Admit {
     #[arg(long, value_parser = reason, default_value = "admitted by hand")]
     reason: String,
     #[command(flatten)]
-    admin: AdminOptions,
+    connection: ConnectionOptions,
 }
 
 impl Admit {
     async fn run(self) -> Result<(), Failure> {
-        let Self { key, terms, reason, admin } = self;
-        let (api, route) = (admin.client()?, format!("/v1/keys/{key}/admit"));
+        let Self { key, terms, reason, connection } = self;
+        let (api, route) = (connection.operator_api()?, format!("/v1/keys/{key}/admit"));
         let TermsOptions { class, owner, endpoint, server_name } = terms;
         let body = AdmitBody { class, owner, endpoint, server_name, reason };
         let answer = when_supported(&api, async || api.send(Method::POST, &route, &body).await).await?;
-        admin.output.show(&answer, |answer: &Changed| match answer.changed {
+        connection.output.show(&answer, |answer: &Changed| match answer.changed {
             0 => format!("nothing changed: {key} is admitted or a member already\n"),
             _ => format!("admitted {key}; it joins when it next connects\n"),
         })
@@ -100,19 +100,19 @@ struct Expel {
     #[arg(long, short)]
     yes: bool,
     #[command(flatten)]
-    admin: AdminOptions,
+    connection: ConnectionOptions,
 }
 
 impl Expel {
     async fn run(self) -> Result<(), Failure> {
-        let api = self.admin.client()?;
+        let api = self.connection.operator_api()?;
         let key = resolve::node(&api, &self.key).await?;
         if !self.yes {
             confirm(&format!("Expel {key}?"))?;
         }
         let (route, body) = (format!("/v1/keys/{key}/expel"), ExpelBody { reason: self.reason });
         let answer = when_supported(&api, async || api.send(Method::POST, &route, &body).await).await?;
-        self.admin.output.show(&answer, |answer: &Changed| match answer.changed {
+        self.connection.output.show(&answer, |answer: &Changed| match answer.changed {
             0 => format!("nothing changed: {key} is expelled already\n"),
             _ => format!("expelled {key}; only an admin can admit it again\n"),
         })
@@ -130,15 +130,15 @@ struct Keys {
     #[command(flatten)]
     page: PageOptions,
     #[command(flatten)]
-    admin: AdminOptions,
+    connection: ConnectionOptions,
 }
 
 impl Keys {
     async fn run(self) -> Result<(), Failure> {
         let filter = self.status.as_ref().map(|status| format!("&status={status}")).unwrap_or_default();
-        let answer = self.admin.client()?.get(&(self.page.route("/v1/keys")? + &filter)).await?;
-        self.admin.output.show(&answer, |answer| keys_text(answer, self.status.as_deref()))?;
-        if self.admin.output.output == Format::Table {
+        let answer = self.connection.operator_api()?.get(&(self.page.route("/v1/keys")? + &filter)).await?;
+        self.connection.output.show(&answer, |answer| keys_text(answer, self.status.as_deref()))?;
+        if self.connection.output.output == Format::Table {
             print_list_notes(&decode(&answer)?);
         }
         Ok(())

@@ -6,7 +6,7 @@ use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, Subcommand};
 use commands::client::decode;
 use commands::failure::Failure;
-use commands::options::admin::AdminOptions;
+use commands::options::connection::ConnectionOptions;
 use commands::options::duration::duration_ms;
 use commands::options::values::reason;
 use commands::text::{Columns, NONE, field, format_utc, note, pairs, time};
@@ -21,25 +21,27 @@ use super::change::when_supported;
 
 const OPERATORS: &str = "/v1/operators";
 
-/// Give people and programs tokens of their own, each with a name and a role
+/// Give people and programs tokens with a name and a role
 #[derive(Debug, Subcommand)]
 pub enum Operators {
     Add(Add),
     /// List the named operators, also those whose tokens have expired
-    List(AdminOptions),
+    List(ConnectionOptions),
     Revoke(Revoke),
     /// Show the name and the role of your token
-    Whoami(AdminOptions),
+    Whoami(ConnectionOptions),
 }
 
 impl Operators {
     pub async fn run(self) -> Result<(), Failure> {
         match self {
             Self::Add(add) => add.run().await,
-            Self::List(admin) => admin.output.show(&admin.client()?.get(OPERATORS).await?, list_text),
+            Self::List(connection) => {
+                connection.output.show(&connection.operator_api()?.get(OPERATORS).await?, list_text)
+            }
             Self::Revoke(revoke) => revoke.run().await,
-            Self::Whoami(admin) => {
-                admin.output.show(&admin.client_or_anonymous()?.get("/v1/whoami").await?, whoami_text)
+            Self::Whoami(connection) => {
+                connection.output.show(&connection.node_api_with_any_rights()?.get("/v1/whoami").await?, whoami_text)
             }
         }
     }
@@ -54,7 +56,7 @@ impl Operators {
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   (umask 077; pingward operators add alice --role admin > alice.token)
-  pingward operators add contractor --role auditor --valid 30d --reason \"yearly audit\"")]
+  pingward operators add contractor --role auditor --valid-for 30d --reason \"yearly audit\"")]
 pub struct Add {
     /// The name for the change log: at most 32 characters of a-z, 0-9 and -
     #[arg(value_parser = holder_name)]
@@ -63,19 +65,19 @@ pub struct Add {
     #[arg(long, value_parser = role())]
     role: OperatorRole,
     /// How long the token is valid; the default is until it is revoked
-    #[arg(long, alias = "valid-for", value_name = "DURATION", value_parser = duration_ms)]
+    #[arg(long = "valid-for", alias = "valid", value_name = "DURATION", value_parser = duration_ms)]
     valid: Option<u64>,
     /// Reason, stored in the change log
     #[arg(long, value_parser = reason, default_value = "added by hand")]
     reason: String,
     #[command(flatten)]
-    admin: AdminOptions,
+    connection: ConnectionOptions,
 }
 
 impl Add {
     async fn run(self) -> Result<(), Failure> {
-        let Self { name, role, valid, reason, admin } = self;
-        let api = admin.client()?;
+        let Self { name, role, valid, reason, connection } = self;
+        let api = connection.operator_api()?;
         let token = generate_token().map_err(|error| Failure::plain(error.to_string()))?;
         let digest = Digest::of(token.as_bytes()).to_string();
         let body = AddOperator { name, role: role.into(), digest, valid_ms: valid, reason };
@@ -84,7 +86,7 @@ impl Add {
         if let Some(fields) = answer.as_object_mut() {
             fields.insert("token".into(), token.as_str().into());
         }
-        admin.output.print(&answer, |_| format!("{token}\n"))
+        connection.output.print(&answer, |_| format!("{token}\n"))
     }
 }
 
@@ -102,15 +104,15 @@ pub struct Revoke {
     #[arg(long, value_parser = reason, default_value = "revoked by hand")]
     reason: String,
     #[command(flatten)]
-    admin: AdminOptions,
+    connection: ConnectionOptions,
 }
 
 impl Revoke {
     async fn run(self) -> Result<(), Failure> {
-        let Self { name, reason, admin } = self;
+        let Self { name, reason, connection } = self;
         let message = |_: &IgnoredAny| format!("revoked the token of {name}");
         let route = format!("{OPERATORS}/{name}");
-        admin.send_change(&admin.client()?, (Method::DELETE, &route), &Reason { reason }, message).await
+        connection.send_change(&connection.operator_api()?, (Method::DELETE, &route), &Reason { reason }, message).await
     }
 }
 

@@ -6,7 +6,7 @@ use api::view::{EffectiveFrom, PoliciesView, PolicyView, SlotView};
 use clap::{Args, Subcommand};
 use commands::block_on;
 use commands::failure::Failure;
-use commands::options::admin::AdminOptions;
+use commands::options::connection::ConnectionOptions;
 use commands::options::source::ReadOptions;
 use commands::options::values::{reason, slot};
 use commands::text::{Columns, NONE, capture_hint, field, pluralize, short};
@@ -17,6 +17,7 @@ use serde::de::IgnoredAny;
 
 use super::approvals::{Approve, approve_command, count_text, signers_line, signers_text, with_approve_hint};
 use super::approvers::Approvers;
+use super::change::diff_lines;
 use super::shadow::ShadowPolicy;
 use super::stage::{Activate, Stage, Status, policies_of_slot};
 use crate::commands::author::backtest::Backtest;
@@ -28,7 +29,7 @@ use crate::commands::author::inspect::Inspect;
 use crate::commands::author::new::New;
 use crate::commands::author::test::Test;
 
-/// Create, build and test policies; show and change the active policies
+/// Write and test policies; show and change the active ones
 #[derive(Debug, Subcommand)]
 pub enum Policy {
     New(New),
@@ -74,7 +75,7 @@ impl Policy {
     }
 }
 
-/// Show each slot's policies (active, previous, shadow, staged and scheduled), their approvals and their faults
+/// Show each slot's policies, their approvals and their faults
 #[derive(Debug, Args)]
 #[command(after_help = "Example:
   pingward policy list --output json")]
@@ -164,7 +165,7 @@ pub struct AcceptPolicy {
     #[arg(long, value_parser = reason, default_value = "accepted by hand")]
     reason: String,
     #[command(flatten)]
-    admin: AdminOptions,
+    connection: ConnectionOptions,
 }
 
 impl AcceptPolicy {
@@ -173,7 +174,7 @@ impl AcceptPolicy {
         let route = format!("/v1/policies/{}/accept", self.slot);
         let message =
             |_: &IgnoredAny| format!("accepted: the {} policy's decisions apply from the next settlement", self.slot);
-        self.admin.send_change(&self.admin.client()?, (Method::POST, &route), &body, message).await
+        self.connection.send_change(&self.connection.operator_api()?, (Method::POST, &route), &body, message).await
     }
 }
 
@@ -192,18 +193,18 @@ pub struct Rollback {
     #[arg(long, value_parser = reason, default_value = "rolled back by hand")]
     reason: String,
     #[command(flatten)]
-    admin: AdminOptions,
+    connection: ConnectionOptions,
 }
 
 impl Rollback {
     pub async fn run(self) -> Result<(), Failure> {
         let body = Reason { reason: self.reason };
         let route = format!("/v1/policies/{}/rollback", self.slot);
-        let api = self.admin.client()?;
+        let api = self.connection.operator_api()?;
         let policies: PoliciesView = api.read("/v1/policies").await?;
         let before = policies.slots.get(self.slot);
         let message = |answer: &EffectiveFrom| rollback_text(self.slot, before, answer);
-        let sent = self.admin.send_change(&api, (Method::POST, &route), &body, message).await;
+        let sent = self.connection.send_change(&api, (Method::POST, &route), &body, message).await;
         sent.map_err(|failure| match &before.previous {
             Some(previous) if failure.has_code("not_approved") => {
                 let message = format!("cannot return to {}: {}", field(&previous.name), failure.message);
@@ -229,8 +230,9 @@ fn rollback_text(slot: Slot, before: &SlotView, answer: &EffectiveFrom) -> Strin
             let empty = answer.memory_empty;
             let members = pluralize(&empty, "member", "members");
             let memory = if empty == 0 { String::new() } else { format!("; its memory starts empty for {members}") };
+            let changes = before.previous.as_ref().map(|policy| diff_lines(&policy.diff)).unwrap_or_default();
             let signers = signers_line(before.previous.as_ref().and_then(|policy| policy.approvals.as_ref()));
-            format!("the previous {slot} policy decides from round {round} on: {previous}{memory}{signers}")
+            format!("the previous {slot} policy decides from round {round} on: {previous}{memory}{changes}{signers}")
         }
         Some(next) => format!("cancelled the activation of {}; {active} stays active", name(next.policy.as_ref())),
         None => format!(

@@ -6,7 +6,8 @@ use api::view::Status;
 use clap::{Args, ValueEnum};
 use commands::client::{ApiClient, printable};
 use commands::failure::Failure;
-use commands::options::admin::AdminOptions;
+use commands::options::connection::ConnectionOptions;
+use commands::options::duration::seconds;
 use commands::text::{field, note};
 use net::files;
 use profile::{Measure, flame_graph, pprof};
@@ -17,25 +18,25 @@ use serde_json::{Value, json};
 const MAX_PROFILE_BYTES: usize = 64 << 20;
 const SHOWN_FUNCTIONS: usize = 10;
 
-/// Record where a running node uses processor time or memory, and draw flame graphs
+/// Record where a running node uses processor time or memory
 ///
 /// This works on nodes of every role, without a restart. It writes flame graphs for a browser, and a file for
 /// `go tool pprof`. The files contain names of functions, but no data of the node.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward profile cpu --config super-1/node.toml
-  pingward profile heap --seconds 300 --out leak")]
+  pingward profile heap --for 5m --out-file leak")]
 pub struct Profile {
     /// What to record
     kind: Kind,
-    /// Record for N seconds
-    #[arg(long, value_name = "N", default_value_t = 30, value_parser = clap::value_parser!(u64).range(1..=MAX_PROFILE_SECONDS))]
+    /// Length of the recording
+    #[arg(long = "for", alias = "seconds", value_name = "DURATION", default_value = "30s", value_parser = recording_seconds)]
     seconds: u64,
     /// Write NAME.svg and NAME.pprof; the default name has the kind and the time
-    #[arg(long, value_name = "NAME")]
+    #[arg(long = "out-file", alias = "out", value_name = "NAME")]
     out: Option<PathBuf>,
     #[command(flatten)]
-    admin: AdminOptions,
+    connection: ConnectionOptions,
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
@@ -44,6 +45,10 @@ enum Kind {
     Cpu,
     /// Memory that is allocated during the recording, and how much of it is not freed
     Heap,
+}
+
+fn recording_seconds(text: &str) -> Result<u64, String> {
+    seconds(text, MAX_PROFILE_SECONDS)
 }
 
 impl Profile {
@@ -59,7 +64,7 @@ impl Profile {
         let writable = files::create_draft(&pprof_file).and_then(|(draft, _)| std::fs::remove_file(draft));
         writable.map_err(|error| not_writable(&pprof_file, &error))?;
 
-        let api = self.admin.client()?;
+        let api = self.connection.node_operator_api()?;
         let node = field(&api.read::<Status>("/v1/status").await?.name);
         note(&format!("recording {node} for {} s", self.seconds));
         let profile = download(&api, &format!("/v1/profile?kind={kind}&seconds={}", self.seconds)).await?;
@@ -73,7 +78,7 @@ impl Profile {
         }
         let pprof_file = pprof_file.display().to_string();
         let summary = json!({ "name": node, "seconds": self.seconds, "pprof": pprof_file, "measures": measures });
-        self.admin.output.print(&summary, |_| format!("{text}for `go tool pprof`: {pprof_file}\n"))
+        self.connection.output.print(&summary, |_| format!("{text}for `go tool pprof`: {pprof_file}\n"))
     }
 }
 
@@ -107,7 +112,7 @@ fn report(profile: &profile::Profile, measure: Measure, node: &str, name: &Path)
         text += &format!("  {:5.1} %  {}\n", 100.0 * *cost as f64 / total as f64, printable(function));
     }
     if costs.is_empty() {
-        text += "  too little for a sample: record longer with --seconds N, or while the node is busy\n";
+        text += "  too little for a sample: record longer with --for DURATION, or while the node is busy\n";
     }
     let file = file.display().to_string();
     text += &format!("flame graph, for a browser: {file}\n\n");
@@ -115,7 +120,7 @@ fn report(profile: &profile::Profile, measure: Measure, node: &str, name: &Path)
     Ok((text, json!({ "measure": key, "unit": unit, "total": total, "functions": functions, "flame_graph": file })))
 }
 
-/// People also write `--out cpu.svg`. Other dots belong to the name.
+/// People also write `--out-file cpu.svg`. Other dots belong to the name.
 fn with_ending(name: &Path, ending: &str) -> PathBuf {
     let has_ending = name.extension().is_some_and(|old| old == "svg" || old == "pprof");
     let mut path = if has_ending { name.with_extension("") } else { name.into() }.into_os_string();
@@ -128,6 +133,6 @@ fn write(file: &Path, bytes: &[u8]) -> Result<(), Failure> {
 }
 
 fn not_writable(file: &Path, error: &std::io::Error) -> Failure {
-    Failure::new(format!("the profile cannot be written: {error}"), "name a file in a writable folder with --out")
+    Failure::new(format!("the profile cannot be written: {error}"), "name a file in a writable folder with --out-file")
         .at(file.display().to_string())
 }

@@ -1,18 +1,19 @@
 //! `pingward cluster set`: warns how a change affects members, and sends it.
 
 use api::request::SetBody;
-use api::view::{SettingsChanged, SettingsPreview, Status, Warning};
+use api::view::{SettingsChanged, SettingsPreview, Status};
 use clap::Args;
 use commands::client::{ApiClient, decode};
 use commands::failure::Failure;
-use commands::options::admin::AdminOptions;
+use commands::options::connection::ConnectionOptions;
 use commands::options::values::{assignment, reason};
 use commands::text::{field, format_duration, note};
 use config::schema::{Scope, schema};
 use http::Method;
 use kernel::machine::settings::Settings;
 
-use super::change::confirm;
+use super::change::{confirm, diff_lines};
+use super::units::{SettingValue, rounds_for};
 
 const ADMISSION: &str = "cluster.admission";
 
@@ -23,19 +24,20 @@ const ADMISSION: &str = "cluster.admission";
 /// delays rounds, this command first shows the number of affected members, and asks for confirmation if it runs in a
 /// terminal.
 ///
-/// `pingward config show` lists the keys. You can set `cluster.accept_versions`, `cluster.admission` and the keys of
-/// the sections round, guard, checks, guardrails, policy_limits, records and forecast. Keys for a single node, such as
-/// `records.keep` and `checks.allow_networks`, are set in its config file.
+/// `pingward cluster settings` lists the keys. Keys for a single node, such as `records.keep`, are set in its config
+/// file, and the rules for bans and rewards with `pingward policy stage`.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
-  pingward cluster set round.interval_ms 5000 --reason \"faster answers\"
+  pingward cluster set round.interval_ms 5s --reason \"faster answers\"
+  pingward cluster set guardrails.probation_rounds 1h
   pingward cluster set checks.mode enforce
   pingward cluster set cluster.admission=invited
   pingward cluster set cluster.accept_versions \">=0.1, <0.3\"")]
 pub struct Set {
     /// The key, as in the config file: section.name; or KEY=VALUE
     key: String,
-    /// The new value
+    /// The new value: as in the config file, or with a unit such as 1h, 30% or 64MiB. A duration is rounded up to
+    /// whole rounds
     value: Option<String>,
     /// Reason, stored in the change log
     #[arg(long, value_parser = reason, default_value = "set by hand")]
@@ -44,7 +46,7 @@ pub struct Set {
     #[arg(long, short)]
     yes: bool,
     #[command(flatten)]
-    admin: AdminOptions,
+    connection: ConnectionOptions,
 }
 
 impl Set {
@@ -53,29 +55,45 @@ impl Set {
             Some(value) => (self.key, value),
             None => assignment(&self.key).map_err(|hint| Failure::usage(format!("{} has no value", self.key), hint))?,
         };
+        if let Some((slot, _)) = key.strip_prefix("policy.").and_then(|rest| rest.split_once('.')) {
+            let hint = format!("run `pingward policy stage {slot} --policy-config JSON`, and activate the result");
+            return Err(Failure::usage(format!("{key} is part of a policy, which is staged and not set"), hint));
+        }
         if schema().iter().any(|known| known.name == key && known.scope == Scope::Node) {
             let message = format!("{key} is a setting of a single node, not of the cluster");
             return Err(Failure::usage(message, "set it in the config file of each node"));
         }
-        // Reject unknown keys and malformed values before any request. Only the cluster can check the value against its
+        let wrong = |error: String| {
+            Failure::usage(format!("{key}: {error}"), "`pingward cluster settings` lists keys and values")
+        };
+        let value = match SettingValue::parse(&key, &value).map_err(wrong)? {
+            SettingValue::Plain(value) => value,
+            SettingValue::Rounds(ms) => rounds_for(&self.connection.operator_api()?, ms).await?.to_string(),
+        };
+        // Reject unknown keys and malformed values before the request. Only the cluster can check the value against its
         // other settings.
         let mut settings = Settings::default();
-        settings.set_unchecked(&key, &value).map_err(|error| {
-            Failure::usage(format!("{key}: {error}"), "`pingward config show` lists keys and values")
-        })?;
+        settings.set_unchecked(&key, &value).map_err(|error| wrong(error.to_string()))?;
         let key = Settings::full_name(&key);
-        let api = self.admin.client()?;
+        let api = self.connection.operator_api()?;
         require_support(&api, key).await?;
         let body = SetBody { settings: [(key.into(), value.as_str().into())].into(), reason: self.reason };
-        let warnings = warnings(&api, &body).await;
-        warnings.iter().for_each(|warning| note(warning));
+        let SettingsPreview { diff, warnings } = preview(&api, &body).await;
+        for warning in &warnings {
+            note(&format!("warning: {}: {}", field(&warning.setting), field(&warning.text)));
+        }
         if !warnings.is_empty() && !self.yes {
-            confirm(&format!("Set {key} to {value}?"))?;
+            let change = diff.first().map_or_else(|| format!("{key} to {value}"), |difference| difference.text.clone());
+            confirm(&format!("Set {change}?"))?;
         }
         let message = |answer: &SettingsChanged| {
-            if key == ADMISSION { admission_text(&settings) } else { change_text(key, &value, answer) }
+            if key == ADMISSION {
+                admission_text(&settings)
+            } else {
+                change_text(key, &value, answer) + &diff_lines(&diff)
+            }
         };
-        self.admin.send_change(&api, (Method::PUT, "/v1/settings"), &body, message).await
+        self.connection.send_change(&api, (Method::PUT, "/v1/settings"), &body, message).await
     }
 }
 
@@ -90,13 +108,11 @@ async fn require_support(api: &ApiClient, name: &str) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Warnings about the change's effects on members, one line each. Empty if the request fails: an older super does not
+/// The values that change, and the effects on members. Empty if the request fails: an older super does not
 /// have this route, and any other problem will also fail the change itself.
-async fn warnings(api: &ApiClient, body: &SetBody) -> Vec<String> {
+async fn preview(api: &ApiClient, body: &SetBody) -> SettingsPreview {
     let answer = api.send(Method::POST, "/v1/settings/preview", body).await;
-    let Ok(answer) = answer.and_then(|answer| decode::<SettingsPreview>(&answer)) else { return Vec::new() };
-    let warning = |warning: &Warning| format!("warning: {}: {}", field(&warning.setting), field(&warning.text));
-    answer.warnings.iter().map(warning).collect()
+    answer.and_then(|answer| decode(&answer)).unwrap_or(SettingsPreview { diff: Vec::new(), warnings: Vec::new() })
 }
 
 fn change_text(key: &str, value: &str, answer: &SettingsChanged) -> String {

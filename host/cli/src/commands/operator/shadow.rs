@@ -4,9 +4,9 @@ use api::request::ShadowBody;
 use api::view::{EffectiveFrom, ShadowOf, ShadowView};
 use clap::Args;
 use commands::failure::Failure;
-use commands::options::admin::AdminOptions;
+use commands::options::connection::ConnectionOptions;
 use commands::options::values::{reason, require_round_slot, slot};
-use commands::text::{Columns, field, pluralize, short};
+use commands::text::{Columns, field, pluralize, sentences, short};
 use http::Method;
 use kernel::policies::decide::Slot;
 use serde::de::IgnoredAny;
@@ -33,7 +33,7 @@ pub struct ShadowPolicy {
     #[arg(long, value_parser = reason, default_value = "by hand")]
     reason: String,
     #[command(flatten)]
-    admin: AdminOptions,
+    connection: ConnectionOptions,
 }
 
 impl ShadowPolicy {
@@ -42,18 +42,18 @@ impl ShadowPolicy {
         if let Ok(slot) = named_slot {
             require_round_slot(slot)?;
         }
-        let api = self.admin.client()?;
+        let api = self.connection.operator_api()?;
         match (named_slot, self.end) {
             (Ok(slot), true) => {
                 let body = ShadowBody { digest: None, reason: self.reason };
                 let message = |_: &IgnoredAny| format!("the {slot} slot has no shadow policy any more");
-                self.admin
+                self.connection
                     .send_change(&api, (Method::POST, &format!("/v1/policies/{slot}/shadow")), &body, message)
                     .await
             }
             (Ok(slot), false) => {
                 let answer = api.get(&format!("/v1/policies/{slot}/shadow")).await?;
-                self.admin.output.show(&answer, |answer: &ShadowOf| shadow_text(slot, answer.shadow.as_ref()))
+                self.connection.output.show(&answer, |answer: &ShadowOf| shadow_text(slot, answer.shadow.as_ref()))
             }
             (Err(_), true) => Err(Failure::usage(
                 "--end takes a slot",
@@ -71,7 +71,7 @@ impl ShadowPolicy {
                         memory_text(answer)
                     )
                 };
-                self.admin
+                self.connection
                     .send_change(&api, (Method::POST, &format!("/v1/policies/{slot}/shadow")), &body, message)
                     .await
             }
@@ -144,11 +144,11 @@ pub fn shadow_text(slot: Slot, shadow: Option<&ShadowView>) -> String {
     for member in members {
         let unseen = member.unseen_rounds;
         if unseen > 0 {
-            text.push_str(&format!(
+            text.push_str(&sentences(&format!(
                 "{} {} was banned and so not pinged in {unseen} of these rounds: its shadow points are unknown\n",
                 short(&member.node),
                 field(&member.name),
-            ));
+            )));
         }
     }
     let all = shadow.members_otherwise;

@@ -1,18 +1,18 @@
 //! Commands to change a policy on a live network: stage it, check the supers, activate it.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use api::request::ActivateBody;
-use api::view::{DryRunView, EffectiveFrom, PoliciesView, PolicyView, ReplicaView, StagedView, to_json};
+use api::view::{Difference, DryRunView, EffectiveFrom, PoliciesView, PolicyView, ReplicaView, StagedView, to_json};
 use clap::Args;
 use commands::client::{ApiClient, decode};
 use commands::failure::Failure;
-use commands::options::admin::AdminOptions;
-use commands::options::output::OutputOptions;
+use commands::options::connection::ConnectionOptions;
+use commands::options::duration::duration_ms;
 use commands::options::source::ReadOptions;
 use commands::options::values::{reason, require_round_slot, slot};
-use commands::text::{Columns, field, note, pairs, pluralize, short};
+use commands::text::{Columns, field, note, pairs, pluralize, sentences, short};
 use http::Method;
 use kernel::base::id::IdPrefix;
 use kernel::base::limits::{CANDIDATES, COMPILE_S, STAGE_S};
@@ -22,8 +22,10 @@ use kernel::policies::decide::Slot;
 use supernode::policy_manager::describe_memory_reset;
 
 use super::approvals::{approve_command, current_approvals, signers_line, signers_text, with_approve_hint};
+use super::change::diff_lines;
 use super::shadow::shadow_text;
-use crate::commands::author::backtest::{DryRun, PeriodOptions, dry_run};
+use super::units::{rounds_for, settled_round};
+use crate::commands::author::backtest::{DryRun, PeriodOptions, dry_run, fetch};
 use crate::commands::author::component::{read_component, read_config};
 
 /// Interval between two checks of the supers' progress.
@@ -36,18 +38,18 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// component, which can take up to 5 minutes on a busy machine.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
-  pingward policy stage ban my-ban.wasm --config '{\"ban\":5}' --wait
+  pingward policy stage ban --policy-config '{\"ban\":40}' --wait      # the active component with another config
   pingward policy stage ban my-ban.wasm --dry-run      # only compare decisions over the stored history
-  pingward policy stage check builtin:check-http --config '{\"path\":\"/lastsync\",\"max_age\":\"6h\"}'")]
+  pingward policy stage check builtin:check-http --policy-config '{\"path\":\"/lastsync\",\"max_age\":\"6h\"}'")]
 pub struct Stage {
     /// The policy's slot
     #[arg(value_parser = slot)]
     slot: Slot,
-    /// The component file, or `builtin:NAME`
-    file: PathBuf,
-    /// The policy's config: JSON, or a file with JSON
-    #[arg(long, value_name = "JSON|FILE", default_value = "{}")]
-    config: String,
+    /// The component file, or builtin:NAME; the default is the component of the active policy
+    file: Option<PathBuf>,
+    /// The policy's whole config: JSON, or a file with JSON; the default is {}
+    #[arg(long, value_name = "JSON|FILE")]
+    policy_config: Option<String>,
     /// Stage nothing: run the policy on the stored history and show which decisions would differ
     #[arg(long)]
     dry_run: bool,
@@ -56,28 +58,45 @@ pub struct Stage {
     /// Wait until every super has compiled the policy, or has failed to; for a signing policy, every validator too
     #[arg(long, conflicts_with = "dry_run")]
     wait: bool,
-    /// The super's config file, which locates its admin socket
-    #[arg(long, value_name = "FILE", default_value = "node.toml")]
-    node_config: PathBuf,
-    /// Connect to --api with the token in this file; PINGWARD_TOKEN can hold the token itself
-    #[arg(long, value_name = "FILE")]
-    token_file: Option<PathBuf>,
-    /// URL of the super's API, used with a token; the default is http://127.0.0.1:8080
-    #[arg(long, value_name = "URL")]
-    api: Option<String>,
+    /// The same as --config
+    #[arg(long, value_name = "FILE", hide = true)]
+    node_config: Option<PathBuf>,
     #[command(flatten)]
-    output: OutputOptions,
+    connection: ConnectionOptions,
 }
 
 impl Stage {
-    pub async fn run(self) -> Result<(), Failure> {
-        if self.period.is_given() && !self.dry_run {
-            return Err(Failure::usage("--since and --until are for a dry run", "add --dry-run, or leave them out"));
+    /// The policy's config. Scripts for earlier releases give it in `--config`, and the super's in `--node-config`.
+    fn take_config(&mut self) -> Result<Option<String>, Failure> {
+        let config = self.policy_config.as_deref().map(read_config).transpose()?;
+        let is_node_config = |file: &Path| file.extension().is_some_and(|ending| ending == "toml");
+        let file = self.connection.config_file().filter(|file| config.is_none() && !is_node_config(file));
+        let earlier = match file.map(|file| (file, read_config(&file.to_string_lossy()))) {
+            Some((file, Err(_))) if config::load(file, &config::environment()).is_ok() => None,
+            Some((_, config)) => Some(config?),
+            None => None,
+        };
+        if earlier.is_some() || self.node_config.is_some() {
+            self.connection.set_config_file(self.node_config.take());
         }
-        let config = read_config(&self.config)?;
-        let component = read_component(&self.file)?;
-        // Here `--config` is the policy's config, not the super's.
-        let api = AdminOptions::new(self.node_config, self.token_file, self.api, self.output).client()?;
+        Ok(config.or(earlier))
+    }
+
+    pub async fn run(mut self) -> Result<(), Failure> {
+        if self.period.is_given() && !self.dry_run {
+            return Err(Failure::usage("--from and --to are for a dry run", "add --dry-run, or leave them out"));
+        }
+        let config = self.take_config()?;
+        if self.file.is_none() && config.is_none() {
+            return Err(Failure::usage("there is nothing to stage", "name a component, a --policy-config, or both"));
+        }
+        let config = config.unwrap_or_else(|| "{}".into());
+        let component = self.file.as_deref().map(read_component).transpose()?;
+        let api = self.connection.operator_api()?;
+        let component = match component {
+            Some(component) => component,
+            None => active_component(&api, self.slot).await?,
+        };
         if self.dry_run {
             let (client, component, config) = (api.clone(), component.clone(), config.clone());
             let run =
@@ -85,9 +104,11 @@ impl Stage {
             match run.await.map_err(|error| Failure::plain(format!("the dry run failed: {error}")))?? {
                 DryRun::Rounds(mut answer) => {
                     answer.approvals = current_approvals(&api, self.slot, &answer.digest).await?;
-                    return self.output.print(&to_json(&answer), |_| dry_run_text(self.slot, &answer));
+                    return self.connection.output.print(&to_json(&answer), |_| dry_run_text(self.slot, &answer));
                 }
-                DryRun::Records(answer, text) => return self.output.print(&answer, |_| text + "nothing was staged\n"),
+                DryRun::Records(answer, text) => {
+                    return self.connection.output.print(&answer, |_| text + "nothing was staged\n");
+                }
                 DryRun::AskSuper => {}
             }
         }
@@ -96,11 +117,22 @@ impl Stage {
         note(&format!("waiting while the super compiles it; on a busy machine, that can take {} min", COMPILE_S / 60));
         let answer = api.upload(&route, &[("component", &component), ("config", config.as_bytes())]).await?;
         if self.dry_run {
-            return self.output.show(&answer, |answer| dry_run_text(self.slot, answer));
+            return self.connection.output.show(&answer, |answer| dry_run_text(self.slot, answer));
         }
-        self.output.show(&answer, staged_text)?;
+        self.connection.output.show(&answer, |answer| staged_text(answer, &self.connection.as_typed()))?;
         if self.wait { wait_until_ready(&api, self.slot, &decode::<StagedView>(&answer)?.digest).await } else { Ok(()) }
     }
+}
+
+/// Downloads the component of a slot's active policy. With it, a dry run can cover the whole history on this machine.
+async fn active_component(api: &ApiClient, slot: Slot) -> Result<Vec<u8>, Failure> {
+    let policies: PoliciesView = api.read("/v1/policies").await?;
+    let active = policies.slots.get(slot).active.as_ref().ok_or_else(|| {
+        Failure::usage(format!("the {slot} slot has no active policy"), "name a component file, or builtin:NAME")
+    })?;
+    let (api, route) = (api.clone(), format!("/v1/history/components/{}", active.component));
+    let download = tokio::task::spawn_blocking(move || fetch(&api, &route));
+    download.await.map_err(|error| Failure::plain(format!("the download failed: {error}")))?
 }
 
 /// How an activation affects memory and strikes, from the counts in an answer.
@@ -118,11 +150,13 @@ async fn mode_text(api: &ApiClient) -> Option<&'static str> {
     })
 }
 
-fn staged_text(answer: &StagedView) -> String {
+/// `options` are those that the suggested commands need.
+fn staged_text(answer: &StagedView, options: &str) -> String {
     let replicas = &answer.replicas;
     let ready = replicas.iter().filter(|replica| replica.state == "ready").count();
     let supers = pluralize(&replicas.len(), "super", "supers");
-    let digest = field(&answer.digest);
+    let others = if ready < replicas.len() { "; see the others with `pingward policy status`" } else { "" };
+    let (digest, digits) = (field(&answer.digest), short(&answer.digest));
     let mut rows = vec![
         ("staged", format!("{} {} for the {} slot", field(&answer.name), field(&answer.version), field(&answer.slot))),
         ("digest", digest.clone()),
@@ -130,7 +164,7 @@ fn staged_text(answer: &StagedView) -> String {
             "memory",
             format!("{} if it is activated now", describe_memory_reset(answer.memory_empty, answer.strikes_reset)),
         ),
-        ("ready", format!("{ready} of {supers}; see the others with `pingward policy status`")),
+        ("ready", format!("{ready} of {supers}{others}")),
     ];
     rows.retain(|(name, _)| *name != "memory" || answer.slot != Slot::Check.name());
     rows.extend(answer.approvals.as_ref().map(|approvals| ("approvers", signers_text(approvals))));
@@ -144,11 +178,24 @@ fn staged_text(answer: &StagedView) -> String {
         )
     });
     let shadow = match answer.slot.parse::<Slot>().map(require_round_slot) {
-        Ok(Ok(())) => format!("pingward policy shadow {digest}, or "),
+        Ok(Ok(())) => format!("to try it first: pingward policy shadow {digits}{options}\n"),
         Ok(Err(_)) | Err(_) => String::new(),
     };
     let (removed, approve) = (removed.unwrap_or_default(), approve.unwrap_or_default());
-    format!("{}{removed}{approve}next: {shadow}pingward policy activate {digest}\n", pairs(&rows))
+    format!(
+        "{}{}{removed}{approve}{shadow}next: pingward policy activate {digits}{options}\n",
+        pairs(&rows),
+        changes_text(&answer.diff)
+    )
+}
+
+/// What differs from the active policy; empty if nothing does, or if the super is too old to say.
+fn changes_text(diff: &[Difference]) -> String {
+    if diff.is_empty() {
+        String::new()
+    } else {
+        sentences(&format!("compared with the active policy:{}", diff_lines(diff)))
+    }
 }
 
 /// Every super and validator, with its state for a policy.
@@ -234,7 +281,7 @@ fn single_match(answer: &PoliciesView, text: &str) -> Result<(Slot, String), Fai
         let digits = digest.strip_prefix("sha256:").unwrap_or(&digest);
         prefix.as_ref().is_some_and(|prefix| digits.starts_with(prefix.digits()))
     };
-    let name = trim_copied(text);
+    let name = trim_copied(text).trim_start_matches("builtin:");
     // Several policies may have the same name, with different configs. A name refers only to a staged or shadow policy.
     let by_name = |policy: &PolicyView| {
         policy.name.as_deref() == Some(name) && (policy.state == "staged" || policy.state == "shadow")
@@ -281,7 +328,7 @@ fn single_match(answer: &PoliciesView, text: &str) -> Result<(Slot, String), Fai
 /// them must have signed the policy, also in an emergency.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
-  pingward policy activate 8a88e3dd --round 1200 --reason \"as announced\"
+  pingward policy activate 8a88e3dd --in 7d --reason \"as announced\"
   pingward policy activate 8a88e3dd --emergency --reason \"the active one bans every node\"")]
 pub struct Activate {
     /// The policy's digest, at least 8 digits of it, or its name if only one staged policy has it
@@ -290,6 +337,9 @@ pub struct Activate {
     /// The first round that the policy decides; the default is the earliest possible round
     #[arg(long, value_name = "N")]
     round: Option<u64>,
+    /// Activate it after this time, such as 2h or 7d, instead of --round
+    #[arg(long = "in", value_name = "DURATION", value_parser = duration_ms, conflicts_with = "round")]
+    delay: Option<u64>,
     /// Skip the notice period; all nodes are notified of the emergency
     #[arg(long)]
     emergency: bool,
@@ -297,25 +347,33 @@ pub struct Activate {
     #[arg(long, value_parser = reason, default_value = "activated by hand")]
     reason: String,
     #[command(flatten)]
-    admin: AdminOptions,
+    connection: ConnectionOptions,
 }
 
 impl Activate {
     pub async fn run(self) -> Result<(), Failure> {
-        let api = self.admin.client()?;
+        let api = self.connection.operator_api()?;
         let policies = api.read("/v1/policies").await?;
         let (slot, digest) = single_match(&policies, &self.digest)?;
         let policy = policies_of_slot(&policies, slot).into_iter().find(|policy| policy.digest == digest);
         let signers = signers_line(policy.and_then(|policy| policy.approvals.as_ref()));
-        let body =
-            ActivateBody { digest: digest.clone(), round: self.round, emergency: self.emergency, reason: self.reason };
+        let changes = policy.map(|policy| diff_lines(&policy.diff)).unwrap_or_default();
+        let round = match self.delay {
+            // The round after the settled one has begun already.
+            Some(ms) => Some(settled_round(&api).await? + 2 + rounds_for(&api, ms).await?),
+            None => self.round,
+        };
+        let body = ActivateBody { digest: digest.clone(), round, emergency: self.emergency, reason: self.reason };
         let mode = if slot == Slot::Check { mode_text(&api).await } else { None };
         let message = |answer: &EffectiveFrom| {
             let effect = mode.map_or_else(|| memory_text(answer), Into::into);
-            format!("{digest} decides the {slot} slot from round {} on; {effect}{signers}", field(&answer.round))
+            format!(
+                "{digest} decides the {slot} slot from round {} on; {effect}{changes}{signers}",
+                field(&answer.round)
+            )
         };
         let route = format!("/v1/policies/{slot}/activate");
-        let sent = self.admin.send_change(&api, (Method::POST, &route), &body, message).await;
+        let sent = self.connection.send_change(&api, (Method::POST, &route), &body, message).await;
         sent.map_err(|failure| with_approve_hint(failure, slot, &digest))
     }
 }
@@ -323,6 +381,7 @@ impl Activate {
 fn dry_run_text(slot: Slot, answer: &DryRunView) -> String {
     let signers = signers_line(answer.approvals.as_ref());
     let policy = format!("{} {} ({}){signers}\n", field(&answer.name), field(&answer.version), field(&answer.digest));
+    let policy = policy + &changes_text(&answer.diff);
     let differences = answer.differences.as_ref();
     match differences {
         Some(_) => format!("{policy}{}nothing was staged\n", shadow_text(slot, differences)),

@@ -4,7 +4,7 @@ use api::request::{Reason, RewindBody};
 use api::view::{Changed, Rewound};
 use clap::{Args, Subcommand};
 use commands::failure::Failure;
-use commands::options::admin::AdminOptions;
+use commands::options::connection::ConnectionOptions;
 use commands::options::values::{reason, time_ms};
 use commands::text::duration_text;
 use http::Method;
@@ -35,7 +35,7 @@ enum Change {
         #[arg(long, value_parser = reason, default_value = "rewound by hand")]
         reason: String,
         #[command(flatten)]
-        admin: AdminOptions,
+        connection: ConnectionOptions,
     },
     /// Confirm that the time is right after a jump, which ends the alert `time_jumped`
     #[command(after_help = "Example:
@@ -45,24 +45,33 @@ enum Change {
         #[arg(long, value_parser = reason, default_value = "confirmed by hand")]
         reason: String,
         #[command(flatten)]
-        admin: AdminOptions,
+        connection: ConnectionOptions,
     },
 }
 
 impl Time {
     pub async fn run(self) -> Result<(), Failure> {
         match self.change {
-            Change::Rewind { time, reason, admin } => {
+            Change::Rewind { time, reason, connection } => {
                 let body = RewindBody { time_ms: time, reason };
                 let message = |answer: &Rewound| format!("rewound the time by {}", duration_text(answer.rewound_ms));
-                admin.send_change(&admin.client()?, (Method::POST, "/v1/cluster/time/rewind"), &body, message).await
+                connection
+                    .send_change(&connection.operator_api()?, (Method::POST, "/v1/cluster/time/rewind"), &body, message)
+                    .await
             }
-            Change::Confirm { reason, admin } => {
+            Change::Confirm { reason, connection } => {
                 let body = Reason { reason };
                 let message = |answer: &Changed| {
                     String::from(if answer.changed == 0 { "no jump is unconfirmed" } else { "confirmed the time" })
                 };
-                admin.send_change(&admin.client()?, (Method::POST, "/v1/cluster/time/confirm"), &body, message).await
+                connection
+                    .send_change(
+                        &connection.operator_api()?,
+                        (Method::POST, "/v1/cluster/time/confirm"),
+                        &body,
+                        message,
+                    )
+                    .await
             }
         }
     }

@@ -8,10 +8,10 @@ use api::view::{PermitView, Permits, Status};
 use clap::{Args, Subcommand};
 use commands::client::ApiClient;
 use commands::failure::Failure;
-use commands::options::admin::AdminOptions;
+use commands::options::connection::ConnectionOptions;
 use commands::options::duration::duration_ms;
 use commands::options::terms::TermsOptions;
-use commands::options::values::role;
+use commands::options::values::{optional_reason, role};
 use commands::text::{Columns, field, note, pluralize, short, time};
 use config::text::format_utc;
 use config::{PeerAddress, Role};
@@ -35,7 +35,7 @@ const ID_DIGITS: usize = 12;
 pub enum Token {
     Create(Box<Create>),
     /// List the invitations, and the tokens for supers and validators, that have not expired
-    List(AdminOptions),
+    List(ConnectionOptions),
     Revoke(Revoke),
 }
 
@@ -64,10 +64,10 @@ pub struct Create {
     #[arg(long, alias = "valid", value_name = "DURATION", value_parser = duration_ms)]
     valid_for: Option<u64>,
     /// The reason, for the change log
-    #[arg(long, value_name = "TEXT", default_value = "")]
+    #[arg(long, value_name = "TEXT", default_value = "", value_parser = optional_reason)]
     reason: String,
     #[command(flatten)]
-    admin: AdminOptions,
+    connection: ConnectionOptions,
 }
 
 /// Make a token or an invitation invalid; nodes that have joined with it stay
@@ -78,10 +78,10 @@ pub struct Revoke {
     /// The token, or its id from `pingward token list`
     token: String,
     /// The reason, for the change log
-    #[arg(long, value_name = "TEXT", default_value = "")]
+    #[arg(long, value_name = "TEXT", default_value = "", value_parser = optional_reason)]
     reason: String,
     #[command(flatten)]
-    admin: AdminOptions,
+    connection: ConnectionOptions,
 }
 
 impl Token {
@@ -89,14 +89,16 @@ impl Token {
         match self {
             Self::Create(create) => create.run().await,
             Self::Revoke(revoke) => revoke.run().await,
-            Self::List(admin) => admin.output.show(&admin.client()?.get("/v1/permits").await?, list_text),
+            Self::List(connection) => {
+                connection.output.show(&connection.operator_api()?.get("/v1/permits").await?, list_text)
+            }
         }
     }
 }
 
 impl Create {
     async fn run(self) -> Result<(), Failure> {
-        let Self { role, uses, terms, valid_for, reason, admin } = self;
+        let Self { role, uses, terms, valid_for, reason, connection } = self;
         let invites = uses.is_some() || terms != TermsOptions::default();
         if invites && role != Role::Follower {
             let message = format!("--uses, --class, --owner and --endpoint are for followers, not for a {role}");
@@ -106,7 +108,7 @@ impl Create {
             let hint = "leave out --uses, and create an invitation for each endpoint";
             return Err(Failure::usage("an endpoint belongs to one node", hint));
         }
-        let is_closed = role == Role::Follower && is_closed(&admin.client_or_anonymous()?).await?;
+        let is_closed = role == Role::Follower && is_closed(&connection.node_api_with_any_rights()?).await?;
         let permit_role = match role.trusted() {
             Some(TrustedRole::Super) => Some(PermitRole::Super),
             Some(TrustedRole::Validator) => Some(PermitRole::Validator),
@@ -119,7 +121,7 @@ impl Create {
                 format!("leave out --valid-for{invitation}"),
             ));
         }
-        let api = if permit_role.is_some() { admin.client() } else { admin.client_or_anonymous() };
+        let api = if permit_role.is_some() { connection.operator_api() } else { connection.node_api_with_any_rights() };
         let api = api.map_err(|failure| {
             let cause = if is_closed { "this network is closed, so only an operator can invite: " } else { "" };
             Failure { message: format!("{cause}{}", failure.message), ..failure }
@@ -152,13 +154,13 @@ impl Create {
             "token": token.to_string(), "role": role.name(), "expires_ms": token.expires_ms,
             "id": permit.as_ref().map(|permit| id_of(&permit.digest)), "uses": permit.and_then(|permit| permit.uses),
         });
-        admin.output.print(&answer, |_| format!("{token}\n"))
+        connection.output.print(&answer, |_| format!("{token}\n"))
     }
 }
 
 impl Revoke {
     async fn run(self) -> Result<(), Failure> {
-        let api = self.admin.client()?;
+        let api = self.connection.operator_api()?;
         let named = match self.token.parse::<JoinToken>() {
             Ok(token) if token.secret.is_empty() => {
                 let hint = "to admit only invited followers, run `pingward cluster set cluster.admission invited`";
@@ -170,7 +172,7 @@ impl Revoke {
         let digest = find_permit(&api, &named).await?.digest;
         let body = RevokePermit { digest: digest.clone(), reason: self.reason };
         let message = |_: &IgnoredAny| format!("revoked the token {}", id_of(&digest));
-        self.admin.send_change(&api, (Method::POST, "/v1/permits/revoke"), &body, message).await
+        self.connection.send_change(&api, (Method::POST, "/v1/permits/revoke"), &body, message).await
     }
 }
 

@@ -106,7 +106,7 @@ impl Publisher {
     }
 
     fn unwritable(&self, error: &io::Error) -> Failure {
-        let hint = "--out takes a file in a folder that this user may write to";
+        let hint = "--out-file takes a file in a folder that this user may write to";
         Failure::new(format!("cannot write {}: {error}", self.out.display()), hint)
     }
 }

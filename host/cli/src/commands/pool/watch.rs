@@ -6,13 +6,12 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
-use commands::client::DEFAULT_URL;
 use commands::failure::Failure;
+use commands::options::connection::ConnectionOptions;
 use commands::options::duration::duration_ms;
 use commands::options::logs::Logs;
-use commands::options::output::{Format, OutputOptions};
+use commands::options::output::Format;
 use commands::options::source::ReadLevel;
-use commands::options::token::reader;
 use commands::text::{pluralize, print};
 use config::CommandLine;
 use net::retry::RetryDelay;
@@ -35,14 +34,15 @@ const RETRY: RetryDelay = RetryDelay::new(Duration::from_secs(1), Duration::from
 ///
 /// A balancer sends the same path and name to all its servers. So the file has only the members that were checked with
 /// those of --path and --name. This command needs a token only if the supers set `rest.public = false`.
+/// With several --api, the next super is used when one fails.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
-  pingward pool watch --out /etc/nginx/pool.conf --format nginx --min 2 -- nginx -s reload
-  pingward pool watch --out /etc/haproxy/conf.d/pool.cfg --format haproxy --path /debian -- systemctl reload haproxy
-  pingward pool watch --out /etc/dnsmasq.hosts/pool --format hosts --name time.example.org --port 123")]
+  pingward pool watch --out-file /etc/nginx/pool.conf --format nginx --min 2 -- nginx -s reload
+  pingward pool watch --out-file /etc/haproxy/conf.d/pool.cfg --format haproxy --path /debian -- systemctl reload haproxy
+  pingward pool watch --out-file /etc/dnsmasq.hosts/pool --format hosts --name time.example.org --port 123")]
 pub struct Watch {
     /// The file to replace; for a symbolic link, its target is replaced
-    #[arg(long, value_name = "FILE")]
+    #[arg(long = "out-file", alias = "out", value_name = "FILE")]
     out: PathBuf,
     #[command(flatten)]
     layout: Layout,
@@ -58,14 +58,8 @@ pub struct Watch {
     /// Kill the command after this time
     #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = duration_ms)]
     timeout: u64,
-    /// URL of a super's REST API; with several, the next one is used when one fails
-    #[arg(long, value_name = "URL", default_value = DEFAULT_URL, env = "PINGWARD_API")]
-    api: Vec<String>,
-    /// Send the token in this file; PINGWARD_TOKEN can hold the token itself
-    #[arg(long, value_name = "FILE")]
-    token_file: Option<PathBuf>,
     #[command(flatten)]
-    output: OutputOptions,
+    connection: ConnectionOptions,
     #[command(flatten)]
     logs: Logs,
     /// The program that reloads the file, and its arguments; no shell is involved
@@ -76,8 +70,7 @@ pub struct Watch {
 impl Watch {
     pub async fn run(self) -> Result<(), Failure> {
         let level = Some(ReadLevel::Linearizable.name());
-        let client = |url: &String| Ok(reader(url, self.token_file.as_deref())?.with_read_level(level));
-        let apis = self.api.iter().map(client).collect::<Result<_, Failure>>()?;
+        let apis = self.connection.apis()?.into_iter().map(|api| api.with_read_level(level)).collect();
         let source = Source::new(apis, super::route(self.class));
         let publisher = Publisher {
             out: self.out,
@@ -92,7 +85,7 @@ impl Watch {
         let _flush_guard = self.logs.start("info")?;
         let listen = |kind| signal(kind).map_err(|error| Failure::plain(format!("cannot handle signals: {error}")));
         let (mut terminate, mut interrupt) = (listen(SignalKind::terminate())?, listen(SignalKind::interrupt())?);
-        let watcher = Watcher::new(publisher, self.output.output);
+        let watcher = Watcher::new(publisher, self.connection.output.output);
         tokio::select! {
             result = Box::pin(watcher.run(source, self.once)) => return result,
             _ = terminate.recv() => {}

@@ -1,20 +1,43 @@
 //! `changes`: shows the change log.
 
-use api::view::{self, ChangeView};
+use api::view::{self, CHANGE_TOPICS};
 use clap::Args;
+use commands::client::{is_bad_request, query_text};
 use commands::failure::Failure;
+use commands::options::output::Format;
 use commands::options::source::{PageOptions, ReadOptions};
+use commands::read::events::{author, change_text};
 use commands::text::{Columns, field, short, time};
 
-/// Show the change log: what changed, who changed it at which super, when and why
+/// Show the change log: what changed, by whom, when and why
 ///
-/// The column `by` says how the change was made: with a token, over the admin socket, by a config file, in the demo's
-/// console, or by the cluster itself. `operator` is the name of the token, if it has one.
+/// The column `by` has the name of an operator's token, or else says how the change was made. `super` is the super that
+/// received the request.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward changes --limit 20
-  pingward changes --output json | jq '.changes[] | select(.operator == \"alice\")'")]
+  pingward changes --topic policies
+  pingward changes --node follower-3 --kind ban
+  pingward changes --operator alice --output json")]
 pub struct Changes {
+    /// Show only changes that concern this node: its key, at least 8 digits of it, or its name
+    #[arg(long, value_name = "NODE")]
+    node: Option<String>,
+    /// Show only changes of this operator
+    #[arg(long, value_name = "NAME")]
+    operator: Option<String>,
+    /// Show only changes with this topic
+    #[arg(long, value_parser = CHANGE_TOPICS)]
+    topic: Option<String>,
+    /// Show only changes of this kind, such as activation, rollback, setting, ban, lift or payout
+    #[arg(long)]
+    kind: Option<String>,
+    /// Show only changes whose text or reason has these words
+    #[arg(long, value_name = "WORDS")]
+    search: Option<String>,
+    /// Also show the bookkeeping of supers that start; JSON always has it
+    #[arg(long)]
+    all: bool,
     #[command(flatten)]
     source: ReadOptions,
     #[command(flatten)]
@@ -23,28 +46,38 @@ pub struct Changes {
 
 impl Changes {
     pub async fn run(self) -> Result<(), Failure> {
-        self.source.show(&self.page.route("/v1/changes")?, changes_text).await
+        let filters = [
+            ("node", &self.node),
+            ("operator", &self.operator),
+            ("topic", &self.topic),
+            ("kind", &self.kind),
+            ("search", &self.search),
+        ];
+        let filter = |(name, value): (&str, &Option<String>)| Some(format!("&{name}={}", query_text(value.as_ref()?)));
+        let filters: String = filters.into_iter().filter_map(filter).collect();
+        let none = if filters.is_empty() { "nobody has changed anything yet" } else { "no change matches" };
+        let text = |answer: &view::Changes| table(answer).text(none);
+        // In a super's folder, this shows the cluster that an operator's commands change.
+        let api = self.source.with_level(self.source.connection.with_default_config().api()?);
+        let route = self.page.route("/v1/changes")? + &filters;
+        if !self.all && self.kind.is_none() && self.source.output().output == Format::Table {
+            match self.source.show_from(&api, &format!("{route}&routine=false"), text).await {
+                // Older supers have no filters.
+                Err(failure) if is_bad_request(&failure) => {}
+                shown => return shown,
+            }
+        }
+        self.source.show_from(&api, &route, text).await
     }
 }
 
-fn changes_text(answer: &view::Changes) -> String {
-    let mut columns = Columns::new(&["time", "by", "operator", "super", "change"]);
+fn table(answer: &view::Changes) -> Columns {
+    let mut columns = Columns::new(&["time", "by", "super", "change"]);
     for change in &answer.changes {
-        let ChangeView { time_ms, by, operator, via, .. } = change;
-        columns.row([time(*time_ms), field(by), field(operator), short(via), change_text(change)]);
+        let via = change.super_name.as_ref().map_or_else(|| short(&change.via), field);
+        columns.row([time(change.time_ms), author(change), via, change_text(change)]);
     }
-    columns.text("the change log is empty")
-}
-
-/// One text for the last column: keys and digests are so long that a column for each part would fit no screen.
-fn change_text(change: &ChangeView) -> String {
-    let values = match (&change.from, &change.to) {
-        (None, None) => String::new(),
-        (None, Some(to)) => format!(": {to}"),
-        (Some(from), to) => format!(": {from} -> {}", field(to)),
-    };
-    let reason = change.reason.as_ref().map(|reason| format!(" ({reason})")).unwrap_or_default();
-    format!("{}{values}{reason}", change.what)
+    columns
 }
 
 #[cfg(test)]
@@ -56,18 +89,19 @@ mod tests {
     use crate::testing::{KEY, check};
 
     #[test]
-    fn a_change_names_its_operator_and_super() {
+    fn a_change_has_names_and_says_what_changed() {
         let answer = json!({ "changes": [
-            { "index": 4, "part": 0, "time_ms": 0, "by": "token", "operator": "alice", "super": KEY,
-              "what": "round.interval_ms", "from": "500", "to": "900", "reason": "slower" },
+            { "index": 4, "part": 0, "time_ms": 0, "by": "token", "author": "alice", "super": KEY,
+              "super_name": "super-1", "what": "policy ban", "text": "activated ban-strikes", "reason": "milder",
+              "diff": [{ "key": "ban", "old": 5, "new": 40, "text": "ban: 5 → 40 (50 s → 6 min 40 s)" }] },
             { "index": 5, "part": 0, "time_ms": 0, "by": "cluster", "what": "feature level", "to": "5" },
         ] });
         check(
-            &changes_text(&decode(&answer).unwrap()),
+            &table(&decode(&answer).unwrap()).text(""),
             "
-time                  by       operator  super     change
-1970-01-01 00:00:00Z  token    alice     8a88e3dd  round.interval_ms: 500 -> 900 (slower)
-1970-01-01 00:00:00Z  cluster  -         -         feature level: 5
+time                  by       super    change
+1970-01-01 00:00:00Z  alice    super-1  activated ban-strikes; ban: 5 → 40 (50 s → 6 min 40 s); reason: milder
+1970-01-01 00:00:00Z  cluster  -        feature level: 5
 ",
         );
     }

@@ -6,7 +6,8 @@ use api::view::explanation::Explanation;
 use clap::Args;
 use commands::client::decode;
 use commands::failure::Failure;
-use commands::read::explain::{ABOUT, Question, Source, long_about};
+use commands::options::source::ReadOptions;
+use commands::read::explain::{ABOUT, Question, long_about};
 
 use super::reproduce;
 
@@ -14,8 +15,8 @@ use super::reproduce;
 #[command(
     about = ABOUT,
     long_about = long_about(),
-    mut_arg("node", |node| node.required(false).required_unless_present("replay")),
     after_help = "Examples:
+  pingward explain --config node.toml
   pingward explain follower-3
   pingward explain 8a88e3dd --round 812 --api https://ward.example.org
   pingward explain follower-3 --reproduce decision.json --config super-1/node.toml
@@ -31,17 +32,16 @@ pub struct Explain {
     #[arg(long, value_name = "FILE", conflicts_with_all = ["node", "round", "reproduce"])]
     replay: Option<PathBuf>,
     #[command(flatten)]
-    source: Source,
+    source: ReadOptions,
 }
 
 impl Explain {
     pub async fn run(self) -> Result<(), Failure> {
-        let output = self.source.output;
+        let output = self.source.output();
         if let Some(file) = &self.replay {
             return reproduce::replay(file, output);
         }
-        let api = self.source.client()?;
-        let explanation = self.question.answer(&api, output).await?;
+        let (api, explanation) = self.question.answer(&self.source).await?;
         let Some(file) = self.reproduce else { return Ok(()) };
         let explanation: Explanation = decode(&explanation)?;
         let file = file.unwrap_or_else(|| format!("decision-round-{}.json", explanation.round).into());

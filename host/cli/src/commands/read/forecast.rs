@@ -4,14 +4,17 @@ use api::view::{ForecastFit, NetworkForecast, NodeForecast, NodeView, Nodes, Sco
 use clap::{Args, Subcommand};
 use commands::client::decode;
 use commands::failure::Failure;
-use commands::options::admin::AdminOptions;
+use commands::options::connection::ConnectionOptions;
+use commands::options::duration::whole_units;
 use commands::options::resolve;
 use commands::options::source::ReadOptions;
 use commands::read::figures::known_figures;
 use commands::text::{Columns, field, pluralize, short};
 use serde_json::Value;
 
-/// Rank the nodes by their chance of going down, or show one node's uptime and forecast
+/// Show which nodes are likely to go down
+///
+/// With a node, or with a follower's --config, this shows that node's uptime and forecast.
 ///
 /// The forecast follows from each node's own failures. It finds nodes that fail again and again, and cannot foresee the
 /// first failure of a healthy node. In a cluster's first week there is no forecast, and the nodes are ranked by their
@@ -21,7 +24,7 @@ use serde_json::Value;
     args_conflicts_with_subcommands = true,
     after_help = "Examples:
   pingward forecast
-  pingward forecast --hours 24 --limit 50
+  pingward forecast --for 24h --limit 50
   pingward forecast follower-1
   pingward forecast learn --config super-1/node.toml"
 )]
@@ -29,12 +32,12 @@ pub struct Forecast {
     /// The node's key, at least 8 digits of it, or its name
     #[arg(conflicts_with_all = ["hours", "limit"])]
     node: Option<String>,
-    /// Rank by the chance of going down within N hours
-    #[arg(long, value_name = "N", default_value = "6", value_parser = ["1", "6", "24"])]
-    hours: String,
-    /// Show at most N nodes
-    #[arg(long, value_name = "N", default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..=1000))]
-    limit: u32,
+    /// Rank by the chance of going down within 1h, 6h or 24h; the default is 6h
+    #[arg(long = "for", alias = "hours", value_name = "DURATION", value_parser = horizon)]
+    hours: Option<String>,
+    /// Show at most N nodes; the default is 20
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1000))]
+    limit: Option<u32>,
     #[command(flatten)]
     source: ReadOptions,
     #[command(subcommand)]
@@ -49,24 +52,27 @@ enum ForecastCommand {
     /// that set them.
     #[command(after_help = "Examples:
   pingward forecast learn --config super-1/node.toml")]
-    Learn(AdminOptions),
+    Learn(ConnectionOptions),
 }
 
 impl Forecast {
     pub async fn run(self) -> Result<(), Failure> {
-        if let Some(ForecastCommand::Learn(admin)) = self.command {
-            return admin.output.show(&admin.client()?.get("/v1/forecast/fit").await?, fit_text);
+        if let Some(ForecastCommand::Learn(connection)) = self.command {
+            return connection.output.show(&connection.operator_api()?.get("/v1/forecast/fit").await?, fit_text);
         }
         let api = self.source.api()?;
-        if let Some(node) = &self.node {
+        let is_ranking = self.hours.is_some() || self.limit.is_some();
+        let (hours, limit) = (self.hours.as_deref().unwrap_or("6"), self.limit.unwrap_or(20));
+        let node = if is_ranking { None } else { self.source.named_or_own(self.node.clone())? };
+        if let Some(node) = &node {
             let node = resolve::node(&api, node).await?;
-            return self.source.show(&format!("/v1/nodes/{node}/forecast"), owner_text).await;
+            return self.source.show_from(&api, &format!("/v1/nodes/{node}/forecast"), owner_text).await;
         }
         let mut answer = api.get("/v1/forecast").await?;
         let network: NetworkForecast = decode(&answer)?;
         let is_first_week = network.horizons.is_empty();
-        let sort = if is_first_week { "failures_7d".into() } else { format!("down_{}h_percent", self.hours) };
-        let page = api.get(&format!("/v1/nodes?sort=-{sort}&limit={}", self.limit)).await?;
+        let sort = if is_first_week { "failures_7d".into() } else { format!("down_{hours}h_percent") };
+        let page = api.get(&format!("/v1/nodes?sort=-{sort}&limit={limit}")).await?;
         let sent = page.get("nodes").and_then(Value::as_array).into_iter().flatten().cloned();
         let is_ranked = |node: &NodeView| !known_figures(std::slice::from_ref(node), |name| name == sort).is_empty();
         let (nodes, sent): (Vec<_>, Vec<_>) =
@@ -74,7 +80,15 @@ impl Forecast {
         if let Some(answer) = answer.as_object_mut() {
             answer.insert("nodes".into(), sent.into());
         }
-        self.source.output().print(&answer, |_| ranking_text(&network, &nodes, &self.hours))
+        self.source.output().print(&answer, |_| ranking_text(&network, &nodes, hours))
+    }
+}
+
+/// The hours of one of the forecast's horizons.
+fn horizon(text: &str) -> Result<String, &'static str> {
+    match whole_units(text, 3_600_000, "hours") {
+        Ok(hours @ (1 | 6 | 24)) => Ok(hours.to_string()),
+        Ok(_) | Err(_) => Err("there are forecasts for 1h, 6h and 24h"),
     }
 }
 

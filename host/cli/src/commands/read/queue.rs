@@ -6,7 +6,7 @@ use commands::failure::Failure;
 use commands::options::source::{PageOptions, ReadOptions};
 use commands::text::{Columns, field, pluralize, short};
 
-/// Show the queue of followers in the order in which the last settled round pinged them
+/// Show the order in which the last round pinged the followers
 ///
 /// The order of the current round is secret: a node that knew its turn could be up only at that moment.
 #[derive(Debug, Args)]

@@ -6,11 +6,15 @@ use commands::failure::Failure;
 use commands::options::source::{PageOptions, ReadOptions};
 use commands::text::{Columns, field, short};
 
-/// Show what each node has earned, claimed and lost to penalties
+/// Show what each node has earned, claimed and lost
 #[derive(Debug, Args)]
-#[command(after_help = "Example:
+#[command(after_help = "Examples:
+  pingward rewards --sort=-earned
   pingward rewards --output json")]
 pub struct Rewards {
+    /// Sort by this field; with a `-` before it, in reverse. The default for tables is the name
+    #[arg(long, value_name = "FIELD", allow_hyphen_values = true, value_parser = ["name", "earned", "-earned"])]
+    sort: Option<String>,
     #[command(flatten)]
     source: ReadOptions,
     #[command(flatten)]
@@ -19,21 +23,22 @@ pub struct Rewards {
 
 impl Rewards {
     pub async fn run(self) -> Result<(), Failure> {
-        self.source.show(&self.page.route("/v1/rewards")?, rewards_text).await
+        self.source
+            .show_sorted(&self.page.route("/v1/rewards")?, (&self.page, self.sort.as_deref()), rewards_text)
+            .await
     }
 }
 
 fn rewards_text(answer: &view::Rewards) -> String {
-    let mut columns = Columns::new(&["name", "key", "earned", "claimed", "penalties", "address"]);
+    // Only operators see addresses, unless the supers publish them.
+    let has_addresses = answer.rewards.iter().any(|row| row.address.is_some());
+    let mut headings = vec!["name", "key", "earned", "claimed", "penalties"];
+    headings.extend(has_addresses.then_some("address"));
+    let mut columns = Columns::new(&headings);
     for row in &answer.rewards {
-        columns.row([
-            field(&row.name),
-            short(&row.node),
-            field(&row.earned),
-            field(&row.claimed),
-            field(&row.penalties),
-            field(&row.address),
-        ]);
+        let cells =
+            [field(&row.name), short(&row.node), field(&row.earned), field(&row.claimed), field(&row.penalties)];
+        columns.row(cells.into_iter().chain(has_addresses.then(|| field(&row.address))));
     }
     format!("{}total issued: {}\n", columns.text("no node has earned points"), field(&answer.total_issued))
 }
@@ -52,8 +57,8 @@ mod tests {
         check(
             &rewards_text(&decode(&answer).unwrap()),
             "
-name  key       earned  claimed  penalties  address
-a     8a88e3dd  30      5        1          -
+name  key       earned  claimed  penalties
+a     8a88e3dd  30      5        1
 total issued: 36
 ",
         );

@@ -4,7 +4,7 @@ use api::request::Reason;
 use api::view::{self, Accepted, RoundChecks, RoundView};
 use clap::{Args, Subcommand};
 use commands::failure::Failure;
-use commands::options::admin::AdminOptions;
+use commands::options::connection::ConnectionOptions;
 use commands::options::source::{PageOptions, ReadOptions};
 use commands::options::values::reason;
 use commands::text::{Columns, NONE, field, pairs, pluralize, short, time};
@@ -17,7 +17,7 @@ use http::Method;
     after_help = "Examples:
   pingward rounds
   pingward rounds 42
-  pingward rounds accept --reason \"the rack is gone for good\""
+  pingward rounds accept --reason \"the rack was switched off\""
 )]
 pub struct Rounds {
     /// Show only this round, with the reasons why it is suspect, and each policy's fuel and faults
@@ -61,7 +61,7 @@ fn rounds_text(answer: &view::Rounds) -> String {
     let mut titles = vec!["round", "time", "up", "down", "unknown", "issued", "moves", "suspect", "reward", "ban"];
     let has_checks = answer.rounds.iter().any(|round| round.checks.is_some());
     titles.extend(has_checks.then_some("checks"));
-    let mut columns = Columns::new(&titles);
+    let mut columns = Columns::new(&titles).hiding_first(&["ban", "reward"]);
     for round in &answer.rounds {
         let cells = [
             field(&round.round),
@@ -130,13 +130,13 @@ fn round_text(RoundView { summary: round, slots, .. }: &RoundView) -> String {
 /// the new baseline.
 #[derive(Debug, Args)]
 #[command(after_help = "Example:
-  pingward rounds accept --reason \"the rack is gone for good\"")]
+  pingward rounds accept --reason \"the rack was switched off\"")]
 pub struct AcceptRound {
     /// Reason, stored in the change log
     #[arg(long, value_parser = reason, default_value = "accepted by hand")]
     reason: String,
     #[command(flatten)]
-    admin: AdminOptions,
+    connection: ConnectionOptions,
 }
 
 impl AcceptRound {
@@ -146,7 +146,9 @@ impl AcceptRound {
             let up = pluralize(&answer.up, "member", "members");
             format!("accepted: the new baseline is the {up} that answered in round {}", field(&answer.round))
         };
-        self.admin.send_change(&self.admin.client()?, (Method::POST, "/v1/rounds/accept"), &body, message).await
+        self.connection
+            .send_change(&self.connection.operator_api()?, (Method::POST, "/v1/rounds/accept"), &body, message)
+            .await
     }
 }
 

@@ -6,8 +6,8 @@
 use std::ops::Range;
 
 use super::view::{Answer, View};
-use super::wrap::{text_width, truncate, wrap};
 use super::{Status, table};
+use commands::text::wrap::{text_width, truncate, wrap};
 
 const PROMPT: &str = "> ";
 const PLACEHOLDER: &str = "type a command, such as `break follower-1` or `help`; Ctrl-C quits";

@@ -2,7 +2,7 @@
 
 use crossterm::event::{KeyCode, KeyEvent, KeyModifiers};
 
-use super::wrap::{char_width, truncate};
+use commands::text::wrap::{char_width, truncate};
 
 /// A line editor with the common keys of a shell.
 #[derive(Debug, Default)]

@@ -1,7 +1,7 @@
 //! The table of followers, with as many rows and columns as fit.
 
-use super::wrap::{sanitize, text_width};
 use crate::text::{Columns, NONE};
+use commands::text::wrap::{sanitize, text_width};
 
 const HEADINGS: [&str; 10] = ["name", "key", "seen", "standing", "strikes", "earned", "wallet", "penalties", "rtt", ""];
 /// The columns that a narrow table leaves out, the least important first.

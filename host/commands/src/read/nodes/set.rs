@@ -7,7 +7,7 @@ use kernel::checks::service::{Endpoint, ServiceError};
 use serde::de::IgnoredAny;
 
 use crate::failure::Failure;
-use crate::options::admin::AdminOptions;
+use crate::options::connection::ConnectionOptions;
 use crate::options::resolve;
 use crate::options::values::{reason, server_name};
 
@@ -40,7 +40,7 @@ pub struct SetNode {
     #[arg(long, value_parser = reason, default_value = "set by hand")]
     reason: String,
     #[command(flatten)]
-    admin: AdminOptions,
+    connection: ConnectionOptions,
 }
 
 #[derive(Clone, Debug)]
@@ -55,11 +55,11 @@ fn approval(text: &str) -> Result<Approval, ServiceError> {
 
 impl SetNode {
     pub(super) async fn run(self) -> Result<(), Failure> {
-        let Self { node, class, endpoint, endpoint_name, reason, admin } = self;
+        let Self { node, class, endpoint, endpoint_name, reason, connection } = self;
         if endpoint_name.is_some() && matches!(endpoint, Some(Approval::Withdrawn)) {
             return Err(Failure::usage("--endpoint none takes no --endpoint-name", "leave it out"));
         }
-        let api = admin.client()?;
+        let api = connection.operator_api()?;
         let node = resolve::node(&api, &node).await?;
         let route = format!("/v1/nodes/{node}/{}", if endpoint.is_some() { "endpoint" } else { "class" });
         let (sent, done) = match (endpoint, class) {
@@ -75,6 +75,6 @@ impl SetNode {
             }
             (None, None) => return Err(Failure::usage("nothing to set", "add --class or --endpoint")),
         };
-        admin.output.show(&sent.await?, |_: &IgnoredAny| format!("{node} {done}\n"))
+        connection.output.show(&sent.await?, |_: &IgnoredAny| format!("{node} {done}\n"))
     }
 }

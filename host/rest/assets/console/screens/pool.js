@@ -72,7 +72,7 @@ function Uses({ wantedClass }) {
     html`<${Download} path="v1/pool?format=${format}${parameter}" name=${FILE_NAMES[format]} opens>${title}<//>`;
   const facts = {
     "Read it": html`<div class="inline-list">${Object.entries(FORMATS).map(link)}</div>`,
-    "Feed nginx": code(`pingward pool watch${option} --out pool.conf --format nginx -- nginx -s reload`),
+    "Feed nginx": code(`pingward pool watch${option} --out-file pool.conf --format nginx -- nginx -s reload`),
   };
   return html`<${Card} title="Use the pool"><${Facts} of=${facts} /><//>`;
 }

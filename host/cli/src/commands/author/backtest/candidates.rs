@@ -145,7 +145,7 @@ impl Library {
             let round = state.meta.settled.next();
             Failure::new(
                 format!("cannot run the {slot} policy of round {round}: {why}"),
-                "start after its last round with --since",
+                "start after its last round with --from",
             )
         };
         // A state from a keyframe has no bytes of components.

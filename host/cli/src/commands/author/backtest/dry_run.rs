@@ -1,8 +1,10 @@
 //! `pingward policy stage --dry-run`: a backtest of one policy, with the answer of a shadow.
 
-use api::view::{DryRunView, ShadowView, non_empty};
+use api::view::{Difference, DryRunView, PoliciesView, PolicyAbout, PolicyParts, ShadowView, non_empty};
+use commands::block_on;
 use commands::client::ApiClient;
 use commands::failure::Failure;
+use kernel::policies::PolicyRow;
 use kernel::policies::decide::Slot;
 use kernel::replay::backtest::{Score, Trial};
 use kernel::replay::simulation::Rules;
@@ -12,6 +14,7 @@ use super::candidates::{Library, require_replayable};
 use super::history::{History, no_rounds};
 use super::runner::Plan;
 use super::{HOUR_MS, PeriodOptions, Results as _, signing};
+use crate::commands::operator::units::interval_ms;
 
 /// The result of a dry run.
 pub enum DryRun {
@@ -52,5 +55,22 @@ pub fn dry_run(
     let description = &candidate.row.description;
     let (name, version) = (non_empty(&description.name), non_empty(&description.version));
     let digest = candidate.digest.to_string();
-    Ok(DryRun::Rounds(Box::new(DryRunView { digest, name, version, differences, approvals: None })))
+    let (about, diff) = block_on(compare_with_active(api, &candidate.row))?;
+    Ok(DryRun::Rounds(Box::new(DryRunView { digest, name, version, differences, approvals: None, about, diff })))
+}
+
+/// Describes a policy, and what it changes. The history cannot say that: it may end before the last activation.
+async fn compare_with_active(api: &ApiClient, row: &PolicyRow) -> Result<(PolicyAbout, Vec<Difference>), Failure> {
+    let (policies, interval_ms) = (api.read::<PoliciesView>("/v1/policies").await?, interval_ms(api).await?);
+    let active = policies.slots.get(row.slot).active.as_ref().and_then(|active| {
+        let mut description = row.description.clone();
+        (description.name, description.version) = (active.name.clone()?, active.version.clone().unwrap_or_default());
+        Some((active.component.parse().ok()?, active.config.to_string(), description))
+    });
+    let active = active.as_ref().map(|(component, config, description)| PolicyParts {
+        component: *component,
+        config,
+        description,
+    });
+    Ok((PolicyAbout::of(row.into(), interval_ms), Difference::of_policies(active, Some(row.into()), interval_ms)))
 }

@@ -29,7 +29,7 @@ pub struct History {
 pub fn no_rounds() -> Failure {
     Failure::new(
         "the super's history has no round to replay in this period",
-        "change --since or --until; `pingward rounds --after 0` lists the oldest rounds",
+        "change --from or --to; `pingward rounds --after 0` lists the oldest rounds",
     )
 }
 

@@ -1,4 +1,4 @@
-//! The options `--since` and `--until`.
+//! The options `--from` and `--to`.
 
 use api::period::Period;
 use clap::Args;
@@ -11,10 +11,10 @@ use store::RoundFilter;
 #[derive(Clone, Copy, Debug, Args)]
 pub struct PeriodOptions {
     /// Start at a round, a date in UTC, a time such as 2026-01-31T12:00:00Z, or a duration before the end such as 7d
-    #[arg(long, value_name = "WHEN", value_parser = since)]
+    #[arg(long = "from", alias = "since", value_name = "WHEN", value_parser = since)]
     since: Option<RoundFilter>,
     /// End with a round or a date in UTC, or before a time
-    #[arg(long, value_name = "WHEN", value_parser = until)]
+    #[arg(long = "to", alias = "until", value_name = "WHEN", value_parser = until)]
     until: Option<RoundFilter>,
 }
 
@@ -29,14 +29,14 @@ impl PeriodOptions {
     }
 }
 
-/// Rejects a number in `--until` that is after the last round, and looks like a date or a Unix time.
+/// Rejects a number in `--to` that is after the last round, and looks like a date or a Unix time.
 pub fn check_end(filter: &RoundFilter, last_round: u64) -> Result<(), Failure> {
     let is_time = |number: &u64| {
         *number >= 1_000_000_000 || *number >= 19_700_101 && Date::strptime("%Y%m%d", number.to_string()).is_ok()
     };
     match filter.last_round.filter(|number| *number > last_round).filter(is_time) {
         Some(number) => Err(Failure::usage(
-            format!("--until {number} is the number of a round, but the last round is {last_round}"),
+            format!("--to {number} is the number of a round, but the last round is {last_round}"),
             "write a date like 2026-01-31, and a time like 2026-01-31T12:00:00Z",
         )),
         None => Ok(()),

@@ -70,7 +70,7 @@ impl Plan {
             None => Ok(pairs),
             Some(pair) => Err(Failure::new(
                 format!("round {} cannot be replayed", pair.guarded.state().meta.settled.next()),
-                "use the same release as the super, or leave this round out with --since or --until",
+                "use the same release as the super, or leave this round out with --from or --to",
             )),
         }
     }

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use commands::failure::Failure;
 use commands::files::read_text;
-use kernel::base::limits::{COMPENSATION_POINTS, COMPENSATIONS, REASON_BYTES};
+use kernel::base::limits::{COMPENSATION_POINTS, COMPENSATIONS, REASON_CHARS};
 use kernel::base::plain;
 use kernel::base::text::lookalike_in_line;
 use toml::de::DeTable;
@@ -176,7 +176,7 @@ fn validate_line(
     if reason.is_empty() {
         return wrong("the reason is missing".into());
     }
-    if let Err(error) = plain::check(&reason, REASON_BYTES) {
+    if let Err(error) = plain::check_chars(&reason, REASON_CHARS) {
         return wrong(format!("the reason: {error}"));
     }
     Ok(Line { number, node, points, round, reason })

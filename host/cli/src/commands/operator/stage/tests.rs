@@ -74,7 +74,7 @@ fn the_status_of_a_signing_policy_includes_validators() {
 #[test]
 fn a_staged_check_has_neither_memory_nor_a_shadow() {
     let mentions = |slot: &'static str| {
-        let text = staged_text(&StagedView { slot: slot.into(), ..StagedView::default() });
+        let text = staged_text(&StagedView { slot: slot.into(), ..StagedView::default() }, "");
         ["memory", "shadow", "activate"].map(|word| text.contains(word))
     };
     assert_eq!((mentions("ban"), mentions("check")), ([true; 3], [false, false, true]));
@@ -83,19 +83,48 @@ fn a_staged_check_has_neither_memory_nor_a_shadow() {
 #[test]
 fn staging_shows_which_candidate_was_removed() {
     let mut answer = StagedView { slot: "ban".into(), ..StagedView::default() };
-    assert!(!staged_text(&answer).contains("removed"));
+    assert!(!staged_text(&answer, "").contains("removed"));
     answer.removed = Some(RemovedView { digest: "sha256:bbbbbbbb22".into(), name: Some("mild".into()) });
-    let text = staged_text(&answer);
+    let text = staged_text(&answer, "");
     assert!(text.contains("removed: mild (sha256:bbbbbbbb22), the oldest candidate; a slot has at most 4\n"), "{text}");
 }
 
 #[test]
 fn staging_names_the_approvers_and_their_command() {
     let text = |approvals| {
-        staged_text(&StagedView { slot: "ban".into(), digest: "sha256:bb".into(), approvals, ..StagedView::default() })
+        staged_text(
+            &StagedView { slot: "ban".into(), digest: "sha256:bb".into(), approvals, ..StagedView::default() },
+            "",
+        )
     };
     let command = "approvers run: pingward policy approve ban sha256:bb --key FILE\n";
     assert!(text(approvals(1)).contains("by alice; missing: bob, carol\n") && text(approvals(1)).contains(command));
     assert!(text(approvals(2)).contains("approved by alice, bob\n") && !text(approvals(2)).contains(command));
     assert!(!text(None).contains("approv"));
+}
+
+#[test]
+fn the_option_config_is_a_supers_file_unless_it_is_json() {
+    #[derive(clap::Parser)]
+    struct Line {
+        #[command(flatten)]
+        stage: Stage,
+    }
+    let folder = tempfile::tempdir().unwrap();
+    let file = |name: &str, text: &str| {
+        std::fs::write(folder.path().join(name), text).unwrap();
+        folder.path().join(name).display().to_string()
+    };
+    let (json, toml) = (file("policy.json", "{ \"ban\": 5 }"), file("super.conf", "[node]\nrole = \"super\"\n"));
+    let take = |options: &[&str]| {
+        let mut stage = <Line as clap::Parser>::parse_from([&["stage", "ban"][..], options].concat()).stage;
+        let config = stage.take_config().unwrap();
+        (config, stage.connection.config_file().map(|file| file.display().to_string()))
+    };
+    let (config, node) = (Some(r#"{"ban":5}"#.to_owned()), Some("a.toml".to_owned()));
+    assert_eq!(take(&["--policy-config", &json, "--config", "a.toml"]), (config.clone(), node.clone()));
+    assert_eq!(take(&["--config", &json, "--node-config", "a.toml"]), (config.clone(), node.clone()));
+    assert_eq!(take(&["--config", r#"{"ban":5}"#]), (config, None));
+    assert_eq!(take(&["--config", "a.toml"]), (None, node));
+    assert_eq!(take(&["--config", &toml]), (None, Some(toml.clone())));
 }

@@ -44,16 +44,23 @@ pub fn truncate(line: &str, width: usize) -> String {
     width.checked_sub(1).map_or_else(String::new, |kept| format!("{}…", split_at_width(&line, kept).0))
 }
 
-/// Breaks a line at spaces, and inside words that are too long. If the line has two columns, such as a command and its
-/// description, the text continues in the second column.
+/// Breaks a line at spaces, and words that are too long at a comma or anywhere. If the line has two columns, such as
+/// a command and its description, the text continues in the second column.
 pub fn wrap(line: &str, width: usize) -> Vec<String> {
     let line = sanitize(line);
     let indent = [second_column(&line), Some(DEFAULT_INDENT)].into_iter().flatten().find(|at| *at <= width / 2);
+    wrap_with_indent(&line, width, indent.unwrap_or(0))
+}
+
+/// Like [`wrap`], but all further lines have this indentation.
+pub fn wrap_with_indent(line: &str, width: usize, indent: usize) -> Vec<String> {
+    let line = sanitize(line);
     let mut lines = Vec::new();
     let mut rest = line.trim_end();
     loop {
-        let indent = if lines.is_empty() { 0 } else { indent.unwrap_or(0) };
-        let (mut head, mut tail) = split_at_width(rest, width - indent);
+        let further_width = width.saturating_sub(indent);
+        let indent = if lines.is_empty() { 0 } else { indent };
+        let (mut head, mut tail) = split_at_width(rest, width.saturating_sub(indent));
         if head.is_empty() {
             // The line is empty, or the window is narrower than one character.
             lines.push(String::new());
@@ -61,9 +68,15 @@ pub fn wrap(line: &str, width: usize) -> Vec<String> {
         }
         if !tail.is_empty()
             && !tail.starts_with(' ')
-            && let Some(space) = head.rfind(' ').filter(|space| *space >= head.len() / 2)
+            && let Some(space) =
+                head.rfind(' ').filter(|space| *space >= head.len() / 2 || next_word_fits(rest, *space, further_width))
         {
             (head, tail) = rest.split_at(space);
+        } else if !tail.is_empty()
+            && !tail.starts_with(' ')
+            && let Some(comma) = head.rfind(',').filter(|comma| *comma >= head.len() / 2)
+        {
+            (head, tail) = rest.split_at(comma + 1);
         }
         lines.push(format!("{:indent$}{}", "", head.trim_end()));
         rest = tail.trim_start();
@@ -71,6 +84,12 @@ pub fn wrap(line: &str, width: usize) -> Vec<String> {
             return lines;
         }
     }
+}
+
+/// Whether the word after the space at `at` fits into a line of its own.
+fn next_word_fits(text: &str, at: usize, width: usize) -> bool {
+    let (before, after) = text.split_at(at);
+    !before.trim().is_empty() && after.split_whitespace().next().is_some_and(|word| text_width(word) <= width)
 }
 
 /// The cell at which the text continues after the first gap of two or more spaces.
@@ -93,6 +112,7 @@ mod tests {
     #[test]
     fn long_words_and_wide_characters_lose_nothing() {
         assert_eq!(wrap("0123456789abcdef", 8), ["01234567", "  89abcd", "  ef"]);
+        assert_eq!(wrap("{a:1,b:2,c:3}", 11), ["{a:1,b:2,", "  c:3}"]);
         assert_eq!(wrap("日本語の名前", 7), ["日本語", "  の名", "  前"]);
         assert_eq!(truncate("日本語の名前", 6), "日本…");
     }

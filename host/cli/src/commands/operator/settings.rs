@@ -1,0 +1,111 @@
+//! `pingward cluster settings`: shows the settings that the cluster uses.
+
+use api::view::SettingsView;
+use clap::Args;
+use commands::client::decode;
+use commands::failure::Failure;
+use commands::options::source::ReadOptions;
+use commands::text::{Columns, field, note, sentence};
+use kernel::machine::settings::Settings;
+use kernel::policies::decide::Slot;
+use serde_json::Value;
+
+/// Show the settings that the cluster uses
+///
+/// They can differ from a super's config file. If only a few keys match, their meanings follow the table.
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  pingward cluster settings
+  pingward cluster settings --changed
+  pingward cluster settings probation")]
+pub struct ShowSettings {
+    /// Show only keys that contain this text
+    #[arg(value_name = "TEXT")]
+    text: Option<String>,
+    /// Show only settings that differ from their default
+    #[arg(long)]
+    changed: bool,
+    #[command(flatten)]
+    source: ReadOptions,
+}
+
+/// Up to this many settings are shown with their meanings.
+const MAX_EXPLAINED: usize = 8;
+
+impl ShowSettings {
+    pub async fn run(self) -> Result<(), Failure> {
+        // In a super's folder, this shows the cluster that `cluster set` changes.
+        let api = self.source.with_level(self.source.connection.with_default_config().api()?);
+        let mut answer = api.get("/v1/settings").await?;
+        if let Some(settings) = answer.get_mut("settings").and_then(Value::as_object_mut) {
+            let has_text = |key: &str| self.text.as_ref().is_none_or(|text| key.contains(text.as_str()));
+            settings.retain(|key, value| has_text(key) && (!self.changed || other_default(key, value).is_some()));
+        }
+        let view = decode(&answer)?;
+        self.source.output().print(&answer, |_| settings_text(&view))?;
+        if let Some(slot) = self.text.and_then(|text| text.parse::<Slot>().ok()) {
+            note(&format!("the rules of the {slot} policy are not settings: see `pingward policy stage --help`"));
+        }
+        Ok(())
+    }
+}
+
+/// The default of a key, if `value` is not the default.
+fn other_default(key: &str, value: &Value) -> Option<String> {
+    let text = value.as_str().map_or_else(|| value.to_string(), Into::into);
+    Settings::default().value(key).filter(|default| *default != text)
+}
+
+fn settings_text(answer: &SettingsView) -> String {
+    let mut columns = Columns::new(&["key", "value", "that is", "default"]);
+    for (key, value) in &answer.settings {
+        let text = value.as_str().map_or_else(|| value.to_string(), Into::into);
+        let readable = field(&answer.readable.get(key.as_ref()).cloned());
+        columns.row([key.to_string(), text, readable, other_default(key, value).unwrap_or_default()]);
+    }
+    let mut text = columns.text("no setting matches; the rules for bans and rewards are in `pingward policy list`");
+    if answer.settings.len() <= MAX_EXPLAINED {
+        let keys = Settings::KEYS.iter().filter(|key| answer.settings.contains_key(key.name));
+        text.extend(keys.map(|key| sentence(&format!("{}: {}", key.name, key.doc), 2)));
+    }
+    if let Some(next) = &answer.next {
+        // Older supers send only the new values.
+        let values = next.settings.iter().filter(|_| next.diff.is_empty());
+        let values = values.map(|(key, value)| format!("{key} = {}", field(value)));
+        let changes = next.diff.iter().map(|difference| difference.text.clone()).chain(values);
+        text.extend(changes.map(|change| sentence(&format!("from round {} on: {change}", next.round), 2)));
+    }
+    if let Some(next) = &answer.next_versions {
+        let (key, range) = (Settings::ACCEPT_VERSIONS, &next.accept_versions);
+        text.push_str(&sentence(&format!("from round {} on: {key} = {range}", next.round), 2));
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::testing::check;
+
+    #[test]
+    fn a_setting_is_shown_in_words_with_its_default_and_its_next_value() {
+        let answer = json!({
+            "version": 3, "settings": { "guardrails.probation_rounds": 4, "guardrails.notice_always": false },
+            "readable": { "guardrails.probation_rounds": "40 s" },
+            "next": { "round": 9, "settings": { "guardrails.probation_rounds": 6 } },
+        });
+        check(
+            &settings_text(&decode(&answer).unwrap()),
+            "
+key                          value  that is  default
+guardrails.notice_always     false  -
+guardrails.probation_rounds  4      40 s     10
+guardrails.probation_rounds: trusted rounds of probation after a ban
+guardrails.notice_always: emergency activations need the notice too
+from round 9 on: guardrails.probation_rounds = 6
+",
+        );
+    }
+}

@@ -1,0 +1,313 @@
+//! Tests of all commands together: their help, the options that they share, and the spellings of earlier releases.
+
+use std::path::Path;
+
+use clap::Command as Clap;
+use commands::help::{WIDTH, fit_usage};
+use commands::lists::{LISTS, without_word};
+use commands::options::connection::HEADING;
+
+use super::*;
+
+fn walk(command: &Clap, path: &str, visit: &mut dyn FnMut(&Clap, &str)) {
+    visit(command, path);
+    for inner in command.get_subcommands().filter(|inner| inner.get_name() != "help") {
+        walk(inner, &format!("{path} {}", inner.get_name()), visit);
+    }
+}
+
+#[test]
+fn the_command_definitions_are_valid() {
+    Cli::command().debug_assert();
+}
+
+#[test]
+fn completions_include_every_command() {
+    let mut command = Cli::command();
+    let mut text = Vec::new();
+    clap_complete::generate(clap_complete::Shell::Bash, &mut command, "pingward", &mut text);
+    let text = String::from_utf8(text).unwrap();
+    for word in ["demo", "claim", "rounds", "compensate"] {
+        assert!(text.contains(word), "{word}");
+    }
+}
+
+#[test]
+fn the_version_is_that_of_this_package() {
+    assert_eq!(PROGRAM.build.facts()["version"], env!("CARGO_PKG_VERSION"));
+}
+
+#[test]
+fn every_command_and_option_has_help() {
+    walk(&Cli::command(), "pingward", &mut |command, path| {
+        assert!(command.get_about().is_some_and(|about| !about.to_string().is_empty()), "{path}");
+        for arg in command.get_arguments() {
+            assert!(arg.get_help().is_some_and(|help| !help.to_string().is_empty()), "{path} {}", arg.get_id());
+        }
+    });
+}
+
+#[test]
+fn every_command_that_prints_facts_can_print_json() {
+    // These commands print a file for another program, or run nodes, whose logs have --log-format.
+    let exceptions =
+        ["pingward demo", "pingward run", "pingward completions", "pingward manpages", "pingward compile-component"];
+    let mut without = Vec::new();
+    walk(&Cli::command(), "pingward", &mut |command, path| {
+        let is_group = command.get_subcommands().next().is_some();
+        let has = |option| command.get_arguments().any(|arg| arg.get_long() == Some(option));
+        if !has("output") && (!is_group || has("api")) {
+            without.push(path.to_owned());
+        }
+    });
+    assert_eq!(without, exceptions);
+}
+
+#[test]
+fn every_command_that_asks_a_node_has_the_same_connection_options() {
+    let describe = |command: &Clap| {
+        let is_shared =
+            |arg: &&clap::Arg| ["config", "api", "token-file"].contains(&arg.get_long().unwrap_or_default());
+        let facts = |arg: &clap::Arg| {
+            format!(
+                "{arg:?}",
+                arg = (arg.get_long(), arg.get_help(), arg.get_help_heading(), arg.get_env(), arg.get_default_values())
+            )
+        };
+        command.get_arguments().filter(is_shared).map(facts).collect::<Vec<_>>()
+    };
+    let expected = describe(Cli::command().find_subcommand("status").unwrap());
+    assert_eq!(expected.len(), 3);
+    let mut local = Vec::new();
+    walk(&Cli::command(), "", &mut |command, path| {
+        let has = |option| command.get_arguments().any(|arg| arg.get_long() == Some(option));
+        if has("api") || has("token-file") {
+            assert_eq!(describe(command), expected, "{path}");
+        } else if has("config") {
+            local.push(path.trim().to_owned());
+        }
+    });
+    // These read a node's config and ask no node. In no command is --config anything else.
+    assert_eq!(local, ["run", "doctor", "config check", "config show", "notify test", "cluster restore"]);
+}
+
+/// The help of each command, as a terminal of 80 columns shows it.
+fn all_help() -> Vec<(String, String)> {
+    fn without_environment(command: Clap) -> Clap {
+        command.mut_args(|arg| arg.hide_env_values(true)).mut_subcommands(without_environment)
+    }
+    let mut program = without_environment(commands::definition(&PROGRAM, Cli::command())).term_width(WIDTH);
+    let mut all = Vec::new();
+    walk(&Cli::command(), "pingward", &mut |command, path| {
+        if !command.is_hide_set() {
+            let help = program.try_get_matches_from_mut(path.split(' ').chain(["--help"])).unwrap_err();
+            all.push((path.to_owned(), fit_usage(&help.to_string())));
+        }
+    });
+    all
+}
+
+#[test]
+fn the_help_equals_its_snapshot() {
+    // What most commands share is in the file once.
+    let mut shown: Vec<String> = Vec::new();
+    let mut text = String::new();
+    for (path, help) in all_help() {
+        text.push_str(&format!("$ {path} --help\n"));
+        let lines: Vec<&str> = help.lines().map(str::trim_end).collect();
+        for block in lines.join("\n").split("\n\n") {
+            let is_shared =
+                ["--config <", "--api <", "--token-file <", "--read <", "--output <", "--help", "- table:", "- local:"];
+            let is_shared = is_shared.iter().any(|mark| block.contains(mark)) || block.trim() == "[default: table]";
+            if !is_shared || !shown.iter().any(|earlier| earlier == block) {
+                text.extend([block, "\n\n"]);
+                shown.extend(is_shared.then(|| block.to_owned()));
+            } else if block.starts_with(HEADING) {
+                text.push_str("(connection options)\n\n");
+            }
+        }
+    }
+    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("snapshots/help.txt");
+    test_support::assert_snapshot(&file, &format!("{}\n", text.trim_end()));
+}
+
+#[test]
+fn the_help_fits_a_terminal_and_every_command_has_a_group() {
+    let all = all_help();
+    let wide: Vec<&str> =
+        all.iter().flat_map(|(_, help)| help.lines()).filter(|line| line.chars().count() > WIDTH).collect();
+    assert_eq!(wide, [""; 0]);
+    assert!(all.iter().all(|(_, help)| !help.contains("Other commands:")), "add it to a group in commands::help");
+}
+
+#[test]
+fn every_command_with_pages_takes_the_word_list() {
+    walk(&Cli::command(), "", &mut |command, path| {
+        let has_pages = command.get_arguments().any(|arg| arg.get_long() == Some("before"));
+        // The argument of `accounts` and `payout show` is a name, which may be `list`.
+        if has_pages && !["list", "accounts", "show"].contains(&command.get_name()) {
+            assert!(LISTS.contains(&path.trim()), "{path}");
+        }
+    });
+    for list in LISTS.iter().filter(|list| **list != "owner nodes") {
+        let words = without_word(format!("pingward {list} list -o json").split(' ').map(Into::into).collect());
+        assert_eq!(format!("{:?}", Cli::try_parse_from(words).unwrap()), parsed(&format!("{list} -o json")));
+    }
+}
+
+#[test]
+fn every_released_command_and_option_is_still_known() {
+    let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("snapshots/released.txt");
+    let program = Cli::command();
+    for line in std::fs::read_to_string(released).unwrap().lines().filter(|line| !line.starts_with('#')) {
+        let mut command = &program;
+        for word in line.split(' ') {
+            let Some(option) = word.strip_prefix("--") else {
+                command = command.find_subcommand(word).unwrap_or_else(|| panic!("{word} is gone: {line}"));
+                continue;
+            };
+            let names = |arg: &clap::Arg| {
+                arg.get_long() == Some(option) || arg.get_all_aliases().unwrap_or_default().contains(&option)
+            };
+            assert!(command.get_arguments().any(names), "{word} is gone: {line}");
+        }
+    }
+}
+
+#[track_caller]
+fn parsed(line: &str) -> String {
+    format!("{:?}", Cli::try_parse_from(std::iter::once("pingward").chain(line.split(' '))).unwrap())
+}
+
+#[test]
+fn a_released_spelling_means_the_same_as_the_present_one() {
+    for (command, released, present) in [
+        ("demo", "--duration 90 --round-ms 2000", "--for 1m30s --interval 2s"),
+        ("events", "--last 5", "--limit 5"),
+        ("forecast", "--hours 24", "--for 1d"),
+        ("nodes remove", "--absent-days 7", "--absent-for 7d"),
+        ("profile cpu", "--seconds 120 --out a", "--for 2m --out-file a"),
+        ("record watch", "--no-follow", "--once"),
+        ("bans lift --policy a --reason b", "--since 5", "--from 5"),
+        ("policy backtest a.wasm", "--since 7d --until 9", "--from 7d --to 9"),
+        ("policy stage ban a.wasm --dry-run", "--since 1 --until 9", "--from 1 --to 9"),
+        ("policy check a.wasm", "--config {}", "--policy-config {}"),
+        ("policy inspect a.wasm", "--config a.json", "--policy-config a.json"),
+        ("policy bench a.wasm", "--config a.json", "--policy-config a.json"),
+        ("policy test a.wasm", "--config a.json", "--policy-config a.json"),
+        ("policy build dir", "--out a.wasm", "--out-file a.wasm"),
+        ("policy capture --slot ban --round 1", "--out a.toml", "--out-file a.toml"),
+    ] {
+        assert_eq!(parsed(&format!("{command} {released}")), parsed(&format!("{command} {present}")));
+    }
+}
+
+#[track_caller]
+fn assert_usage_error(line: &str, expected: &str) {
+    let error = Cli::try_parse_from(line.split(' ')).unwrap_err();
+    assert_eq!(error.exit_code(), 2, "{line}");
+    assert!(error.to_string().contains(expected), "{line}: {error}");
+}
+
+#[test]
+fn a_wrong_command_line_gets_a_useful_error() {
+    assert_usage_error("pingward statsu", "status");
+    assert_usage_error("pingward status --ouput json", "--output");
+    assert_usage_error("pingward status --output yaml", "json");
+    assert_usage_error("pingward bans add abc", "--for");
+    assert_usage_error("pingward init --role king", "follower");
+    assert_usage_error("pingward claim --key k --amount 0", "1");
+    assert_usage_error("pingward bans lift --policy sha256:00", "--from");
+    assert_usage_error("pingward policy rollback dance", "reward");
+    assert_usage_error("pingward validators add 10.0.0.2:7201", "@host:port");
+    assert_usage_error("pingward cluster add 10.0.0.2:7001", "@host:port");
+    assert_usage_error("pingward operators add alice --role root", "auditor");
+    assert_usage_error("pingward operators revoke ../settings", "a-z");
+    assert_usage_error("pingward token create follower --uses 0", "1..=");
+    assert_usage_error("pingward nodes admit follower-1", "64");
+    assert_usage_error("pingward nodes expel follower-1", "--reason");
+    assert_usage_error("pingward policy approve ban a.wasm", "--key");
+    assert_usage_error("pingward policy approvers set --threshold 1 alice --key a", "NAME=KEY");
+    assert_usage_error("pingward nodes --read now", "linearizable");
+    assert_usage_error("pingward pool watch --out-file f --format hosts --name a.org", "--port");
+    assert_usage_error("pingward pool watch --out-file f --format nginx --path /a;b", "like /debian");
+    assert_usage_error("pingward pool watch --out-file f --format haproxy --backend a#b", "letters");
+}
+
+#[test]
+fn commands_of_the_documentation_are_valid() {
+    for line in [
+        "demo --supers 1 --validators 0 --followers 8 --flaky 2 --round-ms 1000 --rest 127.0.0.1:0 --duration 20",
+        "demo --policy ban=a.wasm --policy reward=builtin:reward-flat --data-dir x",
+        "run --config node.toml --once",
+        "init --role follower --dir f --name follower-1",
+        "key new",
+        "key show node.key",
+        "config check node.toml",
+        "config show --config node.toml",
+        "status --api 127.0.0.1:1 --output json",
+        "queue",
+        "nodes",
+        "nodes follower-1 --output table",
+        "nodes --open --standing warned",
+        "nodes --open=false --after 00",
+        "nodes set follower-1 --class 3",
+        "nodes expel follower-1 --reason gone --yes",
+        "nodes keys --status expelled",
+        "operators add alice --role auditor --valid-for 30d",
+        "token create follower --uses 12 --class 2 --valid-for 7d",
+        "cluster set cluster.admission=invited",
+        "policy approve ban a.wasm --policy-config {} --key a.key --key b.key",
+        "policy approvers none --sign-only none.json",
+        "pool --class 2 --read local",
+        "pool watch --out-file pool.conf --format nginx --min 2 --api a:1 --api b:1 -- nginx -s reload",
+        "pool watch --out-file hosts --format hosts --name pool.example.org --port 123 --once",
+        "policy stage check builtin:check-http --config {}",
+        "rewards",
+        "bans",
+        "bans add follower-1 --rounds 5 --reason test",
+        "bans lift follower-1 --reason test",
+        "bans lift --policy sha256:00 --from 5 --reason test",
+        "rounds",
+        "rounds 5",
+        "rounds accept",
+        "rounds accept --reason gone",
+        "events --follow",
+        "policy inspect a.wasm --output json",
+        "config check node.toml --output json",
+        "key show node.key -o json",
+        "accounts follower-1",
+        "claim --key node.key --amount all",
+        "claim --key node.key --amount 5 --to 00 --sequence 7",
+        "policy list",
+        "policy new my-rule --slot ban --lang rust",
+        "policy new my-rule --slot ban --lang c",
+        "policy new my-rule --slot reward --lang js",
+        "policy check a.wasm",
+        "policy check a.wasm --set policy_limits.state_bytes=1262",
+        "policy check a.wasm --slot ban --config {}",
+        "policy inspect a.wasm",
+        "policy bench a.wasm --members 100 --members 1000",
+        "policy test a.wasm --cases cases.toml --slot ban",
+        "policy test a.wasm --cases cases.toml --config {}",
+        "policy capture --slot ban --round 812",
+        "policy capture --slot reward --round 812 --rounds 3 --nodes f-1,f-2 --out-file a.toml --component a.wasm",
+        "policy build dir --out-file a.wasm",
+        "policy accept ban",
+        "policy accept ban --reason x",
+        "policy rollback reward --reason x",
+        "compensate lines.csv",
+        "nodes --read local",
+        "cluster set round.interval_ms 1000 --reason faster",
+        "cluster members --read local --output json",
+        "cluster add 8a88e3dd7409f195fd52db2d3cba5d72ca6709bf1d94121bf3748801b40f6f5c@10.0.0.2:7001",
+        "cluster backup lab.backup --force --read local",
+        "cluster restore lab.backup --config node.toml",
+        "cluster promote super-2 --config node.toml",
+        "cluster remove 8a88e3dd --api 127.0.0.1:1 --token-file t",
+        "completions bash",
+    ] {
+        let parsed = Cli::try_parse_from(std::iter::once("pingward").chain(line.split(' ')));
+        assert!(parsed.is_ok(), "{line}: {}", parsed.unwrap_err());
+    }
+}

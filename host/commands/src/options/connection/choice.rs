@@ -1,0 +1,192 @@
+//! Chooses the address and the token of a connection.
+//!
+//! Invariant: the `admin.token` of a follower, validator or bootstrap node goes only to that node's own port.
+
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::path::PathBuf;
+
+use config::{Config, Role};
+use net::files::SOCKET_FILE;
+use rustix::fs::Access;
+
+use super::token::{check_variable, read_token};
+use super::{ConnectionOptions, DEFAULT_CONFIG, load};
+use crate::client::{ApiClient, DEFAULT_URL, Token};
+use crate::failure::Failure;
+use crate::super_url;
+
+/// Whom a command asks if `--config` is that of a follower.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Peer {
+    Super,
+    Node,
+}
+
+/// Whether a request needs an operator's rights.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Rights {
+    Optional,
+    Required,
+}
+
+/// What the process contributes besides its options.
+#[derive(Debug, Default)]
+pub(super) struct Environment {
+    pub api: Option<String>,
+    pub token: Option<String>,
+    pub default_config: PathBuf,
+}
+
+impl Environment {
+    pub(super) fn of_process() -> Self {
+        let variable = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
+        Self { api: variable("PINGWARD_API"), token: variable("PINGWARD_TOKEN"), default_config: DEFAULT_CONFIG.into() }
+    }
+}
+
+impl ConnectionOptions {
+    /// `url` is the value of `--api`.
+    pub(super) fn choose(
+        &self,
+        url: Option<&str>,
+        peer: Peer,
+        rights: Rights,
+        env: &Environment,
+    ) -> Result<ApiClient, Failure> {
+        let token = self.token(rights, env)?;
+        let config_file = match rights {
+            Rights::Required if token.is_none() => Some(self.operators_config(env)?),
+            Rights::Optional if url.is_none() && env.api.is_none() => self.config_file().map(Into::into),
+            Rights::Required | Rights::Optional => self.config.clone(),
+        };
+        match (url, token, config_file) {
+            (Some(url), None, Some(file)) => with_admin_token(ApiClient::url(url)?, &load(&file)?, rights),
+            (Some(url), token, _) => {
+                let api = ApiClient::url(url)?;
+                // The variable's token belongs to the variable's address, or else to the supers that one asks.
+                let is_expected = match &env.api {
+                    Some(usual) => ApiClient::url(usual).is_ok_and(|usual| usual.address() == api.address()),
+                    None => peer == Peer::Super,
+                };
+                Ok(api.authorized(if is_expected { token } else { token.map(Token::only_on_request) }))
+            }
+            (None, token, Some(file)) => {
+                let config = load(&file)?;
+                if peer == Peer::Super && config.role == Role::Follower {
+                    followers_super(&config, token, rights, env)
+                } else {
+                    own_node(&config, token, env)
+                }
+            }
+            (None, token, None) => Ok(ApiClient::url(env.api.as_deref().unwrap_or(DEFAULT_URL))?.authorized(token)),
+        }
+    }
+
+    pub(super) fn token(&self, rights: Rights, env: &Environment) -> Result<Option<Token>, Failure> {
+        Ok(match (&self.token_file, &env.token, rights) {
+            (Some(file), ..) => Some(Token::Always(read_token(file)?)),
+            (None, Some(text), Rights::Required) => Some(Token::Always(check_variable(text)?)),
+            // The variable stays set while people read other clusters, so it must not make a public read fail.
+            (None, Some(text), Rights::Optional) => check_variable(text).ok().map(Token::UnlessRefused),
+            (None, None, _) => None,
+        })
+    }
+
+    /// The config that gives an operator without a token the rights.
+    fn operators_config(&self, env: &Environment) -> Result<PathBuf, Failure> {
+        let file = self.config.as_ref().unwrap_or(&env.default_config);
+        if file.exists() {
+            return Ok(file.clone());
+        }
+        Err(Failure::usage(
+            format!("{} does not exist, and there is no token: this command needs one of them", file.display()),
+            "name the super's config with --config FILE, or use --api URL with --token-file FILE or PINGWARD_TOKEN",
+        ))
+    }
+}
+
+/// Adds the token in the config's data folder, if it is meant for the node at this address.
+fn with_admin_token(api: ApiClient, config: &Config, rights: Rights) -> Result<ApiClient, Failure> {
+    let file = config.file.display();
+    let token = if config.role != Role::Super && !api.is_at(config.rest) {
+        Err(Failure::usage(
+            format!("{file} is the config of a {}, whose token is not sent to {}", config.role, api.address()),
+            "add an operator's token with --token-file FILE, or name a super's config",
+        ))
+    } else if config.admin_token {
+        read_token(&config.data_dir.join("admin.token"))
+    } else {
+        Err(Failure::usage(
+            format!("{file} has `rest.admin_token = false`, so --api needs an operator's token"),
+            "add --token-file FILE, or leave out --api to use the admin socket",
+        ))
+    };
+    match rights {
+        Rights::Required => Ok(api.with_token(token?)),
+        Rights::Optional if api.is_at(config.rest) => Ok(api.authorized(token.ok().map(Token::UnlessRefused))),
+        Rights::Optional => Ok(api.authorized(token.ok().map(Token::OnRequest))),
+    }
+}
+
+fn followers_super(
+    config: &Config,
+    token: Option<Token>,
+    rights: Rights,
+    env: &Environment,
+) -> Result<ApiClient, Failure> {
+    let file = config.file.display();
+    if rights == Rights::Required && token.is_none() {
+        return Err(Failure::usage(
+            format!("only an operator of the supers can do this, and {file} is the config of a follower"),
+            "name a super's config with --config FILE, or add an operator's token with --token-file FILE",
+        ));
+    }
+    match (super_url::find(config), &env.api) {
+        // Another machine has chosen this address.
+        (Ok(url), _) => Ok(ApiClient::url(&url)?.authorized(token.map(Token::only_on_request))),
+        (Err(_), Some(url)) => Ok(ApiClient::url(url)?.authorized(token)),
+        (Err(failure), None) => Err(failure),
+    }
+}
+
+/// The node of a config on this machine. A token that the user has named is used, because the change log names its
+/// holder, and because the socket is closed to other users.
+fn own_node(config: &Config, token: Option<Token>, env: &Environment) -> Result<ApiClient, Failure> {
+    let is_named = matches!(token, Some(Token::Always(_)));
+    if !is_named {
+        let is_denied = rustix::fs::access(config.data_dir.join(SOCKET_FILE), Access::WRITE_OK)
+            .is_err_and(|error| error == rustix::io::Errno::ACCESS);
+        if !is_denied {
+            return Ok(admin_socket(config));
+        }
+    }
+    // `own_port` checks no certificate, so with TLS a token needs an address with the certificate's name.
+    if config.tls.is_none() && config.rest.port() != 0 {
+        return Ok(own_port(config)?.authorized(token));
+    }
+    match config.public_url.clone().or_else(|| env.api.clone()) {
+        Some(url) => Ok(ApiClient::url(&url)?.authorized(token)),
+        None if is_named => Err(Failure::usage(
+            format!("{} names no URL to which the token could be sent", config.file.display()),
+            "add --api URL, or leave out the token to use the admin socket",
+        )),
+        None => own_port(config),
+    }
+}
+
+pub(crate) fn admin_socket(config: &Config) -> ApiClient {
+    ApiClient::socket(&config.data_dir.join(SOCKET_FILE))
+}
+
+/// The REST port of the node that runs on this machine with a config; its admin socket if the port is not fixed.
+pub(crate) fn own_port(config: &Config) -> Result<ApiClient, Failure> {
+    if config.rest.port() == 0 {
+        return Ok(admin_socket(config));
+    }
+    let address = match config.rest {
+        SocketAddr::V4(rest) if rest.ip().is_unspecified() => (Ipv4Addr::LOCALHOST, rest.port()).into(),
+        SocketAddr::V6(rest) if rest.ip().is_unspecified() => (Ipv6Addr::LOCALHOST, rest.port()).into(),
+        rest @ (SocketAddr::V4(_) | SocketAddr::V6(_)) => rest,
+    };
+    if config.tls.is_some() { ApiClient::own_tls_port(address) } else { ApiClient::url(&address.to_string()) }
+}

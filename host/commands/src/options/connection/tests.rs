@@ -1,0 +1,120 @@
+//! Which address and which token each combination of options and variables selects.
+
+use clap::Parser;
+use tempfile::TempDir;
+
+use super::*;
+use crate::client::DEFAULT_URL;
+
+#[derive(Parser)]
+struct Line {
+    #[command(flatten)]
+    connection: ConnectionOptions,
+}
+
+/// A folder with the configs and tokens of a super and a follower, and the variables of a process in it.
+struct Machine {
+    folder: TempDir,
+    env: Environment,
+}
+
+impl Machine {
+    fn new() -> Self {
+        let folder = tempfile::tempdir().unwrap();
+        for (role, port) in [("super", 7_080), ("follower", 7_081)] {
+            let supers = if role == "follower" { "[cluster]\nsupers = [\"127.0.0.1:7001\"]\n" } else { "" };
+            let text = format!(
+                "[node]\nrole = \"{role}\"\ndata_dir = \"{role}\"\n[listen]\nrest = \"127.0.0.1:{port}\"\n{supers}"
+            );
+            std::fs::write(folder.path().join(format!("{role}.toml")), text).unwrap();
+            std::fs::create_dir(folder.path().join(role)).unwrap();
+            std::fs::write(folder.path().join(role).join("admin.token"), format!("{role}-token\n")).unwrap();
+        }
+        std::fs::write(folder.path().join("alice"), " alice-token\n").unwrap();
+        let env = Environment { default_config: folder.path().join("node.toml"), ..Environment::default() };
+        Self { folder, env }
+    }
+
+    /// In `line` and in the address, `@` stands for the folder.
+    fn choose(&self, line: &str, peer: Peer, rights: Rights) -> Result<(String, Option<Token>), Failure> {
+        let folder = format!("{}/", self.folder.path().display());
+        let words = line.split_whitespace().map(|word| word.replace('@', &folder));
+        let options = Line::parse_from(std::iter::once("test".to_owned()).chain(words)).connection;
+        let api = options.choose(options.api.first().map(String::as_str), peer, rights, &self.env)?;
+        Ok((api.address().replace(&folder, "@"), api.token().cloned()))
+    }
+
+    fn read(&self, line: &str) -> (String, Option<Token>) {
+        self.choose(line, Peer::Super, Rights::Optional).unwrap()
+    }
+
+    fn change(&self, line: &str) -> Result<(String, Option<Token>), Failure> {
+        self.choose(line, Peer::Super, Rights::Required)
+    }
+}
+
+fn always(url: &str, token: &str) -> (String, Option<Token>) {
+    (url.into(), Some(Token::Always(token.into())))
+}
+
+#[test]
+fn options_rank_above_variables_and_variables_above_the_default() {
+    let mut machine = Machine::new();
+    assert_eq!(machine.read(""), (DEFAULT_URL.into(), None));
+    machine.env.api = Some("127.0.0.1:1".into());
+    assert_eq!(machine.read("").0, "http://127.0.0.1:1");
+    assert_eq!(machine.read("--config @super.toml"), ("@super/admin.sock".into(), None));
+    assert_eq!(machine.read("--config @super.toml --api 127.0.0.1:2").0, "http://127.0.0.1:2");
+}
+
+#[test]
+fn a_change_sends_the_variables_token_to_the_variables_address() {
+    let mut machine = Machine::new();
+    assert!(machine.change("").unwrap_err().hint.unwrap().contains("--token-file"));
+    (machine.env.api, machine.env.token) = (Some("127.0.0.1:1".into()), Some("secret".into()));
+    assert_eq!(machine.change("").unwrap(), always("http://127.0.0.1:1", "secret"));
+    assert_eq!(machine.change("--token-file @alice").unwrap(), always("http://127.0.0.1:1", "alice-token"));
+    assert_eq!(machine.change("--config @super.toml").unwrap(), always("http://127.0.0.1:7080", "secret"));
+}
+
+#[test]
+fn only_a_change_uses_the_config_of_the_current_folder() {
+    let mut machine = Machine::new();
+    machine.env.default_config = machine.folder.path().join("super.toml");
+    assert_eq!(machine.change("").unwrap(), ("@super/admin.sock".into(), None));
+    assert_eq!(machine.change("--api 127.0.0.1:2").unwrap(), always("http://127.0.0.1:2", "super-token"));
+    assert_eq!(machine.read(""), (DEFAULT_URL.into(), None));
+    assert_eq!(machine.read("--api 127.0.0.1:2").1, None);
+}
+
+#[test]
+fn a_read_sends_the_variables_token_unasked_only_where_it_belongs() {
+    let mut machine = Machine::new();
+    machine.env.token = Some("secret".into());
+    let (unasked, on_request) = (Some(Token::UnlessRefused("secret".into())), Some(Token::OnRequest("secret".into())));
+    assert_eq!(machine.read("--api 127.0.0.1:2").1, unasked);
+    assert_eq!(machine.choose("--api 127.0.0.1:2", Peer::Node, Rights::Optional).unwrap().1, on_request);
+    machine.env.api = Some("http://127.0.0.1:1/".into());
+    assert_eq!([machine.read("").1, machine.read("--api 127.0.0.1:1").1], [unasked.clone(), unasked]);
+    assert_eq!(machine.read("--api 127.0.0.1:2").1, on_request);
+}
+
+#[test]
+fn a_followers_token_goes_only_to_that_follower() {
+    let machine = Machine::new();
+    assert!(machine.change("--config @follower.toml").unwrap_err().message.starts_with("only an operator"));
+    for api in ["--api 127.0.0.1:7080", "--api 127.0.0.2:7081", "--api ward.example.org:7081"] {
+        let line = format!("--config @follower.toml {api}");
+        assert_eq!(machine.read(&line).1, None, "{api}");
+        assert!(machine.change(&line).unwrap_err().message.contains("config of a follower"), "{api}");
+    }
+    let own = |line: &str| machine.choose(line, Peer::Node, Rights::Required).unwrap();
+    assert_eq!(own("--config @follower.toml --api localhost:7081"), always("http://localhost:7081", "follower-token"));
+    assert_eq!(own("--config @follower.toml"), ("@follower/admin.sock".into(), None));
+}
+
+#[test]
+fn a_suggested_command_repeats_the_options_for_a_shell() {
+    let options = Line::parse_from(["test", "--api", "a:1", "--config", "my node's/node.toml"]).connection;
+    assert_eq!(options.as_typed(), r" --config 'my node'\''s/node.toml' --api a:1");
+}

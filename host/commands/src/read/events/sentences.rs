@@ -1,0 +1,288 @@
+//! Events as sentences.
+
+use api::events::{
+    ClaimEvent, ClockEvent, LaggedEvent, LeaderEvent, OwnRoundEvent, PayoutEvent, PolicyEvent, RecordEvent,
+    ShadowEvent, SuspectEvent, WarningEvent,
+};
+use api::view::{ChangeView, MoveView, OwnerEvent, RoundSummary};
+use serde_json::Value;
+
+use crate::client::{decode, printable};
+use crate::text::{duration_text, field, pluralize, sentence, short, time};
+
+/// The field that events of all kinds have, including kinds that this release does not know.
+const TIME_FIELD: &str = "time_ms";
+
+/// One event as a line of text.
+pub(super) fn line(kind: &str, data: &Value) -> String {
+    let description = describe(kind, data).unwrap_or_else(|| fields(data));
+    sentence(&format!("{}  {kind:8}  {description}", time(data.get(TIME_FIELD).and_then(Value::as_u64))), 4)
+}
+
+/// `None` if this release does not know the event.
+fn describe(kind: &str, data: &Value) -> Option<String> {
+    match kind {
+        "round" if data.get("standing").is_some() => Some(own_round(&decode(data).ok()?)),
+        "round" => {
+            let RoundSummary { round, up, down, unknown, issued, suspect, causes, .. } = decode(data).ok()?;
+            let causes = if suspect { format!(", suspect: {}", field(&causes)) } else { String::new() };
+            Some(format!("round {round}: up {up}, down {down}, unknown {unknown}, issued {issued}{causes}"))
+        }
+        "warning" => {
+            let WarningEvent { node, name, warning, .. } = decode(data).ok()?;
+            Some(format!("{}: {warning}", label(name.as_deref(), &node)))
+        }
+        "standing" | "ban" => {
+            let MoveView { node, name, from, to, reason, .. } = decode(data).ok()?;
+            Some(format!("{} went from {from} to {to}{}", label(name.as_deref(), &node), detail(reason.as_deref())))
+        }
+        "claim" => claim(&decode(data).ok()?),
+        "record" => record(&decode(data).ok()?),
+        "policy" => Some(policy(&decode(data).ok()?)),
+        "shadow" => Some(shadow(&decode(data).ok()?)),
+        "leader" => {
+            let LeaderEvent { term, leader, .. } = decode(data).ok()?;
+            Some(format!("the super {} is the leader in term {term}", short(&leader)))
+        }
+        "settings" | "change" => {
+            let change: ChangeView = decode(data).ok()?;
+            Some(format!("{}; by {}", change_text(&change), author(&change)))
+        }
+        "owner" => owner(&decode(data).ok()?),
+        "payout" => {
+            let PayoutEvent { name, members, points: paid, .. } = decode(data).ok()?;
+            let (paid, nodes) = (pluralize(&paid, "point", "points"), pluralize(&members, "node", "nodes"));
+            Some(format!("the payout {name} is closed, with {paid} for {nodes}"))
+        }
+        "suspect" => {
+            let SuspectEvent { round, suspect_rounds, hint, .. } = decode(data).ok()?;
+            Some(format!(
+                "the {} up to round {round} were suspect; {hint}",
+                pluralize(&suspect_rounds, "round", "rounds")
+            ))
+        }
+        "clock" => {
+            let ClockEvent { off_ms, hint, .. } = decode(data).ok()?;
+            Some(format!("the leader's clock is off by {}; {hint}", duration_text(off_ms.unsigned_abs())))
+        }
+        "lagged" => {
+            let LaggedEvent { missed, hint } = decode(data).ok()?;
+            let missed = missed.map_or_else(|| "events".into(), |count| pluralize(&count, "event", "events"));
+            Some(format!("this command has missed {missed}; {hint}"))
+        }
+        _ => None,
+    }
+}
+
+fn label(name: Option<&str>, key: &str) -> String {
+    name.map_or_else(|| format!("{key:.8}"), |name| format!("{name} ({key:.8})"))
+}
+
+/// A text after a colon; empty without one.
+fn detail(text: Option<&str>) -> String {
+    text.filter(|text| !text.is_empty()).map(|text| format!(": {text}")).unwrap_or_default()
+}
+
+fn points(count: i64) -> String {
+    pluralize(&count, "point", "points")
+}
+
+/// An entry of the change log with its reason. Older supers send no sentence.
+pub fn change_text(change: &ChangeView) -> String {
+    let text = match (&change.from, &change.to) {
+        _ if !change.text.is_empty() => change.text.clone(),
+        (None, None) => change.what.clone(),
+        (None, Some(to)) => format!("{}: {to}", change.what),
+        (Some(from), to) => format!("{}: {from} → {}", change.what, field(to)),
+    };
+    let further = change.diff.iter().map(|difference| difference.text.as_str()).filter(|line| !text.contains(*line));
+    let parts: Vec<&str> = std::iter::once(text.as_str()).chain(further).collect();
+    let reason = change.reason.as_ref().map(|reason| format!("; reason: {reason}")).unwrap_or_default();
+    parts.join("; ") + &reason
+}
+
+/// Who made a change.
+pub fn author(change: &ChangeView) -> String {
+    let named = Some(&change.author).filter(|author| !author.is_empty()).or(change.operator.as_ref());
+    named.map_or_else(|| change.by.to_string(), Clone::clone)
+}
+
+fn own_round(event: &OwnRoundEvent) -> String {
+    let presence = event.presence.as_deref().unwrap_or("not observed");
+    let warning = event.warning.as_ref().map(|warning| format!("; {warning}")).unwrap_or_default();
+    let (round, standing, earned) = (event.round, &event.standing, points(event.earned));
+    format!("round {round}: this node was {presence}, has the standing {standing} and {earned}{warning}")
+}
+
+fn claim(event: &ClaimEvent) -> Option<String> {
+    let node = label(event.name.as_deref(), &event.node);
+    Some(match event.paid {
+        Some(paid) => format!("{node} claimed {}, and has {} left", points(paid), event.earned),
+        None => format!("{node} claimed more than it had earned, and lost {}", points(event.penalty?)),
+    })
+}
+
+fn record(event: &RecordEvent) -> Option<String> {
+    match event.what.as_str() {
+        "sealed" => {
+            let (records, refused) = (pluralize(&event.count?, "record", "records"), event.refused?);
+            Some(format!("batch {} is sealed, with {records}; {refused} refused", event.batch?))
+        }
+        "stuck" => Some(format!("batch {} gets no quorum{}", event.batch?, detail(event.detail.as_deref()))),
+        "validators" => {
+            let validators = pluralize(&event.validators?, "validator", "validators");
+            Some(format!("the set has {validators}, and the quorum is {}", event.quorum?))
+        }
+        _ => None,
+    }
+}
+
+fn policy(event: &PolicyEvent) -> String {
+    let subject = match &event.policy {
+        Some(digest) => format!("the {} policy {}", event.slot, label(event.name.as_deref(), &short(digest))),
+        None => format!("the {} slot", event.slot),
+    };
+    let round =
+        |before: &str, after: &str| event.round.map(|n| format!(" {before} round {n}{after}")).unwrap_or_default();
+    let from = round("from", " on");
+    let predicate = match event.what.as_str() {
+        "staged" => return format!("{subject} is staged"),
+        "approved" => "got an approval".into(),
+        "ready" => return format!("{subject} is ready on {}", event.detail),
+        "unready" => "cannot run on a node".into(),
+        "scheduled" | "returned" if event.policy.is_none() => format!("will have no policy{from}"),
+        "scheduled" => format!("will decide{from}"),
+        "emergency" => format!("will decide{from}, in an emergency"),
+        "returned" => format!("returns{from}, because its successor failed"),
+        "cancelled" => "will not be activated".into(),
+        "active" => format!("is active{from}"),
+        "neutral" => format!("has no policy{from}"),
+        "shadow" => "runs as a shadow".into(),
+        "shadow_ended" => "has no shadow any more".into(),
+        "fault" => format!("had a fault{}", round("in", "")),
+        "held" => format!("has paused decisions{}", round("since", "")),
+        other => format!("reports `{other}`"),
+    };
+    let hint = event.hint.as_ref().map(|hint| format!("; {hint}")).unwrap_or_default();
+    format!("{subject} {predicate}{}{hint}", detail(Some(&event.detail)))
+}
+
+fn shadow(event: &ShadowEvent) -> String {
+    let subject = format!("in round {}, the shadow {} policy {}", event.round, event.slot, short(&event.policy));
+    if let Some(fault) = &event.fault {
+        return format!("{subject} had a fault: {fault}");
+    }
+    let paid = pluralize(&event.paid_otherwise, "node", "nodes");
+    format!("{subject} gave {paid} other points, and {} another standing", event.placed_otherwise)
+}
+
+fn owner(event: &OwnerEvent) -> Option<String> {
+    let predicate = match event.what.as_ref() {
+        "maintenance" => format!("has maintenance from {} to {}", time(event.start_ms), time(event.end_ms)),
+        "maintenance_ended" => "has ended its maintenance".into(),
+        "retired" => "is retired".into(),
+        "owner_set" => format!("has the owner {}", short(&event.owner)),
+        "key_announced" => format!("gets the key {} at the next settlement", short(&event.next_key)),
+        "key_replaced" => format!("has a new key; the old one was {}", short(&event.former_key)),
+        "objection" => "objects".into(),
+        "accepted" | "rejected" => format!("had its objection {}", event.what),
+        "payout_address" => match &event.payout_address {
+            Some(address) => format!("has the payout address {address}"),
+            None => "has no payout address any more".into(),
+        },
+        _ => return None,
+    };
+    Some(format!("{} {predicate}{}", label(event.name.as_deref(), &event.node), detail(event.reason.as_deref())))
+}
+
+/// The fields of an event of a later release.
+fn fields(data: &Value) -> String {
+    let Some(object) = data.as_object() else { return printable(&data.to_string()) };
+    let known = object.iter().filter(|(name, value)| *name != TIME_FIELD && !value.is_null());
+    known.map(|(name, value)| format!("{name}={}", field(value))).collect::<Vec<_>>().join(" ")
+}
+
+#[cfg(test)]
+mod tests {
+    use api::events::EventKind;
+    use serde_json::json;
+
+    use super::*;
+    use crate::text::testing::KEY;
+
+    /// Events with their sentences. `time_ms`, and the name and key of a node, are added to each.
+    fn samples() -> Vec<(&'static str, Value, &'static str)> {
+        let moved =
+            json!({ "from": "good", "to": "warned", "reason": "1 miss", "index": 1, "strikes": 1, "by": "policy" });
+        let changed = json!({ "index": 1, "part": 0, "by": "token", "operator": "alice", "what": "setting a.b",
+            "from": "1", "to": "2", "reason": "why not" });
+        let digest = format!("sha256:{KEY}");
+        vec![
+            (
+                "round",
+                json!(RoundSummary { round: 3, up: 2, down: 1, issued: 20, ..RoundSummary::default() }),
+                "round 3: up 2, down 1, unknown 0, issued 20",
+            ),
+            (
+                "round",
+                json!({ "round": 3, "presence": "up", "standing": "good", "earned": 1, "wallet": 0 }),
+                "round 3: this node was up, has the standing good and 1 point",
+            ),
+            ("standing", moved.clone(), "f (8a88e3dd) went from good to warned: 1 miss"),
+            ("ban", moved, "f (8a88e3dd) went from good to warned: 1 miss"),
+            ("warning", json!({ "round": 1, "warning": "banned soon" }), "f (8a88e3dd): banned soon"),
+            (
+                "claim",
+                json!({ "result": "paid", "paid": 5, "earned": 2 }),
+                "f (8a88e3dd) claimed 5 points, and has 2 left",
+            ),
+            (
+                "record",
+                json!({ "what": "sealed", "batch": 7, "count": 2, "refused": 0 }),
+                "batch 7 is sealed, with 2 records; 0 refused",
+            ),
+            (
+                "policy",
+                json!({ "slot": "ban", "policy": digest, "what": "active", "round": 9, "detail": "" }),
+                "the ban policy f (8a88e3dd) is active from round 9 on",
+            ),
+            (
+                "shadow",
+                json!({ "slot": "ban", "policy": digest, "round": 9, "paid_otherwise": 1, "placed_otherwise": 2,
+                    "points": 0, "shadow_points": 0 }),
+                "in round 9, the shadow ban policy 8a88e3dd gave 1 node other points, and 2 another standing",
+            ),
+            ("leader", json!({ "term": 2, "leader": KEY }), "the super 8a88e3dd is the leader in term 2"),
+            ("settings", changed.clone(), "setting a.b: 1 → 2; reason: why not; by alice"),
+            ("change", changed, "setting a.b: 1 → 2; reason: why not; by alice"),
+            (
+                "owner",
+                json!({ "what": "maintenance", "start_ms": 0, "end_ms": 60_000 }),
+                "f (8a88e3dd) has maintenance from 1970-01-01 00:00:00Z to 1970-01-01 00:01:00Z",
+            ),
+            (
+                "suspect",
+                json!({ "round": 9, "suspect_rounds": 3, "hint": "look" }),
+                "the 3 rounds up to round 9 were suspect; look",
+            ),
+            ("payout", json!({ "members": 2, "points": 30 }), "the payout f is closed, with 30 points for 2 nodes"),
+            ("clock", json!({ "off_ms": -500, "hint": "look" }), "the leader's clock is off by 500 ms; look"),
+        ]
+    }
+
+    #[test]
+    fn every_kind_of_event_is_a_sentence() {
+        for (kind, mut data, expected) in samples() {
+            (data[TIME_FIELD], data["node"], data["name"]) = (json!(0), json!(KEY), json!("f"));
+            assert_eq!(line(kind, &data), format!("1970-01-01 00:00:00Z  {kind:8}  {expected}\n"));
+        }
+        for kind in EventKind::ALL {
+            assert!(samples().iter().any(|(name, ..)| *name == kind.name()), "{kind:?} has no sample");
+        }
+    }
+
+    #[test]
+    fn an_event_of_a_later_release_shows_its_fields() {
+        assert_eq!(line("new", &json!({ "a": 2, "b": null, "time_ms": 0 })), "1970-01-01 00:00:00Z  new       a=2\n");
+    }
+}

@@ -1,0 +1,29 @@
+//! The help of this program, as an owner reads it.
+#![allow(clippy::unwrap_used, reason = "a test that fails may panic")]
+
+use std::path::Path;
+use std::process::Command;
+
+fn run(line: &str) -> String {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_pingward-follower"));
+    let output = command.args(line.split(' ')).env_remove("COLUMNS").env("NO_COLOR", "1").output().unwrap();
+    assert!(output.status.success(), "{line}: {}", String::from_utf8_lossy(&output.stderr));
+    String::from_utf8(output.stdout).unwrap()
+}
+
+#[test]
+fn the_help_equals_its_snapshot() {
+    // The snapshot of `pingward` has the other commands, which differ only in the program's name.
+    let lines =
+        ["--help", "join --help", "explain --help", "claim --help", "owner replace-key --help", "nodes list -h"];
+    let text = lines.map(|line| format!("$ pingward-follower {line}\n{}", run(line))).join("\n");
+    test_support::assert_snapshot(&Path::new(env!("CARGO_MANIFEST_DIR")).join("snapshots/help.txt"), &text);
+    assert!(text.lines().all(|line| line.chars().count() <= 80), "{text}");
+    assert!(!text.contains("Other commands"), "add the command to a group in commands::help");
+}
+
+#[test]
+fn the_command_version_equals_the_option() {
+    assert_eq!(run("version"), run("--version"));
+    assert_eq!(run("version --output json"), run("--version --output json"));
+}
