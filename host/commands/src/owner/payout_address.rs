@@ -44,8 +44,8 @@ impl SetPayoutAddress {
     pub(super) async fn execute(self) -> Result<(), Failure> {
         let options = &self.owner.request;
         let (api, signer, node) = self.owner.load().await?;
-        if let Some(address) = self.address.as_ref().filter(|address| address.ethereum().is_none()) {
-            note(&format!("note: `{address}` is not an Ethereum address, so nothing can detect a typing error in it"));
+        if self.address.as_ref().is_some_and(|address| address.ethereum().is_none()) {
+            note("note: this is not an Ethereum address, so pingward cannot detect a typing error");
         }
         let nodes = match node {
             Some(node) if !options.sign.is_sign_only() => {

@@ -93,6 +93,7 @@ struct Contents {
     left_out: Vec<LeftOut>,
 }
 
+/// What an address gets from the exported payout. It is paid directly, so earlier payouts never count.
 #[derive(Debug, Serialize)]
 struct LeftOut {
     address: String,
@@ -220,8 +221,8 @@ impl Export {
         };
         let others = sheet.lines_of(false).map(|(address, line)| LeftOut {
             address: address.to_string(),
-            points: line.cumulative.points,
-            amount: sheet.decimals.format(line.cumulative.amount),
+            points: line.last.points,
+            amount: sheet.decimals.format(line.last.amount),
         });
         let left_out: Vec<_> = others.collect();
         if !left_out.is_empty() && !self.ethereum_only {
@@ -290,7 +291,11 @@ impl Export {
             return pairs(&rows);
         }
         let count = pluralize(&report.left_out.len(), "address is", "addresses are");
-        format!("{}\n{count} left out; pay with --format csv:\n{}", pairs(&rows), left_out_text(&report.left_out))
+        format!(
+            "{}\n{count} in these figures, but not in the file; see --format csv:\n{}",
+            pairs(&rows),
+            left_out_text(&report.left_out)
+        )
     }
 }
 
@@ -310,7 +315,9 @@ fn numbered(path: &Path, number: usize) -> PathBuf {
 }
 
 fn left_out_text(left_out: &[LeftOut]) -> String {
-    let line = |it: &LeftOut| format!("  {}: {}\n", field(&it.address), pluralize(&it.points, "point", "points"));
+    let line = |it: &LeftOut| {
+        format!("  {}: {}, amount {}\n", field(&it.address), pluralize(&it.points, "point", "points"), it.amount)
+    };
     let more =
         left_out.len().checked_sub(MAX_LISTED).filter(|more| *more > 0).map(|more| format!("  and {more} more\n"));
     left_out.iter().take(MAX_LISTED).map(line).chain(more).collect()

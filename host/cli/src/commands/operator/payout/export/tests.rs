@@ -18,7 +18,10 @@ fn other_kinds_of_address_are_left_out_only_on_request_and_keep_their_shares() {
     let sheet = sheet(&[(FIRST, 30), ("account 7", 10)], Some(100), 0);
     for format in ["safe", "merkle"] {
         let refusal = export(&format!("--format {format}")).contents(&sheet).unwrap_err();
-        assert_eq!(refusal.message, "1 address is not Ethereum's, so nothing was exported:\n  account 7: 10 points");
+        assert_eq!(
+            refusal.message,
+            "1 address is not Ethereum's, so nothing was exported:\n  account 7: 10 points, amount 25"
+        );
 
         let Contents { files, left_out, .. } =
             export(&format!("--format {format} --ethereum-only")).contents(&sheet).unwrap();
