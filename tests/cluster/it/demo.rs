@@ -14,11 +14,14 @@ fn start(folder: &std::path::Path, more: &[&str]) -> (Process, String) {
 #[test]
 fn demo_shows_ban_return_and_penalty() {
     let folder = tempfile::tempdir().unwrap();
-    let (mut demo, _) = start(folder.path(), &[]);
+    let (mut demo, api) = start(folder.path(), &[]);
     let mut from = 0;
     for word in ["-> warned", "-> suspended", "-> banned", "-> probation", "penalty"] {
         (_, from) = demo.wait_for_line_after(from, word, |line| line.contains(word) && line.contains("follower-"));
     }
+    demo.wait_for_line("the payout", |line| line.contains("the owner of follower-5, follower-6 got the payout"));
+    assert_eq!(get(&api, "/v1/payouts/demo")["rows"], 2);
+    type_and_wait(&mut demo, "overclaim follower-5", &["follower-5 claimed 50 more than it earned"]);
     demo.type_line("quit");
     let status = demo.wait_for_exit();
     let printed = demo.printed();

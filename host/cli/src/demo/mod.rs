@@ -4,8 +4,8 @@
 //! many machines, and claims go through the REST API. Each follower has a mirror, which the supers check over HTTP. Only
 //! the disks are in memory, unless there is a data folder.
 //!
-//! The screen shows only data that any client can get from a super. Only the script of the flaky followers, the
-//! console, and the approval of mirrors for guests change the cluster.
+//! The screen shows only data that any client can get from a super. Only the scripts of the flaky followers and of an
+//! owner, the console, and the approval of mirrors for guests change the cluster.
 
 mod cluster;
 mod console;
@@ -202,6 +202,9 @@ impl Demo {
         if let ClusterEvent::Round(_) = **event {
             self.draw()?;
             self.user.submit_record(&self.cluster);
+            if let Some(line) = self.cluster.advance_owner() {
+                self.screen.print_event(&line)?;
+            }
             self.run_script().await?;
         }
         Ok(())

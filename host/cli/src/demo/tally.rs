@@ -83,8 +83,12 @@ impl Tally {
                 vec![format!("owner       {}: {}", event.name.unwrap_or_else(|| node.short()), event.what)]
             }
             ClusterEvent::Sealed(batch) => self.sealed(batch, state),
-            // A change of standing has its own line, a record is shown when it is sealed, and `PoolWatch` shows checks.
-            ClusterEvent::Disconnect(_) | ClusterEvent::Ordered(_) | ClusterEvent::Checked(_) => Vec::new(),
+            // Changes of standing and payouts have their own lines, a record is shown when it is sealed, and `PoolWatch` shows
+            // checks.
+            ClusterEvent::Disconnect(_)
+            | ClusterEvent::Payout(_)
+            | ClusterEvent::Ordered(_)
+            | ClusterEvent::Checked(_) => Vec::new(),
         }
     }
 
