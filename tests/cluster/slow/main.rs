@@ -32,6 +32,7 @@ mod lab;
 mod languages;
 mod manual;
 mod mirrors;
+mod payouts;
 mod policies;
 mod programs;
 mod readme;
