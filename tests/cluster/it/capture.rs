@@ -131,7 +131,7 @@ fn fault_names_its_capture_command_and_is_reproduced_by_the_case() {
     // The case contains the config of the failed policy, which another policy may reject.
     let another = component_path("plugins/prebuilt/ban-strikes.wasm");
     let (code, stderr) = run_err(&site.folder, &["policy", "test", &another, "--cases", "least.toml"]);
-    assert!(code == 1 && stderr.contains("unknown key `act`") && stderr.contains("--config '{}'"), "{stderr}");
+    assert!(code == 1 && stderr.contains("unknown key `act`") && stderr.contains("--policy-config '{}'"), "{stderr}");
     // With a working policy the case fails, because it expects the fault.
     let (code, _) = run_err(&site.folder, &["policy", "test", &another, "--cases", "least.toml", "--config", "{}"]);
     assert_eq!(code, 1);

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use commands::failure::Failure;
 use commands::files::{read_failure, read_text};
+use commands::options::connection::ConnectionOptions;
 use config::{builtin, input, json};
 use kernel::base::limits::COMPONENT_BYTES;
 use kernel::machine::settings::Settings;
@@ -71,6 +72,21 @@ pub fn read_config(text: &str) -> Result<String, Failure> {
     };
     json::canonical(&json)
         .map_err(|error| Failure::new(error.to_string(), "write it as JSON, such as {\"warn\":2}").at(location))
+}
+
+/// The policy's config for a command that also asks a node. Older scripts give it in `--config`, from which it is removed.
+pub fn take_policy_config(option: Option<&str>, connection: &mut ConnectionOptions) -> Result<Option<String>, Failure> {
+    if let Some(text) = option {
+        return read_config(text).map(Some);
+    }
+    let file = connection.config_file().filter(|file| file.extension().is_none_or(|ending| ending != "toml"));
+    let config = match file.map(|file| (file, read_config(&file.to_string_lossy()))) {
+        Some((file, Err(_))) if config::load(file, &config::environment()).is_ok() => return Ok(None),
+        Some((_, config)) => config?,
+        None => return Ok(None),
+    };
+    connection.set_config_file(None);
+    Ok(Some(config))
 }
 
 #[cfg(test)]

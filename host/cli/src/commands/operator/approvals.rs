@@ -15,7 +15,7 @@ use kernel::base::id::{Digest, IdPrefix};
 use kernel::policies::decide::Slot;
 
 use super::stage::policies_of_slot;
-use crate::commands::author::component::{read_component, read_config};
+use crate::commands::author::component::{read_component, read_config, take_policy_config};
 
 /// Approve a staged policy with an approver's key
 ///
@@ -56,7 +56,8 @@ struct Subject {
 
 impl Approve {
     pub async fn run(self) -> Result<(), Failure> {
-        let Self { slot, policy, policy_config: config, key, sign, source } = self;
+        let Self { slot, policy, policy_config, key, sign, mut source } = self;
+        let config = take_policy_config(policy_config.as_deref(), &mut source)?;
         let subject = Subject::read(&policy, config.as_deref())?;
         let signers = key.iter().map(|key| sign.signer(key)).collect::<Result<Vec<_>, _>>()?;
         if let Some((component, config)) = &subject.parts {

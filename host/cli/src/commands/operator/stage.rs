@@ -1,6 +1,6 @@
 //! Commands to change a policy on a live network: stage it, check the supers, activate it.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use api::request::ActivateBody;
@@ -26,7 +26,7 @@ use super::change::diff_lines;
 use super::shadow::shadow_text;
 use super::units::{rounds_for, settled_round};
 use crate::commands::author::backtest::{DryRun, PeriodOptions, dry_run, fetch};
-use crate::commands::author::component::{read_component, read_config};
+use crate::commands::author::component::{read_component, take_policy_config};
 
 /// Interval between two checks of the supers' progress.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -66,20 +66,13 @@ pub struct Stage {
 }
 
 impl Stage {
-    /// The policy's config. Scripts for earlier releases give it in `--config`, and the super's in `--node-config`.
+    /// The policy's config. Scripts for earlier releases name the super's in `--node-config`.
     fn take_config(&mut self) -> Result<Option<String>, Failure> {
-        let config = self.policy_config.as_deref().map(read_config).transpose()?;
-        let is_node_config = |file: &Path| file.extension().is_some_and(|ending| ending == "toml");
-        let file = self.connection.config_file().filter(|file| config.is_none() && !is_node_config(file));
-        let earlier = match file.map(|file| (file, read_config(&file.to_string_lossy()))) {
-            Some((file, Err(_))) if config::load(file, &config::environment()).is_ok() => None,
-            Some((_, config)) => Some(config?),
-            None => None,
-        };
-        if earlier.is_some() || self.node_config.is_some() {
+        let config = take_policy_config(self.policy_config.as_deref(), &mut self.connection)?;
+        if self.node_config.is_some() {
             self.connection.set_config_file(self.node_config.take());
         }
-        Ok(config.or(earlier))
+        Ok(config)
     }
 
     pub async fn run(mut self) -> Result<(), Failure> {
