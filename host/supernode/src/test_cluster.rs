@@ -161,6 +161,7 @@ impl TestCluster {
             OwnerAction::Retire { reason } | OwnerAction::Object { reason } => json!({ "reason": reason }),
             OwnerAction::SetOwner { owner } => json!({ "owner": owner.to_string() }),
             OwnerAction::ReplaceKey { new_key } => json!({ "new_key": new_key.to_string() }),
+            OwnerAction::SetPayoutAddress { address } => json!({ "address": address }),
         };
         let (member, cluster) = (&self.state.members[&node], &self.state.meta.cluster);
         let signer = member.owner_key().unwrap_or(node);

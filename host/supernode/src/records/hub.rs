@@ -478,6 +478,7 @@ async fn wait_for_change(
                 | ClusterEvent::Round(_)
                 | ClusterEvent::Moved(_)
                 | ClusterEvent::Claimed { .. }
+                | ClusterEvent::Payout(_)
                 | ClusterEvent::AskOperator { .. }
                 | ClusterEvent::Owner { .. }
                 | ClusterEvent::Leader { .. }

@@ -126,6 +126,7 @@ fn count_cluster_event(event: &ClusterEvent, metrics: &SuperMetrics) {
         | ClusterEvent::Checked(_)
         | ClusterEvent::Owner { .. }
         | ClusterEvent::Claimed { .. }
+        | ClusterEvent::Payout(_)
         | ClusterEvent::Leader { .. }
         | ClusterEvent::Disconnect(_)
         | ClusterEvent::Ordered(_)
