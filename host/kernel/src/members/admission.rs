@@ -122,7 +122,7 @@ impl fmt::Display for AdmissionError {
                 f.write_str("the invitation has expired or was revoked; ask the operator for a new one")
             }
             Self::UsedInvitation => f.write_str("the invitation is used up; ask the operator for a new one"),
-            Self::Expelled => f.write_str("an operator has expelled this key for good"),
+            Self::Expelled => f.write_str("an operator has expelled this key permanently"),
             Self::Replaced(by) => write!(f, "the owner has replaced this key; run the node with the key {by}"),
         }
     }

@@ -62,7 +62,7 @@ impl Editor<'_> {
         {
             let detail = format!(
                 "two processes are replica {id}, at {before} and at {address}: with a copied disk one vote counts twice. \
-                 Stop one of them for good"
+                 Stop one of them permanently"
             );
             return refuse("twice", detail);
         }
