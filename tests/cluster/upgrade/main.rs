@@ -52,7 +52,7 @@ fn assert_new_features_are_refused(site: &Site, service: &WebServer) {
         "operators add alice --role admin",
         "nodes expel old --reason test --yes",
     ];
-    for line in checks.into_iter().chain(access) {
+    for line in checks.into_iter().chain(access).chain(["payout close first --yes"]) {
         // While the group elects a leader, the answer is another error.
         until(&format!("`{line}` to ask for an upgrade"), || {
             run_err(&site.folder, &line.split(' ').collect::<Vec<_>>()).1.contains("update all supers").then_some(())
@@ -99,6 +99,16 @@ fn close_the_network(old: &Path, site: &Site) {
     let admitted = start(old, &late);
     until("the admitted follower", || find_member(&site.api, "late").filter(|late| late["class"] == 2));
     admitted.stop();
+}
+
+/// The owner of the follower `old` uses the new command line, and is also paid for the rounds before the upgrade.
+fn pay_the_old_follower(site: &Site, follower: &Site) {
+    let earned = find_member(&site.api, "old").unwrap()["earned"].as_i64().unwrap();
+    follower.run_ok(&["owner", "payout-address", "account-1", "--key", "node.key", "--api", &site.api]);
+    site.run_ok(&["payout", "close", "first", "--yes"]);
+    let rows = get(&site.api, "/v1/payouts/first/rows");
+    let [row] = &rows["rows"].as_array().unwrap()[..] else { panic!("{rows}") };
+    assert!(row["address"] == "account-1" && row["points"].as_i64().unwrap() >= earned, "{earned}: {row}");
 }
 
 fn start_group(old: &Path, sites: &[Site; 3]) -> Vec<Process> {
@@ -156,6 +166,7 @@ fn a_group_works_with_mixed_releases_and_changes_its_format_after_the_last_upgra
     });
     close_the_network(&old, &sites[0]);
     turn_checks_on(&sites[0], &service);
+    pay_the_old_follower(&sites[0], &followers[0]);
     assert_eq!(get(api, "/v1/bans")["bans"], serde_json::json!([]));
     assert!(sites[0].run_ok(&["audit"]).contains("confirmed: no"));
 
