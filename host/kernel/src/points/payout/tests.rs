@@ -9,7 +9,6 @@ use crate::members::owner::key::KeyError;
 use crate::members::owner::{OwnerAction, OwnerRequest};
 use crate::operator::names::OperatorRole;
 use crate::points::statement::StatementTree;
-use crate::replay::audit::{Auditor, Stop};
 use crate::scripts::world::{SimulatedRound, World, node};
 use crate::signed::ProofError;
 use crate::signed::tests::{id, signed};
@@ -34,7 +33,7 @@ fn address(world: &World) -> Option<&str> {
     world.state.members[&id(1)].payout_address().map(PayoutAddress::as_str)
 }
 
-fn close(world: &mut World, name: &str) -> (Payout, Vec<PayoutRow>) {
+pub(crate) fn close(world: &mut World, name: &str) -> (Payout, Vec<PayoutRow>) {
     let reply = world.operate("", Operation::ClosePayout { name: name.into(), minimum: 0 }).reply;
     let Ok(Reply::Payout { payout, .. }) = reply else { panic!("{reply:?}") };
     let rows = world.stored_rows.payout_rows[&payout.number].to_vec();
@@ -42,7 +41,7 @@ fn close(world: &mut World, name: &str) -> (Payout, Vec<PayoutRow>) {
 }
 
 /// The members 1 and 2 with 20 points each, of which the first has an address.
-fn with_address() -> World {
+pub(crate) fn with_address() -> World {
     let mut world = World::with_keys(&[1, 2]);
     set_address(&mut world, 1, 1, "bank 1").unwrap();
     world
@@ -142,33 +141,6 @@ fn a_statement_counts_paid_points_as_claimed() {
     let proof = tree.proof(&id(1)).unwrap();
     assert!(tree.statement.covers(&proof));
     assert_eq!([proof.holding.earned, proof.holding.claimed, proof.holding.wallet], [10, 20, 0].map(Points));
-}
-
-#[test]
-fn an_audit_finds_every_change_of_a_stored_payout() {
-    let mut world = with_address();
-    let (payout, rows) = close(&mut world, "march");
-    let auditor = Auditor::new(world.state.clone());
-    let found = |rows: &[PayoutRow]| match auditor.compare_payout(&payout, rows) {
-        Err(Stop::Difference(found)) => found.subject,
-        other => panic!("{other:?}"),
-    };
-    assert_eq!(auditor.compare_payout(&payout, &rows), Ok(()));
-    let (row, address) = (rows[0].clone(), PayoutAddress::parse("bank 2").unwrap());
-    assert_eq!(found(&[]), "number of rows of the payout march");
-    assert_eq!(found(&[PayoutRow { points: Points(21), ..row.clone() }]), "points in the rows of the payout march");
-    for changed in [
-        PayoutRow { address, ..row.clone() },
-        PayoutRow { node: id(2), ..row.clone() },
-        PayoutRow { owner: Some(id(2)), ..row.clone() },
-        PayoutRow { name: "m".into(), ..row },
-    ] {
-        assert_eq!(found(&[changed]), "digest of the rows of the payout march");
-    }
-    let mut stored = world.state.clone();
-    stored.payouts.insert(1, Payout { name: "may".into(), ..payout });
-    let Err(Stop::Difference(found)) = auditor.compare_state(&stored) else { panic!("no difference") };
-    assert_eq!(found.subject, "stored state, payouts, field `name`");
 }
 
 #[test]

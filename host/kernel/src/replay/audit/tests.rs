@@ -19,6 +19,7 @@ use crate::scripts::world::{World, node};
 use crate::signed::tests::{id, signed};
 
 mod cluster;
+mod payouts;
 
 use cluster::{Available, Cluster, signed_by, validator};
 
