@@ -24,8 +24,7 @@ impl World {
             oracle.former_keys.push(old);
             let since = oracle.queued.remove(&old);
             oracle.queued.extend(since.map(|since| (new, since)));
-            // No super has pinged the new key, so a death is noticed later.
-            oracle.dead_rounds.entry(at).and_modify(|(_, rounds)| *rounds = u32::MAX);
+            oracle.awaited.insert(at, oracle.state.meta.settled);
             oracle.ledger.replace_key(old, new);
             oracle.payouts.replace_key(old, new);
             self.count("keys replaced");

@@ -57,6 +57,9 @@ pub struct Oracle {
     /// Time of a follower's death, and the number of rounds since then. If other faults may delay the suspension, the
     /// number is `u32::MAX`.
     dead_rounds: BTreeMap<usize, (Micros, u32)>,
+    /// Followers that have not been up with their new key yet, and the round that replaced the old one. Their grace
+    /// period delays a suspension.
+    awaited: BTreeMap<usize, RoundId>,
     pub(crate) followers: BTreeMap<NodeId, usize>,
     former_keys: Vec<NodeId>,
     ledger: Ledger,

@@ -209,6 +209,9 @@ impl World {
         let at = self.oracle.followers[&node];
         let name = format!("follower {at} ({})", node.short());
         self.oracle.ledger.earn(node, row.points);
+        if presence == Presence::Up && self.oracle.awaited.get(&at).is_some_and(|replaced| *replaced < round) {
+            self.oracle.awaited.remove(&at);
+        }
 
         if row.points != 0 && (!standing.is_paid() || presence != Presence::Up) {
             self.oracle
@@ -308,8 +311,8 @@ impl World {
             let has_window = follower.window.is_some_and(|window| {
                 window.end_ms + 2 * self.interval_us / MS > record.now_ms.min(START_MS + dead_us / MS)
             });
-            if !is_undisturbed || !is_long_queued || has_window {
-                // Ignore this death, because other faults or maintenance may delay the suspension.
+            if !is_undisturbed || !is_long_queued || has_window || self.oracle.awaited.contains_key(&at) {
+                // Ignore this death, because other faults, maintenance or a new key may delay the suspension.
                 *rounds = u32::MAX;
             }
             if opened_us > dead_us {
