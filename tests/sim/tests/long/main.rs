@@ -1,6 +1,6 @@
 //! Tests of simulated clusters, with the model of Raft and with the real one.
 //!
-//! They simulate many hours, so `cargo test` does not run them. `.ci/run simulations` does, with optimisation.
+//! They simulate many hours, so `cargo test` does not run them. `.ci/run clusters` does, with optimisation.
 
 mod seeds;
 
