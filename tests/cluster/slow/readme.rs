@@ -160,9 +160,9 @@ fn check_output(line: &str, printed: &str) {
             &["nothing was staged", "rounds", "shadow"]
         }
         _ if line.starts_with("pingward policy stage ban --policy-config") => {
-            &["ban: 5 → 40 (5 s → 40 s)", "1 of 1 super;"]
+            &["ban: 5 → 40 (5 s → 40 s)", "1 of 1 super\n"]
         }
-        _ if line.starts_with("pingward policy stage") => &["my-ban-rule", "1 of 1 super;"],
+        _ if line.starts_with("pingward policy stage") => &["my-ban-rule", "1 of 1 super\n"],
         _ if line.starts_with("pingward policy backtest") => &["baseline", "newly "],
         _ if line.starts_with("pingward policy status") => &["ready", "my-ban-rule"],
         _ if line.starts_with("pingward policy shadow my") => &["runs beside the active ban policy from round"],
