@@ -1,4 +1,4 @@
-//! The sums of a [day](super::day) as they stood at the end of each quarter of an hour. Midnight is at such a time in
+//! The sums of a [day] as they stood at the end of each quarter of an hour. Midnight is at such a time in
 //! every time zone, so the points of a local day follow from a few subtotals.
 //!
 //! They are written with the rounds, from feature level 5 on; the newest one grows until its quarter of an hour ends.
