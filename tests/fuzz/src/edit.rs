@@ -38,11 +38,11 @@ const WORDS: &[&[u8]] = &[
 #[derive(Clone, Debug)]
 enum Edit {
     FlipBit(u8),
-    /// Replaces so many bytes.
+    /// Replaces a range of bytes.
     Replace(usize, Vec<u8>),
     /// Replaces the next digits, or inserts at the end.
     ReplaceNumber(Vec<u8>),
-    /// Repeats so many bytes so often, which also nests lists deeply.
+    /// Repeats a range of bytes, which also nests lists deeply.
     Repeat(usize, usize),
     Truncate,
 }

@@ -3,7 +3,7 @@
 //! A network is a /24 in IPv4 and a /64 in IPv6. Only members that answered and are paid share the reward. Shares are
 //! rounded down.
 //!
-//! Config: `points_per_round` (1,000; 1 to 1,000,000,000), `full_shares` (1; 1 to 1,000,000): so many members of a
+//! Config: `points_per_round` (1,000; 1 to 1,000,000,000), `full_shares` (1; 1 to 1,000,000): this number of members of a
 //! network each earn `points_per_round`; more members divide what these would earn.
 
 use pingward_sdk::{
