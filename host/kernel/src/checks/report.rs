@@ -35,14 +35,14 @@ const UNCHECKED: u8 = 3;
 #[derive(Clone, Debug, PartialEq, Eq, Default, Encode, Decode)]
 pub struct CheckColumns {
     #[cbor(n(0), with = "minicbor::bytes")]
-    outcomes: Vec<u8>,
+    pub outcomes: Vec<u8>,
     #[n(1)]
-    reasons: Vec<u16>,
+    pub reasons: Vec<u16>,
     #[n(2)]
-    values: Vec<i64>,
+    pub values: Vec<i64>,
     /// As an [`rtt_code`]; 0 = none.
     #[n(3)]
-    durations: Vec<u16>,
+    pub durations: Vec<u16>,
 }
 
 impl CheckColumns {

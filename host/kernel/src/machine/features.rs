@@ -78,6 +78,7 @@
 //!   and policies can need [`approval`](crate::policies::approval).
 //! - Members can have a payout address, and operators close [`payout`](crate::points::payout)s.
 //! - The limits of reasons and objections count characters instead of bytes.
+//! - Supers report coarser times, and history stores settlements as columns.
 //! - The change log tells a rollback from an activation. The record of a round counts the banned members.
 
 use core::fmt;

@@ -80,7 +80,23 @@ pub struct PartialReport {
     pub checks: Option<PartialChecks>,
 }
 
+/// Distance between the [`rtt_code`]s that supers report from feature level 5 on. That leaves 32 steps for each doubling
+/// of the time, and steps of 64 µs below 4 ms.
+const CODE_STEP: u16 = 64;
+
 impl PartialReport {
+    /// Rounds round trips and durations of checks, by at most 1.6 % above 2 ms. Finer differences are only jitter, and
+    /// history would store them for every member. Does nothing below feature level 5.
+    pub fn coarsen_times(&mut self, level: FeatureLevel) {
+        if level < FeatureLevel::FIVE {
+            return;
+        }
+        let durations = self.checks.iter_mut().flat_map(|checks| &mut checks.columns.durations);
+        for code in self.rtt.iter_mut().chain(durations).filter(|code| **code != 0) {
+            *code = (code.saturating_add(CODE_STEP / 2) / CODE_STEP).max(1) * CODE_STEP;
+        }
+    }
+
     /// The bytes that are signed.
     #[must_use]
     pub fn payload(&self) -> Vec<u8> {
@@ -132,6 +148,22 @@ pub const fn rtt_us(code: u16) -> u32 {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::round::fixture::partial_from;
+
+    #[test]
+    fn times_are_coarse_only_from_level_5_on() {
+        let times_us = (1..20_000).chain((20_000..2_000_000_000).step_by(999_983));
+        let exact = PartialReport { rtt: times_us.clone().map(rtt_code).chain([0]).collect(), ..partial_from(0, "s") };
+        let mut partial = exact.clone();
+        partial.coarsen_times(FeatureLevel::FOUR);
+        assert_eq!(partial, exact);
+        partial.coarsen_times(FeatureLevel::FIVE);
+        assert_eq!(partial.rtt.pop(), Some(0), "no round trip");
+        assert!(partial.rtt.is_sorted() && partial.rtt.iter().all(|code| *code != 0 && code % CODE_STEP == 0));
+        for (us, code) in times_us.zip(partial.rtt).skip(31) {
+            assert!(rtt_us(code).abs_diff(us) <= (us / 64).max(32), "{us}");
+        }
+    }
 
     #[test]
     fn round_trip_codes_keep_order_and_three_digits() {

@@ -136,6 +136,7 @@ impl Supernode {
                 );
             }
         }
+        partial.coarsen_times(self.group.read(|state| state.meta.level));
         if self.availability.note_walk_end(open_walk.walk.lost_followers()) {
             self.open_since_ms = self.group.now_ms().max(self.open_since_ms + 1);
             tracing::info!(
