@@ -70,7 +70,7 @@ impl Store {
         let reader = self.reader()?;
         let keyframes = reader.open_table(KEYFRAMES).map_err(disk_error)?;
         Ok(match keyframes.range(..=latest.0).map_err(disk_error)?.next_back().transpose().map_err(disk_error)? {
-            Some((key, row)) => Some((LogIndex(key.value()), row.value().to_vec())),
+            Some((key, row)) => Some((LogIndex(key.value()), keyframe::whole_row(&reader, row.value())?)),
             None => begins_with_creation(&reader)?.then(|| (LogIndex(0), Vec::new())),
         })
     }
@@ -98,7 +98,8 @@ impl Store {
         if let Some(head) = get(ROUNDS, round.0)? {
             let index = round::decode_head(round.0, head.value())?.index;
             let missing = || StoreError::damaged("rounds", round, "its settlement is missing");
-            packed.settlement = Some((index, get(ENTRIES, index.0)?.ok_or_else(missing)?.value().to_vec()));
+            let row = get(ENTRIES, index.0)?.ok_or_else(missing)?;
+            packed.settlement = Some((index, entry::whole_row(&reader, row.value())?));
         }
         let first = after.0.saturating_add(1);
         let end = packed.settlement.as_ref().map_or(u64::MAX, |(index, _)| index.0).max(first);
@@ -109,8 +110,9 @@ impl Store {
                 break;
             }
             let (key, row) = row.map_err(disk_error)?;
-            bytes += row.value().len();
-            packed.commands.push((LogIndex(key.value()), row.value().to_vec()));
+            let row = entry::whole_row(&reader, row.value())?;
+            bytes += row.len();
+            packed.commands.push((LogIndex(key.value()), row));
         }
         Ok(Some(packed))
     }
@@ -160,7 +162,7 @@ impl Store {
 pub(crate) fn begins_with_creation(reader: &ReadTransaction) -> Result<bool, StoreError> {
     let entries = reader.open_table(ENTRIES).map_err(disk_error)?;
     let Some((key, row)) = entries.first().map_err(disk_error)? else { return Ok(false) };
-    Ok(matches!(entry::unpack(key.value(), row.value())?, Command::CreateCluster(_)))
+    Ok(matches!(entry::unpack(key.value(), &entry::whole_row(reader, row.value())?)?, Command::CreateCluster(_)))
 }
 
 /// Reads the rows of history in the order of the log.

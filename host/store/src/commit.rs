@@ -95,6 +95,7 @@ impl Store {
             bytes.statements.get_or_insert(0);
             deleted::move_to_history(&transaction, writes, &replacements, meta.applied, &mut bytes)?;
         }
+        let level = meta.map(|meta| meta.level).unwrap_or_default();
         let mut rows = BTreeMap::new();
         let mut audit_rows = 0;
         for (at, write) in writes.iter().enumerate() {
@@ -107,10 +108,9 @@ impl Store {
                 Some(row) => {
                     rows.insert(row, write);
                 }
-                None => audit_rows += write_history_row(&transaction, packer, write, &mut bytes)?,
+                None => audit_rows += write_history_row(&transaction, packer, level, write, &mut bytes)?,
             }
         }
-        let level = meta.map(|meta| meta.level).unwrap_or_default();
         if let Some(meta) = meta.filter(|meta| meta.level >= FeatureLevel::FIVE) {
             restore::write_if_among(&transaction, entries, meta)?;
             subtotal::catch_up(&transaction, packer, writes, &mut bytes.span)?;
@@ -124,7 +124,7 @@ impl Store {
         bytes.audit += change::write_all(&transaction, changes)?;
         let lines = writes.iter().filter_map(|write| if let RowWrite::Line(row) = write { Some(row) } else { None });
         bytes.span += line::write_all(&transaction, &lines.collect::<Vec<_>>())?;
-        bytes.span += entry::write_all(&transaction, packer, entries)?;
+        bytes.span += entry::write_all(&transaction, packer, level, entries)?;
         history::trim(&transaction, packer, &mut bytes, self.history_max_bytes, entries.len() + audit_rows)?;
         if let (Some(meta), Some(space)) = (meta, &mut bytes.statements) {
             self.statement_limits.trim(
@@ -259,11 +259,12 @@ fn write_state_row(transaction: &WriteTransaction, level: FeatureLevel, write: &
 fn write_history_row(
     transaction: &WriteTransaction,
     packer: &mut Packer,
+    level: FeatureLevel,
     write: &RowWrite,
     bytes: &mut HistoryBytes,
 ) -> Result<usize, StoreError> {
     match write {
-        RowWrite::Round(record) => bytes.span += round::write(transaction, packer, record)?,
+        RowWrite::Round(record) => bytes.span += round::write(transaction, packer, level, record)?,
         RowWrite::PayoutRows(number, rows) => payout::write_rows(transaction, packer, *number, rows)?,
         RowWrite::Ban(row) => ban::write(transaction, row)?,
         RowWrite::Move(row) => {

@@ -149,7 +149,10 @@ impl Store {
             last_round: last.round,
             last_index: if has_end { last.index } else { meta.applied },
             settings: meta.settings,
-            keyframe: keyframe.map(|(_, row)| row.value().to_vec().into()),
+            keyframe: keyframe
+                .map(|(_, row)| keyframe::whole_row(&reader, row.value()))
+                .transpose()?
+                .map(ByteVec::from),
         };
         encode(NAME, &excerpt).map(Some)
     }
@@ -169,8 +172,9 @@ impl Store {
         let (mut rows, mut bytes) = (Vec::new(), 0);
         for row in entries.range(after.0.saturating_add(1)..).map_err(disk_error)? {
             let (index, row) = row.map_err(disk_error)?;
-            rows.push((index.value(), ByteVec::from(row.value().to_vec())));
-            bytes += row.value().len();
+            let row = entry::whole_row(&reader, row.value())?;
+            bytes += row.len();
+            rows.push((index.value(), ByteVec::from(row)));
             if bytes >= PAGE_BYTES {
                 break;
             }

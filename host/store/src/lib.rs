@@ -9,7 +9,7 @@
 //! [`Store::checkpoint`] stores it with the position of the last applied one.
 //! [`Store::snapshot`] and [`Store::install`] copy a whole store to another replica.
 //!
-//! [`Records`] is the file in which validators and followers store users' records.
+//! [`Records`] are the files in which validators and followers store users' records.
 //!
 //! Invariants: after a crash the file has the state of the last commit or checkpoint, and the log has the rest.
 //! Damaged data is never returned: see `disk.rs`. A log index is never stored twice.
@@ -56,6 +56,7 @@ mod snapshot;
 mod spool;
 mod statement_limits;
 mod tables;
+mod usage;
 
 #[cfg(test)]
 mod tests;
@@ -65,7 +66,7 @@ use std::sync::Mutex;
 pub use account::{AccountLine, signed_points};
 pub use audit::{HistoryRows, PackedCommand, PackedRound, unpack_command, unpack_state};
 pub use damage::{Damage, FileKind};
-pub use disk::Disk;
+pub use disk::{Disk, segments_folder};
 pub use earnings::{Caveat, Earner, Earnings, Income};
 pub use error::StoreError;
 use error::disk_error;
@@ -91,6 +92,7 @@ pub use since::Since;
 pub use snapshot::Backup;
 pub use spool::{Spool, SpoolLocation};
 pub use statement_limits::StatementLimits;
+pub use usage::TableUsage;
 
 /// Size of the page cache, in bytes. It speeds up commits and reads of history. Reads of the state do not need it,
 /// because the kernel has the state in memory.

@@ -38,7 +38,7 @@ impl Store {
         let transaction = crate::commit::begin(&self.database)?;
         let mut bytes = file_format::history_size(&transaction)?;
         if !keyframe::is_stored(&transaction, index)? {
-            bytes.span += keyframe::write(&transaction, index, &row)?;
+            bytes.span += keyframe::write(&transaction, index, row)?;
         }
         history::trim(&transaction, &mut Packer::new(), &mut bytes, self.history_max_bytes, 1)?;
         file_format::set_history(&transaction, bytes)?;

@@ -96,6 +96,10 @@ pub(crate) const SUBTOTAL_POINTS: BytesTable = TableDefinition::new("36 subtotal
 pub(crate) const RESTORES: U64Table = TableDefinition::new("37 restores");
 /// Number of the payout, block of rows → its `PayoutRow`s, deflated. They are never deleted.
 pub(crate) const PAYOUT_ROWS: U64Table = TableDefinition::new("38 payout rows");
+/// Running number → a piece of a large row of `ENTRIES`.
+pub(crate) const ENTRY_PIECES: U64Table = TableDefinition::new("70 entry pieces");
+/// Running number → a piece of a large row of `KEYFRAMES`.
+pub(crate) const KEYFRAME_PIECES: U64Table = TableDefinition::new("71 keyframe pieces");
 
 // The file of the log, which has `ABOUT` too.
 
@@ -104,15 +108,15 @@ pub(crate) const LOG: U64Table = TableDefinition::new("40 log");
 /// The vote, the identity of the replica, and other values besides the entries; `log.rs` has the keys.
 pub(crate) const LOG_META: U64Table = TableDefinition::new("41 log meta");
 
-// The file of users' records, which has `ABOUT` too.
+// The index of users' records, which has `ABOUT` too.
 
 /// 0 → genesis of the cluster; 1 → totals; 2 → the batch up to which this validator must not sign.
 pub(crate) const RECORDS_META: U64Table = TableDefinition::new("50 records meta");
 /// Batch, attempt → the root that this validator signed, and a checksum.
 pub(crate) const SIGNED: BytesTable = TableDefinition::new("51 signed");
-/// Number of a batch that is not sealed → its `BatchContents`.
+/// Number of a batch that is not sealed → its `BatchContents`. Only in format 1, and during its migration.
 pub(crate) const PENDING_CONTENTS: U64Table = TableDefinition::new("52 bodies");
-/// Log index of the seal → `SealedBatch`.
+/// Log index of the seal → `SealedBatch`. Only in format 1, and during its migration.
 pub(crate) const SEALED: U64Table = TableDefinition::new("53 sealed");
 /// Log index of the seal → header of the sealed batch, without its records.
 pub(crate) const SEALED_HEADS: U64Table = TableDefinition::new("54 sealed heads");
@@ -126,9 +130,17 @@ pub(crate) const EXPIRING_ROOTS: U64Table = TableDefinition::new("58 spent");
 pub(crate) const DIGESTS: TableDefinition<'_, (u64, u64, u32), ()> = TableDefinition::new("59 digests");
 /// Log index of a seal whose records may not all be in `DIGESTS` → the first 8 bytes of their digests, in order.
 pub(crate) const UNINDEXED: U64Table = TableDefinition::new("60 not indexed");
+/// Log index of the seal → `SealedLocation`.
+pub(crate) const SEALED_LOCATIONS: U64Table = TableDefinition::new("61 sealed locations");
+/// Number of a batch that is not sealed → the `Location` of its `BatchContents`.
+pub(crate) const PENDING_LOCATIONS: U64Table = TableDefinition::new("62 pending locations");
+/// Number of a segment → its `End` at the last checkpoint.
+pub(crate) const SEGMENTS: U64Table = TableDefinition::new("63 segments");
+/// Number of a segment → the total length of its batches that are still stored. There is no row if that is 0.
+pub(crate) const SEGMENT_USE: U64Table = TableDefinition::new("64 segment use");
 
 /// The tables of a state with numbers as keys.
-const NUMBERED: [U64Table; 21] = [
+const NUMBERED: [U64Table; 23] = [
     ABOUT,
     META,
     HOT,
@@ -150,6 +162,8 @@ const NUMBERED: [U64Table; 21] = [
     RESTORES,
     PAYOUTS,
     PAYOUT_ROWS,
+    ENTRY_PIECES,
+    KEYFRAME_PIECES,
 ];
 /// The tables of a state with byte strings as keys.
 const NAMED: [BytesTable; 16] = [

@@ -11,7 +11,7 @@ use crate::error::{StoreError, disk_error};
 use crate::history::{put_numbered, row_space};
 use crate::rows::pack::Packer;
 use crate::rows::sums::{self, Sums};
-use crate::rows::{decode, encode};
+use crate::rows::{decode, encode, meta};
 use crate::tables::{DAY_POINTS, DAYS};
 
 const TABLE: &str = "days";
@@ -96,7 +96,7 @@ impl DeletedRounds {
         for (day, sums) in self.0 {
             let freed = delete(transaction, day.first.index)?;
             let taken = put_numbered(transaction, DAYS, day.first.index.0, &encode(TABLE, &day)?)?
-                + sums.write(transaction, packer, DAY_POINTS, day.first.index)?;
+                + sums.write(transaction, packer, meta::level(transaction)?, DAY_POINTS, day.first.index)?;
             *space = (*space + taken).saturating_sub(freed);
         }
         Ok(())

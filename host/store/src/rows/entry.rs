@@ -1,22 +1,24 @@
-//! A command of the log as history stores it: deflated CBOR.
+//! A command of the log as history stores it: deflated CBOR. From feature level 5 on, a [`settlement`] has a form of
+//! its own, and a large row is split into [`pieces`].
 //!
-//! A settlement has the round-trip times of each super twice: in the report, and in the partial report that the super
+//! Below that level, a settlement has the round-trip times of each super twice: in the report, and in the partial report that the super
 //! signed. They are nearly random and hardly deflate, so they are stored once, and restored when the entry is read.
 
 use std::ops::RangeInclusive;
 
 use kernel::base::id::{LogIndex, Seat};
 use kernel::machine::command::{Command, Settle};
+use kernel::machine::features::FeatureLevel;
 use kernel::round::PartialReport;
 use minicbor::{Decode, Encode};
 use redb::{ReadTransaction, ReadableTable as _, WriteTransaction};
 
 use crate::append::append;
 use crate::error::{StoreError, disk_error};
-use crate::history::{Quota, row_space};
+use crate::history::Quota;
 use crate::rows::pack::{self, Packer};
-use crate::rows::{decode, encode};
-use crate::tables::ENTRIES;
+use crate::rows::{decode, encode, pieces, settlement};
+use crate::tables::{ENTRIES, ENTRY_PIECES};
 
 const TABLE: &str = "entries";
 
@@ -33,8 +35,11 @@ struct StoredCommand<C> {
 }
 
 /// Encodes the row of an entry.
-fn pack(packer: &mut Packer, command: &Command) -> Result<Vec<u8>, StoreError> {
+fn pack(packer: &mut Packer, level: FeatureLevel, command: &Command) -> Result<Vec<u8>, StoreError> {
     let bytes = if let Command::Settle(settle) = command {
+        if level >= FeatureLevel::FIVE {
+            return settlement::pack(packer, settle);
+        }
         let mut settle = settle.clone();
         let deduplicated = deduplicate_round_trips(&mut settle);
         encode(TABLE, &StoredCommand { deduplicated, command: &Command::Settle(settle) })
@@ -44,8 +49,16 @@ fn pack(packer: &mut Packer, command: &Command) -> Result<Vec<u8>, StoreError> {
     bytes.map(|bytes| packer.pack(&bytes))
 }
 
-/// Decodes the command of a row.
+/// The whole row of an entry, from its value in the table.
+pub(crate) fn whole_row(reader: &ReadTransaction, stored: &[u8]) -> Result<Vec<u8>, StoreError> {
+    pieces::join(reader, ENTRY_PIECES, stored)
+}
+
+/// Decodes the command of a [`whole_row`].
 pub(crate) fn unpack(key: u64, row: &[u8]) -> Result<Command, StoreError> {
+    if let Some(settle) = settlement::unpack(key, row)? {
+        return Ok(Command::Settle(Box::new(settle)));
+    }
     let mut stored: StoredCommand<Command> = decode(TABLE, key, &pack::unpack(TABLE, key, row)?)?;
     if let Command::Settle(settle) = &mut stored.command {
         restore_round_trips(settle, stored.deduplicated);
@@ -86,12 +99,13 @@ fn round_trips(settle: &Settle, seat: Seat) -> Option<Vec<u16>> {
 pub(crate) fn write_all(
     transaction: &WriteTransaction,
     packer: &mut Packer,
+    level: FeatureLevel,
     entries: &[(LogIndex, &Command)],
 ) -> Result<u64, StoreError> {
     let (mut table, mut space) = (transaction.open_table(ENTRIES).map_err(disk_error)?, 0);
     let rows = entries.iter().map(|(index, command)| {
-        let row = pack(packer, command)?;
-        space += row_space(8, row.len());
+        let row = pieces::split(transaction, ENTRY_PIECES, level, pack(packer, level, command)?)?;
+        space += pieces::space(&row);
         Ok((index.0, row))
     });
     append(&mut table, rows)?;
@@ -101,7 +115,7 @@ pub(crate) fn write_all(
 /// The command of an entry; `None` if it is not stored.
 pub(crate) fn read(reader: &ReadTransaction, index: LogIndex) -> Result<Option<Command>, StoreError> {
     let table = reader.open_table(ENTRIES).map_err(disk_error)?;
-    table.get(index.0).map_err(disk_error)?.map(|row| unpack(index.0, row.value())).transpose()
+    table.get(index.0).map_err(disk_error)?.map(|row| unpack(index.0, &whole_row(reader, row.value())?)).transpose()
 }
 
 /// Whether an entry is still stored.
@@ -124,7 +138,7 @@ pub(crate) fn each(
     }
     for row in table.range(after.0.saturating_add(1)..=last.0).map_err(disk_error)? {
         let (key, row) = row.map_err(disk_error)?;
-        if !take(LogIndex(key.value()), unpack(key.value(), row.value())?) {
+        if !take(LogIndex(key.value()), unpack(key.value(), &whole_row(reader, row.value())?)?) {
             return Ok(false);
         }
     }
@@ -140,9 +154,16 @@ pub(crate) fn drop_oldest(
     let mut table = transaction.open_table(ENTRIES).map_err(disk_error)?;
     let first = table.first().map_err(disk_error)?.map_or(0, |(key, _)| key.value());
     let rows = table.range(..=up_to.0.max(first)).map_err(disk_error)?;
-    let sizes = rows.map(|row| row.map(|(key, value)| (key.value(), row_space(8, value.value().len()))));
+    let sizes = rows.map(|row| row.map(|(key, value)| (key.value(), pieces::space(value.value()))));
     let Some((last, space)) = quota.take(sizes)? else { return Ok(None) };
-    table.retain_in(..=last, |_, _| false).map_err(disk_error)?;
+    // Entries and their pieces are stored in the same order.
+    let mut pieces_end = 0;
+    let note_pieces = |_, row: &[u8]| {
+        pieces_end = pieces::keys(row).end.max(pieces_end);
+        false
+    };
+    table.retain_in(..=last, note_pieces).map_err(disk_error)?;
+    pieces::delete(transaction, ENTRY_PIECES, 0..pieces_end)?;
     Ok(Some((LogIndex(first)..=LogIndex(last), space)))
 }
 
@@ -180,7 +201,9 @@ mod tests {
         let mut player = Player::new(8);
         for _ in 0..200 {
             let command = player.step().entry.command;
-            assert_eq!(unpack(0, &pack(&mut Packer::new(), &command).unwrap()).unwrap(), command);
+            for level in [FeatureLevel::FOUR, FeatureLevel::FIVE] {
+                assert_eq!(unpack(0, &pack(&mut Packer::new(), level, &command).unwrap()).unwrap(), command);
+            }
         }
     }
 
@@ -188,7 +211,7 @@ mod tests {
     fn identical_round_trips_are_stored_once() {
         let mut settle = settlement();
         let command = Command::Settle(settle.clone());
-        let row = pack(&mut Packer::new(), &command).unwrap();
+        let row = pack(&mut Packer::new(), FeatureLevel::FOUR, &command).unwrap();
         assert!(row.len() < 50_000, "two random bytes per member, not four: {}", row.len());
         assert_eq!(unpack(0, &row).unwrap(), command);
         assert_eq!(deduplicate_round_trips(&mut settle), 1);
@@ -200,6 +223,6 @@ mod tests {
         let mut settle = settlement();
         settle.report.seats[0].rtt[0] ^= 1;
         let command = Command::Settle(settle);
-        assert_eq!(unpack(0, &pack(&mut Packer::new(), &command).unwrap()).unwrap(), command);
+        assert_eq!(unpack(0, &pack(&mut Packer::new(), FeatureLevel::FOUR, &command).unwrap()).unwrap(), command);
     }
 }

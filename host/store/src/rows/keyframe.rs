@@ -11,12 +11,11 @@ use minicbor::{Decode, Encode};
 use redb::{ReadTransaction, ReadableDatabase, ReadableTable, WriteTransaction};
 
 use crate::error::{StoreError, disk_error};
-use crate::history::{put_numbered, row_space};
 use crate::rows::pack::{self, Packer};
-use crate::rows::{decode, each_bytes_row, each_u64_row, encode, key32, load_all};
+use crate::rows::{decode, each_bytes_row, each_u64_row, encode, key32, load_all, meta, pieces};
 use crate::tables::{
-    ANSWERED, BATCHES, BytesTable, COMPONENTS, CONTENTS, HOT, KEYFRAMES, MEMORY, META, PASTS, PAYOUTS, POLICIES,
-    PROFILES, SLOTS, U64Table, UPLOADS, VALIDATORS, WALLETS, create_all,
+    ANSWERED, BATCHES, BytesTable, COMPONENTS, CONTENTS, HOT, KEYFRAME_PIECES, KEYFRAMES, MEMORY, META, PASTS, PAYOUTS,
+    POLICIES, PROFILES, SLOTS, U64Table, UPLOADS, VALIDATORS, WALLETS, create_all,
 };
 use crate::{Disk, FileKind};
 
@@ -69,7 +68,7 @@ pub(crate) fn pack(reader: &ReadTransaction) -> Result<Option<Vec<u8>>, StoreErr
     if bytes > BYTES_MAX {
         return Ok(None);
     }
-    encode(TABLE, &rows).map(|bytes| Some(Packer::new().pack(&bytes)))
+    encode(TABLE, &rows).map(|bytes| Some(Packer::thorough().pack(&bytes)))
 }
 
 /// Unpacks the state of a row.
@@ -108,8 +107,15 @@ pub(crate) fn unpack(key: u64, row: &[u8]) -> Result<State, StoreError> {
 }
 
 /// Stores a keyframe; returns the space that it takes.
-pub(crate) fn write(transaction: &WriteTransaction, index: LogIndex, row: &[u8]) -> Result<u64, StoreError> {
-    put_numbered(transaction, KEYFRAMES, index.0, row)
+pub(crate) fn write(transaction: &WriteTransaction, index: LogIndex, row: Vec<u8>) -> Result<u64, StoreError> {
+    let row = pieces::split(transaction, KEYFRAME_PIECES, meta::level(transaction)?, row)?;
+    transaction.open_table(KEYFRAMES).map_err(disk_error)?.insert(index.0, row.as_slice()).map_err(disk_error)?;
+    Ok(pieces::space(&row))
+}
+
+/// The whole row of a keyframe, from its value in the table.
+pub(crate) fn whole_row(reader: &ReadTransaction, stored: &[u8]) -> Result<Vec<u8>, StoreError> {
+    pieces::join(reader, KEYFRAME_PIECES, stored)
 }
 
 /// Whether a keyframe for this log index is stored.
@@ -123,7 +129,7 @@ pub(crate) fn read(reader: &ReadTransaction, index: LogIndex) -> Result<Option<S
     let table = reader.open_table(KEYFRAMES).map_err(disk_error)?;
     let Some(row) = table.range(..=index.0).map_err(disk_error)?.next_back() else { return Ok(None) };
     let (key, row) = row.map_err(disk_error)?;
-    unpack(key.value(), row.value()).map(Some)
+    unpack(key.value(), &whole_row(reader, row.value())?).map(Some)
 }
 
 /// Deletes the keyframes before a log index, because the entry with this index is deleted, and a replay from them would
@@ -132,10 +138,12 @@ pub(crate) fn drop_below(transaction: &WriteTransaction, index: LogIndex) -> Res
     let mut table = transaction.open_table(KEYFRAMES).map_err(disk_error)?;
     let mut freed = 0;
     loop {
-        let oldest = table.first().map_err(disk_error)?.map(|(key, row)| (key.value(), row.value().len()));
-        let Some((key, len)) = oldest.filter(|(key, _)| *key < index.0) else { return Ok(freed) };
-        table.remove(key).map_err(disk_error)?;
-        freed += row_space(8, len);
+        let oldest = table.first().map_err(disk_error)?.map(|(key, _)| key.value());
+        let Some(key) = oldest.filter(|key| *key < index.0) else { return Ok(freed) };
+        if let Some(row) = table.remove(key).map_err(disk_error)? {
+            pieces::delete(transaction, KEYFRAME_PIECES, pieces::keys(row.value()))?;
+            freed += pieces::space(row.value());
+        }
     }
 }
 

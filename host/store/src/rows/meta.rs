@@ -40,6 +40,11 @@ pub(crate) fn applied(transaction: &WriteTransaction) -> Result<LogIndex, StoreE
     Ok(stored(transaction)?.map_or(LogIndex(0), |meta| meta.applied))
 }
 
+/// The feature level of the stored state.
+pub(crate) fn level(transaction: &WriteTransaction) -> Result<FeatureLevel, StoreError> {
+    Ok(stored(transaction)?.map(|meta| meta.level).unwrap_or_default())
+}
+
 /// The row; `None` on a new disk.
 pub(crate) fn read(reader: &ReadTransaction) -> Result<Option<Meta>, StoreError> {
     let table = reader.open_table(META).map_err(disk_error)?;

@@ -3,7 +3,8 @@
 use std::fmt;
 
 use miniz_oxide::deflate::core::{
-    CompressorOxide, TDEFLFlush, TDEFLStatus, compress_to_output, create_comp_flags_from_zip_params,
+    CompressionStrategy, CompressorOxide, TDEFLFlush, TDEFLStatus, compress_to_output,
+    create_comp_flags_from_zip_params,
 };
 use miniz_oxide::inflate::decompress_to_vec_with_limit;
 
@@ -11,9 +12,13 @@ use crate::error::StoreError;
 
 /// The compression level. Higher levels save only a few percent and delay each settlement by milliseconds.
 const LEVEL: i32 = 1;
+/// The compression level of rows that no settlement waits for.
+const THOROUGH_LEVEL: i32 = 4;
 /// Rows with fewer bytes are stored as they are, because deflating short commands such as claims and joins saves
 /// nothing.
 const DEFLATED_FROM: usize = 512;
+/// The same limit for [`Packer::pack_numbers`].
+const NUMBERS_DEFLATED_FROM: usize = 64;
 /// Maximum size of an inflated row, in bytes. A settlement of the largest queue is far smaller.
 const INFLATED_MAX: usize = 256 << 20;
 
@@ -21,9 +26,16 @@ const INFLATED_MAX: usize = 256 << 20;
 const PLAIN: u8 = 0;
 /// First byte of a deflated row.
 const DEFLATED: u8 = 1;
+/// First byte of a row with [columns](super::columnar).
+pub(super) const COLUMNAR: u8 = 2;
+/// First byte of a row that has [pieces](super::pieces).
+pub(super) const SPLIT: u8 = 3;
 
-/// Deflates rows one after the other. It reuses the compressor's tables, which take 300 kB.
-pub(crate) struct Packer(Box<CompressorOxide>);
+/// Deflates rows one after the other. It reuses the tables of its compressors, which take 300 kB each.
+pub(crate) struct Packer {
+    general: Box<CompressorOxide>,
+    numbers: Option<Box<CompressorOxide>>,
+}
 
 impl fmt::Debug for Packer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -33,30 +45,43 @@ impl fmt::Debug for Packer {
 
 impl Packer {
     pub(crate) fn new() -> Self {
-        Self(Box::new(CompressorOxide::new(create_comp_flags_from_zip_params(LEVEL, 0, 0))))
+        Self { general: compressor(LEVEL, CompressionStrategy::Default), numbers: None }
+    }
+
+    /// A slower packer whose rows are smaller.
+    pub(crate) fn thorough() -> Self {
+        Self { general: compressor(THOROUGH_LEVEL, CompressionStrategy::Default), numbers: None }
     }
 
     /// Encodes bytes as a row.
     pub(crate) fn pack(&mut self, bytes: &[u8]) -> Vec<u8> {
-        if bytes.len() >= DEFLATED_FROM
-            && let Some(row) = self.deflate(bytes)
-        {
-            return row;
-        }
-        [&[PLAIN], bytes].concat()
+        let deflated = (bytes.len() >= DEFLATED_FROM).then(|| deflate(&mut self.general, bytes));
+        deflated.flatten().unwrap_or_else(|| [&[PLAIN], bytes].concat())
     }
 
-    /// `None` if deflating failed; the bytes are then stored as they are.
-    fn deflate(&mut self, bytes: &[u8]) -> Option<Vec<u8>> {
-        let mut row = Vec::with_capacity(bytes.len() / 3);
-        row.push(DEFLATED);
-        self.0.reset();
-        let (status, read) = compress_to_output(&mut self.0, bytes, TDEFLFlush::Finish, |piece| {
-            row.extend_from_slice(piece);
-            true
-        });
-        (status == TDEFLStatus::Done && read == bytes.len()).then_some(row)
+    /// Like [`Packer::pack`], for bytes that are independent numbers. It looks only for runs of one byte: other
+    /// repetitions are chance, and references to them would be longer than the bytes.
+    pub(crate) fn pack_numbers(&mut self, bytes: &[u8]) -> Vec<u8> {
+        let numbers = self.numbers.get_or_insert_with(|| compressor(THOROUGH_LEVEL, CompressionStrategy::RLE));
+        let deflated = (bytes.len() >= NUMBERS_DEFLATED_FROM).then(|| deflate(numbers, bytes));
+        deflated.flatten().filter(|row| row.len() <= bytes.len()).unwrap_or_else(|| [&[PLAIN], bytes].concat())
     }
+}
+
+fn compressor(level: i32, strategy: CompressionStrategy) -> Box<CompressorOxide> {
+    Box::new(CompressorOxide::new(create_comp_flags_from_zip_params(level, 0, strategy as i32)))
+}
+
+/// `None` if deflating failed; the bytes are then stored as they are.
+fn deflate(compressor: &mut CompressorOxide, bytes: &[u8]) -> Option<Vec<u8>> {
+    let mut row = Vec::with_capacity(bytes.len() / 3);
+    row.push(DEFLATED);
+    compressor.reset();
+    let (status, read) = compress_to_output(compressor, bytes, TDEFLFlush::Finish, |piece| {
+        row.extend_from_slice(piece);
+        true
+    });
+    (status == TDEFLStatus::Done && read == bytes.len()).then_some(row)
 }
 
 /// Decodes the bytes of a row.

@@ -2,6 +2,7 @@
 //! with one entry per member, deflated. It is read only for a single round or for the lines of an account.
 
 use kernel::base::id::{LogIndex, MemberNumber, RoundId};
+use kernel::machine::features::FeatureLevel;
 use kernel::machine::outcome::RoundRecord;
 use kernel::settlement::exceptions::Exception;
 use minicbor::{Decode, Encode};
@@ -9,7 +10,8 @@ use redb::{ReadTransaction, ReadableTable, WriteTransaction};
 
 use crate::error::{StoreError, disk_error};
 use crate::history::{put_numbered, row_space};
-use crate::rows::pack::{self, Packer};
+use crate::rows::columnar::{self, Column};
+use crate::rows::pack::Packer;
 use crate::rows::{decode, encode};
 use crate::tables::{COLUMNS, ROUNDS};
 
@@ -20,7 +22,7 @@ const TABLE: &str = "rounds";
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Columns {
     #[n(0)]
-    pub(crate) steps: Vec<MemberNumber>,
+    pub(crate) steps: Vec<u32>,
     #[cbor(n(1), with = "minicbor::bytes")]
     pub(crate) presence: Vec<u8>,
     #[n(2)]
@@ -31,6 +33,12 @@ pub(crate) struct Columns {
     pub(crate) exceptions: Option<Vec<(MemberNumber, Exception)>>,
     #[n(5)]
     pub(crate) failed_checks: Option<Vec<MemberNumber>>,
+}
+
+impl Columns {
+    fn of_all_members(&mut self) -> Vec<&mut dyn Column> {
+        vec![&mut self.steps, &mut self.presence, &mut self.points, &mut self.reasons]
+    }
 }
 
 /// A record without its columns.
@@ -49,8 +57,7 @@ pub(crate) fn head(record: &RoundRecord) -> RoundRecord {
 
 pub(crate) fn columns(record: &RoundRecord) -> Columns {
     let mut before = 0;
-    let mut step =
-        |number: &MemberNumber| MemberNumber(number.0.wrapping_sub(std::mem::replace(&mut before, number.0)));
+    let mut step = |number: &MemberNumber| number.0.wrapping_sub(std::mem::replace(&mut before, number.0));
     Columns {
         steps: record.members.iter().map(&mut step).collect(),
         presence: record.presence.clone(),
@@ -63,11 +70,11 @@ pub(crate) fn columns(record: &RoundRecord) -> Columns {
 
 pub(crate) fn restore_columns(record: &mut RoundRecord, columns: Columns) {
     let mut number = 0_u32;
-    record.members = columns.steps;
-    for member in &mut record.members {
-        number = number.wrapping_add(member.0);
-        *member = MemberNumber(number);
-    }
+    let member = |step: u32| {
+        number = number.wrapping_add(step);
+        MemberNumber(number)
+    };
+    record.members = columns.steps.into_iter().map(member).collect();
     record.presence = columns.presence;
     record.points = columns.points;
     record.reasons = columns.reasons;
@@ -79,9 +86,15 @@ pub(crate) fn restore_columns(record: &mut RoundRecord, columns: Columns) {
 pub(crate) fn write(
     transaction: &WriteTransaction,
     packer: &mut Packer,
+    level: FeatureLevel,
     record: &RoundRecord,
 ) -> Result<u64, StoreError> {
-    let (key, columns) = (record.round.0, packer.pack(&encode(TABLE, &columns(record))?));
+    let (key, columns) = (record.round.0, columns(record));
+    let columns = if level >= FeatureLevel::FIVE {
+        columnar::pack(packer, columns, record.members.len(), Columns::of_all_members)?
+    } else {
+        packer.pack(&encode(TABLE, &columns)?)
+    };
     Ok(put_numbered(transaction, ROUNDS, key, &encode(TABLE, &head(record))?)?
         + put_numbered(transaction, COLUMNS, key, &columns)?)
 }
@@ -91,7 +104,7 @@ pub(crate) fn decode_head(key: u64, row: &[u8]) -> Result<RoundRecord, StoreErro
 }
 
 pub(crate) fn decode_columns(key: u64, row: &[u8]) -> Result<Columns, StoreError> {
-    decode(TABLE, key, &pack::unpack(TABLE, key, row)?)
+    columnar::unpack(TABLE, key, row, Columns::of_all_members)
 }
 
 /// A round with its columns; `None` if it is not stored.

@@ -8,6 +8,7 @@
 use std::collections::BTreeMap;
 
 use kernel::base::id::{LogIndex, RoundId};
+use kernel::machine::features::FeatureLevel;
 use kernel::machine::outcome::{RoundRecord, RowWrite};
 use minicbor::{Decode, Encode};
 use redb::{ReadableTable, WriteTransaction};
@@ -135,7 +136,7 @@ impl Running {
         if let (Some(day), Some(since), None) = (self.day, self.since, self.stored_at) {
             let index = day.last.index;
             *space += put_numbered(transaction, SUBTOTALS, index.0, &encode(TABLE, &Subtotal { day, since })?)?
-                + self.sums.write(transaction, packer, SUBTOTAL_POINTS, index)?;
+                + self.sums.write(transaction, packer, FeatureLevel::FIVE, SUBTOTAL_POINTS, index)?;
         }
         Ok(())
     }

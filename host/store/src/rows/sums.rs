@@ -4,14 +4,16 @@
 use std::collections::BTreeMap;
 
 use kernel::base::id::{LogIndex, MemberNumber};
+use kernel::machine::features::FeatureLevel;
 use kernel::machine::outcome::RoundRecord;
 use minicbor::{Decode, Encode};
 use redb::{ReadableTable, WriteTransaction};
 
 use crate::error::{StoreError, disk_error};
 use crate::history::{put_named, row_space};
-use crate::rows::pack::{self, Packer};
-use crate::rows::{decode, encode, hex};
+use crate::rows::columnar::{self, Column};
+use crate::rows::pack::Packer;
+use crate::rows::{encode, hex};
 use crate::tables::BytesTable;
 
 const TABLE: &str = "sums";
@@ -28,6 +30,17 @@ struct Block {
 }
 
 impl Block {
+    fn columns(&mut self) -> Vec<&mut dyn Column> {
+        vec![&mut self.earned, &mut self.lost]
+    }
+
+    fn pack(&self, packer: &mut Packer, level: FeatureLevel) -> Result<Vec<u8>, StoreError> {
+        if level < FeatureLevel::FIVE {
+            return Ok(packer.pack(&encode(TABLE, self)?));
+        }
+        columnar::pack(packer, self.clone(), self.earned.len(), Self::columns)
+    }
+
     fn add(&mut self, member: MemberNumber, points: i64) {
         let column = if points > 0 { &mut self.earned } else { &mut self.lost };
         let at = (member.0 % BLOCK_MEMBERS) as usize;
@@ -48,7 +61,7 @@ fn block_key(index: LogIndex, block: u32) -> Vec<u8> {
 }
 
 fn decode_block(key: &[u8], row: &[u8]) -> Result<Block, StoreError> {
-    decode(TABLE, hex(key), &pack::unpack(TABLE, hex(key), row)?)
+    columnar::unpack(TABLE, hex(key), row, Block::columns)
 }
 
 /// The sums of all members, in memory.
@@ -79,12 +92,13 @@ impl Sums {
         &self,
         transaction: &WriteTransaction,
         packer: &mut Packer,
+        level: FeatureLevel,
         table: BytesTable,
         index: LogIndex,
     ) -> Result<u64, StoreError> {
         let mut space = 0;
         for (number, block) in &self.0 {
-            space += put_named(transaction, table, &block_key(index, *number), &packer.pack(&encode(TABLE, block)?))?;
+            space += put_named(transaction, table, &block_key(index, *number), &block.pack(packer, level)?)?;
         }
         Ok(space)
     }
@@ -156,8 +170,8 @@ mod tests {
     fn the_encoding_is_fixed() {
         let block = Block { earned: vec![0, 7], lost: vec![1] };
         assert_eq!(hex(&encode(TABLE, &block).unwrap()).to_string(), "828200078101");
-        let row = |block: &Block| Packer::new().pack(&encode(TABLE, block).unwrap());
+        let rows = |block: &Block| [4, 5].map(|level| block.pack(&mut Packer::new(), FeatureLevel(level)).unwrap());
         let large = Block { earned: (0..600).collect(), lost: Vec::new() };
-        fuzz::check([row(&block), row(&large)], |row| decode_block(&[], row).is_ok());
+        fuzz::check([rows(&block), rows(&large)].concat(), |row| decode_block(&[], row).is_ok());
     }
 }

@@ -1,10 +1,15 @@
 //! History stays within its limit, has no gaps, and its oldest rows are deleted first.
 
 use kernel::base::id::{LogIndex, RoundId};
+use kernel::machine::command::{Command, RaiseLevel};
+use kernel::machine::features::FeatureLevel;
+use kernel::machine::outcome::RowWrite;
 
-use super::commit;
-use super::player::Player;
-use crate::{Disk, Store};
+use super::player::{Player, Step};
+use super::{PLENTY, commit};
+use crate::rows::{each_u64_row, file_format};
+use crate::tables::{COLUMNS, ENTRIES, KEYFRAMES};
+use crate::{Disk, ExcerptPage, SpoolLocation, Store, unpack_command};
 
 #[test]
 fn the_oldest_rounds_of_a_full_history_are_deleted() {
@@ -75,4 +80,76 @@ fn the_file_is_not_much_larger_than_the_limit() {
     drop(store);
     let size = std::fs::metadata(path).unwrap().len();
     assert!(size < 2 * LIMIT, "{size}");
+}
+
+/// Commits rounds and keyframes. Returns the settlements.
+fn settle_rounds(store: &Store, player: &mut Player, rounds: u32) -> Vec<Step> {
+    let mut steps = Vec::new();
+    for round in 1..=rounds {
+        steps.push(player.settle());
+        commit(store, &steps[steps.len() - 1..]).unwrap();
+        if round % 16 == 0 {
+            store.store_keyframe().unwrap();
+        }
+    }
+    steps
+}
+
+fn raise_level(store: &Store, player: &mut Player, level: FeatureLevel) {
+    commit(store, &[player.apply(Command::RaiseLevel(RaiseLevel { level, now_ms: 0 }))]).unwrap();
+}
+
+#[test]
+fn rounds_from_before_and_after_level_5_are_read_and_copied() {
+    let store = Store::open(&Disk::memory(), PLENTY).unwrap();
+    let (mut player, steps) = Player::with_members(4, 450);
+    commit(&store, &steps).unwrap();
+    raise_level(&store, &mut player, FeatureLevel::FOUR);
+    let mut steps = settle_rounds(&store, &mut player, 17);
+    for table in [ENTRIES, COLUMNS, KEYFRAMES] {
+        let is_known_to_earlier_releases = |_, row: &[u8]| {
+            assert!(row[0] <= 1, "plain or deflated");
+            Ok(())
+        };
+        each_u64_row(&store.reader().unwrap(), table, is_known_to_earlier_releases).unwrap();
+    }
+    raise_level(&store, &mut player, FeatureLevel::FIVE);
+    steps.extend(settle_rounds(&store, &mut player, 17));
+    let usage = store.table_usage().unwrap();
+    assert!(usage["70 entry pieces"].row_bytes > 0 && usage["71 keyframe pieces"].row_bytes > 0);
+
+    let copy = Store::open(&Disk::memory(), PLENTY).unwrap();
+    let folder = tempfile::tempdir().unwrap();
+    let (last, spool) = store.snapshot(&SpoolLocation::folder(folder.path())).unwrap();
+    copy.install(&spool, &player.state.meta.cluster, last.applied).unwrap();
+    for store in [&store, &copy] {
+        let page = store.excerpt_page(LogIndex(steps[0].entry.index.0 - 1)).unwrap().unwrap();
+        let excerpt: Vec<_> = ExcerptPage::from_bytes(&page).unwrap().map(Result::unwrap).collect();
+        for Step { entry, writes, .. } in &steps {
+            let record = writes.iter().find_map(|row| if let RowWrite::Round(row) = row { Some(row) } else { None });
+            let record = &**record.unwrap();
+            assert_eq!(store.round(record.round).unwrap().as_ref(), Some(record));
+            assert_eq!(store.entry(entry.index).unwrap().as_ref(), Some(&entry.command));
+            let packed = store.packed_round(LogIndex(entry.index.0 - 1), record.round, 1 << 20).unwrap().unwrap();
+            assert_eq!(unpack_command(&packed.settlement.unwrap()).unwrap(), entry.command);
+            assert!(excerpt.contains(&(entry.index, entry.command.clone())));
+        }
+        assert_eq!(store.state_at(player.state.meta.applied).unwrap().as_ref(), Some(&player.state));
+    }
+}
+
+#[test]
+fn the_pages_of_split_rows_are_counted_and_deleted() {
+    const LIMIT: u64 = 400_000;
+    let store = Store::open(&Disk::memory(), LIMIT).unwrap();
+    let (mut player, steps) = Player::with_members(5, 450);
+    commit(&store, &steps).unwrap();
+    raise_level(&store, &mut player, FeatureLevel::FIVE);
+    settle_rounds(&store, &mut player, 200);
+    assert!(store.oldest_round().unwrap() > Some(RoundId(100)));
+    let usage = store.table_usage().unwrap();
+    let tables = ["20 entries", "21 rounds", "22 columns", "28 keyframes", "70 entry pieces", "71 keyframe pieces"];
+    let pages: u64 = tables.iter().map(|table| usage[*table].page_bytes).sum();
+    let counted = file_format::read_history_size(&store.reader().unwrap()).unwrap().span;
+    assert!(pages.abs_diff(counted) < counted / 5, "{pages} bytes in pages, {counted} counted");
 }

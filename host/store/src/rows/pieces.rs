@@ -1,0 +1,82 @@
+//! Splits large rows, from feature level 5 on. The engine gives such a row a number of pages that is a power of two, and
+//! so wastes up to half of them.
+//!
+//! The pieces go to the end of a second table, where four of them fill a page. The row keeps their keys, and the bytes
+//! after the last whole piece.
+
+use std::ops::Range;
+
+use kernel::machine::features::FeatureLevel;
+use redb::{ReadTransaction, ReadableTable as _, WriteTransaction};
+
+use crate::append::append;
+use crate::error::{StoreError, disk_error};
+use crate::history::row_space;
+use crate::rows::pack::SPLIT;
+use crate::tables::U64Table;
+
+const TABLE: &str = "pieces";
+/// A page of 4,096 bytes has a head of 4, and 12 for the key and length of each row.
+const PIECE_BYTES: usize = 1_011;
+/// The space of a piece: a quarter of a page, and of that page's entry in the tree.
+const PIECE_SPACE: u64 = 1_040;
+
+/// Stores the pieces of a row in `table`, and returns what is left of the row.
+pub(crate) fn split(
+    transaction: &WriteTransaction,
+    table: U64Table,
+    level: FeatureLevel,
+    row: Vec<u8>,
+) -> Result<Vec<u8>, StoreError> {
+    let (pieces, tail) = row.as_chunks::<PIECE_BYTES>();
+    if level < FeatureLevel::FIVE || pieces.is_empty() {
+        return Ok(row);
+    }
+    let mut table = transaction.open_table(table).map_err(disk_error)?;
+    let first = table.last().map_err(disk_error)?.map_or(0, |(key, _)| key.value() + 1);
+    append(&mut table, pieces.iter().enumerate().map(|(at, piece)| Ok((first + at as u64, piece.to_vec()))))?;
+    Ok([&[SPLIT][..], &first.to_be_bytes(), &(pieces.len() as u32).to_be_bytes(), tail].concat())
+}
+
+/// The keys of a stored row's pieces, and the bytes that follow them.
+fn parse(stored: &[u8]) -> (Range<u64>, &[u8]) {
+    let parts = || {
+        let (first, rest) = stored.strip_prefix(&[SPLIT])?.split_first_chunk()?;
+        let (first, (count, tail)) = (u64::from_be_bytes(*first), rest.split_first_chunk()?);
+        Some((first..first.checked_add(u32::from_be_bytes(*count).into())?, tail))
+    };
+    parts().unwrap_or((0..0, stored))
+}
+
+/// The row that was passed to [`split`].
+pub(crate) fn join(reader: &ReadTransaction, table: U64Table, stored: &[u8]) -> Result<Vec<u8>, StoreError> {
+    let ((keys, tail), mut row) = (parse(stored), Vec::new());
+    if !keys.is_empty() {
+        for piece in reader.open_table(table).map_err(disk_error)?.range(keys.clone()).map_err(disk_error)? {
+            row.extend_from_slice(piece.map_err(disk_error)?.1.value());
+        }
+    }
+    if row.len() as u64 != (keys.end - keys.start) * PIECE_BYTES as u64 {
+        return Err(StoreError::damaged(TABLE, keys.start, "a piece of a row is missing"));
+    }
+    row.extend_from_slice(tail);
+    Ok(row)
+}
+
+/// The keys of a stored row's pieces; empty if it is not split.
+pub(crate) fn keys(stored: &[u8]) -> Range<u64> {
+    parse(stored).0
+}
+
+/// The space that a stored row takes with its pieces.
+pub(crate) fn space(stored: &[u8]) -> u64 {
+    let keys = keys(stored);
+    row_space(8, stored.len()) + (keys.end - keys.start) * PIECE_SPACE
+}
+
+pub(crate) fn delete(transaction: &WriteTransaction, table: U64Table, keys: Range<u64>) -> Result<(), StoreError> {
+    if keys.is_empty() {
+        return Ok(());
+    }
+    transaction.open_table(table).map_err(disk_error)?.retain_in(keys, |_, _| false).map_err(disk_error)
+}

@@ -1,0 +1,107 @@
+use kernel::base::id::{Digest, Seat};
+use kernel::checks::report::{CheckReport, PartialChecks};
+use kernel::machine::command::{BanColumns, RewardColumns};
+use kernel::round::{SeatReport, SignedPartialReport};
+
+use super::*;
+use crate::tests::draw::Draw;
+use crate::tests::player::Player;
+
+/// A settlement of three supers with checks. Two of them ping each member. `changes` members have left the queue
+/// after the base, and as many have entered it.
+fn settlement(members: usize, changes: usize) -> Settle {
+    let (draw, mut settle) = (&mut Draw::new(3), Player::new(1).settlement());
+    let mut positions: Vec<_> = (0..members).map(Some).collect();
+    for _ in 0..changes {
+        positions.remove(draw.below(members as u64) as usize);
+        positions.insert(draw.below(members as u64) as usize, None);
+    }
+    let current = |column: &[u16]| positions.iter().map(|at| at.map_or(0, |at| column[at])).collect::<Vec<_>>();
+    let checks = |durations: Vec<u16>| CheckColumns {
+        outcomes: durations.iter().map(|code| u8::from(*code != 0)).collect(),
+        reasons: vec![0; members],
+        values: vec![-1; members],
+        durations,
+    };
+    let (signed, row) = (settle.partials.remove(0), settle.report.seats.remove(0));
+    let mut report_checks = CheckReport::default();
+    for seat in 0..3 {
+        let mut partial: PartialReport = minicbor::decode(&signed.payload).unwrap();
+        (partial.seat, partial.pinged) = (Seat(seat), Bits::zeros(members));
+        partial.rtt = vec![0; members];
+        for at in (0..members).filter(|at| at % 3 != usize::from(seat)) {
+            partial.pinged.set(at);
+            partial.rtt[at] = (1 + draw.below(128) as u16) * 64;
+            partial.data.push(Indexed { index: at as u32, value: u64::MAX });
+        }
+        partial.checks = Some(PartialChecks {
+            policy: Digest([1; 32]),
+            columns: checks(partial.rtt.iter().map(|code| *code.min(&1)).collect()),
+            unpublished: Vec::new(),
+            fault: None,
+            unconfirmed: Vec::new(),
+        });
+        let durations = current(&partial.checks.as_ref().unwrap().columns.durations);
+        report_checks.seats.push((partial.seat, checks(durations)));
+        settle.report.seats.push(SeatReport { seat: partial.seat, rtt: current(&partial.rtt), ..row.clone() });
+        settle.partials.push(SignedPartialReport { payload: partial.payload(), ..signed.clone() });
+    }
+    (settle.report.presence, settle.report.checks) = (vec![1; members], Some(Box::new(report_checks)));
+    settle.ban.answer = Answer::Columns(BanColumns { strikes: vec![2; members], ..BanColumns::default() });
+    settle.reward.answer = Answer::Columns(RewardColumns { points: vec![-3; members], ..RewardColumns::default() });
+    settle
+}
+
+/// Returns the size of the row.
+fn round_trip(settle: &Settle) -> usize {
+    let row = pack(&mut Packer::new(), settle).unwrap();
+    assert_eq!(unpack(0, &row).unwrap().as_ref(), Some(settle));
+    row.len()
+}
+
+#[test]
+fn round_trips_are_stored_once_even_if_the_queue_has_changed() {
+    for changes in [0, 30] {
+        let bytes = round_trip(&settlement(5_000, changes));
+        assert!(bytes < 12_500, "two round trips of about a byte for each member: {bytes}");
+    }
+}
+
+#[test]
+fn payloads_that_are_invalid_or_encoded_differently_keep_their_bytes() {
+    let mut settle = settlement(20, 2);
+    settle.partials[0].payload.push(0);
+    settle.partials[1].payload.truncate(30);
+    round_trip(&settle);
+    settle.partials = vec![settle.partials[2].clone(); 12];
+    round_trip(&settle);
+}
+
+#[test]
+fn lists_and_bits_that_no_super_would_send_are_kept() {
+    for list in [&[(1, 5), (1, 6)][..], &[(2, 5), (1, 5)], &[(1, 0)], &[(20, 5)]] {
+        let mut settle = settlement(20, 0);
+        let mut partial: PartialReport = minicbor::decode(&settle.partials[0].payload).unwrap();
+        partial.data = list.iter().map(|&(index, value)| Indexed { index, value }).collect();
+        partial.void = minicbor::decode(&[0x82, 20, 0x43, 0, 0, 0xf0]).unwrap();
+        settle.partials[0].payload = partial.payload();
+        round_trip(&settle);
+    }
+}
+
+#[test]
+fn the_encoding_is_fixed() {
+    let row = pack(&mut Packer::new(), &settlement(12, 1)).unwrap();
+    assert_eq!(Digest::of(&row).to_string().get(7..23), Some("0000000000000000"));
+}
+
+#[test]
+fn fuzz_settlements_round_trip() {
+    let samples = [settlement(12, 0), settlement(12, 3)].map(|settle| minicbor::to_vec(settle).unwrap());
+    fuzz::check(samples, |bytes| minicbor::decode(bytes).map(|settle| round_trip(&settle)).is_ok());
+}
+
+#[test]
+fn fuzz_rows_of_settlements() {
+    fuzz::check([pack(&mut Packer::new(), &settlement(12, 3)).unwrap()], |row| unpack(0, row).is_ok());
+}
