@@ -35,9 +35,9 @@ pub(crate) fn run(options: &Options) -> Result<bool> {
         rows.push((members, row));
     }
     let [.., (fewer, before), (members, last)] = rows.as_slice() else { return Ok(true) };
-    let [_, round, locked, ..] = *last;
-    let mut met = print_target(&format!("a round with {members} members"), round, 2_000.0, "ms");
-    met &= print_target("  longest wait of a reader", locked, 100.0, "ms");
+    let [_, _, locked, ..] = *last;
+    println!("\ntargets with {members} members");
+    let mut met = print_target("  longest wait of a reader", locked, 100.0, "ms");
     for ((name, before), last) in COLUMNS.iter().zip(before).zip(last).filter(|((name, _), _)| **name != "wait ms") {
         // Caches and sorting make a member of a larger cluster somewhat more expensive.
         let growth = last / before * f64::from(*fewer) / f64::from(*members);

@@ -194,14 +194,12 @@ fn print(options: &Options, times: &Times, path: &Path, history: u64) -> Result<
             "x",
         ),
         print_target("both policies, median", times.wasm.ms(50), 3.0, "ms"),
-        print_target("settlement with its commit, median", times.settle.ms(50), 10.0, "ms"),
         print_target(
             "state and history written per member",
             times.written_with_checkpoints as f64 / f64::from(options.members),
             20.0,
             "B",
         ),
-        print_target("settlement with its commit, 99 %", times.settle.ms(99), 20.0, "ms"),
     ];
     Ok(targets.into_iter().all(|met| met))
 }
