@@ -308,7 +308,7 @@ impl Member {
     /// Whether the member said goodbye and came back after the settlement of `base`, or later. A round that opened with
     /// this base may have pinged the member in between.
     pub(crate) fn has_returned_since(&self, base: RoundId) -> bool {
-        self.profile.returned_at.is_some_and(|returned_at| returned_at >= base)
+        self.profile.returned_at().is_some_and(|returned_at| returned_at >= base)
     }
 
     /// Whether a goodbye excuses the member's presence in the round after `settled`.

@@ -223,20 +223,35 @@ impl Memory {
 
     /// Appends a member's row to `out`; zeros if no row is stored.
     pub fn read(&self, number: MemberNumber, out: &mut Vec<u8>) {
-        let (block, range) = self.locate(number);
-        match self.blocks.get(&block).and_then(|bytes| bytes.get(range)) {
-            Some(row) => out.extend_from_slice(row),
-            None => out.resize(out.len() + self.row_bytes, 0),
+        self.read_rows([number].into_iter(), out);
+    }
+
+    /// The rows of these members, one after the other. Neighbours in one block share its lookup.
+    pub(crate) fn read_rows(&self, numbers: impl Iterator<Item = MemberNumber>, out: &mut Vec<u8>) {
+        let mut last = None;
+        for number in numbers {
+            let (block, range) = self.locate(number);
+            last.take_if(|(last, _)| *last != block);
+            let (_, bytes) = last.get_or_insert_with(|| (block, self.blocks.get(&block)));
+            match bytes.and_then(|bytes| bytes.get(range)) {
+                Some(row) => out.extend_from_slice(row),
+                None => out.resize(out.len() + self.row_bytes, 0),
+            }
         }
     }
 
     /// A member's row, for writing. Creates the row's block if necessary.
     pub fn row_mut(&mut self, number: MemberNumber) -> Option<&mut [u8]> {
         let (block, range) = self.locate(number);
+        self.block_mut(block).get_mut(range)
+    }
+
+    /// The rows of a block, for writing. Creates the block if necessary.
+    pub(crate) fn block_mut(&mut self, block: u32) -> &mut [u8] {
         let size = self.row_bytes * BLOCK_MEMBERS as usize;
         let bytes = self.blocks.entry(block).or_default();
         bytes.resize(size, 0);
-        bytes.get_mut(range)
+        bytes
     }
 
     /// Drops a block if it is all zero, so that members that have left take no space.

@@ -305,7 +305,7 @@ impl Member {
     /// Whether a request of the owner has not expired yet. If the member were forgotten and joined again, anybody could
     /// replay that request.
     pub(crate) fn has_unexpired_request(&self, now_ms: u64) -> bool {
-        self.profile.owner.as_ref().is_some_and(|owner| owner.expires_ms > now_ms)
+        self.profile.owner().is_some_and(|owner| owner.expires_ms > now_ms)
     }
 }
 

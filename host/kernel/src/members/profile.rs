@@ -3,7 +3,7 @@
 use core::ops::{Deref, DerefMut};
 
 use super::Profile;
-use crate::base::id::{MemberNumber, ProtocolVersion};
+use crate::base::id::{MemberNumber, ProtocolVersion, RoundId};
 use crate::base::shared::Shared;
 use crate::members::owner::OwnerData;
 
@@ -25,6 +25,7 @@ pub(crate) struct Summary {
     pub(crate) version: ProtocolVersion,
     has_reason: bool,
     has_owner: bool,
+    has_returned: bool,
 }
 
 impl SharedProfile {
@@ -37,17 +38,25 @@ impl SharedProfile {
             version: self.version,
             has_reason: !self.reason.is_empty(),
             has_owner: self.owner.is_some(),
+            has_returned: self.returned_at.is_some(),
         })
     }
 
     /// Caches the summary until the profile changes. This affects only speed.
     pub(crate) fn cache_summary(&mut self) {
-        self.summary = Some(self.summary());
+        if self.summary.is_none() {
+            self.summary = Some(self.summary());
+        }
     }
 
     /// Whether the field `reason` has this text.
     pub(crate) fn has_reason(&self, reason: &str) -> bool {
         if self.summary().has_reason { self.reason == reason } else { reason.is_empty() }
+    }
+
+    /// The field `returned_at`.
+    pub(crate) fn returned_at(&self) -> Option<RoundId> {
+        if self.summary().has_returned { self.returned_at } else { None }
     }
 
     /// The field `owner`.

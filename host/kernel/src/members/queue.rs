@@ -40,6 +40,10 @@ impl State {
                 continue;
             }
             let rounds_absent = member.rounds_absent(round);
+            // The same holds for those that have left, until they can be forgotten.
+            if queue_state.is_out() && rounds_absent <= keep_rounds && !is_overridden {
+                continue;
+            }
             let has_unexpired_request = member.has_unexpired_request(confirmed_ms);
             let awaits_payout = payout_wait.holds(member, round);
             let hot = &mut member.hot;

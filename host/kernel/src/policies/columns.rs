@@ -318,7 +318,7 @@ impl PolicySnapshot {
         let mut memory = Vec::with_capacity(row_bytes * report.len());
         if row_bytes > 0 {
             let numbers = state.queued().map(|(_, member)| member.profile.summary().number);
-            numbers.for_each(|number| state.slot(slot).memory.read(number, &mut memory));
+            state.slot(slot).memory.read_rows(numbers, &mut memory);
         }
         memory.resize(row_bytes * report.len(), 0);
         let extra = description.extra.iter();

@@ -216,7 +216,6 @@ impl<'a> Settlement<'a> {
         let to = from.after(request.standing?, hot.probation_left == 0);
         let reason = answer.description.reason_text(request.reason);
         let requested_rounds = u64::from(request.rounds);
-        let longest = self.meta.settings.longest_ban_rounds();
         let (round, by) = (self.settle.round, MoveCause::Policy(answer.policy));
         let decision = |to, until, reason, by| StandingDecision {
             to,
@@ -238,6 +237,7 @@ impl<'a> Settlement<'a> {
                 decision(to, round.plus(rounds), reason, by)
             }
             (Ruling::Allowed, Standing::Suspended) if requested_rounds > 0 => {
+                let longest = self.meta.settings.longest_ban_rounds();
                 decision(to, round.plus(requested_rounds.min(longest)), reason, by)
             }
             (Ruling::Allowed, Standing::Good) if from == Standing::Probation => {

@@ -137,7 +137,7 @@ impl State {
             exceptions: None,
             checks: None,
             failed_checks: None,
-            banned: Some(self.count_banned_outside_queue()).filter(|count| *count > 0),
+            banned: (fx.mode != Mode::Simulated).then(|| self.count_banned_outside_queue()).filter(|count| *count > 0),
         }
     }
 
@@ -453,21 +453,27 @@ pub(crate) fn apply_memory_change(
     applies_to: impl Fn(&Member) -> bool,
     fx: &mut Effects,
 ) {
-    if memory.row_bytes == 0 {
+    let row_bytes = memory.row_bytes;
+    if row_bytes == 0 {
         return;
     }
-    let mut changed_blocks = BTreeSet::new();
-    for (xor, (_, member)) in change.chunks_exact(memory.row_bytes).zip(rows) {
+    let mut changes = change
+        .chunks_exact(row_bytes)
+        .zip(rows)
         // Unlike `all`, this has no branch for each byte, and so it is vectorised.
-        if xor.iter().fold(0, |bits, byte| bits | byte) == 0 || !applies_to(member) {
-            continue;
-        }
-        let number = member.profile.summary().number;
-        for (byte, xor) in memory.row_mut(number).unwrap_or_default().iter_mut().zip(xor) {
-            *byte ^= xor;
+        .filter(|(xor, (_, member))| xor.iter().fold(0, |bits, byte| bits | byte) != 0 && applies_to(member))
+        .map(|(xor, (_, member))| (member.profile.summary().number.0, xor))
+        .peekable();
+    let mut changed_blocks = BTreeSet::new();
+    // Neighbours in one block share its lookup.
+    while let Some(block) = changes.peek().map(|(number, _)| number / BLOCK_MEMBERS) {
+        let bytes = memory.block_mut(block);
+        while let Some((number, xor)) = changes.next_if(|(number, _)| number / BLOCK_MEMBERS == block) {
+            let row = bytes.get_mut((number % BLOCK_MEMBERS) as usize * row_bytes..).unwrap_or_default();
+            row.iter_mut().zip(xor).for_each(|(byte, xor)| *byte ^= xor);
         }
         if fx.mode != Mode::Simulated {
-            changed_blocks.insert(number.0 / BLOCK_MEMBERS);
+            changed_blocks.insert(block);
         }
     }
     fx.writes.extend(changed_blocks.into_iter().map(|block| RowWrite::Memory {

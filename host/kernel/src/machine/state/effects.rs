@@ -21,7 +21,7 @@ pub(crate) enum Mode {
     Stored,
     /// The state is exact, but the writes are incomplete. The columns of a round's record have the order of the queue.
     Replayed,
-    /// Like `Replayed`, but no digests and uptimes are computed, and changes of memory are not deflated.
+    /// Like `Replayed`, but no digests, uptimes and numbers of bans are computed, and changes of memory are not deflated.
     Simulated,
 }
 

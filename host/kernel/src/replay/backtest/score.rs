@@ -92,8 +92,17 @@ pub struct MemberScore {
     pub first_exclusion: Option<(RoundId, String)>,
     /// Exclusions without a result yet: the standing, and the last time that counts as soon.
     open: Vec<(Standing, u64)>,
-    /// Whether the member has not been up since its last exclusion.
-    is_awaited: bool,
+}
+
+/// The sightings that can change the results of a member's exclusions.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Awaited {
+    /// The member has been up since its last exclusion.
+    Nothing,
+    /// The member counts as never back.
+    Return,
+    /// An exclusion has no result yet.
+    Any,
 }
 
 impl MemberScore {
@@ -103,7 +112,8 @@ impl MemberScore {
         self.unseen_ms > 0 || self.unseen_suspended_ms > 0
     }
 
-    fn note_sighting(&mut self, sighting: Sighting, now_ms: u64) {
+    /// Adds a sighting of a member that has not been up since its last exclusion.
+    fn note_sighting(&mut self, sighting: Sighting, now_ms: u64) -> Awaited {
         let Self { open, bans, suspensions, .. } = self;
         open.retain(|(standing, soon_until_ms)| {
             let exclusions = if *standing == Standing::Banned { &mut *bans } else { &mut *suspensions };
@@ -119,8 +129,9 @@ impl MemberScore {
             for exclusions in [bans, suspensions] {
                 exclusions.back_later += core::mem::take(&mut exclusions.never_back);
             }
-            self.is_awaited = false;
+            return Awaited::Nothing;
         }
+        if open.is_empty() { Awaited::Return } else { Awaited::Any }
     }
 }
 
@@ -170,6 +181,8 @@ pub struct Score {
     pub samples: Vec<Sample>,
     rounds_per_sample: u64,
     rows: Vec<MemberScore>,
+    /// One entry for each row. With it, a round need not read the rows of most members.
+    awaited: Vec<Awaited>,
     row_of_key: BTreeMap<NodeId, u32>,
     /// A faster index. A member that was forgotten returns with another number, but keeps its row.
     row_of_number: Vec<u32>,
@@ -243,7 +256,8 @@ impl Score {
 
     fn add_move(&mut self, state: &State, moved: &Move) {
         let soon_until_ms = moved.now_ms.saturating_add(self.soon_ms);
-        let Some(row) = state.members.get(&moved.node).and_then(|member| self.row(&moved.node, member)) else { return };
+        let Some(at) = state.members.get(&moved.node).map(|member| self.position(&moved.node, member)) else { return };
+        let (Some(row), Some(awaited)) = (self.rows.get_mut(at), self.awaited.get_mut(at)) else { return };
         match moved.to {
             Standing::Warned => row.warnings += 1,
             Standing::Suspended => row.suspensions.total += 1,
@@ -252,7 +266,7 @@ impl Score {
         }
         if moved.to.is_excluded() {
             row.open.push((moved.to, soon_until_ms));
-            row.is_awaited = true;
+            *awaited = Awaited::Any;
         }
     }
 
@@ -262,14 +276,15 @@ impl Score {
         let (round, now_ms, interval_ms) = (meta.settled, meta.settled_ms, meta.settings.interval_ms);
         let (mut up, mut is_observed, mut excluded, mut excluded_up) = (0, false, 0, 0);
         for (node, member) in state.members.iter() {
-            let Some(row) = self.row(node, member) else { continue };
+            let at = self.position(node, member);
+            let (Some(row), Some(awaited)) = (self.rows.get_mut(at), self.awaited.get_mut(at)) else { continue };
             let hot = &member.hot;
             let seen = if hot.presence == Presence::Unknown { sighting(node) } else { hot.presence.into() };
             let is_up = seen == Sighting::Up;
             up += u32::from(is_up);
             is_observed |= hot.presence != Presence::Unknown;
-            if row.is_awaited {
-                row.note_sighting(seen, now_ms);
+            if *awaited == Awaited::Any || *awaited == Awaited::Return && is_up {
+                *awaited = row.note_sighting(seen, now_ms);
             }
             if seen == Sighting::InRealBan && hot.standing != Standing::Banned {
                 row.unseen_ms += interval_ms;
@@ -314,20 +329,26 @@ impl Score {
         }
     }
 
-    /// A member's row, which is created if necessary.
-    fn row(&mut self, node: &NodeId, member: &Member) -> Option<&mut MemberScore> {
-        let number = member.profile.summary().number.0 as usize;
-        if self.row_of_number.len() <= number {
-            self.row_of_number.resize(number + 1, NO_ROW);
+    /// The position of a member's row, which is created if necessary.
+    #[inline]
+    fn position(&mut self, node: &NodeId, member: &Member) -> usize {
+        let known = self.row_of_number.get(member.profile.summary().number.0 as usize).filter(|row| **row != NO_ROW);
+        known.copied().unwrap_or_else(|| self.add_number(node, member)) as usize
+    }
+
+    #[cold]
+    fn add_number(&mut self, node: &NodeId, member: &Member) -> u32 {
+        let row = *self.row_of_key.entry(*node).or_insert_with(|| {
+            self.rows.push(MemberScore { name: member.profile.name.clone(), ..MemberScore::default() });
+            self.awaited.push(Awaited::Nothing);
+            self.rows.len() as u32 - 1
+        });
+        let number = member.profile.number.0 as usize;
+        self.row_of_number.resize(self.row_of_number.len().max(number + 1), NO_ROW);
+        if let Some(place) = self.row_of_number.get_mut(number) {
+            *place = row;
         }
-        let row = self.row_of_number.get_mut(number)?;
-        if *row == NO_ROW {
-            *row = *self.row_of_key.entry(*node).or_insert_with(|| {
-                self.rows.push(MemberScore { name: member.profile.name.clone(), ..MemberScore::default() });
-                self.rows.len() as u32 - 1
-            });
-        }
-        self.rows.get_mut(*row as usize)
+        row
     }
 
     fn row_by_number(&mut self, number: MemberNumber) -> Option<&mut MemberScore> {
