@@ -1,8 +1,11 @@
 //! Reads uptime traces, as monitoring systems and spreadsheet programs export them.
 //!
 //! [`layout`] decides what the columns of a CSV file mean. Its rows ([`table`]), or the series of a [`json`] file, become
-//! marks on a time line, and [`timeline`] cuts that line into rounds. A file with two possible meanings is rejected, and
-//! the error says how to choose one ([`doubts`]).
+//! marks on a [`timeline`], which is cut into [`rounds`]. A file with two possible meanings is rejected, and the error says
+//! how to choose one ([`doubts`]).
+//!
+//! The file is read once, so it may be a pipe. No round can start before its end, because the meaning of its rows, the
+//! length of a round and the keys of the nodes depend on all rows. Until then, the [`sorter`] stores them on disk.
 
 mod doubts;
 mod exports;
@@ -10,7 +13,9 @@ mod header;
 mod json;
 mod layout;
 mod nodes;
+mod rounds;
 mod sheet;
+mod sorter;
 mod source;
 mod status;
 mod summary;
@@ -19,7 +24,6 @@ mod timeline;
 mod times;
 
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
 use clap::{Args, ValueEnum};
 use commands::failure::Failure;
@@ -30,7 +34,9 @@ use kernel::base::plain;
 use kernel::replay::backtest::Trace;
 use kernel::round::Presence;
 use nodes::Nodes;
+use rounds::Rounds;
 use sheet::Sheet;
+use sorter::Sorted;
 use source::Source;
 use status::Statuses;
 use store::RoundFilter;
@@ -84,9 +90,8 @@ pub struct TraceOptions {
 /// A trace, and how its file was understood.
 #[derive(Debug)]
 pub struct TraceFile {
-    pub trace: Arc<Trace>,
-    /// Rounds of the file before the first selected one.
-    pub skipped_rounds: u64,
+    pub trace: Trace,
+    pub rounds: Rounds,
     /// Whether the times are real. Otherwise the file only counts hours or rounds.
     pub has_dates: bool,
     pub summary: Summary,
@@ -94,7 +99,7 @@ pub struct TraceFile {
 
 /// The rows of a file, before they are cut into rounds.
 struct Content {
-    marks: Vec<Mark>,
+    marks: Sorted<Mark>,
     nodes: Nodes,
     statuses: Statuses,
     /// `None` if the rows have a status, and so are checks or changes.
@@ -127,24 +132,24 @@ pub fn read(path: &Path, options: &TraceOptions, filter: &RoundFilter) -> Result
     clock.reject_compact_dates().map_err(at_file)?;
     let observed = snapshots.as_deref().map(|path| table::read_snapshots(path, &mut clock)).transpose()?;
     let files = [Some(&path), snapshots.as_ref()].into_iter().flatten().map(|path| file_name(path)).collect();
-    let (mut trace, summary) = content.into_trace(observed, files, &clock, options).map_err(at_file)?;
+    let (mut trace, mut rounds, summary) = content.into_trace(observed, files, &clock, options).map_err(at_file)?;
     if !clock.has_dates() && filter.from_ms.or(filter.to_ms).is_some() {
         return Err(at_file(Failure::usage("the trace has no dates", "use round numbers in --from and --to")));
     }
-    let skipped_rounds = timeline::select(&mut trace, filter).map_err(at_file)?;
-    Ok(TraceFile { trace: Arc::new(trace), skipped_rounds, has_dates: clock.has_dates(), summary })
+    rounds.select(&mut trace, filter).map_err(at_file)?;
+    Ok(TraceFile { trace, rounds, has_dates: clock.has_dates(), summary })
 }
 
 impl Content {
     fn into_trace(
         self,
-        observed: Option<Vec<u64>>,
+        observed: Option<Sorted<u64>>,
         files: Vec<String>,
         clock: &Clock,
         options: &TraceOptions,
-    ) -> Result<(Trace, Summary), Failure> {
+    ) -> Result<(Trace, Rounds, Summary), Failure> {
         let Self { marks, nodes, statuses, meaning, columns, program, alternatives, overlap } = self;
-        let timeline = Timeline::new(marks, nodes.0, observed);
+        let timeline = Timeline::new(marks, nodes, observed)?;
         let doubts = Doubts {
             timeline: &timeline,
             columns: &columns,
@@ -175,15 +180,15 @@ impl Content {
         let grid = timeline.grid(meaning, options.interval_ms, clock.unit_ms())?;
         let mut notes = doubts.contradictions(meaning, grid, clock)?;
         let checks = (meaning == Meaning::Checks).then(|| timeline.share());
-        let mut trace = timeline.into_trace(meaning, grid)?;
+        let (mut trace, rounds) = Rounds::cut(timeline, meaning, grid)?;
         trace.start_ms += clock.origin_ms();
-        let share = checks.unwrap_or_else(|| Share::of_rounds(&trace));
+        let share = checks.map_or_else(|| Share::of_rounds(&rounds, trace.names.len()), Ok)?;
         let [up_values, down_values] = [Presence::Up, Presence::Down].map(|presence| statuses.values(presence));
         notes.extend(doubts::inverted_status(share, &down_values, &columns, options)?);
         notes.extend(nodes::similar_names(&trace.names).map(|(one, other)| {
             format!("{} and {} count as two nodes; if they are one, use one spelling", quote(one), quote(other))
         }));
-        Ok((trace, Summary { files, meaning, program, columns, share, up_values, down_values, notes }))
+        Ok((trace, rounds, Summary { files, meaning, program, columns, share, up_values, down_values, notes }))
     }
 }
 

@@ -46,17 +46,17 @@ impl Doubts<'_> {
     /// Notes about rows that contradict each other. Fails if another column would probably tell their nodes apart.
     pub fn contradictions(&self, meaning: Meaning, grid: Grid, clock: &Clock) -> Result<Vec<String>, Failure> {
         let has_statuses = matches!(meaning, Meaning::Checks | Meaning::Changes);
-        let mut conflicts = self.timeline.conflicts().filter(|_| has_statuses);
-        let conflict = conflicts.next().map(|mark| {
+        let conflict = self.timeline.conflicts().filter(|_| has_statuses).map(|(mark, count)| {
             let time = if clock.has_dates() {
                 format!("at {}", format_utc(mark.time_ms + clock.origin_ms()))
             } else {
                 format!("in round {}", grid.round_of_check(mark.time_ms).unwrap_or_default() + 1)
             };
-            let count = pluralize(&(conflicts.count() + 1), "contradiction", "contradictions");
+            let count = pluralize(&count, "contradiction", "contradictions");
             format!("{} is both up and down {time} ({count} in all)", quote(self.timeline.name(mark.node)))
         });
-        let (hidden, down) = if meaning == Meaning::Checks { self.timeline.hidden_downs(grid) } else { (0, 0) };
+        let hidden = if meaning == Meaning::Checks { self.timeline.hidden_downs(grid)? } else { 0 };
+        let down = self.timeline.share().down;
         let hiding = (hidden * 2 > down)
             .then(|| format!("{hidden} of {down} failed checks are in a round in which the same node is also up"));
         if let Some((node, column)) = self.overlap {

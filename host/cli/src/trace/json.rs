@@ -16,6 +16,7 @@ use serde::de::{self, DeserializeSeed, Deserializer, IgnoredAny, MapAccess, SeqA
 
 use super::exports::Program;
 use super::nodes::{self, MAX_NODES, Nodes};
+use super::sorter::{Sorted, Sorter};
 use super::source::{self, ROW_BYTES, Source};
 use super::status::{Statuses, Vocabulary};
 use super::timeline::Mark;
@@ -25,6 +26,8 @@ use super::{Columns, Content, TraceOptions, quote, quote_all};
 const HINT: &str =
     "use the answer of Prometheus to /api/v1/query_range, that of Gatus to /api/v1/endpoints/statuses, or CSV";
 const METRIC_LABEL: &str = "__name__";
+/// Maximum size of the labels of all series. Unlike the checks, they stay in memory.
+const LABEL_BYTES: usize = 1 << 30;
 
 type Labels = BTreeMap<String, String>;
 
@@ -40,13 +43,14 @@ pub fn read(source: Source, clock: &mut Clock, options: &TraceOptions) -> Result
         statuses: Statuses::new(&options.up, Vocabulary::Words),
         program: Program::Prometheus,
         series: Vec::new(),
-        marks: Vec::new(),
+        label_bytes: 0,
+        marks: Sorter::default(),
         failure: None,
     };
     let mut parser = serde_json::Deserializer::from_reader(BufReader::new(SharedStream(&stream)));
     let parsed =
         Part { reader: &mut reader, level: Level::Answer }.deserialize(&mut parser).and_then(|()| parser.end());
-    let JsonReader { statuses, program, series, mut marks, failure, .. } = reader;
+    let JsonReader { statuses, program, series, marks, failure, .. } = reader;
     parsed.map_err(|error| match failure {
         Some(failure) => failure,
         None if error.is_io() => source::failure(&error.into()),
@@ -66,9 +70,7 @@ pub fn read(source: Source, clock: &mut Clock, options: &TraceOptions) -> Result
     let labels = naming_labels(&series, &options.node_column)?;
     let mut nodes = Nodes::default();
     let numbers: Vec<u32> = series.iter().map(|one| nodes.number(&name(one, &labels))).collect::<Result<_, _>>()?;
-    for mark in &mut marks {
-        mark.node = numbers.get(mark.node as usize).copied().unwrap_or_default();
-    }
+    let marks = renumber(marks.finish()?, &numbers)?;
     let (time, status) = match program {
         Program::Gatus => ("timestamp", "success"),
         Program::Prometheus | Program::Influx1 | Program::Influx2 | Program::UptimeKuma => {
@@ -86,6 +88,19 @@ pub fn read(source: Source, clock: &mut Clock, options: &TraceOptions) -> Result
         alternatives: Vec::new(),
         overlap: None,
     })
+}
+
+/// Replaces the series of each mark with its node. The numbers differ only if several series have the same name.
+fn renumber(marks: Sorted<Mark>, nodes: &[u32]) -> Result<Sorted<Mark>, Failure> {
+    if nodes.iter().zip(0..).all(|(node, series)| *node == series) {
+        return Ok(marks);
+    }
+    let mut renumbered = Sorter::default();
+    for mark in marks.iter() {
+        let mark = mark?;
+        renumbered.push(Mark { node: nodes.get(mark.node as usize).copied().unwrap_or_default(), ..mark })?;
+    }
+    renumbered.finish()
 }
 
 /// The labels that name a node. By default these are `instance`, and those that are needed to tell all series apart.
@@ -132,7 +147,9 @@ struct JsonReader<'a> {
     program: Program,
     /// The complete series. Until they have names, a mark's node is an index of this list.
     series: Vec<Labels>,
-    marks: Vec<Mark>,
+    /// The size of their labels.
+    label_bytes: usize,
+    marks: Sorter<Mark>,
     /// Why this reader stopped the parser, whose own error can carry only a text.
     failure: Option<Failure>,
 }
@@ -147,7 +164,20 @@ impl JsonReader<'_> {
         self.stream.borrow_mut().restart();
         let read = self.clock.read_date(time, None).and_then(|time_ms| Ok((time_ms, self.statuses.read(status)?)));
         let (time_ms, presence) = read.map_err(|failure| self.stop::<E>(failure))?;
-        self.marks.push(Mark { node: self.series.len() as u32, time_ms, presence });
+        let mark = Mark { node: self.series.len() as u32, time_ms, presence };
+        self.marks.push(mark).map_err(|failure| self.stop(failure))
+    }
+
+    fn end_series(&mut self, labels: Labels) -> Result<(), Failure> {
+        if self.series.len() >= MAX_NODES {
+            return Err(nodes::too_many());
+        }
+        self.label_bytes += labels.iter().map(|(name, value)| name.len() + value.len()).sum::<usize>();
+        if self.label_bytes > LABEL_BYTES {
+            return Err(Failure::new("the labels of the series have more than 1 GiB", "query fewer series or labels"));
+        }
+        self.series.push(labels);
+        self.stream.borrow_mut().restart();
         Ok(())
     }
 }
@@ -247,11 +277,7 @@ impl<'de> Visitor<'de> for Part<'_, '_> {
             }
         }
         if self.level == Level::Series {
-            if self.reader.series.len() >= MAX_NODES {
-                return Err(self.reader.stop(nodes::too_many()));
-            }
-            self.reader.series.push(labels);
-            self.reader.stream.borrow_mut().restart();
+            self.reader.end_series(labels).map_err(|failure| self.reader.stop::<A::Error>(failure))?;
         }
         Ok(())
     }

@@ -1,12 +1,14 @@
 //! Numbers the nodes of a trace, and finds signs that their names do not identify them.
 
 use std::collections::BTreeMap;
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 
 use commands::failure::Failure;
 use kernel::base::plain;
 use unicode_width::UnicodeWidthChar as _;
 
 use super::quote;
+use super::sorter::{Key, Sorter};
 
 /// Maximum number of nodes: the largest queue of a cluster.
 pub const MAX_NODES: usize = 1_000_000;
@@ -17,7 +19,7 @@ const COMPARED_NAMES: usize = 20;
 
 /// The number of each node, by its name.
 #[derive(Default)]
-pub struct Nodes(pub BTreeMap<String, u32>);
+pub struct Nodes(BTreeMap<String, u32>);
 
 impl Nodes {
     pub fn number(&mut self, name: &str) -> Result<u32, Failure> {
@@ -43,6 +45,13 @@ impl Nodes {
         let number = self.0.len() as u32;
         self.0.insert(name.into(), number);
         Ok(number)
+    }
+
+    /// The names, by number.
+    pub fn into_names(self) -> Vec<String> {
+        let mut names: Vec<(u32, String)> = self.0.into_iter().map(|(name, number)| (number, name)).collect();
+        names.sort_unstable();
+        names.into_iter().map(|(_, name)| name).collect()
     }
 }
 
@@ -83,31 +92,60 @@ fn may_be_composed(composed: &str, decomposed: &str) -> bool {
 /// A node may move from one address to the next. But if two values are in use at the same time, the rows probably belong
 /// to two nodes.
 #[derive(Default)]
-pub struct ValuePeriods {
-    /// The first and the last time of each value, by node.
-    nodes: BTreeMap<u32, BTreeMap<String, (u64, u64)>>,
-    values: usize,
+pub struct ValuePeriods(Sorter<Entry>);
+
+/// A node, a number of 60 bits and a time. The number is the hash of a value, or the start of a period.
+#[derive(Clone, Copy)]
+struct Entry(u32, u64, u64);
+
+/// Bits of an [`Entry`]. Its time can be in the year 9999.
+const NUMBER_BITS: u32 = 60;
+const TIME_BITS: u32 = 48;
+const _: () = assert!(MAX_NODES <= 1 << (u128::BITS - NUMBER_BITS - TIME_BITS));
+
+impl Key for Entry {
+    fn pack(self) -> u128 {
+        let Self(node, number, time_ms) = self;
+        (u128::from(node) << NUMBER_BITS | u128::from(number)) << TIME_BITS | u128::from(time_ms)
+    }
+
+    fn unpack(key: u128) -> Self {
+        let lowest = |key: u128, bits: u32| key as u64 & ((1 << bits) - 1);
+        Self((key >> (NUMBER_BITS + TIME_BITS)) as u32, lowest(key >> TIME_BITS, NUMBER_BITS), lowest(key, TIME_BITS))
+    }
 }
 
 impl ValuePeriods {
-    pub fn add(&mut self, node: u32, value: &str, time_ms: u64) {
-        let periods = self.nodes.entry(node).or_default();
-        if let Some((first_ms, last_ms)) = periods.get_mut(value) {
-            (*first_ms, *last_ms) = (time_ms.min(*first_ms), time_ms.max(*last_ms));
-        } else if self.values < MAX_NODES && !value.is_empty() {
-            // The limit is for a column that numbers the rows.
-            periods.insert(value.into(), (time_ms, time_ms));
-            self.values += 1;
+    pub fn add(&mut self, node: u32, value: &str, time_ms: u64) -> Result<(), Failure> {
+        if value.is_empty() {
+            return Ok(());
         }
+        let hash = BuildHasherDefault::<DefaultHasher>::default().hash_one(value);
+        self.0.push(Entry(node, hash >> (u64::BITS - NUMBER_BITS), time_ms))
     }
 
     /// A node that has two values at the same time. Values that occur at only one time do not count.
-    pub fn node_with_overlap(&self) -> Option<u32> {
-        let overlaps = |periods: &BTreeMap<String, (u64, u64)>| {
-            let mut periods: Vec<_> = periods.values().filter(|(first_ms, last_ms)| first_ms < last_ms).collect();
-            periods.sort_unstable();
-            periods.iter().zip(periods.iter().skip(1)).any(|((_, end_ms), (start_ms, _))| start_ms < end_ms)
-        };
-        self.nodes.iter().find(|(_, periods)| overlaps(periods)).map(|(node, _)| *node)
+    pub fn node_with_overlap(self) -> Result<Option<u32>, Failure> {
+        let (uses, mut periods) = (self.0.finish()?, Sorter::default());
+        let mut uses = uses.iter().peekable();
+        while let Some(Entry(node, value, first_ms)) = uses.next().transpose()? {
+            let is_same = |next: &Result<Entry, Failure>| matches!(next, Ok(next) if (next.0, next.1) == (node, value));
+            if let Some(Ok(Entry(.., last_ms))) = std::iter::from_fn(|| uses.next_if(is_same)).last()
+                && first_ms < last_ms
+            {
+                periods.push(Entry(node, first_ms, last_ms))?;
+            }
+        }
+        let (periods, mut last) = (periods.finish()?, None);
+        for period in periods.iter() {
+            let Entry(node, start_ms, end_ms) = period?;
+            if last
+                .replace((node, end_ms))
+                .is_some_and(|(other, other_end_ms)| other == node && start_ms < other_end_ms)
+            {
+                return Ok(Some(node));
+            }
+        }
+        Ok(None)
     }
 }

@@ -8,11 +8,11 @@ use commands::failure::Failure;
 use commands::files::read_failure;
 use config::input::{self, TextPieces};
 
-/// Maximum size of a file: about 30 million checks.
-const FILE_BYTES: u64 = 1 << 30;
+/// Maximum size of a file: about a billion checks.
+const FILE_BYTES: u64 = 32 << 30;
 /// Maximum size of a row, or of a value in JSON. A header may have the labels of 50,000 nodes.
 pub const ROW_BYTES: u64 = 8 << 20;
-const HINT: &str = "name a CSV or JSON file of at most 1 GiB, whose rows have at most 8 MiB; is a quote not closed?";
+const HINT: &str = "name a CSV or JSON file of at most 32 GiB, whose rows have at most 8 MiB; is a quote not closed?";
 
 pub struct Source {
     pieces: TextPieces<File>,
@@ -29,7 +29,8 @@ impl Source {
             source.advance().map(|_| source)
         };
         open().map_err(|error| {
-            read_failure(&error, "the trace", "name a CSV or JSON file of at most 1 GiB").at(path.display().to_string())
+            read_failure(&error, "the trace", "name a CSV or JSON file of at most 32 GiB")
+                .at(path.display().to_string())
         })
     }
 

@@ -1,10 +1,11 @@
 //! How a trace was understood, so that the reader of a report can check it.
 
-use kernel::replay::backtest::Trace;
+use commands::failure::Failure;
 use kernel::round::Presence;
 use serde_json::{Map, Value, json};
 
 use super::exports::Program;
+use super::rounds::Rounds;
 use super::timeline::Meaning;
 use super::{quote, quote_all};
 
@@ -25,10 +26,16 @@ pub struct Share {
 }
 
 impl Share {
-    pub fn of_rounds(trace: &Trace) -> Self {
-        let mut presences = vec![Presence::Unknown; trace.names.len()];
+    pub fn add(&mut self, presence: Presence) {
+        self.up += u64::from(presence == Presence::Up);
+        self.down += u64::from(presence == Presence::Down);
+    }
+
+    pub fn of_rounds(rounds: &Rounds, nodes: usize) -> Result<Self, Failure> {
+        let mut presences = vec![Presence::Unknown; nodes];
         let (mut now, mut sum) = (Self::default(), Self::default());
-        for round in &trace.rounds {
+        for round in rounds.iter() {
+            let round = round?;
             for (node, presence) in &round.changes {
                 let Some(last) = presences.get_mut(*node as usize) else { continue };
                 let count = |kind, count: u64| count + u64::from(*presence == kind) - u64::from(*last == kind);
@@ -39,7 +46,7 @@ impl Share {
                 sum = Self { up: sum.up + now.up, down: sum.down + now.down };
             }
         }
-        sum
+        Ok(sum)
     }
 
     /// The share that is up, in hundredths of a percent. It is rounded down, so that 100 % means no failure.

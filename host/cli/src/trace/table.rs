@@ -10,6 +10,7 @@ use super::header::Header;
 use super::layout::{Layout, Shape};
 use super::nodes::{Nodes, ValuePeriods};
 use super::sheet::{Line, Row, Sheet};
+use super::sorter::{Sorted, Sorter};
 use super::source::Source;
 use super::status::{self, Statuses, Vocabulary};
 use super::timeline::{Mark, Meaning};
@@ -26,7 +27,7 @@ pub fn read(sheet: Sheet, clock: &mut Clock, options: &TraceOptions) -> Result<C
         let message = format!("--status-column: there is no column {0}, and no row of the field {0}", quote(field));
         return Err(Failure::new(message, "check the name").at(location));
     }
-    Ok(reader.into_content())
+    reader.into_content()
 }
 
 struct TableReader<'a> {
@@ -41,7 +42,7 @@ struct TableReader<'a> {
     alternatives: Vec<ValuePeriods>,
     /// The field of the rows so far.
     field: Option<String>,
-    marks: Vec<Mark>,
+    marks: Sorter<Mark>,
 }
 
 impl<'a> TableReader<'a> {
@@ -61,7 +62,7 @@ impl<'a> TableReader<'a> {
             nodes: Nodes::default(),
             alternatives,
             field: None,
-            marks: Vec::new(),
+            marks: Sorter::default(),
         }
     }
 
@@ -75,9 +76,9 @@ impl<'a> TableReader<'a> {
         match &layout.shape {
             Shape::Long { time, status } => {
                 let (node, time_ms) = (self.read_node(row)?, self.clock.read(row, time)?);
-                self.add_alternatives(row, node, time_ms);
+                self.add_alternatives(row, node, time_ms)?;
                 let presence = status.map_or(Ok(Presence::Up), |status| self.read_status(row, status))?;
-                self.marks.push(Mark { node, time_ms, presence });
+                self.marks.push(Mark { node, time_ms, presence })?;
             }
             Shape::Wide { time, nodes } => {
                 let time_ms = self.clock.read(row, time)?;
@@ -87,22 +88,22 @@ impl<'a> TableReader<'a> {
                             format!("{}; if the column {} names nodes, add --node-column", status::HINT, quote(name));
                         Failure { hint: Some(hint), ..failure }
                     })?;
-                    self.marks.push(Mark { node: self.nodes.number(name)?, time_ms, presence });
+                    self.marks.push(Mark { node: self.nodes.number(name)?, time_ms, presence })?;
                 }
             }
             Shape::Periods { start, end, is_up } => {
                 let (during, after) =
                     if *is_up { (Presence::Up, Presence::Down) } else { (Presence::Down, Presence::Up) };
                 let (node, start_ms) = (self.read_node(row)?, self.clock.read(row, start)?);
-                self.add_alternatives(row, node, start_ms);
-                self.marks.push(Mark { node, time_ms: start_ms, presence: during });
+                self.add_alternatives(row, node, start_ms)?;
+                self.marks.push(Mark { node, time_ms: start_ms, presence: during })?;
                 if !status::is_missing(row.cell(end.position)) {
                     let time_ms = self.clock.read(row, end)?;
                     if time_ms < start_ms {
                         return Err(Failure::new("the period ends before it starts", "correct one of its times"));
                     }
-                    self.add_alternatives(row, node, time_ms);
-                    self.marks.push(Mark { node, time_ms, presence: after });
+                    self.add_alternatives(row, node, time_ms)?;
+                    self.marks.push(Mark { node, time_ms, presence: after })?;
                 }
             }
         }
@@ -138,10 +139,11 @@ impl<'a> TableReader<'a> {
         }
     }
 
-    fn add_alternatives(&mut self, row: &Row<'_>, node: u32, time_ms: u64) {
+    fn add_alternatives(&mut self, row: &Row<'_>, node: u32, time_ms: u64) -> Result<(), Failure> {
         for (column, periods) in self.layout.alternatives.iter().zip(&mut self.alternatives) {
-            periods.add(node, row.cell(*column), time_ms);
+            periods.add(node, row.cell(*column), time_ms)?;
         }
+        Ok(())
     }
 
     fn read_status(&mut self, row: &Row<'_>, column: usize) -> Result<Presence, Failure> {
@@ -159,7 +161,13 @@ impl<'a> TableReader<'a> {
         name.cloned().unwrap_or_else(|| (position + 1).to_string())
     }
 
-    fn into_content(self) -> Content {
+    fn into_content(mut self) -> Result<Content, Failure> {
+        let mut overlap = None;
+        for (column, periods) in self.layout.alternatives.iter().zip(std::mem::take(&mut self.alternatives)) {
+            if overlap.is_none() {
+                overlap = periods.node_with_overlap()?.map(|node| (node, self.name(*column)));
+            }
+        }
         let names = |positions: &[usize]| positions.iter().map(|at| self.name(*at)).collect::<Vec<_>>();
         let (meaning, time, status) = match &self.layout.shape {
             Shape::Long { time, status: Some(status) } => {
@@ -173,11 +181,10 @@ impl<'a> TableReader<'a> {
             }
         };
         let columns = Columns { node: names(&self.layout.nodes), time: names(&time), status };
-        let mut periods = self.layout.alternatives.iter().zip(&self.alternatives);
-        let overlap = periods.find_map(|(column, periods)| Some((periods.node_with_overlap()?, self.name(*column))));
         let alternatives = names(&self.layout.alternatives);
         let Self { marks, nodes, statuses, layout, .. } = self;
-        Content { marks, nodes, statuses, meaning, columns, program: layout.program, alternatives, overlap }
+        let marks = marks.finish()?;
+        Ok(Content { marks, nodes, statuses, meaning, columns, program: layout.program, alternatives, overlap })
     }
 }
 
@@ -191,7 +198,7 @@ fn vocabulary(program: Option<Program>, name: &str) -> Vocabulary {
 }
 
 /// Reads the times at which the network was observed. If the trace counts hours, a column with dates says when they were.
-pub fn read_snapshots(path: &Path, clock: &mut Clock) -> Result<Vec<u64>, Failure> {
+pub fn read_snapshots(path: &Path, clock: &mut Clock) -> Result<Sorted<u64>, Failure> {
     let sheet = Sheet::open(Source::open(path)?, path)?;
     let is_counted = clock.unit_ms().is_some();
     let found = sheet.lines().find_map(|line| {
@@ -204,14 +211,13 @@ pub fn read_snapshots(path: &Path, clock: &mut Clock) -> Result<Vec<u64>, Failur
         let hint = "the snapshots need a column with the same kind of times as the trace, such as `time` or `hour`";
         Failure::new("the file has no header with known columns", hint).at(sheet.location())
     })?;
-    let (mut times, mut calendar) = (Vec::new(), Clock::new(None, clock.date_order()));
+    let (mut times, mut calendar) = (Sorter::default(), Clock::new(None, clock.date_order()));
     sheet.for_each_row(&header, true, |row| {
         let time_ms = clock.read(row, &time)?;
         if let Some(date) = &date {
             clock.align(time_ms, calendar.read(row, date)?);
         }
-        times.push(time_ms);
-        Ok(())
+        times.push(time_ms)
     })?;
-    Ok(times)
+    times.finish()
 }

@@ -4,6 +4,7 @@ use super::*;
 
 mod exports;
 mod fuzzing;
+mod large;
 mod misreads;
 
 /// Reads a file with the options of a command line.
@@ -53,7 +54,7 @@ fn read_csv(text: &str, options: &TraceOptions) -> Result<TraceFile, Failure> {
 /// Each node with one letter for each round.
 fn letters(file: &TraceFile) -> String {
     let mut rows: Vec<(String, char)> = file.trace.names.iter().map(|name| (format!("{name}:"), '?')).collect();
-    for round in &file.trace.rounds {
+    for round in file.rounds.iter().map(Result::unwrap) {
         for (node, presence) in &round.changes {
             rows[*node as usize].1 = ['-', '+', '?'][usize::from(presence.code())];
         }

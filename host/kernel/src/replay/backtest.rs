@@ -11,7 +11,6 @@ pub mod signing;
 mod trace;
 
 use alloc::boxed::Box;
-use alloc::sync::Arc;
 
 pub use comparison::{Change, ChangedMember, Comparison};
 use score::Sighting;
@@ -34,7 +33,10 @@ pub enum Step {
     /// The next entry of history.
     Entry(LogIndex, Box<Command>),
     /// The next round of the trial's trace.
-    TraceRound,
+    TraceRound {
+        /// The round after it, because nodes join one round before they are pinged. `None` at the end of the trace.
+        following: Option<TraceRound>,
+    },
 }
 
 impl Step {
@@ -43,7 +45,7 @@ impl Step {
     pub fn is_round(&self) -> bool {
         match self {
             Self::Entry(_, command) => matches!(**command, Command::Settle(_)),
-            Self::TraceRound => true,
+            Self::TraceRound { .. } => true,
         }
     }
 }
@@ -76,16 +78,16 @@ impl Trial {
         Self { cluster: Cluster::Shadow(Box::new(Shadow::begin(state, row.slot, policy, row))), rules, score }
     }
 
-    /// Lets policies decide the rounds of a trace, at most one for each slot.
+    /// Lets policies decide the rounds of a trace, at most one for each slot. The steps bring the rounds after `first`.
     #[must_use]
     pub fn on_trace(
-        trace: Arc<Trace>,
+        (trace, first): (&Trace, &TraceRound),
         settings: Settings,
         policies: &[(Digest, &PolicyRow)],
         rules: Rules,
         score: Score,
     ) -> Self {
-        Self { cluster: Cluster::Trace(Box::new(TraceCluster::new(trace, settings, policies))), rules, score }
+        Self { cluster: Cluster::Trace(Box::new(TraceCluster::new(trace, first, settings, policies))), rules, score }
     }
 
     /// The result so far.
@@ -123,8 +125,8 @@ impl Trial {
             (Step::Entry(_, command), _) => {
                 matches!(&**command, Command::Settle(settle) if settle.report.guard_result.is_suspect())
             }
-            (Step::TraceRound, Cluster::Trace(cluster)) => cluster.is_next_round_suspect(),
-            (Step::TraceRound, _) => false,
+            (Step::TraceRound { .. }, Cluster::Trace(cluster)) => cluster.is_next_round_suspect(),
+            (Step::TraceRound { .. }, _) => false,
         };
         is_suspect.then(|| {
             let cluster = match self.cluster.clone() {
@@ -151,7 +153,9 @@ impl Trial {
                 self.score.add_round(&shadow.simulated, &outcome, |node| recorded_sighting(&shadow.real, node));
                 self.score.rollback_round = shadow.tally().rollback_round;
             }
-            (Cluster::Trace(cluster), Step::TraceRound) => cluster.settle(self.rules, decide, &mut self.score),
+            (Cluster::Trace(cluster), Step::TraceRound { following }) => {
+                cluster.settle(following.as_ref(), self.rules, decide, &mut self.score);
+            }
             _ => {}
         }
     }

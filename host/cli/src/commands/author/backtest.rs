@@ -16,7 +16,6 @@ mod signing;
 
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
 use candidates::{Candidate, Library};
 use clap::Args;
@@ -164,7 +163,7 @@ impl Backtest {
             ));
         }
         let file = trace::read(path, &self.trace_options, &self.period.filter())?;
-        period::check_end(&self.period.filter(), file.skipped_rounds + file.trace.rounds.len() as u64)?;
+        period::check_end(&self.period.filter(), file.rounds.skipped() + file.rounds.count())?;
         let settings = apply_settings(file.trace.settings(), &self.set)?;
         let library = Library::new(&settings, None)?;
         let policies = self.load(&library)?;
@@ -173,18 +172,20 @@ impl Backtest {
             return Err(Failure::usage("a signing policy judges records, and a trace has none", hint));
         }
         let defaults = library.default_policies()?;
-        let rounds = file.trace.rounds.len();
-        let score = self.empty_score(rounds as u64, settings.interval_ms);
+        let (count, mut rounds) = (file.rounds.count(), file.rounds.iter());
+        let first = rounds.next().transpose()?.unwrap_or_default();
+        let score = self.empty_score(count, settings.interval_ms);
         let trial = |policy: &Option<Candidate>| {
             let active = defaults.each_ref().map(|default| {
                 policy.as_ref().filter(|policy| policy.slot() == default.slot()).unwrap_or(default).row()
             });
-            Trial::on_trace(Arc::clone(&file.trace), settings.clone(), &active, self.rules(), score.clone())
+            Trial::on_trace((&file.trace, &first), settings.clone(), &active, self.rules(), score.clone())
         };
-        let plan = runner::Plan { rounds: rounds as u64, threads: self.threads, compares_guard: true };
-        let mut steps = (0..rounds).map(|_| Ok(Step::TraceRound));
+        let plan = runner::Plan { rounds: count, threads: self.threads, compares_guard: true };
+        let mut steps = (0..count).map(move |_| Ok(Step::TraceRound { following: rounds.next().transpose()? }));
         let trials = plan.run(policies.iter().map(trial).collect(), &mut steps, &library)?;
-        note_missing_checks(&policies, rounds as u64, "use the history of a super instead of a trace");
+        drop(steps);
+        note_missing_checks(&policies, count, "use the history of a super instead of a trace");
         let source = Source::Trace { file: Box::new(file), settings: self.set.clone() };
         Ok(Box::new(Report::new(source, policies, &trials, self.accept)))
     }

@@ -8,8 +8,8 @@ fn fuzz_files(samples: &[&str]) {
     fuzz::check(samples, |bytes| {
         std::fs::write(&path, bytes).unwrap();
         let Ok(file) = read(&path, &TraceOptions::default(), &RoundFilter::default()) else { return false };
-        let mut changes = file.trace.rounds.iter().flat_map(|round| &round.changes);
-        assert!(changes.all(|(node, _)| (*node as usize) < file.trace.names.len()));
+        let mut changes = file.rounds.iter().flat_map(|round| round.unwrap().changes);
+        assert!(changes.all(|(node, _)| (node as usize) < file.trace.names.len()));
         true
     });
 }

@@ -55,10 +55,12 @@ fn run_trace_with(ban: &str, nodes: &[&str], rules: Rules) -> (Score, Score) {
         is_unknown: false,
     };
     let (names, rounds) = (vec![String::new(); nodes.len()], nodes[0].len());
-    let trace = Trace { names, start_ms: ROUND_MS, interval_ms: ROUND_MS, rounds: (0..rounds).map(round).collect() };
+    let trace = Trace { names, start_ms: ROUND_MS, interval_ms: ROUND_MS };
     let (settings, score) = (trace.settings(), Score::new(rounds as u64, 2 * ROUND_MS));
     let policies = [(policy(ban), &row(ban)), (policy(REWARD), &row(REWARD))];
-    run(Trial::on_trace(trace.into(), settings, &policies, rules, score), &vec![Step::TraceRound; rounds], ban)
+    let steps: Vec<Step> =
+        (1..=rounds).map(|at| Step::TraceRound { following: (at < rounds).then(|| round(at)) }).collect();
+    run(Trial::on_trace((&trace, &round(0)), settings, &policies, rules, score), &steps, ban)
 }
 
 #[test]

@@ -4,7 +4,6 @@
 
 use alloc::boxed::Box;
 use alloc::string::String;
-use alloc::sync::Arc;
 use alloc::vec;
 use alloc::vec::Vec;
 
@@ -22,7 +21,7 @@ use crate::round::{Bits, GuardResult, Presence, Report, SeatReport, fact, guard,
 
 const SUPER: NodeId = NodeId([0xff; 32]);
 
-/// When each node of a network was up.
+/// The nodes and times of an uptime trace. A trial gets its rounds one at a time.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct Trace {
     /// The names of the nodes. Rounds refer to a node by its position here.
@@ -31,8 +30,6 @@ pub struct Trace {
     pub start_ms: u64,
     /// The length of a round.
     pub interval_ms: u64,
-    /// The rounds, from round 1 on.
-    pub rounds: Vec<TraceRound>,
 }
 
 /// One round of a trace.
@@ -77,7 +74,8 @@ const fn position(node: &NodeId) -> usize {
 #[derive(Clone, Debug)]
 pub(super) struct TraceCluster {
     pub(super) state: State,
-    trace: Arc<Trace>,
+    start_ms: u64,
+    interval_ms: u64,
     policies: Vec<(Slot, Digest)>,
     /// The presence of each node after the changes up to the next round.
     latest: Vec<Presence>,
@@ -88,7 +86,12 @@ pub(super) struct TraceCluster {
 }
 
 impl TraceCluster {
-    pub(super) fn new(trace: Arc<Trace>, settings: Settings, policies: &[(Digest, &PolicyRow)]) -> Self {
+    pub(super) fn new(
+        trace: &Trace,
+        first: &TraceRound,
+        settings: Settings,
+        policies: &[(Digest, &PolicyRow)],
+    ) -> Self {
         let now_ms = trace.start_ms.saturating_sub(trace.interval_ms);
         let mut this = Self {
             state: State::default(),
@@ -96,7 +99,8 @@ impl TraceCluster {
             latest: vec![Presence::Unknown; trace.names.len()],
             observed: Vec::new(),
             report: None,
-            trace,
+            start_ms: trace.start_ms,
+            interval_ms: trace.interval_ms,
         };
         let founder = Super { node: SUPER, name: "super-1".into(), address: "127.0.0.1:1".into() };
         let cluster = ClusterId { id: "trace".into(), genesis: Genesis([1; 16]) };
@@ -106,11 +110,11 @@ impl TraceCluster {
         for (policy, row) in policies {
             this.state.activate_candidate(row.slot, *policy, row);
         }
-        this.join_for(RoundId(1));
+        this.join_for(first);
         // The first members enter the queue without a settlement, so that round 1 is the first round of the trace.
         this.state.update_queue(RoundId(0), &mut Effects::default());
         this.state.meta.joins = 0;
-        this.report = this.next_report();
+        this.report = Some(this.next_report());
         this
     }
 
@@ -118,12 +122,20 @@ impl TraceCluster {
         self.report.as_ref().is_some_and(|report| report.guard_result.is_suspect())
     }
 
-    /// Settles the next round, and adds it to the score.
-    pub(super) fn settle(&mut self, rules: Rules, decide: &mut Decide<'_>, score: &mut Score) {
+    /// Settles the next round, and adds it to the score. The nodes of the round that follows it join meanwhile.
+    pub(super) fn settle(
+        &mut self,
+        following: Option<&TraceRound>,
+        rules: Rules,
+        decide: &mut Decide<'_>,
+        score: &mut Score,
+    ) {
         let Some(report) = self.report.take() else { return };
         let (round, observed) = (report.round, core::mem::take(&mut self.observed));
-        self.join_for(round.next());
-        let now_ms = self.trace.start_ms + (round.0 - 1) * self.trace.interval_ms;
+        if let Some(following) = following {
+            self.join_for(following);
+        }
+        let now_ms = self.start_ms + (round.0 - 1) * self.interval_ms;
         let seed = Digest::of(&round.0.to_le_bytes());
         let outcome = self.state.simulate_round(self.next_index(), report, (now_ms, seed), rules, decide);
         score.add_round(&self.state, &outcome, |node| presence_of(&observed, node).into());
@@ -133,7 +145,7 @@ impl TraceCluster {
         if rules.accepts && outcome.events.iter().any(|event| matches!(event, ClusterEvent::AskOperator { .. })) {
             self.state.simulate_operator(Operation::AcceptRound);
         }
-        self.report = self.next_report();
+        self.report = following.map(|_| self.next_report());
     }
 
     const fn next_index(&self) -> LogIndex {
@@ -145,8 +157,7 @@ impl TraceCluster {
     }
 
     /// Reads a round of the trace. Nodes that are up in it join, unless they are in the queue or banned.
-    fn join_for(&mut self, round: RoundId) {
-        let Some(round) = self.trace.rounds.get(round.0 as usize - 1) else { return };
+    fn join_for(&mut self, round: &TraceRound) {
         for (node, presence) in &round.changes {
             if let Some(latest) = self.latest.get_mut(*node as usize) {
                 *latest = *presence;
@@ -175,9 +186,8 @@ impl TraceCluster {
         }
     }
 
-    fn next_report(&self) -> Option<Report> {
+    fn next_report(&self) -> Report {
         let (state, settled) = (&self.state, self.state.meta.settled);
-        self.trace.rounds.get(settled.0 as usize)?;
         let mut return_requests = Bits::zeros(state.queue.len());
         let mut codes = Vec::with_capacity(state.queue.len());
         for (at, (node, member)) in state.queued().enumerate() {
@@ -214,7 +224,7 @@ impl TraceCluster {
             checks: None,
         };
         report.guard_result = guard::evaluate(&report, state);
-        Some(report)
+        report
     }
 }
 

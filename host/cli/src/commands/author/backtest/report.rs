@@ -68,7 +68,7 @@ impl Report {
     const fn round(&self, round: RoundId) -> u64 {
         match &self.source {
             Source::History { .. } => round.0,
-            Source::Trace { file, .. } => round.0 + file.skipped_rounds,
+            Source::Trace { file, .. } => round.0 + file.rounds.skipped(),
         }
     }
 
@@ -147,10 +147,6 @@ fn exclusions_json(exclusions: &Exclusions) -> Value {
     })
 }
 
-fn unknown_rounds(file: &TraceFile) -> usize {
-    file.trace.rounds.iter().filter(|round| round.is_unknown).count()
-}
-
 impl Results for Report {
     fn json(&self, limit: usize) -> Value {
         let source = match &self.source {
@@ -159,7 +155,7 @@ impl Results for Report {
                 let mut source = file.summary.json();
                 source.extend([
                     ("interval_ms".into(), file.trace.interval_ms.into()),
-                    ("unknown_rounds".into(), unknown_rounds(file).into()),
+                    ("unknown_rounds".into(), file.rounds.unknown().into()),
                     ("settings".into(), settings.iter().cloned().collect()),
                 ]);
                 source.into()

@@ -5,7 +5,7 @@ use kernel::replay::backtest::{ChangedMember, Exclusions, MemberScore, Sample, S
 
 use super::super::document::Section;
 use super::super::plot::{Line, LinePlot, Plot};
-use super::{Entry, Report, Source, unknown_rounds};
+use super::{Entry, Report, Source};
 
 const RETURNS: [&str; 4] = ["back soon", "back later", "never back", "unknown"];
 /// After this many suspect rounds in a row, a cluster with default settings asks its operator.
@@ -60,7 +60,7 @@ impl Report {
                 (vec![("history", cluster.clone()), ("rounds", rounds)], "what the cluster decided")
             }
             Source::Trace { file, settings } => {
-                let (interval, unknown) = (time(file.trace.interval_ms), unknown_rounds(file));
+                let (interval, unknown) = (time(file.trace.interval_ms), file.rounds.unknown());
                 let mut facts = file.summary.facts();
                 facts.push((
                     "rounds",
