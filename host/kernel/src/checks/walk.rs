@@ -13,7 +13,8 @@
 //!    its target from [`CheckWalk::begin`], carry out the exchange, and pass the verdict to [`CheckWalk::record`].
 //! 3. When the walk [is over](CheckWalk::is_over), or the partial report cannot wait, call [`CheckWalk::finish`].
 //!
-//! Invariant: a failed exchange is reported only if this super was on time during all of it.
+//! Invariant: a failed exchange is reported only if this super's delays during it add up to at most `C`/4. An exchange
+//! has several steps, so an overloaded super can use up the time limit without one long delay.
 
 use alloc::string::String;
 use alloc::sync::Arc;
@@ -35,6 +36,9 @@ use crate::round::{OpenRound, draw};
 
 /// Most exchanges of one super at a time. Further checks are void. Each needs a socket, and memory for its reply.
 pub const CONCURRENT_CHECKS: usize = 2_048;
+
+/// A tick that is late by at most the time limit divided by this is no delay. The caller may start checks in batches.
+pub const TOLERATED_LAG_DIVISOR: u64 = 16;
 
 /// The component and the settings with which a round is checked.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -169,7 +173,7 @@ impl CheckWalk {
 
     /// Returns the checks that are due.
     pub fn tick(&mut self, now_us: u64) -> Vec<DueCheck> {
-        if now_us.saturating_sub(self.due_us) > self.plan.timeout_us / VOID_LAG_DIVISOR {
+        if now_us.saturating_sub(self.due_us) > self.plan.timeout_us / TOLERATED_LAG_DIVISOR {
             self.delays.push(self.due_us..now_us);
         }
         let mut due = Vec::new();
@@ -256,7 +260,8 @@ impl CheckWalk {
             }
         }
         let is_delayed = |exchange: &Range<u64>| {
-            self.delays.iter().any(|delay| delay.start < exchange.end && exchange.start < delay.end)
+            let during = self.delays.iter().filter(|delay| delay.start < exchange.end && exchange.start < delay.end);
+            during.map(|delay| delay.end - delay.start).sum::<u64>() > self.plan.timeout_us / VOID_LAG_DIVISOR
         };
         let delayed = self.failures.iter().filter(|(_, exchange)| is_delayed(exchange)).map(|(at, _)| *at as usize);
         let unfinished = self.began_us.iter().enumerate().filter(|(_, began)| began.is_some()).map(|(at, _)| at);

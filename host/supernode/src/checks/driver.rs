@@ -11,7 +11,7 @@ use kernel::checks::exchange::{BATCH_BYTES, BATCH_CHECKS, Judged, Reply, Request
 use kernel::checks::filter::Filter;
 use kernel::checks::result::{CheckResult, HostReason, Verdict};
 use kernel::checks::service::Endpoint;
-use kernel::checks::walk::DueCheck;
+use kernel::checks::walk::{DueCheck, TOLERATED_LAG_DIVISOR};
 use probe::{Exchange, Prober};
 use prometheus_client::metrics::gauge::Gauge;
 use tokio::sync::Notify;
@@ -21,7 +21,8 @@ use tokio_util::sync::CancellationToken;
 use super::engine::{Component, Job, SharedWalk, with_own_addresses};
 use crate::connected_followers::ConnectedFollowers;
 
-/// Checks that are due within this time start together, which saves wake-ups, µs. At most 1/32 of the timeout.
+/// Checks that are due within this time start together, which saves wake-ups, µs. At most half of the lag that
+/// the walk tolerates.
 const TICK_US: u64 = 4_000;
 /// How long a reply waits for others to share its batch, µs. At most 1/16 of the timeout.
 const BATCH_WAIT_US: u64 = 50_000;
@@ -142,7 +143,7 @@ impl Driver {
             }
             if tick_us <= now_us {
                 let (due, next_us) = self.walk.with(|walk| (walk.tick(now_us), walk.next_due_us()));
-                tick_us = next_us.max(now_us + TICK_US.min(self.timeout_us / 32));
+                tick_us = next_us.max(now_us + TICK_US.min(self.timeout_us / TOLERATED_LAG_DIVISOR / 2));
                 self.begin(due).await;
             }
         }

@@ -54,6 +54,27 @@ fn a_failure_during_a_delay_of_the_super_is_void_and_a_pass_is_not() {
 }
 
 #[test]
+fn a_timeout_is_void_if_many_short_delays_of_the_super_used_up_the_time() {
+    let world = World::with_checks("enforce", "A");
+    let (timeout, void) = (Verdict::from(HostReason::Timeout), Verdict::from(HostReason::Busy));
+    // The delay is the time limit divided by the first number. It hits as many ticks as the second number says.
+    for (divisor, delays, expected) in [(5, 99, void), (15, 99, void), (5, 2, void), (5, 1, timeout), (16, 99, timeout)]
+    {
+        let mut walk = walk(&world, 1);
+        let ((began_us, position), timeout_us) = (next_check(&mut walk), walk.plan().timeout_us);
+        walk.begin(position, LOOPBACK).unwrap();
+        let (mut now_us, mut ticks) = (began_us, 0);
+        while now_us < began_us + timeout_us {
+            now_us = walk.next_due_us() + if ticks < delays { timeout_us / divisor } else { 0 };
+            walk.tick(now_us);
+            ticks += 1;
+        }
+        walk.record(position, CheckResult { verdict: timeout, duration_us: timeout_us as u32 });
+        assert_eq!(walk.finish(now_us, |_| true).columns.get(0).unwrap().verdict, expected, "{divisor} {delays}");
+    }
+}
+
+#[test]
 fn checks_without_a_result_at_the_end_are_void_where_the_member_is_connected() {
     let world = World::with_checks("enforce", "ABC");
     let mut walk = walk(&world, 1);
