@@ -5,8 +5,9 @@ use kernel::base::id::{ClusterId, Digest, NodeId};
 
 pub mod convert;
 
-/// Maximum size of a command in the log, in bytes. A settlement of a million members has about 30 MiB.
-pub const COMMAND_BYTES: usize = 32 << 20;
+/// Maximum size of a command in the log, in bytes. The settlement of the largest cluster fits, with checks and with
+/// policies that change as much memory as they may by default. A settlement that does not fit would stop all rounds.
+pub const COMMAND_BYTES: usize = 128 << 20;
 /// Maximum size of a log entry, in bytes: a command and its position.
 pub const ENTRY_BYTES: usize = COMMAND_BYTES + (1 << 10);
 /// Usual maximum size of the entries in one append, in bytes. Only the last entry may exceed it.

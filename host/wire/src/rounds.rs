@@ -7,8 +7,9 @@ use kernel::round::{OpenRound, SignedPartialReport};
 use crate::message::Malformed;
 use crate::pb;
 
-/// Maximum size of a partial report, in bytes. A report on a million members has about 5 MiB.
-pub const REPORT_BYTES: usize = 8 << 20;
+/// Maximum size of a partial report, in bytes. The report of a full super on the longest queue fits, whatever its
+/// followers send.
+pub const REPORT_BYTES: usize = 16 << 20;
 /// Maximum size of a message about rounds, in bytes.
 pub const MESSAGE_BYTES: usize = REPORT_BYTES + (4 << 10);
 
@@ -46,6 +47,9 @@ pub fn write_partial_report(from: &SignedPartialReport) -> pb::ReportRequest {
         signature: from.signature.0.to_vec(),
     }
 }
+
+#[cfg(test)]
+mod sizes;
 
 #[cfg(test)]
 mod tests {

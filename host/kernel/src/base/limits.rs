@@ -32,6 +32,12 @@ pub const FORMER_KEYS: usize = 16;
 pub const PERMIT_MS: u64 = 30 * 86_400_000;
 /// Most supers in a group. Each super has one bit in the byte that stores which supers pinged a member.
 pub const SEATS: u8 = 8;
+/// Upper bound of the setting `listen.max_followers`. The sizes of messages between supers and [`RECONNECT_SPREAD_MS`]
+/// suffice for a full group of such supers.
+pub const SUPER_FOLLOWERS: u64 = 125_000;
+/// Most changed addresses in one partial report; the others follow in later rounds. Addresses are long, so members that
+/// all change theirs could otherwise make a report too large to send.
+pub const REPORT_ADDRESSES: usize = 2_048;
 /// Longest `address` in a pong and longest REST address in a hello, printable characters. Both are stored and shown,
 /// but never dialled.
 pub const PONG_ADDRESS_CHARS: usize = 64;

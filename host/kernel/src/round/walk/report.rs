@@ -1,10 +1,12 @@
 //! Builds a super's partial report when its walk is over.
 
+use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::control::Silence;
 use super::{Carry, PingState, ScheduledPing, Walk};
 use crate::base::id::NodeId;
+use crate::base::limits::REPORT_ADDRESSES;
 use crate::machine::features::FeatureLevel;
 use crate::round::{Bits, Indexed, PartialReport, fact, rtt_code};
 
@@ -63,7 +65,18 @@ impl Walk {
                 partial.addresses.push(Indexed { index: at, value: member.address.clone() });
             }
         }
+        self.limit_addresses(&mut partial.addresses);
         partial
+    }
+
+    /// Keeps [`REPORT_ADDRESSES`] from a random position on, so that no members can always displace the others.
+    fn limit_addresses(&self, addresses: &mut Vec<Indexed<String>>) {
+        if addresses.len() > REPORT_ADDRESSES {
+            let first = u128::from_le_bytes(self.secret) % addresses.len() as u128;
+            addresses.rotate_left(first as usize);
+            addresses.truncate(REPORT_ADDRESSES);
+            addresses.sort_unstable_by_key(|address| address.index);
+        }
     }
 
     /// Checks whether a member's silence may be this super's fault. Returns the corrected result, and whether the

@@ -105,6 +105,29 @@ fn members_are_reported_as_seen_missed_or_absent() {
 }
 
 #[test]
+fn a_delay_of_a_silent_members_stream_makes_its_ping_void() {
+    for (waited_us, result) in [(LATE_US, "m"), (LATE_US + 1, "v")] {
+        let mut walk = walk(1);
+        let (ping, sent_us) = first_ping(&mut walk);
+        while let Some(now_us) = walk.next_due_us() {
+            let silent: Vec<NodeId> = walk.silent_members(now_us).copied().collect();
+            assert_eq!(silent, Vec::from_iter((now_us == sent_us + TIMEOUT_US).then_some(ping.node)));
+            if !silent.is_empty() {
+                walk.handle_lag(now_us, waited_us);
+            }
+            walk.tick(now_us, &mut Vec::new());
+        }
+        assert_eq!(result_letters(&walk.build_partial(|_, _| false)), result);
+    }
+}
+
+#[test]
+fn every_ping_announces_the_last_moment_for_pings_of_the_next_round() {
+    let last_us = START_US + 2 * INTERVAL_US - TIMEOUT_US;
+    run(&mut walk(20), |walk, _, at_us| assert_eq!(walk.next_ping_within_ms(at_us), (last_us - at_us) / 1_000));
+}
+
+#[test]
 fn an_empty_queue_is_over_at_once() {
     let mut walk = walk(0);
     assert!(walk.is_over() && walk.next_due_us().is_none());
@@ -314,6 +337,27 @@ fn an_address_is_reported_only_if_it_differs_from_the_stored_one() {
     });
     let partial = walk.build_partial(|node, address| *node == NodeId([0; 32]) && address == "here:1");
     assert_eq!(partial.addresses, [Indexed { index: 1, value: "here:1".into() }]);
+}
+
+#[test]
+fn a_report_has_a_limited_number_of_addresses_and_no_member_is_always_left_out() {
+    use crate::base::limits::REPORT_ADDRESSES;
+
+    let len = 2 * REPORT_ADDRESSES;
+    let key = |at: usize| NodeId(core::array::from_fn(|byte| *at.to_be_bytes().get(byte).unwrap_or(&0)));
+    let (queue, mut reported): (Arc<[NodeId]>, _) = ((0..len).map(key).collect(), Bits::zeros(len));
+    for secret in 0..16 {
+        let mut walk = Walk::new(WalkStart { queue: queue.clone(), ..start(0, secret, 0) });
+        queue.iter().for_each(|node| walk.attach(node));
+        run(&mut walk, |walk, ping, at_us| {
+            walk.receive_pong(&ping.node, &Pong { address: "here:1".into(), ..pong(ping.nonce) }, at_us);
+        });
+        let partial = walk.build_partial(|_, _| false);
+        assert_eq!(partial.addresses.len(), REPORT_ADDRESSES);
+        assert_eq!(crate::round::merge::check_lengths(&partial, len), Ok(()));
+        partial.addresses.iter().for_each(|address| reported.set(address.index as usize));
+    }
+    assert!((0..len).all(|at| reported.get(at)));
 }
 
 #[test]

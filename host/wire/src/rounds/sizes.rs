@@ -1,0 +1,160 @@
+//! Tests that the messages of the largest cluster fit their limits.
+
+use kernel::base::id::{Digest, LogIndex, NodeId, RoundId, Seat, Signature, Term};
+use kernel::base::limits::{MEMBERS, PONG_ADDRESS_CHARS, REPORT_ADDRESSES, SEATS, SUPER_FOLLOWERS};
+use kernel::checks::report::{CheckColumns, CheckReport, PartialChecks};
+use kernel::checks::result::{CheckOutcome, CheckResult, Verdict};
+use kernel::machine::command::{Answer, BanColumns, Command, RewardColumns, Settle, SlotDecision};
+use kernel::machine::features::FeatureLevel;
+use kernel::machine::settings::Settings;
+use kernel::round::{Bits, Indexed, OpenRound, PartialReport, Report, SeatReport, SignedPartialReport};
+
+use super::REPORT_BYTES;
+use crate::raft::COMMAND_BYTES;
+
+const FOLLOWERS: usize = SUPER_FOLLOWERS as usize;
+
+/// The values that the followers of a super cause.
+#[derive(Clone, Copy)]
+struct Answers {
+    data: u64,
+    check: Option<Verdict>,
+    /// Whether each follower also has facts, and is in both lists of the checks.
+    misbehaves: bool,
+}
+
+/// The last `count` positions of a queue, whose numbers are the longest.
+fn last<T: Clone>(members: usize, count: usize, value: &T) -> Vec<Indexed<T>> {
+    (members - count..members).map(|at| Indexed { index: at as u32, value: value.clone() }).collect()
+}
+
+fn addresses(members: usize, count: usize) -> Vec<Indexed<String>> {
+    last(members, count, &"a".repeat(PONG_ADDRESS_CHARS))
+}
+
+/// The report of a full super.
+fn partial(members: usize, Answers { data, check, misbehaves }: Answers) -> PartialReport {
+    let (own, misbehaving) = (members - FOLLOWERS..members, if misbehaves { FOLLOWERS } else { 0 });
+    let checks = check.map(|verdict| {
+        let mut columns = CheckColumns::unchecked(members);
+        own.clone().for_each(|at| columns.set(at, CheckResult { verdict, duration_us: 50_000 }));
+        let listed: Vec<u32> = (members - misbehaving..members).map(|at| at as u32).collect();
+        PartialChecks {
+            policy: Digest::of(b""),
+            columns,
+            unpublished: listed.clone(),
+            fault: None,
+            unconfirmed: listed,
+        }
+    });
+    PartialReport {
+        cluster: "c".repeat(65),
+        open: OpenRound { round: RoundId(2), term: Term(1), base: RoundId(1) },
+        seat: Seat(0),
+        pinged: Bits::zeros(members),
+        answered: Bits::zeros(members),
+        void: Bits::zeros(members),
+        facts: last(members, misbehaving, &u16::MAX),
+        rtt: (0..members).map(|at| if own.contains(&at) { u16::MAX } else { 0 }).collect(),
+        data: last(members, FOLLOWERS, &data),
+        addresses: addresses(members, REPORT_ADDRESSES),
+        return_requests: Bits::zeros(members),
+        lag_ms: 0,
+        open_since_ms: u64::MAX,
+        open_all_round: true,
+        refused: 0,
+        secret: [0; 16],
+        spread_ms: 60_000,
+        level: FeatureLevel::NEWEST,
+        holdings_digest: Some(Digest::of(b"")),
+        checks,
+    }
+}
+
+fn decision<T>(columns: T) -> SlotDecision<T> {
+    SlotDecision { policy: None, input: None, answer: Answer::Columns(columns), fuel: 0 }
+}
+
+/// The size of a settlement of a full group of full supers. Each policy changes `delta_bytes` of its memory.
+fn settlement_bytes(members: usize, answers: Answers, delta_bytes: usize) -> usize {
+    let (partial, seats) = (partial(members, answers), usize::from(SEATS));
+    let seat = SeatReport {
+        seat: partial.seat,
+        reported: true,
+        lag_ms: 0,
+        open_since_ms: u64::MAX,
+        refused: 0,
+        grace_until: RoundId(0),
+        load_rounds: 0,
+        rtt: partial.rtt.clone(),
+    };
+    let checks = partial.checks.as_ref().map(|checks| CheckReport {
+        seats: vec![(partial.seat, checks.columns.clone()); seats],
+        confirmed: Bits::zeros(members),
+        excused: Bits::zeros(members),
+        ..CheckReport::default()
+    });
+    let report = Report {
+        presence: vec![1; members],
+        facts: vec![0; members],
+        pinged: vec![1; members],
+        answered: vec![1; members],
+        data: vec![answers.data; members],
+        addresses: addresses(members, seats * REPORT_ADDRESSES),
+        return_requests: Bits::zeros(members),
+        seats: vec![seat; seats],
+        checks: checks.map(Box::new),
+        ..Report::default()
+    };
+    let signed =
+        SignedPartialReport { signer: NodeId([1; 32]), payload: partial.payload(), signature: Signature([1; 64]) };
+    let (reasons, delta) = (vec![1; members], vec![1; delta_bytes]);
+    let settle = Settle {
+        round: RoundId(2),
+        term: Term(1),
+        now_ms: u64::MAX,
+        settings_version: 1,
+        report,
+        partials: vec![signed; seats],
+        ban: decision(BanColumns {
+            strikes: vec![0; members],
+            standing: vec![0; members],
+            until: vec![0; members],
+            reasons: reasons.clone(),
+            delta: delta.clone(),
+        }),
+        reward: decision(RewardColumns { points: vec![1_000; members], reasons, delta, ..RewardColumns::default() }),
+        engine: String::new(),
+        state_index: LogIndex(1),
+    };
+    kernel::base::cbor::to_vec(Command::Settle(Box::new(settle))).unwrap().len()
+}
+
+const LONGEST: Answers = Answers {
+    data: u64::MAX,
+    check: Some(Verdict { outcome: CheckOutcome::Failed, reason: u16::MAX, value: i64::MIN }),
+    misbehaves: true,
+};
+
+#[test]
+fn the_longest_report_of_a_full_super_fits_its_message() {
+    let bytes = partial(MEMBERS as usize, LONGEST).payload().len();
+    assert!(bytes <= REPORT_BYTES, "{bytes}");
+}
+
+#[test]
+fn a_settlement_of_the_largest_cluster_fits_the_log() {
+    let settings = Settings::default();
+    let members = usize::from(SEATS) * FOLLOWERS / settings.observers as usize;
+    assert_eq!(members, 500_000);
+    // By default, a follower's data is its uptime in seconds.
+    let usual = Answers { data: 30 * 86_400, check: None, misbehaves: false };
+    let checked = Answers { check: Some(Verdict { outcome: CheckOutcome::Passed, reason: 1, value: 200 }), ..usual };
+    let most_delta = settings.delta_base_bytes as usize + settings.delta_member_bytes as usize * members;
+    let per_member = [usual, checked].map(|answers| settlement_bytes(members, answers, 0) / members);
+    assert!(per_member[0] <= 75 && per_member[1] <= 150, "the manual names these sizes: {per_member:?}");
+    for (answers, delta_bytes) in [(checked, most_delta), (LONGEST, 0)] {
+        let bytes = settlement_bytes(members, answers, delta_bytes);
+        assert!(bytes <= COMMAND_BYTES, "{bytes}");
+    }
+}
