@@ -111,6 +111,7 @@ impl ConfigBuilder<'_> {
             key_file: self.folder.join(text("node.key_file")),
             grpc: listen_address(values, "listen.grpc"),
             advertise: self.advertise(),
+            max_followers: number(values, "listen.max_followers"),
             rest: listen_address(values, "listen.rest"),
             cluster_id: text("cluster.id"),
             supers,

@@ -61,6 +61,9 @@ pub use public_url::{PUBLIC_URL_BYTES, PublicUrlError, parse_public_url};
 pub use read::nearest;
 pub use value::{AddressError, parse_address};
 
+/// The default of `listen.max_followers`. It equals that of `guardrails.members`, so one super can serve a whole cluster.
+pub const DEFAULT_MAX_FOLLOWERS: u64 = 20_000;
+
 /// What a node does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Role {
@@ -214,6 +217,8 @@ pub struct Config {
     pub grpc: SocketAddr,
     /// The address at which other nodes reach `grpc`, if the config names one. It has no key.
     pub advertise: Option<PeerAddress>,
+    /// Most followers that a super attaches, if it may open enough files.
+    pub max_followers: u64,
     /// REST address, for people and programs.
     pub rest: SocketAddr,
     /// Name of the cluster.
@@ -292,6 +297,7 @@ impl Config {
             key_file: data_dir.join("node.key"),
             grpc: free,
             advertise: None,
+            max_followers: DEFAULT_MAX_FOLLOWERS,
             rest: free,
             cluster_id: "lab".into(),
             supers: Vec::new(),
@@ -348,6 +354,7 @@ impl Config {
             ("node.key_file", self.key_file == new.key_file),
             ("listen.grpc", self.grpc == new.grpc),
             ("listen.advertise", self.advertise == new.advertise),
+            ("listen.max_followers", self.max_followers == new.max_followers),
             ("cluster.auto_join", self.auto_join == new.auto_join),
             ("listen.rest", self.rest == new.rest),
             ("cluster.id", self.cluster_id == new.cluster_id),

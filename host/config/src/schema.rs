@@ -241,6 +241,13 @@ fn build() -> Vec<ConfigKey> {
         TRUSTED_ROLES,
         "`host:port` at which other nodes reach listen.grpc; empty = a super's own entry in cluster.supers, or listen.grpc",
     );
+    node(
+        "listen.max_followers",
+        Kind::Number { min: 1, max: kernel::base::limits::SUPER_FOLLOWERS },
+        Some("20000"),
+        SUPER,
+        "most followers of this super; further ones go to other supers. Each needs one open file",
+    );
     node("listen.rest", Kind::Listen, Some("\"127.0.0.1:8080\""), ALL, "REST address, for people and programs");
     node("cluster.id", Kind::Name, Some("\"lab\""), ALL, "name of the cluster; nodes of other clusters are rejected");
     node(

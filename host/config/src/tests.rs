@@ -429,7 +429,7 @@ fn every_changed_node_setting_is_reported() {
             "rest.tls_key" => "\"a.pem\"\ntls_cert = \"b.pem\"",
             "rest.allowed_origins" => "[\"https://dash.example.org\"]",
             "rest.trusted_proxies" => "[\"10.0.0.5\"]",
-            "cluster.heartbeat_ms" => "100",
+            "cluster.heartbeat_ms" | "listen.max_followers" => "100",
             "cluster.auto_join" => "true\nsupers = [\"127.0.0.1:7001\"]",
             // A reload applies them.
             "cluster.validators" | "checks.allow_networks" | "checks.allow_ports" | "rest.admin_token" => continue,
@@ -443,6 +443,18 @@ fn every_changed_node_setting_is_reported() {
         let after = after.or_else(|_| read(&format!("[node]\nrole = \"super\"\n{name} = {value}\n")));
         let after = after.unwrap_or_else(|error| panic!("{key}: {error}"));
         assert!(before.changed_node_settings(&after).contains(&key), "{key}");
+    }
+}
+
+#[test]
+fn the_followers_of_a_super_are_limited_to_what_the_protocol_allows() {
+    let read = |line: &str| read(&format!("[node]\nrole = \"super\"\n[listen]\n{line}"));
+    assert_eq!(read("").unwrap().max_followers, DEFAULT_MAX_FOLLOWERS);
+    assert_eq!(DEFAULT_MAX_FOLLOWERS, Settings::default().members);
+    assert_eq!(read("max_followers = 125_000").unwrap().max_followers, 125_000);
+    for wrong in [0, 125_001] {
+        let error = read(&format!("max_followers = {wrong}")).unwrap_err().to_string();
+        assert!(error.contains("listen.max_followers") && error.contains("125000"), "{error}");
     }
 }
 

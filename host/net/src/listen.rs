@@ -6,6 +6,7 @@
 //!
 //! Invariant: dropping the loop's future ends all its connections.
 
+pub mod capacity;
 pub mod certificate;
 pub mod http;
 pub mod proxy;
@@ -77,7 +78,8 @@ impl Limits {
         first_bytes_timeout: Duration::from_secs(5),
         write_timeout: Duration::from_secs(20),
     };
-    /// Limits for nodes. Many share an address behind one router or in one data centre.
+    /// Limits for nodes. Many share an address behind one router or in one data centre. A super takes its
+    /// number of connections from its [`capacity`].
     pub const GRPC: Self = Self { connections: 20_000, per_address: 256, handshakes: 256, ..Self::HTTP };
 
     /// Lowers the limit of connections to the number of `descriptors` that the process may open, minus `others`,

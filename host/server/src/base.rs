@@ -9,6 +9,7 @@ use api::events::Events;
 use api::notify::Sink;
 use config::{Config, Storage};
 use net::keys::{self, NodeKey};
+use net::listen::capacity::{peer_descriptors, rest_descriptors};
 use net::listen::http::serve_https;
 use net::listen::{Gate, Limits};
 use net::network_faults::NetworkFaults;
@@ -16,11 +17,15 @@ use net::tasks::{Tasks, infallible};
 use rest::metrics::Metrics;
 use rest::startup::StartupRouter;
 use rest::{Context, Part};
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpSocket};
 use tokio_util::sync::CancellationToken;
 
 use crate::Node;
 use crate::access::Access;
+
+/// Connections that may wait to be accepted, unless the system allows fewer. After a restart, thousands of followers
+/// connect to a super each second. One that finds the queue full waits for a second.
+const BACKLOG: u32 = 4_096;
 
 /// Options for starting a node of any role, besides its config.
 #[derive(Clone, Default)]
@@ -119,18 +124,12 @@ impl Base {
 
     /// The limits of the gRPC listener. They leave enough open files for REST.
     pub fn grpc_limits(&self) -> Limits {
-        Limits::GRPC.capped_to(self.descriptors, self.rest_descriptors())
+        Limits::GRPC.capped_to(self.descriptors, rest_descriptors(self.descriptors))
     }
 
     /// The open files that remain for connections with nodes and their services.
     pub fn peer_descriptors(&self) -> usize {
-        Limits { connections: usize::MAX, ..Limits::GRPC }
-            .capped_to(self.descriptors, self.rest_descriptors())
-            .connections
-    }
-
-    fn rest_descriptors(&self) -> usize {
-        Limits::HTTP.connections.min(self.descriptors as usize / 8)
+        peer_descriptors(self.descriptors)
     }
 
     pub(crate) fn start_rest_listener(&self, rest: TcpListener) {
@@ -162,7 +161,13 @@ impl Base {
 
 /// Opens a listener. `key` is the config key that contains the address.
 pub async fn bind(address: SocketAddr, key: &str) -> anyhow::Result<TcpListener> {
-    TcpListener::bind(address).await.with_context(|| {
+    let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() };
+    let listening = socket.and_then(|socket| {
+        socket.set_reuseaddr(true)?;
+        socket.bind(address)?;
+        socket.listen(BACKLOG)
+    });
+    listening.with_context(|| {
         format!("{key} = \"{address}\" cannot be bound; is another process using it? choose another address or port")
     })
 }

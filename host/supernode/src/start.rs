@@ -1,6 +1,7 @@
 //! Starts a super: first its group, then the gRPC server, then its policies, and last its rounds.
 
 mod addresses;
+mod capacity;
 mod cluster_events;
 
 use std::collections::BTreeSet;
@@ -31,7 +32,7 @@ use server::{Base, Node, Starting, bind};
 use store::{StatementLimits, Store, StoreError};
 use tokio::sync::{mpsc, watch};
 
-use crate::alerts::Alerts;
+use crate::alerts::{AlertSources, Alerts};
 use crate::checks::trial::Trials;
 use crate::checks::{self, Checker, CheckerParts};
 use crate::connected_followers::ConnectedFollowers;
@@ -57,8 +58,6 @@ use crate::{SuperPart, early_warnings, grpc, joining as setup, notify, statement
 const MAILBOX_CAPACITY: usize = 8_192;
 /// Maximum number of messages from other supers that wait for the super's loop.
 const SUPER_MESSAGE_CAPACITY: usize = 256;
-/// If the process may open files for fewer followers than this, it logs a warning at the start.
-const MIN_FOLLOWERS: usize = 2_000;
 /// Number of retries if the store is locked, because a process that has just stopped may still lock it.
 const STORE_TRIES: u32 = 20;
 const STORE_WAIT: Duration = Duration::from_millis(100);
@@ -142,15 +141,16 @@ async fn start_super(base: Base, options: SuperOptions) -> anyhow::Result<Node> 
     let (warnings_sender, warnings) = watch::channel(Arc::default());
     let hub = Hub::new(group.clone(), node);
     let audit_reports = statements::AuditReports::default();
-    let alerts = Alerts::new(
+    let alerts = Alerts::new(AlertSources {
         node,
-        group.clone(),
-        hub.clone(),
-        audit_reports.clone(),
-        checker.clone(),
-        policies.clone(),
-        metrics.diverged.clone(),
-    );
+        group: group.clone(),
+        store: Arc::clone(&store),
+        hub: hub.clone(),
+        audit_reports: audit_reports.clone(),
+        checker: checker.clone(),
+        policies: policies.clone(),
+        diverged: metrics.diverged.clone(),
+    });
     let statements =
         statements::service::server(group.clone(), Arc::clone(&store), audit_reports.clone(), base.tasks.draining());
     let shadow_runner = Box::new(shadow::ShadowRunner {
@@ -201,15 +201,8 @@ async fn start_super(base: Base, options: SuperOptions) -> anyhow::Result<Node> 
     base.tasks.spawn("alerts", infallible(alerts.run(draining.clone())));
     let (mailbox_tx, mailbox) = mpsc::channel(MAILBOX_CAPACITY);
     let (super_messages_tx, super_messages) = mpsc::channel(SUPER_MESSAGE_CAPACITY);
-    let limits = base.grpc_limits();
-    let gate = Gate::new(limits, base.metrics.connections_refused.clone());
-    if limits.connections < MIN_FOLLOWERS {
-        tracing::warn!(
-            followers = limits.connections,
-            descriptors = base.descriptors,
-            "the limit of open files is too low to serve many followers; raise it (`ulimit -n`)"
-        );
-    }
+    let capacity = capacity::determine(config.max_followers, base.descriptors);
+    let gate = Gate::new(capacity.limits, base.metrics.connections_refused.clone());
     // The gRPC server starts before anything waits for the group: the group makes no progress until the other supers
     // can reach this one.
     let (learned_tx, learned) = watch::channel(());
@@ -271,6 +264,7 @@ async fn start_super(base: Base, options: SuperOptions) -> anyhow::Result<Node> 
         metrics: Arc::clone(&metrics),
         events,
         gate,
+        max_followers: capacity.followers,
         mailbox,
         super_messages,
         public_url,

@@ -36,6 +36,7 @@ supers:
     size: 10Gi
     # Empty = the default class.
     className: ""
+  # With more than 20,000 followers, set `config.listen.max_followers`, and request 25 KiB of memory for each.
   # Set no CPU limit: a throttled super is late, which makes rounds suspect.
   resources:
     requests: {cpu: 250m, memory: 512Mi}

@@ -62,7 +62,7 @@ pub fn explain_rejection(refusal: &HelloRejection, known_file: &str) -> Explanat
             "give each node behind one address its own follower.connect_port".into(),
         ),
         HelloRejection::Busy { .. } => {
-            ("the super is overloaded".into(), "wait: the node retries automatically".into())
+            ("the super is overloaded or full".into(), "wait: the node retries automatically".into())
         }
         HelloRejection::Full { what, .. } => (
             format!("the cluster is at capacity: {what}"),

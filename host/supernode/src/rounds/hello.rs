@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use kernel::base::id::{Digest, LogIndex, NodeId};
-use kernel::base::limits::{BACKOFF_MS, REFUSED_WAIT_MS};
+use kernel::base::limits::{BACKOFF_MS, FULL_RETRY_ROUNDS, RECONNECT_SPREAD_MS, REFUSED_WAIT_MS, SUPER_FOLLOWERS};
 use kernel::machine::command::{Command, Join};
 use kernel::machine::outcome::{Rejection, Reply};
 use kernel::machine::state::State;
@@ -36,7 +36,9 @@ const MAX_RETRY_MS: u64 = 60_000;
 /// All retries together use at most 1/`RETRY_CPU_DIVISOR` of the CPU time.
 const RETRY_CPU_DIVISOR: u64 = 20;
 /// Shortest and longest time over which followers reconnect, ms.
-const SPREAD_MS: std::ops::RangeInclusive<u64> = 1_000..=60_000;
+const SPREAD_MS: std::ops::RangeInclusive<u64> = 1_000..=RECONNECT_SPREAD_MS;
+// One core can shake hands with all followers of a full super within the longest spread.
+const _: () = assert!(SUPER_FOLLOWERS * HANDSHAKE_US <= RECONNECT_SPREAD_MS * 1_000);
 
 impl Supernode {
     /// Handles the hello of a new stream.
@@ -56,6 +58,9 @@ impl Supernode {
             )
         {
             return self.refuse(*attach, HelloRejection::SameKey { from });
+        }
+        if admission.is_ok() && !self.has_capacity_for(&node) {
+            return self.refuse_when_full(*attach);
         }
         // Only a hello that passes the check waits until this super is open. Other nodes get their refusal at once.
         if admission.is_ok() && self.availability.open_since_us().is_none() {
@@ -80,6 +85,28 @@ impl Supernode {
                 self.refuse(*attach, refusal);
             }
         }
+    }
+
+    /// A follower that replaces its own stream needs no further capacity.
+    fn has_capacity_for(&self, node: &NodeId) -> bool {
+        let followers = &self.followers;
+        followers.is_attached(node) || followers.count() + followers.joins_in_progress() < self.max_followers
+    }
+
+    /// After `Busy`, followers of every release dial the next super at once. After `Full`, they would wait for all.
+    fn refuse_when_full(&mut self, attach: AttachRequest) {
+        self.refused_when_full += 1;
+        // Log only at powers of two, because a full super may refuse followers for ever.
+        if self.refused_when_full.is_power_of_two() {
+            tracing::warn!(
+                followers = self.max_followers,
+                refused = self.refused_when_full,
+                cure = "add a super, or raise listen.max_followers and the limit of open files",
+                "this super is full; sending followers to other supers"
+            );
+        }
+        let retry_ms = (self.timing.interval_us / 1_000).saturating_mul(FULL_RETRY_ROUNDS).min(REFUSED_WAIT_MS);
+        self.refuse(attach, HelloRejection::Busy { retry_ms });
     }
 
     /// Handles the answer to a join.
@@ -137,6 +164,7 @@ impl Supernode {
                 goodbye: false,
                 alive_us: None,
                 welcome_version: self.welcome_version,
+                has_routine_status: false,
             };
             self.followers.attach(node, link, self.group.now_ms());
             self.note_service(node, hello.service);

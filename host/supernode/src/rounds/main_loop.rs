@@ -16,6 +16,7 @@ use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
 use api::events::Events;
+use futures_util::StreamExt as _;
 use kernel::base::id::{NodeId, ProtocolVersion, RoundId, Term};
 use kernel::checks::service::Service;
 use kernel::machine::command::{Command, Leave, ReportOutdated};
@@ -29,7 +30,6 @@ use kernel::round::walk::{Carry, MessageResult, PingOut, Timing};
 use net::keys::NodeKey;
 use net::listen::Gate;
 use net::tasks::Tasks;
-use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::{mpsc, watch};
 use wire::message::{FromFollower, Ping, ToFollower};
 
@@ -41,17 +41,25 @@ use super::walks::OpenWalk;
 use crate::checks::Checker;
 use crate::connected_followers::ConnectedFollowers;
 use crate::early_warnings::LatestWarnings;
-use crate::group::{Applied, Group, GroupError, Leadership};
+use crate::group::{Group, GroupError, Leadership};
 use crate::mailbox::{AttachRequest, FollowerEvent, RoundMessage, StreamId};
 use crate::metrics::{PingOutcome, SuperMetrics};
 use crate::policy_manager::PolicyManager;
 
+mod changes;
 #[cfg(test)]
 mod tests;
+
+use changes::{Change, ChangeSources};
 
 /// Maximum number of followers' messages that the loop reads before it checks deadlines again. Without this limit, a
 /// flood of messages would block all other work.
 const MAX_MESSAGES_PER_TICK: usize = 16_384;
+/// A busy loop handles pings and answers in steps of this length, µs, because waking up costs more than a ping. Longer
+/// steps would send larger bursts, which distort the round-trip times.
+const MAX_STEP_US: u64 = 4_000;
+/// A step is also at most the ping timeout divided by this, far below the lag that makes pings void.
+const STEP_DIVISOR: u64 = 64;
 /// Capacity of the channel for results of other tasks.
 const RESULT_CAPACITY: usize = 1_024;
 /// How long a draining super waits for the settlement in progress.
@@ -78,6 +86,8 @@ pub struct SupernodeParts {
     pub events: Events,
     /// The listener's admission control: counts the connections that it rejected for load.
     pub gate: Arc<Gate>,
+    /// Most followers that may attach.
+    pub max_followers: usize,
     /// Messages from followers' streams.
     pub mailbox: mpsc::Receiver<FollowerEvent>,
     /// Messages from other supers.
@@ -110,6 +120,9 @@ pub struct Supernode {
     pub(super) followers: FollowerLinks,
     pub(super) order: watch::Sender<PingOrder>,
     pub(super) gate: Arc<Gate>,
+    pub(super) max_followers: usize,
+    /// Number of hellos that were refused because of that limit.
+    pub(super) refused_when_full: u64,
     /// Number of handshakes that the listener had rejected for load by the time of the last partial report.
     pub(super) rejected_handshakes: u64,
     mailbox: mpsc::Receiver<FollowerEvent>,
@@ -124,6 +137,8 @@ pub struct Supernode {
     /// The time at which the loop was last due to wake up, µs. The loop's lag is measured from it.
     wake_due_us: u64,
     pub(super) lag_us: u64,
+    /// When the oldest message since the last tick was read from its socket, µs.
+    oldest_message_us: Option<u64>,
     /// The timing of the active settings.
     pub(super) timing: Timing,
     pub(super) settings_version: u64,
@@ -204,6 +219,7 @@ impl Supernode {
             open_since_ms: 0,
             wake_due_us: 0,
             lag_us: 0,
+            oldest_message_us: None,
             timing,
             settings_version,
             level: parts.group.read(|state| state.meta.level),
@@ -231,6 +247,8 @@ impl Supernode {
             order: parts.order,
             rejected_handshakes: parts.gate.overloaded(),
             gate: parts.gate,
+            max_followers: parts.max_followers,
+            refused_when_full: 0,
             mailbox: parts.mailbox,
             super_messages: parts.super_messages,
             results_tx,
@@ -260,47 +278,45 @@ impl Supernode {
     /// # Errors
     /// When the group, the gRPC server or another part that it needs has ended.
     pub async fn run(mut self) -> anyhow::Result<()> {
-        let draining = self.tasks.draining();
-        let mut cluster_events = self.group.events();
-        let mut applied = self.group.applied();
-        let mut leadership = self.group.leadership();
+        let (mut applied, mut leadership) = (self.group.applied(), self.group.leadership());
+        let (draining, events, warnings) = (self.tasks.draining(), self.group.events(), self.warnings.clone());
         let checks_ended = self.checker.ended();
         let mut checks_end = pin!(checks_ended.notified());
         let mut settled = applied.borrow_and_update().settled;
         self.handle_leadership(*leadership.borrow_and_update());
+        let mut changes = pin!(ChangeSources { draining, leadership, applied, events, warnings }.into_stream());
+        let mut timer = pin!(tokio::time::sleep(Duration::ZERO));
         loop {
             self.tick();
             self.wake_due_us = self.due_us();
             let due = tokio::time::Instant::from_std(self.started + Duration::from_micros(self.wake_due_us));
+            if timer.deadline() != due {
+                timer.as_mut().reset(due);
+            }
+            // Messages carry the time at which they were read, so they can wait for a step that is due anyway.
+            let is_idle = self.wake_due_us > self.now_us().saturating_add(self.step_us());
             tokio::select! {
                 biased;
-                () = draining.cancelled() => break,
                 Some(done) = self.results.recv() => self.handle_result(done),
-                changed = leadership.changed() => {
-                    changed?;
-                    let current = *leadership.borrow_and_update();
-                    self.handle_leadership(current);
-                }
-                changed = applied.changed() => {
-                    changed?;
-                    let Applied { settled: newest, .. } = *applied.borrow_and_update();
-                    self.handle_applied();
-                    if newest != settled {
-                        settled = newest;
-                        self.handle_settlement(newest);
+                change = changes.next() => match change {
+                    None => anyhow::bail!("the group has ended"),
+                    Some(Change::Draining) => break,
+                    Some(Change::Leadership(leadership)) => self.handle_leadership(leadership),
+                    Some(Change::Applied(applied)) => {
+                        self.handle_applied();
+                        if std::mem::replace(&mut settled, applied.settled) != applied.settled {
+                            self.handle_settlement(settled);
+                        }
                     }
-                }
-                event = cluster_events.recv() => match event {
-                    Ok(event) => self.handle_cluster_event(&event),
+                    Some(Change::Event(event)) => self.handle_cluster_event(&event),
                     // The next settlement closes the other streams that the missed events named.
-                    Err(RecvError::Lagged(_)) => self.close_outdated(),
-                    Err(RecvError::Closed) => anyhow::bail!("the group has ended"),
+                    Some(Change::EventsMissed) => self.close_outdated(),
+                    Some(Change::Warnings) => self.pending_statuses.extend(self.awaiting_warnings.drain(..)),
                 },
                 message = self.super_messages.recv() => match message {
                     Some(message) => self.handle_super_message(message),
                     None => anyhow::bail!("the gRPC server has ended"),
                 },
-                Ok(()) = self.warnings.changed() => self.pending_statuses.extend(self.awaiting_warnings.drain(..)),
                 // `tick` sends the report.
                 () = &mut checks_end => checks_end.set(checks_ended.notified()),
                 () = std::future::ready(()), if self.can_send_statuses() => self.send_next_statuses(),
@@ -309,11 +325,11 @@ impl Supernode {
                 }
                 // After the other channels, so that a flood of messages cannot starve them. `tick` reads the mailbox
                 // too.
-                message = self.mailbox.recv() => match message {
+                message = self.mailbox.recv(), if is_idle => match message {
                     Some(message) => self.handle_follower_event(message),
                     None => anyhow::bail!("the gRPC server has ended"),
                 },
-                () = tokio::time::sleep_until(due) => {}
+                () = &mut timer => {}
             }
         }
         self.finish().await;
@@ -345,9 +361,14 @@ impl Supernode {
         u64::try_from(at.saturating_duration_since(self.started).as_micros()).unwrap_or(u64::MAX)
     }
 
+    fn step_us(&self) -> u64 {
+        (self.timing.timeout_us / STEP_DIVISOR).clamp(1, MAX_STEP_US)
+    }
+
     /// When the loop must wake up, even if no message arrives.
     fn due_us(&self) -> u64 {
-        let walks = self.walks.iter().filter_map(OpenWalk::due_us);
+        let step_us = self.step_us();
+        let walks = self.walks.iter().filter_map(OpenWalk::due_us).map(|due_us| due_us.next_multiple_of(step_us));
         walks.chain(self.leader_due_us).chain(self.awaiting_checks_us).fold(self.availability_due_us, u64::min)
     }
 
@@ -364,15 +385,22 @@ impl Supernode {
                 Err(_) => break,
             }
         }
+        let mailbox_lag_us = self.oldest_message_us.take().map_or(0, |at_us| now_us.saturating_sub(at_us));
         let mut pings = Vec::new();
         for at in 0..self.walks.len() {
             let Some(open_walk) = self.walks.get_mut(at) else { break };
-            open_walk.walk.tick(now_us, &mut pings);
-            let OpenRound { round, term, .. } = open_walk.walk.open();
+            let walk = &mut open_walk.walk;
+            // The loop may be on time while a ping or its answer waits in the mailbox, an outbox or a socket.
+            let stream_lag = walk.silent_members(now_us).filter_map(|node| self.followers.lag(node)).max();
+            let stream_lag_us = u64::try_from(stream_lag.unwrap_or_default().as_micros()).unwrap_or(u64::MAX);
+            walk.handle_lag(now_us, mailbox_lag_us.max(stream_lag_us));
+            walk.tick(now_us, &mut pings);
+            let (OpenRound { round, term, .. }, next_within_ms) = (walk.open(), walk.next_ping_within_ms(now_us));
             for PingOut { node, nonce } in pings.drain(..) {
                 self.metrics.pings.inc();
                 // A follower that does not read loses its stream and misses its turn.
-                let _sent = self.followers.ping(&node, Ping { round, term, nonce }, now_us);
+                let ping = Ping { round, term, nonce, next_within_ms };
+                let _sent = self.followers.ping(&node, ping, now_us, self.timing.timeout_us);
             }
             if open_walk.is_ready_to_report() {
                 self.finish_walk(at);
@@ -397,22 +425,24 @@ impl Supernode {
                 }
             }
             FollowerEvent::Message { stream, node, at, message } => {
-                if self.followers.is_current(&node, stream) {
-                    self.handle_message(node, stream, at, message);
-                }
+                let at_us = self.to_us(at);
+                self.oldest_message_us = Some(self.oldest_message_us.map_or(at_us, |oldest_us| oldest_us.min(at_us)));
+                self.handle_message(node, stream, at_us, &message);
             }
         }
     }
 
-    fn handle_message(&mut self, node: NodeId, stream: StreamId, at: Instant, message: FromFollower) {
-        let at_us = self.to_us(at);
-        let result = match &message {
+    fn handle_message(&mut self, node: NodeId, stream: StreamId, at_us: u64, message: &FromFollower) {
+        let Some(version) = self.followers.version(&node, stream) else { return };
+        let result = match message {
             FromFollower::Pong(pong) => {
                 let result = self.walk_of((pong.round, pong.term)).map(|walk| walk.receive_pong(&node, pong, at_us));
                 if result == Some(MessageResult::Accepted) {
                     self.followers.record_pong(&node, self.group.now_ms(), at_us);
                 }
-                self.check_version(node, pong.version);
+                if pong.version != version {
+                    self.check_version(node, pong.version);
+                }
                 result
             }
             FromFollower::Ping(ping) => {
@@ -467,9 +497,6 @@ impl Supernode {
     /// Checks a member's protocol version. If it is not accepted, the member loses its stream and its place in the
     /// queue, and nothing else.
     fn check_version(&mut self, node: NodeId, version: ProtocolVersion) {
-        if self.followers.version(&node) == Some(version) {
-            return;
-        }
         let accept = self.group.read(|state| {
             let accept = &state.meta.settings.accept_versions;
             (!accept.accepts(version)).then(|| accept.to_string())

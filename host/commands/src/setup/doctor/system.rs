@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use config::{Config, Role, Storage};
 use net::disk_space;
 use net::disk_space::Space;
+use net::listen::capacity::descriptors_for;
 use rustix::process::{Resource, getrlimit};
 
 use super::Finding;
@@ -17,7 +18,7 @@ use crate::setup::health::local_api;
 const MIN_FREE_BYTES: u64 = 64 << 20;
 /// The log, the state and compiled policies, beside history and records.
 const BASE_BYTES: u64 = 512 << 20;
-/// Open files for the API, other nodes and the node's own files, beside one for each follower.
+/// Open files that a node needs if it is no super.
 const BASE_FILES: u64 = 1_024;
 const FLUSHES: usize = 9;
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
@@ -36,13 +37,12 @@ pub(super) async fn check(config: &Config) -> Vec<Finding> {
         let flush = (config.role == Role::Super).then(|| time_flush(folder).ok()).flatten();
         findings.extend(flush.map(|flush| judge_flush(flush, config.heartbeat_ms)));
     }
-    let followers = if config.role == Role::Super { config.settings.members } else { 0 };
     let (subject, limit) = match file_limit_of_running_node(config).await {
         Some(limit) => ("the running node", limit),
         // A node raises its limit to the maximum when it starts.
         None => ("programs of this shell", getrlimit(Resource::Nofile).maximum.unwrap_or(u64::MAX)),
     };
-    findings.push(judge_open_files(subject, limit, BASE_FILES + followers));
+    findings.push(judge_open_files(subject, limit, config));
     findings
 }
 
@@ -80,16 +80,19 @@ fn judge_flush(flush: Duration, heartbeat_ms: u64) -> Finding {
     )
 }
 
-fn judge_open_files(subject: &str, limit: u64, needed: u64) -> Finding {
-    let detail = format!("{subject} can open {limit} files; the node needs up to {needed}");
+fn judge_open_files(subject: &str, limit: u64, config: &Config) -> Finding {
+    let mut hint = "raise it: LimitNOFILE= in a systemd unit, or nofile in /etc/security/limits.conf".to_owned();
+    let (needed, purpose) = if config.role == Role::Super {
+        hint += "; or lower listen.max_followers";
+        (descriptors_for(config.max_followers), format!(" for {} followers", config.max_followers))
+    } else {
+        (BASE_FILES, String::new())
+    };
+    let detail = format!("{subject} can open {limit} files; the node needs up to {needed}{purpose}");
     if limit >= needed {
         return Finding::ok("limits", detail);
     }
-    Finding::warning(
-        "limits",
-        detail,
-        "raise it: LimitNOFILE= in a systemd unit, or nofile in /etc/security/limits.conf",
-    )
+    Finding::warning("limits", detail, hint)
 }
 
 /// The median time to make a small write durable.
@@ -118,9 +121,17 @@ mod tests {
             [3, 80].map(|ms| judge_flush(Duration::from_millis(ms), 50).verdict),
             [Verdict::Ok, Verdict::Warning]
         );
-        assert_eq!(
-            [65_536, 4_096].map(|limit| judge_open_files("the running node", limit, 21_024).verdict),
-            [Verdict::Ok, Verdict::Warning]
-        );
+    }
+
+    #[test]
+    fn a_super_needs_an_open_file_for_each_follower() {
+        let verdict = |role, max_followers, limit| {
+            let config = Config { max_followers, ..Config::in_memory(role, "a", Path::new("data")) };
+            judge_open_files("the running node", limit, &config).verdict
+        };
+        assert_eq!(verdict(Role::Super, 20_000, 65_536), Verdict::Ok);
+        assert_eq!(verdict(Role::Super, 125_000, 65_536), Verdict::Warning);
+        assert_eq!(verdict(Role::Super, 125_000, 127_280), Verdict::Ok);
+        assert_eq!(verdict(Role::Follower, 125_000, 1_024), Verdict::Ok);
     }
 }

@@ -1,5 +1,8 @@
 //! Tests a super's main loop alone. The tests send the messages that followers and other supers would send.
 
+use std::future::poll_fn;
+
+use futures_util::FutureExt as _;
 use kernel::base::id::{ClusterId, Digest, Genesis, Seat};
 use kernel::machine::command::{
     AuthMethod, Chunk, CreateCluster, Ip, Join, Operate, Operation, Ready, SettingChange, Stage, Super,
@@ -7,6 +10,7 @@ use kernel::machine::command::{
 use kernel::machine::settings::Settings;
 use kernel::members::admission::{AdmissionError, Terms};
 use kernel::policies::decide::{Description, Slot};
+use kernel::round::Presence;
 use net::listen::Limits;
 use policy::Engine;
 use prometheus_client::metrics::counter::Counter;
@@ -17,7 +21,7 @@ use wire::message::{Hello, Policies as SentPolicies, RefusalMessage, Role, Sched
 use super::*;
 use crate::checks::{self, CheckerParts};
 use crate::group::{self, Disks};
-use crate::mailbox::FollowerSender;
+use crate::mailbox::{FollowerSender, Outbox};
 
 /// A test that waits longer than this hangs.
 const HANG_TIMEOUT: Duration = Duration::from_secs(60);
@@ -32,12 +36,16 @@ struct Rig {
 
 /// Starts a super with rounds of an hour, so that only the test writes to the log.
 async fn rig() -> (Rig, Supernode) {
+    rig_with_rounds(3_600_000).await
+}
+
+async fn rig_with_rounds(interval_ms: u64) -> (Rig, Supernode) {
     let key = Arc::new(NodeKey::from_seed(&[1; 32]));
     let (tasks, metrics) = (Tasks::new(), Arc::new(SuperMetrics::new()));
     let create_cluster = CreateCluster {
         cluster: ClusterId { id: "lab".into(), genesis: Genesis([7; 16]) },
         founder: Super { node: key.id(), name: "super-1".into(), address: "127.0.0.1:7001".into() },
-        settings: Settings { interval_ms: 3_600_000, ..Settings::default() },
+        settings: Settings { interval_ms, ..Settings::default() },
         now_ms: 0,
     };
     let disks = Disks::memory();
@@ -65,6 +73,7 @@ async fn rig() -> (Rig, Supernode) {
         events: Events::new(1),
         order: watch::channel(PingOrder::default()).0,
         gate: Gate::new(Limits::GRPC, Counter::default()),
+        max_followers: 100,
         metrics,
         mailbox,
         super_messages,
@@ -77,12 +86,16 @@ async fn rig() -> (Rig, Supernode) {
 struct Client {
     attach: Box<AttachRequest>,
     welcome: oneshot::Receiver<Result<Welcome, RefusalMessage>>,
-    from: mpsc::Receiver<Box<ToFollower>>,
+    from: Outbox,
+}
+
+async fn receive(from: &mut Outbox) -> ToFollower {
+    wire::convert::read_super_message(from.next().await.unwrap(), FOLLOWER).unwrap()
 }
 
 /// A hello on a new stream.
 fn hello(stream: u64) -> Client {
-    let (out, from, _overflowed) = FollowerSender::new(16);
+    let (out, from) = FollowerSender::new();
     let (answer, welcome) = oneshot::channel();
     let attach = AttachRequest {
         stream: StreamId(stream),
@@ -132,7 +145,7 @@ impl Rig {
     }
 
     /// Sends a hello and waits for the welcome.
-    async fn attach(&self, stream: u64) -> mpsc::Receiver<Box<ToFollower>> {
+    async fn attach(&self, stream: u64) -> Outbox {
         let Client { attach, welcome, from } = hello(stream);
         self.mailbox.send(FollowerEvent::Attach(attach)).await.unwrap();
         timeout(HANG_TIMEOUT, welcome).await.unwrap().unwrap().unwrap();
@@ -184,8 +197,8 @@ impl Rig {
     }
 
     /// Waits until the stream to the follower is closed.
-    async fn wait_until_closed(&self, mut from: mpsc::Receiver<Box<ToFollower>>) {
-        timeout(HANG_TIMEOUT, async { while from.recv().await.is_some() {} }).await.unwrap();
+    async fn wait_until_closed(&self, mut from: Outbox) {
+        timeout(HANG_TIMEOUT, async { while from.next().await.is_some() {} }).await.unwrap();
     }
 
     async fn end(self) {
@@ -226,7 +239,7 @@ async fn too_many_unsolicited_messages_close_the_stream() {
     let (rig, supernode) = rig().await;
     rig.run(supernode).await;
     let again = hello(0).attach.hello;
-    let ping = Ping { round: RoundId(1), term: Term(1), nonce: 7 };
+    let ping = Ping { round: RoundId(1), term: Term(1), nonce: 7, next_within_ms: 0 };
     let kinds = [FromFollower::Return, FromFollower::Hello(again), FromFollower::Ping(ping)];
     for (stream, message) in (1..).zip(kinds) {
         let from = rig.attach(stream).await;
@@ -291,10 +304,10 @@ async fn the_service_of_an_attached_follower_is_committed_when_the_level_rises()
 }
 
 /// Returns the ban slot of the next welcome on a stream, and skips other messages.
-async fn next_policies(from: &mut mpsc::Receiver<Box<ToFollower>>) -> (SentPolicies, SlotPolicies) {
+async fn next_policies(from: &mut Outbox) -> (SentPolicies, SlotPolicies) {
     let welcome = async {
         loop {
-            if let ToFollower::Welcome(welcome) = *from.recv().await.unwrap() {
+            if let ToFollower::Welcome(welcome) = receive(from).await {
                 return welcome.policies.unwrap();
             }
         }
@@ -369,7 +382,7 @@ async fn an_expelled_follower_is_disconnected_at_once_with_the_reason() {
     rig.operate(Operation::Expel(FOLLOWER)).await;
     let refused = async {
         loop {
-            if let ToFollower::Refused(message) = *from.recv().await.unwrap() {
+            if let ToFollower::Refused(message) = receive(&mut from).await {
                 return message;
             }
         }
@@ -379,5 +392,48 @@ async fn an_expelled_follower_is_disconnected_at_once_with_the_reason() {
     assert_eq!(message.retry_ms, Some(kernel::base::limits::REFUSED_WAIT_MS));
     rig.wait_until_closed(from).await;
     assert_eq!(rig.refusal(FOLLOWER.0[0], None).await, Some(message.refusal));
+    rig.end().await;
+}
+
+#[tokio::test]
+async fn a_full_super_refuses_further_followers_as_busy_and_lets_its_own_reconnect() {
+    let (rig, mut supernode) = rig().await;
+    supernode.max_followers = 1;
+    rig.run(supernode).await;
+    let _first = rig.attach(1).await;
+    assert!(matches!(rig.refusal(20, None).await, Some(HelloRejection::Busy { .. })));
+    assert_eq!(rig.group.read(|state| state.members.len()), 1);
+    let _second = rig.attach(2).await;
+    rig.mailbox.send(FollowerEvent::Detached { stream: StreamId(2), node: FOLLOWER }).await.unwrap();
+    assert_eq!(rig.refusal(21, None).await, None);
+    rig.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_ping_is_void_if_the_task_of_its_stream_does_not_run() {
+    let (rig, supernode) = rig_with_rounds(500).await;
+    rig.run(supernode).await;
+    let Client { attach, welcome, mut from } = hello(1);
+    // The stream's task waits for its first ping, and never runs again.
+    let (lag, outbox) = (Arc::clone(attach.out.lag()), from.clone());
+    assert!(lag.measure(pin!(poll_fn(|cx| outbox.poll_closed(cx)))).now_or_never().is_none());
+    rig.mailbox.send(FollowerEvent::Attach(attach)).await.unwrap();
+    timeout(HANG_TIMEOUT, welcome).await.unwrap().unwrap().unwrap();
+    let mut applied = rig.group.applied();
+    let presence = || rig.group.read(|state| state.members[&FOLLOWER].hot.presence);
+    let mut pings = 0;
+    while pings < 3 {
+        if let ToFollower::Ping(ping) = timeout(HANG_TIMEOUT, receive(&mut from)).await.unwrap() {
+            timeout(HANG_TIMEOUT, applied.wait_for(|applied| applied.settled >= ping.round)).await.unwrap().unwrap();
+            assert_eq!(presence(), Presence::Unknown);
+            pings += 1;
+        }
+    }
+
+    // The same silence counts on a stream without lag.
+    let _silent = rig.attach(2).await;
+    while presence() != Presence::Down {
+        timeout(HANG_TIMEOUT, applied.changed()).await.unwrap().unwrap();
+    }
     rig.end().await;
 }
