@@ -23,6 +23,7 @@
 #![forbid(unsafe_code)]
 
 mod absent;
+mod api_clients;
 mod audit;
 mod backtest;
 mod checks;
@@ -39,6 +40,7 @@ mod followers;
 mod forecast;
 mod group;
 mod growth;
+mod history;
 mod load;
 mod memory;
 mod native;
@@ -70,6 +72,8 @@ enum Command {
     All,
     /// Measure joins, rounds, snapshots and restarts with up to a million simulated members.
     Growth(growth::Options),
+    /// Measure the disk space of history per member and round, with simulated members and with real followers.
+    History(history::Options),
     /// Measure a round of a large cluster: both policy calls, in WebAssembly and natively, and the settlement on disk.
     Settle(settle::Options),
     /// Compare a policy in WebAssembly with a native build and, with `--features bench/scripts`, with Lua and Rhai.
@@ -82,7 +86,7 @@ enum Command {
     Backtest(backtest::Options),
     /// Measure the processor time of checks beside the blackbox exporter, and of whole rounds with and without checks.
     Checks(checks::Options),
-    /// Measure commits per second of three supers over loopback, proposed on the leader and on another super.
+    /// Measure commits per second of three supers: from clients of their API, and of the log alone.
     Commits(commits::Options),
     /// Stop one of three supers while the others settle rounds, and measure how long it needs to catch up.
     Absent(absent::Options),
@@ -96,7 +100,7 @@ enum Command {
     Payout(payout::Options),
     /// Measure what a month of uptimes and forecasts costs a large cluster, in settlements and in reads.
     Forecast(forecast::Options),
-    /// Measure the resources of one or more supers with many followers, and check that all pongs are counted.
+    /// Compare what a follower costs a super with a bare TLS server, and check that all pongs are counted.
     Followers(followers::Options),
     /// Compare the peak memory of a super with its ceiling, while clients and other nodes misbehave.
     Memory(memory::Options),
@@ -114,6 +118,9 @@ fn main() -> anyhow::Result<ExitCode> {
     if let Ok(arguments) = std::env::var(followers::AS_FOLLOWERS) {
         return followers::run_followers(&arguments).map(|()| ExitCode::SUCCESS);
     }
+    if let Ok(arguments) = std::env::var(followers::AS_BARE) {
+        return followers::run_bare(&arguments).map(|()| ExitCode::SUCCESS);
+    }
     if let Ok(arguments) = std::env::var(checks::AS_ENGINE) {
         return checks::run_engine(&arguments).map(|()| ExitCode::SUCCESS);
     }
@@ -126,9 +133,10 @@ fn run(command: Command) -> anyhow::Result<bool> {
     Ok(match command {
         Command::All => run_all()?,
         Command::Growth(options) => growth::run(&options)?,
+        Command::History(options) => history::run(&options)?,
         Command::Settle(options) => settle::run(&options)?,
         Command::Rules(options) => rules::run(&options)?,
-        Command::Load => load::run()?,
+        Command::Load => load::run().map(|()| true)?,
         Command::Explain(options) => explain::run(&options)?,
         Command::Backtest(options) => backtest::run(&options)?,
         Command::Checks(options) => checks::run(&options)?,

@@ -7,6 +7,8 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
+use kernel::base::limits::SUPER_FOLLOWERS;
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
 /// Environment variable that starts this program as a node.
@@ -99,14 +101,16 @@ impl SuperProcess {
     ) -> Result<Self> {
         let (grpc, rest) = (free_address()?, free_address()?);
         let config = dir.join("node.toml");
+        // Another binary may be of a release that does not know this key.
+        let capacity = if binary.is_none() { format!("max_followers = {SUPER_FOLLOWERS}\n") } else { String::new() };
         let (super_address, cluster) = (first.unwrap_or(grpc), Self::CLUSTER);
         std::fs::write(
             &config,
             format!(
-                "[node]\nrole = \"super\"\nname = \"super-{number}\"\n\n[listen]\ngrpc = \"{grpc}\"\nrest = \"{rest}\"\n\n\
+                "[node]\nrole = \"super\"\nname = \"super-{number}\"\n\n[listen]\ngrpc = \"{grpc}\"\nrest = \"{rest}\"\n{capacity}\n\
                  [cluster]\nid = \"{cluster}\"\nsupers = [\"{super_address}\"]\n\n\
                  [round]\ninterval_ms = {round_ms}\nrequire_declared_port = true\n\n\
-                 [guardrails]\njoins_round = 1000000\n\n{sections}"
+                 [guardrails]\nmembers = 1000000\njoins_round = 1000000\n\n{sections}"
             ),
         )?;
         let binary = binary.map_or_else(std::env::current_exe, |path| Ok(path.to_owned()))?;
@@ -148,6 +152,11 @@ impl SuperProcess {
     /// Number of members in the queue.
     pub(crate) fn queue(&self) -> Result<u64> {
         self.metric("pingward_queue")
+    }
+
+    /// Number of attached followers.
+    pub(crate) fn streams(&self) -> Result<u64> {
+        self.metric("pingward_streams")
     }
 
     /// Numbers of pings and answers by outcome.
@@ -192,6 +201,14 @@ impl SuperProcess {
         cpu_seconds(&Path::new("/proc").join(self.child.id().to_string()))
     }
 
+    pub(crate) fn usage(&self) -> Result<Usage> {
+        Usage::of(self.child.id())
+    }
+
+    pub(crate) fn signal(&self, signal: Signal) -> Result<()> {
+        Ok(kill_process(Pid::from_child(&self.child), signal)?)
+    }
+
     /// Bytes that the process has sent to the disk.
     pub(crate) fn disk_bytes(&self) -> Result<u64> {
         io_counter(&self.child.id().to_string(), "write_bytes")
@@ -208,7 +225,8 @@ impl SuperProcess {
         Ok(value.with_context(|| format!("no {name} in /metrics"))?.parse()?)
     }
 
-    fn json(&self, route: &str) -> Result<Value> {
+    /// The JSON of a successful response.
+    pub(crate) fn json(&self, route: &str) -> Result<Value> {
         Ok(serde_json::from_str(&self.get(route)?)?)
     }
 
@@ -230,14 +248,18 @@ impl SuperProcess {
         Ok(times)
     }
 
+    /// The admin token.
+    pub(crate) fn token(&self) -> Result<String> {
+        Ok(std::fs::read_to_string(&self.token)?.trim().to_owned())
+    }
+
     /// Sends an operator's request.
     fn send(&self, route: &str, body: &str) -> Result<String> {
-        let token = std::fs::read_to_string(&self.token)?;
         let head = format!(
             "POST {route} HTTP/1.0\r\nHost: {}\r\nAuthorization: Bearer {}\r\nContent-Type: application/json\r\n\
              Content-Length: {}\r\n\r\n{body}",
             self.rest,
-            token.trim(),
+            self.token()?,
             body.len()
         );
         self.send_request(route, &head)
@@ -283,19 +305,60 @@ pub(crate) fn io_counter(process: &str, name: &str) -> Result<u64> {
     Ok(value.with_context(|| format!("no `{name}` in {path}"))?.parse()?)
 }
 
+/// What a process has used so far.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Usage {
+    /// Processor time outside the operating system.
+    pub(crate) user_seconds: f64,
+    pub(crate) system_seconds: f64,
+    /// Resident memory now, without the code of the program.
+    pub(crate) memory_kib: f64,
+}
+
+impl Usage {
+    pub(crate) fn of(pid: u32) -> Result<Self> {
+        let [user_seconds, system_seconds] = cpu_times(&Path::new("/proc").join(pid.to_string()))?;
+        Ok(Self { user_seconds, system_seconds, memory_kib: status_kib(pid, "RssAnon")? })
+    }
+
+    pub(crate) fn cpu_seconds(&self) -> f64 {
+        self.user_seconds + self.system_seconds
+    }
+}
+
+impl std::iter::Sum for Usage {
+    fn sum<I: Iterator<Item = Self>>(all: I) -> Self {
+        all.fold(Self::default(), |sum, one| Self {
+            user_seconds: sum.user_seconds + one.user_seconds,
+            system_seconds: sum.system_seconds + one.system_seconds,
+            memory_kib: sum.memory_kib + one.memory_kib,
+        })
+    }
+}
+
 /// The most memory that a process has used.
 pub(crate) fn peak_mib(pid: u32) -> Result<f64> {
+    Ok(status_kib(pid, "VmHWM")? / 1_024.0)
+}
+
+fn status_kib(pid: u32, name: &str) -> Result<f64> {
     let status = std::fs::read_to_string(format!("/proc/{pid}/status"))?;
-    let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).context("no VmHWM in /proc/PID/status")?;
-    Ok(line.trim().trim_end_matches(" kB").parse::<f64>()? / 1_024.0)
+    let value = status.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
+    Ok(value.with_context(|| format!("no {name} in /proc/PID/status"))?.trim().trim_end_matches(" kB").parse()?)
 }
 
 /// The processor time of the process or thread with this folder in `/proc`, seconds.
 pub(crate) fn cpu_seconds(folder: &Path) -> Result<f64> {
+    Ok(cpu_times(folder)?.iter().sum())
+}
+
+/// The processor time outside and inside the operating system, seconds.
+fn cpu_times(folder: &Path) -> Result<[f64; 2]> {
     let stat = std::fs::read_to_string(folder.join("stat"))?;
     // The second field, the name in parentheses, may contain spaces, so count from the third field. The times are
     // fields 14 and 15 of the line.
     let (_, rest) = stat.rsplit_once(") ").context("unexpected format of /proc/PID/stat")?;
-    let ticks: u64 = rest.split(' ').skip(11).take(2).filter_map(|field| field.parse::<u64>().ok()).sum();
-    Ok(ticks as f64 / rustix::param::clock_ticks_per_second() as f64)
+    let mut ticks = rest.split(' ').skip(11).map(str::parse::<f64>);
+    let mut next = || anyhow::Ok(ticks.next().context("too few fields in /proc/PID/stat")??);
+    Ok([next()?, next()?].map(|ticks| ticks / rustix::param::clock_ticks_per_second() as f64))
 }

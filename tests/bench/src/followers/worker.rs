@@ -1,0 +1,75 @@
+//! A process of this program that works for the benchmark. It answers each line of its input with a number, and ends
+//! with its input.
+
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::process::{Child, ChildStdout, Command, Stdio};
+
+use anyhow::{Context, Result, ensure};
+
+use crate::process::Usage;
+
+/// Maximum number of connections that one process opens, because the number of its file descriptors is limited.
+pub(super) const CONNECTIONS: u64 = 15_000;
+/// Number of clients that connect at the same time. Unlike real followers, these share their cores, so thousands of
+/// simultaneous handshakes would all time out.
+pub(super) const STARTING: usize = 64;
+
+/// The process is killed when this is dropped.
+pub(super) struct Worker {
+    child: Child,
+    output: BufReader<ChildStdout>,
+}
+
+impl Worker {
+    /// Starts this program with an environment variable that selects its work.
+    pub(super) fn start(variable: &str, arguments: &str) -> Result<Self> {
+        let mut command = Command::new(std::env::current_exe()?);
+        let mut child = command.env(variable, arguments).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
+        let output = BufReader::new(child.stdout.take().context("a worker has no standard output")?);
+        Ok(Self { child, output })
+    }
+
+    /// The next number that the process prints.
+    pub(super) fn read(&mut self) -> Result<u64> {
+        let mut line = String::new();
+        ensure!(self.output.read_line(&mut line)? > 0, "a worker has ended");
+        line.trim().parse().with_context(|| format!("unexpected output of a worker: `{line}`"))
+    }
+
+    /// The number that the process passes to [`answer`].
+    pub(super) fn ask(&mut self) -> Result<u64> {
+        self.child.stdin.as_ref().context("a worker has no standard input")?.write_all(b"\n")?;
+        self.read()
+    }
+
+    pub(super) fn usage(&self) -> Result<Usage> {
+        Usage::of(self.child.id())
+    }
+}
+
+impl Drop for Worker {
+    fn drop(&mut self) {
+        // The process may already have ended.
+        let _killed = self.child.kill();
+        let _status = self.child.wait();
+    }
+}
+
+/// In a worker: blocks until standard input ends.
+pub(super) fn answer(number: impl Fn() -> u64) -> Result<()> {
+    for line in std::io::stdin().lines() {
+        line?;
+        println!("{}", number());
+    }
+    Ok(())
+}
+
+/// Raises the limit of open files, and fails if it is too low for these connections.
+pub(super) fn require_descriptors(connections: u64) -> Result<()> {
+    let limit = net::listen::raise_descriptor_limit();
+    ensure!(
+        limit > connections + 100,
+        "{limit} open files are too few for {connections} connections: raise `ulimit -n`"
+    );
+    Ok(())
+}
