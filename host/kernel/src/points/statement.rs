@@ -124,7 +124,8 @@ impl SignedStatement {
     /// # Errors
     /// The first invalid part.
     pub fn check(&self, set: &BTreeSet<NodeId>, quorum: usize) -> Result<(), ProofError> {
-        check_quorum(STATEMENT_TYPE, &self.statement.payload(), &self.signatures, set, quorum)
+        let payload = self.statement.payload();
+        check_quorum(&self.signatures, set, quorum, |node, signature| verify(node, STATEMENT_TYPE, &payload, signature))
     }
 }
 

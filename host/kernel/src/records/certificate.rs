@@ -8,6 +8,7 @@ use core::fmt;
 use minicbor::{Decode, Encode};
 
 use super::tree;
+use super::witness::VerifiedSignatures;
 use crate::base::envelope::{ATTESTATION_TYPE, verify};
 use crate::base::id::{ClusterId, Digest, NodeId, Signature};
 
@@ -174,7 +175,23 @@ impl Certificate {
     /// # Errors
     /// The first invalid part.
     pub fn check(&self, set: &BTreeSet<NodeId>, quorum: usize) -> Result<(), ProofError> {
-        check_quorum(ATTESTATION_TYPE, &self.attestation.payload(), &self.signatures, set, quorum)
+        self.check_with(set, quorum, &VerifiedSignatures::default())
+    }
+
+    /// Like [`Certificate::check`], with the same result, but does not verify a signature a second time.
+    ///
+    /// # Errors
+    /// The first invalid part.
+    pub fn check_with(
+        &self,
+        set: &BTreeSet<NodeId>,
+        quorum: usize,
+        verified: &VerifiedSignatures,
+    ) -> Result<(), ProofError> {
+        let payload = self.attestation.payload();
+        check_quorum(&self.signatures, set, quorum, |node, signature| {
+            verified.contains(node, &self.attestation, signature) || verify(node, ATTESTATION_TYPE, &payload, signature)
+        })
     }
 
     /// The keys of the signers.
@@ -186,11 +203,10 @@ impl Certificate {
 
 /// See [`Certificate::check`].
 pub(crate) fn check_quorum(
-    payload_type: &str,
-    payload: &[u8],
     signatures: &[(NodeId, Signature)],
     set: &BTreeSet<NodeId>,
     quorum: usize,
+    is_valid: impl Fn(&NodeId, &Signature) -> bool,
 ) -> Result<(), ProofError> {
     let mut signers = BTreeSet::new();
     if let Some((unknown, _)) = signatures.iter().find(|(node, _)| !set.contains(node)) {
@@ -204,7 +220,7 @@ pub(crate) fn check_quorum(
     if signatures.len() < needed {
         return Err(ProofError::Quorum { signatures: signatures.len(), needed });
     }
-    let forged = signatures.iter().find(|(node, sig)| !verify(node, payload_type, payload, sig));
+    let forged = signatures.iter().find(|(node, signature)| !is_valid(node, signature));
     forged.map_or(Ok(()), |(node, _)| Err(ProofError::Signature(*node)))
 }
 

@@ -9,6 +9,7 @@ use minicbor::{Decode, Encode};
 use super::certificate::{Certificate, Proof, ProofError, Verdict, leaves};
 use super::record::Record;
 use super::tree::{self, Tree};
+use super::witness::VerifiedSignatures;
 use crate::base::id::{Digest, LogIndex, NodeId};
 
 /// A sealed batch with its certificate, verdicts and records.
@@ -41,6 +42,19 @@ impl SealedBatch {
     /// # Errors
     /// The first invalid part.
     pub fn check(&self, set: &BTreeSet<NodeId>, quorum: usize) -> Result<(), ProofError> {
+        self.check_with(set, quorum, &VerifiedSignatures::default())
+    }
+
+    /// Like [`SealedBatch::check`], with the same result, but does not verify a signature a second time.
+    ///
+    /// # Errors
+    /// The first invalid part.
+    pub fn check_with(
+        &self,
+        set: &BTreeSet<NodeId>,
+        quorum: usize,
+        verified: &VerifiedSignatures,
+    ) -> Result<(), ProofError> {
         let signed = &self.certificate.attestation;
         if self.records.len() != signed.count as usize || self.verdicts.len() != self.records.len() {
             return Err(ProofError::Index);
@@ -48,7 +62,7 @@ impl SealedBatch {
         if tree::root(self.leaves()) != signed.root {
             return Err(ProofError::Path);
         }
-        self.certificate.check(set, quorum)
+        self.certificate.check_with(set, quorum, verified)
     }
 
     #[must_use]

@@ -18,6 +18,16 @@ pub struct Witness {
     attestations: BTreeMap<(u64, u32, NodeId), (Attestation, Signature)>,
 }
 
+/// Valid signatures from a [`Witness`], each with its signer and the attestation that it covers.
+#[derive(Clone, Debug, Default)]
+pub struct VerifiedSignatures(BTreeMap<NodeId, (Attestation, Signature)>);
+
+impl VerifiedSignatures {
+    pub(super) fn contains(&self, validator: &NodeId, attestation: &Attestation, signature: &Signature) -> bool {
+        self.0.get(validator).is_some_and(|(signed, known)| (signed, known) == (attestation, signature))
+    }
+}
+
 impl Witness {
     /// Adds an attestation. Returns evidence if the validator signed another root before. The evidence has no time yet;
     /// the leader sets it.
@@ -41,9 +51,18 @@ impl Witness {
     /// Whether any validator signed another root for the same batch and attempt.
     #[must_use]
     pub fn has_conflict(&self, expected: &Attestation) -> bool {
-        let first = (expected.batch, expected.attempt, NodeId([0; 32]));
-        let last = (expected.batch, expected.attempt, NodeId([u8::MAX; 32]));
-        self.attestations.range(first..=last).any(|(_, (attestation, _))| attestation.root != expected.root)
+        self.of_attempt(expected).any(|(_, (attestation, _))| attestation.root != expected.root)
+    }
+
+    /// The stored signatures for the same batch and attempt.
+    #[must_use]
+    pub fn verified_signatures(&self, attestation: &Attestation) -> VerifiedSignatures {
+        VerifiedSignatures(self.of_attempt(attestation).map(|(node, signed)| (node, signed.clone())).collect())
+    }
+
+    fn of_attempt(&self, of: &Attestation) -> impl Iterator<Item = (NodeId, &(Attestation, Signature))> {
+        let [first, last] = [0, u8::MAX].map(|byte| (of.batch, of.attempt, NodeId([byte; 32])));
+        self.attestations.range(first..=last).map(|((.., node), signed)| (*node, signed))
     }
 
     /// Evidence against validators that signed this certificate and another root before.
@@ -77,6 +96,7 @@ mod tests {
     use super::*;
     use crate::base::envelope::{ATTESTATION_TYPE, pae};
     use crate::base::id::{ClusterId, Digest, Genesis};
+    use crate::records::certificate::ProofError;
 
     struct Key(SigningKey);
 
@@ -141,6 +161,30 @@ mod tests {
             witness.record_attestation(liar.id(), &truth, liar.sign(&truth)).map(|evidence| evidence.validator),
             Some(liar.id())
         );
+    }
+
+    #[test]
+    fn only_the_same_signature_of_the_same_signer_and_attestation_is_not_verified_again() {
+        let (known, other, mut witness) = (signer(1), signer(2), Witness::default());
+        let truth = attestation(7, Digest([1; 32]));
+        // No verification accepts this signature, so a certificate with it passes only if none takes place.
+        let stored = Signature([3; 64]);
+        witness.record_attestation(known.id(), &truth, stored);
+        let (set, verified) = ([known.id(), other.id()].into(), witness.verified_signatures(&truth));
+        let check = |attestation: &Attestation, signatures: &[(NodeId, Signature)]| {
+            let certificate = Certificate { attestation: attestation.clone(), signatures: signatures.to_vec() };
+            certificate.check_with(&set, 2, &verified)
+        };
+        let (first, second) = ((known.id(), stored), (other.id(), other.sign(&truth)));
+        assert_eq!(check(&truth, &[first, second]), Ok(()));
+        assert_eq!(check(&truth, &[first]), Err(ProofError::Quorum { signatures: 1, needed: 2 }));
+        assert_eq!(check(&truth, &[first, first]), Err(ProofError::DuplicateSigner(known.id())));
+        assert_eq!(check(&truth, &[first, (other.id(), stored)]), Err(ProofError::Signature(other.id())));
+        assert_eq!(check(&truth, &[(known.id(), Signature([4; 64])), second]), Err(ProofError::Signature(known.id())));
+        for changed in [attestation(7, Digest([2; 32])), Attestation { set_version: 2, ..truth.clone() }] {
+            let signatures = [first, (other.id(), other.sign(&changed))];
+            assert_eq!(check(&changed, &signatures), Err(ProofError::Signature(known.id())));
+        }
     }
 
     #[test]
