@@ -5,6 +5,7 @@
 //! 2. The crate `supernode` orders it, and the crate `validator` signs it. Neither step is here, so that a follower
 //!    needs no WebAssembly.
 //! 3. The node streams the sealed batches into its store ([`sync`]), and deletes old ones ([`retention`]).
+//! 4. The [`feed`] passes each stored batch to the requests and streams that wait for it.
 //!
 //! [`RecordsPart`] is what a role keeps of all this. The kernel makes all decisions; this crate sends, receives and
 //! retries.
@@ -22,6 +23,7 @@
 
 pub mod archive;
 mod events;
+pub mod feed;
 pub mod metrics;
 mod part;
 mod reader;

@@ -6,7 +6,7 @@ use api::directory::Directory;
 use api::events::Events;
 use api::problem::{Code, Problem};
 use api::view::{Check, RecordsStatus, Status};
-use kernel::base::id::{ClusterId, LogIndex};
+use kernel::base::id::ClusterId;
 use net::tasks::{Tasks, infallible};
 use rest::capacity::blocking;
 use rest::metrics::Series;
@@ -15,6 +15,7 @@ use tokio::sync::watch;
 
 use crate::archive::Archive;
 use crate::events::publish_sealed_batches;
+use crate::feed::SealedFeed;
 use crate::metrics::RecordFigures;
 use crate::record_keys::RecordKeys;
 use crate::submit::Ingress;
@@ -36,8 +37,8 @@ pub struct RecordsPart {
     pub open_failure: watch::Receiver<Option<String>>,
     /// The stored records of earlier cluster incarnations.
     pub archive: Archive,
-    /// The log index up to which sealed batches are stored.
-    pub sealed_index: watch::Receiver<LogIndex>,
+    /// Announces the sealed batches when they are stored.
+    pub feed: SealedFeed,
     /// Whether anybody may submit raw bodies, which this node then signs and pays for.
     pub accepts_raw: bool,
     /// The addresses of supers and validators.
@@ -54,7 +55,8 @@ impl RecordsPart {
 
     /// Starts to report each sealed batch as an event.
     pub fn publish_events(&self, events: Events, tasks: &Tasks) {
-        tasks.spawn("events of records", infallible(publish_sealed_batches(self.clone(), events, tasks.draining())));
+        let publishing = publish_sealed_batches(self.feed.subscribe(), events, tasks.draining());
+        tasks.spawn("events of records", infallible(publishing));
     }
 
     /// Adds the fields of a node that accepts records.

@@ -64,7 +64,7 @@ impl RecordReader for RecordsPart {
     fn source(&self) -> Box<dyn Source> {
         Box::new(LocalStore {
             store: self.store.clone(),
-            sealed: self.sealed_index.clone(),
+            sealed: self.feed.complete_to(),
             cluster: self.cluster.clone(),
             directory: self.directory.clone(),
             has_no_validators: self.has_no_validators.clone(),

@@ -198,11 +198,11 @@ async fn wait_until_sealed(
     timeout: Duration,
 ) -> Result<Option<RecordWithProof>, Problem> {
     let deadline = tokio::time::Instant::now() + timeout;
-    let mut sealed = part.sealed_index.clone();
     // A node that stores sealed records waits for its own store. Other nodes ask a validator.
     let stores_records = stores_records(part);
     loop {
-        sealed.mark_unchanged();
+        // Subscribe first, so that no batch is stored unnoticed between the search and the wait.
+        let mut new_batches = part.feed.subscribe();
         if let Some(found) = find_stored(part, digest).await? {
             return Ok(Some(found));
         }
@@ -213,11 +213,10 @@ async fn wait_until_sealed(
             let fetched = tokio::time::timeout(remaining, sync.fetch(digest, remaining)).await;
             return Ok(fetched.ok().and_then(Result::ok).flatten());
         }
-        tokio::select! {
-            changed = sealed.changed() => if changed.is_err() {
-                return Ok(None);
-            },
-            () = tokio::time::sleep_until(deadline) => return Ok(None),
+        match tokio::time::timeout_at(deadline, new_batches.wait_for(digest)).await {
+            Ok(Some(found)) => return Ok(Some(found)),
+            Ok(None) => {}
+            Err(_) => return Ok(None),
         }
     }
 }

@@ -13,7 +13,7 @@ use api::directory::Directory;
 use config::PeerAddress;
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
-use kernel::base::id::{ClusterId, Digest, LogIndex, NodeId};
+use kernel::base::id::{ClusterId, Digest, NodeId};
 use kernel::records::certificate::ProofError;
 use kernel::records::sealed_batch::SealedBatch;
 use net::call::CallError;
@@ -26,6 +26,8 @@ use tokio_util::sync::CancellationToken;
 use wire::pb;
 use wire::pb::keeper_client::KeeperClient;
 use wire::records::{self, RecordWithProof, SealedPart};
+
+use crate::feed::SealedFeed;
 
 /// The first wait when no validator sends anything; it doubles up to `MAX_RETRY_DELAY`.
 const FIRST_RETRY_DELAY: Duration = Duration::from_millis(250);
@@ -50,8 +52,8 @@ pub struct RecordSync {
     pub stale: Arc<Notify>,
     /// Stores the sealed batches.
     pub store: Arc<Records>,
-    /// The log index up to which all sealed batches are stored.
-    pub sealed: watch::Sender<LogIndex>,
+    /// Announces the batches when they are stored.
+    pub feed: SealedFeed,
     /// The cluster, as `id#genesis`.
     pub cluster: String,
     /// Whether to stream all sealed batches; if not, single records are fetched on request.
@@ -275,7 +277,7 @@ impl RecordSync {
                 set.insert(self.set_of(signed.set_version).await?);
             }
         }
-        let store = Arc::clone(&self.store);
+        let (store, feed) = (Arc::clone(&self.store), self.feed.clone());
         let stored = tokio::task::spawn_blocking(move || {
             for batch in &batches {
                 let version = batch.certificate.attestation.set_version;
@@ -288,15 +290,13 @@ impl RecordSync {
                 store.skip_to(oldest.previous)?;
             }
             let results = store.seal(&batches, KEEP_SIGNED_ROOTS)?;
-            if let Some((batch, _)) = batches.iter().zip(&results).find(|(_, result)| **result == SealResult::Conflict)
-            {
-                return Err(StreamError::Conflict { batch: batch.number() });
-            }
-            Ok(store.complete_to()?)
+            let conflict = batches.iter().zip(&results).find(|(_, result)| **result == SealResult::Conflict);
+            let conflict = conflict.map(|(batch, _)| StreamError::Conflict { batch: batch.number() });
+            let new = batches.into_iter().zip(results).filter(|(_, result)| *result == SealResult::New);
+            feed.publish(new.map(|(batch, _)| batch), store.complete_to()?);
+            conflict.map_or(Ok(()), Err)
         });
-        let at = stored.await.map_err(|_| StreamError::Panicked)??;
-        self.sealed.send_replace(at);
-        Ok(())
+        stored.await.map_err(|_| StreamError::Panicked)?
     }
 
     /// The keys of a validator set, and its smallest possible quorum. If the directory lacks this version of the set, a

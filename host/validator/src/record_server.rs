@@ -13,7 +13,8 @@ use kernel::base::id::{ClusterId, LogIndex, NodeId};
 use kernel::records::sealed_batch::SealedBatch;
 use net::grpc::Peer;
 use store::Records;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio::time::{Instant, timeout, timeout_at};
 use tokio_stream::Stream;
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
@@ -24,10 +25,6 @@ use wire::records::{self, RecordWithProof, SealedPart, record_with_proof};
 
 use super::signer::Signer;
 
-/// Maximum size of a read from the store, bytes.
-const PAGE_BYTES: usize = 2 << 20;
-/// Maximum number of batches in one read.
-const PAGE_BATCHES: usize = 64;
 /// Maximum number of messages that wait for one client.
 const OUTBOUND_CAPACITY: usize = 2;
 /// If no new batch is sealed for this time, the server sends the log index of the last sent batch as a heartbeat.
@@ -45,7 +42,6 @@ pub struct RecordServer {
     cluster: ClusterId,
     signer: Signer,
     store: Arc<Records>,
-    sealed: watch::Receiver<LogIndex>,
     stream_permits: Arc<Semaphore>,
     fetch_permits: Arc<Semaphore>,
     stop: CancellationToken,
@@ -60,10 +56,9 @@ pub fn server(
     streams: usize,
     stop: CancellationToken,
 ) -> KeeperServer {
-    let sealed = signer.sealed();
     let stream_permits = Arc::new(Semaphore::new(streams));
     let fetch_permits = Arc::new(Semaphore::new(MAX_WAITING_FETCHES));
-    KeeperServer::new(RecordServer { cluster, signer, store, sealed, stream_permits, fetch_permits, stop })
+    KeeperServer::new(RecordServer { cluster, signer, store, stream_permits, fetch_permits, stop })
         .max_decoding_message_size(records::MESSAGE_BYTES)
         .max_encoding_message_size(records::MESSAGE_BYTES)
 }
@@ -81,19 +76,6 @@ impl RecordServer {
         Err(Status::failed_precondition(format!("this validator belongs to {}", self.cluster)))
     }
 
-    async fn page(&self, after: LogIndex) -> Result<Vec<SealedBatch>, Status> {
-        let store = Arc::clone(&self.store);
-        let read = tokio::task::spawn_blocking(move || store.after(after, PAGE_BYTES, PAGE_BATCHES));
-        match read.await {
-            Ok(Ok(page)) => Ok(page),
-            Ok(Err(error)) => {
-                tracing::error!(%error, "cannot read sealed batches");
-                Err(Status::internal("sealed batches cannot be read here"))
-            }
-            Err(_) => Err(Status::internal("reading failed")),
-        }
-    }
-
     /// Streams sealed batches to one client until it disconnects.
     async fn stream_batches(
         self,
@@ -101,34 +83,30 @@ impl RecordServer {
         out: mpsc::Sender<Result<pb::SealedPart, Status>>,
         _permit: OwnedSemaphorePermit,
     ) {
-        let (mut at, mut sealed) = (after, self.sealed.clone());
+        let mut reader = self.signer.feed().read_after(after, Arc::clone(&self.store));
         loop {
-            sealed.mark_unchanged();
-            let page = match self.page(at).await {
-                Ok(page) => page,
-                Err(status) => {
-                    let _gone = out.send(Err(status)).await;
-                    return;
-                }
-            };
-            let sent = page.len();
-            for batch in page {
-                at = batch.log_index;
-                if out.send(Ok(records::write_sealed_part(&SealedPart::Batch(Box::new(batch))))).await.is_err() {
-                    return;
-                }
-            }
-            if sent > 0 {
-                continue;
-            }
-            let has_new_batch = tokio::select! {
+            let page = tokio::select! {
                 () = self.stop.cancelled() => return,
                 () = out.closed() => return,
-                changed = sealed.changed() => changed.is_ok(),
-                () = tokio::time::sleep(HEARTBEAT_INTERVAL) => false,
+                page = timeout(HEARTBEAT_INTERVAL, reader.next()) => page,
             };
-            if !has_new_batch && out.send(Ok(records::write_sealed_part(&SealedPart::SentUpTo(at)))).await.is_err() {
-                return;
+            let parts = match page {
+                Ok(Ok(page)) => {
+                    page.iter().map(|batch| SealedPart::Batch(Box::new(SealedBatch::clone(batch)))).collect()
+                }
+                Ok(Err(error)) => {
+                    tracing::error!(%error, "cannot read sealed batches");
+                    let _gone = out.send(Err(Status::internal("sealed batches cannot be read here"))).await;
+                    return;
+                }
+                // A gap or a slow disk must not pass for the end. Without heartbeats, the client goes elsewhere.
+                Err(_) if reader.is_behind() => continue,
+                Err(_) => vec![SealedPart::SentUpTo(reader.position())],
+            };
+            for part in parts {
+                if out.send(Ok(records::write_sealed_part(&part))).await.is_err() {
+                    return;
+                }
             }
         }
     }
@@ -189,21 +167,18 @@ impl RecordServer {
         let digest = records::read_fetch_request(request.get_ref())
             .map_err(|error| Status::invalid_argument(error.to_string()))?;
         let wait = Duration::from_millis(request.get_ref().wait_ms).min(MAX_FETCH_WAIT);
-        let deadline = tokio::time::Instant::now() + wait;
-        let mut sealed = self.sealed.clone();
+        let deadline = Instant::now() + wait;
         loop {
-            sealed.mark_unchanged();
+            let mut new_batches = self.signer.feed().subscribe();
             if let Some(found) = self.find(digest).await? {
                 return Ok(Response::new(records::write_fetch_answer(Some(&found))));
             }
             // If too many fetches are waiting, answer at once. The client can retry.
             let Ok(_permit) = self.fetch_permits.try_acquire() else { break };
-            tokio::select! {
-                () = self.stop.cancelled() => break,
-                changed = sealed.changed() => if changed.is_err() {
-                    break;
-                },
-                () = tokio::time::sleep_until(deadline) => break,
+            match self.stop.run_until_cancelled(timeout_at(deadline, new_batches.wait_for(digest))).await {
+                Some(Ok(Some(found))) => return Ok(Response::new(records::write_fetch_answer(Some(&found)))),
+                Some(Ok(None)) => {}
+                Some(Err(_)) | None => break,
             }
         }
         Ok(Response::new(records::write_fetch_answer(None)))

@@ -23,6 +23,7 @@ use kernel::records::witness::Witness;
 use net::keys::NodeKey;
 use persist::{PendingWrite, write_all};
 use policy::{Engine, PreparedPolicy, prepare};
+use records::feed::SealedFeed;
 use store::Records;
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::AbortHandle;
@@ -78,7 +79,7 @@ struct Inner {
     /// Changes whenever a batch is added or removed, and when a new signing setup arrives.
     changed: watch::Sender<u64>,
     policies: watch::Sender<BTreeMap<Digest, Preparation>>,
-    sealed: watch::Sender<LogIndex>,
+    feed: SealedFeed,
     evaluation_permits: Semaphore,
     writes: mpsc::Sender<PendingWrite>,
     metrics: SignerMetrics,
@@ -111,7 +112,7 @@ struct SignerState {
     abstains_to: u64,
     /// Log index of the newest seal that a leader has sent.
     newest_seal: Option<LogIndex>,
-    /// The attestations that other validators signed, to detect equivocation.
+    /// The attestations whose signatures this validator has made or verified, to detect equivocation.
     witness: Witness,
     /// Evidence of equivocation against members of the set, until they are removed.
     equivocations: BTreeMap<NodeId, Evidence>,
@@ -153,7 +154,7 @@ impl Signer {
         engine: Engine,
         peers: impl SignatureClient,
         faults: Arc<ValidatorFaults>,
-        sealed: watch::Sender<LogIndex>,
+        feed: SealedFeed,
     ) -> (Self, impl Future<Output = ()> + Send + 'static) {
         let (writes, pending_writes) = mpsc::channel(WRITE_QUEUE_CAPACITY);
         let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
@@ -167,12 +168,12 @@ impl Signer {
             state: Mutex::default(),
             changed: watch::Sender::new(0),
             policies: watch::Sender::default(),
-            sealed,
+            feed: feed.clone(),
             evaluation_permits: Semaphore::new(cores),
             writes,
             metrics: SignerMetrics::default(),
         };
-        (Self { inner: Arc::new(inner) }, write_all(store, pending_writes))
+        (Self { inner: Arc::new(inner) }, write_all(store, feed, pending_writes))
     }
 
     fn lock(&self) -> MutexGuard<'_, SignerState> {
@@ -183,10 +184,10 @@ impl Signer {
         self.inner.changed.send_modify(|number| *number += 1);
     }
 
-    /// The log index up to which all sealed batches are stored.
+    /// Announces the sealed batches when they are stored.
     #[must_use]
-    pub fn sealed(&self) -> watch::Receiver<LogIndex> {
-        self.inner.sealed.subscribe()
+    pub fn feed(&self) -> &SealedFeed {
+        &self.inner.feed
     }
 
     /// The validator set that a leader sent last.
@@ -213,7 +214,7 @@ impl Signer {
         let failed = |policies: &BTreeMap<Digest, Preparation>| {
             policies.values().filter(|preparation| matches!(preparation, Preparation::Failed(_))).count()
         };
-        let (failed_policies, stored_to) = (failed(&self.inner.policies.borrow()), *self.inner.sealed.borrow());
+        let (failed_policies, stored_to) = (failed(&self.inner.policies.borrow()), *self.feed().complete_to().borrow());
         let state = self.lock();
         SignerFigures {
             is_in_set: (state.validators.version > 0).then(|| state.validators.get(&self.inner.key.id()).is_some()),

@@ -19,6 +19,7 @@ use net::tasks::{infallible, run_until};
 use net::{announce, disk_space, tls};
 use policy::Compiler;
 use records::archive::Archive;
+use records::feed::SealedFeed;
 use records::retention::RetentionLimits;
 use records::submit::Ingress;
 use records::sync::RecordSync;
@@ -99,7 +100,8 @@ async fn start_validator(base: Base, options: ValidatorOptions) -> anyhow::Resul
         }
         None => Arc::new(Records::open(&Disk::memory(), cluster.genesis)?),
     };
-    let sealed = watch::Sender::new(store.complete_to()?);
+    let feed = SealedFeed::default();
+    feed.publish([], store.complete_to()?);
     let cache = base.has_folder.then(|| compiler::cache(&config.data_dir, &base.key));
     let engine = compiler::engine(options.compiler, cache)?;
     let validators = ValidatorConnections::new(dialer.clone());
@@ -110,7 +112,7 @@ async fn start_validator(base: Base, options: ValidatorOptions) -> anyhow::Resul
         engine.clone(),
         validators,
         options.faults,
-        sealed.clone(),
+        feed.clone(),
     );
     signer.abstain_to(store.abstain_to()?);
     tasks.spawn_dependency("persisting batches", infallible(persisting));
@@ -124,7 +126,7 @@ async fn start_validator(base: Base, options: ValidatorOptions) -> anyhow::Resul
         directory: directory_cache.directory(),
         stale: directory_cache.stale(),
         store: Arc::clone(&store),
-        sealed: sealed.clone(),
+        feed: feed.clone(),
         cluster: cluster.to_string(),
         streams_all: true,
         complete_until_ms: Arc::default(),
@@ -132,7 +134,7 @@ async fn start_validator(base: Base, options: ValidatorOptions) -> anyhow::Resul
     let folder = is_persistent.then(|| config.data_dir.clone());
     let recovering = recovery::keep_open(Arc::clone(&store), folder, base.options.restart.clone(), draining.clone());
     tasks.spawn("the disk of records", infallible(recovering));
-    let pruning = retention.run(Arc::clone(&store), sealed.subscribe(), draining.clone());
+    let pruning = retention.run(Arc::clone(&store), feed.complete_to(), draining.clone());
     tasks.spawn("limiting stored records", infallible(pruning));
     let missing_records = Arc::new(Notify::new());
     // Start with one notification, so that the batches that were sealed while this validator was offline are fetched at
@@ -207,7 +209,7 @@ async fn start_validator(base: Base, options: ValidatorOptions) -> anyhow::Resul
         store: watch::channel(Some(store)).1,
         open_failure: watch::channel(None).1,
         archive: Archive::new(is_persistent.then_some(config.data_dir.as_path())),
-        sealed_index: sealed.subscribe(),
+        feed,
         accepts_raw: config.records.raw_open,
         directory: directory_cache.directory(),
         has_no_validators: watch::channel(false).1,

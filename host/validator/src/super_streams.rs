@@ -272,6 +272,10 @@ impl SuperStreams {
             .max_encoding_message_size(records::MESSAGE_BYTES);
         let (out, outbound) = mpsc::channel(OUTBOUND_CAPACITY);
         let send = |message: FromValidator| out.try_send(records::write_validator_message(&message)).is_ok();
+        // A super needs this index only when it becomes the leader, to send the later seals. So it is not sent with
+        // each batch, but while the super does not lead.
+        let complete_to = self.signer.feed().complete_to();
+        let report_stored = || send(FromValidator::StoredUpTo(*complete_to.borrow()));
         let mut handshake = Some(self.handshake_lock.lock().await);
         let lacks_signed_roots = self.store.is_fresh()?;
         let stored_up_to = self.store.complete_to()?;
@@ -304,7 +308,7 @@ impl SuperStreams {
                 Err(_) if !is_accepted || heartbeat_sent => return Err(StreamError::NoAnswer),
                 Err(_) => {
                     heartbeat_sent = true;
-                    if !send(FromValidator::Alive) {
+                    if !(report_stored() && send(FromValidator::Alive)) {
                         break;
                     }
                     continue;
@@ -335,6 +339,9 @@ impl SuperStreams {
                 }
                 ToValidator::IsLeader(leads) => {
                     (is_leader, reported) = (leads, BTreeSet::new());
+                    if !leads {
+                        report_stored();
+                    }
                     self.view.send_modify(|view| {
                         if leads {
                             view.leader = Some(key);
@@ -376,16 +383,10 @@ impl SuperStreams {
                 ToValidator::Sealed(batch) => {
                     self.signer.detect_equivocation(&batch);
                     // Store the batch in the background. Batches that arrive meanwhile can then share its transaction.
-                    let (signer, store, missing_records) =
-                        (self.signer.clone(), Arc::clone(&self.store), Arc::clone(&self.missing_records));
-                    let out = out.clone();
+                    let (signer, missing_records) = (self.signer.clone(), Arc::clone(&self.missing_records));
                     tokio::spawn(async move {
                         if !signer.store_sealed(*batch).await {
                             missing_records.notify_one();
-                        }
-                        if let Ok(at) = store.complete_to() {
-                            let _gone =
-                                out.send(records::write_validator_message(&FromValidator::StoredUpTo(at))).await;
                         }
                     });
                 }

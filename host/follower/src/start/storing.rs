@@ -9,6 +9,7 @@ use net::dial::Dialer;
 use net::directory_cache::{DirectoryCache, REFRESH_INTERVAL};
 use net::tasks::infallible;
 use records::archive::Archive;
+use records::feed::SealedFeed;
 use records::retention::RetentionLimits;
 use records::submit::Ingress;
 use records::sync::RecordSync;
@@ -53,7 +54,7 @@ pub(super) fn start_records(
     let (sync_tx, sync) = watch::channel(None);
     let (store_tx, store) = watch::channel(None);
     let (open_failure_tx, open_failure) = watch::channel(None);
-    let (sealed_tx, sealed) = watch::channel(LogIndex(0));
+    let feed = SealedFeed::default();
     let part = RecordsPart {
         cluster,
         ingress,
@@ -61,7 +62,7 @@ pub(super) fn start_records(
         store,
         open_failure,
         archive: Archive::new(folder),
-        sealed_index: sealed.clone(),
+        feed: feed.clone(),
         accepts_raw: config.records.raw_open,
         directory: directory_cache.directory(),
         has_no_validators,
@@ -78,13 +79,13 @@ pub(super) fn start_records(
         let opened = open_records(given, folder.as_deref(), cluster_id.genesis, retention, &open_failure_tx);
         let Some((store, complete_to)) = draining.run_until_cancelled(opened).await else { return Ok(()) };
         let store = Arc::new(store);
-        sealed_tx.send_replace(complete_to);
+        feed.publish([], complete_to);
         let record_sync = RecordSync {
             dialer,
             directory,
             stale,
             store: Arc::clone(&store),
-            sealed: sealed_tx,
+            feed: feed.clone(),
             cluster: cluster_id.to_string(),
             streams_all: stores_all,
             complete_until_ms: Arc::default(),
@@ -93,7 +94,7 @@ pub(super) fn start_records(
             "the disk of records",
             infallible(recovery::keep_open(Arc::clone(&store), records_folder, restart, draining.clone())),
         );
-        let pruning = retention.run(Arc::clone(&store), sealed.clone(), draining.clone());
+        let pruning = retention.run(Arc::clone(&store), feed.complete_to(), draining.clone());
         spawner.spawn("limiting stored records", infallible(pruning));
         store_tx.send_replace(Some(store));
         sync_tx.send_replace(Some(record_sync.clone()));

@@ -32,8 +32,6 @@ pub enum Abstention {
     UnprovenAuthor(Digest),
     #[error("the record {digest}: {why}")]
     InvalidRecord { digest: Digest, why: BadRecord },
-    #[error("checking the records failed")]
-    CheckPanicked,
     #[error("the policy returned a code for which it has no reason text")]
     UnknownCode,
     #[error("the batch is already sealed")]

@@ -54,7 +54,7 @@ impl Signer {
         batch.attestation(&self.inner.cluster, self.lock().validators.version, root)
     }
 
-    /// Records what another validator signed, to detect equivocation. The caller has checked the signature.
+    /// Records what a validator signed, to detect equivocation. The caller has checked the signature.
     fn record_attestation(&self, node: NodeId, attestation: &Attestation, signature: Signature) {
         let mut state = self.lock();
         if let Some(evidence) = state.witness.record_attestation(node, attestation, signature) {
@@ -62,8 +62,11 @@ impl Signer {
         }
     }
 
+    /// Signs, and records the signature, so that it needs no verification when it returns in a certificate.
     fn sign(&self, attestation: &Attestation) -> Signature {
-        self.inner.key.sign(ATTESTATION_TYPE, &attestation.payload())
+        let signature = self.inner.key.sign(ATTESTATION_TYPE, &attestation.payload());
+        self.record_attestation(self.inner.key.id(), attestation, signature);
+        signature
     }
 
     /// Answers another validator's request for a signature. This validator signs only if its own signature table has
@@ -153,7 +156,7 @@ impl Signer {
         #[cfg(feature = "testing")]
         let request = if self.inner.faults.sends_wrong_root.load(std::sync::atomic::Ordering::Relaxed) {
             let wrong = Attestation { root: Digest::of(b"wrong root"), ..attestation.clone() };
-            AttestRequest { signature: self.sign(&wrong), attestation: wrong }
+            AttestRequest { signature: self.inner.key.sign(ATTESTATION_TYPE, &wrong.payload()), attestation: wrong }
         } else {
             request
         };

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use api::header;
-use kernel::base::id::Digest;
-use kernel::policies::decide::Policy as _;
+use kernel::base::id::{ClusterId, Digest};
+use kernel::policies::decide::{Fault, Policy as _};
 use kernel::records::certificate::leaves;
 use kernel::records::order::{Batch, BatchContents};
 use kernel::records::review::{Review, judge, verdicts};
@@ -19,6 +19,19 @@ use super::{Abstention, BatchEvaluation, JudgeResult, MAX_EVALUATIONS, PendingRe
 
 /// Wait before a failed evaluation is retried.
 const RETRY_DELAY: Duration = Duration::from_millis(500);
+
+/// Why an evaluation has no root.
+enum Undecided {
+    Abstains(Abstention),
+    /// The records are valid, but the policy failed for a reason on this machine. Another try may succeed.
+    Fault(Fault),
+}
+
+impl From<Abstention> for Undecided {
+    fn from(why: Abstention) -> Self {
+        Self::Abstains(why)
+    }
+}
 
 impl Signer {
     /// Starts the evaluation of a batch. Does nothing if this attempt was received before, or if too many batches are
@@ -61,16 +74,10 @@ impl Signer {
     }
 
     async fn evaluate(&self, batch: Arc<Batch>, contents: Arc<BatchContents>) -> JudgeResult {
-        match self.check_records(&batch, &contents).await {
-            Ok(()) => {}
+        let (codes, root) = match self.decide(&batch, &contents).await {
+            Ok(decision) => decision,
             Err(why) => return JudgeResult::Abstains(why),
-        }
-        let (codes, reasons) = self.run_policy(&batch, &contents).await;
-        let Some(verdicts) = verdicts(&codes, &reasons) else {
-            return JudgeResult::Abstains(Abstention::UnknownCode);
         };
-        let digests = batch.records.iter().map(|record| record.digest);
-        let root = tree::root(leaves(batch.first_sequence, digests.zip(&verdicts)));
         let result = loop {
             let (answer_tx, answer) = oneshot::channel();
             let (number, attempt, contents) = (batch.number, batch.attempt, Arc::clone(&contents));
@@ -103,48 +110,43 @@ impl Signer {
         }
     }
 
-    /// Checks that the records match the batch, and that a signature proves the author of each record.
-    async fn check_records(&self, batch: &Arc<Batch>, contents: &Arc<BatchContents>) -> Result<(), Abstention> {
-        let (batch, contents, cluster) = (Arc::clone(batch), Arc::clone(contents), self.inner.cluster.clone());
-        let _permit = self.inner.evaluation_permits.acquire().await;
-        let checked = tokio::task::spawn_blocking(move || {
-            let unproven = contents.unproven(&cluster, &batch).ok_or(Abstention::OtherRecords)?;
-            if let Some(record) = unproven.first() {
-                return Err(Abstention::UnprovenAuthor(record.digest()));
-            }
-            for submitted in &contents.records {
-                header::read(&submitted.record, &cluster)
-                    .map_err(|why| Abstention::InvalidRecord { digest: submitted.record.digest(), why })?;
-            }
-            Ok(())
-        });
-        checked.await.unwrap_or(Err(Abstention::CheckPanicked))
-    }
-
-    /// Runs the policy and returns its codes and the texts of its reasons. Retries until the policy succeeds.
-    async fn run_policy(&self, batch: &Arc<Batch>, contents: &Arc<BatchContents>) -> (Vec<u16>, Vec<String>) {
-        let mut is_logged = false;
+    /// Checks the records and runs the policy. Returns its codes and their root. Retries until the policy succeeds.
+    async fn decide(
+        &self,
+        batch: &Arc<Batch>,
+        contents: &Arc<BatchContents>,
+    ) -> Result<(Vec<u16>, Digest), Abstention> {
+        let (mut is_checked, mut is_logged) = (false, false);
         loop {
             let Ready { policy, config } = self.prepared(&batch.policy).await;
-            let (limits, contents) = (self.lock().limits, Arc::clone(contents));
-            let (context, evaluated_batch) = (batch.context(), Arc::clone(batch));
-            let reasons = policy.description().reasons.clone();
+            let policy = policy.with_limits(self.lock().limits);
+            let (signer, judged, contents) = (self.clone(), Arc::clone(batch), Arc::clone(contents));
             let permit = self.inner.evaluation_permits.acquire().await;
-            let judged = tokio::task::spawn_blocking(move || {
-                let records = contents.reviewed(&evaluated_batch);
-                let policy = policy.with_limits(limits);
-                judge(&policy, &Review { config: &config, context, records: &records })
+            // All steps share one thread. For a small batch, a switch between threads takes longer than a step.
+            let decided = tokio::task::spawn_blocking(move || {
+                if !is_checked {
+                    check_records(&signer.inner.cluster, &judged, &contents)?;
+                }
+                let review =
+                    Review { config: &config, context: judged.context(), records: &contents.reviewed(&judged) };
+                let (codes, ..) = judge(&policy, &review);
+                let codes = codes.map_err(Undecided::Fault)?;
+                let verdicts = verdicts(&codes, &policy.description().reasons).ok_or(Abstention::UnknownCode)?;
+                let digests = judged.records.iter().map(|record| record.digest);
+                Ok((codes, tree::root(leaves(judged.first_sequence, digests.zip(&verdicts)))))
             });
-            let judged = judged.await;
+            let decided = decided.await;
             // Release the permit before the wait, so that other batches can be evaluated.
             drop(permit);
-            match judged {
-                Ok((Ok(codes), ..)) => return (codes, reasons),
-                Ok((Err(fault), ..)) if !is_logged => {
-                    tracing::warn!(batch = batch.number, %fault, "cannot evaluate a batch; retrying");
-                    is_logged = true;
+            match decided {
+                Ok(Ok(decision)) => return Ok(decision),
+                Ok(Err(Undecided::Abstains(why))) => return Err(why),
+                Ok(Err(Undecided::Fault(fault))) => {
+                    is_checked = true;
+                    if !std::mem::replace(&mut is_logged, true) {
+                        tracing::warn!(batch = batch.number, %fault, "cannot evaluate a batch; retrying");
+                    }
                 }
-                Ok(_) => {}
                 Err(_) => tracing::error!(batch = batch.number, "evaluating a batch panicked; retrying"),
             }
             sleep(RETRY_DELAY).await;
@@ -179,4 +181,17 @@ impl Signer {
             }
         }
     }
+}
+
+/// Checks that the records match the batch, and that a signature proves the author of each record.
+fn check_records(cluster: &ClusterId, batch: &Batch, contents: &BatchContents) -> Result<(), Abstention> {
+    let unproven = contents.unproven(cluster, batch).ok_or(Abstention::OtherRecords)?;
+    if let Some(record) = unproven.first() {
+        return Err(Abstention::UnprovenAuthor(record.digest()));
+    }
+    for submitted in &contents.records {
+        header::read(&submitted.record, cluster)
+            .map_err(|why| Abstention::InvalidRecord { digest: submitted.record.digest(), why })?;
+    }
+    Ok(())
 }

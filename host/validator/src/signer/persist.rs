@@ -1,12 +1,17 @@
 //! Writes a validator's batches to disk, before the validator signs them and again when they are sealed. There is only
 //! one writer, so that all waiting batches share one disk sync.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use kernel::base::id::Digest;
+use kernel::base::id::{Digest, NodeId};
+use kernel::records::certificate::Certificate;
 use kernel::records::order::{Batch, BatchContents};
+use kernel::records::seal::StoredSeal;
 use kernel::records::sealed_batch::SealedBatch;
 use kernel::records::validators::least_quorum;
+use kernel::records::witness::VerifiedSignatures;
+use records::feed::SealedFeed;
 use store::{KEEP_SIGNED_ROOTS, PendingBatch, Records, SealResult, SignPermission, StoreError};
 use tokio::sync::{mpsc, oneshot};
 
@@ -25,117 +30,103 @@ pub(super) enum PendingWrite {
         contents: Arc<BatchContents>,
         answer: oneshot::Sender<Result<SignPermission, Arc<StoreError>>>,
     },
-    /// Store the batch after it was sealed.
-    Seal { batch: Box<SealedBatch>, answer: oneshot::Sender<Result<SealResult, Arc<StoreError>>> },
+    /// Check and store the batch after it was sealed. If that is not possible, `done` is dropped.
+    Seal { seal: Box<ReceivedSeal>, done: oneshot::Sender<()> },
+}
+
+/// A seal from the leader, with everything that its check needs.
+pub(super) struct ReceivedSeal {
+    seal: Box<StoredSeal>,
+    ordered_ms: u64,
+    certificate: Certificate,
+    /// The records, unless only the store has them.
+    contents: Option<Arc<BatchContents>>,
+    /// The keys of the set that signed, if this validator knows its version.
+    set: Option<BTreeSet<NodeId>>,
+    verified: VerifiedSignatures,
 }
 
 impl Signer {
     /// Stores a sealed batch with its records. Returns `false` if that is not possible, for example because the records
     /// are missing. The batch must then be fetched from another validator.
     pub async fn store_sealed(&self, batch: Batch) -> bool {
-        let number = batch.number;
-        let evaluation = {
-            let mut state = self.lock();
-            state.newest_seal = state.newest_seal.max(batch.sealed.as_ref().map(|sealed| sealed.log_index));
-            state.evaluations.remove(&number)
-        };
-        let contents = evaluation.as_ref().map(|evaluation| Arc::clone(&evaluation.contents));
-        drop(evaluation);
-        self.notify_changed();
         let certificate = batch.certificate(&self.inner.cluster);
-        let (Some(sealed), Some(certificate)) = (batch.sealed, certificate) else { return true };
-        let store = Arc::clone(&self.inner.store);
-        let set = self.lock().validators.of_version(sealed.set_version);
-        let sealed_batch = tokio::task::spawn_blocking(move || {
-            let contents = match contents {
-                Some(contents) => contents,
-                None => match store.contents(number)? {
-                    Some(contents) => Arc::new(contents),
-                    None => return Ok(None),
-                },
-            };
-            let sealed_batch = SealedBatch {
-                log_index: sealed.log_index,
-                previous: sealed.previous,
+        let (Some(seal), Some(certificate)) = (batch.sealed, certificate) else { return true };
+        let seal = {
+            let mut state = self.lock();
+            state.newest_seal = state.newest_seal.max(Some(seal.log_index));
+            Box::new(ReceivedSeal {
+                contents: state.evaluations.remove(&batch.number).map(|evaluation| Arc::clone(&evaluation.contents)),
+                set: state.validators.of_version(seal.set_version),
+                verified: state.witness.verified_signatures(&certificate.attestation),
                 ordered_ms: batch.ordered_ms,
                 certificate,
-                verdicts: sealed.verdicts(),
-                records: contents.records.iter().map(|submitted| submitted.record.clone()).collect(),
-            };
-            if let Some(set) = set
-                && let Err(why) = sealed_batch.check(&set, least_quorum(set.len()))
-            {
-                tracing::error!(batch = number, %why, "sealed batch does not verify; not storing it");
-                return Ok(None);
-            }
-            Ok::<_, StoreError>(Some(sealed_batch))
-        });
-        let batch = match sealed_batch.await {
-            Ok(Ok(Some(sealed_batch))) => Box::new(sealed_batch),
-            Ok(Ok(None)) | Err(_) => return false,
-            Ok(Err(error)) => {
-                tracing::error!(batch = number, %error, "cannot read a sealed batch");
-                return false;
-            }
+                seal,
+            })
         };
-        let (answer_tx, answer) = oneshot::channel();
-        if self.inner.writes.send(PendingWrite::Seal { batch, answer: answer_tx }).await.is_err() {
-            return false;
-        }
-        match answer.await {
-            Ok(Ok(result)) => {
-                if result == SealResult::Conflict {
-                    tracing::error!(
-                        batch = number,
-                        "sealed batch contradicts itself or a stored batch; not storing it"
-                    );
-                }
-                self.publish_stored();
-                true
-            }
-            // The writer has logged the error.
-            Ok(Err(_)) | Err(_) => false,
-        }
+        self.notify_changed();
+        let (done, is_done) = oneshot::channel();
+        self.inner.writes.send(PendingWrite::Seal { seal, done }).await.is_ok() && is_done.await.is_ok()
     }
+}
 
-    /// Publishes the log index up to which all sealed batches are stored.
-    pub fn publish_stored(&self) {
-        if let Ok(at) = self.inner.store.complete_to() {
-            self.inner.sealed.send_replace(at);
+impl ReceivedSeal {
+    /// Joins the seal and its records. `None` if the records are missing, or if the seal does not verify.
+    fn check(self, store: &Records) -> Option<SealedBatch> {
+        let Self { seal, ordered_ms, certificate, contents, set, verified } = self;
+        let number = certificate.attestation.batch;
+        let contents = contents.or_else(|| {
+            let stored = store.contents(number);
+            stored
+                .inspect_err(|error| tracing::error!(batch = number, %error, "cannot read a sealed batch"))
+                .ok()?
+                .map(Arc::new)
+        })?;
+        let batch = SealedBatch {
+            log_index: seal.log_index,
+            previous: seal.previous,
+            ordered_ms,
+            certificate,
+            verdicts: seal.verdicts(),
+            records: contents.records.iter().map(|submitted| submitted.record.clone()).collect(),
+        };
+        if let Some(set) = set
+            && let Err(why) = batch.check_with(&set, least_quorum(set.len()), &verified)
+        {
+            tracing::error!(batch = number, %why, "sealed batch does not verify; not storing it");
+            return None;
         }
+        Some(batch)
     }
 }
 
 /// Writes all waiting batches, several in one durable transaction.
-pub(super) async fn write_all(store: Arc<Records>, mut pending: mpsc::Receiver<PendingWrite>) {
-    while let Some(first) = pending.recv().await {
-        let mut all = vec![first];
-        while all.len() < MAX_BATCHES_PER_WRITE {
-            match pending.try_recv() {
-                Ok(next) => all.push(next),
-                Err(_) => break,
-            }
+pub(super) async fn write_all(store: Arc<Records>, feed: SealedFeed, mut pending: mpsc::Receiver<PendingWrite>) {
+    loop {
+        let mut all = Vec::new();
+        if pending.recv_many(&mut all, MAX_BATCHES_PER_WRITE).await == 0 {
+            return;
         }
-        let store = Arc::clone(&store);
-        let written = tokio::task::spawn_blocking(move || write(&store, all));
+        let (store, feed) = (Arc::clone(&store), feed.clone());
+        let written = tokio::task::spawn_blocking(move || write(&store, &feed, all));
         // If writing panics, the waiting callers get an error, because their channels are dropped.
         let _ = written.await;
     }
 }
 
-fn write(store: &Records, all: Vec<PendingWrite>) {
-    let (mut unsigned, mut sealed_batches, mut seal_answers) = (Vec::new(), Vec::new(), Vec::new());
+fn write(store: &Records, feed: &SealedFeed, all: Vec<PendingWrite>) {
+    let (mut unsigned, mut sealed) = (Vec::new(), Vec::new());
     for write in all {
         match write {
             PendingWrite::Persist { batch, attempt, root, contents, answer } => {
                 unsigned.push((batch, attempt, root, contents, answer));
             }
-            PendingWrite::Seal { batch, answer } => {
-                sealed_batches.push(*batch);
-                seal_answers.push(answer);
-            }
+            PendingWrite::Seal { seal, done } => sealed.extend(seal.check(store).map(|batch| (batch, done))),
         }
     }
+    // Readers of the feed need the store if a batch arrives before the previous one.
+    sealed.sort_by_key(|(batch, _)| batch.log_index);
+    let (sealed, done): (Vec<_>, Vec<_>) = sealed.into_iter().unzip();
     let pending_batches: Vec<_> = unsigned
         .iter()
         .map(|(batch, attempt, root, contents, _)| PendingBatch {
@@ -145,21 +136,37 @@ fn write(store: &Records, all: Vec<PendingWrite>) {
             contents,
         })
         .collect();
-    let (permissions, seal_results) = match store.persist_and_seal(&pending_batches, &sealed_batches, KEEP_SIGNED_ROOTS)
-    {
+    let permissions = match store.persist_and_seal(&pending_batches, &sealed, KEEP_SIGNED_ROOTS) {
         Ok((permissions, results)) => {
-            (permissions.into_iter().map(Ok).collect(), results.into_iter().map(Ok).collect())
+            if !sealed.is_empty() {
+                publish(store, feed, sealed.into_iter().zip(results));
+            }
+            for done in done {
+                let _gone = done.send(());
+            }
+            permissions.into_iter().map(Ok).collect()
         }
         Err(error) => {
             tracing::error!(%error, "cannot write batches; neither signing nor storing them");
-            let error = Arc::new(error);
-            (vec![Err(Arc::clone(&error)); unsigned.len()], vec![Err(error); seal_answers.len()])
+            vec![Err(Arc::new(error)); unsigned.len()]
         }
     };
     for ((.., answer), permission) in unsigned.into_iter().zip(permissions) {
         let _gone = answer.send(permission);
     }
-    for (answer, result) in seal_answers.into_iter().zip(seal_results) {
-        let _gone = answer.send(result);
-    }
+}
+
+/// Announces the batches that the store has accepted as new.
+fn publish(store: &Records, feed: &SealedFeed, results: impl Iterator<Item = (SealedBatch, SealResult)>) {
+    let new = results.filter_map(|(batch, result)| {
+        if result == SealResult::Conflict {
+            tracing::error!(
+                batch = batch.number(),
+                "sealed batch contradicts itself or a stored batch; not storing it"
+            );
+        }
+        (result == SealResult::New).then_some(batch)
+    });
+    // If the store cannot tell how complete it is, the feed keeps its index.
+    feed.publish(new, store.complete_to().unwrap_or_default());
 }

@@ -130,7 +130,7 @@ async fn submit(node: &Node, body: &str) -> (Digest, u64) {
 async fn wait_until_stored(node: &Node, digest: Digest) -> RecordWithProof {
     let part = part(node);
     let store = wait_for_value(part.store.clone()).await;
-    let mut sealed = part.sealed_index.clone();
+    let mut sealed = part.feed.complete_to();
     let record = timeout(HANG, async {
         loop {
             sealed.mark_unchanged();

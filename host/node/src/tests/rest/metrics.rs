@@ -14,7 +14,7 @@ use config::Role;
 use follower::FollowerPart;
 use follower::metrics::FollowerMetrics;
 use follower::role::FollowerView;
-use kernel::base::id::{ClusterId, Genesis, LogIndex, RoundId};
+use kernel::base::id::{ClusterId, Genesis, RoundId};
 use kernel::base::standing::Standing;
 use kernel::base::units::Points;
 use kernel::checks::report::CheckColumns;
@@ -27,6 +27,7 @@ use net::dial::Dialer;
 use net::known_peers::KnownPeers;
 use net::network_faults::NetworkFaults;
 use records::RecordsPart;
+use records::feed::SealedFeed;
 use records::sync::RecordSync;
 use rest::metrics::Metrics;
 use store::{Disk, Records};
@@ -112,6 +113,8 @@ const SUPER: [&str; 57] = [
     "pingward_validators",
     "pingward_validators_connected",
 ];
+/// Metrics of a super that has measured its history.
+const HISTORY: [&str; 3] = ["pingward_history_needed_rounds", "pingward_history_rounds", "pingward_history_short"];
 /// Metrics of a super in a cluster with validators.
 const WITH_VALIDATORS: [&str; 3] =
     ["pingward_statement_age_rounds", "pingward_statement_interval_rounds", "pingward_validators_quorum"];
@@ -227,7 +230,8 @@ async fn a_super_exports_its_own_metrics() {
     let mut checks = CheckColumns::unchecked(1);
     checks.set(0, HostReason::Refused.with(80).into());
     metrics.checks.count(&checks);
-    let text = assert_metrics(&rig.router, &[&SUPER]).await;
+    rig.part.alerts.measure_history();
+    let text = assert_metrics(&rig.router, &[&SUPER, &HISTORY]).await;
     assert!(text.contains("\npingward_history_max_bytes 67108864\n"), "{text}");
     assert!(WITH_VALIDATORS.iter().all(|name| !text.contains(name)), "there are no validators: {text}");
 }
@@ -265,7 +269,7 @@ async fn a_follower_exports_its_own_metrics_and_no_unknown_values() {
         directory: watch::channel(None).1,
         stale: Arc::new(Notify::new()),
         store: Arc::clone(&store),
-        sealed: watch::Sender::new(LogIndex(0)),
+        feed: SealedFeed::default(),
         cluster: "lab".into(),
         streams_all: true,
         complete_until_ms: Arc::new(AtomicU64::new(1)),
@@ -300,7 +304,7 @@ async fn a_validator_exports_its_own_metrics() {
         policy::Engine::new().unwrap(),
         ValidatorConnections::new(dialer()),
         Arc::default(),
-        watch::Sender::new(LogIndex(0)),
+        SealedFeed::default(),
     );
     let own = Validator { node: key(1).id(), name: "a".into(), address: "a:1".into(), has_connected: true };
     signer.apply_setup(SigningSetup {

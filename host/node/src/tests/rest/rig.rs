@@ -14,7 +14,7 @@ use config::Role;
 use follower::FollowerPart;
 use follower::role::FollowerView;
 use http_body_util::BodyExt as _;
-use kernel::base::id::{ClusterId, Digest, Genesis, LogIndex, NodeId, ProtocolVersion, RoundId, Seat};
+use kernel::base::id::{ClusterId, Digest, Genesis, NodeId, ProtocolVersion, RoundId, Seat};
 use kernel::machine::command::{
     AuthMethod, Chunk, Command, CreateCluster, Ip, Join, Operate, Operation, RaiseLevel, Ready, Stage, Super,
 };
@@ -35,13 +35,14 @@ use net::tasks::Tasks;
 use prometheus_client::metrics::gauge::Gauge;
 use records::RecordsPart;
 use records::archive::Archive;
+use records::feed::SealedFeed;
 use records::submit::Ingress;
 use rest::access::AdminAuth;
 use rest::metrics::Metrics;
 use rest::{App, Context, Part, Routers, create_routers};
 use serde_json::{Value, json};
 use store::Store;
-use supernode::alerts::Alerts;
+use supernode::alerts::{AlertSources, Alerts};
 use supernode::checks::{Checker, CheckerParts};
 use supernode::connected_followers::ConnectedFollowers;
 use supernode::group::{Disks, Group};
@@ -410,15 +411,16 @@ pub fn super_part(node: NodeId, group: Group, store: Arc<Store>, order: watch::R
         warnings: watch::channel(Arc::default()).1,
         public_inputs: false,
         public_url: None,
-        alerts: Alerts::new(
+        alerts: Alerts::new(AlertSources {
             node,
-            group.clone(),
-            Hub::new(group.clone(), node),
-            Default::default(),
+            group: group.clone(),
+            store: Arc::clone(&store),
+            hub: Hub::new(group.clone(), node),
+            audit_reports: Default::default(),
             checker,
             policies,
-            Gauge::default(),
-        ),
+            diverged: Gauge::default(),
+        }),
         audit_reports: Default::default(),
         hub: Hub::new(group.clone(), node),
         key: Arc::new(key(1)),
@@ -468,7 +470,7 @@ pub fn no_records() -> RecordsPart {
         store: watch::channel(None).1,
         open_failure: watch::channel(None).1,
         archive: Archive::default(),
-        sealed_index: watch::channel(LogIndex(0)).1,
+        feed: SealedFeed::default(),
         accepts_raw: false,
         directory: watch::channel(None).1,
         has_no_validators: watch::channel(false).1,

@@ -1,0 +1,121 @@
+use futures_util::FutureExt as _;
+use kernel::base::id::{ClusterId, Genesis, NodeId};
+use kernel::records::certificate::{Attestation, Certificate, Verdict, leaves};
+use kernel::records::record::Record;
+use kernel::records::tree;
+use store::{Disk, KEEP_SIGNED_ROOTS};
+
+use super::*;
+
+const GENESIS: Genesis = Genesis([1; 16]);
+const RECORDS: u64 = 3;
+
+fn open() -> Arc<Records> {
+    Arc::new(Records::open(&Disk::memory(), GENESIS).unwrap())
+}
+
+fn record(sequence: u64) -> Record {
+    Record::new(NodeId([4; 32]), sequence.to_be_bytes().into(), None)
+}
+
+/// A batch whose seal has its number as log index. It has no signatures, because the feed does not check them.
+fn batch(number: u64) -> SealedBatch {
+    let first_sequence = number * RECORDS;
+    let records: Vec<_> = (first_sequence..first_sequence + RECORDS).map(record).collect();
+    let verdicts = vec![Verdict::Signed; records.len()];
+    let attestation = Attestation {
+        cluster: ClusterId { id: "lab".into(), genesis: GENESIS },
+        batch: number,
+        attempt: 0,
+        set_version: 1,
+        policy: Digest([2; 32]),
+        first_sequence,
+        count: RECORDS as u32,
+        root: tree::root(leaves(first_sequence, records.iter().map(Record::digest).zip(&verdicts))),
+    };
+    let certificate = Certificate { attestation, signatures: Vec::new() };
+    let (log_index, previous) = (LogIndex(number), LogIndex(number - 1));
+    SealedBatch { log_index, previous, ordered_ms: 1, certificate, verdicts, records }
+}
+
+fn store_and_publish(store: &Records, feed: &SealedFeed, numbers: impl IntoIterator<Item = u64>) {
+    let batches: Vec<_> = numbers.into_iter().map(batch).collect();
+    store.seal(&batches, KEEP_SIGNED_ROOTS).unwrap();
+    feed.publish(batches, store.complete_to().unwrap());
+}
+
+async fn read_to(reader: &mut SealedReader, last: u64) -> Vec<u64> {
+    let mut numbers = Vec::new();
+    while reader.position() < LogIndex(last) {
+        numbers.extend(reader.next().await.unwrap().iter().map(|batch| batch.number()));
+    }
+    numbers
+}
+
+#[tokio::test]
+async fn readers_that_keep_up_share_a_batch_and_do_not_read_the_store() {
+    let (feed, empty) = (SealedFeed::default(), open());
+    let mut readers = [(); 2].map(|()| feed.read_after(LogIndex(0), Arc::clone(&empty)));
+    feed.publish([batch(1)], LogIndex(1));
+    let [first, second] = readers.each_mut().map(|reader| reader.next().now_or_never().unwrap().unwrap());
+    assert!(Arc::ptr_eq(&first[0], &second[0]));
+    assert_eq!(**first[0], batch(1));
+}
+
+#[tokio::test]
+async fn a_reader_gets_each_batch_once_and_in_order() {
+    let (feed, store) = (SealedFeed::default(), open());
+    store_and_publish(&store, &feed, 1..=3);
+    let mut reader = feed.read_after(LogIndex(1), Arc::clone(&store));
+    store_and_publish(&store, &feed, [4]);
+    assert_eq!(read_to(&mut reader, 4).await, [2, 3, 4], "stored before the reader began");
+
+    store_and_publish(&store, &feed, [6]);
+    assert!(reader.next().now_or_never().is_none(), "batch 5 is missing");
+    assert!(reader.is_behind());
+    store_and_publish(&store, &feed, [5]);
+    assert_eq!(read_to(&mut reader, 6).await, [5, 6]);
+    assert!(!reader.is_behind());
+
+    let last = 6 + 3 * CAPACITY as u64;
+    store_and_publish(&store, &feed, 7..=last);
+    assert_eq!(read_to(&mut reader, last).await, Vec::from_iter(7..=last), "more than the feed holds");
+    assert!(reader.next().now_or_never().is_none());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_reader_waits_behind_skipped_batches_and_continues_after_them() {
+    let (feed, store) = (SealedFeed::default(), open());
+    let mut reader = feed.read_after(LogIndex(0), Arc::clone(&store));
+    store.skip_to(LogIndex(8)).unwrap();
+    feed.publish([], LogIndex(8));
+    assert!(reader.is_behind());
+    // The paused clock advances only when the reader has stopped reading the store.
+    assert!(tokio::time::timeout(std::time::Duration::from_secs(1), reader.next()).await.is_err());
+    assert!(!reader.is_behind());
+    store_and_publish(&store, &feed, [9]);
+    assert_eq!(read_to(&mut reader, 9).await, [9]);
+}
+
+#[tokio::test]
+async fn a_waiter_gets_its_record_with_a_proof_or_learns_that_it_missed_batches() {
+    let feed = SealedFeed::default();
+    let (mut quick, mut slow) = (feed.subscribe(), feed.subscribe());
+    let digest = record(2 * RECORDS + 1).digest();
+    feed.publish([batch(1)], LogIndex(1));
+    assert!(quick.wait_for(digest).now_or_never().is_none());
+    feed.publish([batch(2)], LogIndex(2));
+    let found = quick.wait_for(digest).await.unwrap();
+    assert_eq!((found.proof.check(digest), found.proof.index, found.at), (Ok(()), 1, LogIndex(2)));
+    let last = 2 + CAPACITY as u64;
+    feed.publish((3..=last).map(batch), LogIndex(last));
+    assert_eq!(slow.wait_for(digest).await, None);
+}
+
+#[test]
+fn the_index_never_goes_back() {
+    let feed = SealedFeed::default();
+    feed.publish([], LogIndex(5));
+    feed.publish([], LogIndex(4));
+    assert_eq!(*feed.complete_to().borrow(), LogIndex(5));
+}
