@@ -32,6 +32,8 @@ const IN_FLIGHT: usize = 2;
 /// A batch is in flight until it is sealed, but at most for this time after it was ordered. Missing validators
 /// therefore do not stop the ordering.
 const MAX_SEAL_WAIT: Duration = Duration::from_millis(50);
+/// Added to [`MAX_SEAL_WAIT`] for each record. Otherwise busy validators would look missing, and get more batches.
+const SEAL_WAIT_PER_RECORD: Duration = Duration::from_micros(500);
 /// Maximum number of threads that check signatures.
 const MAX_CHECKS: usize = 2;
 
@@ -168,8 +170,10 @@ async fn order_all(group: Group, parts: mpsc::Receiver<BatchPart>, stop: Cancell
     while let Some(Some((parts, permit))) = stop.run_until_cancelled(batcher.next(limits)).await {
         let group = group.clone();
         tokio::spawn(async move {
+            let records = parts.iter().map(|part| part.records.len()).sum::<usize>() as u32;
             if let Some(batch) = order_batch(&group, parts).await {
-                let _is_sealed = timeout(MAX_SEAL_WAIT, wait_until_sealed(&group, batch)).await;
+                let max_wait = MAX_SEAL_WAIT + SEAL_WAIT_PER_RECORD * records;
+                let _is_sealed = timeout(max_wait, wait_until_sealed(&group, batch)).await;
             }
             drop(permit);
         });
