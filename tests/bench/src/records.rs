@@ -4,24 +4,26 @@
 //! Each client submits a record of 256 bytes to a follower. Before the next one, it waits until that follower has
 //! verified and stored the sealed record. In the rows `own`, the follower is the author of the records, and one
 //! signature covers all records that it forwards together. In the rows `signed`, each record has the signature of
-//! another author, which a super and every validator verify. The output also shows the duration of a signature
-//! verification and of an append with fdatasync.
+//! another author, which a super and every validator verify. The clients run in the nodes' process, and do not
+//! use the REST API.
+
+mod verifications;
 
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, Result, anyhow, bail, ensure};
+use anyhow::{Context as _, Result, anyhow, bail};
 use api::header::{Header, create_record, random_nonce};
 use clap::Args;
 use config::{Config, PeerAddress, Role, Storage};
-use kernel::base::envelope::{RECORD_TYPE, verify};
+use kernel::base::envelope::RECORD_TYPE;
 use kernel::base::id::{Digest, LogIndex};
 use kernel::machine::command::{AuthMethod, Command, Operate, Operation};
 use kernel::records::order::OrderResult;
 use kernel::records::record::Record;
-use kernel::records::validators::Validator;
+use kernel::records::validators::{Validator, least_quorum};
 use net::cluster_time::system_time_ms;
 use net::keys::NodeKey;
 use records::RecordsPart;
@@ -30,6 +32,7 @@ use supernode::SuperPart;
 use tokio::sync::oneshot;
 use validator::ValidatorPart;
 
+use self::verifications::NecessaryVerifications;
 use crate::commits::measure_fdatasync;
 use crate::etcd::Etcd;
 use crate::figures::{Samples, print_minimum, print_target};
@@ -41,7 +44,10 @@ const EXPIRES_MS: u64 = 600_000;
 /// Target for the last measurement, with one validator down: 99th percentile of the time from the submission of a
 /// record until the follower has stored its seal, ms.
 const TARGET_MS: f64 = 250.0;
-const PAGE_BYTES: usize = 8 << 20;
+/// The number of clients for which the rates have targets.
+const MANY_CLIENTS: usize = 512;
+/// Target for the median time of a record with one client, ms.
+const ALONE_MS: f64 = 8.0;
 
 /// Options of the benchmark.
 #[derive(Debug, Args)]
@@ -61,12 +67,12 @@ pub(crate) struct Options {
     /// Number of followers, which accept the records and store all of them.
     #[arg(long, default_value_t = 3)]
     followers: usize,
-    /// Records per second in the last measurement, with one validator down.
+    /// Records per second in the last measurement, with one validator down; 0 skips it.
     #[arg(long, default_value_t = 100)]
     rate: u64,
 }
 
-/// Runs the benchmark. Returns whether the target was met.
+/// Runs the benchmark. Returns whether the targets were met.
 pub(crate) fn run(options: &Options) -> Result<bool> {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     runtime.block_on(measure(options))
@@ -84,53 +90,51 @@ async fn measure(options: &Options) -> Result<bool> {
         folder.path().display()
     );
     println!(
-        "{:>8} {:>8} {:>10} {:>9} {:>9} {:>11} {:>14} {:>10} {:>14}",
-        "authors",
-        "clients",
-        "sealed/s",
-        "p50 ms",
-        "p99 ms",
-        "ordered ms",
-        "records/batch",
-        "verify us",
-        "fdatasync us"
+        "{:>8} {:>8} {:>10} {:>9} {:>9} {:>11} {:>14} {:>14}",
+        "authors", "clients", "sealed/s", "p50 ms", "p99 ms", "ordered ms", "records/batch", "fdatasync us"
     );
     for signed in [false, true] {
         for clients in &options.clients {
-            let (verification, fdatasync) = (verify_us()?, measure_fdatasync(folder.path())?);
+            let (time, fdatasync) = (Duration::from_secs(options.seconds), measure_fdatasync(folder.path())?);
             let (before, cpu_before) = (cluster.batches(), cluster.runtimes.cpu_seconds()?);
-            let LoadResult { count, rate, times, ordered } =
-                cluster.load(*clients, signed, Duration::from_secs(options.seconds)).await?;
+            let LoadResult { count, rate, times, ordered } = cluster.load(*clients, signed, time).await?;
             let batches = cluster.batches().saturating_sub(before).max(1);
             let authors = if signed { "signed" } else { "own" };
             let (p50, p99, per_batch) = (times.ms(50), times.ms(99), count as f64 / batches as f64);
             let ordered = ordered.ms(50);
             println!(
-                "{authors:>8} {clients:>8} {rate:>10.0} {p50:>9.2} {p99:>9.2} {ordered:>11.2} {per_batch:>14.1} {verification:>10.1} {fdatasync:>14.0}"
+                "{authors:>8} {clients:>8} {rate:>10.0} {p50:>9.2} {p99:>9.2} {ordered:>11.2} {per_batch:>14.1} {fdatasync:>14.0}"
             );
-            if let Some(etcd) = etcd.as_ref().filter(|_| *clients == 512) {
-                let (node, record_us) = busiest(&cpu_before, cluster.runtimes.cpu_seconds()?, count)?;
-                let etcd_before = etcd.cpu_seconds()?;
-                let puts = etcd.load(*clients, Duration::from_secs(options.seconds)).await?;
-                let (_, put_us) = busiest(&etcd_before, etcd.cpu_seconds()?, puts.times.count())?;
-                println!("  processor time: {record_us:.0} us per record on {node}, {put_us:.0} us per put on etcd");
-                met &= print_target(
-                    &format!("busiest node's time ({authors}), against etcd"),
-                    record_us / put_us,
-                    0.5,
-                    "x",
-                );
-                let ratio = rate / puts.per_second;
-                met &= print_minimum(
-                    &format!("sealed records ({authors}), against etcd's puts"),
-                    ratio,
-                    if signed { 0.6 } else { 1.0 },
-                );
+            match (signed, *clients, &etcd) {
+                (false, 1, _) => met &= print_target("a record with one client, median", p50, ALONE_MS, "ms"),
+                (false, MANY_CLIENTS, Some(etcd)) => {
+                    let (node, record_us) = busiest(&cpu_before, cluster.runtimes.cpu_seconds()?, count)?;
+                    let etcd_before = etcd.cpu_seconds()?;
+                    let puts = etcd.load(*clients, time).await?;
+                    let (_, put_us) = busiest(&etcd_before, etcd.cpu_seconds()?, puts.times.count())?;
+                    println!("  etcd: {:.0} puts/s", puts.per_second);
+                    println!(
+                        "  processor time: {record_us:.0} us per record on {node}, {put_us:.0} us per put on etcd"
+                    );
+                    met &= print_minimum("sealed records, against etcd's puts", rate / puts.per_second, 1.0);
+                }
+                (true, MANY_CLIENTS, _) => {
+                    let necessary = NecessaryVerifications::measure(least_quorum(options.validators), time / 2)?;
+                    println!("{necessary}");
+                    met &= print_minimum(
+                        "signed records, against verifications alone",
+                        rate / necessary.records_per_second(),
+                        0.5,
+                    );
+                }
+                _ => {}
             }
         }
     }
     drop(etcd);
-    met &= cluster.measure_with_failure(options).await?;
+    if options.rate > 0 {
+        met &= cluster.measure_with_failure(options).await?;
+    }
     cluster.wait_until_stored().await?;
     println!("every record is sealed once, verified and stored on every follower and validator");
     Ok(met)
@@ -141,18 +145,6 @@ fn busiest(before: &BTreeMap<String, f64>, after: BTreeMap<String, f64>, request
     let used = after.into_iter().zip(before.values()).map(|((name, after), before)| (name, after - before));
     let (name, seconds) = used.max_by(|a, b| a.1.total_cmp(&b.1)).context("no node")?;
     Ok((name, seconds * 1e6 / requests as f64))
-}
-
-/// Average duration of a signature verification, µs.
-fn verify_us() -> Result<f64> {
-    let key = NodeKey::generate()?;
-    let payload = [7; BODY_BYTES];
-    let signature = key.sign(RECORD_TYPE, &payload);
-    let began = Instant::now();
-    for _ in 0..200 {
-        ensure!(verify(&key.id(), RECORD_TYPE, &payload, &signature), "a valid signature was rejected");
-    }
-    Ok(began.elapsed().as_secs_f64() * 1e6 / 200.0)
 }
 
 /// Results of a measurement.
@@ -313,7 +305,7 @@ impl TestCluster {
         }
         let stopped = self.validators.pop().context("no validator")?;
         stopped.kill().await;
-        let pause = Duration::from_secs_f64(1.0 / options.rate.max(1) as f64);
+        let pause = Duration::from_secs_f64(1.0 / options.rate as f64);
         let mut ticks = tokio::time::interval(pause);
         // Measure for longer, because with a few hundred records the 99th percentile would depend on very few of them.
         let seconds = options.seconds * 4;
@@ -347,7 +339,7 @@ impl TestCluster {
         for node in self.nodes.iter().chain(&self.validators) {
             let context = node.context();
             let part = node::records_of(&context).context("the node does not store records")?;
-            let mut sealed = part.sealed_index.clone();
+            let mut sealed = part.feed.complete_to();
             let complete = sealed.wait_for(|at| *at >= sealed_to);
             tokio::time::timeout(TIMEOUT, complete)
                 .await
@@ -391,26 +383,13 @@ impl RecordFollower {
         Ok((ordered, started.elapsed()))
     }
 
-    /// Reads new sealed batches from the follower's store, and notifies the clients that wait for their records.
+    /// Notifies the clients when the follower has stored their records.
     async fn watch(self: Arc<Self>) {
-        let (mut sealed, mut at) = (self.part.sealed_index.clone(), LogIndex(0));
-        loop {
-            sealed.mark_unchanged();
-            let store = self.part.store.borrow().clone();
-            let page = match store {
-                Some(store) => tokio::task::spawn_blocking(move || store.after(at, PAGE_BYTES, 64)).await,
-                None => return,
-            };
-            let Ok(Ok(page)) = page else { return };
-            if page.is_empty() {
-                if sealed.changed().await.is_err() {
-                    return;
-                }
-                continue;
-            }
+        let Some(store) = self.part.store.borrow().clone() else { return };
+        let mut reader = self.part.feed.read_after(LogIndex(0), store);
+        while let Ok(page) = reader.next().await {
             let mut waiting = self.waiting.lock().unwrap_or_else(PoisonError::into_inner);
             for batch in page {
-                at = batch.log_index;
                 for record in &batch.records {
                     if let Some(seal_tx) = waiting.remove(&record.digest()) {
                         // The client may have stopped waiting.
