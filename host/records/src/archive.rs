@@ -1,7 +1,9 @@
 //! Records of earlier cluster incarnations. After a restore, the cluster numbers its records from the start again. A
-//! node then renames its file of records and begins a new one. The archived records stay readable.
+//! node then renames its index of records and begins a new one. The archived records stay readable. Each incarnation
+//! has its own folder of segments, which keeps its name.
 //!
-//! A damaged file of records is also renamed, and the node fetches the records again.
+//! If the index or a segment is damaged, both the index and the folder are renamed, and the node fetches the records
+//! again.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -11,8 +13,8 @@ use std::time::Duration;
 
 use api::directory::parse_genesis;
 use kernel::base::id::{Digest, Genesis};
-use net::files::{DAMAGED_RECORDS_FILE, RECORDS_FILE};
-use store::{Damage, Disk, Records, StoreError};
+use net::files::{DAMAGED_RECORDS_FILE, DAMAGED_SEGMENTS_FOLDER, RECORDS_FILE};
+use store::{Damage, Disk, Records, StoreError, segments_folder};
 use wire::records::{RecordWithProof, record_with_proof};
 
 use crate::retention::RetentionLimits;
@@ -23,7 +25,8 @@ const TRIES: u32 = 50;
 /// Wait between two of these retries.
 const WAIT: Duration = Duration::from_millis(100);
 /// No node sends the records of an earlier incarnation again.
-const REMEDY: &str = "stop the node, then copy this file from another stopped node, or delete it";
+const REMEDY: &str = "stop the node, then copy records-GENESIS.redb and the folder records-GENESIS.segments \
+                      from another stopped node, or delete both";
 
 /// The archived records of a node. Clones share the open files.
 #[derive(Clone, Debug, Default)]
@@ -107,8 +110,8 @@ fn file_name(genesis: Genesis) -> String {
 }
 
 /// Opens the records of a cluster incarnation, and applies the limits. If the current file belongs to another
-/// incarnation, that file is archived. An archived file of the requested incarnation then becomes the current one. A
-/// damaged file is moved aside, and a new one begins.
+/// incarnation, that file is archived. An archived file of the requested incarnation then becomes the current one.
+/// Damaged files are moved aside, and new ones begin.
 ///
 /// # Errors
 /// [`StoreError`].
@@ -127,6 +130,7 @@ fn open_current(folder: &Path, genesis: Genesis) -> Result<Records, StoreError> 
     let rename = |from: &Path, to: &Path| {
         std::fs::rename(from, to).map_err(|source| StoreError::CannotOpen { path: from.to_owned(), source })
     };
+    let segments = segments_folder(&file, genesis);
     let (mut tries, mut was_damaged) = (0, false);
     loop {
         // The current file is also missing if an earlier process ended right after it had archived that file.
@@ -140,6 +144,21 @@ fn open_current(folder: &Path, genesis: Genesis) -> Result<Records, StoreError> 
                 tracing::info!(
                     file = %archive_file.display(),
                     "archived the records of an earlier cluster incarnation; they stay readable"
+                );
+            }
+            // The segments go first: without them the index is damaged too, so a start after a crash continues here. If
+            // the index of an older release has replaced theirs, that index then opens. If this incarnation is
+            // archived, they belong to its index and not to the damaged one.
+            Err(StoreError::DamagedFile(damage)) if !was_damaged && segments.exists() && !archived.exists() => {
+                let moved_to = folder.join(DAMAGED_SEGMENTS_FOLDER);
+                if moved_to.exists() {
+                    std::fs::remove_dir_all(&moved_to)
+                        .map_err(|source| StoreError::CannotOpen { path: moved_to.clone(), source })?;
+                }
+                rename(&segments, &moved_to)?;
+                tracing::error!(
+                    file = damage.file, why = damage.what, moved_to = %moved_to.display(),
+                    "the stored records are damaged; moving their segments aside. Check the disk"
                 );
             }
             // The file is not deleted, because it may have records that no other node stores. A validator sees that
@@ -181,6 +200,25 @@ mod tests {
         truncate(&dir.path().join(RECORDS_FILE));
         assert!(open(dir.path(), genesis).await.unwrap().is_fresh().unwrap());
         assert_eq!(dir.path().join(DAMAGED_RECORDS_FILE).metadata().unwrap().len(), 5_000);
+    }
+
+    #[tokio::test]
+    async fn the_loss_of_the_index_or_of_a_segment_makes_the_records_fresh() {
+        let (dir, genesis) = (tempfile::tempdir().unwrap(), Genesis([1; 16]));
+        let index = dir.path().join(RECORDS_FILE);
+        let segment = segments_folder(&index, genesis).join("0000000001.segment");
+        let losses: [&dyn Fn() -> std::io::Result<()>; 4] = [
+            &|| std::fs::remove_file(&index),
+            &|| std::fs::File::options().write(true).open(&segment)?.set_len(20),
+            &|| std::fs::remove_file(&segment),
+            &|| std::fs::remove_dir_all(segments_folder(&index, genesis)),
+        ];
+        for lose in losses {
+            open(dir.path(), genesis).await.unwrap().set_abstain_to(0).unwrap();
+            lose().unwrap();
+            assert!(open(dir.path(), genesis).await.unwrap().is_fresh().unwrap());
+            assert!(dir.path().join(DAMAGED_SEGMENTS_FOLDER).exists());
+        }
     }
 
     #[tokio::test]

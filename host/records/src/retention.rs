@@ -43,13 +43,16 @@ impl RetentionLimits {
         Ok(())
     }
 
-    /// Deletes records beyond the limits, and returns their disk space. After a failure the node can still use the
-    /// file, so the error is only logged.
+    /// Deletes records beyond the limits, and returns their disk space. After a failure the node can reopen and use
+    /// the files, so the error is only logged.
     pub(crate) fn shrink(self, store: &mut Records) {
         match store.shrink(self.bytes, self.older_than(system_time_ms())) {
             Ok(0) => {}
-            Ok(freed_bytes) => tracing::info!(freed_bytes, "compacted the file of records"),
-            Err(error) => tracing::warn!(%error, "cannot compact the file of records"),
+            Ok(freed_bytes) => tracing::info!(freed_bytes, "compacted the files of records"),
+            Err(error) => {
+                let reopened = store.reopen().is_ok();
+                tracing::warn!(%error, reopened, "cannot compact the files of records");
+            }
         }
     }
 

@@ -7,7 +7,7 @@ pub enum FileKind {
     State,
     /// A super's log.
     Log,
-    /// The records of a follower or validator.
+    /// The records of a follower or validator: their index, and its segments.
     Records,
 }
 
@@ -39,7 +39,9 @@ impl FileKind {
     pub(crate) fn of_table(table: &str) -> Self {
         match table {
             "records meta" | "signed" | "bodies" | "sealed" | "sealed heads" | "sealed of" | "sequences"
-            | "not indexed" => Self::Records,
+            | "not indexed" | "sealed locations" | "pending locations" | "segments" | "segment use" | "frames" => {
+                Self::Records
+            }
             "log" | "log meta" => Self::Log,
             _ => Self::State,
         }

@@ -2,20 +2,25 @@
 //!
 //! All files are opened here, so that no damaged byte reaches a store. The engine verifies the checksums of all pages
 //! when it opens a file, [`verified`] does so for every later read, and [`last_commit`] detects a lost commit.
+//! The records also have a [`folder`] of segments, which verify themselves.
 
+pub(crate) mod folder;
 pub(crate) mod last_commit;
+mod memory;
 mod overlay;
 mod verified;
 
 use std::fs::{File, OpenOptions, TryLockError};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::{fmt, io};
 
+use folder::{Directory, Folder};
+use kernel::base::id::Genesis;
+use memory::Memory;
 use overlay::Overlay;
-use redb::backends::{FileBackend, InMemoryBackend};
+use redb::backends::FileBackend;
 use redb::{Database, StorageBackend};
 use verified::{FileStatus, Verified};
 
@@ -99,6 +104,25 @@ impl Disk {
         self.status().as_ref()?.damage.get().cloned()
     }
 
+    /// Stores that a segment is damaged. Returns the first damage that was found.
+    pub(crate) fn report_segment(&self, path: &Path, what: String) -> Damage {
+        let damage = Damage { file: path.display().to_string(), what, remedy: FileKind::Records.remedy() };
+        match self.status().as_ref() {
+            Some(status) => status.damage.get_or_init(|| damage).clone(),
+            None => damage,
+        }
+    }
+
+    /// The folder with the segments of a cluster incarnation. Open the database first: its lock covers the folder too.
+    pub(crate) fn folder(&self, genesis: Genesis) -> Box<dyn Folder> {
+        match &self.medium {
+            Medium::File(path) | Medium::ReadOnly(path) => Box::new(Directory(segments_folder(path, genesis))),
+            Medium::Memory(memory) => Box::new(memory.folder()),
+            #[cfg(any(test, feature = "lossy"))]
+            Medium::Lossy(lossy) => Box::new(lossy.mount()),
+        }
+    }
+
     fn status(&self) -> MutexGuard<'_, Option<Arc<FileStatus>>> {
         self.status.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -110,7 +134,7 @@ impl Disk {
             Medium::File(path) => path.metadata().map_or(0, |file| file.len().min(file.blocks() * BLOCK_BYTES)),
             Medium::ReadOnly(_) | Medium::Memory(_) => 0,
             #[cfg(any(test, feature = "lossy"))]
-            Medium::Lossy(lossy) => lossy.mount().len().unwrap_or(0),
+            Medium::Lossy(lossy) => lossy.occupied_bytes(),
         }
     }
 
@@ -169,6 +193,13 @@ impl Disk {
     }
 }
 
+/// The folder with the segments of a cluster incarnation, beside the file with their index. Its name does not depend on
+/// that of the index, so one rename archives the records.
+#[must_use]
+pub fn segments_folder(index: &Path, genesis: Genesis) -> PathBuf {
+    index.with_file_name(format!("records-{genesis}.segments"))
+}
+
 /// Empties a disk on which the engine was stopped while it created its file. If the magic bytes are still zero, nothing
 /// was ever stored. Without this step, the engine would take the unfinished file for that of another program and always
 /// reject it.
@@ -207,9 +238,13 @@ fn open_or_create(path: &Path) -> io::Result<File> {
     #[cfg(unix)]
     std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
     let file = options.open(path)?;
-    let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    File::open(parent)?.sync_all()?;
+    sync_parent(path)?;
     Ok(file)
+}
+
+fn sync_parent(path: &Path) -> io::Result<()> {
+    let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    File::open(parent)?.sync_all()
 }
 
 fn open_error(path: &Path, status: &FileStatus, error: redb::Error) -> StoreError {
@@ -226,65 +261,4 @@ fn open_error(path: &Path, status: &FileStatus, error: redb::Error) -> StoreErro
         return status.report("its header is not that of a pingward store".into()).into();
     }
     disk_error(error)
-}
-
-/// Memory that outlives the stores on it.
-#[derive(Debug, Default)]
-struct Memory {
-    bytes: InMemoryBackend,
-    /// How many stores were opened on it. Only operations of the latest store succeed.
-    generation: AtomicU64,
-    /// Locked during each operation, so that no other store is opened in the middle of one.
-    operation_lock: Mutex<()>,
-}
-
-impl Memory {
-    fn mount(self: &Arc<Self>) -> MemoryMount {
-        let _guard = self.lock_operations();
-        let generation = self.generation.fetch_add(1, Ordering::Relaxed) + 1;
-        MemoryMount { memory: self.clone(), generation }
-    }
-
-    fn lock_operations(&self) -> MutexGuard<'_, ()> {
-        self.operation_lock.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-/// One store's access to a memory disk.
-#[derive(Debug)]
-struct MemoryMount {
-    memory: Arc<Memory>,
-    generation: u64,
-}
-
-impl MemoryMount {
-    fn run_if_current<T>(&self, operation: impl FnOnce(&InMemoryBackend) -> io::Result<T>) -> io::Result<T> {
-        let _guard = self.memory.lock_operations();
-        if self.memory.generation.load(Ordering::Relaxed) != self.generation {
-            return Err(io::Error::other("another store was opened on this memory"));
-        }
-        operation(&self.memory.bytes)
-    }
-}
-
-impl StorageBackend for MemoryMount {
-    fn len(&self) -> io::Result<u64> {
-        self.run_if_current(StorageBackend::len)
-    }
-
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
-        self.run_if_current(|bytes| bytes.read(offset, out))
-    }
-
-    fn set_len(&self, len: u64) -> io::Result<()> {
-        self.run_if_current(|bytes| bytes.set_len(len))
-    }
-
-    fn sync_data(&self) -> io::Result<()> {
-        self.run_if_current(StorageBackend::sync_data)
-    }
-
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
-        self.run_if_current(|bytes| bytes.write(offset, data))
-    }
 }

@@ -3,9 +3,10 @@
 use std::fs::{File, TryLockError};
 use std::path::Path;
 
-use kernel::base::id::Genesis;
+use kernel::replay::reach::{HistoryDemand, HistoryUsage};
 
-use crate::{Disk, FileKind, LogFile, Records, Store, StoreError};
+use crate::records::OpenFiles;
+use crate::{Disk, FileKind, LogFile, Store, StoreError};
 
 /// What an intact file contains.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -15,6 +16,8 @@ pub enum Inspection {
         applied: Option<u64>,
         /// Whether the state was written with a log, so that the super cannot start without that log.
         needs_log: bool,
+        /// The extent of history, and what the state needs it for; `None` before the cluster is created.
+        history: Option<(HistoryUsage, HistoryDemand)>,
     },
     Log {
         /// Whether the log belongs to a replica.
@@ -25,7 +28,7 @@ pub enum Inspection {
     Records,
 }
 
-/// Verifies all checksums of an existing file.
+/// Verifies all checksums of an existing file, and for records also those of their segments.
 ///
 /// # Errors
 /// [`StoreError::InUse`] if a node has the file open; otherwise the error with which the node would reject it.
@@ -42,18 +45,16 @@ fn read(disk: &Disk, kind: FileKind) -> Result<Inspection, StoreError> {
         FileKind::State => {
             let store = Store::open(disk, u64::MAX)?;
             let applied = store.last_applied()?.applied.map(|position| position.index);
-            Ok(Inspection::State { applied, needs_log: applied.is_some() && !store.is_without_log()? })
+            let (state, usage) = (store.load()?, store.history_usage()?);
+            let history = state.is_created().then(|| (usage, HistoryDemand::of(&state)));
+            Ok(Inspection::State { applied, needs_log: applied.is_some() && !store.is_without_log()?, history })
         }
         FileKind::Log => {
             let (_, head) = LogFile::open(disk)?;
             let purged = head.purged.map(|position| position.index);
             Ok(Inspection::Log { is_bound: head.identity.is_some(), purged })
         }
-        // The genesis is compared after the checksums are verified, and a node archives the file of another one.
-        FileKind::Records => match Records::open(disk, Genesis::default()) {
-            Ok(_) | Err(StoreError::OtherCluster { .. }) => Ok(Inspection::Records),
-            Err(error) => Err(error),
-        },
+        FileKind::Records => OpenFiles::verify(disk).map(|()| Inspection::Records),
     }
 }
 

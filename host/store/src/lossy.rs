@@ -1,13 +1,19 @@
 //! For tests: disks that fail on purpose. Until a sync, every write may be lost or torn. After a power cut the disk has
 //! all synced data, and a random part of the sectors that were written since. Disks with the same [`Power`] fail at the
-//! same instant.
+//! same instant, and share their free space.
 
+mod folder;
+
+use std::collections::BTreeSet;
 use std::io;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 
+use folder::Files;
 use redb::StorageBackend;
 
 const SECTOR: usize = 512;
+/// The unit in which a file takes space, in bytes.
+const BLOCK: u64 = 4_096;
 
 /// How disks fail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,9 +43,11 @@ struct Supply {
     frozen: bool,
     /// Number of restarts of the machine. Operations on mounts from before the last restart fail.
     starts: u64,
+    /// `None`: the disks never fill up.
+    free_bytes: Option<u64>,
 }
 
-/// A disk that can fail.
+/// A disk that can fail: a file, and a folder with more files.
 #[derive(Debug)]
 pub struct LossyDisk {
     power: Arc<Power>,
@@ -51,6 +59,9 @@ struct Inner {
     synced: Vec<u8>,
     current: Vec<u8>,
     pending: Vec<Pending>,
+    /// The blocks that were written. As in a sparse file, the others take no space.
+    blocks: BTreeSet<u64>,
+    files: Files,
 }
 
 #[derive(Debug)]
@@ -75,6 +86,23 @@ impl Power {
     pub fn fail_at(&self, at: u64, failure: Failure) {
         let mut supply = self.supply();
         supply.planned_failure = Some((supply.operations + at, failure));
+    }
+
+    /// Sets the free space of the disks. A write that needs more stores the bytes that fit, and fails.
+    pub fn set_free_bytes(&self, free_bytes: Option<u64>) {
+        self.supply().free_bytes = free_bytes;
+    }
+
+    /// Takes the space of a block; `false` if the disks are full.
+    fn allocate_block(&self) -> bool {
+        let mut supply = self.supply();
+        let Some(free) = &mut supply.free_bytes else { return true };
+        free.checked_sub(BLOCK).map(|left| *free = left).is_some()
+    }
+
+    fn release(&self, blocks: usize) {
+        let mut supply = self.supply();
+        supply.free_bytes = supply.free_bytes.map(|free| free + blocks as u64 * BLOCK);
     }
 
     /// Operations that change a disk do not return until [`Power::thaw`].
@@ -145,8 +173,9 @@ impl LossyDisk {
     /// Another disk with the current data of this one, as if its file were copied while it is in use.
     #[must_use]
     pub fn copy(&self) -> Arc<Self> {
-        let bytes = self.inner().current.clone();
-        let inner = Inner { synced: bytes.clone(), current: bytes, pending: Vec::new() };
+        let original = self.inner();
+        let (bytes, blocks, files) = (original.current.clone(), original.blocks.clone(), original.files.copy());
+        let inner = Inner { synced: bytes.clone(), current: bytes, pending: Vec::new(), blocks, files };
         Arc::new(Self { power: Arc::clone(&self.power), inner: Mutex::new(inner) })
     }
 
@@ -157,6 +186,11 @@ impl LossyDisk {
         for byte in [inner.current.get_mut(offset), inner.synced.get_mut(offset)].into_iter().flatten() {
             *byte ^= bits;
         }
+    }
+
+    /// The space that the file takes, without the folder.
+    pub(crate) fn occupied_bytes(&self) -> u64 {
+        self.inner().blocks.len() as u64 * BLOCK
     }
 
     fn inner(&self) -> MutexGuard<'_, Inner> {
@@ -177,6 +211,7 @@ impl LossyDisk {
         }
         inner.current.clone_from(&survived);
         inner.synced = survived;
+        inner.files.discard_unsynced(lying, draw);
     }
 }
 
@@ -210,12 +245,11 @@ fn put(bytes: &mut Vec<u8>, offset: usize, data: &[u8]) {
 }
 
 impl Mount {
-    fn change(&self, operation: impl FnOnce(&mut Inner, Option<Failure>)) -> io::Result<()> {
+    fn change<T>(&self, operation: impl FnOnce(&mut Inner, Option<Failure>) -> T) -> io::Result<T> {
         self.lossy.power.wait_for_thaw();
         let mut inner = self.lossy.inner();
         let failure = self.lossy.power.count_operation(self.start)?;
-        operation(&mut inner, failure);
-        Ok(())
+        Ok(operation(&mut inner, failure))
     }
 }
 
@@ -236,6 +270,7 @@ impl StorageBackend for Mount {
         self.change(|inner, _| {
             inner.current.resize(len as usize, 0);
             inner.pending.push(Pending::Len(len));
+            self.lossy.power.release(inner.blocks.split_off(&len.div_ceil(BLOCK)).len());
         })
     }
 
@@ -257,8 +292,18 @@ impl StorageBackend for Mount {
 
     fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
         self.change(|inner, _| {
-            put(&mut inner.current, offset as usize, data);
-            inner.pending.push(Pending::Bytes(offset, data.to_vec()));
-        })
+            let mut end = offset + data.len() as u64;
+            for block in offset / BLOCK..end.div_ceil(BLOCK) {
+                if !inner.blocks.contains(&block) && !self.lossy.power.allocate_block() {
+                    end = offset.max(block * BLOCK);
+                    break;
+                }
+                inner.blocks.insert(block);
+            }
+            let fitting = data.get(..(end - offset) as usize).unwrap_or_default();
+            put(&mut inner.current, offset as usize, fitting);
+            inner.pending.push(Pending::Bytes(offset, fitting.to_vec()));
+            if fitting.len() < data.len() { Err(io::ErrorKind::StorageFull.into()) } else { Ok(()) }
+        })?
     }
 }

@@ -47,14 +47,17 @@ impl Store {
 }
 
 /// Whether compaction is worth its time, if the data takes `used_bytes`.
-pub(crate) fn is_sparse(disk: &Disk, used_bytes: u64) -> bool {
-    let occupied = disk.occupied_bytes();
+fn is_sparse(disk: &Disk, used_bytes: u64) -> bool {
+    is_worth_compacting(disk.occupied_bytes(), used_bytes)
+}
+
+pub(crate) fn is_worth_compacting(occupied: u64, used_bytes: u64) -> bool {
     occupied.saturating_sub(used_bytes) >= MIN_FREE_BYTES.max(occupied / FREE_DIVISOR)
 }
 
 /// Counts the used pages, and compacts the file if it is sparse. Counting reads all pages, so first call [`is_sparse`]
 /// with an estimate. Returns the number of bytes by which the file has shrunk.
-pub(crate) fn compact_if_sparse(database: &mut Database, disk: &Disk) -> Result<u64, StoreError> {
+fn compact_if_sparse(database: &mut Database, disk: &Disk) -> Result<u64, StoreError> {
     // Pages count as used until the commit after the one that has freed them.
     commit::begin(database)?.commit().map_err(disk_error)?;
     let transaction = commit::begin(database)?;

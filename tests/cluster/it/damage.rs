@@ -16,6 +16,17 @@ fn flip_every_page(path: &Path) {
     }
 }
 
+/// Overwrites the batches in the segments of a node's records.
+fn damage_segments(site: &Site) {
+    let entries = |folder: &Path| folder.read_dir().unwrap().map(|entry| entry.unwrap().path()).collect::<Vec<_>>();
+    let mut folders = entries(&site.folder.join("data"));
+    folders.retain(|path| path.extension().is_some_and(|extension| extension == "segments"));
+    for path in entries(&folders[0]) {
+        let file = File::options().write(true).open(path).unwrap();
+        file.write_all_at(&vec![0; file.metadata().unwrap().len() as usize - 16], 16).unwrap();
+    }
+}
+
 fn doctor(site: &Site) -> String {
     String::from_utf8(run(&site.folder, &["doctor"]).stdout).unwrap()
 }
@@ -72,14 +83,21 @@ fn validators_and_followers_fetch_damaged_records_again() {
     running.stop();
     flip_every_page(&follower.folder.join("data/records.redb"));
     assert!(doctor(&follower).contains("records.redb is damaged"));
-    let _follower = follower.start();
+    let running = follower.start();
     wait_until_stored(&follower);
     assert!(doctor(&follower).contains("records.redb.damaged"));
+
+    running.stop();
+    damage_segments(&follower);
+    assert!(doctor(&follower).contains("0000000001.segment is damaged"));
+    let _follower = follower.start();
+    wait_until_stored(&follower);
+    assert!(doctor(&follower).contains("records.segments.damaged"));
 
     // The restart empties the validator's cache.
     first.stop();
     let first = validators[0].start();
-    flip_every_page(&validators[0].folder.join("data/records.redb"));
+    damage_segments(&validators[0]);
     wait_until_stored(&validators[0]);
     first.wait_for_line("the abstention", |line| line.contains("has lost its signature table"));
     seal_record(&follower, "after");

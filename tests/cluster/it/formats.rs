@@ -119,7 +119,9 @@ fn all_data_of_every_format_is_readable() {
         let before = earned(&rewards);
         until("the follower to be paid again", || (earned(&get(&site.api, "/v1/rewards")) > before).then_some(()));
         // A node that rejects its records fetches them again, which would hide the fault.
-        assert!([&validator, &follower].iter().all(|node| !node.folder.join("data/records.redb.damaged").exists()));
+        for name in ["data/records.redb.damaged", "data/records.segments.damaged"] {
+            assert!([&validator, &follower].iter().all(|node| !node.folder.join(name).exists()));
+        }
         let audit = site.run_ok(&["audit"]);
         assert!(audit.contains("the creation of the cluster") && audit.contains("confirmed: no"), "{audit}");
         drop(running);

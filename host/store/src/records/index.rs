@@ -1,8 +1,8 @@
 //! Finds sealed records by their digests.
 //!
 //! Digests are random. If each were written on arrival, each would rewrite a different page, which is many times the
-//! size of a record. Digests are therefore collected in memory and written in sorted order, some with every seal, so
-//! that one page gets many of them. Until then, the table `UNINDEXED` has them by batch, so that a restart can load
+//! size of a record. Digests are therefore collected in memory and written in sorted order, some at every checkpoint,
+//! so that one page gets many of them. Until then, the table `UNINDEXED` has them by batch, so that a restart can load
 //! them.
 //!
 //! Invariant: every stored sealed record is found, either in memory or in the table `DIGESTS`.
@@ -12,11 +12,9 @@ use std::ops::RangeInclusive;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use kernel::base::id::{Digest, LogIndex};
-use kernel::records::record::Record;
 use kernel::records::sealed_batch::SealedBatch;
-use redb::{ReadTransaction, ReadableTable};
+use redb::{ReadTransaction, ReadableTable, WriteTransaction};
 
-use super::Tables;
 use crate::error::{StoreError, disk_error};
 use crate::tables::{DIGESTS, UNINDEXED};
 
@@ -28,8 +26,10 @@ pub(crate) const BUFFER_RECORDS: usize = 65_536;
 const WRITES_PER_RECORD: usize = 2;
 /// Number of rows of the table that are checked for each record that is sealed, to delete those of pruned batches.
 const CHECKS_PER_RECORD: usize = 16;
-/// Number of batches that one call may remove from `UNINDEXED`, in addition to two for each batch that it seals.
+/// Number of batches that a checkpoint may remove from `UNINDEXED`, in addition to two for each new batch.
 const MAX_FINISHED: usize = 64;
+/// A checkpoint is due after a buffer's records divided by this, because its time grows with their number.
+const CHECKPOINT_DIVISOR: usize = 8;
 
 /// The first eight bytes of a digest, the log index of its batch's seal, and its position in the batch. Two digests may
 /// have the same first bytes, so a lookup compares whole digests.
@@ -51,8 +51,11 @@ struct IndexBuffers {
     writing: IndexBuffer,
     /// Batches whose digests are all written, but which are still in `UNINDEXED`.
     finished: VecDeque<LogIndex>,
-    /// The last row that was checked for pruned batches; `None` before the first check of this process run.
+    /// The last row that was checked for pruned batches; `None` before the first seal of this process run.
     checked_up_to: Option<DigestEntry>,
+    /// The numbers of batches and records that were sealed since the last checkpoint.
+    new_batches: usize,
+    new_records: usize,
 }
 
 #[derive(Debug, Default)]
@@ -61,10 +64,9 @@ struct IndexBuffer {
     batches: Vec<LogIndex>,
 }
 
-/// The changes that one transaction makes to the index.
+/// The changes that a checkpoint makes to the index.
 #[derive(Debug, Default)]
 pub(crate) struct IndexChanges {
-    added: Vec<(LogIndex, Vec<DigestEntry>)>,
     written: Option<DigestEntry>,
     finished: usize,
     checked_up_to: Option<DigestEntry>,
@@ -77,6 +79,11 @@ pub(crate) fn digest_prefix(digest: &Digest) -> u64 {
 
 fn entries(at: LogIndex, prefixes: impl Iterator<Item = u64>) -> Vec<DigestEntry> {
     prefixes.zip(0..).map(|(prefix, position)| (prefix, at.0, position)).collect()
+}
+
+/// The row of a sealed batch in `UNINDEXED`.
+pub(crate) fn unindexed_row(batch: &SealedBatch) -> Vec<u8> {
+    batch.records.iter().flat_map(|record| digest_prefix(&record.digest()).to_be_bytes()).collect()
 }
 
 /// The range of entries that has all digests from `first` to `last`. It can have others with the same first eight bytes.
@@ -133,20 +140,57 @@ impl Index {
         [of(&buffers.collected), of(&buffers.writing)].concat()
     }
 
-    /// Adds the digests of a transaction before it is committed, so that a reader that sees its batches also finds
-    /// their records.
-    pub(crate) fn collect(&self, changes: &mut IndexChanges) {
+    /// Adds the digests of a sealed batch, from its [row](unindexed_row).
+    pub(crate) fn collect(&self, at: LogIndex, row: &[u8]) {
+        let entries = entries(at, row.as_chunks::<8>().0.iter().copied().map(u64::from_be_bytes));
         let mut buffers = self.lock_buffers();
-        for (at, entries) in changes.added.drain(..) {
-            buffers.collected.entries.extend(entries);
-            buffers.collected.batches.push(at);
-        }
+        // After a start, the checks begin at the digest of a new record. It is random, so that short process runs do
+        // not always check the same rows.
+        buffers.checked_up_to = buffers.checked_up_to.or(entries.first().copied());
+        buffers.new_batches += 1;
+        buffers.new_records += entries.len();
+        buffers.collected.entries.extend(entries);
+        buffers.collected.batches.push(at);
     }
 
-    /// Updates the index after a transaction is committed.
+    /// Whether enough records were sealed for a checkpoint.
+    pub(crate) fn is_behind(&self) -> bool {
+        self.lock_buffers().new_records > self.buffer_records / CHECKPOINT_DIVISOR
+    }
+
+    /// Writes some collected entries and deletes some rows of pruned batches, in proportion to the batches and records
+    /// that were sealed since the last checkpoint.
+    pub(crate) fn advance(&self, transaction: &WriteTransaction, pruned: LogIndex) -> Result<IndexChanges, StoreError> {
+        let buffers = self.lock_buffers();
+        let (batches, records, checked_up_to) = (buffers.new_batches, buffers.new_records, buffers.checked_up_to);
+        let to_write: Vec<DigestEntry> =
+            buffers.writing.entries.iter().take(records * WRITES_PER_RECORD).copied().collect();
+        let finished: Vec<LogIndex> = buffers.finished.iter().take(batches * 2 + MAX_FINISHED).copied().collect();
+        drop(buffers);
+        let mut changes = IndexChanges { written: to_write.last().copied(), finished: finished.len(), checked_up_to };
+        let mut digests = transaction.open_table(DIGESTS).map_err(disk_error)?;
+        for entry in to_write.into_iter().filter(|(_, at, _)| *at > pruned.0) {
+            digests.insert(entry, ()).map_err(disk_error)?;
+        }
+        let mut unindexed = transaction.open_table(UNINDEXED).map_err(disk_error)?;
+        for at in finished {
+            unindexed.remove(at.0).map_err(disk_error)?;
+        }
+        if pruned > LogIndex(0) && records > 0 {
+            let from = checked_up_to.filter(|from| *from < LAST).unwrap_or_default();
+            let mut rows = digests.range(from..).map_err(disk_error)?.skip(records * CHECKS_PER_RECORD);
+            let to = rows.next().transpose().map_err(disk_error)?.map_or(LAST, |(key, _)| key.value());
+            drop(rows);
+            digests.retain_in(from..=to, |(_, at, _), ()| at > pruned.0).map_err(disk_error)?;
+            changes.checked_up_to = Some(to);
+        }
+        Ok(changes)
+    }
+
+    /// Updates the index after a checkpoint is committed.
     pub(crate) fn commit(&self, changes: &IndexChanges) {
         let mut buffers = self.lock_buffers();
-        buffers.checked_up_to = changes.checked_up_to.or(buffers.checked_up_to);
+        (buffers.checked_up_to, buffers.new_batches, buffers.new_records) = (changes.checked_up_to, 0, 0);
         buffers.finished.drain(..changes.finished);
         if let Some(last) = changes.written {
             buffers.writing.entries = buffers.writing.entries.split_off(&last);
@@ -166,51 +210,5 @@ impl IndexBuffers {
         if self.writing.entries.is_empty() && self.collected.entries.len() >= buffer_records {
             self.writing = std::mem::take(&mut self.collected);
         }
-    }
-}
-
-impl Tables<'_> {
-    /// Collects the digests of a batch that is being stored.
-    pub(super) fn collect(&mut self, batch: &SealedBatch) -> Result<(), StoreError> {
-        let prefixes: Vec<u64> = batch.records.iter().map(|record| digest_prefix(&Record::digest(record))).collect();
-        let row: Vec<u8> = prefixes.iter().flat_map(|prefix| prefix.to_be_bytes()).collect();
-        self.unindexed.insert(batch.log_index.0, row.as_slice()).map_err(disk_error)?;
-        self.changes.added.push((batch.log_index, entries(batch.log_index, prefixes.into_iter())));
-        Ok(())
-    }
-
-    /// Writes some collected entries and deletes some rows of pruned batches, in proportion to the batches and records
-    /// that are sealed.
-    pub(super) fn advance_index(
-        &mut self,
-        index: &Index,
-        (batches, records): (usize, usize),
-        pruned: LogIndex,
-    ) -> Result<(), StoreError> {
-        let buffers = index.lock_buffers();
-        let to_write: Vec<DigestEntry> =
-            buffers.writing.entries.iter().take(records * WRITES_PER_RECORD).copied().collect();
-        let finished: Vec<LogIndex> = buffers.finished.iter().take(batches * 2 + MAX_FINISHED).copied().collect();
-        // After a start, begin at the digest of a new record. It is random, so that short process runs do not always
-        // check the same rows.
-        let checked_up_to = buffers.checked_up_to.or_else(|| self.changes.added.first()?.1.first().copied());
-        drop(buffers);
-        self.changes.written = to_write.last().copied();
-        for entry in to_write.into_iter().filter(|(_, at, _)| *at > pruned.0) {
-            self.digests.insert(entry, ()).map_err(disk_error)?;
-        }
-        self.changes.finished = finished.len();
-        for at in finished {
-            self.unindexed.remove(at.0).map_err(disk_error)?;
-        }
-        if pruned > LogIndex(0) {
-            let from = checked_up_to.filter(|from| *from < LAST).unwrap_or_default();
-            let mut rows = self.digests.range(from..).map_err(disk_error)?.skip(records * CHECKS_PER_RECORD);
-            let to = rows.next().transpose().map_err(disk_error)?.map_or(LAST, |(key, _)| key.value());
-            drop(rows);
-            self.digests.retain_in(from..=to, |(_, at, _), ()| at > pruned.0).map_err(disk_error)?;
-            self.changes.checked_up_to = Some(to);
-        }
-        Ok(())
     }
 }

@@ -5,12 +5,14 @@ use std::collections::BTreeSet;
 
 use kernel::base::id::{Digest, IdPrefix, LogIndex};
 use kernel::records::sealed_batch::SealedBatch;
-use redb::{ReadTransaction, ReadableDatabase, ReadableTable};
 
+use super::Records;
 use super::index::entry_range;
-use super::{Records, rows};
-use crate::error::{StoreError, disk_error};
-use crate::tables::{DIGESTS, RECORDS_META, SEALED, SEALED_BY_BATCH, SEALED_HEADS, SEQUENCES};
+use super::rows::{self, Head, SealedLocation};
+use super::segments::Segments;
+use super::view::{ALL, Table, View};
+use crate::Direction;
+use crate::error::StoreError;
 
 /// Maximum number of items of a list, even if the caller requests more.
 const PAGE: usize = 1_000;
@@ -35,7 +37,7 @@ pub struct RecordTotals {
     pub records: u64,
     /// Number of sealed batches.
     pub batches: u64,
-    /// The space that they take in the file with their indexes, in bytes.
+    /// The space that they take on the disk with their indexes, in bytes.
     pub bytes: u64,
     /// The lowest sequence number of a sealed record.
     pub first_sequence: Option<u64>,
@@ -56,22 +58,25 @@ impl Records {
     /// # Errors
     /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn after(&self, at: LogIndex, max_bytes: usize, max: usize) -> Result<Vec<SealedBatch>, StoreError> {
-        let reader = self.open_file()?.database.begin_read().map_err(disk_error)?;
-        let complete = rows::tally(&reader.open_table(RECORDS_META).map_err(disk_error)?)?.complete;
-        let (mut batches, mut bytes) = (Vec::new(), 0_usize);
-        if at >= complete {
-            return Ok(batches);
-        }
-        let table = reader.open_table(SEALED).map_err(disk_error)?;
-        for row in table.range(at.0 + 1..=complete.0).map_err(disk_error)?.take(max.clamp(1, PAGE)) {
-            let (key, row) = row.map_err(disk_error)?;
-            bytes = bytes.saturating_add(row.value().len());
-            if bytes > max_bytes && !batches.is_empty() {
-                break;
+        self.read_batches(|open| {
+            let view = open.view();
+            let complete = view.tally()?.complete;
+            let (mut batches, mut bytes) = (Vec::new(), 0);
+            if at >= complete {
+                return Ok(batches);
             }
-            batches.push(rows::decode_sealed(LogIndex(key.value()), row.value())?);
-        }
-        Ok(batches)
+            let locations = view.rows(Table::SealedLocations, at.0 + 1..=complete.0, Direction::Forward)?;
+            for row in locations.take(max.clamp(1, PAGE)) {
+                let (key, row) = row?;
+                let location: SealedLocation = key.decode(&row)?;
+                bytes += location.bytes();
+                if bytes > max_bytes as u64 && !batches.is_empty() {
+                    break;
+                }
+                batches.push(read_sealed(&open.segments, LogIndex(key.number), location)?);
+            }
+            Ok(batches)
+        })
     }
 
     /// The sealed batch whose seal has this log index.
@@ -79,7 +84,7 @@ impl Records {
     /// # Errors
     /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn sealed_at(&self, at: LogIndex) -> Result<Option<SealedBatch>, StoreError> {
-        sealed(&self.open_file()?.database.begin_read().map_err(disk_error)?, at)
+        self.read_batches(|open| sealed(&open.segments, &open.view(), at))
     }
 
     /// The sealed batch with this number.
@@ -87,10 +92,13 @@ impl Records {
     /// # Errors
     /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn by_batch(&self, batch: u64) -> Result<Option<SealedBatch>, StoreError> {
-        let reader = self.open_file()?.database.begin_read().map_err(disk_error)?;
-        let row = reader.open_table(SEALED_BY_BATCH).map_err(disk_error)?.get(batch).map_err(disk_error)?;
-        let Some(row) = row else { return Ok(None) };
-        sealed(&reader, rows::decode_log_index(batch, row.value())?)
+        self.read_batches(|open| {
+            let view = open.view();
+            let Some(row) = view.get(Table::SealedByBatch.key(batch))? else {
+                return Ok(None);
+            };
+            sealed(&open.segments, &view, rows::decode_log_index(batch, &row)?)
+        })
     }
 
     /// The sealed batch of a record, and the record's position in it. If several batches have the record, returns the
@@ -125,24 +133,25 @@ impl Records {
         mut is_wanted: impl FnMut(Digest) -> bool,
     ) -> Result<Option<(SealedBatch, u32)>, StoreError> {
         let range = entry_range(first, last);
-        // Search the memory first and the table second. Entries that leave the memory in between are then found in the
-        // table.
-        let open = self.open_file()?;
-        let mut entries = open.index.find(&range);
-        let reader = open.database.begin_read().map_err(disk_error)?;
-        for row in reader.open_table(DIGESTS).map_err(disk_error)?.range(range).map_err(disk_error)? {
-            entries.push(row.map_err(disk_error)?.0.value());
-        }
-        entries.sort_unstable_by_key(|(_, at, position)| Reverse((*at, *position)));
-        for (_, at, position) in entries {
-            let Some(batch) = sealed(&reader, LogIndex(at))? else { continue };
-            let record =
-                batch.records.get(position as usize).ok_or_else(|| rows::missing_record(LogIndex(at), position))?;
-            if is_wanted(record.digest()) {
-                return Ok(Some((batch, position)));
+        self.read_batches(|open| {
+            // Search the memory first and the table second. Entries that leave the memory in between are then found in
+            // the table.
+            let mut entries = open.index.find(&range);
+            let view = open.view();
+            entries.extend(view.digests(range)?);
+            entries.sort_unstable_by_key(|(_, at, position)| Reverse((*at, *position)));
+            for (_, at, position) in entries {
+                let Some(batch) = sealed(&open.segments, &view, LogIndex(at))? else {
+                    continue;
+                };
+                let record =
+                    batch.records.get(position as usize).ok_or_else(|| rows::missing_record(LogIndex(at), position))?;
+                if is_wanted(record.digest()) {
+                    return Ok(Some((batch, position)));
+                }
             }
-        }
-        Ok(None)
+            Ok(None)
+        })
     }
 
     /// Positions of the sealed records after a sequence number, ascending. Returns at most `limit`, and never more than
@@ -152,29 +161,25 @@ impl Records {
     /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn by_sequence(&self, after: u64, limit: usize) -> Result<Vec<SequencePosition>, StoreError> {
         let limit = limit.clamp(1, PAGE);
-        let table =
-            self.open_file()?.database.begin_read().map_err(disk_error)?.open_table(SEQUENCES).map_err(disk_error)?;
         let mut positions = Vec::new();
-        let Some(next) = after.checked_add(1) else { return Ok(positions) };
-        // The first record may be in the middle of its batch.
-        let first = table.range(..=next).map_err(disk_error)?.next_back();
-        let first = first.transpose().map_err(disk_error)?.map_or(next, |(key, _)| key.value());
-        for row in table.range(first..).map_err(disk_error)? {
-            let (key, row) = row.map_err(disk_error)?;
-            let (at, count) = rows::decode_sequence(key.value(), row.value())?;
-            let skipped = u32::try_from(next.saturating_sub(key.value())).unwrap_or(u32::MAX);
-            for position in skipped..count {
+        let Some(next) = after.checked_add(1) else {
+            return Ok(positions);
+        };
+        self.read(|view| {
+            // The first record may be in the middle of its batch.
+            let first = view.last_up_to(Table::Sequences, next)?.map_or(next, |(key, _)| key.number);
+            for row in view.rows(Table::Sequences, first..=u64::MAX, Direction::Forward)? {
+                let (key, row) = row?;
+                let (at, count) = rows::decode_sequence(key.number, &row)?;
+                let skipped = u32::try_from(next.saturating_sub(key.number)).unwrap_or(u32::MAX);
+                let wanted = (skipped..count).take(limit - positions.len());
+                positions.extend(wanted.map(|position| SequencePosition::in_batch(key.number, at, position)));
                 if positions.len() == limit {
-                    return Ok(positions);
+                    break;
                 }
-                positions.push(SequencePosition {
-                    sequence: key.value().saturating_add(u64::from(position)),
-                    at,
-                    position,
-                });
             }
-        }
-        Ok(positions)
+            Ok(positions)
+        })
     }
 
     /// Positions of the last sealed records before a sequence number, ascending. Has the same limits as
@@ -184,26 +189,25 @@ impl Records {
     /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn before_sequence(&self, before: u64, limit: usize) -> Result<Vec<SequencePosition>, StoreError> {
         let limit = limit.clamp(1, PAGE);
-        let table =
-            self.open_file()?.database.begin_read().map_err(disk_error)?.open_table(SEQUENCES).map_err(disk_error)?;
         let mut positions = Vec::new();
-        for row in table.range(..before).map_err(disk_error)?.rev() {
-            let (key, row) = row.map_err(disk_error)?;
-            let (at, count) = rows::decode_sequence(key.value(), row.value())?;
-            // The position may be in the middle of this batch.
-            let end = u32::try_from(before.saturating_sub(key.value())).unwrap_or(u32::MAX).min(count);
-            let wanted = (0..end).rev().take(limit - positions.len());
-            positions.extend(wanted.map(|position| SequencePosition {
-                sequence: key.value().saturating_add(u64::from(position)),
-                at,
-                position,
-            }));
-            if positions.len() == limit {
-                break;
+        let Some(last) = before.checked_sub(1) else {
+            return Ok(positions);
+        };
+        self.read(|view| {
+            for row in view.rows(Table::Sequences, 0..=last, Direction::Backward)? {
+                let (key, row) = row?;
+                let (at, count) = rows::decode_sequence(key.number, &row)?;
+                // The position may be in the middle of this batch.
+                let end = u32::try_from(before.saturating_sub(key.number)).unwrap_or(u32::MAX).min(count);
+                let wanted = (0..end).rev().take(limit - positions.len());
+                positions.extend(wanted.map(|position| SequencePosition::in_batch(key.number, at, position)));
+                if positions.len() == limit {
+                    break;
+                }
             }
-        }
-        positions.reverse();
-        Ok(positions)
+            positions.reverse();
+            Ok(positions)
+        })
     }
 
     /// When the first stored record was ordered, ms since 1970; `None` if no record is stored.
@@ -211,13 +215,13 @@ impl Records {
     /// # Errors
     /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn oldest_ms(&self) -> Result<Option<u64>, StoreError> {
-        let reader = self.open_file()?.database.begin_read().map_err(disk_error)?;
-        let sequences = reader.open_table(SEQUENCES).map_err(disk_error)?;
-        let Some((key, row)) = sequences.first().map_err(disk_error)? else { return Ok(None) };
-        let (at, _) = rows::decode_sequence(key.value(), row.value())?;
-        let heads = reader.open_table(SEALED_HEADS).map_err(disk_error)?;
-        let head = heads.get(at.0).map_err(disk_error)?;
-        head.map(|row| rows::decode_head(at.0, row.value()).map(|head| head.ordered_ms)).transpose()
+        self.read(|view| {
+            let Some((key, row)) = view.first(Table::Sequences, ALL)? else {
+                return Ok(None);
+            };
+            let (at, _) = rows::decode_sequence(key.number, &row)?;
+            Ok(view.value::<Head>(Table::Heads.key(at.0))?.map(|head| head.ordered_ms))
+        })
     }
 
     /// Totals of the stored records.
@@ -225,27 +229,41 @@ impl Records {
     /// # Errors
     /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn totals(&self) -> Result<RecordTotals, StoreError> {
-        let reader = self.open_file()?.database.begin_read().map_err(disk_error)?;
-        let tally = rows::tally(&reader.open_table(RECORDS_META).map_err(disk_error)?)?;
-        let table = reader.open_table(SEQUENCES).map_err(disk_error)?;
-        let mut last_sequence = None;
-        if let Some((key, row)) = table.last().map_err(disk_error)? {
-            let (_, count) = rows::decode_sequence(key.value(), row.value())?;
-            last_sequence = Some(key.value().saturating_add(u64::from(count).saturating_sub(1)));
-        }
-        Ok(RecordTotals {
-            records: tally.records,
-            batches: tally.batches,
-            bytes: tally.bytes,
-            first_sequence: table.first().map_err(disk_error)?.map(|(key, _)| key.value()),
-            last_sequence,
-            pruned_to: tally.pruned,
-            complete_to: tally.complete,
+        self.read(|view| {
+            let tally = view.tally()?;
+            let mut last_sequence = None;
+            if let Some((key, row)) = view.last_up_to(Table::Sequences, u64::MAX)? {
+                let (_, count) = rows::decode_sequence(key.number, &row)?;
+                last_sequence = Some(key.number.saturating_add(u64::from(count).saturating_sub(1)));
+            }
+            Ok(RecordTotals {
+                records: tally.records,
+                batches: tally.batches,
+                bytes: tally.bytes,
+                first_sequence: view.first(Table::Sequences, ALL)?.map(|(key, _)| key.number),
+                last_sequence,
+                pruned_to: tally.pruned,
+                complete_to: tally.complete,
+            })
         })
     }
 }
 
-fn sealed(reader: &ReadTransaction, at: LogIndex) -> Result<Option<SealedBatch>, StoreError> {
-    let row = reader.open_table(SEALED).map_err(disk_error)?.get(at.0).map_err(disk_error)?;
-    row.map(|row| rows::decode_sealed(at, row.value())).transpose()
+impl SequencePosition {
+    fn in_batch(first_sequence: u64, at: LogIndex, position: u32) -> Self {
+        Self { sequence: first_sequence.saturating_add(u64::from(position)), at, position }
+    }
+}
+
+fn sealed(segments: &Segments, view: &View, at: LogIndex) -> Result<Option<SealedBatch>, StoreError> {
+    view.value(Table::SealedLocations.key(at.0))?.map(|location| read_sealed(segments, at, location)).transpose()
+}
+
+fn read_sealed(segments: &Segments, at: LogIndex, location: SealedLocation) -> Result<SealedBatch, StoreError> {
+    let mut batch = rows::decode_sealed(at, &segments.read(location.batch)?)?;
+    if let Some(contents) = location.contents {
+        let contents = rows::decode_contents(batch.number(), &segments.read(contents)?)?;
+        batch.records = contents.records.into_iter().map(|submitted| submitted.record).collect();
+    }
+    Ok(batch)
 }

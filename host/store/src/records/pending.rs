@@ -2,15 +2,14 @@
 
 use kernel::base::id::Digest;
 use kernel::records::order::BatchContents;
-use redb::{ReadableDatabase, ReadableTable};
 
-use super::rows::{decode_signed_root, encode_signed_root, signed_key};
-use super::{Records, Tables};
-use crate::error::{StoreError, disk_error};
-use crate::rows::{decode, encode};
-use crate::tables::PENDING_CONTENTS;
+use super::Records;
+use super::change::Change;
+use super::rows::{self, Location, decode_signed_root, encode_signed_root, signed_key};
+use super::view::{ALL, Key, Table};
+use crate::Direction;
+use crate::error::StoreError;
 
-const TABLE: &str = "bodies";
 /// Maximum number of pending batches in a list. No setting allows more.
 const PENDING: usize = 65_536;
 
@@ -40,7 +39,7 @@ pub enum SignPermission {
 }
 
 impl Records {
-    /// Stores a batch before it is signed: its records and the root to sign, in one durable transaction.
+    /// Stores a batch before it is signed: its records and the root to sign, in one durable write.
     ///
     /// # Errors
     /// [`StoreError::Damaged`] or [`StoreError::MustReopen`]: nothing may be signed.
@@ -55,7 +54,7 @@ impl Records {
         permissions.first().copied().ok_or_else(|| StoreError::damaged("signed", batch, "there is no answer"))
     }
 
-    /// Stores several batches in one durable transaction; returns an answer for each, in order. If everything is stored
+    /// Stores several batches in one durable write; returns an answer for each, in order. If everything is stored
     /// already, nothing is written.
     ///
     /// # Errors
@@ -69,14 +68,10 @@ impl Records {
     /// # Errors
     /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn contents(&self, batch: u64) -> Result<Option<BatchContents>, StoreError> {
-        let table = self
-            .open_file()?
-            .database
-            .begin_read()
-            .map_err(disk_error)?
-            .open_table(PENDING_CONTENTS)
-            .map_err(disk_error)?;
-        table.get(batch).map_err(disk_error)?.map(|row| decode(TABLE, batch, row.value())).transpose()
+        self.read_batches(|open| {
+            let location: Option<Location> = open.view().value(Table::PendingLocations.key(batch))?;
+            location.map(|location| rows::decode_contents(batch, &open.segments.read(location)?)).transpose()
+        })
     }
 
     /// The stored batches that are not sealed, ascending. Returns at most 65,536, because no more can be pending.
@@ -84,27 +79,18 @@ impl Records {
     /// # Errors
     /// [`StoreError::MustReopen`].
     pub fn pending(&self) -> Result<Vec<u64>, StoreError> {
-        let table = self
-            .open_file()?
-            .database
-            .begin_read()
-            .map_err(disk_error)?
-            .open_table(PENDING_CONTENTS)
-            .map_err(disk_error)?;
-        let rows = table.iter().map_err(disk_error)?.take(PENDING);
-        rows.map(|row| row.map(|(key, _)| key.value()).map_err(disk_error)).collect()
+        self.read(|view| {
+            let rows = view.rows(Table::PendingLocations, ALL, Direction::Forward)?;
+            rows.take(PENDING).map(|row| row.map(|(key, _)| key.number)).collect()
+        })
     }
 }
 
-impl Tables<'_> {
-    pub(super) fn persist_pending(
-        &mut self,
-        pending: &PendingBatch<'_>,
-        written: &mut bool,
-    ) -> Result<SignPermission, StoreError> {
-        let key = signed_key(pending.batch, pending.attempt);
-        let row = self.signed.get(key.as_slice()).map_err(disk_error)?;
-        let signed = row.map(|row| decode_signed_root(&key, row.value())).transpose()?;
+impl Change<'_> {
+    pub(super) fn persist_pending(&mut self, pending: &PendingBatch<'_>) -> Result<SignPermission, StoreError> {
+        let key = Key { table: Table::Signed, number: pending.batch, attempt: pending.attempt };
+        let key_bytes = signed_key(pending.batch, pending.attempt);
+        let signed = self.view.get(key)?.map(|row| decode_signed_root(&key_bytes, &row)).transpose()?;
         if let Some(root) = signed.filter(|root| *root != pending.root) {
             return Ok(SignPermission::ConflictingRoot(root));
         }
@@ -112,17 +98,20 @@ impl Tables<'_> {
             return Ok(if signed.is_some() { SignPermission::Sign } else { SignPermission::AlreadySealed });
         }
         if signed.is_none() {
-            self.signed
-                .insert(key.as_slice(), encode_signed_root(&key, pending.root).as_slice())
-                .map_err(disk_error)?;
-            *written = true;
+            self.insert(key, &encode_signed_root(&key_bytes, pending.root));
         }
-        if self.pending_contents.get(pending.batch).map_err(disk_error)?.is_none() {
-            self.pending_contents
-                .insert(pending.batch, encode(TABLE, pending.contents)?.as_slice())
-                .map_err(disk_error)?;
-            *written = true;
+        let contents_key = Table::PendingLocations.key(pending.batch);
+        if !self.view.contains(contents_key)? {
+            let location = self.append(&rows::encode_contents(pending.contents)?)?;
+            self.put(contents_key, &location)?;
         }
         Ok(SignPermission::Sign)
+    }
+
+    /// Whether a batch is known to be sealed. After the batch is pruned, this is known only as long as its signed roots
+    /// are stored.
+    fn is_sealed(&self, batch: u64) -> Result<bool, StoreError> {
+        Ok(self.view.contains(Table::SealedByBatch.key(batch))?
+            || self.view.contains(Table::ExpiringRoots.key(batch))?)
     }
 }

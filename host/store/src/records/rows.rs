@@ -1,24 +1,30 @@
-//! The rows of a file of records: keys, encodings, and checks.
+//! The rows of the index of records: keys, encodings, and checks.
 
 use kernel::base::id::{Digest, Genesis, LogIndex};
+use kernel::records::order::BatchContents;
 use kernel::records::sealed_batch::SealedBatch;
 use minicbor::{Decode, Encode};
-use redb::{ReadableTable, Table};
+use redb::ReadableTable;
 
+use super::view::{Key, Table};
 use crate::error::{StoreError, disk_error};
+use crate::history::row_space;
 use crate::rows::{decode, encode, hex};
 
 const META_TABLE: &str = "records meta";
 const SIGNED_TABLE: &str = "signed";
 const SEALED_TABLE: &str = "sealed";
-const HEADS_TABLE: &str = "sealed heads";
+const CONTENTS_TABLE: &str = "bodies";
 const SEALED_BY_BATCH_TABLE: &str = "sealed of";
 const SEQUENCES_TABLE: &str = "sequences";
 
 /// Keys of the table `records meta`.
-const GENESIS: u64 = 0;
-const TALLY: u64 = 1;
-const ABSTAIN: u64 = 2;
+pub(crate) const GENESIS: Key = Table::Meta.key(0);
+pub(crate) const TALLY: Key = Table::Meta.key(1);
+pub(crate) const ABSTAIN: Key = Table::Meta.key(2);
+
+/// The space of a batch's rows in the index and in its frames, without those of its digests, in bytes.
+const BATCH_ROWS_BYTES: u64 = 640;
 
 /// Bytes of the checksum after a root: a bit error of the disk must not look like another root.
 const SUM_BYTES: usize = 8;
@@ -69,37 +75,69 @@ pub(crate) struct Head {
     pub(crate) bytes: u64,
 }
 
-type Rows<'t> = Table<'t, u64, &'static [u8]>;
+/// Where an encoded batch is stored.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct Location {
+    #[n(0)]
+    pub(crate) segment: u64,
+    #[n(1)]
+    pub(crate) offset: u64,
+    #[n(2)]
+    pub(crate) len: u32,
+    /// The CRC-32 of its bytes.
+    #[n(3)]
+    pub(crate) checksum: u32,
+}
+
+/// Where a sealed batch is stored.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct SealedLocation {
+    #[n(0)]
+    pub(crate) batch: Location,
+    /// The contents that a validator stored before it signed. If they are set, `batch` has no records.
+    #[n(1)]
+    pub(crate) contents: Option<Location>,
+}
+
+impl SealedLocation {
+    pub(crate) fn bytes(self) -> u64 {
+        u64::from(self.batch.len) + self.contents.map_or(0, |contents| u64::from(contents.len))
+    }
+}
+
+/// The end of a segment at some time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct End {
+    #[n(0)]
+    pub(crate) len: u64,
+    /// The CRC-32 of all frames up to there.
+    #[n(1)]
+    pub(crate) checksum: u32,
+}
+
+impl End {
+    /// The end after more bytes.
+    pub(crate) fn after(self, bytes: &[u8]) -> Self {
+        let mut hasher = crc32fast::Hasher::new_with_initial(self.checksum);
+        hasher.update(bytes);
+        Self { len: self.len + bytes.len() as u64, checksum: hasher.finalize() }
+    }
+}
+
+/// The space that a sealed batch takes with its indexes. Each record has a row for its digest, and 8 bytes in a frame.
+pub(crate) fn batch_space(stored_bytes: u64, records: u32) -> u64 {
+    stored_bytes + BATCH_ROWS_BYTES + u64::from(records) * (row_space(20, 0) + 8)
+}
+
+/// The error for a row that must exist.
+pub(crate) fn missing(key: Key) -> StoreError {
+    StoreError::damaged(key.table.name(), key.number, "it is missing")
+}
 
 pub(crate) fn genesis(meta: &impl ReadableTable<u64, &'static [u8]>) -> Result<Genesis, StoreError> {
-    let row = meta.get(GENESIS).map_err(disk_error)?;
+    let row = meta.get(GENESIS.number).map_err(disk_error)?;
     let row = row.as_ref().and_then(|row| row.value().try_into().ok());
-    row.map(Genesis).ok_or_else(|| StoreError::damaged(META_TABLE, GENESIS, "it is not a genesis"))
-}
-
-pub(crate) fn set_genesis(meta: &mut Rows<'_>, genesis: Genesis) -> Result<(), StoreError> {
-    meta.insert(GENESIS, genesis.0.as_slice()).map_err(disk_error)?;
-    Ok(())
-}
-
-pub(crate) fn tally(meta: &impl ReadableTable<u64, &'static [u8]>) -> Result<Tally, StoreError> {
-    let row = meta.get(TALLY).map_err(disk_error)?;
-    let row = row.ok_or_else(|| StoreError::damaged(META_TABLE, TALLY, "it is missing"))?;
-    decode(META_TABLE, TALLY, row.value())
-}
-
-pub(crate) fn set_tally(meta: &mut Rows<'_>, tally: &Tally) -> Result<(), StoreError> {
-    meta.insert(TALLY, encode(META_TABLE, tally)?.as_slice()).map_err(disk_error)?;
-    Ok(())
-}
-
-pub(crate) fn abstain(meta: &impl ReadableTable<u64, &'static [u8]>) -> Result<Option<u64>, StoreError> {
-    meta.get(ABSTAIN).map_err(disk_error)?.map(|row| decode(META_TABLE, ABSTAIN, row.value())).transpose()
-}
-
-pub(crate) fn set_abstain(meta: &mut Rows<'_>, batch: u64) -> Result<(), StoreError> {
-    meta.insert(ABSTAIN, encode(META_TABLE, &batch)?.as_slice()).map_err(disk_error)?;
-    Ok(())
+    row.map(Genesis).ok_or_else(|| StoreError::damaged(META_TABLE, GENESIS.number, "it is not a genesis"))
 }
 
 /// The key of a signed root: batch, then attempt.
@@ -144,12 +182,12 @@ pub(crate) fn missing_record(at: LogIndex, position: u32) -> StoreError {
     StoreError::damaged(SEALED_TABLE, at, format!("it has no record {position}"))
 }
 
-pub(crate) fn encode_head(head: &Head) -> Result<Vec<u8>, StoreError> {
-    encode(HEADS_TABLE, head)
+pub(crate) fn encode_contents(contents: &BatchContents) -> Result<Vec<u8>, StoreError> {
+    encode(CONTENTS_TABLE, contents)
 }
 
-pub(crate) fn decode_head(at: u64, row: &[u8]) -> Result<Head, StoreError> {
-    decode(HEADS_TABLE, at, row)
+pub(crate) fn decode_contents(batch: u64, bytes: &[u8]) -> Result<BatchContents, StoreError> {
+    decode(CONTENTS_TABLE, batch, bytes)
 }
 
 pub(crate) fn encode_log_index(at: LogIndex) -> [u8; 8] {
@@ -171,14 +209,15 @@ pub(crate) fn encode_pair(first: u64, second: u32) -> [u8; 12] {
     row
 }
 
-fn decode_pair(row: &[u8]) -> Option<(LogIndex, u32)> {
-    let (at, count) = row.split_first_chunk::<8>()?;
-    Some((LogIndex(u64::from_be_bytes(*at)), u32::from_be_bytes(count.try_into().ok()?)))
+pub(crate) fn decode_pair(row: &[u8]) -> Option<(u64, u32)> {
+    let (first, second) = row.split_first_chunk::<8>()?;
+    Some((u64::from_be_bytes(*first), u32::from_be_bytes(second.try_into().ok()?)))
 }
 
 /// Decodes the log index of a batch's seal and its number of records. `first` is its first sequence number.
 pub(crate) fn decode_sequence(first: u64, row: &[u8]) -> Result<(LogIndex, u32), StoreError> {
-    decode_pair(row).ok_or_else(|| StoreError::damaged(SEQUENCES_TABLE, first, "it has the wrong length"))
+    let pair = decode_pair(row).map(|(at, count)| (LogIndex(at), count));
+    pair.ok_or_else(|| StoreError::damaged(SEQUENCES_TABLE, first, "it has the wrong length"))
 }
 
 #[cfg(test)]
@@ -212,7 +251,22 @@ mod tests {
             ordered_ms: draw.number(),
             bytes: draw.number(),
         };
-        check::round_trip(make, encode_head, |bytes| decode_head(0, bytes), "885847997e381885");
+        check::round_trip(make, |row| encode("t", row), |bytes| decode("t", 0, bytes), "885847997e381885");
+    }
+
+    #[test]
+    fn locations_and_ends_round_trip() {
+        let location = |draw: &mut Draw| Location {
+            segment: draw.number(),
+            offset: draw.number(),
+            len: draw.number() as u32,
+            checksum: draw.number() as u32,
+        };
+        let make = |draw: &mut Draw| {
+            let end = End { len: draw.number(), checksum: draw.number() as u32 };
+            (SealedLocation { batch: location(draw), contents: draw.maybe(location) }, end)
+        };
+        check::round_trip(make, |row| encode("t", row), |bytes| decode("t", 0, bytes), "d641db9317b52396");
     }
 
     #[test]
@@ -247,7 +301,7 @@ mod tests {
 
     #[test]
     fn keys_are_in_the_order_of_batches() {
-        let make = |draw: &mut Draw| (LogIndex(draw.number()), draw.number() as u32);
-        check::keys(make, |(at, count)| encode_pair(at.0, *count).to_vec(), decode_pair);
+        let make = |draw: &mut Draw| (draw.number(), draw.number() as u32);
+        check::keys(make, |(batch, attempt)| encode_pair(*batch, *attempt).to_vec(), decode_pair);
     }
 }

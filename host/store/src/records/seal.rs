@@ -1,12 +1,14 @@
 //! Stores sealed batches.
 
 use kernel::records::sealed_batch::SealedBatch;
-use redb::ReadableTable;
 
-use super::rows::{self, Head, Tally, signed_key};
-use super::{PendingBatch, Records, SignPermission, Tables};
-use crate::error::{StoreError, disk_error};
-use crate::history::row_space;
+use super::change::Change;
+use super::index::unindexed_row;
+use super::rows::{self, Head, Location, SealedLocation};
+use super::view::{ALL, Key, Table};
+use super::{PendingBatch, Records, SignPermission};
+use crate::Direction;
+use crate::error::StoreError;
 
 /// The signed roots of a sealed batch are deleted once its number is more than this far below the newest sealed one.
 pub const KEEP_SIGNED_ROOTS: u64 = 10_000;
@@ -30,9 +32,9 @@ pub enum SealResult {
 }
 
 impl Records {
-    /// Stores sealed batches, whose certificates were checked, in one durable transaction; returns an answer for each,
-    /// in order. Deletes their pending records, and the signed roots of sealed batches whose numbers are more than
-    /// `keep_batches` below the newest sealed one. Nodes pass [`KEEP_SIGNED_ROOTS`].
+    /// Stores sealed batches, whose certificates were checked, in one durable write; returns an answer for each,
+    /// in order. They are then no longer pending. Deletes the signed roots of sealed batches whose numbers are
+    /// more than `keep_batches` below the newest sealed one. Nodes pass [`KEEP_SIGNED_ROOTS`].
     ///
     /// # Errors
     /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
@@ -40,7 +42,7 @@ impl Records {
         self.persist_and_seal(&[], batches, keep_batches).map(|(_, results)| results)
     }
 
-    /// Does the work of [`Records::persist_pending_many`] and then of [`Records::seal`] in one durable transaction, so
+    /// Does the work of [`Records::persist_pending_many`] and then of [`Records::seal`] in one durable write, so
     /// that the disk is flushed only once.
     ///
     /// # Errors
@@ -51,52 +53,48 @@ impl Records {
         sealed: &[SealedBatch],
         keep_batches: u64,
     ) -> Result<(Vec<SignPermission>, Vec<SealResult>), StoreError> {
-        self.change(|tables, tally, index| {
-            let mut written = false;
-            let permissions =
-                pending.iter().map(|batch| tables.persist_pending(batch, &mut written)).collect::<Result<_, _>>()?;
-            let (mut results, mut changed, before) = (Vec::with_capacity(sealed.len()), false, tally.records);
+        self.change(|change| {
+            let permissions = pending.iter().map(|batch| change.persist_pending(batch)).collect::<Result<_, _>>()?;
+            let (mut results, mut changed) = (Vec::with_capacity(sealed.len()), false);
             for batch in sealed {
-                let result = tables.store_sealed(batch, tally)?;
+                let result = change.store_sealed(batch)?;
                 // A batch that arrives too late to be stored still proves that its number is sealed.
                 changed |=
-                    result == SealResult::New || result == SealResult::Pruned && tables.mark_sealed(batch.number())?;
+                    result == SealResult::New || result == SealResult::Pruned && change.mark_sealed(batch.number())?;
                 results.push(result);
             }
             if changed {
-                tables.advance(tally)?;
-                tables.delete_signed_roots(
-                    tally.newest.saturating_sub(keep_batches),
-                    sealed.len() * 2 + MAX_ROOT_DELETIONS,
-                )?;
-                let records = (tally.records - before) as usize;
-                tables.advance_index(index, (sealed.len(), records), tally.pruned)?;
+                change.advance()?;
+                let below = change.tally.newest.saturating_sub(keep_batches);
+                change.delete_signed_roots(below, sealed.len() * 2 + MAX_ROOT_DELETIONS)?;
             }
-            Ok((written || changed, (permissions, results)))
+            Ok((permissions, results))
         })
     }
 }
 
-impl Tables<'_> {
-    fn store_sealed(&mut self, batch: &SealedBatch, tally: &mut Tally) -> Result<SealResult, StoreError> {
+impl Change<'_> {
+    fn store_sealed(&mut self, batch: &SealedBatch) -> Result<SealResult, StoreError> {
         let (at, number) = (batch.log_index, batch.number());
-        if let Some(row) = self.sealed_by_batch.get(number).map_err(disk_error)? {
-            return Ok(if rows::decode_log_index(number, row.value())? == at {
-                SealResult::AlreadyStored
-            } else {
-                SealResult::Conflict
-            });
+        if let Some(row) = self.view.get(Table::SealedByBatch.key(number))? {
+            let is_same = rows::decode_log_index(number, &row)? == at;
+            return Ok(if is_same { SealResult::AlreadyStored } else { SealResult::Conflict });
         }
         if !is_consistent(batch) {
             return Ok(SealResult::Conflict);
         }
-        if at <= tally.pruned {
+        if at <= self.tally.pruned {
             return Ok(SealResult::Pruned);
         }
         if self.contradicts(batch)? {
             return Ok(SealResult::Conflict);
         }
-        let row = rows::encode_sealed(batch)?;
+        let contents = self.take_pending(batch)?;
+        let encoded = match contents {
+            Some(_) => rows::encode_sealed(&SealedBatch { records: Vec::new(), ..batch.clone() })?,
+            None => rows::encode_sealed(batch)?,
+        };
+        let location = SealedLocation { batch: self.append(&encoded)?, contents };
         let count = batch.certificate.attestation.count;
         let head = Head {
             previous: batch.previous,
@@ -104,48 +102,83 @@ impl Tables<'_> {
             first_sequence: batch.first_sequence(),
             count,
             ordered_ms: batch.ordered_ms,
-            bytes: row_space(8, row.len()) + u64::from(count) * row_space(20, 0),
+            bytes: rows::batch_space(location.bytes(), count),
         };
-        self.sealed.insert(at.0, row.as_slice()).map_err(disk_error)?;
-        self.heads.insert(at.0, rows::encode_head(&head)?.as_slice()).map_err(disk_error)?;
-        self.sealed_by_batch.insert(number, rows::encode_log_index(at).as_slice()).map_err(disk_error)?;
-        self.sequences.insert(head.first_sequence, rows::encode_pair(at.0, count).as_slice()).map_err(disk_error)?;
-        self.collect(batch)?;
+        self.put(Table::SealedLocations.key(at.0), &location)?;
+        self.put(Table::Heads.key(at.0), &head)?;
+        self.insert(Table::SealedByBatch.key(number), &rows::encode_log_index(at));
+        self.insert(Table::Sequences.key(head.first_sequence), &rows::encode_pair(at.0, count));
+        self.insert(Table::Unindexed.key(at.0), &unindexed_row(batch));
         self.mark_sealed(number)?;
-        tally.newest = tally.newest.max(number);
-        tally.records += u64::from(count);
-        tally.batches += 1;
-        tally.bytes += head.bytes;
+        self.tally.newest = self.tally.newest.max(number);
+        self.tally.records += u64::from(count);
+        self.tally.batches += 1;
+        self.tally.bytes += head.bytes;
         Ok(SealResult::New)
+    }
+
+    /// Takes over the pending contents of a batch, if they have exactly its records.
+    fn take_pending(&mut self, batch: &SealedBatch) -> Result<Option<Location>, StoreError> {
+        let key = Table::PendingLocations.key(batch.number());
+        let Some(location) = self.view.value::<Location>(key)? else {
+            return Ok(None);
+        };
+        let contents = rows::decode_contents(batch.number(), &self.read(location)?)?;
+        if !contents.records.iter().map(|submitted| &submitted.record).eq(&batch.records) {
+            return Ok(None);
+        }
+        self.remove(key);
+        Ok(Some(location))
+    }
+
+    /// Marks a batch as sealed: deletes its pending records, and schedules its signed roots for deletion. Returns
+    /// whether anything changed.
+    fn mark_sealed(&mut self, batch: u64) -> Result<bool, StoreError> {
+        let (pending, expiring) = (Table::PendingLocations.key(batch), Table::ExpiringRoots.key(batch));
+        let location: Option<Location> = self.view.value(pending)?;
+        if let Some(location) = location {
+            self.remove(pending);
+            self.release(location)?;
+        }
+        let is_new = self.view.first(Table::Signed, batch..=batch)?.is_some() && !self.view.contains(expiring)?;
+        if is_new {
+            self.insert(expiring, &[]);
+        }
+        Ok(location.is_some() || is_new)
     }
 
     /// Whether the batch contradicts stored ones, so that no log can contain all of them. In a log, no seal is between
     /// a seal and the previous seal that it names, and no two records have the same sequence number.
     fn contradicts(&self, batch: &SealedBatch) -> Result<bool, StoreError> {
-        if self.head_after(batch.previous)?.is_some_and(|(next, _)| next <= batch.log_index) {
+        if self.view.head_after(batch.previous)?.is_some_and(|(next, _)| next <= batch.log_index) {
             return Ok(true);
         }
-        if self.head_after(batch.log_index)?.is_some_and(|(_, next)| next.previous < batch.log_index) {
+        if self.view.head_after(batch.log_index)?.is_some_and(|(_, next)| next.previous < batch.log_index) {
             return Ok(true);
         }
         let first = batch.first_sequence();
-        let end = first.saturating_add(batch.records.len() as u64);
-        let Some(row) = self.sequences.range(..end).map_err(disk_error)?.next_back() else { return Ok(false) };
-        let (before, row) = row.map_err(disk_error)?;
-        let (_, count) = rows::decode_sequence(before.value(), row.value())?;
-        Ok(before.value().saturating_add(u64::from(count)) > first)
+        let last = first.saturating_add(batch.records.len() as u64).saturating_sub(1);
+        let Some((before, row)) = self.view.last_up_to(Table::Sequences, last)? else {
+            return Ok(false);
+        };
+        let (_, count) = rows::decode_sequence(before.number, &row)?;
+        Ok(before.number.saturating_add(u64::from(count)) > first)
     }
 
     /// Deletes the signed roots of sealed batches below the number `below`, for at most `at_most` batches.
     fn delete_signed_roots(&mut self, below: u64, at_most: usize) -> Result<(), StoreError> {
-        for _ in 0..at_most {
-            let oldest = self.expiring_roots.first().map_err(disk_error)?.map(|(key, _)| key.value());
-            let Some(batch) = oldest.filter(|batch| *batch < below) else { break };
-            let (first, last) = (signed_key(batch, 0), signed_key(batch, u32::MAX));
-            let range = first.as_slice()..=last.as_slice();
-            self.signed.retain_in::<&[u8], _>(range, |_, _| false).map_err(disk_error)?;
-            self.expiring_roots.remove(batch).map_err(disk_error)?;
+        let mut expired: Vec<Key> = Vec::new();
+        for row in self.view.rows(Table::ExpiringRoots, ALL, Direction::Forward)?.take(at_most) {
+            let (key, _) = row?;
+            if key.number >= below {
+                break;
+            }
+            expired.push(key);
+            for root in self.view.rows(Table::Signed, key.number..=key.number, Direction::Forward)? {
+                expired.push(root?.0);
+            }
         }
+        expired.into_iter().for_each(|key| self.remove(key));
         Ok(())
     }
 }

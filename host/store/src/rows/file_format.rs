@@ -23,8 +23,10 @@ const OLDEST: u16 = 1;
 const LOG: u16 = 1;
 /// The format of a log whose replica is excluded from its group; the newest one.
 const LOG_NEWEST: u16 = 2;
-/// The newest format of a file of records.
-const RECORDS_NEWEST: u16 = 1;
+/// The format of a file of records that contains the batches themselves.
+const RECORDS_OLDEST: u16 = 1;
+/// The format of a file of records that is an index of segments; the newest one.
+const RECORDS_NEWEST: u16 = 2;
 
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct FileFormat {
@@ -77,7 +79,12 @@ impl FileFormat {
 
     /// Checks that this release can read the file of records.
     pub(crate) fn check_records(&self) -> Result<(), StoreError> {
-        self.check_between(RECORDS_NEWEST, RECORDS_NEWEST)
+        self.check_between(RECORDS_OLDEST, RECORDS_NEWEST)
+    }
+
+    /// Whether a file of records is an index of segments.
+    pub(crate) const fn has_segments(&self) -> bool {
+        self.format > RECORDS_OLDEST
     }
 
     /// Whether the file lacks tables that every newer format has.

@@ -16,10 +16,11 @@ use super::records::{GENESIS, batches_of, contents};
 use super::{PLENTY, commit};
 use crate::disk::last_commit::FLAGS_OFFSET;
 use crate::error::disk_error;
+use crate::records::Tuning;
 use crate::tables::DIGESTS;
 use crate::{
-    Backup, Disk, FileKind, Identity, KEEP_SIGNED_ROOTS, LogChange, LogEntry, LogFile, LogPosition, Payload, Records,
-    SpoolLocation, Store, StoreError, Vote, pack_checkpoint, unpack_checkpoint,
+    Backup, Disk, FileKind, Identity, KEEP_SIGNED_ROOTS, LogChange, LogEntry, LogFile, LogPosition, Payload,
+    PendingBatch, Records, SpoolLocation, Store, StoreError, Vote, pack_checkpoint, unpack_checkpoint,
 };
 
 const HEADER_BYTES: usize = 320;
@@ -80,12 +81,18 @@ fn fill_log(disk: &Disk) -> LogFile {
 }
 
 fn fill_records(disk: &Disk) -> Records {
-    let records = Records::open_with_buffer(disk, GENESIS, 100).unwrap();
-    for batch in batches_of(10, 1..=40) {
-        records.persist_pending(batch.number(), 0, batch.certificate.attestation.root, &contents(&batch)).unwrap();
-        if batch.number() < 38 {
-            records.seal(&[batch], KEEP_SIGNED_ROOTS).unwrap();
-        }
+    let records = Records::open_with(disk, GENESIS, Tuning { buffer_records: 100, ..Tuning::NODE }).unwrap();
+    // The index needs many batches, so that most of its pages are in use. The last ones stay pending.
+    for batches in batches_of(2, 1..=800).chunks(100) {
+        let contents: Vec<_> = batches.iter().map(contents).collect();
+        let pending = batches.iter().zip(&contents).map(|(batch, contents)| PendingBatch {
+            batch: batch.number(),
+            attempt: 0,
+            root: batch.certificate.attestation.root,
+            contents,
+        });
+        let sealed = if batches[0].number() < 700 { batches } else { &batches[..97] };
+        records.persist_and_seal(&pending.collect::<Vec<_>>(), sealed, KEEP_SIGNED_ROOTS).unwrap();
     }
     records
 }
@@ -257,11 +264,11 @@ fn records_that_were_damaged_while_they_were_open_fail_until_the_disk_is_right_a
     flip_every_page(path);
     assert!(matches!(records.sealed_at(LogIndex(5)), Err(StoreError::DamagedFile(_))));
     assert!(records.must_reopen() && records.failure().unwrap().contains("records.redb is damaged"));
-    assert!(records.persist_pending(50, 0, Digest([1; 32]), &Draw::new(1).contents()).is_err());
+    assert!(records.persist_pending(900, 0, Digest([1; 32]), &Draw::new(1).contents()).is_err());
     flip_every_page(path);
     records.reopen().unwrap();
     assert_eq!(records.failure(), None);
-    assert_eq!(records.sealed_at(LogIndex(5)).unwrap(), batches_of(10, 5..=5).pop());
+    assert_eq!(records.sealed_at(LogIndex(5)).unwrap(), batches_of(2, 5..=5).pop());
 }
 
 #[test]

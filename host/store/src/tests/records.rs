@@ -1,7 +1,9 @@
 //! Tests a file of records, against a simple model and through power cuts.
 
 mod cuts;
+mod migration;
 mod model;
+mod segments;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -14,11 +16,14 @@ use redb::{ReadableDatabase as _, ReadableTable as _};
 
 use super::draw::Draw;
 use crate::lossy::{Failure, LossyDisk, Power};
+use crate::records::rows::{self, SealedLocation};
+use crate::records::view::{Key, Table};
+use crate::records::{Change, Tuning};
 use crate::rows::file_format::{self, FileFormat};
-use crate::tables::{DIGESTS, RECORDS_META, SEALED, SEALED_BY_BATCH, SEQUENCES, SIGNED, UNINDEXED};
+use crate::tables::{DIGESTS, UNINDEXED};
 use crate::{
-    Disk, KEEP_SIGNED_ROOTS, PendingBatch, RecordTotals, Records, SealResult, SequencePosition, SignPermission, Store,
-    StoreError,
+    Direction, Disk, KEEP_SIGNED_ROOTS, PendingBatch, RecordTotals, Records, SealResult, SequencePosition,
+    SignPermission, Store, StoreError,
 };
 
 pub(super) const GENESIS: Genesis = Genesis([3; 16]);
@@ -45,7 +50,9 @@ pub(crate) fn sealed_batch(numbers: &BatchNumbers, records: usize, draw: &mut Dr
         count: records as u32,
         root: draw.digest(),
     };
-    let verdict = |draw: &mut Draw| if draw.coin() { Verdict::Signed } else { Verdict::Refused(draw.text()) };
+    let verdict = |draw: &mut Draw| {
+        if draw.coin() { Verdict::Signed } else { Verdict::Refused(draw.text()) }
+    };
     SealedBatch {
         log_index: LogIndex(numbers.at),
         previous: LogIndex(numbers.previous),
@@ -86,6 +93,14 @@ pub(super) fn contents(batch: &SealedBatch) -> BatchContents {
 fn open(disk: &Disk) -> Records {
     Records::open(disk, GENESIS).unwrap()
 }
+
+/// Makes a checkpoint after each write.
+fn open_with_buffer(disk: &Disk, buffer_records: usize) -> Records {
+    Records::open_with(disk, GENESIS, Tuning { buffer_records, checkpoint_rows: 1, ..Tuning::NODE }).unwrap()
+}
+
+/// A segment has a few batches, and a checkpoint follows after a few writes.
+pub(super) const SMALL: Tuning = Tuning { buffer_records: 40, checkpoint_rows: 30, segment_bytes: 4_000 };
 
 fn root(number: u8) -> Digest {
     Digest([number; 32])
@@ -168,12 +183,12 @@ fn the_error_for_a_newer_format_names_its_release() {
     let disk = Disk::memory();
     {
         let records = open(&disk);
-        let transaction = crate::commit::begin(&records.open_file().unwrap().database).unwrap();
-        file_format::set_format(&transaction, &FileFormat { format: 2, release: "9.1.0".into() }).unwrap();
+        let transaction = crate::commit::begin(&records.files().unwrap().database).unwrap();
+        file_format::set_format(&transaction, &FileFormat { format: 3, release: "9.1.0".into() }).unwrap();
         transaction.commit().unwrap();
     }
     let error = Records::open(&disk, GENESIS).unwrap_err();
-    assert!(matches!(error, StoreError::TooNew { found: 2, newest: 1, .. }), "{error}");
+    assert!(matches!(error, StoreError::TooNew { found: 3, newest: 2, .. }), "{error}");
     assert!(error.to_string().contains("upgrade to 9.1.0 or later"), "{error}");
 }
 
@@ -280,8 +295,8 @@ fn signed_roots_are_deleted_some_batches_after_the_seal() {
         (vec![], SignPermission::ConflictingRoot(root(1)))
     );
     records.seal(&[sealed(9)], 5).unwrap();
-    let reader = records.open_file().unwrap().database.begin_read().unwrap();
-    assert_eq!(redb::ReadableTableMetadata::len(&reader.open_table(SIGNED).unwrap()).unwrap(), 0);
+    let view = records.files().unwrap().view();
+    assert_eq!(view.rows(Table::Signed, 0..=u64::MAX, Direction::Forward).unwrap().count(), 0);
 }
 
 #[test]
@@ -425,10 +440,10 @@ pub(super) fn batches_of(records: u64, numbers: std::ops::RangeInclusive<u64>) -
 #[test]
 fn digests_are_written_gradually_and_deleted_after_pruning() {
     let disk = Disk::memory();
-    let open = || Records::open_with_buffer(&disk, GENESIS, 20).unwrap();
+    let open = || open_with_buffer(&disk, 20);
     let sealed = consecutive_batches(1..=200);
     let rows = |records: &Records| -> Vec<u64> {
-        let table = records.open_file().unwrap().database.begin_read().unwrap().open_table(DIGESTS).unwrap();
+        let table = records.files().unwrap().database.begin_read().unwrap().open_table(DIGESTS).unwrap();
         table.iter().unwrap().map(|row| row.unwrap().0.value().1).collect()
     };
     let assert_found = |records: &Records, batches: &[SealedBatch]| {
@@ -446,9 +461,11 @@ fn digests_are_written_gradually_and_deleted_after_pruning() {
     // Add the row of another digest with the same first bytes.
     let digest = sealed[50].records[0].digest();
     let same_prefix = (crate::records::digest_prefix(&digest), 90, 0);
-    let transaction = crate::commit::begin(&records.open_file().unwrap().database).unwrap();
+    let transaction = crate::commit::begin(&records.files().unwrap().database).unwrap();
     transaction.open_table(DIGESTS).unwrap().insert(same_prefix, ()).unwrap();
     transaction.commit().unwrap();
+    // Readers see the row after the next checkpoint.
+    records.set_abstain_to(0).unwrap();
     assert_found(&records, &sealed[50..51]);
     drop(records);
     let records = open();
@@ -471,15 +488,15 @@ fn short_runs_write_the_collected_digests() {
     let sealed = consecutive_batches(1..=300);
     let mut most = 0;
     for batches in sealed.chunks(5) {
-        let records = Records::open_with_buffer(&disk, GENESIS, 20).unwrap();
+        let records = open_with_buffer(&disk, 20);
         for batch in batches {
             records.seal(std::slice::from_ref(batch), KEEP_SIGNED_ROOTS).unwrap();
         }
-        let table = records.open_file().unwrap().database.begin_read().unwrap().open_table(UNINDEXED).unwrap();
+        let table = records.files().unwrap().database.begin_read().unwrap().open_table(UNINDEXED).unwrap();
         most = most.max(table.iter().unwrap().count());
     }
     assert!((20..60).contains(&most), "up to {most} batches are not indexed");
-    let records = Records::open_with_buffer(&disk, GENESIS, 20).unwrap();
+    let records = open_with_buffer(&disk, 20);
     for batch in &sealed {
         assert_eq!(records.by_digest(&batch.records[0].digest()).unwrap(), Some((batch.clone(), 0)));
     }
@@ -490,9 +507,9 @@ fn short_runs_write_the_collected_digests() {
 fn short_runs_finish_batches_of_many_records() {
     let disk = Disk::memory();
     for batch in batches_of(20, 1..=150) {
-        let records = Records::open_with_buffer(&disk, GENESIS, 100).unwrap();
+        let records = open_with_buffer(&disk, 100);
         records.seal(std::slice::from_ref(&batch), KEEP_SIGNED_ROOTS).unwrap();
-        let table = records.open_file().unwrap().database.begin_read().unwrap().open_table(UNINDEXED).unwrap();
+        let table = records.files().unwrap().database.begin_read().unwrap().open_table(UNINDEXED).unwrap();
         let unindexed = table.iter().unwrap().count();
         assert!(unindexed <= 15, "{unindexed} batches are not indexed after batch {}", batch.number());
     }
@@ -556,28 +573,28 @@ fn a_new_file_is_empty() {
 
 #[test]
 fn a_damaged_row_is_an_error() {
-    let records = open(&Disk::memory());
+    let records = open_with_buffer(&Disk::memory(), 100);
     let all_batches = random_batches(5, 2);
     records.seal(&all_batches, KEEP_SIGNED_ROOTS).unwrap();
     records.persist_pending(9, 0, root(1), &contents(&all_batches[0])).unwrap();
     let (at, number, first) = (all_batches[0].log_index, all_batches[0].number(), all_batches[0].first_sequence());
     let digest = all_batches[0].records[0].digest();
-    let transaction = crate::commit::begin(&records.open_file().unwrap().database).unwrap();
-    transaction.open_table(SEALED).unwrap().insert(at.0, [1_u8, 2].as_slice()).unwrap();
-    transaction.open_table(SEALED_BY_BATCH).unwrap().insert(number, [1_u8].as_slice()).unwrap();
-    transaction.open_table(SEQUENCES).unwrap().insert(first, [1_u8].as_slice()).unwrap();
-    transaction
-        .open_table(SIGNED)
-        .unwrap()
-        .insert([&9_u64.to_be_bytes()[..], &[0; 4]].concat().as_slice(), [1_u8; 40].as_slice())
-        .unwrap();
+    let transaction = crate::commit::begin(&records.files().unwrap().database).unwrap();
     let other = all_batches[1].records[0].digest();
     let wrong = (crate::records::digest_prefix(&other), all_batches[1].log_index.0 + 1, 0);
     transaction.open_table(DIGESTS).unwrap().insert(wrong, ()).unwrap();
     let wrong = (crate::records::digest_prefix(&other), all_batches[1].log_index.0, 99);
     transaction.open_table(DIGESTS).unwrap().insert(wrong, ()).unwrap();
-    transaction.open_table(crate::tables::PENDING_CONTENTS).unwrap().insert(9, [0xff_u8].as_slice()).unwrap();
     transaction.commit().unwrap();
+    let write_wrong_rows = |change: &mut Change<'_>| {
+        let wrong = change.append(&[1, 2])?;
+        change.insert(Table::SealedByBatch.key(number), &[1]);
+        change.insert(Table::Sequences.key(first), &[1]);
+        change.insert(Key { table: Table::Signed, number: 9, attempt: 0 }, &[1; 40]);
+        change.put(Table::SealedLocations.key(at.0), &SealedLocation { batch: wrong, contents: None })?;
+        change.put(Table::PendingLocations.key(9), &wrong)
+    };
+    records.change(write_wrong_rows).unwrap();
     let damaged = |error: Option<StoreError>| assert!(matches!(error, Some(StoreError::Damaged { .. })), "{error:?}");
     damaged(records.sealed_at(at).err());
     damaged(records.by_digest(&digest).err());
@@ -588,9 +605,15 @@ fn a_damaged_row_is_an_error() {
     damaged(records.contents(9).err());
     damaged(records.persist_pending(9, 0, root(1), &contents(&all_batches[0])).err());
     damaged(records.seal(&all_batches, KEEP_SIGNED_ROOTS).err());
-    let transaction = crate::commit::begin(&records.open_file().unwrap().database).unwrap();
-    transaction.open_table(RECORDS_META).unwrap().insert(1, [0xff_u8].as_slice()).unwrap();
+    let transaction = crate::commit::begin(&records.files().unwrap().database).unwrap();
+    transaction
+        .open_table(crate::tables::RECORDS_META)
+        .unwrap()
+        .insert(rows::TALLY.number, [0xff_u8].as_slice())
+        .unwrap();
     transaction.commit().unwrap();
+    // Readers see the row after the next checkpoint.
+    records.set_abstain_to(0).unwrap();
     damaged(records.complete_to().err());
     damaged(records.totals().err());
 }

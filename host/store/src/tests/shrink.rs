@@ -9,12 +9,13 @@ use super::player::Player;
 use super::records::{GENESIS, batches_of};
 use super::{PLENTY, commit};
 use crate::lossy::{Failure, LossyDisk, Power};
+use crate::records::Tuning;
 use crate::{Disk, KEEP_SIGNED_ROOTS, Records, Store};
 
 const LIMIT: u64 = 300_000;
 
 fn fill_records(disk: &Disk) {
-    let records = Records::open_with_buffer(disk, GENESIS, 5_000).unwrap();
+    let records = Records::open_with(disk, GENESIS, Tuning { buffer_records: 5_000, ..Tuning::NODE }).unwrap();
     for batches in batches_of(200, 1..=120).chunks(10) {
         records.seal(batches, KEEP_SIGNED_ROOTS).unwrap();
     }
@@ -50,10 +51,11 @@ fn a_lowered_limit_of_records_returns_the_disk_space() {
     let folder = tempfile::tempdir().unwrap();
     let disk = Disk::file(folder.path().join("records.redb"));
     fill_records(&disk);
-    let before = disk.occupied_bytes();
     let mut records = Records::open(&disk, GENESIS).unwrap();
+    let before = records.occupied_bytes().unwrap();
     assert!(records.shrink(Some(LIMIT), None).unwrap() > before / 2);
-    assert!(disk.occupied_bytes() < 3 * LIMIT, "{} of {before}", disk.occupied_bytes());
+    let after = records.occupied_bytes().unwrap();
+    assert!(after < 3 * LIMIT, "{after} of {before}");
     let last = batches_of(200, 120..=120).remove(0);
     assert_eq!(records.by_digest(&last.records[7].digest()).unwrap(), Some((last, 7)));
 }
@@ -74,8 +76,10 @@ fn a_power_cut_during_compaction_loses_nothing_and_the_next_start_continues() {
         let _interrupted = shrink(&disk);
         power.restart(&[&lossy], &mut |end| draw.below(end));
         shrink(&disk).unwrap();
-        assert!(disk.occupied_bytes() < 3 << 20, "after operation {at}: {}", disk.occupied_bytes());
-        let stored = Records::open(&disk, GENESIS).unwrap().after(LogIndex(117), usize::MAX, 10).unwrap();
+        let records = Records::open(&disk, GENESIS).unwrap();
+        let occupied = records.occupied_bytes().unwrap();
+        assert!(occupied < 3 << 20, "after operation {at}: {occupied}");
+        let stored = records.after(LogIndex(117), usize::MAX, 10).unwrap();
         assert_eq!(stored, batches_of(200, 118..=120), "after operation {at}");
     }
 }

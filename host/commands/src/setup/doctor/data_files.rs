@@ -2,23 +2,25 @@
 
 use std::path::Path;
 
+use api::view::HistoryReach;
 use config::{Config, Role, Storage};
-use net::files::DAMAGED_RECORDS_FILE;
+use kernel::replay::reach::Reach;
+use net::files::{DAMAGED_RECORDS_FILE, DAMAGED_SEGMENTS_FOLDER};
 use store::{FileKind, Inspection, StoreError, inspect};
 
-use super::Finding;
+use super::{Finding, history};
 
 const CHECK: &str = "files";
 
 pub(super) fn check(config: &Config) -> Vec<Finding> {
     match (config.storage, config.role) {
         (Storage::Memory, _) | (_, Role::Bootstrap) => Vec::new(),
-        (Storage::Disk, Role::Super) => check_super(&config.data_dir),
+        (Storage::Disk, Role::Super) => check_super(&config.data_dir, config.history_max_bytes),
         (Storage::Disk, Role::Follower | Role::Validator) => check_records(&config.data_dir),
     }
 }
 
-fn check_super(folder: &Path) -> Vec<Finding> {
+fn check_super(folder: &Path, history_max_bytes: u64) -> Vec<Finding> {
     let files = [FileKind::State, FileKind::Log].map(|kind| (kind, verify(&folder.join(kind.name()), kind)));
     let lost = match &files {
         [(_, Some((_, None))), _] | [_, (_, Some((_, None)))] => None,
@@ -27,18 +29,27 @@ fn check_super(folder: &Path) -> Vec<Finding> {
             lost_file(contents(state), contents(log))
         }
     };
+    let reach = files.iter().find_map(|(_, file)| match file.as_ref()?.1? {
+        Inspection::State { history: Some((usage, demand)), .. } => {
+            Some(HistoryReach::from(&Reach::of(&usage, &demand, history_max_bytes, false)))
+        }
+        Inspection::State { history: None, .. } | Inspection::Log { .. } | Inspection::Records => None,
+    });
     let intact = files.into_iter().filter(|(kind, _)| Some(*kind) != lost).filter_map(|(_, file)| Some(file?.0));
     let lost = lost.map(|kind| {
         let detail = format!("{} is missing, or older than the other file", folder.join(kind.name()).display());
         Finding::problem(CHECK, detail, format!("put the current file back, or {}", kind.remedy()))
     });
-    intact.chain(lost).collect()
+    intact.chain(lost).chain(reach.iter().flat_map(history::check)).collect()
 }
 
 /// The file without which the other one cannot be used. An argument is `None` if its file does not exist.
 fn lost_file(state: Option<Inspection>, log: Option<Inspection>) -> Option<FileKind> {
-    let (applied, needs_log) =
-        if let Some(Inspection::State { applied, needs_log }) = state { (applied, needs_log) } else { (None, false) };
+    let (applied, needs_log) = if let Some(Inspection::State { applied, needs_log, .. }) = state {
+        (applied, needs_log)
+    } else {
+        (None, false)
+    };
     let (is_bound, purged) =
         if let Some(Inspection::Log { is_bound, purged }) = log { (is_bound, purged) } else { (false, None) };
     if purged > applied { Some(FileKind::State) } else { (needs_log && !is_bound).then_some(FileKind::Log) }
@@ -47,14 +58,12 @@ fn lost_file(state: Option<Inspection>, log: Option<Inspection>) -> Option<FileK
 fn check_records(folder: &Path) -> Vec<Finding> {
     let mut findings =
         Vec::from_iter(verify(&folder.join(FileKind::Records.name()), FileKind::Records).map(|file| file.0));
-    let damaged = folder.join(DAMAGED_RECORDS_FILE);
-    if damaged.exists() {
-        let detail = format!("the node has moved a damaged file of records to {}", damaged.display());
-        findings.push(Finding::warning(
-            CHECK,
-            detail,
-            "check the disk; delete the file when the node has its records again",
-        ));
+    for damaged in [DAMAGED_RECORDS_FILE, DAMAGED_SEGMENTS_FOLDER].map(|name| folder.join(name)) {
+        if damaged.exists() {
+            let detail = format!("the node has moved damaged records to {}", damaged.display());
+            let hint = "check the disk; delete them when the node has its records again";
+            findings.push(Finding::warning(CHECK, detail, hint));
+        }
     }
     findings
 }
@@ -74,10 +83,10 @@ fn verify(path: &Path, kind: FileKind) -> Option<(Finding, Option<Inspection>)> 
             let hint = match kind {
                 FileKind::State | FileKind::Log => damage.remedy,
                 FileKind::Records => {
-                    "check the disk; at its start, the node moves the file aside and fetches the records again"
+                    "check the disk; at its start, the node moves the files aside and fetches the records again"
                 }
             };
-            Finding::problem(CHECK, format!("{file} is damaged ({})", damage.what), hint)
+            Finding::problem(CHECK, format!("{} is damaged ({})", damage.file, damage.what), hint)
         }
         Err(error) => Finding { hint: None, ..Finding::problem(CHECK, format!("{file}: {error}"), "") },
     };
@@ -90,7 +99,7 @@ mod tests {
 
     #[test]
     fn a_file_that_the_other_one_needs_is_reported() {
-        let state = |applied, needs_log| Some(Inspection::State { applied: Some(applied), needs_log });
+        let state = |applied, needs_log| Some(Inspection::State { applied: Some(applied), needs_log, history: None });
         let log = |purged| Some(Inspection::Log { is_bound: true, purged });
         assert_eq!(lost_file(None, None), None);
         assert_eq!(lost_file(state(9, false), None), None, "a restored state has no log yet");

@@ -73,8 +73,10 @@ fn check_data(folder: &Path) -> Finding {
     }
     // A start or a restore with sudo leaves files that the service cannot open.
     let owner = folder.metadata().map_or(0, |metadata| metadata.uid());
-    let is_foreign =
-        |entry: &&std::fs::DirEntry| entry.metadata().is_ok_and(|file| file.is_file() && file.uid() != owner);
+    let is_foreign = |entry: &&std::fs::DirEntry| {
+        let has_segments = entry.path().extension().is_some_and(|extension| extension == "segments");
+        entry.metadata().is_ok_and(|file| (file.is_file() || has_segments) && file.uid() != owner)
+    };
     match entries.iter().find(is_foreign).filter(|_| owner != 0) {
         Some(entry) => Finding::problem(
             "data",

@@ -6,15 +6,22 @@ use std::sync::Arc;
 use kernel::base::id::{Digest, LogIndex};
 use kernel::records::sealed_batch::SealedBatch;
 
-use super::{GENESIS, contents, random_batches, root};
+use super::{GENESIS, SMALL, contents, random_batches, root};
 use crate::lossy::{Failure, LossyDisk, Power};
+use crate::records::Tuning;
 use crate::tests::draw::Draw;
 use crate::{Disk, KEEP_SIGNED_ROOTS, PendingBatch, Records, SealResult, SignPermission, StoreError};
 
 const BATCHES: u64 = 90;
-/// Number of records that are collected before their digests are written. It is small, so that digests are written
-/// often.
-const BUFFER_RECORDS: usize = 5;
+
+/// How a run of a validator ends.
+#[derive(Clone, Copy)]
+enum Ending {
+    Always(Failure),
+    /// A power cut, or a crash after which unsynced data is still in the system's cache.
+    CutOrCrash,
+    FullDisk,
+}
 
 /// The acknowledged data, which the file must have after every failure.
 struct ExpectedRecords {
@@ -156,7 +163,7 @@ impl ExpectedRecords {
                 self.complete = records.complete_to()?;
             }
             8 => {
-                records.prune(Some(4_000), None)?;
+                records.prune(Some(6_000), None)?;
             }
             _ => {
                 let batch = self.abstain.unwrap_or(0) + 1;
@@ -170,7 +177,7 @@ impl ExpectedRecords {
 
 /// Runs a validator several times on one disk. Each run ends with a failure of the disk. Returns the numbers of signed
 /// roots and of sealed batches.
-fn crash_repeatedly(seed: u64, failure: Failure, runs: u64) -> Result<(usize, usize), String> {
+fn crash_repeatedly(seed: u64, ending: Ending, runs: u64) -> Result<(usize, usize), String> {
     let draw = &mut Draw::new(seed);
     let all_batches = random_batches(seed, BATCHES);
     let mut expected = ExpectedRecords {
@@ -183,9 +190,22 @@ fn crash_repeatedly(seed: u64, failure: Failure, runs: u64) -> Result<(usize, us
     let power = Arc::new(Power::default());
     let lossy = LossyDisk::new(&power);
     let disk = Disk::lossy(&lossy);
+    // With a small buffer, digests are written often and each seal makes a checkpoint. Otherwise tails are longer.
+    let tuning = Tuning { buffer_records: if seed.is_multiple_of(3) { 5 } else { SMALL.buffer_records }, ..SMALL };
     for run in 0..runs {
-        power.fail_at(1 + draw.below(70), failure);
-        match Records::open_with_buffer(&disk, GENESIS, BUFFER_RECORDS) {
+        match ending {
+            Ending::Always(failure) => power.fail_at(1 + draw.below(70), failure),
+            Ending::CutOrCrash => {
+                power.fail_at(1 + draw.below(70), draw.one_of(&[Failure::PowerCut, Failure::Refusal]))
+            }
+            Ending::FullDisk => {
+                power.set_free_bytes(Some(draw.below(if run == 0 { 200_000 } else { 20_000 })));
+                // Deleted segments may free enough space, so the run needs another end too.
+                power.fail_at(300, Failure::PowerCut);
+            }
+        }
+        let has_failed = || power.has_failed() || matches!(ending, Ending::FullDisk);
+        match Records::open_with(&disk, GENESIS, tuning) {
             Ok(records) => {
                 expected.check(&records).map_err(|what| format!("run {run}: {what}"))?;
                 loop {
@@ -196,13 +216,14 @@ fn crash_repeatedly(seed: u64, failure: Failure, runs: u64) -> Result<(usize, us
                     }
                 }
             }
-            Err(StoreError::MustReopen { .. }) if power.has_failed() => {}
+            Err(StoreError::MustReopen { .. }) if has_failed() => {}
             Err(error) => return Err(format!("run {run}: {error:?}")),
         }
-        assert!(power.has_failed());
+        assert!(has_failed());
+        power.set_free_bytes(None);
         power.restart(&[&lossy], &mut |end| draw.below(end));
     }
-    let records = Records::open_with_buffer(&disk, GENESIS, BUFFER_RECORDS).map_err(|error| format!("{error:?}"))?;
+    let records = Records::open_with(&disk, GENESIS, tuning).map_err(|error| format!("{error:?}"))?;
     expected.check(&records)?;
     Ok((expected.signed.len(), expected.sealed.values().filter(|is_acknowledged| **is_acknowledged).count()))
 }
@@ -212,8 +233,8 @@ fn acknowledged_data_survives_every_power_cut() {
     let (mut cuts, mut signed, mut sealed) = (0, 0, 0);
     for seed in 0..160 {
         let runs = 12 + u64::from(seed % 2 == 0);
-        let counts =
-            crash_repeatedly(seed, Failure::PowerCut, runs).unwrap_or_else(|what| panic!("seed {seed}: {what}"));
+        let counts = crash_repeatedly(seed, Ending::Always(Failure::PowerCut), runs)
+            .unwrap_or_else(|what| panic!("seed {seed}: {what}"));
         (cuts, signed, sealed) = (cuts + runs, signed + counts.0, sealed + counts.1);
     }
     assert!(cuts == 2_000 && signed > 2_000 && sealed > 800, "{cuts} cuts, {signed} signed, {sealed} sealed");
@@ -222,13 +243,30 @@ fn acknowledged_data_survives_every_power_cut() {
 #[test]
 fn a_disk_that_rejects_writes_loses_nothing() {
     for seed in 0..20 {
-        let _counts = crash_repeatedly(seed, Failure::Refusal, 5).unwrap_or_else(|what| panic!("seed {seed}: {what}"));
+        let _counts = crash_repeatedly(seed, Ending::Always(Failure::Refusal), 5)
+            .unwrap_or_else(|what| panic!("seed {seed}: {what}"));
     }
+}
+
+#[test]
+fn data_that_a_start_finds_in_the_cache_survives_a_later_power_cut() {
+    for seed in 0..40 {
+        let _counts =
+            crash_repeatedly(seed, Ending::CutOrCrash, 12).unwrap_or_else(|what| panic!("seed {seed}: {what}"));
+    }
+}
+
+#[test]
+fn a_full_disk_loses_nothing() {
+    let run = |seed| crash_repeatedly(seed, Ending::FullDisk, 8).unwrap_or_else(|what| panic!("seed {seed}: {what}"));
+    let signed: usize = (0..20).map(|seed| run(seed).0).sum();
+    assert!(signed > 200, "{signed} signed");
 }
 
 /// Shows that the checks detect lost data.
 #[test]
 fn a_disk_with_false_syncs_is_detected() {
-    let detected = (0..20).filter(|seed| crash_repeatedly(*seed, Failure::LyingSync, 5).is_err()).count();
+    let detected =
+        (0..20).filter(|seed| crash_repeatedly(*seed, Ending::Always(Failure::LyingSync), 5).is_err()).count();
     assert!(detected >= 15, "{detected} of 20");
 }

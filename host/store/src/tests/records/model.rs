@@ -9,7 +9,8 @@ use proptest::prelude::{ProptestConfig, any};
 use proptest::proptest;
 
 use super::{GENESIS, contents, random_batches, root};
-use crate::history::row_space;
+use crate::records::Tuning;
+use crate::records::rows::batch_space;
 use crate::tests::draw::Draw;
 use crate::{Disk, PendingBatch, RecordTotals, Records, SealResult, SequencePosition, SignPermission};
 
@@ -22,14 +23,19 @@ struct Model {
     signed: BTreeMap<(u64, u32), Digest>,
     pending_contents: BTreeMap<u64, BatchContents>,
     sealed: BTreeMap<LogIndex, SealedBatch>,
+    /// The size of each sealed batch in its segments.
+    stored_bytes: BTreeMap<LogIndex, u64>,
     expiring_roots: BTreeSet<u64>,
     complete: LogIndex,
     pruned: LogIndex,
     newest: u64,
 }
 
-fn bytes(batch: &SealedBatch) -> u64 {
-    row_space(8, minicbor::to_vec(batch).unwrap().len()) + batch.records.len() as u64 * row_space(20, 0)
+/// A batch that was pending keeps its contents, and its records are not stored again.
+fn stored_bytes(batch: &SealedBatch, pending: Option<&BatchContents>) -> u64 {
+    let rest = if pending.is_some() { SealedBatch { records: Vec::new(), ..batch.clone() } } else { batch.clone() };
+    let contents = pending.map_or(0, |contents| minicbor::to_vec(contents).unwrap().len());
+    (minicbor::to_vec(rest).unwrap().len() + contents) as u64
 }
 
 impl Model {
@@ -64,6 +70,7 @@ impl Model {
                 results.push(SealResult::AlreadyStored);
                 continue;
             }
+            self.stored_bytes.insert(batch.log_index, stored_bytes(batch, self.pending_contents.get(&batch.number())));
             self.mark_sealed(batch.number());
             if batch.log_index <= self.pruned {
                 results.push(SealResult::Pruned);
@@ -93,7 +100,7 @@ impl Model {
     }
 
     fn bytes(&self) -> u64 {
-        self.sealed.values().map(bytes).sum()
+        self.sealed.iter().map(|(at, batch)| batch_space(self.stored_bytes[at], batch.records.len() as u32)).sum()
     }
 
     fn prune(&mut self, keep_bytes: Option<u64>, older_than_ms: Option<u64>) {
@@ -156,7 +163,7 @@ impl Model {
         let mut expected = Vec::new();
         let mut took = 0;
         for (_, batch) in self.sealed.range(LogIndex(after.0 + 1)..).filter(|(at, _)| **at <= self.complete) {
-            took += minicbor::to_vec(batch).unwrap().len();
+            took += self.stored_bytes[&batch.log_index] as usize;
             if expected.len() == limit || took > max_bytes && !expected.is_empty() {
                 break;
             }
@@ -170,10 +177,15 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(24))]
 
     #[test]
-    fn a_file_of_records_behaves_like_the_model(seed in any::<u64>(), buffer_records in 1..60_usize) {
+    fn a_file_of_records_behaves_like_the_model(
+        seed in any::<u64>(),
+        buffer_records in 1..200_usize,
+        checkpoint_rows in 1..200_usize,
+        segment_bytes in 500..10_000_u64,
+    ) {
         let (all_batches, draw) = (random_batches(seed, BATCHES), &mut Draw::new(seed));
         let (disk, mut model) = (Disk::memory(), Model::default());
-        let open = || Records::open_with_buffer(&disk, GENESIS, buffer_records).unwrap();
+        let open = || Records::open_with(&disk, GENESIS, Tuning { buffer_records, checkpoint_rows, segment_bytes }).unwrap();
         let mut records = open();
         for step in 0..120 {
             // Most steps use batches that are close to each other.
@@ -199,7 +211,7 @@ proptest! {
                     assert_eq!(records.seal(&batches, KEEP_BATCHES).unwrap(), model.seal(&batches));
                 }
                 12 => {
-                    let keep_bytes = draw.maybe(|draw| draw.below(6_000));
+                    let keep_bytes = draw.maybe(|draw| draw.below(10_000));
                     let older_than_ms = draw.maybe(|draw| draw.below(step * 200 + 1));
                     assert!(!records.prune(keep_bytes, older_than_ms).unwrap());
                     model.prune(keep_bytes, older_than_ms);

@@ -1,0 +1,101 @@
+//! Moves the batches of a file in format 1 from its tables into segments. The other tables are the same in format 2.
+//!
+//! The file has format 2 before the first batch moves, so older releases refuse it. Each step appends some batches, and
+//! then deletes their rows. The migration is unfinished as long as the old tables exist, so a start continues it.
+
+use redb::{ReadableDatabase as _, ReadableTable as _, TableHandle as _};
+
+use super::change::Change;
+use super::open_files::OpenFiles;
+use super::rows::{self, Head, SealedLocation};
+use super::view::Table;
+use crate::Disk;
+use crate::commit::begin;
+use crate::error::{StoreError, disk_error};
+use crate::shrink::DELETIONS_PER_STEP;
+use crate::tables::{PENDING_CONTENTS, SEALED, U64Table};
+
+/// The file is compacted whenever its size divided by this has moved. That share is the extra disk space.
+const COMPACTION_DIVISOR: u64 = 8;
+
+type CopyRow = fn(&mut Change<'_>, u64, &[u8]) -> Result<(), StoreError>;
+
+pub(super) fn finish(mut open: OpenFiles, disk: &Disk) -> Result<OpenFiles, StoreError> {
+    let reader = open.database.begin_read().map_err(disk_error)?;
+    let is_unfinished = reader.list_tables().map_err(disk_error)?.any(|table| table.name() == SEALED.name());
+    drop(reader);
+    if !is_unfinished {
+        return Ok(open);
+    }
+    // If a full disk has stopped an earlier attempt, the space of its moved batches lets this one continue.
+    if open.view().contains(Table::SegmentUse.key(1))? {
+        open = open.compact_index()?;
+    }
+    let (between_compactions, mut moved) = (disk.occupied_bytes() / COMPACTION_DIVISOR, 0);
+    for (table, copy) in [(SEALED, copy_sealed as CopyRow), (PENDING_CONTENTS, copy_pending)] {
+        while let Some(bytes) = move_first_rows(&open, table, copy)? {
+            moved += bytes;
+            if moved >= between_compactions.max(open.tuning.segment_bytes) {
+                (open, moved) = (open.compact_index()?, 0);
+            }
+        }
+    }
+    let transaction = begin(&open.database)?;
+    for table in [SEALED, PENDING_CONTENTS] {
+        transaction.delete_table(table).map_err(disk_error)?;
+    }
+    transaction.commit().map_err(disk_error)?;
+    open.compact_index()
+}
+
+/// Returns the number of bytes that have left the table; `None` if it was empty.
+fn move_first_rows(open: &OpenFiles, table: U64Table, copy: CopyRow) -> Result<Option<u64>, StoreError> {
+    let (mut keys, mut bytes) = (Vec::new(), 0);
+    open.change(|change| {
+        let rows = open.database.begin_read().map_err(disk_error)?.open_table(table).map_err(disk_error)?;
+        for row in rows.iter().map_err(disk_error)?.take(DELETIONS_PER_STEP) {
+            let (key, row) = row.map_err(disk_error)?;
+            copy(change, key.value(), row.value())?;
+            keys.push(key.value());
+            bytes += row.value().len() as u64;
+            if bytes >= open.tuning.segment_bytes {
+                break;
+            }
+        }
+        Ok(())
+    })?;
+    if keys.is_empty() {
+        return Ok(None);
+    }
+    let transaction = begin(&open.database)?;
+    let mut rows = transaction.open_table(table).map_err(disk_error)?;
+    for key in keys {
+        rows.remove(key).map_err(disk_error)?;
+    }
+    drop(rows);
+    transaction.commit().map_err(disk_error)?;
+    Ok(Some(bytes))
+}
+
+fn copy_sealed(change: &mut Change<'_>, at: u64, row: &[u8]) -> Result<(), StoreError> {
+    let (key, head_key) = (Table::SealedLocations.key(at), Table::Heads.key(at));
+    // A crash may have come between the copy and the deletion.
+    if change.view.contains(key)? {
+        return Ok(());
+    }
+    let head: Head = change.view.value(head_key)?.ok_or_else(|| rows::missing(head_key))?;
+    let location = SealedLocation { batch: change.append(row)?, contents: None };
+    let bytes = rows::batch_space(location.bytes(), head.count);
+    change.tally.bytes = change.tally.bytes.saturating_sub(head.bytes) + bytes;
+    change.put(head_key, &Head { bytes, ..head })?;
+    change.put(key, &location)
+}
+
+fn copy_pending(change: &mut Change<'_>, batch: u64, row: &[u8]) -> Result<(), StoreError> {
+    let key = Table::PendingLocations.key(batch);
+    if change.view.contains(key)? {
+        return Ok(());
+    }
+    let location = change.append(row)?;
+    change.put(key, &location)
+}

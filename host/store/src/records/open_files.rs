@@ -1,0 +1,240 @@
+//! The open index with its segments: how they are opened, written and checkpointed.
+//!
+//! A write appends one frame to the active segment and flushes it. Its rows stay in memory until a checkpoint commits
+//! them to the database. Only a checkpoint changes the list of segments: a new segment is created before it, and unused
+//! ones are deleted after it. Every listed segment therefore exists after any crash.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
+use std::{fmt, io};
+
+use kernel::base::id::{Genesis, LogIndex};
+use redb::{Database, ReadableDatabase as _, TableHandle as _};
+
+use super::change::Change;
+use super::frame::RowChange;
+use super::index::Index;
+use super::rows::{self, Tally};
+use super::segments::{ActiveSegment, Segments};
+use super::view::{Table, View};
+use super::{Tuning, migration};
+use crate::commit::begin;
+use crate::error::{StoreError, disk_error};
+use crate::rows::encode;
+use crate::rows::file_format::{self, FileFormat};
+use crate::tables::{RECORDS_META, SEGMENTS, U64Table};
+use crate::{Disk, FileKind};
+
+/// Page cache of the index, in bytes.
+const CACHE_BYTES: usize = 16 << 20;
+/// A checkpoint is due after this many bytes of frames, because a start reads the tail into memory.
+const CHECKPOINT_BYTES: u64 = 16 << 20;
+/// A segment is full at the size of all records divided by this. The oldest segment keeps its pruned batches until it
+/// is deleted, so the files exceed a limit by at most that share.
+const SEGMENT_DIVISOR: u64 = 16;
+const MAX_SEGMENT_BYTES: u64 = 256 << 20;
+
+pub(crate) struct OpenFiles {
+    /// It has a read transaction, so it must be dropped before the database.
+    view: RwLock<Arc<View>>,
+    pub(crate) database: Database,
+    pub(super) index: Index,
+    pub(super) segments: Segments,
+    writer: Mutex<Writer>,
+    pub(super) tuning: Tuning,
+}
+
+struct Writer {
+    active: ActiveSegment,
+    /// Rows and bytes that were written since the last checkpoint.
+    tail_rows: usize,
+    tail_bytes: u64,
+    /// Set while the files change. If it stays set, the memory may differ from them, and nothing more is written.
+    is_unfinished: bool,
+}
+
+impl fmt::Debug for OpenFiles {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("OpenFiles").finish_non_exhaustive()
+    }
+}
+
+impl OpenFiles {
+    /// Opens the files. If `may_create` is set, creates them on an empty disk. Do not set it to reopen them: if they are
+    /// missing, for example because their disk is not mounted, new ones would lack the signed roots.
+    pub(super) fn open(disk: &Disk, genesis: Genesis, tuning: Tuning, may_create: bool) -> Result<Self, StoreError> {
+        disk.open(FileKind::Records, CACHE_BYTES, |database| {
+            let segments = Segments::of(disk, genesis);
+            match describe(&database)? {
+                None if !may_create => {
+                    return Err(disk_error(io::Error::other("the file is missing: is its disk mounted?")));
+                }
+                None => initialise(&database, &segments, Some(genesis))?,
+                Some((_, found)) if found != genesis => {
+                    return Err(StoreError::OtherCluster { found, expected: genesis });
+                }
+                Some((format, _)) if !format.has_segments() => initialise(&database, &segments, None)?,
+                Some(_) => {}
+            }
+            migration::finish(Self::recover(database, segments, tuning)?, disk)
+        })
+    }
+
+    /// Verifies the index and its segments, whatever their genesis. Changes no segment, and migrates nothing.
+    pub(crate) fn verify(disk: &Disk) -> Result<(), StoreError> {
+        disk.open(FileKind::Records, CACHE_BYTES, |database| {
+            let Some((format, genesis)) = describe(&database)? else {
+                return Ok(());
+            };
+            Index::open(Tuning::NODE.buffer_records, &database.begin_read().map_err(disk_error)?)?;
+            if format.has_segments() {
+                Segments::of(disk, genesis).verify(&View::load(&database)?.segments()?)?;
+            }
+            Ok(())
+        })
+    }
+
+    /// Verifies the segments, and completes the index from their tail.
+    fn recover(database: Database, segments: Segments, tuning: Tuning) -> Result<Self, StoreError> {
+        let index = Index::open(tuning.buffer_records, &database.begin_read().map_err(disk_error)?)?;
+        let mut view = View::load(&database)?;
+        let listed = view.segments()?;
+        let tail = segments.verify(&listed)?;
+        tail.rows.iter().for_each(|change| view.set(change.key, change.row.as_deref()));
+        collect_digests(&index, &tail.rows);
+        segments.remove_unlisted(&listed)?;
+        let active = segments.resume(&tail)?;
+        let writer = Writer { active, tail_rows: tail.rows.len(), tail_bytes: tail.bytes, is_unfinished: false };
+        Ok(Self { view: RwLock::new(Arc::new(view)), database, index, segments, writer: Mutex::new(writer), tuning })
+    }
+
+    /// The index after the last durable write.
+    pub(crate) fn view(&self) -> Arc<View> {
+        Arc::clone(&self.view.read().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    fn publish(&self, view: View) {
+        let view = Arc::new(view);
+        // The old view is freed after the lock is released.
+        let _old = std::mem::replace(&mut *self.view.write().unwrap_or_else(PoisonError::into_inner), view);
+    }
+
+    fn writer(&self) -> Result<MutexGuard<'_, Writer>, StoreError> {
+        let writer = self.writer.lock().unwrap_or_else(PoisonError::into_inner);
+        self.segments.check_intact()?;
+        if writer.is_unfinished { Err(disk_error(redb::Error::PreviousIo)) } else { Ok(writer) }
+    }
+
+    /// Writes the changes of `work` durably, all or none. Returns whether there were any, and the answer of `work`.
+    pub(super) fn change<T>(
+        &self,
+        work: impl FnOnce(&mut Change<'_>) -> Result<T, StoreError>,
+    ) -> Result<(bool, T), StoreError> {
+        let mut writer = self.writer()?;
+        let mut change = Change::new(View::clone(&self.view()), &self.segments, &writer.active)?;
+        let answer = work(&mut change)?;
+        let full_bytes = (change.tally.bytes / SEGMENT_DIVISOR).clamp(self.tuning.segment_bytes, MAX_SEGMENT_BYTES);
+        let Some(prepared) = change.finish()? else {
+            return Ok((false, answer));
+        };
+
+        writer.is_unfinished = true;
+        writer.active.append(&prepared.frame)?;
+        writer.tail_rows += prepared.rows.len();
+        writer.tail_bytes += prepared.frame.len() as u64;
+        // A reader that sees a batch must find its records too, so the digests come first.
+        collect_digests(&self.index, &prepared.rows);
+        self.publish(prepared.view);
+        writer.is_unfinished = false;
+
+        let is_full = writer.active.end.len >= full_bytes;
+        let is_long = writer.tail_rows >= self.tuning.checkpoint_rows || writer.tail_bytes >= CHECKPOINT_BYTES;
+        if is_full || is_long || prepared.frees_segment || self.index.is_behind() {
+            self.checkpoint(&mut writer, is_full)?;
+        }
+        Ok((true, answer))
+    }
+
+    /// Makes a checkpoint, after which a new segment is the active one.
+    pub(super) fn begin_segment(&self) -> Result<(), StoreError> {
+        self.checkpoint(&mut *self.writer()?, true)
+    }
+
+    /// Commits the rows in memory, and deletes the segments without a batch.
+    fn checkpoint(&self, writer: &mut Writer, begins_segment: bool) -> Result<(), StoreError> {
+        writer.is_unfinished = true;
+        let mut view = View::clone(&self.view());
+        let mut list = |segment: &ActiveSegment| {
+            encode("segments", &segment.end).map(|row| view.set(Table::Segments.key(segment.number), Some(&row)))
+        };
+        list(&writer.active)?;
+        if begins_segment {
+            writer.active = self.segments.create(writer.active.number + 1)?;
+            list(&writer.active)?;
+        }
+        let mut has_unused = false;
+        for number in view.segments()?.into_keys() {
+            if number != writer.active.number && !view.contains(Table::SegmentUse.key(number))? {
+                view.set(Table::Segments.key(number), None);
+                has_unused = true;
+            }
+        }
+        let transaction = begin(&self.database)?;
+        view.store(&transaction)?;
+        let progress = self.index.advance(&transaction, view.tally()?.pruned)?;
+        transaction.commit().map_err(disk_error)?;
+        // Readers must find the written digests in their view before those leave the memory.
+        self.publish(View::load(&self.database)?);
+        self.index.commit(&progress);
+        (writer.tail_rows, writer.tail_bytes, writer.is_unfinished) = (0, 0, false);
+        if has_unused { self.segments.remove_unlisted(&view.segments()?) } else { Ok(()) }
+    }
+
+    /// Returns the free pages of the index to the system.
+    pub(super) fn compact_index(self) -> Result<Self, StoreError> {
+        self.checkpoint(&mut *self.writer()?, false)?;
+        let Self { view, mut database, index, segments, writer, tuning } = self;
+        drop(view);
+        database.compact().map_err(disk_error)?;
+        Ok(Self { view: RwLock::new(Arc::new(View::load(&database)?)), database, index, segments, writer, tuning })
+    }
+}
+
+fn collect_digests(index: &Index, rows: &[RowChange]) {
+    for change in rows {
+        if let (Table::Unindexed, Some(row)) = (change.key.table, &change.row) {
+            index.collect(LogIndex(change.key.number), row);
+        }
+    }
+}
+
+/// The format and the genesis of a file; `None` if nothing was ever written.
+fn describe(database: &Database) -> Result<Option<(FileFormat, Genesis)>, StoreError> {
+    let reader = database.begin_read().map_err(disk_error)?;
+    if reader.list_tables().map_err(disk_error)?.next().is_none() {
+        return Ok(None);
+    }
+    if !reader.list_tables().map_err(disk_error)?.any(|table| table.name() == RECORDS_META.name()) {
+        return Err(StoreError::damaged("records meta", "-", "this file has no records"));
+    }
+    let format = file_format::read(&reader)?;
+    format.check_records()?;
+    Ok(Some((format, rows::genesis(&reader.open_table(RECORDS_META).map_err(disk_error)?)?)))
+}
+
+/// Creates the first segment and the tables, and writes the format. A new file also gets its genesis.
+fn initialise(database: &Database, segments: &Segments, new_genesis: Option<Genesis>) -> Result<(), StoreError> {
+    segments.check_none_after(0)?;
+    let first = segments.create(1)?;
+    let transaction = begin(database)?;
+    View::create_tables(&transaction)?;
+    file_format::set_format(&transaction, &FileFormat::new_records())?;
+    let insert = |table: U64Table, key: u64, row: &[u8]| {
+        transaction.open_table(table).map_err(disk_error)?.insert(key, row).map(drop).map_err(disk_error)
+    };
+    insert(SEGMENTS, first.number, &encode("segments", &first.end)?)?;
+    if let Some(genesis) = new_genesis {
+        insert(RECORDS_META, rows::GENESIS.number, &genesis.0)?;
+        insert(RECORDS_META, rows::TALLY.number, &encode("records meta", &Tally::default())?)?;
+    }
+    transaction.commit().map_err(disk_error)
+}
