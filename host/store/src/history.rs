@@ -8,6 +8,8 @@
 //! Invariant: the span has no gaps. Its oldest entry is deleted together with all rows that resulted from it. Only
 //! its movements of points stay, within [limits of their own](crate::statement_limits).
 
+mod usage;
+
 use kernel::base::id::LogIndex;
 use redb::{StorageError, WriteTransaction};
 

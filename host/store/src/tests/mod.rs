@@ -20,6 +20,7 @@ mod replay;
 mod shrink;
 mod state;
 mod statements;
+mod usage;
 
 use kernel::machine::command::Entry;
 use kernel::machine::outcome::RowWrite;

@@ -1,0 +1,65 @@
+//! Measures history for [`kernel::replay::reach`].
+
+use kernel::replay::reach::HistoryUsage;
+use redb::{ReadTransaction, ReadableDatabase as _, ReadableTable as _};
+
+use super::{AUDIT_DIVISOR, row_space};
+use crate::error::{StoreError, disk_error};
+use crate::rows::{file_format, meta, pieces, round};
+use crate::tables::{COLUMNS, ENTRIES, KEYFRAMES, ROUNDS};
+use crate::{KEYFRAME_ROUNDS, Store};
+
+/// Number of recent rounds whose median is the typical size. An upload or a wave of joins does not change a median.
+const SAMPLED_ROUNDS: usize = 15;
+const MIN_SAMPLED_ROUNDS: usize = 3;
+/// Once this many bytes are measured, the least number of rounds is enough.
+const SAMPLED_BYTES: u64 = 4 << 20;
+
+impl Store {
+    /// The extent of history, and how fast it grows. Queued results are left out, so that this causes no write.
+    ///
+    /// # Errors
+    /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
+    pub fn history_usage(&self) -> Result<HistoryUsage, StoreError> {
+        let reader = self.database.begin_read().map_err(disk_error)?;
+        let meta = meta::read(&reader)?.unwrap_or_default();
+        let rounds = reader.open_table(ROUNDS).map_err(disk_error)?;
+        let first = rounds.first().map_err(disk_error)?;
+        let oldest = first.map(|(key, row)| round::decode_head(key.value(), row.value())).transpose()?;
+        Ok(HistoryUsage {
+            oldest: oldest.as_ref().map_or(meta.settled.next(), |record| record.round),
+            oldest_ms: oldest.map(|record| meta.ordered_ms(record.index, record.now_ms)),
+            newest: meta.settled,
+            bytes: file_format::read_history_size(&reader)?.span,
+            recent_round_bytes: recent_round_bytes(&reader)?,
+            share_percent: 100 - 100 / AUDIT_DIVISOR,
+            keyframe_rounds: KEYFRAME_ROUNDS,
+        })
+    }
+}
+
+/// The median space of a recent round with the commands after it, and its part of the latest keyframe.
+fn recent_round_bytes(reader: &ReadTransaction) -> Result<Option<u64>, StoreError> {
+    let open = |table| reader.open_table(table).map_err(disk_error);
+    let (rounds, columns, entries, keyframes) = (open(ROUNDS)?, open(COLUMNS)?, open(ENTRIES)?, open(KEYFRAMES)?);
+    let (mut sizes, mut next_settlement) = (Vec::<u64>::new(), None);
+    for row in rounds.iter().map_err(disk_error)?.rev().take(SAMPLED_ROUNDS + 1) {
+        let (key, head) = row.map_err(disk_error)?;
+        let index = round::decode_head(key.value(), head.value())?.index.0;
+        // Commands may still follow the newest round.
+        let Some(end) = next_settlement.replace(index) else { continue };
+        let mut size = row_space(8, head.value().len());
+        size += columns.get(key.value()).map_err(disk_error)?.map_or(0, |row| row_space(8, row.value().len()));
+        for entry in entries.range(index..end).map_err(disk_error)? {
+            size += pieces::space(entry.map_err(disk_error)?.1.value());
+        }
+        sizes.push(size);
+        if sizes.len() >= MIN_SAMPLED_ROUNDS && sizes.iter().sum::<u64>() >= SAMPLED_BYTES {
+            break;
+        }
+    }
+    sizes.sort_unstable();
+    let keyframe = keyframes.last().map_err(disk_error)?.map_or(0, |(_, row)| pieces::space(row.value()));
+    let median = sizes.get(sizes.len() / 2).filter(|_| sizes.len() >= MIN_SAMPLED_ROUNDS);
+    Ok(median.map(|median| median + keyframe / KEYFRAME_ROUNDS))
+}
