@@ -25,6 +25,7 @@ mod owner;
 mod paging;
 mod payouts;
 mod policies;
+mod reach;
 mod records;
 mod reliability;
 mod rules;
@@ -79,6 +80,7 @@ pub use payouts::{
     ClosePayoutBody, MembersAndPoints, PayoutAnswer, PayoutPreview, PayoutRowView, PayoutRows, PayoutView, Payouts,
 };
 pub use policies::{PoliciesView, PolicyView, ReplicaView, ScheduledView, SlotFault, SlotView, Slots, replicas};
+pub use reach::{HistoryNeed, HistoryReach};
 pub use records::{CertificateView, RecordView, RecordsPage, SignatureView, Submitted};
 pub use reliability::{
     ForecastColumns, HorizonView, MedianUptime, NetworkForecast, NodeForecast, Percent, ReliabilityColumns,

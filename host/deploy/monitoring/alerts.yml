@@ -309,6 +309,18 @@ groups:
         annotations:
           summary: "Two statements in a row are more than 10 rounds overdue."
           description: "`pingward statement status` shows how far each validator has checked the rounds."
+  - name: pingward-history
+    rules:
+      - alert: PingwardHistoryShort
+        expr: |-
+          pingward_history_short == 1
+        for: 10m
+        keep_firing_for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "At the present rate, `history.max_bytes` of {{ $labels.instance }} holds fewer rounds than a payout period, a statement or an audit needs."
+          description: "`pingward status` on that super names a sufficient value; see How far history reaches (storage.md#how-far-history-reaches)."
   - name: pingward-follower
     rules:
       - alert: PingwardFollowerNotAttached

@@ -15,8 +15,10 @@ use std::time::{Duration, Instant};
 use api::view::Alert;
 use kernel::base::id::{NodeId, RoundId};
 use kernel::policies::decide::Slot;
+use kernel::replay::reach::{HistoryDemand, Reach};
 use prometheus_client::metrics::gauge::Gauge;
 use raft::Member;
+use store::Store;
 use tokio_util::sync::CancellationToken;
 use wire::statements::AuditReport;
 
@@ -29,9 +31,11 @@ use crate::records::hub::Hub;
 use crate::statements::AuditReports;
 
 mod decisions;
+mod history;
 
 use decisions::{FailingPolicy, UnreadyPolicy};
 use forgeries::SuperForgeries;
+use history::HistoryWatch;
 
 /// Time between two checks.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -51,7 +55,21 @@ pub struct Alerts {
     policies: PolicyManager,
     /// Number of supers whose state differs from the majority. Only the leader measures it.
     diverged: Gauge,
+    history: HistoryWatch,
     state: Arc<Mutex<AlertState>>,
+}
+
+/// The parts of a super that [`Alerts`] watches.
+pub struct AlertSources {
+    pub node: NodeId,
+    pub group: Group,
+    pub store: Arc<Store>,
+    pub hub: Hub,
+    pub audit_reports: AuditReports,
+    pub checker: Checker,
+    pub policies: PolicyManager,
+    /// Number of supers whose state differs from the majority.
+    pub diverged: Gauge,
 }
 
 struct AlertState {
@@ -106,26 +124,30 @@ pub struct Health {
     /// Whether this super is excluded, because its state differs from that of the majority.
     pub has_wrong_state: bool,
     pub checks: CheckHealth,
+    /// How far back history reaches; `None` until this super has a cluster and has measured its history.
+    pub history: Option<Reach>,
 }
 
 impl Alerts {
     /// Starts without alerts.
     #[must_use]
-    pub fn new(
-        node: NodeId,
-        group: Group,
-        hub: Hub,
-        audit_reports: AuditReports,
-        checker: Checker,
-        policies: PolicyManager,
-        diverged: Gauge,
-    ) -> Self {
+    pub fn new(sources: AlertSources) -> Self {
+        let AlertSources { node, group, store, hub, audit_reports, checker, policies, diverged } = sources;
         let state = AlertState {
             settled: (RoundId(0), Instant::now()),
             firing: AlertTracker::default(),
             checks: CheckWatch::default(),
         };
-        Self { node, group, hub, audit_reports, checker, policies, diverged, state: Arc::new(Mutex::new(state)) }
+        let (history, state) = (HistoryWatch::new(store), Arc::new(Mutex::new(state)));
+        Self { node, group, hub, audit_reports, checker, policies, diverged, history, state }
+    }
+
+    /// Updates the measurement behind [`Health::history`]. It reads the disk.
+    pub fn measure_history(&self) {
+        // The next write or request reports a failing disk. Until then, the last measurement applies.
+        if let Err(error) = self.history.measure(self.group.read(|state| state.meta.settled)) {
+            tracing::debug!(%error, "cannot measure history");
+        }
     }
 
     /// The open alerts, ordered by kind.
@@ -163,6 +185,7 @@ impl Alerts {
                 failing_policies: decisions::failing_policies(state),
                 forgeries: SuperForgeries::of_all(state),
                 checks: self.lock().checks.update(state, self.checker.latest().as_deref()),
+                history: state.is_created().then(|| self.history.reach(&HistoryDemand::of(state))).flatten(),
                 ..Health::default()
             }
         });
@@ -209,7 +232,14 @@ impl Alerts {
                 }
             }
         };
-        stop.run_until_cancelled(watching).await;
+        let measuring = async {
+            loop {
+                let alerts = self.clone();
+                let _measured = tokio::task::spawn_blocking(move || alerts.measure_history()).await;
+                tokio::time::sleep(CHECK_INTERVAL).await;
+            }
+        };
+        stop.run_until_cancelled(async { tokio::join!(watching, measuring) }).await;
     }
 }
 
@@ -315,6 +345,7 @@ impl Health {
         all.extend(self.decision_alerts());
         all.extend(self.unapproved_policies.iter().map(Unapproved::alert));
         all.extend(self.checks.alerts.iter().cloned());
+        all.extend(self.history.as_ref().and_then(history::alert));
         all
     }
 }

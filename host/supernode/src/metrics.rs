@@ -7,6 +7,7 @@ use kernel::base::id::Digest;
 use kernel::base::standing::Standing;
 use kernel::machine::state::State;
 use kernel::policies::decide::{FaultKind, Slot};
+use kernel::replay::reach::Reach;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -445,8 +446,19 @@ pub(crate) fn gauge_value(count: u64) -> i64 {
     i64::try_from(count).unwrap_or(i64::MAX)
 }
 
-/// Adds the size of the stored history and its limit, in bytes.
-pub fn add_history(series: &mut Series, bytes: Option<u64>, max_bytes: u64) {
+/// Adds the size of the stored history and its limit, in bytes, and how far back it reaches.
+pub fn add_history(series: &mut Series, bytes: Option<u64>, max_bytes: u64, reach: Option<&Reach>) {
     series.add_gauge("history_bytes", "Disk space of the stored history, bytes", bytes);
     series.add_gauge("history_max_bytes", "Limit of the stored history, bytes", Some(max_bytes));
+    let Some(reach) = reach else { return };
+    series.add_gauge("history_rounds", "Rounds in the stored history", Some(reach.rounds));
+    let help = "Rounds that history.max_bytes holds at the present rate";
+    series.add_gauge("history_capacity_rounds", help, reach.capacity_rounds);
+    let needs = Family::<Label, Gauge>::default();
+    for need in &reach.needs {
+        needs.get_or_create(&[("purpose", need.purpose.name())]).set(gauge_value(need.rounds));
+    }
+    series.add("history_needed_rounds", "Rounds of history that a payout period, a statement or an audit needs", needs);
+    let help = "1 if history.max_bytes holds fewer rounds than are needed; needs an operator";
+    series.add_gauge("history_short", help, Some(u32::from(reach.is_limit_too_low())));
 }

@@ -31,6 +31,7 @@ mod events;
 mod explain;
 mod followers;
 mod formats;
+mod history_reach;
 mod joining;
 mod languages;
 mod log_and_shutdown;

@@ -10,7 +10,10 @@ use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
 
-use super::{ChecksStatus, HealthView, IncidentView, MaintenanceWindow, MemberChecks, RulesView, ServiceView, name_of};
+use super::{
+    ChecksStatus, HealthView, HistoryReach, IncidentView, MaintenanceWindow, MemberChecks, RulesView, ServiceView,
+    name_of,
+};
 use crate::problem::ProblemView;
 
 /// The status of a node.
@@ -170,6 +173,8 @@ pub struct GroupStatus {
     #[serde(default)]
     #[schema(required = true)]
     pub forgeries: Vec<ForgeryView>,
+    /// How far back the history of this super reaches; null until it has joined a group and measured its history.
+    pub history: Option<HistoryReach>,
     /// Problems that need an operator.
     #[serde(default)]
     #[schema(required = true)]

@@ -1,7 +1,7 @@
 //! `status`: shows one node.
 
 use api::notify::after_standing;
-use api::view::{self, ComingRule, GroupStatus, IncidentView, OwnStatus, RulesView, SlotRules};
+use api::view::{self, Alert, ComingRule, GroupStatus, IncidentView, OwnStatus, RulesView, SlotRules};
 use clap::Args;
 
 use super::checks;
@@ -131,6 +131,14 @@ fn super_rows(group: &GroupStatus) -> Rows {
         ("validators", format!("{}, {} connected", group.validators, field(&group.validators_connected))),
         ("records", field(&group.records)),
     ];
+    if let Some(history) = &group.history {
+        rows.push(("history", history.text()));
+        // A limit that is too low is listed with the alerts once it has lasted for some seconds.
+        let is_listed = |warning: &&Alert| group.alerts.iter().any(|alert| alert.code == warning.code);
+        if let Some(warning) = history.warning.as_ref().filter(|warning| !is_listed(warning)) {
+            rows.extend([("warning", warning.summary.clone()), ("hint", warning.hint.clone())]);
+        }
+    }
     rows.extend(group.public_url.as_ref().map(|url| ("public URL", field(url))));
     rows.extend(group.closed.then(|| ("admission", "only invited nodes".into())));
     for forgery in &group.forgeries {
@@ -280,6 +288,15 @@ scheduled       from round 22 on (in 12 rounds, about 2 min 0 s), because the ac
 ban policy      -
 signing policy  -",
     );
+    }
+
+    #[test]
+    fn a_super_of_an_earlier_release_has_no_row_for_history() {
+        let mut status = json!(view::Status { group: Some(GroupStatus::default()), ..view::Status::default() });
+        status["role"] = json!("super");
+        assert!(status.as_object_mut().unwrap().remove("history").is_some());
+        let text = super::status_text(&decode(&status).unwrap());
+        assert!(text.contains("followers") && !text.contains("history"), "{text}");
     }
 
     #[test]

@@ -2,6 +2,7 @@
 
 mod data_files;
 mod files;
+mod history;
 mod network;
 mod service;
 mod system;
@@ -26,7 +27,7 @@ use crate::{block_on, renaming};
 
 /// Check a node and its machine, and say how to fix problems
 ///
-/// It checks file modes, data files, disk, limits, ports, clock, versions and the service.
+/// It checks file modes, data files, history, disk, limits, ports, clock, versions and the service.
 ///
 /// The node may be running or not. A super calls back to check that its port can be reached from outside. For a
 /// follower, the command runs the health command, and asks a super to check the service now. It changes nothing but file

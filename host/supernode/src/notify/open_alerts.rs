@@ -5,14 +5,14 @@
 use std::time::{Duration, Instant};
 
 use api::notify::Kind;
-use api::view::Alert;
+use api::view::{Alert, HistoryReach};
 use serde::{Deserialize, Serialize};
 
 use crate::alerts::{ALERT_DELAY, forgeries};
 use crate::checks::health::{LASTING_ROUNDS, ROUND_ALERTS};
 
 /// Alerts that each super reports, because there is no leader, or the leader cannot know of them or may conceal them.
-const OWN_ALERTS: [&str; 4] = ["no_majority", "no_rounds", "clock_off", forgeries::CODE];
+const OWN_ALERTS: [&str; 5] = ["no_majority", "no_rounds", "clock_off", HistoryReach::ALERT_CODE, forgeries::CODE];
 
 /// After a start or a change of leader, a problem that still exists is an alert again within this time.
 const DETECTION_TIME: Duration = ALERT_DELAY.saturating_add(Duration::from_secs(2));
@@ -133,6 +133,12 @@ mod tests {
     fn a_forgery_is_reported_without_the_leader() {
         let (alerts, now) = (&mut OpenAlerts::new(Vec::new()), &mut Instant::now());
         assert_eq!(run(alerts, now, &["forged_command"], Leader::Other), ["alert forged_command; hint"]);
+    }
+
+    #[test]
+    fn each_super_reports_its_own_short_history() {
+        let (alerts, now) = (&mut OpenAlerts::new(Vec::new()), &mut Instant::now());
+        assert_eq!(run(alerts, now, &["history_short"], Leader::Other), ["alert history_short; hint"]);
     }
 
     #[test]

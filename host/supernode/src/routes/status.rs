@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use api::problem::Problem;
-use api::view::{self, Check, ChecksStatus, ForgeryView, GroupStatus, NetworkForecast, RoundChecks, Status};
+use api::view::{
+    self, Check, ChecksStatus, ForgeryView, GroupStatus, HistoryReach, NetworkForecast, RoundChecks, Status,
+};
 use axum::response::{IntoResponse as _, Response};
 use kernel::checks::CheckMode;
 use kernel::policies::decide::Slot;
@@ -70,6 +72,7 @@ pub(super) async fn status(app: &App, common: Status) -> Result<Response, Proble
                 }),
                 closed: state.is_closed(),
                 forgeries: state.open_forgeries().map(|forgery| ForgeryView::of(forgery, state)).collect(),
+                history: health.history.as_ref().map(HistoryReach::from),
                 alerts,
             }),
             ..common
@@ -153,7 +156,7 @@ pub(super) async fn add_series(app: &App, series: &mut Series) -> Result<(), Pro
     let (alerts, store) = (part.alerts.clone(), Arc::clone(&part.store));
     let (health, history_bytes) = blocking(move || (alerts.health(), store.history_bytes().ok())).await?;
     health.add_to(series);
-    add_history(series, history_bytes, part.store.history_max_bytes());
+    add_history(series, history_bytes, part.store.history_max_bytes(), health.history.as_ref());
     let policies = part.policies.clone();
     let read = app.read_limited(Freshness::LOCAL, &app.capacity.counts, move |state| {
         StateFigures::of(state, |policy| policies.prepared(policy).is_some())

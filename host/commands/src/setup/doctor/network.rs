@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use api::directory::Directory;
-use api::view::{ServiceView, Status};
+use api::view::{HistoryReach, ServiceView, Status};
 use config::{Config, PeerAddress, Role};
 use follower::role::messages::{Explanation, explain_admission};
 use futures_util::future::join_all;
@@ -20,7 +20,7 @@ use tokio::net::TcpListener;
 use tokio::time::timeout;
 
 use super::super::health::local_api;
-use super::{Finding, Verdict, service, url};
+use super::{Finding, Verdict, history, service, url};
 use crate::client::{ApiClient, decode};
 use crate::failure::Failure;
 use crate::options::connection::own_port;
@@ -116,7 +116,9 @@ async fn check_running(config: &Config, api: &ApiClient, node: Option<NodeId>) -
         findings.push(Finding::warning("service", detail, "restart the node"));
     }
     findings.extend(status.group.as_ref().map(url::check_own));
+    findings.extend(status.group.iter().flat_map(|group| &group.history).flat_map(history::check));
     let alerts = status.group.into_iter().flat_map(|group| group.alerts);
+    let alerts = alerts.filter(|alert| alert.code != HistoryReach::ALERT_CODE);
     findings.extend(alerts.map(|alert| Finding::warning("node", alert.summary, alert.hint)));
     let running = status.version;
     if running != RELEASE {

@@ -30,6 +30,7 @@ mod payloads;
 mod payout_addresses;
 mod payouts;
 mod problems;
+mod reach;
 mod reads;
 mod rig;
 mod rights;

@@ -1,7 +1,7 @@
 // The group of supers.
 
 import { html } from "../vendor/preact.js";
-import { NONE, count, duration, nodeName, number, short } from "../lib/format.js";
+import { NONE, bytes, capitalize, count, duration, nodeName, number, short, time } from "../lib/format.js";
 import { useResource } from "../lib/resource.js";
 import { useRole } from "../lib/session.js";
 import { alertNotice } from "../parts/attention.js";
@@ -22,6 +22,26 @@ const OPERATOR_COLUMNS = {
   Lag: (row) => (row.lag == null ? NONE : count(row.lag, "entry", "entries")),
   Address: (row) => code(row.address),
 };
+
+const PURPOSES = { payout: "A payout period", statement: "A statement", audit: "An audit" };
+
+function History({ history }) {
+  const { since, warning } = history;
+  const span = (ms, rounds) => ms != null && `${duration(ms)} (${count(rounds, "round")})`;
+  const facts = {
+    "Reaches back": span(history.duration_ms, history.rounds) + (history.complete ? ", to the first round" : ""),
+    "Oldest round": since && `${number(since.round)}, at ${time(since.time_ms)}`,
+    Limit: bytes(history.max_bytes),
+    "The limit holds about": span(history.capacity_ms, history.capacity_rounds),
+    ...Object.fromEntries(
+      history.needs.map((need) => [`${PURPOSES[need.purpose]} needs`, span(need.duration_ms, need.rounds)]),
+    ),
+  };
+  return html`<${Card} title="History of this super">
+    ${warning && html`<${Notice} tone="warn" title=${capitalize(warning.summary)} hint=${warning.hint} />`}
+    <${Facts} of=${facts} />
+  <//>`;
+}
 
 export default function Group({ status }) {
   const isOperator = useRole("auditor");
@@ -75,5 +95,6 @@ export default function Group({ status }) {
       ${isOperator && rows.some((row) => row.lag == null) && html`<p class="muted">Only the leader knows every lag.</p>`}
     <//>
     <${Card} title="This super"><${Facts} of=${own} /><//>
+    ${status.history && html`<${History} history=${status.history} />`}
   <//>`;
 }

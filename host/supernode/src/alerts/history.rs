@@ -1,0 +1,59 @@
+//! Watches how far back the history of this super reaches.
+//!
+//! Only [`HistoryWatch::measure`] reads the file, so a slow disk delays neither the status nor other alerts.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use api::view::{Alert, HistoryReach};
+use kernel::base::id::RoundId;
+use kernel::replay::reach::{HistoryDemand, HistoryUsage, Reach};
+use store::{Store, StoreError};
+
+/// The latest measurement of history. Clones share it.
+#[derive(Clone)]
+pub(super) struct HistoryWatch {
+    store: Arc<Store>,
+    latest: Arc<Mutex<Latest>>,
+}
+
+#[derive(Default)]
+struct Latest {
+    usage: Option<HistoryUsage>,
+    /// The last settled round and [`Store::history_bytes`] before the measurement.
+    measured_at: Option<(RoundId, u64)>,
+    is_limit_too_low: bool,
+}
+
+impl HistoryWatch {
+    pub fn new(store: Arc<Store>) -> Self {
+        Self { store, latest: Arc::default() }
+    }
+
+    /// Measures history again if a round was settled, or if its size has changed.
+    pub fn measure(&self, settled: RoundId) -> Result<(), StoreError> {
+        let now = Some((settled, self.store.history_bytes()?));
+        if self.lock().measured_at != now {
+            let usage = self.store.history_usage()?;
+            let mut latest = self.lock();
+            (latest.usage, latest.measured_at) = (Some(usage), now);
+        }
+        Ok(())
+    }
+
+    /// `None` before the first measurement.
+    pub fn reach(&self, demand: &HistoryDemand) -> Option<Reach> {
+        let mut latest = self.lock();
+        let reach = Reach::of(&latest.usage?, demand, self.store.history_max_bytes(), latest.is_limit_too_low);
+        latest.is_limit_too_low = reach.is_limit_too_low();
+        Some(reach)
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Latest> {
+        self.latest.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// A history that is refilling needs no operator, so only a limit that is too low is an alert.
+pub(super) fn alert(reach: &Reach) -> Option<Alert> {
+    HistoryReach::from(reach).warning.filter(|_| reach.is_limit_too_low())
+}

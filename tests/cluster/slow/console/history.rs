@@ -1,0 +1,27 @@
+//! How far back history reaches.
+
+use super::tab::Tab;
+use crate::support::{Site, get, wait_for_round};
+
+#[test]
+fn console_shows_the_reach_of_history_and_warns_about_a_low_limit() {
+    let Some(mut tab) = Tab::start() else { return };
+    let folder = tempfile::tempdir().unwrap();
+    let site = Site::of_super(folder.path(), "super-1", 500, "[history]\nmax_bytes = 1048576\n");
+    let _running = site.start();
+    wait_for_round(&site.api, 8);
+    // This read makes the super write its rounds to the file before the next checkpoint.
+    get(&site.api, "/v1/rounds?limit=1");
+    tab.open(&site.api, "supers");
+    for text in ["to the first round", "Oldest round1, at", "Limit1 MiB", "The limit holds about", "(257 rounds)"] {
+        tab.see(".facts", text);
+    }
+    tab.wait_for("!document.querySelector('.card .notice')");
+
+    site.run_ok(&["payout", "close", "first"]);
+    tab.see(".facts", "A payout period needs35 d");
+    tab.see(".card .notice", "set history.max_bytes = ");
+    tab.use_phone();
+    tab.see_without_overflow(&site.api, "", ".notice", "its first rounds cannot be audited");
+    tab.assert_no_problems(&[]);
+}
