@@ -1,6 +1,6 @@
 //! `status` and `doctor` say how far back history reaches, and their advice ends the warning.
 
-use crate::support::{Site, get, run, until, wait_for_round};
+use crate::support::{Site, get, request, run, until, wait_for_round};
 
 const SMALLEST_LIMIT: u64 = 1 << 20;
 
@@ -27,7 +27,8 @@ fn wait_for_status(site: &Site, wanted: &str) -> String {
 #[test]
 fn a_limit_that_cannot_hold_a_payout_period_is_reported_before_the_loss() {
     let folder = tempfile::tempdir().unwrap();
-    let site = Site::of_super(folder.path(), "super-1", 500, "");
+    // A large component fills history faster than rounds do.
+    let site = Site::of_super(folder.path(), "super-1", 500, "[policy.check]\ncomponent = \"builtin:check-http\"\n");
     let file = site.folder.join("node.toml");
     let config = std::fs::read_to_string(&file).unwrap();
     let set_limit = |bytes: u64| std::fs::write(&file, format!("{config}[history]\nmax_bytes = {bytes}\n")).unwrap();
@@ -39,9 +40,14 @@ fn a_limit_that_cannot_hold_a_payout_period_is_reported_before_the_loss() {
     assert!(status.contains("complete, ") && !status.contains("history.max_bytes"), "{status}");
     let findings = doctor(&site);
     assert!(findings.starts_with("ok history complete, ") && !findings.contains("warning"), "{findings}");
+    until("history to use a tenth of the smallest limit", || {
+        get(&site.api, "/v1/rounds?limit=1");
+        let metrics = request(&site.api, "GET", "/metrics", &[], b"").ok()?.text;
+        let bytes = metrics.lines().find_map(|line| line.strip_prefix("pingward_history_bytes ")?.parse::<u64>().ok());
+        bytes.filter(|bytes| *bytes > SMALLEST_LIMIT / 10)
+    });
     running.stop();
 
-    // The components of the policies take more than a tenth of this limit, so the cluster is no longer young.
     set_limit(SMALLEST_LIMIT);
     let assert_warns = |text: &str| {
         let parts = [

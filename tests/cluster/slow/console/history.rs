@@ -7,7 +7,9 @@ use crate::support::{Site, get, wait_for_round};
 fn console_shows_the_reach_of_history_and_warns_about_a_low_limit() {
     let Some(mut tab) = Tab::start() else { return };
     let folder = tempfile::tempdir().unwrap();
-    let site = Site::of_super(folder.path(), "super-1", 500, "[history]\nmax_bytes = 1048576\n");
+    // With this component, history uses a tenth of its limit, below which it gets no warning.
+    let config = "[policy.check]\ncomponent = \"builtin:check-http\"\n[history]\nmax_bytes = 1048576\n";
+    let site = Site::of_super(folder.path(), "super-1", 500, config);
     let _running = site.start();
     wait_for_round(&site.api, 8);
     // This read makes the super write its rounds to the file before the next checkpoint.
