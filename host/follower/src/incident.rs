@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use api::view::IncidentView;
 use config::{PeerAddress, parse_address};
-use kernel::base::id::RoundId;
+use kernel::base::id::{NodeId, RoundId};
 use kernel::base::standing::Standing;
 use kernel::members::HelloRejection;
 use net::call::{CallError, answer_within};
@@ -22,7 +22,7 @@ use tonic::Code;
 use wire::convert::incident::read_incident;
 use wire::pb;
 
-use crate::role::FollowerView;
+use crate::role::{FollowerView, MAX_SPREAD_MS};
 
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 const RETRY: RetryDelay = RetryDelay::new(Duration::from_millis(250), Duration::from_secs(300));
@@ -60,6 +60,17 @@ impl Report {
         };
         has_changed || self.is_refused_as_banned != before.is_refused_as_banned
     }
+
+    /// How long to wait before asking. After an outage of a super, all its followers see a gap in their statuses at the
+    /// same settlement, and each question costs a handshake. So those in good standing take turns, in an order that
+    /// follows from their keys.
+    fn delay(self, node: &NodeId, spread_ms: u64) -> Duration {
+        if self.is_refused_as_banned || self.status.is_some_and(|(_, standing)| standing != Standing::Good) {
+            return Duration::ZERO;
+        }
+        let [high, low, ..] = node.0;
+        Duration::from_millis((spread_ms.min(MAX_SPREAD_MS) * u64::from(u16::from_be_bytes([high, low]))) >> 16)
+    }
 }
 
 /// Publishes the last incident in the view, and stores it in `file` for the time before the next start reaches a super.
@@ -77,6 +88,8 @@ pub async fn run(dialer: Dialer, file: Option<PathBuf>, view: watch::Sender<Foll
         let report = Report::of(&views.borrow_and_update());
         if let Some(report) = report {
             if last.is_none_or(|last| report.may_bring_news(last, incident.as_ref())) {
+                let spread_ms = views.borrow().reconnect_spread_ms;
+                sleep(report.delay(&dialer.key.id(), spread_ms)).await;
                 let supers = supers_to_ask(&views.borrow());
                 let Some(answer) = ask(&dialer, &supers, report).await else {
                     sleep(retry.after_failure()).await;
@@ -133,6 +146,14 @@ async fn ask_super(dialer: &Dialer, to: &PeerAddress) -> Result<(RoundId, Option
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn followers_in_good_standing_spread_their_questions() {
+        let status = |standing| Report { status: Some((RoundId(5), standing)), is_refused_as_banned: false };
+        let delay_ms = |standing, key| status(standing).delay(&NodeId([key; 32]), 4_000).as_millis();
+        assert_eq!([0, 0x80, 0xff].map(|key| delay_ms(Standing::Good, key)), [0, 2_007, 3_999]);
+        assert_eq!(delay_ms(Standing::Warned, 0xff), 0);
+    }
 
     #[test]
     fn a_super_is_asked_only_when_there_may_be_news() {

@@ -49,6 +49,7 @@ mod transport;
 mod waits;
 
 use api::announced_policies::KnownPolicies;
+pub(crate) use backoff::MAX_SPREAD_MS;
 pub use discovery::discover_supers;
 use net::dial;
 pub use net::dial::DialError;
@@ -111,6 +112,8 @@ pub struct FollowerView {
     pub status: Option<FollowerStatus>,
     /// Version of the set of validators, as of the last welcome; 0 = there is none.
     pub set_version: u64,
+    /// The time over which followers spread new connections to a super, as of the last welcome, ms.
+    pub reconnect_spread_ms: u64,
     /// The active and scheduled policies; `None` until a super has sent them.
     pub policies: Option<KnownPolicies>,
     /// The last refusal; `None` after the next welcome.

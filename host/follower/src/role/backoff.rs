@@ -14,7 +14,7 @@ use wire::message::{RefusalMessage, Welcome};
 /// Upper limit of the backoff before any welcome, ms: half the grace at default settings.
 const CAP_MS: u64 = 15_000;
 /// Upper limit of the wait after a loss that a super can request, ms.
-const MAX_SPREAD_MS: u64 = 60_000;
+pub const MAX_SPREAD_MS: u64 = 60_000;
 /// First wait after a refusal that only an operator can resolve, if the super sends no wait, ms. It doubles.
 const OPERATOR_WAIT_MS: u64 = 5_000;
 /// Upper limit of that wait, ms: a ban may be lifted at any time, and a retry costs little.
