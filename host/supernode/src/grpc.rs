@@ -80,7 +80,7 @@ pub fn serve(
             if stop.is_cancelled() {
                 return Box::pin(async {});
             }
-            return Box::pin(direct::serve(tls, peer, followers.clone(), move || nodes.time_ms(), stop.clone()));
+            return direct::serve(tls, &peer, &followers, nodes);
         }
         match supers.as_ref().filter(|supers| (supers.is_super)(&peer.node())) {
             Some(supers) => {

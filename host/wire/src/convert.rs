@@ -390,11 +390,11 @@ const fn write_standing(standing: Standing) -> pb::Standing {
 }
 
 fn read_ping(ping: &pb::Ping) -> Ping {
-    Ping { round: RoundId(ping.round), term: Term(ping.term), nonce: ping.nonce }
+    Ping { round: RoundId(ping.round), term: Term(ping.term), nonce: ping.nonce, next_within_ms: ping.next_within_ms }
 }
 
 fn write_ping(ping: Ping) -> pb::Ping {
-    pb::Ping { round: ping.round.0, term: ping.term.0, nonce: ping.nonce }
+    pb::Ping { round: ping.round.0, term: ping.term.0, nonce: ping.nonce, next_within_ms: ping.next_within_ms }
 }
 
 fn read_version(version: Option<pb::Version>) -> Result<ProtocolVersion, Malformed> {

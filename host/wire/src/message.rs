@@ -11,6 +11,7 @@ use kernel::machine::outcome::MemberStatus;
 use kernel::members::HelloRejection;
 use kernel::members::owner::maintenance::Window;
 use kernel::policies::decide::Slot;
+use kernel::round::Presence;
 pub use kernel::round::walk::Pong;
 
 /// The role of a node.
@@ -56,6 +57,8 @@ pub struct Ping {
     pub term: Term,
     /// A random number that the super chooses.
     pub nonce: u64,
+    /// The super sends its next ping within this time, ms; 0 = not reported.
+    pub next_within_ms: u64,
 }
 
 /// A message from a follower.
@@ -239,6 +242,18 @@ pub struct FollowerStatus {
     pub checks: Option<OwnChecks>,
     /// Its active or next maintenance window.
     pub maintenance: Option<Window>,
+}
+
+impl FollowerStatus {
+    /// Whether all is well with the follower. Of two such statuses in a row, the second has only new numbers.
+    #[must_use]
+    pub fn is_routine(&self) -> bool {
+        let mut checks = self.checks.iter().flat_map(|checks| &checks.lines);
+        (self.status.standing, self.status.presence) == (Standing::Good, Presence::Up)
+            && self.warning.is_none()
+            && self.maintenance.is_none()
+            && checks.all(|line| line.outcome == CheckOutcome::Passed)
+    }
 }
 
 /// The time from a member's loss of good standing until its return to it. Times are ms since 1970.

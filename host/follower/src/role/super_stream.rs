@@ -211,6 +211,7 @@ impl SuperStream<'_> {
             view.leader = welcome.leader;
             view.super_urls = known.super_urls();
             view.set_version = welcome.validator_set_version;
+            view.reconnect_spread_ms = welcome.reconnect_spread_ms;
             view.refused = None;
             view.failed = None;
             view.clock_off_ms = shared.update_absence(|absence| absence.clock_off_ms());
@@ -229,12 +230,16 @@ impl SuperStream<'_> {
         let lost = |why: String| StreamEnd::Lost { why, welcomed: true };
         let (mut last_message, mut probe) = (Instant::now(), Probe::NotSent);
         let (mut last_ping, mut max_unpinged_rounds) = (Instant::now(), UNPINGED_ROUNDS_AT_START);
+        let mut next_ping_within = Duration::ZERO;
         loop {
             let waits = self.shared.waits();
             let unpinged_deadline = last_ping + self.shared.ping_timeout(waits.interval * max_unpinged_rounds);
             let silence_deadline = last_message + waits.max_silence();
             let due = match probe {
-                Probe::NotSent => last_message + waits.before_heartbeat(),
+                Probe::NotSent => {
+                    let since_ping = last_message.saturating_duration_since(last_ping);
+                    last_message + waits.before_heartbeat(next_ping_within.saturating_sub(since_ping))
+                }
                 Probe::Sent(at) => at + waits.heartbeat(),
                 Probe::Unanswered(at) => (at + waits.heartbeat()).min(silence_deadline),
             };
@@ -278,6 +283,7 @@ impl SuperStream<'_> {
             match convert::read_super_message(message, self.shared.settings.key.id()) {
                 Ok(ToFollower::Ping(ping)) => {
                     (last_ping, max_unpinged_rounds) = (Instant::now(), UNPINGED_ROUNDS);
+                    next_ping_within = Duration::from_millis(ping.next_within_ms);
                     self.shared.record_ping();
                     self.answer(ping);
                 }

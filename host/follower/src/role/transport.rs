@@ -1,20 +1,19 @@
 //! Carries a follower's stream: on a direct connection, or as a gRPC call if the super offers only that.
 
 use std::error::Error;
+use std::future::poll_fn;
+use std::ops::ControlFlow;
+use std::task::{Context, Poll};
 
-use futures_util::StreamExt as _;
-use futures_util::future::{BoxFuture, Fuse, FutureExt as _};
 use net::cluster_time::ClusterTime;
 use net::dial::SuperConnection;
-use net::frames;
-use net::frames::FrameReader;
-use tokio::io::ReadHalf;
+use net::frames::{FrameConnection, FrameSource};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Status, Streaming};
 use wire::codec::MESSAGE_BYTES;
 use wire::pb::node_client::NodeClient;
-use wire::{Io, pb};
+use wire::{Io, frames, pb};
 
 /// Why a stream failed. The causes are boxed, so that they do not enlarge the futures of the stream.
 #[derive(Debug, thiserror::Error)]
@@ -39,12 +38,26 @@ impl TransportError {
     }
 }
 
+/// The messages that wait for a direct connection.
+pub struct Outbound(mpsc::Receiver<pb::FromFollower>);
+
+impl FrameSource for Outbound {
+    fn take_frames(&mut self, cx: &mut Context<'_>, bytes: &mut Vec<u8>) -> ControlFlow<()> {
+        while let Poll::Ready(message) = self.0.poll_recv(cx) {
+            if message.is_none() || frames::put(&pb::FollowerFrame { message }, bytes).is_err() {
+                return ControlFlow::Break(());
+            }
+        }
+        ControlFlow::Continue(())
+    }
+}
+
 /// An open stream.
 pub enum Transport {
     Direct {
-        reader: FrameReader<ReadHalf<Box<dyn Io>>, pb::SuperFrame>,
-        /// Runs only while the follower waits for a message. So dropping the stream frees its port at once.
-        writing: Fuse<BoxFuture<'static, std::io::Result<()>>>,
+        /// Has no task of its own, so dropping the stream frees its port at once.
+        connection: FrameConnection<Box<dyn Io>, pb::SuperFrame>,
+        outbound: Outbound,
         time: ClusterTime,
     },
     Grpc(Box<Streaming<pb::ToFollower>>),
@@ -57,19 +70,17 @@ impl Transport {
         outbound: mpsc::Receiver<pb::FromFollower>,
         time: &ClusterTime,
     ) -> Result<Self, TransportError> {
-        let outbound = ReceiverStream::new(outbound);
         match connection {
-            SuperConnection::Direct(io) => {
-                let (reads, writes) = tokio::io::split(io);
-                let outbound = outbound.map(|message| pb::FollowerFrame { message: Some(message) });
-                let writing = frames::write_all(writes, outbound).boxed().fuse();
-                Ok(Self::Direct { reader: FrameReader::new(reads), writing, time: time.clone() })
-            }
+            SuperConnection::Direct(io) => Ok(Self::Direct {
+                connection: FrameConnection::new(io),
+                outbound: Outbound(outbound),
+                time: time.clone(),
+            }),
             SuperConnection::Grpc(channel) => {
                 let mut client = NodeClient::new(channel)
                     .max_decoding_message_size(MESSAGE_BYTES)
                     .max_encoding_message_size(MESSAGE_BYTES);
-                let answer = client.attach(outbound).await.map_err(TransportError::of_status)?;
+                let answer = client.attach(ReceiverStream::new(outbound)).await.map_err(TransportError::of_status)?;
                 time.update_from(answer.metadata());
                 Ok(Self::Grpc(Box::new(answer.into_inner())))
             }
@@ -80,13 +91,8 @@ impl Transport {
     pub async fn message(&mut self) -> Result<Option<pb::ToFollower>, TransportError> {
         match self {
             Self::Grpc(inbound) => inbound.message().await.map_err(TransportError::of_status),
-            Self::Direct { reader, writing, time } => loop {
-                let frame = tokio::select! {
-                    biased;
-                    // After a failed write, a refusal may still wait to be read. The reader reports the failure too.
-                    _ = &mut *writing => continue,
-                    frame = reader.next() => frame.map_err(TransportError::broken)?,
-                };
+            Self::Direct { connection, outbound, time } => loop {
+                let frame = poll_fn(|cx| connection.poll_next(cx, outbound)).await.map_err(TransportError::broken)?;
                 let Some(frame) = frame else { return Ok(None) };
                 time.update(frame.time_ms);
                 if frame.message.is_some() {

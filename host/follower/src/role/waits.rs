@@ -49,16 +49,22 @@ impl Waits {
         wanted.min(self.max_silence())
     }
 
-    /// Time without a message after which the follower asks whether the super is alive: usually half a round.
+    /// Time without a message after which the follower asks whether the super is alive. It waits `until_ping`, the time
+    /// within which the super has announced its next ping, but usually between a half and one and a half rounds.
     #[must_use]
-    pub fn before_heartbeat(self) -> Duration {
-        self.interval.min(self.grace / 2) / 2
+    pub fn before_heartbeat(self, until_ping: Duration) -> Duration {
+        until_ping.min(self.max_silence().saturating_sub(self.heartbeat())).max(self.half_round())
     }
 
     /// Time for the super to answer that question: usually three quarters of a round.
     #[must_use]
     pub fn heartbeat(self) -> Duration {
-        self.before_heartbeat() * 3 / 2
+        self.half_round() * 3 / 2
+    }
+
+    /// Half a round, or less if the grace period is short.
+    fn half_round(self) -> Duration {
+        self.interval.min(self.grace / 2) / 2
     }
 
     /// Time without a message after which the follower gives up a connection even if it knows no other super. The
@@ -83,6 +89,13 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_heartbeat_waits_for_the_announced_ping() {
+        for (until_ping_s, wait_s) in [(0, 5), (8, 8), (15, 15), (18, 15)] {
+            assert_eq!(Waits::of(None).before_heartbeat(Duration::from_secs(until_ping_s)).as_secs(), wait_s);
+        }
+    }
+
+    #[test]
     fn every_wait_is_shorter_than_the_grace_for_all_settings() {
         for interval_ms in [500, 1_000, 2_000, 3_000, 10_000, 60_000, 3_600_000] {
             for rounds in [1, 2, 3, 60] {
@@ -93,7 +106,7 @@ mod tests {
                     waits.dial(),
                     waits.welcome(true),
                     waits.welcome(false),
-                    waits.before_heartbeat() + waits.heartbeat(),
+                    waits.before_heartbeat(Duration::MAX) + waits.heartbeat(),
                     waits.max_silence(),
                     waits.search(),
                 ] {

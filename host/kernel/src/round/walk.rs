@@ -18,6 +18,8 @@
 //!    call is late by more than `T`/4, this super was delayed, and the pings that the delay may have affected are void.
 //! 3. Call [`Walk::detach`] only when a member's newest stream ends, not when a new stream replaces an older one.
 //! 4. Pass each answer to the walk of its round and term. Pass all other messages to the newest walk.
+//! 5. Pings and answers can also wait in queues and sockets while the ticks are on time. Before each tick, check the
+//!    streams of [`Walk::silent_members`], and pass the longest wait to [`Walk::handle_lag`].
 //!
 //! Invariant: a missed ping is reported only if this super was on time during the whole window.
 //!
@@ -472,8 +474,22 @@ impl Walk {
         (!self.is_over()).then_some(self.due_us)
     }
 
+    /// The members whose pings a tick at `now_us` would count as missed.
+    pub fn silent_members(&self, now_us: u64) -> impl Iterator<Item = &NodeId> {
+        let open = self.schedule.get(self.judged..self.next).unwrap_or_default().iter();
+        let ended = open.take_while(move |ping| ping.sent_us.saturating_add(self.timing.timeout_us) <= now_us);
+        ended.filter(|ping| ping.state == PingState::Live).filter_map(|ping| self.queue.get(ping.position as usize))
+    }
+
+    /// The time within which every member gets its ping of the next round, ms. It reveals nothing about the schedule.
+    #[must_use]
+    pub const fn next_ping_within_ms(&self, now_us: u64) -> u64 {
+        let next_start_us = self.start_us.saturating_add(self.timing.interval_us);
+        next_start_us.saturating_add(self.timing.span_us()).saturating_sub(now_us) / 1_000
+    }
+
     /// Handles a delay of this super that lasted `late_us` and ends now. Pings that it may have affected become void.
-    fn handle_lag(&mut self, now_us: u64, late_us: u64) {
+    pub fn handle_lag(&mut self, now_us: u64, late_us: u64) {
         self.worst_lag_us = self.worst_lag_us.max(late_us);
         if late_us <= self.timing.void_lag_us() {
             return;

@@ -1,5 +1,6 @@
 //! Tests the server side of a stream with clients that misbehave.
 
+use std::future::poll_fn;
 use std::time::Duration;
 
 use bytes::BufMut as _;
@@ -11,7 +12,7 @@ use kernel::machine::outcome::MemberStatus;
 use kernel::members::HelloRejection;
 use kernel::round::Presence;
 use net::dial;
-use net::frames::FrameReader;
+use net::frames::{FrameConnection, NoFrames};
 use net::keys::NodeKey;
 use net::known_peers::KnownPeers;
 use net::listen::Limits;
@@ -132,8 +133,10 @@ impl Client {
                 let dial::SuperConnection::Direct(tls) = connection else { panic!("no direct connection") };
                 let ((reads, writes), (to, messages)) = (tokio::io::split(tls), mpsc::channel(4));
                 tokio::spawn(write_frames(messages, writes));
-                let from = try_unfold(FrameReader::<_, pb::SuperFrame>::new(reads), |mut reader| async move {
-                    anyhow::Ok(reader.next().await?.map(|frame| (frame.message.unwrap(), reader)))
+                let reader = FrameConnection::<_, pb::SuperFrame>::new(tokio::io::join(reads, tokio::io::sink()));
+                let from = try_unfold(reader, |mut reader| async move {
+                    let frame = poll_fn(|cx| reader.poll_next(cx, &mut NoFrames)).await?;
+                    anyhow::Ok(frame.map(|frame| (frame.message.unwrap(), reader)))
                 });
                 Self { key, to, from: from.boxed(), channel: None }
             }

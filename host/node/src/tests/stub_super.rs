@@ -154,5 +154,5 @@ pub(crate) fn welcome() -> Welcome {
 }
 
 pub(crate) fn ping(nonce: u64) -> Ping {
-    Ping { round: RoundId(7), term: Term(2), nonce }
+    Ping { round: RoundId(7), term: Term(2), nonce, next_within_ms: 0 }
 }

@@ -1,55 +1,62 @@
 //! Serves a follower's stream on a [direct connection](net::frames), in one task.
 
-use futures_util::StreamExt as _;
-use net::frames;
-use net::frames::FrameReader;
-use net::grpc::Peer;
+use std::future::poll_fn;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+
+use futures_util::future::BoxFuture;
+use net::frames::FrameConnection;
+use net::grpc::{Connection, NodeServices, Peer};
 use net::listen::CLOSE_WITHIN;
-use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::time::sleep;
-use tokio_util::sync::CancellationToken;
+use tokio::time::timeout;
 use wire::pb;
 
-use super::stream::{AttachService, Inbound};
+use super::stream::{AttachService, Transport};
+use crate::mailbox::Outbox;
 
 /// After the end of its stream, a follower may send this many bytes before its connection is reset.
 const LATE_BYTES: u64 = 64 << 10;
 
-impl<R: AsyncRead + Send + Unpin> Inbound for FrameReader<R, pb::FollowerFrame> {
-    async fn receive(&mut self) -> Option<pb::FromFollower> {
-        self.next().await.ok()??.message
+struct Direct {
+    connection: FrameConnection<Connection, pb::FollowerFrame>,
+    outbox: Outbox,
+    /// Knows the cluster's time, which the first frame carries.
+    nodes: Arc<NodeServices>,
+}
+
+impl Transport for Direct {
+    fn poll_receive(&mut self, cx: &mut Context<'_>) -> Poll<Option<pb::FromFollower>> {
+        self.connection.poll_next(cx, &mut self.outbox).map(|frame| frame.ok()??.message)
+    }
+
+    fn answer(&mut self, message: pb::ToFollower) {
+        if self.connection.put(&pb::SuperFrame { message: Some(message), time_ms: self.nodes.time_ms() }).is_err() {
+            self.outbox.close();
+        }
     }
 }
 
-/// Runs until the stream has ended and the follower has had time to read its last messages. The first message carries
-/// the result of `time_ms`.
-pub(super) async fn serve(
-    connection: impl AsyncRead + AsyncWrite + Send,
-    peer: Peer,
-    service: AttachService,
-    time_ms: impl FnOnce() -> Option<u64>,
-    stop: CancellationToken,
-) {
-    let (reads, writes) = tokio::io::split(connection);
-    let ((session, outbound), mut time_ms) = (service.open(peer.clone()), Some(time_ms));
-    let outbound = outbound
-        .map(move |message| pb::SuperFrame { message: Some(message), time_ms: time_ms.take().and_then(|now| now()) });
-    let reading = async {
-        let mut reader = FrameReader::new(reads);
-        session.run(&mut reader).await;
-        reader.discard_rest(LATE_BYTES).await;
-    };
-    let mut both = std::pin::pin!(futures_util::future::join(reading, frames::write_all(writes, outbound)));
-    tokio::select! {
-        biased;
-        _ = &mut both => return,
-        () = peer.wait_until_stream_ended() => {}
-        () = stop.cancelled() => {}
+impl Direct {
+    async fn close(&mut self) {
+        poll_fn(|cx| self.connection.poll_send(cx, &mut self.outbox)).await;
+        self.connection.discard_rest(LATE_BYTES).await;
     }
-    tokio::select! {
-        biased;
-        _ = both => {}
-        () = peer.wait_until_must_close() => {}
-        () = sleep(CLOSE_WITHIN) => {}
-    }
+}
+
+/// Runs until the stream has ended and the follower has had time to read its last messages. When the super stops, its
+/// main loop ends all streams.
+pub(super) fn serve(
+    tls: Connection,
+    peer: &Peer,
+    service: &AttachService,
+    nodes: Arc<NodeServices>,
+) -> BoxFuture<'static, ()> {
+    let (session, out) = service.open(peer);
+    let mut direct = Direct { connection: FrameConnection::new(tls), outbox: session.outbox.clone(), nodes };
+    Box::pin(async move {
+        session.run(out, &mut direct).await;
+        if !session.outbox.has_overflowed() {
+            let _is_late = Box::pin(timeout(CLOSE_WITHIN, direct.close())).await;
+        }
+    })
 }

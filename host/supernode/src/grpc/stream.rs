@@ -6,30 +6,28 @@
 //!
 //! A stream is a gRPC call or a [direct connection](super::direct).
 
-use std::convert::Infallible;
-use std::pin::{Pin, pin};
+use std::future::poll_fn;
+use std::net::SocketAddr;
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::task::{Context, Poll, ready};
+use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
-use futures_util::stream::{Map, Stream, StreamExt as _};
+use futures_util::stream::{self, BoxStream, StreamExt as _};
+use kernel::base::id::NodeId;
 use kernel::members::HelloRejection;
 use net::grpc::Peer;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
-use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};
 use wire::codec::MESSAGE_BYTES;
 use wire::message::{FromFollower, Hello, Malformed, ToFollower};
 use wire::pb::node_server::{Node, NodeServer};
 use wire::{convert, pb};
 
-use crate::mailbox::{AttachRequest, FollowerEvent, FollowerSender, StreamId};
+use crate::mailbox::{AttachRequest, FollowerEvent, FollowerSender, Outbox, StreamId};
 
-/// Maximum number of messages that wait for one node: two pings, an answer to its own ping, its status, and a reserve
-/// for a slow network.
-const OUTBOUND_CAPACITY: usize = 16;
 /// Timeout for the hello, from the opening of the stream.
 const HELLO_WITHIN: Duration = Duration::from_secs(5);
 
@@ -52,24 +50,15 @@ impl AttachService {
         NodeServer::new(self).max_decoding_message_size(MESSAGE_BYTES).max_encoding_message_size(MESSAGE_BYTES)
     }
 
-    /// Opens a stream. The caller runs the session and sends the outgoing messages.
-    pub(super) fn open(&self, peer: Peer) -> (Session, Outbound) {
-        let (out, messages, overflowed) = FollowerSender::new(OUTBOUND_CAPACITY);
-        let (answer_tx, answer_rx) = oneshot::channel();
-        let (outbound, session_ended) = oneshot::channel();
-        let session = Session {
-            stream: StreamId(self.streams.fetch_add(1, Ordering::Relaxed)),
-            peer,
-            mailbox: self.mailbox.clone(),
-            senders: Some((out, answer_tx)),
-            overflowed,
-            outbound,
-        };
-        (session, Outbound { hello_answer: Some(answer_rx), messages, session: Some(session_ended) })
+    /// Opens a stream. The caller runs the session and sends the messages of its outbox.
+    pub(super) fn open(&self, peer: &Peer) -> (Session, FollowerSender) {
+        let (out, outbox) = FollowerSender::new();
+        let stream = StreamId(self.streams.fetch_add(1, Ordering::Relaxed));
+        (Session { stream, node: peer.node(), from: peer.address(), mailbox: self.mailbox.clone(), outbox }, out)
     }
 }
 
-type AttachStream = Map<Outbound, fn(pb::ToFollower) -> Result<pb::ToFollower, Status>>;
+type AttachStream = BoxStream<'static, Result<pb::ToFollower, Status>>;
 
 wire::service! {
     impl Node => AttachService {
@@ -84,161 +73,126 @@ impl AttachService {
         if !peer.claim_stream() {
             return Err(Status::resource_exhausted("a connection carries one stream; open another connection"));
         }
-        let ((session, outbound), mut inbound) = (self.open(peer), request.into_inner());
+        let ((session, out), (answer, answered)) = (self.open(&peer), oneshot::channel());
+        let mut call = GrpcCall { inbound: request.into_inner(), answer: Some(answer) };
+        let outbound = stream::once(answered).flat_map(stream::iter).chain(session.outbox.clone());
         // The session must send `Detached` to the mailbox even if the request is dropped, so it runs as its own task.
-        tokio::spawn(async move { session.run(&mut inbound).await });
-        Ok(Response::new(outbound.map(Ok)))
+        tokio::spawn(async move {
+            session.run(out, &mut call).await;
+            if session.outbox.has_overflowed() {
+                peer.close();
+            }
+            // If the node reads its messages, the connection stays open for a short time, so that the last ones arrive.
+            peer.end_stream();
+        });
+        Ok(Response::new(outbound.map(Ok).boxed()))
     }
 }
 
-/// Incoming messages of one stream.
-pub(super) trait Inbound {
+/// Carries the messages of one stream.
+pub(super) trait Transport {
     /// The next message; `None` if the stream has ended or failed.
-    fn receive(&mut self) -> impl Future<Output = Option<pb::FromFollower>> + Send;
+    fn poll_receive(&mut self, cx: &mut Context<'_>) -> Poll<Option<pb::FromFollower>>;
+
+    /// Sends the answer to the hello, ahead of the messages of the outbox.
+    fn answer(&mut self, message: pb::ToFollower);
 }
 
-impl Inbound for Streaming<pb::FromFollower> {
-    async fn receive(&mut self) -> Option<pb::FromFollower> {
-        self.message().await.ok()?
+struct GrpcCall {
+    inbound: Streaming<pb::FromFollower>,
+    answer: Option<oneshot::Sender<pb::ToFollower>>,
+}
+
+impl Transport for GrpcCall {
+    fn poll_receive(&mut self, cx: &mut Context<'_>) -> Poll<Option<pb::FromFollower>> {
+        self.inbound.poll_next_unpin(cx).map(|next| next?.ok())
+    }
+
+    fn answer(&mut self, message: pb::ToFollower) {
+        if let Some(answer) = self.answer.take() {
+            let _gone = answer.send(message);
+        }
     }
 }
 
-/// Reads the messages of one stream.
+/// Passes the messages of one stream to the mailbox.
 pub(super) struct Session {
     stream: StreamId,
-    peer: Peer,
+    node: NodeId,
+    from: SocketAddr,
     mailbox: mpsc::Sender<FollowerEvent>,
-    /// The senders of messages and of the answer to the hello, until the session runs.
-    senders: Option<(FollowerSender, oneshot::Sender<ToFollower>)>,
-    /// Cancelled when the node does not read its messages.
-    overflowed: CancellationToken,
-    /// Carries no message: the session and its [`Outbound`] each notice when the other drops its end. That is checked
-    /// for every message, and costs less than a pair of tokens.
-    outbound: oneshot::Sender<Infallible>,
+    pub(super) outbox: Outbox,
 }
 
 impl Session {
-    /// Runs until the stream ends.
-    pub(super) async fn run(mut self, inbound: &mut impl Inbound) {
-        let Some((out, answer_tx)) = self.senders.take() else { return };
-        match self.hello(inbound).await {
-            Some(Ok(hello)) => {
-                let (stream, node) = (self.stream, self.peer.node());
-                if self.attach(hello, out, answer_tx).await {
-                    self.read(inbound).await;
-                }
-                let _closed = self.mailbox.send(FollowerEvent::Detached { stream, node }).await;
+    /// Runs until either side ends the stream. The outbox is closed afterwards.
+    pub(super) async fn run(&self, out: FollowerSender, transport: &mut impl Transport) {
+        let lag = Arc::clone(out.lag());
+        let running = pin!(async {
+            // The box keeps the task small after the hello: a super has thousands of them.
+            let Some(is_welcomed) = Box::pin(self.greet(out, transport)).await else { return };
+            if is_welcomed {
+                self.forward(transport).await;
             }
-            Some(Err(reason)) => {
-                let _gone =
-                    answer_tx.send(ToFollower::Refused(HelloRejection::Malformed { what: reason.to_string() }.into()));
+            self.outbox.close();
+            if let Ok(permit) = self.mailbox.reserve().await {
+                permit.send(FollowerEvent::Detached { stream: self.stream, node: self.node });
             }
-            None => drop(answer_tx),
-        }
-        if self.overflowed.is_cancelled() {
-            self.peer.close();
-        }
-        // If the node reads its messages, the connection stays open for a short time, so that the last ones arrive.
-        self.peer.end_stream();
+        });
+        lag.measure(running).await;
     }
 
-    async fn hello(&mut self, inbound: &mut impl Inbound) -> Option<Result<Hello, Malformed>> {
-        let first = tokio::select! {
-            () = self.outbound.closed() => return None,
-            first = timeout(HELLO_WITHIN, inbound.receive()) => first,
+    /// Answers the hello. Returns whether the answer is a welcome, or `None` if the mailbox got no hello.
+    async fn greet(&self, out: FollowerSender, transport: &mut impl Transport) -> Option<bool> {
+        let first = timeout(HELLO_WITHIN, poll_fn(|cx| transport.poll_receive(cx))).await.ok()??;
+        let hello = match read_hello(first) {
+            Ok(hello) => hello,
+            Err(reason) => {
+                let refusal = HelloRejection::Malformed { what: reason.to_string() };
+                transport.answer(convert::write_super_message(ToFollower::Refused(refusal.into())));
+                return None;
+            }
         };
-        match convert::read_follower_message(first.ok()??) {
-            FromFollower::Hello(hello) => Some(Ok(hello)),
-            FromFollower::Malformed(reason) => Some(Err(reason)),
-            FromFollower::Pong(_)
-            | FromFollower::Ping(_)
-            | FromFollower::Goodbye
-            | FromFollower::Return
-            | FromFollower::Alive => Some(Err(Malformed("the first message of a stream must be a hello"))),
-        }
-    }
-
-    /// Asks the super whether the node may connect. Returns `true` after the welcome was sent.
-    async fn attach(&mut self, hello: Hello, out: FollowerSender, answer_tx: oneshot::Sender<ToFollower>) -> bool {
-        let (answer, answered) = oneshot::channel();
+        let ((answer, answered), ip) = (oneshot::channel(), self.from.ip().to_canonical());
         let attach = AttachRequest {
             stream: self.stream,
-            node: self.peer.node(),
+            node: self.node,
             hello,
-            ip: self.peer.address().ip().to_canonical(),
-            source_port: self.peer.address().port(),
+            ip,
+            source_port: self.from.port(),
             out,
             answer,
         };
-        if self.mailbox.send(FollowerEvent::Attach(Box::new(attach))).await.is_err() {
-            return false;
-        }
-        // Don't read messages before the welcome. They wait in the node's flow-control window.
-        tokio::select! {
-            () = self.outbound.closed() => false,
-            answer = answered => match answer {
-                Ok(Ok(welcome)) => answer_tx.send(ToFollower::Welcome(welcome)).is_ok(),
-                Ok(Err(refusal)) => {
-                    let _gone = answer_tx.send(ToFollower::Refused(refusal));
-                    false
-                }
-                Err(_) => false,
-            }
-        }
+        self.mailbox.send(FollowerEvent::Attach(Box::new(attach))).await.ok()?;
+        // Messages that the node sends before the welcome wait in its flow-control window.
+        let Ok(answer) = answered.await else { return Some(false) };
+        let is_welcome = answer.is_ok();
+        transport.answer(convert::write_super_message(answer.map_or_else(ToFollower::Refused, ToFollower::Welcome)));
+        Some(is_welcome)
     }
 
-    async fn read(&mut self, inbound: &mut impl Inbound) {
-        let mut overflowed = pin!(self.overflowed.cancelled());
-        loop {
-            let message = tokio::select! {
-                biased;
-                () = self.outbound.closed() => return,
-                () = &mut overflowed => return,
-                message = inbound.receive() => message,
-            };
-            let at = Instant::now();
-            let Some(message) = message else { return };
-            let message = convert::read_follower_message(message);
-            let event = FollowerEvent::Message { stream: self.stream, node: self.peer.node(), at, message };
-            if self.mailbox.send(event).await.is_err() {
-                return;
-            }
-        }
-    }
-}
-
-/// Outgoing messages of one stream: the answer to the hello, then the super's messages, until either side ends it.
-#[derive(Debug)]
-pub struct Outbound {
-    hello_answer: Option<oneshot::Receiver<ToFollower>>,
-    messages: mpsc::Receiver<Box<ToFollower>>,
-    /// Closes when the session ends, and ends the session when dropped; `None` after the last message.
-    session: Option<oneshot::Receiver<Infallible>>,
-}
-
-impl Stream for Outbound {
-    type Item = pb::ToFollower;
-
-    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        let this = &mut *self;
-        let Some(session) = &mut this.session else { return Poll::Ready(None) };
-        let next = match &mut this.hello_answer {
-            Some(hello_answer) => {
-                let answer = ready!(Pin::new(hello_answer).poll(cx)).ok();
-                this.hello_answer = None;
-                answer
-            }
-            None => match this.messages.poll_recv(cx) {
-                Poll::Ready(next) => next.map(|next| *next),
-                Poll::Pending => {
-                    let Err(_ended) = ready!(Pin::new(session).poll(cx));
-                    None
-                }
-            },
+    async fn forward(&self, transport: &mut impl Transport) {
+        let mut receive = |cx: &mut Context<'_>| match self.outbox.poll_closed(cx) {
+            Poll::Ready(()) => Poll::Ready(None),
+            Poll::Pending => transport.poll_receive(cx),
         };
-        if matches!(next, None | Some(ToFollower::Refused(_))) {
-            this.session = None;
+        while let Some(message) = poll_fn(&mut receive).await {
+            let at = Instant::now();
+            let Ok(permit) = self.mailbox.reserve().await else { return };
+            let message = convert::read_follower_message(message);
+            permit.send(FollowerEvent::Message { stream: self.stream, node: self.node, at, message });
         }
-        Poll::Ready(next.map(convert::write_super_message))
+    }
+}
+
+fn read_hello(first: pb::FromFollower) -> Result<Hello, Malformed> {
+    match convert::read_follower_message(first) {
+        FromFollower::Hello(hello) => Ok(hello),
+        FromFollower::Malformed(reason) => Err(reason),
+        FromFollower::Pong(_)
+        | FromFollower::Ping(_)
+        | FromFollower::Goodbye
+        | FromFollower::Return
+        | FromFollower::Alive => Err(Malformed("the first message of a stream must be a hello")),
     }
 }

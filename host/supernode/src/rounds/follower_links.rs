@@ -5,9 +5,10 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
+use std::time::Duration;
 
 use kernel::base::id::{NodeId, ProtocolVersion};
-use wire::message::{Ping, ToFollower};
+use wire::message::{FollowerStatus, Ping, ToFollower};
 
 use crate::connected_followers::{ConnectedFollowers, ConnectionInfo};
 use crate::mailbox::{FollowerSender, StreamId};
@@ -43,6 +44,8 @@ pub struct FollowerLink {
     /// The version of the last welcome that this super sent to the follower: see
     /// [`FollowerLinks::update_welcome_version`].
     pub welcome_version: u64,
+    /// Whether the last status on this stream was [routine](FollowerStatus::is_routine).
+    pub has_routine_status: bool,
 }
 
 /// All attached followers.
@@ -131,13 +134,19 @@ impl FollowerLinks {
     /// Whether this is the node's newest stream.
     #[must_use]
     pub fn is_current(&self, node: &NodeId, stream: StreamId) -> bool {
-        self.links.get(node).is_some_and(|link| link.stream == stream)
+        self.version(node, stream).is_some()
     }
 
-    /// The protocol version that a node declares; `None` when it has no stream.
+    /// The protocol version in the hello of a stream; `None` unless it is the node's newest stream.
     #[must_use]
-    pub fn version(&self, node: &NodeId) -> Option<ProtocolVersion> {
-        self.links.get(node).map(|link| link.version)
+    pub fn version(&self, node: &NodeId, stream: StreamId) -> Option<ProtocolVersion> {
+        self.links.get(node).filter(|link| link.stream == stream).map(|link| link.version)
+    }
+
+    /// The longest lag of a node's stream while its pings were open.
+    #[must_use]
+    pub fn lag(&self, node: &NodeId) -> Option<Duration> {
+        self.links.get(node).map(|link| link.out.lag().longest())
     }
 
     /// Whether the node has a stream.
@@ -153,10 +162,25 @@ impl FollowerLinks {
     }
 
     /// Sends a ping, and stores when it was sent, to compute the round-trip time. Returns the same as [`Self::send`].
-    pub fn ping(&mut self, node: &NodeId, ping: Ping, now_us: u64) -> bool {
+    pub fn ping(&mut self, node: &NodeId, ping: Ping, now_us: u64, timeout_us: u64) -> bool {
         self.links.get_mut(node).is_some_and(|link| {
+            // While the previous ping is open, it needs the lag so far.
+            if now_us.saturating_sub(link.pinged_us) > timeout_us {
+                link.out.lag().reset();
+            }
             link.pinged_us = now_us;
             link.out.send(ToFollower::Ping(ping)).is_ok()
+        })
+    }
+
+    /// Sends a status. If it has only new numbers, it travels with the next ping, which saves a write. Returns the same
+    /// as [`Self::send`].
+    pub fn send_status(&mut self, node: &NodeId, status: FollowerStatus) -> bool {
+        self.links.get_mut(node).is_some_and(|link| {
+            let was_routine = std::mem::replace(&mut link.has_routine_status, status.is_routine());
+            let may_wait = was_routine && link.has_routine_status;
+            let send = if may_wait { FollowerSender::send_with_next } else { FollowerSender::send };
+            send(&link.out, ToFollower::Status(status)).is_ok()
         })
     }
 
@@ -212,12 +236,20 @@ impl FollowerLinks {
 
 #[cfg(test)]
 mod tests {
-    use tokio::sync::mpsc;
+    use std::task::{Context, Waker};
+
+    use futures_util::FutureExt as _;
+    use kernel::base::id::RoundId;
+    use kernel::base::standing::Standing;
+    use kernel::base::units::Points;
+    use kernel::machine::outcome::MemberStatus;
+    use kernel::round::Presence;
 
     use super::*;
+    use crate::mailbox::{LagMeter, Outbox};
 
-    pub(super) fn link(stream: u64, port: u16) -> (FollowerLink, mpsc::Receiver<Box<ToFollower>>) {
-        let (out, end, _) = FollowerSender::new(4);
+    pub(super) fn link(stream: u64, port: u16) -> (FollowerLink, Outbox) {
+        let (out, end) = FollowerSender::new();
         let ip = IpAddr::from([127, 0, 0, 1]);
         let (stream, version) = (StreamId(stream), ProtocolVersion::OURS);
         let link = FollowerLink {
@@ -232,6 +264,7 @@ mod tests {
             goodbye: false,
             alive_us: None,
             welcome_version: 0,
+            has_routine_status: false,
         };
         (link, end)
     }
@@ -240,14 +273,42 @@ mod tests {
     fn the_newest_stream_of_a_key_closes_the_older_one() {
         let node = NodeId([1; 32]);
         let mut attached = FollowerLinks::default();
-        let (first, mut first_end) = link(1, 7101);
+        let (first, first_end) = link(1, 7101);
         let (second, _second_end) = link(2, 7101);
         attached.attach(node, first, 1);
         attached.attach(node, second, 2);
-        assert!(first_end.try_recv().is_err_and(|e| e == mpsc::error::TryRecvError::Disconnected));
+        assert!(first_end.poll_closed(&Context::from_waker(Waker::noop())).is_ready());
         assert!(!attached.handle_end(&node, StreamId(1)), "the end of the old stream does not detach the node");
         assert!(attached.is_attached(&node));
         assert!(attached.handle_end(&node, StreamId(2)) && !attached.is_attached(&node));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_a_routine_status_after_a_routine_one_waits() {
+        let (node, mut attached) = (NodeId([1; 32]), FollowerLinks::default());
+        let (link, outbox) = link(1, 7101);
+        attached.attach(node, link, 1);
+        let (good, up) = (Standing::Good, Presence::Up);
+        for (standing, presence, warning, waits) in [
+            (good, up, None, false),
+            (good, up, None, true),
+            (Standing::Warned, up, None, false),
+            (good, up, None, false),
+            (good, Presence::Down, None, false),
+            (good, up, None, false),
+            (good, up, Some("soon outdated".into()), false),
+        ] {
+            // A meter shows whether the stream's task was woken.
+            let meter = std::sync::Arc::new(LagMeter::default());
+            let session = std::pin::pin!(std::future::poll_fn(|cx| outbox.poll_closed(cx)));
+            assert!(meter.measure(session).now_or_never().is_none());
+            let (round, reason, earned, wallet) = (RoundId(1), String::new(), Points::ZERO, Points::ZERO);
+            let status = MemberStatus { node, round, presence, standing, reason, earned, wallet, until: None };
+            let status = FollowerStatus { status, until_ms: None, warning, checks: None, maintenance: None };
+            assert!(attached.send_status(&node, status.clone()));
+            tokio::time::advance(Duration::from_secs(1)).await;
+            assert_eq!(meter.longest().is_zero(), waits, "{status:?}");
+        }
     }
 
     #[test]

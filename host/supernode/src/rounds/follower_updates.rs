@@ -44,6 +44,7 @@ impl Supernode {
         });
         let row = self.seat_row();
         self.availability.note_settlement(round, row.as_ref());
+        self.followers.forget_replacements(self.now_us());
         self.pending_statuses = self.followers.nodes().into();
         self.awaiting_warnings.clear();
         // The notification about the settlement includes the policy change.
@@ -89,7 +90,7 @@ impl Supernode {
                              its own"
                         ));
                     }
-                    let _sent = self.followers.send(node, ToFollower::Status(*status));
+                    let _sent = self.followers.send_status(node, *status);
                 }
                 StreamAction::AwaitWarning => self.awaiting_warnings.push(*node),
                 StreamAction::Close(refusal) => self.close(node, refusal),

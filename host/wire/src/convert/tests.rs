@@ -27,7 +27,12 @@ fn a_version() -> impl Strategy<Value = ProtocolVersion> {
 }
 
 fn a_ping() -> impl Strategy<Value = Ping> {
-    any::<(u64, u64, u64)>().prop_map(|(round, term, nonce)| Ping { round: RoundId(round), term: Term(term), nonce })
+    any::<(u64, u64, u64, u64)>().prop_map(|(round, term, nonce, next_within_ms)| Ping {
+        round: RoundId(round),
+        term: Term(term),
+        nonce,
+        next_within_ms,
+    })
 }
 
 fn a_pong() -> impl Strategy<Value = Pong> {
@@ -387,7 +392,7 @@ fn a_follower_can_read_any_policy_name() {
 /// Nodes of different releases exchange these bytes: change them only on purpose.
 #[test]
 fn the_encoding_is_stable() {
-    let ping = Ping { round: RoundId(7), term: Term(2), nonce: 0x0102_0304_0506_0708 };
+    let ping = Ping { round: RoundId(7), term: Term(2), nonce: 0x0102_0304_0506_0708, next_within_ms: 0 };
     let hello = Hello {
         cluster: CLUSTER.into(),
         role: Role::Follower,

@@ -17,7 +17,7 @@ use wire::{convert, frames, pb, rounds};
 
 use super::{cluster, key};
 
-const PING: Ping = Ping { round: RoundId(900), term: Term(2), nonce: 77 };
+const PING: Ping = Ping { round: RoundId(900), term: Term(2), nonce: 77, next_within_ms: 15_000 };
 const ROUTE: Route = Route { from: 1, to: 2 };
 const VOTE: Vote = Vote { term: 3, replica: 1, committed: true };
 const POSITION: LogPosition = LogPosition { term: 3, index: 500 };
@@ -55,7 +55,7 @@ fn streams<F: frames::Frame + Debug>(sent: impl IntoIterator<Item = F>, is_valid
 
 #[test]
 fn fuzz_frames_of_followers() {
-    let (Ping { round, term, nonce }, version) = (PING, ProtocolVersion::OURS);
+    let (Ping { round, term, nonce, .. }, version) = (PING, ProtocolVersion::OURS);
     let hello = Hello {
         cluster: cluster().to_string(),
         role: Role::Follower,

@@ -151,20 +151,18 @@ impl World {
             if active.walk.next_due_us().is_some_and(|due_us| due_us <= now_us) {
                 let mut out = Vec::new();
                 active.walk.tick(now_us, &mut out);
-                let open = active.walk.open();
-                pings.extend(out.into_iter().map(|ping| (open, ping)));
+                let (OpenRound { round, term, .. }, next_within_ms) =
+                    (active.walk.open(), active.walk.next_ping_within_ms(now_us));
+                pings.extend(out.iter().map(|out| (out.node, Ping { round, term, nonce: out.nonce, next_within_ms })));
             }
         }
-        let sent: Vec<_> = pings
-            .into_iter()
-            .filter_map(|(open, ping)| process.attached.get(&ping.node).map(|to| (*to, open, ping.nonce)))
-            .collect();
+        let sent: Vec<_> =
+            pings.into_iter().filter_map(|(node, ping)| process.attached.get(&node).map(|to| (*to, ping))).collect();
         while let Some(at) = find_finished_walk(walks_of(&self.supers[usize::from(id)]), now_us) {
             self.report(id, at);
         }
-        for ((to, stream), open, nonce) in sent {
-            let ping = ToFollower::Ping(Ping { round: open.round, term: open.term, nonce });
-            self.send_to_follower(id, to, stream, ping.into());
+        for ((to, stream), ping) in sent {
+            self.send_to_follower(id, to, stream, ToFollower::Ping(ping).into());
         }
     }
 

@@ -52,10 +52,9 @@ impl FollowerLinks {
         if before == now {
             return;
         }
-        self.duplicate_keys.retain(|_, duplicate| duplicate.is_recent(now_us));
         let new = DuplicateKey { first: before, other: now, changes: 0, last_us: now_us };
         let duplicate = self.duplicate_keys.entry(node).or_insert(new);
-        if [(before, now), (now, before)].contains(&(duplicate.first, duplicate.other)) {
+        if duplicate.is_recent(now_us) && [(before, now), (now, before)].contains(&(duplicate.first, duplicate.other)) {
             duplicate.changes = duplicate.changes.saturating_add(1);
             duplicate.last_us = now_us;
         } else {
@@ -70,6 +69,14 @@ impl FollowerLinks {
                  first answers"
             );
         }
+    }
+
+    /// Forgets the replacements that are too old to count. If the key has a stream, [`Self::same_key`] forgets a proven
+    /// duplicate, because it must also withdraw the warning.
+    pub fn forget_replacements(&mut self, now_us: u64) {
+        self.duplicate_keys.retain(|node, duplicate| {
+            duplicate.is_recent(now_us) || duplicate.is_proven() && self.links.contains_key(node)
+        });
     }
 
     /// Checks whether a hello comes from a second machine with the key of an attached follower that answers pings. If
