@@ -92,7 +92,7 @@ fn lists_and_bits_that_no_super_would_send_are_kept() {
 #[test]
 fn the_encoding_is_fixed() {
     let row = pack(&mut Packer::new(), &settlement(12, 1)).unwrap();
-    assert_eq!(Digest::of(&row).to_string().get(7..23), Some("0000000000000000"));
+    assert_eq!(Digest::of(&row).to_string().get(7..23), Some("7724fb55010b7cf6"));
 }
 
 #[test]
