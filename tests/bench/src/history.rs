@@ -54,13 +54,13 @@ pub(crate) struct Options {
     #[arg(long, default_value_t = FeatureLevel::NEWEST.0, value_parser = clap::value_parser!(u32).range(1..=NEWEST))]
     level: u32,
     /// Number of real followers; 0 measures none.
-    #[arg(long, default_value_t = 3_000)]
+    #[arg(long, default_value_t = 2_000)]
     followers: u64,
     /// Number of measured rounds with real followers.
-    #[arg(long, default_value_t = 15, value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(long, default_value_t = 40, value_parser = clap::value_parser!(u64).range(1..))]
     rounds: u64,
     /// Length of a round with real followers, ms.
-    #[arg(long, default_value_t = 1_500)]
+    #[arg(long, default_value_t = 2_000)]
     round_ms: u64,
     /// Path of the pingward binary for the real supers. Default: the version that this command was built with.
     #[arg(long)]
