@@ -1,0 +1,100 @@
+//! Commands from clients that come over the network: three supers as processes of their own, and their REST API.
+
+use std::net::SocketAddr;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, ensure};
+use http_body_util::BodyExt as _;
+use hyper::Request;
+use hyper::client::conn::http1::{self, SendRequest};
+use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST};
+use hyper_util::rt::TokioIo;
+use rest::capacity::REQUESTS;
+use serde_json::json;
+use tokio::net::TcpStream;
+use tokio::sync::Mutex;
+
+use crate::clients::{Throughput, run_clients};
+use crate::followers::{ATTACH_TIMEOUT, FollowerProcess, until};
+use crate::group::SUPERS;
+use crate::process::SuperProcess;
+
+/// Number of members that the commands refer to.
+const MEMBERS: u64 = 100;
+/// Length of a round, ms.
+const ROUND_MS: u64 = 10_000;
+
+/// A group of supers with some members. Dropping it kills the supers.
+pub(crate) struct ApiGroup {
+    supers: Vec<SuperProcess>,
+    members: Arc<[String]>,
+}
+
+impl ApiGroup {
+    pub(crate) fn start(folder: &Path) -> Result<Self> {
+        let supers = SuperProcess::group(None, folder, ROUND_MS, SUPERS.into())?;
+        let first = supers.first().context("no super")?;
+        // The followers only join. Their keys stay members when they are gone.
+        let followers = FollowerProcess::start(MEMBERS, &supers)?;
+        until(ATTACH_TIMEOUT, "all followers are members", || Ok(first.members()? >= MEMBERS))?;
+        drop(followers);
+        let page = first.json(&format!("/v1/nodes?limit={MEMBERS}"))?;
+        let nodes = page.get("nodes").and_then(|nodes| nodes.as_array()).context("no `nodes` in /v1/nodes")?;
+        let members = nodes.iter().map(|node| node["node"].as_str().map(str::to_owned)).collect::<Option<_>>();
+        Ok(Self { members: members.context("no `node` in /v1/nodes")?, supers })
+    }
+
+    /// Measures changes of members' classes at the leader.
+    pub(crate) async fn load(&self, clients: usize, time: Duration, reason: &str) -> Result<Throughput> {
+        let leader = self.leader()?;
+        // A super rejects further requests as `busy`. So further clients share a connection, and the time that they
+        // wait for it counts towards their latency.
+        let mut connections = Vec::new();
+        for _ in 0..clients.min(REQUESTS) {
+            connections.push(Mutex::new(connect(leader.rest).await?));
+        }
+        let (connections, members) = (Arc::new(connections), Arc::clone(&self.members));
+        let (host, bearer, reason) =
+            (leader.rest.to_string(), format!("Bearer {}", leader.token()?), reason.to_owned());
+        let set_class = move |number: usize| {
+            let node = members.get(number % members.len()).map_or("", String::as_str);
+            let request = Request::put(format!("/v1/nodes/{node}/class"))
+                .header(HOST, &host)
+                .header(AUTHORIZATION, &bearer)
+                .header(CONTENT_TYPE, "application/json")
+                .body(json!({ "class": number, "reason": reason }).to_string());
+            let connections = Arc::clone(&connections);
+            async move {
+                let connection = connections.get(number % clients % connections.len()).context("no connection")?;
+                send(&mut *connection.lock().await, request?).await
+            }
+        };
+        run_clients(clients, time, set_class).await
+    }
+
+    fn leader(&self) -> Result<&SuperProcess> {
+        let leads = |process: &&SuperProcess| {
+            process.json("/v1/status").is_ok_and(|status| status.get("leader") == status.get("node"))
+        };
+        self.supers.iter().find(leads).context("the supers have no leader")
+    }
+}
+
+async fn connect(address: SocketAddr) -> Result<SendRequest<String>> {
+    let socket = TcpStream::connect(address).await?;
+    socket.set_nodelay(true)?;
+    let (sender, connection) = http1::handshake(TokioIo::new(socket)).await?;
+    tokio::spawn(connection);
+    Ok(sender)
+}
+
+async fn send(connection: &mut SendRequest<String>, request: Request<String>) -> Result<()> {
+    connection.ready().await?;
+    let response = connection.send_request(request).await?;
+    let status = response.status();
+    let body = response.into_body().collect().await?.to_bytes();
+    ensure!(status.is_success(), "a super answered {status}: {}", String::from_utf8_lossy(&body));
+    Ok(())
+}
