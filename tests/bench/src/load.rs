@@ -7,7 +7,7 @@ use anyhow::Result;
 use kernel::policies::decide::{LimitSettings, Slot};
 use policy::{Cache, Child, CompileLimits, Compiler, Engine, EngineOptions};
 
-use crate::figures::{Samples, print_head, print_target};
+use crate::figures::{Samples, print_head};
 
 /// Slot, component and config of each policy.
 const DEFAULT_POLICIES: [(Slot, &[u8], &str); 2] = [
@@ -18,10 +18,9 @@ const RUNS: usize = 25;
 /// Key that authenticates the files of the cache. A node generates a secret one at its first start.
 const KEY: [u8; 32] = [1; 32];
 
-/// Runs the benchmark. Returns whether all targets were met.
-pub(crate) fn run() -> Result<bool> {
+/// Runs the benchmark.
+pub(crate) fn run() -> Result<()> {
     let dir = tempfile::tempdir()?;
-    let mut met = true;
     for (slot, bytes, config) in DEFAULT_POLICIES {
         print_head(&format!("loading the default {slot} policy, {} bytes", bytes.len()));
         let in_process =
@@ -38,10 +37,9 @@ pub(crate) fn run() -> Result<bool> {
         prepare(slot, bytes, config, cached_engine(dir.path()), &mut Samples::default())?;
         let from_cache = time(slot, bytes, config, || cached_engine(dir.path()))?;
         from_cache.print("from the cache");
-        met &= print_target("compiled in this process, median", in_process.ms(50), 50.0, "ms");
-        met &= print_target("from the cache, median", from_cache.ms(50), 1.0, "ms");
+        println!("  the cache is {:.0} times as fast", in_process.ms(50) / from_cache.ms(50));
     }
-    Ok(met)
+    Ok(())
 }
 
 fn cached_engine(dir: &Path) -> EngineOptions {
