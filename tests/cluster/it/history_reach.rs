@@ -20,7 +20,7 @@ fn wait_for_status(site: &Site, wanted: &str) -> String {
     until(wanted, || {
         // This read makes the super write its rounds to the file before the next checkpoint.
         get(&site.api, "/v1/rounds?limit=1");
-        Some(site.run_ok(&["status"])).filter(|text| text.contains(wanted))
+        Some(site.run_ok(&["status", "--config", "node.toml"])).filter(|text| text.contains(wanted))
     })
 }
 
