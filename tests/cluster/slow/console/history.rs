@@ -22,7 +22,7 @@ fn console_shows_the_reach_of_history_and_warns_about_a_low_limit() {
 
     site.run_ok(&["payout", "close", "first"]);
     tab.see(".facts", "A payout period needs35 d");
-    tab.see(".card .notice", "set history.max_bytes = ");
+    tab.see(".card .notice", "Set history.max_bytes = ");
     tab.use_phone();
     tab.see_without_overflow(&site.api, "", ".notice", "its first rounds cannot be audited");
     tab.assert_no_problems(&[]);
