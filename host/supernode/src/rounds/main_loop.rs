@@ -17,21 +17,21 @@ use std::time::{Duration, Instant};
 
 use api::events::Events;
 use futures_util::StreamExt as _;
-use kernel::base::id::{NodeId, ProtocolVersion, RoundId, Term};
+use kernel::base::id::{NodeId, RoundId, Term};
 use kernel::checks::service::Service;
-use kernel::machine::command::{Command, Leave, ReportOutdated};
+use kernel::machine::command::Command;
 use kernel::machine::features::FeatureLevel;
 use kernel::machine::outcome::{ClusterEvent, Rejection, Reply};
 use kernel::members::HelloRejection;
 use kernel::round::OpenRound;
 use kernel::round::leader::LeaderRounds;
 use kernel::round::opening::{Availability, Queues};
-use kernel::round::walk::{Carry, MessageResult, PingOut, Timing};
+use kernel::round::walk::{Carry, PingOut, Timing};
 use net::keys::NodeKey;
 use net::listen::Gate;
 use net::tasks::Tasks;
 use tokio::sync::{mpsc, watch};
-use wire::message::{FromFollower, Ping, ToFollower};
+use wire::message::Ping;
 
 use super::availability::{WaitingHello, WaitingRound};
 use super::follower_links::FollowerLinks;
@@ -42,11 +42,12 @@ use crate::checks::Checker;
 use crate::connected_followers::ConnectedFollowers;
 use crate::early_warnings::LatestWarnings;
 use crate::group::{Group, GroupError, Leadership};
-use crate::mailbox::{AttachRequest, FollowerEvent, RoundMessage, StreamId};
-use crate::metrics::{PingOutcome, SuperMetrics};
+use crate::mailbox::{AttachRequest, FollowerEvent, RoundMessage};
+use crate::metrics::SuperMetrics;
 use crate::policy_manager::PolicyManager;
 
 mod changes;
+mod messages;
 #[cfg(test)]
 mod tests;
 
@@ -415,75 +416,6 @@ impl Supernode {
         }
     }
 
-    fn handle_follower_event(&mut self, event: FollowerEvent) {
-        match event {
-            FollowerEvent::Attach(attach) => self.handle_hello(attach),
-            FollowerEvent::Detached { stream, node } => {
-                self.drop_hello(stream);
-                if self.followers.handle_end(&node, stream) {
-                    self.handle_detached(&node);
-                }
-            }
-            FollowerEvent::Message { stream, node, at, message } => {
-                let at_us = self.to_us(at);
-                self.oldest_message_us = Some(self.oldest_message_us.map_or(at_us, |oldest_us| oldest_us.min(at_us)));
-                self.handle_message(node, stream, at_us, &message);
-            }
-        }
-    }
-
-    fn handle_message(&mut self, node: NodeId, stream: StreamId, at_us: u64, message: &FromFollower) {
-        let Some(version) = self.followers.version(&node, stream) else { return };
-        let result = match message {
-            FromFollower::Pong(pong) => {
-                let result = self.walk_of((pong.round, pong.term)).map(|walk| walk.receive_pong(&node, pong, at_us));
-                if result == Some(MessageResult::Accepted) {
-                    self.followers.record_pong(&node, self.group.now_ms(), at_us);
-                }
-                if pong.version != version {
-                    self.check_version(node, pong.version);
-                }
-                result
-            }
-            FromFollower::Ping(ping) => {
-                let round = (ping.round, ping.term);
-                let result = self.walk_of(round).map(|walk| walk.receive_ping(&node, round, ping.nonce, at_us));
-                if result == Some(MessageResult::Accepted) {
-                    let _sent = self.followers.send(&node, ToFollower::Pong { nonce: ping.nonce });
-                }
-                result
-            }
-            FromFollower::Return => self.newest_walk().map(|walk| walk.receive_return_request(&node)),
-            FromFollower::Alive => {
-                if self.followers.record_alive_check(&node, at_us, self.timing.interval_us / 8) {
-                    let _sent = self.followers.send(&node, ToFollower::Alive);
-                    None
-                } else {
-                    self.newest_walk().map(|walk| walk.receive_unsolicited(&node))
-                }
-            }
-            FromFollower::Goodbye => {
-                if self.followers.record_goodbye(&node) && self.group.read(|state| state.can_leave(&node)) {
-                    self.propose_detached("goodbye", node, Command::Leave(Leave { node, now_ms: self.group.now_ms() }));
-                    None
-                } else {
-                    self.newest_walk().map(|walk| walk.receive_unsolicited(&node))
-                }
-            }
-            // A second hello counts as malformed, because only the first message may be one.
-            FromFollower::Malformed(_) | FromFollower::Hello(_) => {
-                self.newest_walk().map(|walk| walk.receive_malformed(&node))
-            }
-        };
-        if let Some(outcome) = result.and_then(ping_outcome) {
-            self.metrics.count_ping(outcome);
-        }
-        if result == Some(MessageResult::Flood) && self.followers.is_current(&node, stream) {
-            tracing::info!(node = %node, "stream closed: too many unsolicited messages");
-            self.close(&node, None);
-        }
-    }
-
     /// Proposes a command in a separate task, without waiting for the answer.
     pub(super) fn propose_detached(&self, task_name: &'static str, node: NodeId, command: Command) {
         let group = self.group.clone();
@@ -492,27 +424,6 @@ impl Supernode {
                 tracing::debug!(what = task_name, node = %node, ?reject, "command rejected");
             }
         });
-    }
-
-    /// Checks a member's protocol version. If it is not accepted, the member loses its stream and its place in the
-    /// queue, and nothing else.
-    fn check_version(&mut self, node: NodeId, version: ProtocolVersion) {
-        let accept = self.group.read(|state| {
-            let accept = &state.meta.settings.accept_versions;
-            (!accept.accepts(version)).then(|| accept.to_string())
-        });
-        if let Some(accept) = accept {
-            self.report_outdated(node, version);
-            self.close(&node, Some(HelloRejection::Outdated { accept }));
-        }
-    }
-
-    pub(super) fn report_outdated(&self, node: NodeId, version: ProtocolVersion) {
-        if !self.group.read(|state| state.should_log_outdated(&node, version)) {
-            return;
-        }
-        let now_ms = self.group.now_ms();
-        self.propose_detached("outdated", node, Command::ReportOutdated(ReportOutdated { node, version, now_ms }));
     }
 
     /// Ends a node's stream, with or without a refusal.
@@ -589,16 +500,5 @@ impl Supernode {
                 self.leader_due_us = None;
             }
         }
-    }
-}
-
-fn ping_outcome(result: MessageResult) -> Option<PingOutcome> {
-    match result {
-        MessageResult::Accepted => Some(PingOutcome::Kept),
-        MessageResult::Late => Some(PingOutcome::Late),
-        MessageResult::StaleNonce => Some(PingOutcome::StaleNonce),
-        MessageResult::UnknownNonce | MessageResult::Flood => Some(PingOutcome::OutOfTurn),
-        MessageResult::Malformed => Some(PingOutcome::Malformed),
-        MessageResult::Noted | MessageResult::Dropped => None,
     }
 }

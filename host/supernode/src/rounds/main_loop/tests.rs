@@ -3,7 +3,7 @@
 use std::future::poll_fn;
 
 use futures_util::FutureExt as _;
-use kernel::base::id::{ClusterId, Digest, Genesis, Seat};
+use kernel::base::id::{ClusterId, Digest, Genesis, ProtocolVersion, Seat};
 use kernel::machine::command::{
     AuthMethod, Chunk, CreateCluster, Ip, Join, Operate, Operation, Ready, SettingChange, Stage, Super,
 };
@@ -16,12 +16,15 @@ use policy::Engine;
 use prometheus_client::metrics::counter::Counter;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
-use wire::message::{Hello, Policies as SentPolicies, RefusalMessage, Role, ScheduledKind, SlotPolicies, Welcome};
+use wire::message::{
+    FromFollower, Hello, Policies as SentPolicies, RefusalMessage, Role, ScheduledKind, SlotPolicies, ToFollower,
+    Welcome,
+};
 
 use super::*;
 use crate::checks::{self, CheckerParts};
 use crate::group::{self, Disks};
-use crate::mailbox::{FollowerSender, Outbox};
+use crate::mailbox::{FollowerSender, Outbox, StreamId};
 
 /// A test that waits longer than this hangs.
 const HANG_TIMEOUT: Duration = Duration::from_secs(60);
