@@ -40,7 +40,7 @@ impl ApiGroup {
         let followers = FollowerProcess::start(MEMBERS, &supers)?;
         until(ATTACH_TIMEOUT, "all followers are members", || Ok(first.members()? >= MEMBERS))?;
         drop(followers);
-        let page = first.json(&format!("/v1/nodes?limit={MEMBERS}"))?;
+        let page = first.json(&format!("/v1/nodes?role=follower&limit={MEMBERS}"))?;
         let nodes = page.get("nodes").and_then(|nodes| nodes.as_array()).context("no `nodes` in /v1/nodes")?;
         let members = nodes.iter().map(|node| node["node"].as_str().map(str::to_owned)).collect::<Option<_>>();
         Ok(Self { members: members.context("no `node` in /v1/nodes")?, supers })
