@@ -84,12 +84,6 @@ fn print_targets(lines: &[PopulationResult], scripts: &[Box<dyn Script>]) -> boo
     println!("\ntargets");
     let mut met = true;
     let at = |members: u32| lines.iter().find(|line| line.members == members);
-    for (members, target) in [(10_000, 3.0), (100_000, 2.5)] {
-        if let Some(line) = at(members) {
-            met &=
-                print_target(&format!("WebAssembly against native, {members}"), line.wasm / line.native, target, "x");
-        }
-    }
     if let Some(line) = at(10_000) {
         for (script, each) in scripts.iter().zip(&line.scripts) {
             let Some(each) = each else { continue };

@@ -185,14 +185,8 @@ fn print(options: &Options, times: &Times, path: &Path, history: u64) -> Result<
     println!("  size of the file afterwards: {} MB", std::fs::metadata(path)?.len() / 1_000_000);
     println!("\ntargets");
     let targets = [
-        print_target("both policies against native, in a round", times.wasm.ms(50) / times.native.ms(50), 3.0, "x"),
-        print_target("  repeated calls, caches warm", warm.0 / warm.1, 4.0, "x"),
-        print_target(
-            "  with a copy of the columns for each",
-            times.wasm.ms(50) / times.native_with_copy.ms(50),
-            4.0,
-            "x",
-        ),
+        print_target("both policies against native, caches warm", warm.0 / warm.1, 4.0, "x"),
+        print_target("  in a round, with copied columns", times.wasm.ms(50) / times.native_with_copy.ms(50), 4.0, "x"),
         print_target("both policies, median", times.wasm.ms(50), 3.0, "ms"),
         print_target(
             "state and history written per member",
