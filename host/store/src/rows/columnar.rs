@@ -108,7 +108,7 @@ pub(crate) fn pack<T: Encode<()>>(
     writer.finish(&value)
 }
 
-/// Decodes a result of [`pack`], or a row with deflated CBOR, as lower feature levels write it.
+/// Decodes a result of [`pack()`], or a row with deflated CBOR, as lower feature levels write it.
 pub(crate) fn unpack<T: for<'b> Decode<'b, ()>>(
     table: &'static str,
     key: impl Display,
