@@ -45,7 +45,7 @@ pub struct Oracle {
     /// The state after the last committed entry.
     pub(crate) state: State,
     applied: u64,
-    /// The state before each command since the last settlement that changed who is in maintenance, by its index.
+    /// The state before each command since the last settlement that may change who is expected up, by its index.
     earlier_states: BTreeMap<u64, State>,
     hashes: BTreeMap<u64, u64>,
     /// Time when a leader opened a round.

@@ -55,7 +55,7 @@ impl World {
             let state = earlier.map_or(&oracle.state, |(_, state)| state);
             guard_results = Some((guard::evaluate(&settle.report, state), settle.report.guard_result));
         }
-        if matches!(command, Command::Owner(_) | Command::AdjustTime(_)) {
+        if matches!(command, Command::Owner(_) | Command::AdjustTime(_) | Command::Operate(_)) {
             oracle.earlier_states.insert(index, oracle.state.clone());
         }
         let outcome = oracle.state.apply(LogIndex(index), command);
