@@ -153,7 +153,8 @@ impl Inner {
                 tokio::select! {
                     biased;
                     () = sleep_until((Instant::now() + RETRY_PAUSE).min(deadline)) => {}
-                    _ = metrics.changed() => {}
+                    // After Raft has stopped, this fails at once. Waking up for that would keep a core busy.
+                    Ok(()) = metrics.changed() => {}
                     () = inner.stopping.cancelled() => return Err(GroupError::Stopped.into()),
                 }
             }

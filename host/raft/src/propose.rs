@@ -102,7 +102,7 @@ impl Inner {
                 tokio::select! {
                     biased;
                     () = sleep_until(retry_at.min(deadline)) => {}
-                    _ = metrics.changed() => {}
+                    Ok(()) = metrics.changed() => {}
                     () = inner.stopping.cancelled() => {}
                 }
             }
@@ -273,7 +273,7 @@ impl Inner {
                 tokio::select! {
                     biased;
                     () = sleep_until((Instant::now() + RETRY_PAUSE).min(deadline)) => {}
-                    _ = metrics.changed() => {}
+                    Ok(()) = metrics.changed() => {}
                     () = self.stopping.cancelled() => return Err(GroupError::Stopped),
                 }
             }
