@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kernel::base::id::NodeId;
+use kernel::base::id::{NodeId, RoundId};
 use kernel::checks::CheckMode;
 use kernel::checks::report::CheckedRound;
 use kernel::checks::result::CheckOutcome;
@@ -19,8 +19,14 @@ const MAX_NAMES: usize = 3;
 #[derive(Debug, Default)]
 pub struct PoolWatch {
     listed: BTreeSet<NodeId>,
-    /// The reason of each member whose last check failed. It stays during a ban, in which no checks run.
-    failures: BTreeMap<NodeId, String>,
+    /// The members whose last check failed. They stay during a ban, in which no checks run.
+    failures: BTreeMap<NodeId, FailedCheck>,
+}
+
+#[derive(Debug)]
+struct FailedCheck {
+    reason: String,
+    round: RoundId,
 }
 
 impl PoolWatch {
@@ -36,7 +42,9 @@ impl PoolWatch {
                 CheckOutcome::Failed => {
                     let text = verdict.text(reasons);
                     let reason = if text.is_empty() { "no reason given".into() } else { printable(&text) };
-                    if self.failures.insert(*node, reason.clone()).as_ref() != Some(&reason) {
+                    let before =
+                        self.failures.insert(*node, FailedCheck { reason: reason.clone(), round: round.round });
+                    if before.is_none_or(|before| before.reason != reason) {
                         failed.entry(reason).or_default().push(*node);
                     }
                 }
@@ -64,23 +72,27 @@ impl PoolWatch {
         (!changes.is_empty()).then(|| format!("pool        {}{changes}", size(self.listed.len())))
     }
 
-    /// The line above the table: the pool's size, and the most common reason of failed checks. `None` if checks are off.
+    /// The line above the table: the pool's size, and the main reason of failed checks. `None` if checks are off.
     pub fn headline(&self, state: &State) -> Option<String> {
         if state.check_mode() == CheckMode::Off {
             return None;
         }
-        let mut by_reason: BTreeMap<&str, Vec<NodeId>> = BTreeMap::new();
-        for (node, reason) in &self.failures {
-            by_reason.entry(reason).or_default().push(*node);
+        let failure = self.main_failure(state).map(|text| format!("   {text}")).unwrap_or_default();
+        Some(format!("pool: {}{failure}", size(state.pool().len())))
+    }
+
+    /// The most common reason of failed checks. In a tie the latest wins, because the other may be that of a member that
+    /// died long ago, during its last check.
+    fn main_failure(&self, state: &State) -> Option<String> {
+        let mut by_reason: BTreeMap<&str, (Vec<NodeId>, RoundId)> = BTreeMap::new();
+        for (node, failure) in &self.failures {
+            let (nodes, latest) = by_reason.entry(&failure.reason).or_default();
+            nodes.push(*node);
+            *latest = failure.round.max(*latest);
         }
-        let mut line = format!("pool: {}", size(state.pool().len()));
-        if let Some((reason, nodes)) = by_reason.iter().max_by_key(|(_, nodes)| nodes.len()) {
-            line += &format!("   {} failed: {reason}", names(state, nodes, 1));
-        }
-        if by_reason.len() > 1 {
-            line += "; `pool` lists other reasons";
-        }
-        Some(line)
+        let (reason, (nodes, _)) = by_reason.iter().max_by_key(|(_, (nodes, latest))| (nodes.len(), *latest))?;
+        let others = if by_reason.len() > 1 { "; `pool` lists other reasons" } else { "" };
+        Some(format!("{} failed: {reason}{others}", names(state, nodes, 1)))
     }
 
     /// The answer to the command `pool`: the members that are left out and why, then those in the pool.
@@ -94,7 +106,7 @@ impl PoolWatch {
         members.sort_by_cached_key(|(name, node, _)| (listed.contains(node), name.len(), name.clone()));
         let mut table = Columns::new(&["name", "endpoint", "in the pool"]);
         for (name, node, member) in members {
-            let answer = match (listed.contains(node), self.failures.get(node)) {
+            let answer = match (listed.contains(node), self.failures.get(node).map(|failure| &failure.reason)) {
                 (true, None) => "yes".into(),
                 (true, Some(reason)) => format!("yes, but {reason}"),
                 (false, Some(reason)) => format!("no: {reason}"),
@@ -126,22 +138,39 @@ fn names(state: &State, nodes: &[NodeId], limit: usize) -> String {
 
 #[cfg(test)]
 mod tests {
-    use kernel::base::id::{RoundId, Seat};
+    use kernel::base::id::Seat;
     use kernel::checks::report::{CheckColumns, CheckReport};
     use kernel::checks::result::{HostReason, Verdict};
 
     use super::*;
 
+    fn checked(round: u64, verdicts: [Verdict; 5]) -> CheckedRound {
+        let mut columns = CheckColumns::unchecked(verdicts.len());
+        verdicts.into_iter().enumerate().for_each(|(at, verdict)| columns.set(at, verdict.into()));
+        let checks = CheckReport { seats: vec![(Seat(0), columns)], ..CheckReport::default() };
+        let queue = (1..=5).map(|byte| NodeId([byte; 32])).collect();
+        CheckedRound { round: RoundId(round), queue, is_suspect: false, checks }
+    }
+
+    #[test]
+    fn the_headline_has_the_most_common_reason_and_in_a_tie_the_latest() {
+        let (state, mut watch) = (State::default(), PoolWatch::default());
+        let mut record = |round, verdicts| {
+            watch.record(&checked(round, verdicts), &state);
+            watch.main_failure(&state).unwrap()
+        };
+        let (refused, tls, void) = (HostReason::Refused.with(80), HostReason::Tls.into(), HostReason::Busy.into());
+        assert_eq!(record(1, [tls, void, void, void, void]), "01010101 failed: the TLS handshake failed");
+        let latest = record(2, [void, refused, void, void, void]);
+        assert_eq!(latest, "02020202 failed: connection refused on port 80; `pool` lists other reasons");
+        record(3, [void, void, tls, void, void]);
+        assert!(record(4, [void, refused, void, void, void]).starts_with("01010101 and 1 more failed: the TLS"));
+    }
+
     #[test]
     fn only_a_new_result_gets_a_line() {
         let (state, mut watch) = (State::default(), PoolWatch::default());
-        let mut record = |verdicts: [Verdict; 5]| {
-            let mut columns = CheckColumns::unchecked(verdicts.len());
-            verdicts.into_iter().enumerate().for_each(|(at, verdict)| columns.set(at, verdict.into()));
-            let checks = CheckReport { seats: vec![(Seat(0), columns)], ..CheckReport::default() };
-            let queue = (1..=5).map(|byte| NodeId([byte; 32])).collect();
-            watch.record(&CheckedRound { round: RoundId(1), queue, is_suspect: false, checks }, &state)
-        };
+        let mut record = |verdicts| watch.record(&checked(1, verdicts), &state);
         let passed = Verdict { outcome: CheckOutcome::Passed, reason: 0, value: 0 };
         let (refused, void) = (HostReason::Refused.with(80), HostReason::Busy.into());
         assert_eq!(
