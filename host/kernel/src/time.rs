@@ -181,7 +181,13 @@ impl Meta {
         next.map_or(time_ms, |rewind| rewind.to_ms.min(time_ms))
     }
 
-    pub(crate) fn last_rewind(&self) -> Option<&Rewind> {
+    /// Whether the time has jumped since the state at `index`, in which it was `now_ms`.
+    pub(crate) fn has_jumped_since(&self, index: LogIndex, now_ms: u64) -> bool {
+        let is_forward = index < self.time_changed_at() && self.jumps().last().is_some_and(|jump| now_ms < jump.at_ms);
+        is_forward || self.last_rewind().is_some_and(|rewind| index < rewind.index)
+    }
+
+    fn last_rewind(&self) -> Option<&Rewind> {
         self.time.as_ref()?.rewinds.last()
     }
 

@@ -86,8 +86,9 @@ impl State {
         if (report.round, report.term) != (settle.round, settle.term) {
             return stale(format!("its report is of round {} in term {}", report.round, report.term));
         }
-        if self.meta.last_rewind().is_some_and(|rewind| settle.state_index < rewind.index) {
-            return stale("the time was rewound since".into());
+        // The policies saw maintenance windows by the time before the jump.
+        if self.meta.has_jumped_since(settle.state_index, settle.now_ms) {
+            return stale("the cluster's time has jumped since".into());
         }
         if settle.settings_version != self.meta.settings_version {
             return stale(format!("settings version {} is active", self.meta.settings_version));

@@ -181,6 +181,21 @@ fn the_time_follows_a_corrected_clock_forward_at_once() {
 }
 
 #[test]
+fn a_round_is_decided_again_after_a_jump_but_not_after_other_corrections() {
+    let mut cluster = Cluster::new();
+    let mut settle_after = |jump_ms, differing_ms| {
+        let settle = cluster.world.settlement(&SimulatedRound::default());
+        let (now_ms, after) = (settle.now_ms, cluster.meta().time_changed_at());
+        let clocks = ClockOffsets { majority_ms: None, differing_ms };
+        cluster.world.apply(Command::AdjustTime(AdjustTime { now_ms, after, jump_ms, clocks })).reply.unwrap();
+        cluster.world.now_ms = cluster.meta().stamp_ms;
+        cluster.world.apply(Command::Settle(Box::new(settle))).reply
+    };
+    assert!(matches!(settle_after(HOUR, Vec::new()), Err(Rejection::StaleSettlement { .. })));
+    assert!(matches!(settle_after(0, Vec::from([MINUTE])), Ok(Reply::Settled { .. })));
+}
+
+#[test]
 fn a_window_that_a_jump_skipped_is_protected_for_its_length() {
     let mut cluster = Cluster::new();
     cluster.declare(MINUTE, 2 * MINUTE).unwrap();

@@ -69,8 +69,7 @@ impl World {
         let (opened_ms, now_ms) = (START_MS + opened_us / MS, self.true_ms());
         if follower.window.is_some_and(|window| window.start_ms <= opened_ms && now_ms < window.end_ms) {
             self.count("down in maintenance");
-            // The round in which the clocks are corrected is still decided by the wrong time.
-            if has_strike && self.has_right_clocks() && !self.oracle.is_decided_before_jump {
+            if has_strike && self.has_right_clocks() {
                 let off_ms = record.now_ms as i64 - now_ms as i64;
                 self.oracle.report_violation(format!(
                     "follower {at} got a strike in round {round}, inside its maintenance window; the cluster's time is \

@@ -47,8 +47,6 @@ pub struct Oracle {
     applied: u64,
     /// The state before each command since the last settlement that may change who is expected up, by its index.
     earlier_states: BTreeMap<u64, State>,
-    /// Whether the cluster's time jumped forward between the decision of the last settlement and its commit.
-    is_decided_before_jump: bool,
     hashes: BTreeMap<u64, u64>,
     /// Time when a leader opened a round.
     opened_us: BTreeMap<(Term, RoundId), Micros>,

@@ -115,7 +115,6 @@ impl World {
         self.count("rounds settled");
         self.count(if trusted { "rounds trusted" } else { "rounds suspect" });
         self.oracle.settled_us.push(self.now_us);
-        self.oracle.is_decided_before_jump = record.now_ms > settle.now_ms + self.interval_us / MS;
         self.check_partials(settle);
         let Some(opened_us) = self.oracle.opened_us.get(&(settle.term, settle.round)).copied() else {
             return self.oracle.report_violation(format!(
