@@ -79,3 +79,18 @@ fn round_of_an_hour_ends_when_the_interval_is_restored() {
     }
     assert_eq!(get_round(&site.api, long_round)["down"], 0, "{}", get_round(&site.api, long_round));
 }
+
+#[test]
+fn a_shorter_interval_applies_although_the_long_round_is_settled_already() {
+    let folder = tempfile::tempdir().unwrap();
+    let site = Site::of_super(folder.path(), "super-1", 3_600_000, "");
+    let _super = site.start();
+    // Without members, a round is settled as soon as it opens.
+    wait_for_round(&site.api, 1);
+    let follower = Site::of_follower(folder.path(), "f-1", &site);
+    let _follower = follower.start();
+    until("the follower to join", || find_member(&site.api, "f-1"));
+
+    change_setting(&site, "round.interval_ms", "500");
+    until("the follower to be paid", || earned(&site, "f-1").filter(|earned| *earned > 0));
+}

@@ -95,13 +95,15 @@ impl Supernode {
             self.orders.pop_front();
         }
         self.walks.push_back(OpenWalk { walk, leader, is_reported: false, checks });
+        self.shorten_walks();
     }
 
     /// Shortens the open walks if a shorter interval is active or scheduled.
     pub(super) fn shorten_walks(&mut self) {
         let (now_us, shortest) = (self.now_us(), self.group.read(Timing::shortest));
         let end_us = now_us.saturating_add(shortest.interval_us);
-        let mut is_shortened = false;
+        // The leader must also act if all walks are over.
+        let mut is_shortened = shortest.interval_us < self.timing.interval_us;
         for open_walk in &mut self.walks {
             is_shortened |= open_walk.walk.shorten(now_us, &shortest);
             is_shortened |= open_walk.checks.as_mut().is_some_and(|checks| checks.shorten(end_us));

@@ -141,3 +141,17 @@ fn a_shorter_interval_ends_the_open_round_sooner() {
     assert_eq!(steps(&mut leader, 60 + I + 2 * T, &state), "open 11 on 10 +0");
     assert_eq!(leader.next_due_us(RoundId(10)), Some(60 + I + 2 * T + I));
 }
+
+#[test]
+fn a_shorter_interval_does_not_wait_for_the_end_of_a_round_that_was_settled_early() {
+    let mut state = state(2, 2);
+    let short = state.meta.settings.clone();
+    state.meta.settings.interval_ms = 3_600_000;
+    let mut leader = LeaderRounds::new(Term(1), 0);
+    assert_eq!(steps(&mut leader, 0, &state), "open 10 on 9 +0");
+    (state.meta.settled, state.meta.settings_next) = (RoundId(10), Some((RoundId(12), short)));
+    assert_eq!(steps(&mut leader, 50, &state), "");
+    assert_eq!(leader.next_due_us(RoundId(10)), Some(I));
+    assert_eq!(steps(&mut leader, I, &state), "open 11 on 10 +0");
+    assert_eq!(leader.next_due_us(RoundId(10)), Some(I + I + 2 * T), "the deadline of a shortened round");
+}
