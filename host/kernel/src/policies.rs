@@ -5,14 +5,13 @@
 //! Invariant: the log alone determines which policy decides a round. A settlement by another policy is rejected.
 
 use alloc::boxed::Box;
-use alloc::collections::BTreeMap;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
-use crate::base::id::{Digest, LogIndex, MemberNumber, NodeId, RoundId, Seat};
-use crate::base::limits::{BLOCK_MEMBERS, DEADLINE_FAULTS, DEADLINE_FAULTS_ALONE, FAULT_WINDOW_ROUNDS, NOTICE_ROUNDS};
+use crate::base::id::{Digest, LogIndex, NodeId, RoundId, Seat};
+use crate::base::limits::{DEADLINE_FAULTS, DEADLINE_FAULTS_ALONE, FAULT_WINDOW_ROUNDS, NOTICE_ROUNDS};
 use crate::machine::command::AuthMethod;
 use crate::machine::features::FeatureLevel;
 use crate::machine::outcome::{ChangeLogEntry, ClusterEvent, Rejection, Reply, RowWrite};
@@ -24,10 +23,13 @@ pub mod approval;
 pub mod change;
 pub mod columns;
 pub mod decide;
+mod memory;
 mod rollback;
 pub mod stage;
 mod switch;
 
+pub use memory::{Memory, encode_delta, inflate_delta};
+pub(crate) use memory::{deflate_delta, xor};
 pub use rollback::LastRollback;
 pub(crate) use switch::STRIKES_BYTES;
 
@@ -196,84 +198,6 @@ impl ScheduledActivation {
     #[must_use]
     pub const fn activation(round: RoundId, policy: Digest) -> Self {
         Self { policy: Some(policy), round, is_rollback: false, emergency: false }
-    }
-}
-
-/// A policy's memory: one row of fixed size per member, in blocks of 256 members by number. An absent block is all
-/// zero.
-#[derive(Clone, Debug, PartialEq, Eq, Default)]
-pub struct Memory {
-    /// Bytes per member.
-    pub row_bytes: usize,
-    /// Blocks by number / 256.
-    pub blocks: BTreeMap<u32, Vec<u8>>,
-}
-
-impl Memory {
-    /// Empty memory with rows of `row_bytes` bytes.
-    #[must_use]
-    pub const fn new(row_bytes: usize) -> Self {
-        Self { row_bytes, blocks: BTreeMap::new() }
-    }
-
-    fn locate(&self, number: MemberNumber) -> (u32, core::ops::Range<usize>) {
-        let start = (number.0 % BLOCK_MEMBERS) as usize * self.row_bytes;
-        (number.0 / BLOCK_MEMBERS, start..start + self.row_bytes)
-    }
-
-    /// Appends a member's row to `out`; zeros if no row is stored.
-    pub fn read(&self, number: MemberNumber, out: &mut Vec<u8>) {
-        self.read_rows([number].into_iter(), out);
-    }
-
-    /// The rows of these members, one after the other. Neighbours in one block share its lookup.
-    pub(crate) fn read_rows(&self, numbers: impl Iterator<Item = MemberNumber>, out: &mut Vec<u8>) {
-        let mut last = None;
-        for number in numbers {
-            let (block, range) = self.locate(number);
-            last.take_if(|(last, _)| *last != block);
-            let (_, bytes) = last.get_or_insert_with(|| (block, self.blocks.get(&block)));
-            match bytes.and_then(|bytes| bytes.get(range)) {
-                Some(row) => out.extend_from_slice(row),
-                None => out.resize(out.len() + self.row_bytes, 0),
-            }
-        }
-    }
-
-    /// A member's row, for writing. Creates the row's block if necessary.
-    pub fn row_mut(&mut self, number: MemberNumber) -> Option<&mut [u8]> {
-        let (block, range) = self.locate(number);
-        self.block_mut(block).get_mut(range)
-    }
-
-    /// The rows of a block, for writing. Creates the block if necessary.
-    pub(crate) fn block_mut(&mut self, block: u32) -> &mut [u8] {
-        let size = self.row_bytes * BLOCK_MEMBERS as usize;
-        let bytes = self.blocks.entry(block).or_default();
-        bytes.resize(size, 0);
-        bytes
-    }
-
-    /// Drops a block if it is all zero, so that members that have left take no space.
-    pub(crate) fn drop_if_zero(&mut self, block: u32) {
-        if self.blocks.get(&block).is_some_and(|bytes| bytes.iter().all(|byte| *byte == 0)) {
-            self.blocks.remove(&block);
-        }
-    }
-
-    /// The bytes of a block for the store. Drops the block if it is all zero.
-    pub(crate) fn block_to_store(&mut self, block: u32) -> Option<Vec<u8>> {
-        self.drop_if_zero(block);
-        self.blocks.get(&block).cloned()
-    }
-
-    /// Clears a member's row; `true` if it was not zero before.
-    pub fn clear(&mut self, number: MemberNumber) -> bool {
-        let (block, range) = self.locate(number);
-        let Some(row) = self.blocks.get_mut(&block).and_then(|bytes| bytes.get_mut(range)) else { return false };
-        let was_set = row.iter().any(|byte| *byte != 0);
-        row.fill(0);
-        was_set
     }
 }
 
@@ -541,32 +465,4 @@ fn same_schema(a: &Description, b: &Description) -> bool {
 
 pub(crate) fn name_of(policy: Option<Digest>) -> String {
     policy.map_or_else(|| "neutral".to_string(), |digest| digest.to_string())
-}
-
-/// Encodes a change of memory: the deflated XOR of `before` and `after`; empty if nothing changed.
-#[must_use]
-pub fn encode_delta(before: &[u8], after: &[u8]) -> Vec<u8> {
-    if before == after {
-        return Vec::new();
-    }
-    deflate_delta(&xor(before, after))
-}
-
-pub(crate) fn xor(before: &[u8], after: &[u8]) -> Vec<u8> {
-    before.iter().zip(after).map(|(a, b)| a ^ b).collect()
-}
-
-pub(crate) fn deflate_delta(xor: &[u8]) -> Vec<u8> {
-    // The XOR is nearly all zeros. The fastest level compresses it as well as the other levels do, in a tenth of the
-    // time.
-    miniz_oxide::deflate::compress_to_vec(xor, 1)
-}
-
-/// Decodes a delta to its XOR of exactly `len` bytes; `None` if the delta is malformed or has another length.
-#[must_use]
-pub fn inflate_delta(delta: &[u8], len: usize) -> Option<Vec<u8>> {
-    if delta.is_empty() {
-        return Some(alloc::vec![0; len]);
-    }
-    miniz_oxide::inflate::decompress_to_vec_with_limit(delta, len).ok().filter(|xor| xor.len() == len)
 }

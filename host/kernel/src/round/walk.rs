@@ -37,11 +37,12 @@ use alloc::vec;
 use alloc::vec::Vec;
 
 use control::ControlPing;
+pub use receive::{MessageResult, Pong};
 pub use shorten::SHORTENED_TIMEOUT_US;
 
 use super::draw::{self, PlannedPing};
-use super::{Bits, OpenRound, fact};
-use crate::base::id::{Digest, NodeId, ProtocolVersion, RoundId, Seat, Term};
+use super::{Bits, OpenRound};
+use crate::base::id::{Digest, NodeId, Seat};
 use crate::base::limits::VOID_LAG_DIVISOR;
 use crate::machine::settings::Settings;
 use crate::machine::state::State;
@@ -134,71 +135,6 @@ pub struct PingOut {
     /// The receiver.
     pub node: NodeId,
     pub nonce: u64,
-}
-
-/// The effect of a message from a member.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum MessageResult {
-    /// It answers a scheduled ping in time. If the message is the member's own ping, the caller must answer it.
-    Accepted,
-    /// It is a request to return, or it answers a control ping.
-    Noted,
-    /// It answers a ping, but only after the window of that ping.
-    Late,
-    /// It answers a ping of an earlier round, or repeats an answer.
-    StaleNonce,
-    /// Its nonce belongs to no scheduled ping of this member and round.
-    UnknownNonce,
-    /// It cannot be decoded, or it contains an invalid address.
-    Malformed,
-    /// It has no effect. For example, it belongs to an earlier term or a void ping, or its sender is not in the queue.
-    Dropped,
-    /// The member has sent too many unsolicited messages in this round: close its stream.
-    Flood,
-}
-
-impl MessageResult {
-    /// The name in metrics.
-    #[must_use]
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Accepted => "kept",
-            Self::Noted => "noted",
-            Self::Late => "late",
-            Self::StaleNonce => "stale_nonce",
-            Self::UnknownNonce => "out_of_turn",
-            Self::Malformed => "malformed",
-            Self::Dropped => "dropped",
-            Self::Flood => "flood",
-        }
-    }
-
-    const fn fact(self) -> u16 {
-        match self {
-            Self::StaleNonce => fact::STALE_NONCE,
-            Self::UnknownNonce => fact::OUT_OF_TURN,
-            Self::Malformed => fact::MALFORMED,
-            // The report contains a late answer only if the member missed the ping: see `combine_pings`.
-            Self::Accepted | Self::Noted | Self::Late | Self::Dropped | Self::Flood => 0,
-        }
-    }
-}
-
-/// The answer to a ping.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Pong {
-    /// The round of the ping.
-    pub round: RoundId,
-    /// The term of the ping.
-    pub term: Term,
-    /// The nonce of the ping.
-    pub nonce: u64,
-    /// The follower's protocol version.
-    pub version: ProtocolVersion,
-    /// A value that the follower sends to policies.
-    pub data: u64,
-    /// At most 64 printable characters; may be empty.
-    pub address: String,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
