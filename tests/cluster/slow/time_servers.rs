@@ -4,6 +4,7 @@ use std::net::{Ipv4Addr, UdpSocket};
 use std::path::Path;
 use std::process::{Command, Stdio};
 
+use cluster::supers::FAKETIME;
 use serde_json::Value;
 
 use crate::manual::repository;
@@ -64,7 +65,7 @@ fn wait_for_checks(api: &str, name: &str, outcome: &str, reason: &str) -> Value 
 
 #[test]
 fn only_the_right_time_server_is_paid_and_listed() {
-    let (Some(chronyd), Some(faketime)) = (find_program(&["chronyd"]), find_program(&["faketime"])) else {
+    let Some(chronyd) = find_program(&["chronyd"]).filter(|_| Path::new(FAKETIME).exists()) else {
         test_support::skip("time servers were not checked, because chrony or faketime is missing: run .ci/install");
         return;
     };
@@ -74,11 +75,9 @@ fn only_the_right_time_server_is_paid_and_listed() {
     let [right, wrong, missing] =
         ["right", "wrong", "missing"].map(|name| Site::of_follower(folder.path(), name, site));
     let ports = [(); 3].map(|()| free_udp_port());
-    // The program faketime would be chrony's parent, and killing it would leave chrony running.
-    let library = output_of(Command::new(faketime).args(["-f", "+0", "printenv", "LD_PRELOAD"]));
     let _servers = [
         start_chrony(&mut Command::new(&chronyd), &right, ports[0]),
-        start_chrony(Command::new(&chronyd).env("LD_PRELOAD", library).env("FAKETIME", "+5"), &wrong, ports[1]),
+        start_chrony(Command::new(&chronyd).env("LD_PRELOAD", FAKETIME).env("FAKETIME", "+5"), &wrong, ports[1]),
     ];
     for (follower, port) in [&right, &wrong, &missing].into_iter().zip(ports) {
         follower.add_config(&format!("[service]\nport = {port}\n"));

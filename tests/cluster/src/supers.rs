@@ -17,6 +17,8 @@ use crate::process::Process;
 
 mod machine;
 
+pub use machine::FAKETIME;
+
 /// Timeout for all conditions. It only prevents endless waiting, so it is high enough for slow machines.
 pub const TIMEOUT: Duration = Duration::from_secs(120);
 /// Interval for checking a condition.

@@ -8,8 +8,9 @@ use anyhow::{Context as _, Result, ensure};
 use super::Supers;
 use crate::process::AS_NODE;
 
-/// Library that changes the time for one process, from the package faketime.
-const FAKETIME: &str = "/usr/lib/x86_64-linux-gnu/faketime/libfaketime.so.1";
+/// Library that changes the time for one process, from the package faketime. Tests do not use the package's program: it
+/// fails if a killed process with the same id has left its semaphore behind.
+pub const FAKETIME: &str = "/usr/lib/x86_64-linux-gnu/faketime/libfaketime.so.1";
 /// File with the offset of a super's clock, which the library reads.
 const CLOCK: &str = "clock";
 /// Disk image for a super's data folder, if the machine allows mounting it.
