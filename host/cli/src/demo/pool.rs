@@ -81,8 +81,8 @@ impl PoolWatch {
         Some(format!("pool: {}{failure}", size(state.pool().len())))
     }
 
-    /// The most common reason of failed checks. In a tie the latest wins, because the other may be that of a member that
-    /// died long ago, during its last check.
+    /// The most common reason of failed checks. In a tie the latest wins, because a member that died during a check
+    /// keeps its reason.
     fn main_failure(&self, state: &State) -> Option<String> {
         let mut by_reason: BTreeMap<&str, (Vec<NodeId>, RoundId)> = BTreeMap::new();
         for (node, failure) in &self.failures {

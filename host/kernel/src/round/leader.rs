@@ -128,13 +128,14 @@ impl LeaderRounds {
 
     /// Applies a shorter interval to the open rounds. Every super ends its walk sooner
     /// ([`Walk::shorten`](super::walk::Walk::shorten)), so the leader need not wait for the old interval. The next
-    /// round opens once the shorter interval is active. That takes a settlement, so if no round is open, one opens early.
+    /// round opens once the shorter interval is active.
     fn apply_shorter_interval(&mut self, now_us: u64, state: &State) {
         let shortest = Timing::shortest(state);
         let late_us = now_us.saturating_add(shortest.longest_us());
         for round in self.rounds.iter_mut().filter(|round| !round.is_settling) {
             round.deadline_us = round.deadline_us.min(late_us);
         }
+        // Only a settlement activates the shorter interval. If no round is open, the next one must therefore open early.
         let timing = if self.rounds.is_empty() { shortest } else { Timing::of(&state.meta.settings) };
         self.opening.apply_shorter_interval(now_us, timing.interval_us);
     }

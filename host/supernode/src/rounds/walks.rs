@@ -102,13 +102,13 @@ impl Supernode {
     pub(super) fn shorten_walks(&mut self) {
         let (now_us, shortest) = (self.now_us(), self.group.read(Timing::shortest));
         let end_us = now_us.saturating_add(shortest.interval_us);
-        // The leader must also act if all walks are over.
-        let mut is_shortened = shortest.interval_us < self.timing.interval_us;
+        // If all walks are over, the leader must open the next round early.
+        let mut wakes_leader = shortest.interval_us < self.timing.interval_us;
         for open_walk in &mut self.walks {
-            is_shortened |= open_walk.walk.shorten(now_us, &shortest);
-            is_shortened |= open_walk.checks.as_mut().is_some_and(|checks| checks.shorten(end_us));
+            wakes_leader |= open_walk.walk.shorten(now_us, &shortest);
+            wakes_leader |= open_walk.checks.as_mut().is_some_and(|checks| checks.shorten(end_us));
         }
-        if is_shortened && self.leader_rounds.is_some() {
+        if wakes_leader && self.leader_rounds.is_some() {
             self.leader_due_us = Some(now_us);
         }
     }
