@@ -1,7 +1,8 @@
-//! The changes that operators make ([`operate`]), with their preconditions, their retries and their [`preview`].
+//! The changes that operators make ([`operate`]), with their [`properties`], their retries and their [`preview`].
 
 pub mod idempotency;
 pub mod names;
 pub mod operate;
 pub mod preview;
+pub mod properties;
 pub mod tags;

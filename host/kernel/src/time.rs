@@ -246,7 +246,6 @@ impl State {
         decision: Decision<'_>,
         fx: &mut Effects,
     ) -> Result<Reply, Rejection> {
-        self.require_level(FeatureLevel::FIVE)?;
         let from_ms = decision.now_ms;
         let refuse = |why: &str| Err(Rejection::Malformed { what: format!("the time: {why}") });
         let Some(majority_ms) = self.meta.majority_offset_ms() else {
@@ -267,7 +266,6 @@ impl State {
 
     /// Confirms all jumps, because an operator has checked that the time is right.
     pub(crate) fn confirm_time(&mut self, decision: Decision<'_>, fx: &mut Effects) -> Result<Reply, Rejection> {
-        self.require_level(FeatureLevel::FIVE)?;
         if self.meta.majority_offset_ms().is_some() {
             let what = "the time: it is ahead of the supers' clocks; set the clocks, or rewind the time";
             return Err(Rejection::Malformed { what: what.into() });

@@ -271,7 +271,6 @@ impl State {
         decision: Decision<'_>,
         fx: &mut Effects,
     ) -> Result<Reply, Rejection> {
-        self.require_level(FeatureLevel::FIVE)?;
         endpoint.map_or(Ok(()), |endpoint| self.check_endpoint(node, endpoint))?;
         let (settled, no_member) = (self.meta.settled, self.no_member(node));
         let member = self.members.get_mut(node).ok_or(no_member)?;

@@ -18,8 +18,9 @@ use minicbor::Decode;
 
 use crate::base::hasher::Hasher;
 use crate::base::id::{Digest, NodeId, RoundId};
-use crate::machine::command::{Command, Operation};
+use crate::machine::command::Command;
 use crate::machine::state::State;
+use crate::operator::properties::InDispute;
 use crate::round::{OpenRound, SignedPartialReport, merge};
 
 /// A report refers to one of the last two settlements, because at most two rounds are open.
@@ -111,12 +112,10 @@ impl StateCheck {
         !self.opponents.is_empty()
     }
 
-    /// Whether a leader may put a command into the log. The answer to a claim, transfer or payout depends on balances: a
-    /// wrong state would acknowledge what the majority refuses.
+    /// Whether a leader may put a command into the log.
     #[must_use]
     pub fn allows(&self, command: &Command) -> bool {
-        let is_payout = matches!(command.operation(), Some(Operation::ClosePayout { .. }));
-        !(self.is_disputed() && (is_payout || matches!(command, Command::Claim(_) | Command::Transfer(_))))
+        !self.is_disputed() || command.in_dispute() == InDispute::Allowed
     }
 
     /// Whether a leader may send its state to another super. In a dispute, the copy would count as a second witness and

@@ -17,7 +17,8 @@
 //!
 //! To add a level: add its constant and make it [`FeatureLevel::NEWEST`], test for it with [`State::has_level`]
 //! wherever `apply` changes its behaviour, and describe it here. The stored state then gets a new format automatically,
-//! which `host/docs/storage.md` must list.
+//! which `host/docs/storage.md` must list. A new operation names its level in its
+//! [`properties`](crate::operator::properties).
 //!
 //! From level 1 on:
 //!
@@ -165,11 +166,6 @@ impl State {
             return Ok(());
         }
         Err(Rejection::Malformed { what: alloc::format!("the request: it needs feature level {level}") })
-    }
-
-    /// Refuses a slot that not all supers know yet.
-    pub(crate) fn require_slot(&self, slot: Slot) -> Result<(), Rejection> {
-        self.require_level(slot.level())
     }
 
     /// Raises the feature level. Does nothing if the cluster has reached it already.

@@ -237,7 +237,6 @@ impl State {
     }
 
     fn check_terms(&self, node: Option<&NodeId>, terms: &Terms) -> Result<(), Rejection> {
-        self.require_level(FeatureLevel::FIVE)?;
         if terms.owner.is_some_and(|owner| Some(&owner) == node || NodeId::checked(owner.0).is_err()) {
             return Err(Rejection::Malformed { what: "the owner: name a valid key other than the node's".into() });
         }
@@ -311,7 +310,6 @@ impl State {
 
     /// Refuses a key until an admin admits it. A member leaves the queue at the next settlement, and can still claim its points.
     pub(crate) fn expel(&mut self, node: NodeId, decision: Decision<'_>, fx: &mut Effects) -> Result<Reply, Rejection> {
-        self.require_level(FeatureLevel::FIVE)?;
         match self.check_key(&node) {
             Err(AdmissionError::Expelled) => return Ok(Reply::Changed { count: 0 }),
             checked => checked.map_err(Rejection::NotAdmitted)?,

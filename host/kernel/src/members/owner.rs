@@ -145,6 +145,17 @@ impl OwnerAction {
         }
     }
 
+    /// The feature level from which all supers know it.
+    pub const fn level(&self) -> FeatureLevel {
+        match self {
+            Self::DeclareMaintenance { .. }
+            | Self::EndMaintenance { .. }
+            | Self::Retire { .. }
+            | Self::Object { .. } => FeatureLevel::THREE,
+            Self::SetOwner { .. } | Self::ReplaceKey { .. } | Self::SetPayoutAddress { .. } => FeatureLevel::FIVE,
+        }
+    }
+
     /// The new key, which must sign too. Otherwise a mistyped key would lose the node, and anybody could name another's key.
     pub(crate) const fn cosigner(&self) -> Option<NodeId> {
         match self {
@@ -316,14 +327,10 @@ impl State {
     /// # Errors
     /// The first check that fails.
     pub fn check_owner_request(&self, request: &OwnerRequest) -> Result<Option<OwnerChange>, Rejection> {
-        if !self.has_level(FeatureLevel::THREE) {
-            return Err(Rejection::Malformed { what: "the request: it needs feature level 3".into() });
-        }
+        // Below level 3, the rejection names that level for every action, as in earlier releases.
+        self.require_level(FeatureLevel::THREE)?;
+        self.require_level(request.action.level())?;
         let now_ms = self.meta.stamp_ms.max(request.now_ms);
-        let sets_address = matches!(request.action, OwnerAction::SetPayoutAddress { .. });
-        if request.action.cosigner().is_some() || sets_address {
-            self.require_level(FeatureLevel::FIVE)?;
-        }
         if self.has_effect_already(request) {
             return Ok(None);
         }
@@ -343,7 +350,7 @@ impl State {
         }
         signed.check_validity(sequence.last.unwrap_or(0), receipts, self.meta.level, now_ms)?;
         // The last points of a retired member may still wait for a payout.
-        if member.retirement().is_some() && !sets_address {
+        if member.retirement().is_some() && !matches!(request.action, OwnerAction::SetPayoutAddress { .. }) {
             return Err(Rejection::Retired);
         }
         let change = match &request.action {

@@ -14,6 +14,7 @@ use crate::base::limits::{ANSWERED_REQUESTS, IDEMPOTENCY_KEY_MS};
 use crate::machine::command::{OperateOnce, Operation};
 use crate::machine::outcome::{Rejection, Reply, RowWrite};
 use crate::machine::state::{Effects, State};
+use crate::operator::properties::AfterRestore;
 
 /// An accepted request with an idempotency key, and its answer.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -72,16 +73,7 @@ impl State {
             None => self.operate(&once.operate, fx)?,
         };
         self.drop_answered_requests(|_, count| count >= ANSWERED_REQUESTS, fx);
-        let undone_by_restore = matches!(
-            once.operate.operation,
-            Operation::AddValidator(_)
-                | Operation::RemoveValidator(_)
-                | Operation::StoreGroupChange { .. }
-                | Operation::IssuePermit { .. }
-                | Operation::Invite { .. }
-                | Operation::AddOperator { .. }
-                | Operation::RetryBatch(_)
-        );
+        let undone_by_restore = once.operate.operation.properties().after_restore == AfterRestore::Undone;
         let answered = AnsweredRequest {
             key: once.key,
             request: once.request,

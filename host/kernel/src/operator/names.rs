@@ -18,6 +18,7 @@ use crate::machine::features::FeatureLevel;
 use crate::machine::outcome::{Rejection, Reply};
 use crate::machine::state::{Effects, State};
 use crate::operator::operate::Decision;
+use crate::operator::properties::RequiredRole;
 use crate::supers::permits::TrustedRole;
 
 /// What an operator may do. Each role includes those before it.
@@ -106,52 +107,16 @@ impl State {
     /// The lowest role that may make a decision.
     #[must_use]
     pub fn role_for(&self, operation: &Operation) -> OperatorRole {
-        let for_permit =
-            |role| if role == TrustedRole::Follower { OperatorRole::Operator } else { OperatorRole::Admin };
-        match operation {
-            Operation::Ban { .. }
-            | Operation::LiftNodes(_)
-            | Operation::LiftPolicy { .. }
-            | Operation::AnswerObjection { .. }
-            | Operation::SetClass { .. } => OperatorRole::Operator,
-            // An endpoint makes the supers dial another machine, so only an admin approves one, by whichever way.
-            Operation::Admit { terms, .. } | Operation::Invite { terms, .. } if terms.endpoint.is_some() => {
-                OperatorRole::Admin
+        let needs_admin = match operation.properties().role {
+            RequiredRole::Operator => false,
+            RequiredRole::Admin => true,
+            RequiredRole::ByKey(node) => self.check_key(&node).is_err(),
+            RequiredRole::ByPermit(digest) => {
+                let permit = self.meta.permits.iter().flatten().find(|permit| permit.digest == digest);
+                permit.is_some_and(|permit| permit.role != TrustedRole::Follower)
             }
-            Operation::Admit { node, .. } if self.check_key(node).is_err() => OperatorRole::Admin,
-            Operation::Admit { .. } | Operation::Invite { .. } | Operation::Expel(_) => OperatorRole::Operator,
-            Operation::RevokePermit(digest) => {
-                let permit = self.meta.permits.iter().flatten().find(|permit| permit.digest == *digest);
-                permit.map_or(OperatorRole::Operator, |permit| for_permit(permit.role))
-            }
-            Operation::AcceptRound
-            | Operation::AcceptMoves(_)
-            | Operation::Compensate(_)
-            | Operation::CompensateOnce { .. }
-            | Operation::ChangeSettings(_)
-            | Operation::ApplyFileSettings(_)
-            | Operation::Activate { .. }
-            | Operation::EmergencyActivate { .. }
-            | Operation::Rollback(_)
-            | Operation::SetBuiltin { .. }
-            | Operation::StoreFilePolicy { .. }
-            | Operation::SetShadow { .. }
-            | Operation::AddValidator(_)
-            | Operation::RemoveValidator(_)
-            | Operation::RetryBatch(_)
-            | Operation::RemoveMember(_)
-            | Operation::RemoveAbsentMembers { .. }
-            | Operation::StoreGroupChange { .. }
-            | Operation::IssuePermit { .. }
-            | Operation::UsePermit { .. }
-            | Operation::RewindTime { .. }
-            | Operation::ConfirmTime
-            | Operation::ApproveEndpoint { .. }
-            | Operation::AddOperator { .. }
-            | Operation::RevokeOperator(_)
-            | Operation::ClosePayout { .. }
-            | Operation::SetApprovers(_) => OperatorRole::Admin,
-        }
+        };
+        if needs_admin { OperatorRole::Admin } else { OperatorRole::Operator }
     }
 
     /// Checks the role of a named operator. The admin token, the socket and the config file have all rights.
@@ -176,7 +141,6 @@ impl State {
         decision: Decision<'_>,
         fx: &mut Effects,
     ) -> Result<Reply, Rejection> {
-        self.require_level(FeatureLevel::FIVE)?;
         if !is_name(name) {
             return Err(Rejection::Malformed { what: "the name: use at most 32 characters of a-z, 0-9 and -".into() });
         }

@@ -12,6 +12,7 @@ use crate::machine::command::{AuthMethod, Operate, Operation};
 use crate::machine::features::FeatureLevel;
 use crate::machine::outcome::{ChangeLogEntry, ClusterEvent, Rejection, Reply, RowWrite};
 use crate::machine::state::{Effects, State};
+use crate::operator::properties::RequiredLevel;
 use crate::policies::change::PolicyChangeKind;
 use crate::policies::decide::Slot;
 use crate::policies::{EMERGENCY, ShadowRun, SlotRow};
@@ -32,6 +33,9 @@ impl State {
         self.check_operator_texts(operate)?;
         let now_ms = self.advance_time(operate.now_ms);
         self.authorize(operate.author.as_ref(), self.role_for(&operate.operation))?;
+        if let RequiredLevel::Enforced(level) = operate.operation.properties().level {
+            self.require_level(level)?;
+        }
         let decision = Decision { by: operate.by, reason: &operate.reason, now_ms };
         match &operate.operation {
             Operation::AcceptRound => self.accept_round(decision, fx),
@@ -287,7 +291,6 @@ impl State {
         decision: Decision<'_>,
         fx: &mut Effects,
     ) -> Result<Reply, Rejection> {
-        self.require_slot(slot)?;
         let row = &mut self.slot_mut(slot).row;
         let from = row.file_policy.replace(policy);
         fx.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));

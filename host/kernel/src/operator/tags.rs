@@ -14,6 +14,7 @@ use crate::base::id::{Digest, NodeId};
 use crate::machine::command::{Operate, Operation};
 use crate::machine::outcome::{Rejection, Reply};
 use crate::machine::state::{Effects, State};
+use crate::operator::properties::Target;
 
 impl State {
     /// The tag of the active and the scheduled settings.
@@ -55,41 +56,11 @@ impl State {
     /// The tag of the data that an operation changes; `None` if that data has no tag.
     #[must_use]
     pub fn tag_for(&self, operation: &Operation) -> Option<Digest> {
-        match operation {
-            Operation::ChangeSettings(_) | Operation::ApplyFileSettings(_) => Some(self.settings_tag()),
-            Operation::AcceptMoves(_)
-            | Operation::Activate { .. }
-            | Operation::EmergencyActivate { .. }
-            | Operation::SetShadow { .. }
-            | Operation::Rollback(_)
-            | Operation::SetBuiltin { .. }
-            | Operation::StoreFilePolicy { .. } => Some(self.policies_tag()),
-            Operation::SetClass { node, .. } => self.class_tag(node),
-            Operation::AcceptRound
-            | Operation::Ban { .. }
-            | Operation::LiftNodes(_)
-            | Operation::AnswerObjection { .. }
-            | Operation::LiftPolicy { .. }
-            | Operation::Compensate(_)
-            | Operation::CompensateOnce { .. }
-            | Operation::ClosePayout { .. }
-            | Operation::RemoveMember(_)
-            | Operation::RemoveAbsentMembers { .. }
-            | Operation::StoreGroupChange { .. }
-            | Operation::IssuePermit { .. }
-            | Operation::RevokePermit(_)
-            | Operation::RewindTime { .. }
-            | Operation::ConfirmTime
-            | Operation::Invite { .. }
-            | Operation::Admit { .. }
-            | Operation::Expel(_)
-            | Operation::AddOperator { .. }
-            | Operation::RevokeOperator(_)
-            | Operation::SetApprovers(_)
-            | Operation::ApproveEndpoint { .. }
-            | Operation::UsePermit { .. }
-            | Operation::RetryBatch(_) => None,
-            Operation::AddValidator(_) | Operation::RemoveValidator(_) => Some(self.validators_tag()),
+        match operation.properties().target? {
+            Target::Settings => Some(self.settings_tag()),
+            Target::Policies(_) => Some(self.policies_tag()),
+            Target::Class(node) => self.class_tag(&node),
+            Target::Validators => Some(self.validators_tag()),
         }
     }
 
@@ -104,7 +75,7 @@ impl State {
             Some(tag) if tag != expected => Err(Rejection::Changed { tag }),
             Some(_) => self.operate(operate, fx),
             // An unknown member has no tag. `operate` rejects the decision with the reason.
-            None if matches!(operate.operation, Operation::SetClass { .. }) => self.operate(operate, fx),
+            None if operate.operation.properties().target.is_some() => self.operate(operate, fx),
             None => Err(Rejection::Malformed { what: "the tag: this operation does not accept one".into() }),
         }
     }

@@ -18,7 +18,6 @@ use crate::base::hasher::Hasher;
 use crate::base::id::{Digest, LogIndex, NodeId, RoundId};
 use crate::base::limits::{PAYOUT_NAME_CHARS, PAYOUT_WAIT_DAYS, PAYOUTS, POINTS};
 use crate::base::units::Points;
-use crate::machine::features::FeatureLevel;
 use crate::machine::outcome::{ClusterEvent, LedgerLine, LineKind, Rejection, Reply, RowWrite};
 use crate::machine::state::{Effects, State};
 use crate::members::Member;
@@ -192,7 +191,6 @@ impl State {
     /// # Errors
     /// Why it would be refused.
     pub fn plan_payout(&self, name: &str, minimum: u64) -> Result<PayoutPlan, Rejection> {
-        self.require_level(FeatureLevel::FIVE)?;
         check_name(name)?;
         let out_of_bounds = || Rejection::OutOfBounds { what: "minimum".into(), min: 0, max: POINTS as u64 };
         let minimum = i64::try_from(minimum).ok().filter(|points| *points <= POINTS).ok_or_else(out_of_bounds)?;

@@ -236,7 +236,6 @@ impl State {
         decision: Decision<'_>,
         fx: &mut Effects,
     ) -> Result<Reply, Rejection> {
-        self.require_level(FeatureLevel::FIVE)?;
         let Ok((new, expires_ms)) = proof.approvers(&self.meta.cluster) else {
             return Err(self.note_forgery("list of approvers", fx.author.as_ref().and_then(|author| author.via), fx));
         };

@@ -256,8 +256,9 @@ impl Shadow {
         } else {
             Some(command.clone())
         };
-        let is_about_the_slot =
-            |command: &Command| command.operation().is_some_and(|operation| self.is_about_the_slot(operation));
+        let is_about_the_slot = |command: &Command| {
+            self.policy.is_some() && command.operation().and_then(Operation::slot) == Some(self.slot)
+        };
         match applicable.filter(|command| !is_about_the_slot(command)) {
             Some(command) => drop(self.simulated.apply_in(Mode::Simulated, index, &command)),
             None => self.simulated.meta.applied = index,
@@ -274,47 +275,6 @@ impl Shadow {
             && self.real.members.get(node).is_some_and(|real| real.hot.is_overridden && real.hot.standing.is_paid())
         {
             self.simulated.simulate_operator(Operation::LiftNodes(Vec::from([*node])));
-        }
-    }
-
-    fn is_about_the_slot(&self, operation: &Operation) -> bool {
-        match operation {
-            Operation::AcceptMoves(slot)
-            | Operation::Rollback(slot)
-            | Operation::Activate { slot, .. }
-            | Operation::EmergencyActivate { slot, .. }
-            | Operation::SetShadow { slot, .. }
-            | Operation::SetBuiltin { slot, .. }
-            | Operation::StoreFilePolicy { slot, .. } => *slot == self.slot && self.policy.is_some(),
-            Operation::AcceptRound
-            | Operation::Ban { .. }
-            | Operation::LiftNodes(_)
-            | Operation::AnswerObjection { .. }
-            | Operation::LiftPolicy { .. }
-            | Operation::Compensate(_)
-            | Operation::CompensateOnce { .. }
-            | Operation::ClosePayout { .. }
-            | Operation::SetClass { .. }
-            | Operation::ApproveEndpoint { .. }
-            | Operation::ChangeSettings(_)
-            | Operation::ApplyFileSettings(_)
-            | Operation::AddValidator(_)
-            | Operation::RemoveValidator(_)
-            | Operation::RemoveMember(_)
-            | Operation::RemoveAbsentMembers { .. }
-            | Operation::StoreGroupChange { .. }
-            | Operation::IssuePermit { .. }
-            | Operation::RevokePermit(_)
-            | Operation::RewindTime { .. }
-            | Operation::ConfirmTime
-            | Operation::Invite { .. }
-            | Operation::Admit { .. }
-            | Operation::Expel(_)
-            | Operation::AddOperator { .. }
-            | Operation::RevokeOperator(_)
-            | Operation::SetApprovers(_)
-            | Operation::UsePermit { .. }
-            | Operation::RetryBatch(_) => false,
         }
     }
 

@@ -1,7 +1,9 @@
-//! Properties of all commands: the name in logs, who may propose it, and its time stamp and its author.
+//! Properties of all commands: the name in logs, when and by whom it may be proposed, its time stamp and its author.
 
 use super::{Author, Command, Operate, Operation};
 use crate::base::id::NodeId;
+use crate::machine::features::FeatureLevel;
+use crate::operator::properties::InDispute;
 
 impl Command {
     /// Its name in logs and counters.
@@ -35,6 +37,47 @@ impl Command {
             Self::RaiseLevel(_) => "raise",
             Self::AdjustTime(_) => "adjust_time",
             Self::OperateOnce(_) => "operate_once",
+        }
+    }
+
+    /// The feature level that the cluster must have reached before a super proposes it. A super of an earlier release could
+    /// not decode the command, or would apply it differently.
+    pub fn level(&self) -> FeatureLevel {
+        match self {
+            Self::Operate(operate) => operate.operation.level(),
+            Self::OperateIf(conditional) => conditional.operate.operation.level(),
+            Self::OperateOnce(once) => once.operate.operation.level().max(FeatureLevel::TWO),
+            Self::Owner(request) => request.action.level(),
+            Self::Stage(stage) => stage.slot.level(),
+            Self::SealStatement(_) => FeatureLevel::THREE,
+            Self::Approve(_) | Self::AdjustTime(_) => FeatureLevel::FIVE,
+            Self::CreateCluster(_)
+            | Self::StartTerm(_)
+            | Self::Join(_)
+            | Self::Leave(_)
+            | Self::ReportOutdated(_)
+            | Self::Settle(_)
+            | Self::Claim(_)
+            | Self::Transfer(_)
+            | Self::Chunk(_)
+            | Self::Ready(_)
+            | Self::Unready(_)
+            | Self::UpdateSupers(_)
+            | Self::Restore(_)
+            | Self::Order(_)
+            | Self::Seal(_)
+            | Self::Evidence(_)
+            | Self::ValidatorConnected(_)
+            | Self::PolicyReadiness(_)
+            | Self::RaiseLevel(_) => FeatureLevel(0),
+        }
+    }
+
+    pub(crate) fn in_dispute(&self) -> InDispute {
+        match self.operation() {
+            Some(operation) => operation.properties().in_dispute,
+            None if matches!(self, Self::Claim(_) | Self::Transfer(_)) => InDispute::Refused,
+            None => InDispute::Allowed,
         }
     }
 
