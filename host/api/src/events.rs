@@ -14,7 +14,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use config::text::capture_hint;
 use kernel::base::id::{Digest, NodeId, RoundId};
 use kernel::base::standing::Standing;
-use kernel::machine::outcome::{ChangeLogEntry, ClusterEvent, Move};
+use kernel::machine::outcome::{ChangeLogEntry, ChangeSubject, ClusterEvent, Move, PolicyEventKind};
 use kernel::machine::state::State;
 use kernel::policies::decide::Slot;
 use kernel::records::order::Batch;
@@ -248,13 +248,14 @@ impl Events {
             ClusterEvent::Policy { slot, policy, kind, round, detail } => {
                 let name =
                     policy.and_then(|digest| state.policies.get(&digest)).map(|row| row.description.name.clone());
-                let hint = (*kind == "fault" && *slot != Slot::Check).then(|| capture_hint(*slot, *round));
+                let hint =
+                    (*kind == PolicyEventKind::Fault && *slot != Slot::Check).then(|| capture_hint(*slot, *round));
                 let data = PolicyEvent {
                     time_ms: now_ms,
                     slot: slot.name().into(),
                     policy: policy.map(|digest| digest.to_string()),
                     name,
-                    what: (*kind).into(),
+                    what: kind.name().into(),
                     round: Some(round.0),
                     detail: detail.clone(),
                     hint,
@@ -437,5 +438,5 @@ impl Events {
 }
 
 fn kind_of(change: &ChangeLogEntry) -> EventKind {
-    if change.subject.starts_with("setting") { EventKind::Settings } else { EventKind::Change }
+    if matches!(change.about(), Some(ChangeSubject::Setting(_))) { EventKind::Settings } else { EventKind::Change }
 }

@@ -14,7 +14,9 @@ use crate::base::id::{Digest, LogIndex, NodeId, RoundId, Seat};
 use crate::base::limits::{DEADLINE_FAULTS, DEADLINE_FAULTS_ALONE, FAULT_WINDOW_ROUNDS, NOTICE_ROUNDS};
 use crate::machine::command::AuthMethod;
 use crate::machine::features::FeatureLevel;
-use crate::machine::outcome::{ChangeLogEntry, ClusterEvent, Rejection, Reply, RowWrite};
+use crate::machine::outcome::{
+    ChangeLogEntry, ChangeSubject, ClusterEvent, PolicyEventKind, PolicyStep, Rejection, Reply, RowWrite,
+};
 use crate::machine::state::{Effects, State};
 use crate::policies::change::PolicyChangeKind;
 use crate::policies::decide::{Description, Fault, FaultKind, Slot};
@@ -35,6 +37,9 @@ pub(crate) use switch::STRIKES_BYTES;
 
 /// Marks an activation without a notice period in the change log and in events.
 pub(crate) const EMERGENCY: &str = "emergency: without the notice that the settings ask for";
+
+/// Stands for an empty slot where the change log expects the digest of a policy.
+pub const NEUTRAL: &str = "neutral";
 
 /// A policy that is staged or in use.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -175,6 +180,17 @@ pub struct ShadowRun {
     pub round: RoundId,
 }
 
+/// An operator's request to activate a policy.
+#[derive(Clone, Copy)]
+pub(crate) struct Activation {
+    pub(crate) slot: Slot,
+    pub(crate) policy: Digest,
+    /// The first round that it decides; `None` = the earliest.
+    pub(crate) round: Option<RoundId>,
+    /// Whether it skips the notice period of the settings.
+    pub(crate) emergency: bool,
+}
+
 /// A policy that will become active.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ScheduledActivation {
@@ -281,9 +297,7 @@ impl State {
 
     pub(crate) fn activate(
         &mut self,
-        slot: Slot,
-        policy: Digest,
-        (round, emergency): (Option<RoundId>, bool),
+        Activation { slot, policy, round, emergency }: Activation,
         by: AuthMethod,
         fx: &mut Effects,
     ) -> Result<Reply, Rejection> {
@@ -337,10 +351,8 @@ impl State {
 
     /// The line of the change log for a scheduled activation that is cancelled. `to` decides instead.
     fn cancellation(&self, slot: Slot, cancelled: ScheduledActivation, to: Option<Digest>) -> ChangeLogEntry {
-        ChangeLogEntry {
-            subject: alloc::format!("policy {slot} from round {} cancelled", cancelled.round),
-            ..self.policy_change(PolicyChangeKind::Cancellation, cancelled.policy, to)
-        }
+        let subject = ChangeSubject::Policy(slot, PolicyStep::Cancelled(cancelled.round));
+        self.policy_change(subject, PolicyChangeKind::Cancellation, cancelled.policy, to)
     }
 
     fn schedule(&mut self, slot: Slot, scheduled: ScheduledActivation, by: Option<AuthMethod>, fx: &mut Effects) {
@@ -354,7 +366,7 @@ impl State {
         fx.events.push(ClusterEvent::Policy {
             slot,
             policy: scheduled.policy,
-            kind: if scheduled.is_rollback { "returned" } else { "scheduled" },
+            kind: if scheduled.is_rollback { PolicyEventKind::Returned } else { PolicyEventKind::Scheduled },
             round: scheduled.round,
             detail: if scheduled.emergency { EMERGENCY.into() } else { String::new() },
         });
@@ -416,14 +428,18 @@ impl State {
         }
         let policy = row.active;
         fx.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
-        fx.events.push(ClusterEvent::Policy { slot, policy, kind: "fault", round, detail: detail.clone() });
+        fx.events.push(ClusterEvent::Policy {
+            slot,
+            policy,
+            kind: PolicyEventKind::Fault,
+            round,
+            detail: detail.clone(),
+        });
         if must_roll_back {
             let from = round.plus(NOTICE_ROUNDS);
-            fx.add_change(ChangeLogEntry {
-                subject: alloc::format!("policy {slot} returned from round {from}"),
-                reason: detail,
-                ..self.policy_change(PolicyChangeKind::AutomaticRollback, policy, target)
-            });
+            let subject = ChangeSubject::Policy(slot, PolicyStep::Returned(from));
+            let change = self.policy_change(subject, PolicyChangeKind::AutomaticRollback, policy, target);
+            fx.add_change(ChangeLogEntry { reason: detail, ..change });
             self.schedule(
                 slot,
                 ScheduledActivation { policy: target, round: from, is_rollback: true, emergency: false },
@@ -464,5 +480,5 @@ fn same_schema(a: &Description, b: &Description) -> bool {
 }
 
 pub(crate) fn name_of(policy: Option<Digest>) -> String {
-    policy.map_or_else(|| "neutral".to_string(), |digest| digest.to_string())
+    policy.map_or_else(|| NEUTRAL.to_string(), |digest| digest.to_string())
 }

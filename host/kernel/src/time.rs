@@ -19,7 +19,7 @@ use crate::base::limits::{
     UNCONFIRMED_JUMPS,
 };
 use crate::machine::features::FeatureLevel;
-use crate::machine::outcome::{ChangeLogEntry, Rejection, Reply};
+use crate::machine::outcome::{ChangeLogEntry, ChangeSubject, Rejection, Reply};
 use crate::machine::state::{Effects, Meta, State};
 use crate::operator::operate::Decision;
 
@@ -260,7 +260,8 @@ impl State {
         let time = self.correct_time(fx);
         time.clocks = ClockOffsets::default();
         time.jumps.iter_mut().for_each(|jump| jump.is_checked = true);
-        Decision { now_ms: to_ms, ..decision }.log_change(SUBJECT.into(), String::new(), describe(from_ms, to_ms), fx);
+        let decision = Decision { now_ms: to_ms, ..decision };
+        decision.log_change(ChangeSubject::TimeSet, String::new(), describe(from_ms, to_ms), fx);
         Ok(Reply::Changed { count: from_ms.saturating_sub(to_ms) })
     }
 
@@ -273,7 +274,7 @@ impl State {
         let count = self.meta.jumps().len() as u64;
         if count > 0 {
             self.correct_time(fx).jumps.clear();
-            decision.log_change(SUBJECT.into(), "unconfirmed".into(), "confirmed".into(), fx);
+            decision.log_change(ChangeSubject::TimeConfirmed, "unconfirmed".into(), "confirmed".into(), fx);
         }
         Ok(Reply::Changed { count })
     }
@@ -288,9 +289,9 @@ impl State {
         let from_ms = self.meta.stamp_ms;
         self.jump_to(to_ms, fx);
         if to_ms.abs_diff(from_ms) >= LARGE_JUMP_MS {
-            let (subject, to) = (SUBJECT.into(), describe(from_ms, to_ms));
+            let change = ChangeLogEntry::new(ChangeSubject::TimeSet, String::new(), describe(from_ms, to_ms));
             let reason = "it follows the clocks of the supers".into();
-            fx.add_change(ChangeLogEntry { now_ms: to_ms, subject, to, reason, ..ChangeLogEntry::default() });
+            fx.add_change(ChangeLogEntry { now_ms: to_ms, reason, ..change });
         }
     }
 
@@ -348,7 +349,6 @@ impl State {
 }
 
 /// The subject of corrections in the change log.
-const SUBJECT: &str = "cluster time";
 
 fn describe(from_ms: u64, to_ms: u64) -> String {
     let (minutes, direction) = (to_ms.abs_diff(from_ms) / 60_000, if to_ms < from_ms { "back" } else { "forward" });

@@ -7,10 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use kernel::base::id::{Digest, NodeId};
 use kernel::machine::command::AuthMethod;
-use kernel::machine::outcome::ChangeLogEntry;
+use kernel::machine::outcome::{ChangeLogEntry, ChangeSubject, PolicyStep};
 use kernel::machine::settings::Settings;
 use kernel::machine::state::State;
-use kernel::policies::PolicyRow;
+use kernel::policies::{NEUTRAL, PolicyRow};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -172,18 +172,20 @@ impl ChangeContext {
         text.split(' ').map(replace).collect::<Vec<String>>().join(" ")
     }
 
-    fn diff(&self, change: &ChangeLogEntry, kind: &str) -> Vec<Difference> {
+    fn diff(&self, change: &ChangeLogEntry, subject: Option<&ChangeSubject>) -> Vec<Difference> {
         let (from, to) = (change.from.as_str(), change.to.as_str());
         // Rows of earlier releases lack the interval of their time.
         let interval_ms = change.interval_ms.unwrap_or(self.settings.interval_ms);
-        if let Some(key) = change.subject.strip_prefix("setting ") {
+        if let Some(ChangeSubject::Setting(key)) = subject {
             let others = Settings { interval_ms, ..self.settings.clone() };
             return vec![Difference::of_setting(key, (from, &others), (to, &others))];
         }
         let (old, new) = (self.policy(from), self.policy(to));
         // A policy that is no longer stored must not look like an empty slot.
-        let is_complete = old.is_some() && (new.is_some() || to == "neutral");
-        if !is_complete || !["activation", "rollback", "automatic_rollback"].contains(&kind) {
+        let is_complete = old.is_some() && (new.is_some() || to == NEUTRAL);
+        let replaces_policy =
+            matches!(subject, Some(ChangeSubject::Policy(_, PolicyStep::Scheduled { .. } | PolicyStep::Returned(_))));
+        if !is_complete || !replaces_policy {
             return Vec::new();
         }
         Difference::of_policies(old.map(PolicyParts::from), new.map(PolicyParts::from), interval_ms)
@@ -210,9 +212,12 @@ impl ChangeView {
     /// Converts a change from history or from an event.
     #[must_use]
     pub fn of(change: &ChangeLogEntry, context: &ChangeContext) -> Self {
-        let Sentence { topic, kind, text, slot } = Sentence::of(change);
-        let diff = context.diff(change, kind);
-        let text = match diff.first().filter(|_| kind == "setting") {
+        let subject = change.about();
+        let Sentence { topic, kind, text } = Sentence::of(subject.as_ref(), change);
+        let diff = context.diff(change, subject.as_ref());
+        let policy = if let Some(ChangeSubject::Policy(slot, step)) = subject { Some((slot, step)) } else { None };
+        let (slot, step) = policy.unzip();
+        let text = match diff.first().filter(|_| matches!(subject, Some(ChangeSubject::Setting(_)))) {
             Some(difference) => format!("set {}", difference.text),
             None => context.with_labels(&text),
         };
@@ -239,9 +244,13 @@ impl ChangeView {
             text,
             topic: topic.into(),
             kind: kind.into(),
-            routine: matches!((kind, change.by), ("builtin" | "file_policy", _) | ("staged", Some(AuthMethod::File))),
-            slot: slot.map(Into::into),
-            payout: change.subject.strip_prefix("payout ").filter(|_| kind == "payout").map(Into::into),
+            routine: matches!(
+                (step, change.by),
+                (Some(PolicyStep::Builtin | PolicyStep::InFile), _)
+                    | (Some(PolicyStep::Staged), Some(AuthMethod::File))
+            ),
+            slot: slot.map(|slot| slot.name().into()),
+            payout: if let Some(ChangeSubject::Payout(name)) = subject { Some(name) } else { None },
             nodes: keys.iter().filter_map(|key| context.nodes.get(key).cloned()).collect(),
             diff,
         }

@@ -10,7 +10,7 @@ use minicbor::{Decode, Encode};
 use crate::base::id::{NodeId, RoundId};
 use crate::machine::command::Ip;
 use crate::machine::features::FeatureLevel;
-use crate::machine::outcome::{Rejection, Reply};
+use crate::machine::outcome::{ChangeSubject, Rejection, Reply};
 use crate::machine::state::{Effects, State};
 use crate::members::{Member, Profile, QueueState};
 use crate::operator::operate::Decision;
@@ -283,7 +283,7 @@ impl State {
             Some(endpoint) => format!("{endpoint} as {}", endpoint.service.name),
             None => String::new(),
         };
-        decision.log_change(format!("endpoint of {node}"), text(before), text(endpoint), fx);
+        decision.log_change(ChangeSubject::Endpoint(*node), text(before), text(endpoint), fx);
         member.profile.change_service(settled, |_, data| data.approved = endpoint.cloned());
         fx.store_profile(*node, member);
         Ok(Reply::Done)

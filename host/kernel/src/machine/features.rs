@@ -82,12 +82,13 @@
 //! - Supers report coarser times, and history stores settlements as columns.
 //! - The change log tells a rollback from an activation. The record of a round counts the banned members.
 
+use alloc::string::ToString;
 use core::fmt;
 
 use minicbor::data::Type;
 use minicbor::{Decode, Decoder, Encode, Encoder, decode, encode};
 
-use crate::machine::outcome::{ChangeLogEntry, Rejection, Reply};
+use crate::machine::outcome::{ChangeLogEntry, ChangeSubject, Rejection, Reply};
 use crate::machine::state::{Effects, State};
 use crate::policies::decide::Slot;
 
@@ -183,8 +184,8 @@ impl State {
                 self.meta.file_owner = self.only_super();
             }
             self.restart_high_sequences(from, fx);
-            let (subject, from, to) = ("feature level".into(), alloc::format!("{from}"), alloc::format!("{level}"));
-            fx.add_change(ChangeLogEntry { now_ms, subject, from, to, ..ChangeLogEntry::default() });
+            let change = ChangeLogEntry::new(ChangeSubject::FeatureLevel, from.to_string(), level.to_string());
+            fx.add_change(ChangeLogEntry { now_ms, ..change });
         }
         Ok(Reply::Done)
     }

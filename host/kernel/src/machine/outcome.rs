@@ -7,6 +7,7 @@ use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::fmt;
 
 use minicbor::{Decode, Encode};
 
@@ -29,10 +30,12 @@ use crate::records::validators::Validators;
 use crate::round::Presence;
 use crate::settlement::grounds::BanRecord;
 
+mod change;
 mod history;
 mod rejection;
 
-pub use history::{ChangeLogEntry, LedgerLine, LineKind, Move, MoveCause, RoundRecord, SlotRecord};
+pub use change::{ChangeLogEntry, ChangeSubject, PolicyStep};
+pub use history::{LedgerLine, LineKind, Move, MoveCause, RoundRecord, SlotRecord};
 pub use rejection::Rejection;
 
 /// All effects of one command.
@@ -250,9 +253,7 @@ pub enum ClusterEvent {
         slot: Slot,
         /// The policy; `None` = the slot is neutral.
         policy: Option<Digest>,
-        /// `staged`, `approved`, `ready`, `unready`, `scheduled`, `active`, `returned`, `fault`, `held`, `neutral`, `shadow`,
-        /// `shadow_ended`.
-        kind: &'static str,
+        kind: PolicyEventKind,
         /// The round from which it applies, or in which it happened.
         round: RoundId,
         /// Details for people; may be empty.
@@ -313,4 +314,52 @@ pub struct MemberStatus {
     pub wallet: Points,
     /// Last round of its ban or suspension; `None` if there is none, or if the suspension has no fixed end.
     pub until: Option<RoundId>,
+}
+
+/// What happened in a [`ClusterEvent::Policy`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PolicyEventKind {
+    Staged,
+    Approved,
+    /// A super or a validator can run it.
+    Ready,
+    /// A super or a validator cannot run it.
+    Unready,
+    Scheduled,
+    Active,
+    /// An automatic rollback is scheduled.
+    Returned,
+    Fault,
+    /// A guardrail holds its moves.
+    Held,
+    /// The slot has no policy from this round on.
+    Neutral,
+    Shadow,
+    ShadowEnded,
+}
+
+impl PolicyEventKind {
+    /// The name in the API and in logs.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Staged => "staged",
+            Self::Approved => "approved",
+            Self::Ready => "ready",
+            Self::Unready => "unready",
+            Self::Scheduled => "scheduled",
+            Self::Active => "active",
+            Self::Returned => "returned",
+            Self::Fault => "fault",
+            Self::Held => "held",
+            Self::Neutral => "neutral",
+            Self::Shadow => "shadow",
+            Self::ShadowEnded => "shadow_ended",
+        }
+    }
+}
+
+impl fmt::Display for PolicyEventKind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.name())
+    }
 }

@@ -16,7 +16,7 @@ use crate::base::limits::{INVITATION_USES, KEY_STATUSES};
 use crate::checks::service::Endpoint;
 use crate::machine::command::Join;
 use crate::machine::features::FeatureLevel;
-use crate::machine::outcome::{Rejection, Reply, RowWrite};
+use crate::machine::outcome::{ChangeSubject, Rejection, Reply, RowWrite};
 use crate::machine::state::{Effects, State};
 use crate::members::owner::key::OwnerKey;
 use crate::operator::operate::Decision;
@@ -304,7 +304,8 @@ impl State {
         self.check_statuses_capacity(&node)?;
         self.set_key_status(node, (!is_member).then_some(status), fx);
         let from = if is_expelled { "expelled" } else { "" }.into();
-        decision.log_change(format!("key {node}"), from, format!("admitted{}", terms.describe()), fx);
+        let to = format!("admitted{}", terms.describe());
+        decision.log_change(ChangeSubject::Admission(node, terms.describe()), from, to, fx);
         Ok(Reply::Changed { count: 1 })
     }
 
@@ -321,7 +322,7 @@ impl State {
         let status = KeyStatus::Expelled { time_ms: decision.now_ms, reason: decision.reason.to_string() };
         self.set_key_status(node, Some(status), fx);
         self.dequeue(node, fx);
-        decision.log_change(format!("key {node}"), String::new(), "expelled".into(), fx);
+        decision.log_change(ChangeSubject::Expulsion(node), String::new(), "expelled".into(), fx);
         Ok(Reply::Changed { count: 1 })
     }
 }

@@ -13,7 +13,7 @@ use crate::base::limits::{REMOVED_MEMBERS, STORED_QUEUES};
 use crate::base::standing::Standing;
 use crate::base::units::Points;
 use crate::machine::features::FeatureLevel;
-use crate::machine::outcome::{Rejection, Reply};
+use crate::machine::outcome::{ChangeSubject, Rejection, Reply};
 use crate::machine::state::{Effects, State};
 use crate::members::Member;
 use crate::operator::operate::Decision;
@@ -79,7 +79,7 @@ impl State {
         }
         let from = describe_absence(member, self.meta.settled);
         self.forget_member(node, fx);
-        decision.log_change(format!("member {node}"), from, "removed".into(), fx);
+        decision.log_change(ChangeSubject::Removal(node), from, "removed".into(), fx);
         Ok(Reply::Changed { count: 1 })
     }
 
@@ -94,15 +94,16 @@ impl State {
         for node in &nodes {
             self.forget_member(*node, fx);
         }
-        if !nodes.is_empty() {
+        let count = nodes.len() as u64;
+        if count > 0 {
             let absent = match days {
                 0 => "absent".into(),
                 1 => "absent for 1 day".into(),
                 _ => format!("absent for {days} days"),
             };
-            decision.log_change("members".into(), absent, format!("{} removed", nodes.len()), fx);
+            decision.log_change(ChangeSubject::RemovalOfAbsent(count), absent, format!("{count} removed"), fx);
         }
-        Ok(Reply::Changed { count: nodes.len() as u64 })
+        Ok(Reply::Changed { count })
     }
 }
 

@@ -15,7 +15,7 @@ use crate::base::id::{Digest, is_name};
 use crate::base::limits::OPERATORS;
 use crate::machine::command::{Author, Operation};
 use crate::machine::features::FeatureLevel;
-use crate::machine::outcome::{Rejection, Reply};
+use crate::machine::outcome::{ChangeSubject, Rejection, Reply};
 use crate::machine::state::{Effects, State};
 use crate::operator::operate::Decision;
 use crate::operator::properties::RequiredRole;
@@ -163,7 +163,7 @@ impl State {
         let expires_ms = valid_ms.map(|valid_ms| now_ms.saturating_add(valid_ms));
         all.push(NamedOperator { name: name.into(), role, digest, added_ms: now_ms, expires_ms });
         all.sort_by(|a, b| a.name.cmp(&b.name));
-        decision.log_change(format!("operator {name}"), String::new(), role.name().into(), fx);
+        decision.log_change(ChangeSubject::OperatorAdded(name.into()), String::new(), role.name().into(), fx);
         Ok(Reply::Changed { count: 1 })
     }
 
@@ -179,7 +179,7 @@ impl State {
             all.retain(|operator| operator.name != name);
             all.is_empty()
         });
-        decision.log_change(format!("operator {name}"), role.name().into(), "revoked".into(), fx);
+        decision.log_change(ChangeSubject::OperatorRevoked(name.into()), role.name().into(), "revoked".into(), fx);
         Ok(Reply::Changed { count: 1 })
     }
 }

@@ -10,12 +10,14 @@ use alloc::string::{String, ToString};
 use crate::base::id::{Digest, NodeId, RoundId};
 use crate::machine::command::{AuthMethod, Operate, Operation};
 use crate::machine::features::FeatureLevel;
-use crate::machine::outcome::{ChangeLogEntry, ClusterEvent, Rejection, Reply, RowWrite};
+use crate::machine::outcome::{
+    ChangeLogEntry, ChangeSubject, ClusterEvent, PolicyEventKind, PolicyStep, Rejection, Reply, RowWrite,
+};
 use crate::machine::state::{Effects, State};
 use crate::operator::properties::RequiredLevel;
 use crate::policies::change::PolicyChangeKind;
 use crate::policies::decide::Slot;
-use crate::policies::{EMERGENCY, ShadowRun, SlotRow};
+use crate::policies::{Activation, ShadowRun, SlotRow};
 use crate::round::Presence;
 
 mod settings;
@@ -65,32 +67,18 @@ impl State {
             Operation::SetApprovers(proof) => self.set_approvers(proof, decision, fx),
             Operation::ChangeSettings(changes) => self.change_settings(changes, decision, fx),
             Operation::ApplyFileSettings(changes) => self.apply_file_settings(changes, decision, fx),
-            Operation::Activate { slot, policy, round } => {
-                self.activate_by_operator(*slot, *policy, (*round, false), decision, fx)
+            &Operation::Activate { slot, policy, round } => {
+                self.activate_by_operator(Activation { slot, policy, round, emergency: false }, decision, fx)
             }
-            Operation::EmergencyActivate { slot, policy, round } => {
-                self.activate_by_operator(*slot, *policy, (*round, true), decision, fx)
+            &Operation::EmergencyActivate { slot, policy, round } => {
+                self.activate_by_operator(Activation { slot, policy, round, emergency: true }, decision, fx)
             }
             Operation::SetShadow { slot, policy } => self.set_shadow(*slot, *policy, decision, fx),
-            Operation::Rollback(slot) => {
-                let before = self.slot(*slot).row.clone();
-                let reply = self.rollback(*slot, decision.by, fx)?;
-                let scheduled = self.slot(*slot).row.scheduled.filter(|scheduled| Some(*scheduled) != before.scheduled);
-                let after = scheduled.map_or(before.active, |s| s.policy);
-                self.log_schedule(
-                    (PolicyChangeKind::Rollback, false),
-                    *slot,
-                    (before.active, after),
-                    &reply,
-                    decision,
-                    fx,
-                );
-                Ok(reply)
-            }
+            Operation::Rollback(slot) => self.roll_back_by_operator(*slot, decision, fx),
             Operation::SetBuiltin { slot, policy } => self.set_builtin(*slot, *policy, decision, fx),
             Operation::StoreFilePolicy { slot, policy } => self.store_file_policy(*slot, *policy, decision, fx),
-            Operation::AddValidator(validator) => self.add_validator(validator, (operate.by, &operate.reason), fx),
-            Operation::RemoveValidator(node) => self.remove_validator(*node, (operate.by, &operate.reason), fx),
+            Operation::AddValidator(validator) => self.add_validator(validator, decision, fx),
+            Operation::RemoveValidator(node) => self.remove_validator(*node, decision, fx),
             Operation::RemoveMember(node) => self.remove_member(*node, decision, fx),
             Operation::RemoveAbsentMembers { days } => self.remove_absent_members(*days, decision, fx),
             Operation::StoreGroupChange { replica } => Ok(Reply::Changed { count: *replica }),
@@ -101,46 +89,48 @@ impl State {
             Operation::ConfirmTime => self.confirm_time(decision, fx),
             Operation::RevokePermit(digest) => self.revoke_permit(*digest, decision, fx),
             Operation::UsePermit { digest, applicant } => self.use_permit(*digest, applicant, decision, fx),
-            Operation::RetryBatch(batch) => self.retry_batch(*batch, (operate.by, &operate.reason), fx),
+            Operation::RetryBatch(batch) => self.retry_batch(*batch, decision, fx),
         }
     }
 
-    /// Activates a policy, with notice or as an emergency.
     fn activate_by_operator(
         &mut self,
-        slot: Slot,
-        policy: Digest,
-        (round, emergency): (Option<RoundId>, bool),
+        activation: Activation,
         decision: Decision<'_>,
         fx: &mut Effects,
     ) -> Result<Reply, Rejection> {
-        let SlotRow { active: before, scheduled, .. } = self.slot(slot).row;
-        let reply = self.activate(slot, policy, (round, emergency), decision.by, fx)?;
-        if self.has_level(FeatureLevel::FIVE) && scheduled.is_some() && scheduled == self.slot(slot).row.scheduled {
-            return Ok(reply);
+        let Activation { slot, policy, emergency, .. } = activation;
+        let SlotRow { active, scheduled, .. } = self.slot(slot).row;
+        let reply = self.activate(activation, decision.by, fx)?;
+        let is_repeated =
+            self.has_level(FeatureLevel::FIVE) && scheduled.is_some() && scheduled == self.slot(slot).row.scheduled;
+        if let Reply::From { round, .. } = reply
+            && !is_repeated
+            && active != Some(policy)
+        {
+            let subject = ChangeSubject::Policy(slot, PolicyStep::Scheduled { round, emergency });
+            decision.log(self.policy_change(subject, PolicyChangeKind::Activation, active, Some(policy)), fx);
         }
-        let kind = PolicyChangeKind::Activation;
-        self.log_schedule((kind, emergency), slot, (before, Some(policy)), &reply, decision, fx);
         Ok(reply)
     }
 
-    /// Adds a scheduled change of the active policy to the change log.
-    fn log_schedule(
-        &self,
-        (kind, emergency): (PolicyChangeKind, bool),
+    fn roll_back_by_operator(
+        &mut self,
         slot: Slot,
-        (from, to): (Option<Digest>, Option<Digest>),
-        reply: &Reply,
         decision: Decision<'_>,
         fx: &mut Effects,
-    ) {
-        if let Reply::From { round, .. } = *reply
-            && from != to
+    ) -> Result<Reply, Rejection> {
+        let SlotRow { active, scheduled: before, .. } = self.slot(slot).row;
+        let reply = self.rollback(slot, decision.by, fx)?;
+        if let Reply::From { round, .. } = reply
+            && let Some(scheduled) = self.slot(slot).row.scheduled
+            && Some(scheduled) != before
+            && scheduled.policy != active
         {
-            let suffix = if emergency { format!("; {EMERGENCY}") } else { String::new() };
-            let subject = format!("policy {slot} from round {round}{suffix}");
-            decision.log(ChangeLogEntry { subject, ..self.policy_change(kind, from, to) }, fx);
+            let subject = ChangeSubject::Policy(slot, PolicyStep::Scheduled { round, emergency: false });
+            decision.log(self.policy_change(subject, PolicyChangeKind::Rollback, active, scheduled.policy), fx);
         }
+        Ok(reply)
     }
 
     /// Starts or ends a shadow: a staged policy that runs beside the active one without effect.
@@ -182,11 +172,16 @@ impl State {
         fx.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
         self.note_unused(slot, &old, fx);
         let format_digest = |policy: Option<Digest>| policy.map_or_else(String::new, |policy| policy.to_string());
-        decision.log_change(format!("policy {slot} shadow"), format_digest(before), format_digest(policy), fx);
+        decision.log_change(
+            ChangeSubject::Policy(slot, PolicyStep::Shadow),
+            format_digest(before),
+            format_digest(policy),
+            fx,
+        );
         fx.events.push(ClusterEvent::Policy {
             slot,
             policy: policy.or(before),
-            kind: if policy.is_some() { "shadow" } else { "shadow_ended" },
+            kind: if policy.is_some() { PolicyEventKind::Shadow } else { PolicyEventKind::ShadowEnded },
             round: settled.next(),
             detail: String::new(),
         });
@@ -211,7 +206,7 @@ impl State {
         self.meta.trusted = self.meta.settled;
         self.meta.suspect_rounds = 0;
         let to = format!("round {}: {up} of {} up", self.meta.settled, self.queue.len());
-        decision.log_change("trusted presence".into(), from, to, fx);
+        decision.log_change(ChangeSubject::TrustedPresence, from, to, fx);
         Ok(Reply::Changed { count: up })
     }
 
@@ -234,7 +229,12 @@ impl State {
         row.moves_accepted = settled;
         row.has_held_moves = false;
         fx.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
-        decision.log_change(format!("policy {slot} accepted"), from, format!("moves up to round {settled}"), fx);
+        decision.log_change(
+            ChangeSubject::Policy(slot, PolicyStep::MovesAccepted),
+            from,
+            format!("moves up to round {settled}"),
+            fx,
+        );
         Ok(Reply::Done)
     }
 
@@ -259,7 +259,7 @@ impl State {
         }
         member.profile.class = class;
         fx.store_profile(node, member);
-        decision.log_change(format!("class of {node}"), from.to_string(), class.to_string(), fx);
+        decision.log_change(ChangeSubject::Class(node), from.to_string(), class.to_string(), fx);
         Ok(Reply::Changed { count: u64::from(from != class) })
     }
 
@@ -279,7 +279,7 @@ impl State {
         self.note_unused(slot, &SlotRow { builtin: from, ..SlotRow::default() }, fx);
         if from != Some(policy) {
             let from = from.map_or_else(String::new, |digest| digest.to_string());
-            decision.log_change(format!("policy {slot} builtin"), from, policy.to_string(), fx);
+            decision.log_change(ChangeSubject::Policy(slot, PolicyStep::Builtin), from, policy.to_string(), fx);
         }
         Ok(Reply::Done)
     }
@@ -296,7 +296,7 @@ impl State {
         fx.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
         if from != Some(policy) {
             let from = from.map_or_else(String::new, |digest| digest.to_string());
-            decision.log_change(format!("policy {slot} in the file"), from, policy.to_string(), fx);
+            decision.log_change(ChangeSubject::Policy(slot, PolicyStep::InFile), from, policy.to_string(), fx);
         }
         Ok(Reply::Done)
     }
@@ -304,8 +304,8 @@ impl State {
 
 impl Decision<'_> {
     /// Adds a line to the change log.
-    pub(crate) fn log_change(self, subject: String, from: String, to: String, fx: &mut Effects) {
-        self.log(ChangeLogEntry { subject, from, to, ..ChangeLogEntry::default() }, fx);
+    pub(crate) fn log_change(self, subject: ChangeSubject, from: String, to: String, fx: &mut Effects) {
+        self.log(ChangeLogEntry::new(subject, from, to), fx);
     }
 
     /// Adds a line to the change log, with the time, author and reason of this decision.

@@ -15,7 +15,7 @@ use crate::base::limits::{COMPENSATION_KEYS, COMPENSATION_POINTS, COMPENSATIONS}
 use crate::base::units::Points;
 use crate::machine::command::Compensation;
 use crate::machine::features::FeatureLevel;
-use crate::machine::outcome::{LedgerLine, LineKind, Rejection, Reply};
+use crate::machine::outcome::{ChangeSubject, LedgerLine, LineKind, Rejection, Reply};
 use crate::machine::state::{Effects, State};
 use crate::operator::operate::Decision;
 use crate::points::ledger::Account;
@@ -162,7 +162,7 @@ impl State {
         let points = if has_singular && sum == Points(1) { "point" } else { "points" };
         let rows = if has_singular && lines.len() == 1 { "line" } else { "lines" };
         let to = format!("{sum} {points} in {} {rows}", lines.len());
-        decision.log_change("compensation".into(), String::new(), to, fx);
+        decision.log_change(ChangeSubject::Compensation, String::new(), to, fx);
         Ok(Reply::Changed { count: lines.len() as u64 })
     }
 }

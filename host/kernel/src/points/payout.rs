@@ -18,7 +18,7 @@ use crate::base::hasher::Hasher;
 use crate::base::id::{Digest, LogIndex, NodeId, RoundId};
 use crate::base::limits::{PAYOUT_NAME_CHARS, PAYOUT_WAIT_DAYS, PAYOUTS, POINTS};
 use crate::base::units::Points;
-use crate::machine::outcome::{ClusterEvent, LedgerLine, LineKind, Rejection, Reply, RowWrite};
+use crate::machine::outcome::{ChangeSubject, ClusterEvent, LedgerLine, LineKind, Rejection, Reply, RowWrite};
 use crate::machine::state::{Effects, State};
 use crate::members::Member;
 use crate::operator::operate::Decision;
@@ -257,7 +257,7 @@ impl State {
         let Share { members, points } = payout.paid;
         let plural = |count: i64| if count == 1 { "" } else { "s" };
         let to = format!("{points} point{} to {members} member{}", plural(points.0), plural(members.into()));
-        decision.log_change(format!("payout {name}"), String::new(), to, fx);
+        decision.log_change(ChangeSubject::Payout(name.into()), String::new(), to, fx);
         fx.events.push(ClusterEvent::Payout(payout.clone()));
         Ok(Reply::Payout { payout, is_new: true })
     }

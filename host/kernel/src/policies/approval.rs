@@ -14,7 +14,9 @@ use super::{PolicyRow, ScheduledActivation, SlotRow};
 use crate::base::id::{Digest, NodeId, RoundId, is_name};
 use crate::base::limits::{APPROVAL_MS, APPROVERS};
 use crate::machine::features::FeatureLevel;
-use crate::machine::outcome::{ChangeLogEntry, ClusterEvent, Rejection, Reply, RowWrite};
+use crate::machine::outcome::{
+    ChangeLogEntry, ChangeSubject, ClusterEvent, PolicyEventKind, PolicyStep, Rejection, Reply, RowWrite,
+};
 use crate::machine::state::{Effects, State};
 use crate::operator::operate::Decision;
 use crate::policies::decide::Slot;
@@ -216,12 +218,13 @@ impl State {
             approvers.among(row.approvals().chain(approval.proof.signers())).map(|approver| approver.key).collect();
         (row.approvals, row.unused_since) = (Some(keys), self.meta.settled);
         fx.writes.push(RowWrite::Policy(policy, Some(Box::new(row.clone()))));
-        let (subject, reason) = (format!("policy {slot} approved"), format!("by {detail}"));
-        fx.add_change(ChangeLogEntry { now_ms, subject, to: policy.to_string(), reason, ..ChangeLogEntry::default() });
+        let change =
+            ChangeLogEntry::new(ChangeSubject::Policy(slot, PolicyStep::Approved), String::new(), policy.to_string());
+        fx.add_change(ChangeLogEntry { now_ms, reason: format!("by {detail}"), ..change });
         fx.events.push(ClusterEvent::Policy {
             slot,
             policy: Some(policy),
-            kind: "approved",
+            kind: PolicyEventKind::Approved,
             round: self.meta.settled,
             detail,
         });
@@ -250,7 +253,7 @@ impl State {
         new.check()?;
         self.approvers().unwrap_or(&new).check_signed(proof.signers())?;
         let from = self.meta.approvers.take().unwrap_or_default().describe();
-        decision.log_change("approvers".into(), from, new.describe(), fx);
+        decision.log_change(ChangeSubject::Approvers, from, new.describe(), fx);
         self.meta.approvers = Some(new);
         Ok(Reply::Changed { count: 1 })
     }

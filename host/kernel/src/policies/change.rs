@@ -6,7 +6,7 @@ use minicbor::{Decode, Encode};
 use super::name_of;
 use crate::base::id::Digest;
 use crate::machine::features::FeatureLevel;
-use crate::machine::outcome::ChangeLogEntry;
+use crate::machine::outcome::{ChangeLogEntry, ChangeSubject};
 use crate::machine::state::State;
 
 /// How a slot gets another policy.
@@ -27,20 +27,19 @@ pub enum PolicyChangeKind {
 }
 
 impl State {
-    /// A line of the change log about a change of policies, without its subject, author and reason.
+    /// A line of the change log about a change of policies, without its author and reason.
     pub(crate) fn policy_change(
         &self,
+        subject: ChangeSubject,
         kind: PolicyChangeKind,
         from: Option<Digest>,
         to: Option<Digest>,
     ) -> ChangeLogEntry {
         ChangeLogEntry {
             now_ms: self.meta.stamp_ms,
-            from: name_of(from),
-            to: name_of(to),
             policy_change: self.has_level(FeatureLevel::FIVE).then_some(kind),
             interval_ms: self.logged_interval_ms(),
-            ..ChangeLogEntry::default()
+            ..ChangeLogEntry::new(subject, name_of(from), name_of(to))
         }
     }
 

@@ -15,7 +15,9 @@ use crate::base::limits::{
     UNUSED_COMPONENTS,
 };
 use crate::machine::command::{Chunk, Ready, Stage, Unready};
-use crate::machine::outcome::{ChangeLogEntry, ClusterEvent, Rejection, Removed, Reply, RowWrite};
+use crate::machine::outcome::{
+    ChangeLogEntry, ChangeSubject, ClusterEvent, PolicyEventKind, PolicyStep, Rejection, Removed, Reply, RowWrite,
+};
 use crate::machine::state::{Effects, State};
 use crate::operator::names::OperatorRole;
 use crate::policies::decide::Slot;
@@ -130,18 +132,13 @@ impl State {
         if let Some((_, removed)) = &evicted {
             self.drop_components(|unused| *unused == removed.component, fx);
         }
-        fx.add_change(ChangeLogEntry {
-            now_ms,
-            by: Some(stage.by),
-            subject: alloc::format!("policy {} staged", stage.slot),
-            to: policy.to_string(),
-            reason: stage.description.name.clone(),
-            ..ChangeLogEntry::default()
-        });
+        let subject = ChangeSubject::Policy(stage.slot, PolicyStep::Staged);
+        let change = ChangeLogEntry::new(subject, String::new(), policy.to_string());
+        fx.add_change(ChangeLogEntry { now_ms, by: Some(stage.by), reason: stage.description.name.clone(), ..change });
         fx.events.push(ClusterEvent::Policy {
             slot: stage.slot,
             policy: Some(policy),
-            kind: "staged",
+            kind: PolicyEventKind::Staged,
             round: self.meta.settled,
             detail: stage.description.name.clone(),
         });
@@ -162,7 +159,7 @@ impl State {
             row.unready_seats.retain(|(seat, _)| *seat != ready.seat);
             let slot = row.slot;
             fx.writes.push(RowWrite::Policy(ready.policy, Some(Box::new(row.clone()))));
-            self.notify_readiness(slot, (ready.policy, "ready"), ready.seat, "", fx);
+            self.notify_readiness(slot, ready.policy, PolicyEventKind::Ready, ready.seat, "", fx);
         }
         Ok(Reply::Done)
     }
@@ -185,7 +182,7 @@ impl State {
         row.unready_seats.sort();
         let slot = row.slot;
         fx.writes.push(RowWrite::Policy(unready.policy, Some(Box::new(row.clone()))));
-        self.notify_readiness(slot, (unready.policy, "unready"), unready.seat, why, fx);
+        self.notify_readiness(slot, unready.policy, PolicyEventKind::Unready, unready.seat, why, fx);
         Ok(Reply::Done)
     }
 
@@ -201,7 +198,8 @@ impl State {
     fn notify_readiness(
         &self,
         slot: Slot,
-        (policy, kind): (Digest, &'static str),
+        policy: Digest,
+        kind: PolicyEventKind,
         seat: Seat,
         why: &str,
         fx: &mut Effects,

@@ -12,7 +12,7 @@ use alloc::vec::Vec;
 use super::Memory;
 use crate::base::id::{Digest, MemberNumber, RoundId};
 use crate::machine::features::FeatureLevel;
-use crate::machine::outcome::{ClusterEvent, RowWrite};
+use crate::machine::outcome::{ClusterEvent, PolicyEventKind, RowWrite};
 use crate::machine::state::{Effects, State};
 use crate::policies::decide::Slot;
 use crate::settlement::guardrails;
@@ -89,7 +89,7 @@ impl State {
         }
         fx.writes.push(RowWrite::Slot(slot, Box::new(state.row.clone())));
         self.note_unused(slot, &row, fx);
-        let kind = if scheduled.policy.is_some() { "active" } else { "neutral" };
+        let kind = if scheduled.policy.is_some() { PolicyEventKind::Active } else { PolicyEventKind::Neutral };
         fx.events.push(ClusterEvent::Policy {
             slot,
             policy: scheduled.policy,

@@ -13,9 +13,11 @@ use super::certificate::Attestation;
 use crate::base::envelope::{ATTESTATION_TYPE, verify};
 use crate::base::id::{Digest, Genesis, NodeId, Signature, is_name};
 use crate::base::limits::{FORMER_VALIDATORS, REASON_BYTES, VALIDATOR_SETS, VALIDATORS};
-use crate::machine::command::AuthMethod;
-use crate::machine::outcome::{ChangeLogEntry, ClusterEvent, Rejection, Reply, RowWrite};
+use crate::machine::outcome::{
+    ChangeLogEntry, ChangeSubject, ClusterEvent, PolicyEventKind, Rejection, Reply, RowWrite,
+};
 use crate::machine::state::{Effects, State};
+use crate::operator::operate::Decision;
 use crate::policies::decide::Slot;
 
 /// A validator in the set.
@@ -227,7 +229,7 @@ impl State {
     pub(crate) fn add_validator(
         &mut self,
         validator: &Validator,
-        (by, reason): (AuthMethod, &str),
+        decision: Decision<'_>,
         fx: &mut Effects,
     ) -> Result<Reply, Rejection> {
         let malformed = |what: &str| Err(Rejection::Malformed { what: what.to_string() });
@@ -262,20 +264,21 @@ impl State {
         if is_new {
             set.start_version();
         }
-        let subject = format!("validator {}", validator.node);
-        self.log_validator_change((Some(by), reason), (subject, from, validator.address.clone()), fx);
+        self.store_validators(fx);
+        decision.log_change(ChangeSubject::Validator(validator.node), from, validator.address.clone(), fx);
         Ok(Reply::Changed { count: 1 })
     }
 
     pub(crate) fn remove_validator(
         &mut self,
         node: NodeId,
-        (by, reason): (AuthMethod, &str),
+        decision: Decision<'_>,
         fx: &mut Effects,
     ) -> Result<Reply, Rejection> {
         let from = self.validators.get(&node).ok_or(Rejection::UnknownValidator)?.address.clone();
         self.drop_validator(node, fx);
-        self.log_validator_change((Some(by), reason), (format!("validator {node}"), from, String::new()), fx);
+        self.store_validators(fx);
+        decision.log_change(ChangeSubject::Validator(node), from, String::new(), fx);
         Ok(Reply::Changed { count: 1 })
     }
 
@@ -290,8 +293,9 @@ impl State {
         let from = self.validators.get(&evidence.validator).ok_or(Rejection::UnknownValidator)?.address.clone();
         self.drop_validator(evidence.validator, fx);
         let reason = format!("signed two roots for batch {}, attempt {}", attestation.batch, attestation.attempt);
-        let subject = format!("validator {} removed by evidence", evidence.validator);
-        self.log_validator_change((None, &reason), (subject, from, String::new()), fx);
+        let change = ChangeLogEntry::new(ChangeSubject::Equivocation(evidence.validator), from, String::new());
+        self.store_validators(fx);
+        fx.add_change(ChangeLogEntry { now_ms: self.meta.stamp_ms, reason, ..change });
         Ok(Reply::Changed { count: 1 })
     }
 
@@ -316,24 +320,9 @@ impl State {
         }
     }
 
-    fn log_validator_change(
-        &self,
-        (by, reason): (Option<AuthMethod>, &str),
-        (subject, from, to): (String, String, String),
-        fx: &mut Effects,
-    ) {
+    fn store_validators(&self, fx: &mut Effects) {
         fx.writes.push(RowWrite::Validators(Box::new(self.validators.clone())));
         fx.events.push(ClusterEvent::Validators { version: self.validators.version });
-        let now_ms = self.meta.stamp_ms;
-        fx.add_change(ChangeLogEntry {
-            now_ms,
-            by,
-            subject,
-            from,
-            to,
-            reason: reason.to_string(),
-            ..ChangeLogEntry::default()
-        });
     }
 
     pub(crate) fn mark_connected(
@@ -375,7 +364,7 @@ impl State {
         fx.events.push(ClusterEvent::Policy {
             slot: Slot::Signing,
             policy: Some(readiness.policy),
-            kind: if why.is_none() { "ready" } else { "unready" },
+            kind: if why.is_none() { PolicyEventKind::Ready } else { PolicyEventKind::Unready },
             round: self.meta.settled,
             detail: why.map_or_else(|| name.clone(), |why| format!("{name}: {why}")),
         });
@@ -386,7 +375,7 @@ impl State {
     pub(crate) fn retry_batch(
         &mut self,
         number: u64,
-        (by, reason): (AuthMethod, &str),
+        decision: Decision<'_>,
         fx: &mut Effects,
     ) -> Result<Reply, Rejection> {
         let policy = self.slot(Slot::Signing).row.active.ok_or(Rejection::NoPolicy)?;
@@ -397,15 +386,8 @@ impl State {
         let batch = alloc::sync::Arc::new(batch.clone());
         fx.writes.push(RowWrite::Batch(number, Some(batch.clone())));
         fx.events.push(ClusterEvent::Ordered(batch));
-        fx.add_change(ChangeLogEntry {
-            now_ms: self.meta.stamp_ms,
-            by: Some(by),
-            subject: format!("records of batch {number}, attempt {attempt}"),
-            from: from.to_string(),
-            to: policy.to_string(),
-            reason: reason.to_string(),
-            ..ChangeLogEntry::default()
-        });
+        let subject = ChangeSubject::BatchRetried { batch: number, attempt };
+        decision.log_change(subject, from.to_string(), policy.to_string(), fx);
         Ok(Reply::Changed { count: 1 })
     }
 }

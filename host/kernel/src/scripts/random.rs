@@ -145,7 +145,7 @@ fn cases(outcome: &Outcome) -> Vec<&'static str> {
             ClusterEvent::Moved(moved) if moved.to.is_excluded() => Some("excluded"),
             ClusterEvent::Moved(moved) if moved.from == Standing::Banned => Some("lifted"),
             ClusterEvent::Claimed { answer: Ok(_), .. } => Some("claimed"),
-            ClusterEvent::Policy { kind, .. } => Some(*kind),
+            ClusterEvent::Policy { kind, .. } => Some(kind.name()),
             ClusterEvent::AskOperator { .. } => Some("ask"),
             ClusterEvent::Owner { .. } => None,
             ClusterEvent::Disconnect(_) => Some("closed"),

@@ -6,7 +6,7 @@ use std::fmt::Debug;
 use minicbor::{Decode, Encode};
 
 use crate::base::id::{Digest, LogIndex, MemberNumber, NodeId};
-use crate::machine::outcome::RowWrite;
+use crate::machine::outcome::{ChangeLogEntry, RowWrite};
 use crate::machine::state::{Meta, State};
 use crate::members::reliability::PastBlock;
 use crate::members::{Hot, Profile};
@@ -119,7 +119,7 @@ impl StoredRows {
     }
 }
 
-/// Checks that every row of an outcome survives encoding and decoding.
+/// Checks that every row of an outcome survives encoding and decoding, and that the texts of a change agree with its type.
 pub(crate) fn check_encoding(writes: &[RowWrite]) {
     for write in writes {
         match write {
@@ -133,7 +133,11 @@ pub(crate) fn check_encoding(writes: &[RowWrite]) {
             RowWrite::Round(row) => check_roundtrip(&**row),
             RowWrite::Move(row) => check_roundtrip(&**row),
             RowWrite::Line(row) => check_roundtrip(row),
-            RowWrite::Change(row) => check_roundtrip(row),
+            RowWrite::Change(row) => {
+                check_roundtrip(row);
+                let untyped = ChangeLogEntry { typed_subject: None, ..row.clone() };
+                assert!(row.typed_subject.is_some() && untyped.about() == row.typed_subject, "{row:?}");
+            }
             RowWrite::Ban(row) => check_roundtrip(&**row),
             RowWrite::Validators(row) => check_roundtrip(&**row),
             RowWrite::Batch(_, row) => check_roundtrip(&row.as_deref().cloned()),

@@ -20,7 +20,7 @@ use crate::base::id::{Digest, LogIndex, NodeId, RoundId};
 use crate::base::limits::LIFTED_NODES;
 use crate::base::standing::Standing;
 use crate::machine::features::FeatureLevel;
-use crate::machine::outcome::{ClusterEvent, Move, MoveCause, Rejection, Reply};
+use crate::machine::outcome::{ChangeSubject, ClusterEvent, Move, MoveCause, Rejection, Reply};
 use crate::machine::settings::Settings;
 use crate::machine::state::{Effects, State};
 use crate::members::Member;
@@ -129,7 +129,12 @@ impl State {
         let (from, strikes) = (member.hot.standing, member.hot.strikes);
         self.override_standing(node, Standing::Banned, strikes, until, decision, fx);
         self.record_bans(None, fx);
-        decision.log_change(format!("member {node}"), from.to_string(), format!("banned through round {until}"), fx);
+        decision.log_change(
+            ChangeSubject::Ban(node, until),
+            from.to_string(),
+            format!("banned through round {until}"),
+            fx,
+        );
         fx.events.push(ClusterEvent::Disconnect(Vec::from([node])));
         Ok(Reply::Changed { count: 1 })
     }
@@ -156,11 +161,11 @@ impl State {
                 self.clear_memory(Slot::Ban, saved, number, fx);
             }
         }
-        let to = match (nodes.first(), nodes.len()) {
-            (Some(node), 1) => format!("{node} is good"),
-            (_, count) => format!("{count} members are good"),
+        let (subject, to) = match (nodes.first(), nodes.len()) {
+            (Some(node), 1) => (ChangeSubject::LiftOne(*node), format!("{node} is good")),
+            (_, count) => (ChangeSubject::LiftSeveral, format!("{count} members are good")),
         };
-        decision.log_change("bans lifted".into(), String::new(), to, fx);
+        decision.log_change(subject, String::new(), to, fx);
         Ok(Reply::Changed { count: nodes.len() as u64 })
     }
 
@@ -196,12 +201,8 @@ impl State {
         }
         let (all, lifted) = (affected.len(), affected.iter().filter(|(_, is_excluded)| *is_excluded).count());
         let from = format!("by {policy} since round {since}");
-        decision.log_change(
-            "bans lifted".into(),
-            from,
-            format!("{lifted} members are good, {} were held", all - lifted),
-            fx,
-        );
+        let to = format!("{lifted} members are good, {} were held", all - lifted);
+        decision.log_change(ChangeSubject::LiftByPolicy, from, to, fx);
         Ok(Reply::Changed { count: all as u64 })
     }
 

@@ -18,7 +18,7 @@ use crate::base::limits::BLOCK_MEMBERS;
 use crate::base::standing::Standing;
 use crate::machine::command::BanColumns;
 use crate::machine::features::FeatureLevel;
-use crate::machine::outcome::{ClusterEvent, Move, MoveCause, RowWrite};
+use crate::machine::outcome::{ClusterEvent, Move, MoveCause, PolicyEventKind, RowWrite};
 use crate::machine::state::Effects;
 use crate::members::{Member, PendingBan, QueueState};
 use crate::policies::decide::{Description, Slot};
@@ -327,7 +327,7 @@ impl<'a> Settlement<'a> {
             fx.events.push(ClusterEvent::Policy {
                 slot: Slot::Ban,
                 policy: self.ban.row.active,
-                kind: "held",
+                kind: PolicyEventKind::Held,
                 round: self.settle.round,
                 detail: format!(
                     "{} members keep their standing until an operator accepts or rolls back",

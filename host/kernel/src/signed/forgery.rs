@@ -2,7 +2,6 @@
 //!
 //! An honest super proposes only what [`Proof::command`] returned, so each such command shows a dishonest or faulty one.
 
-use alloc::format;
 use alloc::string::String;
 
 use minicbor::{Decode, Encode};
@@ -13,7 +12,7 @@ use crate::base::id::{Digest, NodeId, RoundId};
 use crate::base::limits::{FORGERIES, FORGERY_ALERT_MS};
 use crate::machine::command::Command;
 use crate::machine::features::FeatureLevel;
-use crate::machine::outcome::{ChangeLogEntry, Rejection};
+use crate::machine::outcome::{ChangeLogEntry, ChangeSubject, Rejection};
 use crate::machine::state::{Effects, State};
 
 /// The forged commands of one super.
@@ -92,8 +91,8 @@ impl State {
         let count = before.as_ref().map_or(0, |before| before.count).saturating_add(1);
         all.insert(0, Forgery { via, leader, count, time_ms, round, kind: kind.into() });
         if before.is_none_or(|before| before.round != round) {
-            let (subject, to) = (format!("forged {kind} from super {via}"), "refused".into());
-            fx.add_change(ChangeLogEntry { now_ms: time_ms, subject, to, ..ChangeLogEntry::default() });
+            let change = ChangeLogEntry::new(ChangeSubject::Forgery(kind.into(), via), String::new(), "refused".into());
+            fx.add_change(ChangeLogEntry { now_ms: time_ms, ..change });
         }
         Rejection::Forged
     }

@@ -14,7 +14,7 @@ use minicbor::{Decode, Encode};
 use crate::base::id::{Digest, NodeId};
 use crate::base::limits::{PERMIT_MS, PERMITS};
 use crate::machine::command::AuthMethod;
-use crate::machine::outcome::{Rejection, Reply};
+use crate::machine::outcome::{ChangeSubject, Rejection, Reply};
 use crate::machine::state::{Effects, State};
 use crate::members::admission::Invitation;
 use crate::operator::operate::Decision;
@@ -211,7 +211,7 @@ impl State {
         let expires_ms = decision.now_ms.saturating_add(valid_ms);
         let permit = Permit { digest, role, expires_ms, by: decision.by, used_by: None, is_spent: false, invitation };
         self.meta.permits.get_or_insert_default().push(permit);
-        decision.log_change(subject(digest), String::new(), text, fx);
+        decision.log_change(ChangeSubject::Permit(digest), String::new(), text, fx);
         Ok(Reply::Changed { count: 1 })
     }
 
@@ -223,7 +223,7 @@ impl State {
     ) -> Result<Reply, Rejection> {
         self.permit_mut(digest).ok_or(Rejection::Permit(PermitError::Unknown))?.expires_ms = 0;
         self.drop_expired_permits();
-        decision.log_change(subject(digest), String::new(), "revoked".to_string(), fx);
+        decision.log_change(ChangeSubject::PermitRevoked(digest), String::new(), "revoked".to_string(), fx);
         Ok(Reply::Changed { count: 1 })
     }
 
@@ -238,11 +238,16 @@ impl State {
         let is_first_use = self.check_permit(digest, applicant, decision.now_ms)?.used_by.is_none();
         let is_validator = applicant.role == TrustedRole::Validator;
         if is_validator {
-            self.add_validator(&applicant.to_validator(), (decision.by, decision.reason), fx)?;
+            self.add_validator(&applicant.to_validator(), decision, fx)?;
         }
         if let Some(permit) = self.permit_mut(digest).filter(|_| is_first_use) {
             (permit.used_by, permit.is_spent) = (Some(applicant.node), is_validator);
-            decision.log_change(subject(digest), String::new(), format!("used by {}", applicant.node), fx);
+            decision.log_change(
+                ChangeSubject::Permit(digest),
+                String::new(),
+                format!("used by {}", applicant.node),
+                fx,
+            );
         }
         Ok(Reply::Done)
     }
@@ -265,10 +270,6 @@ impl State {
     pub(crate) fn permit_mut(&mut self, digest: Digest) -> Option<&mut Permit> {
         self.meta.permits.iter_mut().flatten().find(|permit| permit.digest == digest)
     }
-}
-
-fn subject(digest: Digest) -> String {
-    format!("join token {digest}")
 }
 
 #[cfg(test)]

@@ -18,7 +18,7 @@ use crate::base::id::{ClusterId, Digest, Genesis, LogIndex, RoundId, Seat};
 use crate::base::limits::ANCESTORS;
 use crate::machine::command::Restore;
 use crate::machine::features::FeatureLevel;
-use crate::machine::outcome::{ChangeLogEntry, Rejection, Reply, RowWrite};
+use crate::machine::outcome::{ChangeLogEntry, ChangeSubject, Rejection, Reply, RowWrite};
 use crate::machine::state::{Effects, State};
 use crate::members::{QueueState, REMOVED_BY_RESTORE};
 use crate::round::{Presence, SeatRow};
@@ -135,13 +135,7 @@ impl State {
         self.meta.unused_components.retain(|(component, _)| !uploads.contains(component));
         fx.writes.extend(uploads.into_iter().map(|component| RowWrite::Upload(component, None)));
         let to = self.meta.cluster.to_string();
-        fx.add_change(ChangeLogEntry {
-            now_ms,
-            subject: "cluster restored from a backup".into(),
-            from,
-            to,
-            ..ChangeLogEntry::default()
-        });
+        fx.add_change(ChangeLogEntry { now_ms, ..ChangeLogEntry::new(ChangeSubject::Restore, from, to) });
         Ok(Reply::Done)
     }
 }

@@ -17,7 +17,7 @@ use crate::base::id::{NodeId, RoundId, Seat};
 use crate::base::limits::SEATS;
 use crate::machine::command::{Super, UpdateSupers};
 use crate::machine::features::FeatureLevel;
-use crate::machine::outcome::{ChangeLogEntry, Rejection, Reply, RowWrite};
+use crate::machine::outcome::{ChangeLogEntry, ChangeSubject, Rejection, Reply, RowWrite};
 use crate::machine::state::{Effects, State};
 use crate::round::SeatRow;
 
@@ -32,7 +32,9 @@ impl State {
             seats.into_iter().partition(|row| roster.supers.iter().any(|new| new.node == row.holder.node));
         for row in &removed {
             let reason = roster.reason.clone().filter(|_| self.has_level(FeatureLevel::ONE)).unwrap_or_default();
-            fx.add_change(ChangeLogEntry { reason, ..seat_change(now_ms, "removed", row) });
+            let (subject, seat) =
+                (ChangeSubject::SuperRemoved(row.holder.display_name()), format!("seat {}", row.seat));
+            fx.add_change(ChangeLogEntry { now_ms, reason, ..ChangeLogEntry::new(subject, seat, String::new()) });
             self.forget_readiness(row.seat, fx);
         }
         // The order of removal matters: if no other seat is free, the seat of the super that was removed first is
@@ -63,7 +65,9 @@ impl State {
                 load_rounds: 0,
                 first_base: self.meta.settled.next(),
             };
-            fx.add_change(seat_change(now_ms, "promoted", &row));
+            let (subject, seat) =
+                (ChangeSubject::SuperPromoted(row.holder.display_name()), format!("seat {}", row.seat));
+            fx.add_change(ChangeLogEntry { now_ms, ..ChangeLogEntry::new(subject, String::new(), seat) });
             remaining.push(row);
             self.spend_permits(holder.node);
         }
@@ -132,13 +136,6 @@ impl State {
             fx.writes.push(RowWrite::Policy(*digest, Some(Box::new(row.clone()))));
         }
     }
-}
-
-fn seat_change(now_ms: u64, kind: &str, row: &SeatRow) -> ChangeLogEntry {
-    let name = row.holder.display_name();
-    let (seat, free) = (format!("seat {}", row.seat), String::new());
-    let (from, to) = if kind == "removed" { (seat, free) } else { (free, seat) };
-    ChangeLogEntry { now_ms, subject: format!("super {name} {kind}"), from, to, ..ChangeLogEntry::default() }
 }
 
 #[cfg(test)]

@@ -74,6 +74,7 @@ mod tests {
             via: None,
             policy_change: None,
             interval_ms: None,
+            typed_subject: None,
         }
     }
 

@@ -109,7 +109,7 @@ fn count_cluster_event(event: &ClusterEvent, metrics: &SuperMetrics) {
         }
         ClusterEvent::Policy { slot, policy, kind, round, detail } => {
             let policy = policy.as_ref().map_or_else(|| "none".to_owned(), Digest::to_string);
-            tracing::info!(slot = slot.name(), policy, what = kind, round = round.0, detail, "policy event");
+            tracing::info!(slot = slot.name(), policy, what = kind.name(), round = round.0, detail, "policy event");
         }
         ClusterEvent::Changed(change) => {
             tracing::info!(

@@ -1,164 +1,176 @@
-//! Turns a row of the change log into a sentence. The rows of all releases are texts, so their subjects are parsed here.
+//! Turns a row of the change log into a sentence.
 
-use kernel::machine::outcome::ChangeLogEntry;
+use kernel::machine::outcome::{ChangeLogEntry, ChangeSubject, PolicyStep};
+use kernel::policies::NEUTRAL;
 use kernel::policies::change::PolicyChangeKind;
+use kernel::policies::decide::Slot;
 
 /// A change in words. The text still has complete keys and digests.
-pub(super) struct Sentence<'a> {
+pub(super) struct Sentence {
     pub(super) topic: &'static str,
     pub(super) kind: &'static str,
     pub(super) text: String,
-    pub(super) slot: Option<&'a str>,
 }
 
-impl<'a> Sentence<'a> {
-    pub(super) fn of(change: &'a ChangeLogEntry) -> Self {
-        let (subject, suffix) = change.subject.split_once("; ").unwrap_or((&change.subject, ""));
-        let words: Vec<&str> = subject.split(' ').collect();
-        let (words, from, to) = (words.as_slice(), change.from.as_str(), change.to.as_str());
-        let about = |topic| move |(kind, text)| Self { topic, kind, text, slot: None };
-        if let ["policy", slot, rest @ ..] = words
-            && let Some((kind, text)) = of_policy(slot, rest, suffix, change)
-        {
-            return Self { topic: "policies", kind, text, slot: Some(slot) };
-        }
-        let known = match words {
-            ["setting", key] => Some(about("settings")(("setting", format!("set {key}: {from} → {to}")))),
-            ["approvers"] => Some(about("policies")(("approvers", format!("changed the approvers: {from} → {to}")))),
-            _ => None,
+impl Sentence {
+    pub(super) fn of(subject: Option<&ChangeSubject>, change: &ChangeLogEntry) -> Self {
+        use ChangeSubject as S;
+
+        let about = |topic| move |kind, text| Self { topic, kind, text };
+        let [policies, settings, nodes, points, access, cluster] = super::CHANGE_TOPICS.map(about);
+        let (what, from, to) = (&change.subject, &change.from, &change.to);
+        let Some(subject) = subject else {
+            let text = if from.is_empty() { format!("{what}: {to}") } else { format!("{what}: {from} → {to}") };
+            return cluster("other", text);
         };
-        known
-            .or_else(|| of_nodes(words, from, to).map(about("nodes")))
-            .or_else(|| of_points(words, to).map(about("points")))
-            .or_else(|| of_access(words, from, to).map(about("access")))
-            .unwrap_or_else(|| about("cluster")(of_cluster(&change.subject, words, from, to)))
+        match subject {
+            S::Policy(slot, step) => {
+                let (kind, text) = of_policy(*slot, *step, change);
+                policies(kind, text)
+            }
+            S::Approvers => policies("approvers", format!("changed the approvers: {from} → {to}")),
+            S::Setting(key) => settings("setting", format!("set {key}: {from} → {to}")),
+
+            S::Ban(node, until) => nodes("ban", format!("banned {node} through round {until}")),
+            S::LiftOne(node) => nodes("lift", format!("restored the good standing of {node}")),
+            S::LiftSeveral => nodes("lift", format!("lifted bans and suspensions: {to}")),
+            S::LiftByPolicy => nodes("lift", format!("lifted the bans and suspensions {from}: {to}")),
+            S::Objection(node) => nodes("objection", format!("{to} the objection of {node}")),
+            S::Removal(node) => nodes("removal", format!("removed {node}: {from}")),
+            S::RemovalOfAbsent(count) => nodes("removal", format!("removed the nodes that were {from}: {count}")),
+            S::Class(node) => nodes("class", format!("changed the class of {node}: {from} → {to}")),
+            S::Endpoint(node) if to.is_empty() => nodes("endpoint", format!("withdrew the endpoint {from} of {node}")),
+            S::Endpoint(node) => nodes("endpoint", format!("approved the endpoint {to} for {node}")),
+            S::Admission(node, terms) => nodes("admission", format!("admitted {node}{terms}")),
+            S::Expulsion(node) => nodes("expulsion", format!("expelled {node}")),
+            S::KeyReplaced(_) => nodes("key_replaced", format!("replaced the key of {from}, which is now {to}")),
+
+            S::Compensation => points("compensation", format!("paid a compensation of {to}")),
+            S::Payout(name) => points("payout", format!("closed the payout {name}: {to}")),
+
+            S::OperatorAdded(name) => access("operator", format!("added the {to} {name}")),
+            S::OperatorRevoked(name) => access("operator", format!("revoked the {from} {name}")),
+            S::Permit(digest) => access("token", format!("join token {digest} was {to}")),
+            S::PermitRevoked(digest) => access("token", format!("revoked the join token {digest}")),
+
+            S::SuperPromoted(name) => cluster("super", format!("gave {to} to the super {name}")),
+            S::SuperRemoved(name) => cluster("super", format!("removed the super {name} from {from}")),
+            S::Validator(node) if to.is_empty() => cluster("validator", format!("removed the validator {node}")),
+            S::Validator(node) if from.is_empty() => {
+                cluster("validator", format!("added the validator {node} at {to}"))
+            }
+            S::Validator(node) => cluster("validator", format!("set the address of the validator {node} to {to}")),
+            S::Equivocation(node) => cluster("validator", format!("removed the validator {node} for equivocation")),
+            S::TrustedPresence => cluster("presence", format!("trusted the observations of {to}")),
+            S::BatchRetried { .. } => cluster("batch", format!("had the {what} judged by {to} in place of {from}")),
+            S::Forgery(..) => cluster("forgery", format!("refused a {what}")),
+            S::TimeSet => cluster("time", format!("set the cluster's time {to}")),
+            S::TimeConfirmed => cluster("time", "confirmed the cluster's time".into()),
+            S::FeatureLevel => cluster("feature_level", format!("raised the feature level from {from} to {to}")),
+            S::Restore => cluster("restore", format!("restored the cluster {from} from a backup, as {to}")),
+        }
     }
 }
 
-/// The kind and the text of a change.
-type Words = (&'static str, String);
-
-fn of_policy(slot: &str, words: &[&str], suffix: &str, change: &ChangeLogEntry) -> Option<Words> {
+/// The kind and the text of a change of policies.
+fn of_policy(slot: Slot, step: PolicyStep, change: &ChangeLogEntry) -> (&'static str, String) {
     let (from, to) = (change.from.as_str(), change.to.as_str());
-    let noun = if slot == "check" { "check".to_owned() } else { format!("{slot} policy") };
-    let [old, new] = [from, to].map(|policy| if policy == "neutral" { "none" } else { policy });
-    Some(match words {
-        ["staged"] => ("staged", format!("staged the {noun} {new}")),
-        ["approved"] => ("approved", format!("approved the {noun} {new}")),
-        ["shadow"] if to.is_empty() => ("shadow", format!("ended the shadow of the {noun} {old}")),
-        ["shadow"] => ("shadow", format!("started a shadow of the {noun} {new}")),
-        ["from", "round", round] if change.policy_change == Some(PolicyChangeKind::Rollback) => {
+    let noun = if slot == Slot::Check { "check".to_owned() } else { format!("{slot} policy") };
+    let [old, new] = [from, to].map(|policy| if policy == NEUTRAL { "none" } else { policy });
+    match step {
+        PolicyStep::Staged => ("staged", format!("staged the {noun} {new}")),
+        PolicyStep::Approved => ("approved", format!("approved the {noun} {new}")),
+        PolicyStep::Shadow if to.is_empty() => ("shadow", format!("ended the shadow of the {noun} {old}")),
+        PolicyStep::Shadow => ("shadow", format!("started a shadow of the {noun} {new}")),
+        PolicyStep::Scheduled { round, .. } if change.policy_change == Some(PolicyChangeKind::Rollback) => {
             ("rollback", format!("rolled the {noun} back from {old} to {new}, from round {round}"))
         }
-        ["from", "round", round] => {
-            let replaced = if from == "neutral" { String::new() } else { format!(" in place of {old}") };
-            let notice = if suffix.starts_with("emergency") { ", as an emergency without notice" } else { "" };
+        PolicyStep::Scheduled { round, emergency } => {
+            let replaced = if from == NEUTRAL { String::new() } else { format!(" in place of {old}") };
+            let notice = if emergency { ", as an emergency without notice" } else { "" };
             ("activation", format!("activated the {noun} {new}{replaced}, from round {round}{notice}"))
         }
-        ["returned", "from", "round", round] => {
+        PolicyStep::Returned(round) => {
             ("automatic_rollback", format!("rolled the failing {noun} back from {old} to {new}, from round {round}"))
         }
-        ["from", "round", round, "cancelled"] => {
+        PolicyStep::Cancelled(round) => {
             ("cancelled", format!("cancelled the change of the {noun} to {old}, which was due in round {round}"))
         }
-        ["accepted"] => ("moves_accepted", format!("accepted the {noun}'s held {to}")),
-        ["builtin"] => ("builtin", format!("made {new} the {noun} of last resort")),
-        ["in", "the", "file"] => ("file_policy", format!("read the {noun} {new} from the config file")),
-        _ => return None,
-    })
-}
-
-fn of_nodes(words: &[&str], from: &str, to: &str) -> Option<Words> {
-    Some(match words {
-        ["member", node] if to == "removed" => ("removal", format!("removed {node}: {from}")),
-        ["member", node] => ("ban", format!("banned {node}{}", to.strip_prefix("banned")?)),
-        ["members"] => ("removal", format!("removed the nodes that were {from}: {}", to.strip_suffix(" removed")?)),
-        ["bans", "lifted"] => match (from, to.strip_suffix(" is good")) {
-            ("", Some(node)) => ("lift", format!("restored the good standing of {node}")),
-            ("", None) => ("lift", format!("lifted bans and suspensions: {to}")),
-            _ => ("lift", format!("lifted the bans and suspensions {from}: {to}")),
-        },
-        ["objection", "of", node] => ("objection", format!("{to} the objection of {node}")),
-        ["class", "of", node] => ("class", format!("changed the class of {node}: {from} → {to}")),
-        ["endpoint", "of", node] if to.is_empty() => ("endpoint", format!("withdrew the endpoint {from} of {node}")),
-        ["endpoint", "of", node] => ("endpoint", format!("approved the endpoint {to} for {node}")),
-        ["key", node] if to == "expelled" => ("expulsion", format!("expelled {node}")),
-        ["key", node] => ("admission", format!("admitted {node}{}", to.strip_prefix("admitted")?)),
-        ["key", "of", "member", _] => ("key_replaced", format!("replaced the key of {from}, which is now {to}")),
-        _ => return None,
-    })
-}
-
-fn of_points(words: &[&str], to: &str) -> Option<Words> {
-    Some(match words {
-        ["compensation"] => ("compensation", format!("paid a compensation of {to}")),
-        ["payout", name] => ("payout", format!("closed the payout {name}: {to}")),
-        _ => return None,
-    })
-}
-
-fn of_access(words: &[&str], from: &str, to: &str) -> Option<Words> {
-    Some(match words {
-        ["operator", name] if to == "revoked" => ("operator", format!("revoked the {from} {name}")),
-        ["operator", name] => ("operator", format!("added the {to} {name}")),
-        ["join", "token", digest] if to == "revoked" => ("token", format!("revoked the join token {digest}")),
-        ["join", "token", digest] => ("token", format!("join token {digest} was {to}")),
-        _ => return None,
-    })
-}
-
-fn of_cluster(subject: &str, words: &[&str], from: &str, to: &str) -> Words {
-    match words {
-        ["super", name @ .., "removed"] => ("super", format!("removed the super {} from {from}", name.join(" "))),
-        ["super", ..] => ("super", format!("gave {to} to the {}", subject.trim_end_matches(" promoted"))),
-        ["validator", node, "removed", ..] => ("validator", format!("removed the validator {node} for equivocation")),
-        ["validator", node] if to.is_empty() => ("validator", format!("removed the validator {node}")),
-        ["validator", node] if from.is_empty() => ("validator", format!("added the validator {node} at {to}")),
-        ["validator", node] => ("validator", format!("set the address of the validator {node} to {to}")),
-        ["trusted", "presence"] => ("presence", format!("trusted the observations of {to}")),
-        ["records", "of", "batch", ..] => ("batch", format!("had the {subject} judged by {to} in place of {from}")),
-        ["forged", ..] => ("forgery", format!("refused a {subject}")),
-        ["cluster", "time"] if to == "confirmed" => ("time", "confirmed the cluster's time".into()),
-        ["cluster", "time"] => ("time", format!("set the cluster's time {to}")),
-        ["feature", "level"] => ("feature_level", format!("raised the feature level from {from} to {to}")),
-        ["cluster", "restored", ..] => ("restore", format!("restored the cluster {from} from a backup, as {to}")),
-        _ if from.is_empty() => ("other", format!("{subject}: {to}")),
-        _ => ("other", format!("{subject}: {from} → {to}")),
+        PolicyStep::MovesAccepted => ("moves_accepted", format!("accepted the {noun}'s held {to}")),
+        PolicyStep::Builtin => ("builtin", format!("made {new} the {noun} of last resort")),
+        PolicyStep::InFile => ("file_policy", format!("read the {noun} {new} from the config file")),
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use kernel::base::id::{Digest, NodeId};
+    use kernel::machine::state::State;
+
     use super::*;
+    use crate::view::{ChangeContext, ChangeView};
 
     #[test]
-    fn rows_become_sentences() {
+    fn typed_and_untyped_rows_become_the_same_sentences() {
         // subject | from | to | kind | text
         let rows = "\
+            policy ban staged||A|staged|staged the ban policy A
+            policy ban approved||A|approved|approved the ban policy A
             policy ban from round 9|A|B|activation|activated the ban policy B in place of A, from round 9
             policy check from round 1|neutral|B|activation|activated the check B, from round 1
-            policy ban from round 9; emergency: no notice|A|B|activation|activated the ban policy B in place of A, from round 9, as an emergency without notice
+            policy ban from round 9; emergency: without the notice that the settings ask for|A|B|activation|activated the ban policy B in place of A, from round 9, as an emergency without notice
             policy ban returned from round 9|B|neutral|automatic_rollback|rolled the failing ban policy back from B to none, from round 9
             policy ban from round 9 cancelled|B|A|cancelled|cancelled the change of the ban policy to B, which was due in round 9
+            policy ban accepted|held|moves up to round 9|moves_accepted|accepted the ban policy's held moves up to round 9
+            policy ban builtin||A|builtin|made A the ban policy of last resort
             policy ban in the file||A|file_policy|read the ban policy A from the config file
             policy ban shadow|A||shadow|ended the shadow of the ban policy A
+            approvers|none|1 of ann|approvers|changed the approvers: none → 1 of ann
+            setting round.grace_rounds|3|5|setting|set round.grace_rounds: 3 → 5
             member N|good|banned through round 599|ban|banned N through round 599
+            member N|good, absent for 9 rounds|removed|removal|removed N: good, absent for 9 rounds
             members|absent for 3 days|2 removed|removal|removed the nodes that were absent for 3 days: 2
             bans lifted||N is good|lift|restored the good standing of N
+            bans lifted||2 members are good|lift|lifted bans and suspensions: 2 members are good
+            bans lifted|by A since round 9|1 members are good, 0 were held|lift|lifted the bans and suspensions by A since round 9: 1 members are good, 0 were held
             objection of N|open|rejected|objection|rejected the objection of N
+            class of N|0|2|class|changed the class of N: 0 → 2
+            endpoint of N||a:1|endpoint|approved the endpoint a:1 for N
+            key N||admitted, class 2|admission|admitted N, class 2
             key N||expelled|expulsion|expelled N
+            key of member 7|A|B|key_replaced|replaced the key of A, which is now B
+            compensation||5 points in 1 line|compensation|paid a compensation of 5 points in 1 line
             payout may||30 points to 2 members|payout|closed the payout may: 30 points to 2 members
             operator ops||auditor|operator|added the auditor ops
+            operator ops|auditor|revoked|operator|revoked the auditor ops
+            join token D||used by N|token|join token D was used by N
+            join token D||revoked|token|revoked the join token D
+            super a promoted||seat 1|super|gave seat 1 to the super a
             super a b removed|seat 1||super|removed the super a b from seat 1
+            validator N||a:1|validator|added the validator N at a:1
+            validator N removed by evidence|a:1||validator|removed the validator N for equivocation
+            trusted presence|round 1|round 9: 1 of 2 up|presence|trusted the observations of round 9: 1 of 2 up
+            records of batch 4, attempt 1|A|B|batch|had the records of batch 4, attempt 1 judged by B in place of A
+            forged list of approvers from super N||refused|forgery|refused a forged list of approvers from super N
+            cluster time||1 h back|time|set the cluster's time 1 h back
+            cluster time|unconfirmed|confirmed|time|confirmed the cluster's time
+            feature level|4|5|feature_level|raised the feature level from 4 to 5
+            cluster restored from a backup|A|B|restore|restored the cluster A from a backup, as B
             something new|1|2|other|something new: 1 → 2";
+        let rows = rows.replace('N', &NodeId([7; 32]).to_string()).replace('D', &Digest([8; 32]).to_string());
+        let context = ChangeContext::read(&[], &State::default());
         for row in rows.lines() {
             let [subject, from, to, kind, text] = row.trim().split('|').collect::<Vec<_>>()[..] else {
                 panic!("{row}")
             };
-            let change =
+            let untyped =
                 ChangeLogEntry { subject: subject.into(), from: from.into(), to: to.into(), ..Default::default() };
-            let sentence = Sentence::of(&change);
+            let sentence = Sentence::of(untyped.about().as_ref(), &untyped);
             assert_eq!((sentence.kind, sentence.text.as_str()), (kind, text));
+            if let Some(subject) = untyped.about() {
+                let typed = ChangeLogEntry::new(subject, from.into(), to.into());
+                assert_eq!(ChangeView::of(&typed, &context), ChangeView::of(&untyped, &context));
+            }
         }
     }
 }

@@ -11,7 +11,6 @@ use crate::base::units::Points;
 use crate::checks::report::CheckCounts;
 use crate::machine::command::AuthMethod;
 use crate::points::ledger::Account;
-use crate::policies::change::PolicyChangeKind;
 use crate::policies::decide::{Fault, Slot};
 use crate::round::GuardResult;
 use crate::settlement::exceptions::Exception;
@@ -240,46 +239,4 @@ pub struct LedgerLine {
     /// Cluster time, ms since 1970.
     #[n(9)]
     pub now_ms: u64,
-}
-
-/// A line of the change log.
-#[derive(Clone, Debug, PartialEq, Eq, Default, Encode, Decode)]
-pub struct ChangeLogEntry {
-    /// Log index of the entry that caused it.
-    #[n(0)]
-    pub index: LogIndex,
-    /// Number of the line within that entry, from 0.
-    #[n(1)]
-    pub part: u32,
-    /// Cluster time, ms since 1970.
-    #[n(2)]
-    pub now_ms: u64,
-    /// How the operator's request was authorized; `None` for other changes, such as an automatic rollback or a new
-    /// super.
-    #[n(3)]
-    pub by: Option<AuthMethod>,
-    /// What was changed, such as `setting round.interval_ms` or `policy ban`.
-    #[n(4)]
-    pub subject: String,
-    /// Value before.
-    #[n(5)]
-    pub from: String,
-    /// Value after.
-    #[n(6)]
-    pub to: String,
-    #[n(7)]
-    pub reason: String,
-    /// The named operator who made it; `None` for all others, and below feature level 5.
-    #[n(8)]
-    pub operator: Option<String>,
-    /// The super that received an operator's request; `None` for other changes, and below feature level 5.
-    #[n(9)]
-    pub via: Option<NodeId>,
-    /// Set if the line is about the policy that decides; always `None` below feature level 5.
-    #[n(10)]
-    pub policy_change: Option<PolicyChangeKind>,
-    /// The length of a round at that time, ms, for numbers of rounds in a config or a setting. `None` for other lines, and
-    /// below feature level 5.
-    #[n(11)]
-    pub interval_ms: Option<u64>,
 }

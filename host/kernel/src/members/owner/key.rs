@@ -6,7 +6,6 @@
 //! The queue is sorted by key and changes only at a settlement, so that is when a key is replaced. Everything else is stored
 //! by the member's number, which stays.
 
-use alloc::format;
 use alloc::string::ToString;
 use alloc::vec::Vec;
 
@@ -16,7 +15,9 @@ use super::{OwnerChange, RequestSequence};
 use crate::base::id::NodeId;
 use crate::base::limits::{FORMER_KEYS, KEY_REPLACEMENTS_DAY, KEY_REPLACEMENTS_ROUND, SIGNED_EXPIRY_MS};
 use crate::base::units::Points;
-use crate::machine::outcome::{ChangeLogEntry, ClusterEvent, LedgerLine, LineKind, Outcome, Rejection, RowWrite};
+use crate::machine::outcome::{
+    ChangeLogEntry, ChangeSubject, ClusterEvent, LedgerLine, LineKind, Outcome, Rejection, RowWrite,
+};
 use crate::machine::state::{Effects, State};
 use crate::members::Member;
 use crate::members::admission::KeyStatus;
@@ -195,8 +196,8 @@ impl State {
         if takes_wallet {
             self.move_wallet(old, new, fx);
         }
-        let (subject, from, to) = (format!("key of member {}", number.0), old.to_string(), new.to_string());
-        fx.add_change(ChangeLogEntry { now_ms: time_ms, subject, from, to, ..ChangeLogEntry::default() });
+        let change = ChangeLogEntry::new(ChangeSubject::KeyReplaced(number.0), old.to_string(), new.to_string());
+        fx.add_change(ChangeLogEntry { now_ms: time_ms, ..change });
         fx.events.push(ClusterEvent::Disconnect(Vec::from([old])));
         fx.events.push(ClusterEvent::Owner { node: new, now_ms: time_ms, change: OwnerChange::KeyReplaced { old } });
     }

@@ -1,7 +1,6 @@
 //! An owner's objection to a ban or suspension, and the operator's answer. See `protocol.md#objections`.
 
 use alloc::boxed::Box;
-use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
@@ -12,7 +11,7 @@ use crate::base::id::{NodeId, RoundId};
 use crate::base::limits::{OBJECTION_CHARS, OBJECTION_PAUSE_MS, OPEN_OBJECTIONS};
 use crate::base::standing::Standing;
 use crate::machine::features::FeatureLevel;
-use crate::machine::outcome::{ClusterEvent, Rejection, Reply};
+use crate::machine::outcome::{ChangeSubject, ClusterEvent, Rejection, Reply};
 use crate::machine::state::{Effects, Meta, State};
 use crate::machine::texts::check_public_reason;
 use crate::members::Member;
@@ -256,7 +255,7 @@ impl State {
         let stored = member.profile.owner.iter_mut().flat_map(|owner| owner.objections_mut());
         stored.filter(|stored| stored.number() == number).for_each(|stored| stored.clone_from(&answered));
         fx.store_profile(node, member);
-        let subject = format!("objection of {node}");
+        let subject = ChangeSubject::Objection(node);
         Decision { reason, ..decision }.log_change(subject, "open".into(), answered.status().into(), fx);
         fx.events.push(ClusterEvent::Owner { node, now_ms: decision.now_ms, change: OwnerChange::Objection(answered) });
         let (standing, strikes) = (member.hot.standing, member.hot.strikes);

@@ -3,7 +3,6 @@
 //! The settings belong to the cluster. A file changes only the settings that differ from those that the same super last
 //! read in it. A restored cluster and a group that shrank to one super therefore keep their settings.
 
-use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
@@ -12,7 +11,7 @@ use crate::base::id::{RoundId, VersionRange};
 use crate::base::limits::{NOTICE_ROUNDS, SETTING_CHANGES};
 use crate::machine::command::SettingChange;
 use crate::machine::features::FeatureLevel;
-use crate::machine::outcome::{ChangeLogEntry, Rejection, Reply};
+use crate::machine::outcome::{ChangeLogEntry, ChangeSubject, Rejection, Reply};
 use crate::machine::settings::{SettingError, Settings};
 use crate::machine::state::{Effects, State};
 
@@ -63,8 +62,8 @@ impl State {
         let before = self.latest_settings();
         let (old, new) = (before.entries(), next.entries());
         for ((key, from), (_, to)) in old.into_iter().zip(new).filter(|((_, from), (_, to))| from != to) {
-            let (subject, interval_ms) = (format!("setting {key}"), self.logged_interval_ms());
-            decision.log(ChangeLogEntry { subject, from, to, interval_ms, ..ChangeLogEntry::default() }, fx);
+            let change = ChangeLogEntry::new(ChangeSubject::Setting(key.into()), from, to);
+            decision.log(ChangeLogEntry { interval_ms: self.logged_interval_ms(), ..change }, fx);
         }
         let round = self.meta.settled.plus(NOTICE_ROUNDS);
         if next == before {

@@ -60,7 +60,7 @@ impl StoredRows {
         self.moves.iter_mut().filter(|moved| moved.by == MoveCause::Host).for_each(|moved| moved.reason.clear());
         for change in &mut self.changes {
             (change.subject, change.from, change.to, change.reason) = Default::default();
-            (change.policy_change, change.interval_ms) = (None, None);
+            (change.policy_change, change.interval_ms, change.typed_subject) = (None, None, None);
         }
         self
     }
