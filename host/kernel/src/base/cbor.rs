@@ -1,10 +1,12 @@
-//! Fast encoding of values with long columns of small numbers, such as settlements.
+//! CBOR for large values: fast encoding of long columns of small numbers, and codecs that are compiled only once.
 
+use alloc::borrow::Cow;
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::convert::Infallible;
 
-use minicbor::Encode;
 use minicbor::encode::{Error, Write};
+use minicbor::{Decoder, Encode, Encoder};
 
 /// The library's own writer for a vector is not inlined, so each number would cost a call of `memcpy`.
 struct InlinedWriter(Vec<u8>);
@@ -30,4 +32,64 @@ pub fn to_vec(value: impl Encode<()>) -> Result<Vec<u8>, Error<Infallible>> {
     // Most values fit, so the buffer is allocated once.
     let mut writer = InlinedWriter(Vec::with_capacity(384));
     minicbor::encode(value, &mut writer).map(|()| writer.0)
+}
+
+/// A large type whose encoder and decoder are compiled only in this crate. Derived ones are generic, so every crate that
+/// calls them compiles them again. A field uses this trait with `#[cbor(with = "kernel::base::cbor")]`.
+pub trait Codec: Sized {
+    fn to_cbor(&self) -> Vec<u8>;
+
+    fn read_cbor(decoder: &mut Decoder<'_>) -> Result<Self, minicbor::decode::Error>;
+
+    /// Like `minicbor::decode`, this ignores bytes after the value.
+    fn from_cbor(bytes: &[u8]) -> Result<Self, minicbor::decode::Error> {
+        Self::read_cbor(&mut Decoder::new(bytes))
+    }
+}
+
+/// Implements [`Codec`] with the derived encoder and decoder of a type.
+macro_rules! impl_codec {
+    ($type:ty) => {
+        impl $crate::base::cbor::Codec for $type {
+            fn to_cbor(&self) -> alloc::vec::Vec<u8> {
+                // Encoding into memory does not fail.
+                $crate::base::cbor::to_vec(self).unwrap_or_default()
+            }
+
+            fn read_cbor(decoder: &mut minicbor::Decoder<'_>) -> Result<Self, minicbor::decode::Error> {
+                decoder.decode()
+            }
+        }
+    };
+}
+pub(crate) use impl_codec;
+
+impl<T: Codec> Codec for Arc<T> {
+    fn to_cbor(&self) -> Vec<u8> {
+        T::to_cbor(self)
+    }
+
+    fn read_cbor(decoder: &mut Decoder<'_>) -> Result<Self, minicbor::decode::Error> {
+        T::read_cbor(decoder).map(Self::new)
+    }
+}
+
+impl<T: Codec + Clone> Codec for Cow<'_, T> {
+    fn to_cbor(&self) -> Vec<u8> {
+        T::to_cbor(self)
+    }
+
+    fn read_cbor(decoder: &mut Decoder<'_>) -> Result<Self, minicbor::decode::Error> {
+        T::read_cbor(decoder).map(Cow::Owned)
+    }
+}
+
+/// Encodes a field with its [`Codec`].
+pub fn encode<C, T: Codec, W: Write>(value: &T, encoder: &mut Encoder<W>, _: &mut C) -> Result<(), Error<W::Error>> {
+    encoder.writer_mut().write_all(&value.to_cbor()).map_err(Error::write)
+}
+
+/// Decodes a field with its [`Codec`].
+pub fn decode<C, T: Codec>(decoder: &mut Decoder<'_>, _: &mut C) -> Result<T, minicbor::decode::Error> {
+    T::read_cbor(decoder)
 }

@@ -8,6 +8,7 @@ use core::net::IpAddr;
 
 use minicbor::{Decode, Encode};
 
+use crate::base::cbor::impl_codec;
 use crate::base::id::{ClusterId, Digest, LogIndex, NodeId, ProtocolVersion, Term};
 use crate::checks::service::Service;
 use crate::machine::features::FeatureLevel;
@@ -150,6 +151,9 @@ pub enum Command {
     #[n(90)]
     AdjustTime(#[n(0)] AdjustTime),
 }
+
+impl_codec!(Command);
+impl_codec!(Settle);
 
 /// See [`Command::CreateCluster`].
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]

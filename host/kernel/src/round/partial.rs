@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 
 use super::{Bits, Indexed, OpenRound};
+use crate::base::cbor::{Codec as _, impl_codec};
 use crate::base::id::{Digest, NodeId, Seat, Signature};
 use crate::checks::report::PartialChecks;
 use crate::machine::features::FeatureLevel;
@@ -100,10 +101,13 @@ impl PartialReport {
     /// The bytes that are signed.
     #[must_use]
     pub fn payload(&self) -> Vec<u8> {
-        // Writing to memory cannot fail.
-        crate::base::cbor::to_vec(self).unwrap_or_default()
+        self.to_cbor()
     }
 }
+
+impl_codec!(PartialReport);
+// History stores the reports of a settlement in this form.
+impl_codec!(Vec<Option<PartialReport>>);
 
 /// A partial report as it is sent: the signed bytes and their signer. DSSE, payload type
 /// [`PARTIAL_TYPE`](crate::base::envelope::PARTIAL_TYPE).

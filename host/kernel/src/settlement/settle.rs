@@ -14,6 +14,7 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
+use crate::base::cbor::Codec as _;
 use crate::base::id::{Digest, NodeId, RoundId};
 use crate::base::limits::{BLOCK_MEMBERS, PONG_ADDRESS_CHARS};
 use crate::base::units::Points;
@@ -257,8 +258,7 @@ impl Settle {
     /// SHA-256 of the settlement: the seed of the next round.
     #[must_use]
     pub fn digest(&self) -> Digest {
-        // Encoding into memory does not fail.
-        Digest::of(&crate::base::cbor::to_vec(self).unwrap_or_default())
+        Digest::of(&self.to_cbor())
     }
 }
 

@@ -4,8 +4,10 @@
 //! Below that level, a settlement has the round-trip times of each super twice: in the report, and in the partial report that the super
 //! signed. They are nearly random and hardly deflate, so they are stored once, and restored when the entry is read.
 
+use std::borrow::Cow;
 use std::ops::RangeInclusive;
 
+use kernel::base::cbor::Codec as _;
 use kernel::base::id::{LogIndex, Seat};
 use kernel::machine::command::{Command, Settle};
 use kernel::machine::features::FeatureLevel;
@@ -26,12 +28,12 @@ const TABLE: &str = "entries";
 const SEATS: usize = 64;
 
 #[derive(Clone, Debug, PartialEq, Encode, Decode)]
-struct StoredCommand<C> {
+struct StoredCommand<'a> {
     /// Bit i is set if the round-trip times of the report's i-th seat are stored only in the partial report.
     #[n(0)]
     deduplicated: u64,
-    #[n(1)]
-    command: C,
+    #[cbor(n(1), with = "kernel::base::cbor")]
+    command: Cow<'a, Command>,
 }
 
 /// Encodes the row of an entry.
@@ -42,9 +44,9 @@ fn pack(packer: &mut Packer, level: FeatureLevel, command: &Command) -> Result<V
         }
         let mut settle = settle.clone();
         let deduplicated = deduplicate_round_trips(&mut settle);
-        encode(TABLE, &StoredCommand { deduplicated, command: &Command::Settle(settle) })
+        encode(TABLE, &StoredCommand { deduplicated, command: Cow::Owned(Command::Settle(settle)) })
     } else {
-        encode(TABLE, &StoredCommand { deduplicated: 0, command })
+        encode(TABLE, &StoredCommand { deduplicated: 0, command: Cow::Borrowed(command) })
     };
     bytes.map(|bytes| packer.pack(&bytes))
 }
@@ -59,11 +61,12 @@ pub(crate) fn unpack(key: u64, row: &[u8]) -> Result<Command, StoreError> {
     if let Some(settle) = settlement::unpack(key, row)? {
         return Ok(Command::Settle(Box::new(settle)));
     }
-    let mut stored: StoredCommand<Command> = decode(TABLE, key, &pack::unpack(TABLE, key, row)?)?;
-    if let Command::Settle(settle) = &mut stored.command {
-        restore_round_trips(settle, stored.deduplicated);
+    let StoredCommand { deduplicated, command } = decode(TABLE, key, &pack::unpack(TABLE, key, row)?)?;
+    let mut command = command.into_owned();
+    if let Command::Settle(settle) = &mut command {
+        restore_round_trips(settle, deduplicated);
     }
-    Ok(stored.command)
+    Ok(command)
 }
 
 fn deduplicate_round_trips(settle: &mut Settle) -> u64 {
@@ -91,7 +94,7 @@ fn restore_round_trips(settle: &mut Settle, deduplicated: u64) {
 
 /// The round-trip times in the first partial report of a seat.
 fn round_trips(settle: &Settle, seat: Seat) -> Option<Vec<u16>> {
-    let partials = settle.partials.iter().filter_map(|signed| minicbor::decode::<PartialReport>(&signed.payload).ok());
+    let partials = settle.partials.iter().filter_map(|signed| PartialReport::from_cbor(&signed.payload).ok());
     partials.filter(|partial| partial.seat == seat).map(|partial| partial.rtt).next()
 }
 
@@ -191,7 +194,7 @@ mod tests {
         // kernel do not change the fixture.
         let any = |draw: &mut Draw| StoredCommand {
             deduplicated: draw.number(),
-            command: Player::new(draw.next()).command(),
+            command: Cow::Owned(Player::new(draw.next()).command()),
         };
         check::round_trip(any, |row| encode(TABLE, row), |row| decode(TABLE, 0, row), "dd40a09060e89e24");
     }

@@ -19,33 +19,10 @@ pub enum Payload {
     Blank,
     /// A command for the kernel.
     #[n(1)]
-    Command(#[cbor(n(0), with = "shared")] Arc<Command>),
+    Command(#[cbor(n(0), with = "kernel::base::cbor")] Arc<Command>),
     /// The new members of the group.
     #[n(2)]
     Membership(#[n(0)] Membership),
-}
-
-/// Encodes an `Arc<T>` like a `T`.
-mod shared {
-    use std::sync::Arc;
-
-    use minicbor::decode::{self, Decode, Decoder};
-    use minicbor::encode::{self, Encode, Encoder, Write};
-
-    pub(super) fn encode<C, T: Encode<C>, W: Write>(
-        value: &Arc<T>,
-        encoder: &mut Encoder<W>,
-        context: &mut C,
-    ) -> Result<(), encode::Error<W::Error>> {
-        (**value).encode(encoder, context)
-    }
-
-    pub(super) fn decode<'b, C, T: Decode<'b, C>>(
-        decoder: &mut Decoder<'b>,
-        context: &mut C,
-    ) -> Result<Arc<T>, decode::Error> {
-        T::decode(decoder, context).map(Arc::new)
-    }
 }
 
 #[derive(Clone, Debug, PartialEq, Encode, Decode)]

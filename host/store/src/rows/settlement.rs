@@ -7,6 +7,7 @@
 #[cfg(test)]
 mod tests;
 
+use kernel::base::cbor::Codec as _;
 use kernel::base::limits::SEATS;
 use kernel::checks::report::CheckColumns;
 use kernel::machine::command::{Answer, Settle};
@@ -23,10 +24,10 @@ const TABLE: &str = "entries";
 #[derive(Encode, Decode)]
 struct Opened {
     /// The payloads of the decoded partial reports are empty.
-    #[n(0)]
+    #[cbor(n(0), with = "kernel::base::cbor")]
     settle: Settle,
     /// `None` for a payload that would not get the same bytes again. Its signature needs them.
-    #[n(1)]
+    #[cbor(n(1), with = "kernel::base::cbor")]
     partials: Vec<Option<PartialReport>>,
 }
 
@@ -109,7 +110,7 @@ fn spread(values: Vec<i64>, queue: &[i64]) -> Vec<i64> {
 impl Opened {
     fn of(mut settle: Settle) -> Self {
         let partials = settle.partials.iter_mut().take(SEATS.into()).map(|signed| {
-            let partial = minicbor::decode::<PartialReport>(&signed.payload).ok();
+            let partial = PartialReport::from_cbor(&signed.payload).ok();
             partial.filter(|partial| partial.payload() == signed.payload).inspect(|_| signed.payload.clear())
         });
         Self { partials: partials.collect(), settle }
