@@ -11,7 +11,8 @@
 //! 3. `apply` calls the rules of each subject: [`members`], [`supers`], [`settlement`], [`points`], [`policies`],
 //!    [`operator`], [`checks`], [`signed`] and [`records`]. Each of them adds rows and methods to `State`, so they import each other.
 //! 4. [`round`] is what happens before a settlement, in memory only.
-//! 5. [`replay`] applies commands to a second state, for audits, shadows and backtests.
+//! 5. [`replay`] applies commands to a second state, for audits, shadows and backtests. [`history_reach`] says whether a
+//!    super stores enough history for that.
 //!
 //! Invariant: the kernel verifies signatures and never signs.
 #![cfg_attr(not(test), no_std)]
@@ -31,6 +32,7 @@ extern crate alloc;
 
 pub mod base;
 pub mod checks;
+pub mod history_reach;
 pub mod machine;
 pub mod members;
 pub mod operator;

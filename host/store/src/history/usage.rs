@@ -1,6 +1,6 @@
-//! Measures history for [`kernel::replay::reach`].
+//! Measures history for [`kernel::history_reach`].
 
-use kernel::replay::reach::HistoryUsage;
+use kernel::history_reach::HistoryUsage;
 use redb::{ReadTransaction, ReadableDatabase as _, ReadableTable as _};
 
 use super::{AUDIT_DIVISOR, row_space};

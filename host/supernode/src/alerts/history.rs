@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use api::view::{Alert, HistoryReach};
 use kernel::base::id::RoundId;
-use kernel::replay::reach::{HistoryDemand, HistoryUsage, Reach};
+use kernel::history_reach::{HistoryDemand, HistoryUsage, Reach};
 use store::{Store, StoreError};
 
 /// The latest measurement of history. Clones share it.

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use api::view::HistoryReach;
 use config::{Config, Role, Storage};
-use kernel::replay::reach::Reach;
+use kernel::history_reach::Reach;
 use net::files::{DAMAGED_RECORDS_FILE, DAMAGED_SEGMENTS_FOLDER};
 use store::{FileKind, Inspection, StoreError, inspect};
 
