@@ -44,6 +44,8 @@ pub mod round;
 pub mod settlement;
 pub mod signed;
 pub mod supers;
+#[cfg(any(test, feature = "testing"))]
+pub mod testing;
 pub mod time;
 
 #[cfg(test)]

@@ -5,7 +5,6 @@
 //! difference before you commit it.
 
 mod encoding;
-pub(crate) mod native_policies;
 mod policy_rollback;
 mod print;
 mod random;

@@ -3,24 +3,19 @@
 
 use std::collections::BTreeSet;
 
-use kernel::base::id::{ClusterId, Digest, Genesis, LogIndex, NodeId, ProtocolVersion, RoundId, Seat, Term};
+use kernel::base::id::{LogIndex, NodeId};
 use kernel::base::standing::Standing;
-use kernel::machine::command::{
-    AuthMethod, Chunk, Command, CreateCluster, Entry, Ip, Join, Operate, Operation, RaiseLevel, Ready, Settle, Stage,
-    StartTerm, Super,
-};
+use kernel::machine::command::{Command, Entry, Operation, Settle};
 use kernel::machine::features::FeatureLevel;
 use kernel::machine::outcome::{Outcome, Reply};
 use kernel::machine::settings::Settings;
 use kernel::machine::state::State;
 use kernel::members::owner::OwnerAction;
-use kernel::policies::columns::DecisionInputs;
-use kernel::policies::decide::{
-    Call, Description, Evaluation, Judgement, Policy, Reward, Slot, Tariff, flag, presence,
-};
+use kernel::policies::decide::{Call, Description, Evaluation, Judgement, Policy, Reward, Slot, presence};
 use kernel::replay::outlook::Projection;
-use kernel::round::{Bits, Presence, Report, SeatReport, guard};
+use kernel::round::{Presence, guard};
 use kernel::signed::Proof;
+use kernel::testing::{self, NativePolicy, PolicyUpload};
 use net::keys::NodeKey;
 use serde_json::json;
 
@@ -47,22 +42,19 @@ impl Policy for TestPolicy {
             _ => 0,
         };
         let points: Vec<i64> = call.members.presence.iter().zip(&call.members.standing).map(points).collect();
-        let reasons = vec![0; points.len()];
-        Evaluation::native(Ok(Reward { points, reasons, memory: Vec::new(), tariff: Tariff::default() }))
+        Evaluation::native(Ok(Reward { reasons: vec![0; points.len()], points, ..Reward::default() }))
     }
 
     fn judge(&self, call: &Call<'_>) -> Evaluation<Judgement> {
-        let (members, mut strikes, mut standing) = (call.members, Vec::new(), Vec::new());
-        for at in 0..members.len() {
-            let is_miss = members.presence[at] == presence::DOWN && members.flags[at] & flag::MAINTENANCE == 0;
-            let misses =
-                if members.presence[at] == presence::UP { 0 } else { members.strikes[at] + u16::from(is_miss) };
-            standing.push([2, 3, 5].iter().filter(|limit| misses >= **limit).count() as u8);
-            strikes.push(if self.is_unusual && misses >= 5 { 0 } else { misses });
-        }
-        let until = standing.iter().map(|code| if *code == Standing::Banned.code() { self.ban_rounds } else { 0 });
-        let (until, reasons) = (until.collect(), vec![0; members.len()]);
-        Evaluation::native(Ok(Judgement { strikes, standing, until, reasons, memory: Vec::new() }))
+        let mut judgement =
+            NativePolicy::parse(&format!("streak:2,3,5,{}", self.ban_rounds)).judge(call).result.unwrap();
+        judgement.reasons.fill(0);
+        judgement
+            .strikes
+            .iter_mut()
+            .filter(|strikes| self.is_unusual && **strikes >= 5)
+            .for_each(|strikes| *strikes = 0);
+        Evaluation::native(Ok(judgement))
     }
 }
 
@@ -91,31 +83,13 @@ impl TestCluster {
             log: Vec::new(),
         };
         let (leader, now_ms) = (key(u8::MAX), 1_000_000_000_000);
-        cluster.accept(Command::CreateCluster(Box::new(CreateCluster {
-            cluster: ClusterId { id: "lab".into(), genesis: Genesis([7; 16]) },
-            founder: Super { node: leader, name: "super-1".into(), address: "127.0.0.1:7001".into() },
-            settings,
-            now_ms,
-        })));
-        cluster.accept(Command::StartTerm(StartTerm { term: Term(1), leader, now_ms }));
-        cluster.accept(Command::RaiseLevel(RaiseLevel { level: FeatureLevel::NEWEST, now_ms }));
+        cluster.accept(testing::create(testing::creation(leader, settings, now_ms)));
+        cluster.accept(testing::start_term(1, leader, now_ms));
+        cluster.accept(testing::raise_level(FeatureLevel::NEWEST, now_ms));
         for slot in Slot::OF_ROUNDS {
-            let bytes = slot.name().as_bytes().to_vec();
-            let component = Digest::of(&bytes);
-            cluster.accept(Command::Chunk(Chunk { component, size: bytes.len() as u32, offset: 0, bytes }));
-            let (config, description, by) = ("{}".into(), description.clone(), AuthMethod::Socket);
-            let staged = cluster.accept(Command::Stage(Stage {
-                slot,
-                component,
-                config,
-                description,
-                by,
-                now_ms,
-                author: None,
-            }));
-            let Reply::Staged { policy, .. } = staged else { panic!("not staged") };
-            cluster.accept(Command::Ready(Ready { seat: Seat(0), policy }));
-            assert!(cluster.operate(Operation::Activate { slot, policy, round: None }));
+            let upload = PolicyUpload::new(slot, slot.name().as_bytes(), description.clone());
+            upload.staging(&[0], now_ms).into_iter().for_each(|command| cluster.accept(command));
+            assert!(cluster.operate(upload.activation()));
         }
         for node in cluster.nodes.clone() {
             assert!(cluster.join(node));
@@ -141,13 +115,12 @@ impl TestCluster {
         reply
     }
 
-    fn accept(&mut self, command: Command) -> Reply {
-        self.apply(command).unwrap_or_else(|| panic!("{:?}", self.log.last()))
+    fn accept(&mut self, command: Command) {
+        assert!(self.apply(command).is_some(), "{:?}", self.log.last());
     }
 
     pub fn operate(&mut self, operation: Operation) -> bool {
-        let operate = Operate { by: AuthMethod::Socket, reason: "test".into(), now_ms: 0, operation, author: None };
-        self.apply(Command::Operate(operate)).is_some()
+        self.apply(testing::operate(operation, "test", 0)).is_some()
     }
 
     /// Signs a request with the key of the owner, or else of the node. All keys must come from [`TestCluster::key`].
@@ -182,11 +155,7 @@ impl TestCluster {
     }
 
     pub fn join(&mut self, node: NodeId) -> bool {
-        let (name, version, software) = (self.name(&node), ProtocolVersion::OURS, "1".into());
-        let ip = Ip::V4([127, 0, 0, 1]);
-        let join =
-            Join { node, name, version, software, ip, port: 1, rest: None, now_ms: 0, service: None, invitation: None };
-        self.apply(Command::Join(join)).is_some()
+        self.apply(Command::Join(testing::join(node, &self.name(&node), 0))).is_some()
     }
 
     /// Settles the next round. It is suspect if the guard says so, or if `causes` has a bit.
@@ -196,34 +165,11 @@ impl TestCluster {
     }
 
     pub fn settle_with(&mut self, causes: u8, seen: impl Fn(&NodeId) -> Presence) -> Settle {
-        let (meta, queue) = (&self.state.meta, &self.state.queue);
-        let column = |value: fn(Presence) -> u8| queue.iter().map(&seen).map(value).collect();
-        let mut report = Report {
-            round: meta.settled.next(),
-            term: meta.term,
-            presence: column(Presence::code),
-            facts: vec![0; queue.len()],
-            pinged: column(|seen| u8::from(seen != Presence::Unknown)),
-            answered: column(|seen| u8::from(seen == Presence::Up)),
-            data: vec![0; queue.len()],
-            return_requests: Bits::zeros(queue.len()),
-            seats: vec![SeatReport {
-                seat: Seat(0),
-                reported: true,
-                lag_ms: 0,
-                open_since_ms: 1,
-                refused: 0,
-                grace_until: RoundId(0),
-                load_rounds: 0,
-                rtt: queue.iter().map(|node| if seen(node) == Presence::Up { 250 } else { 0 }).collect(),
-            }],
-            ..Report::default()
-        };
+        let mut report = testing::report(&self.state, seen);
         report.guard_result = guard::evaluate(&report, &self.state);
         report.guard_result.causes |= causes;
-        let inputs =
-            DecisionInputs::gather(&self.state, report, Vec::new(), meta.settled_ms + meta.settings.interval_ms);
-        let (settle, _) = inputs.run(Some(&self.policy), Some(&self.policy), "native");
+        let now_ms = self.state.meta.settled_ms + self.state.meta.settings.interval_ms;
+        let settle = testing::settlement(&self.state, report, &self.policy, &self.policy, now_ms);
         self.accept(Command::Settle(Box::new(settle.clone())));
         settle
     }

@@ -9,7 +9,7 @@ use clap::Args;
 use kernel::machine::command::Command;
 use kernel::policies::columns::DecisionInputs;
 
-use crate::cluster::{DefaultPolicies, SimulatedObserver, activation_commands};
+use crate::cluster::{DefaultPolicies, SimulatedObserver};
 use crate::figures::print_target;
 use crate::group::{NOW_MS, RunningSuper, form_group, populate, propose, super_key};
 
@@ -37,10 +37,8 @@ pub(crate) fn run(options: &Options) -> Result<bool> {
 
 async fn measure(options: &Options) -> Result<bool> {
     let policies = DefaultPolicies::admit()?;
-    let mut initial_commands = Vec::new();
-    for policy in &policies.initial_policies() {
-        initial_commands.extend(activation_commands(policy, NOW_MS)?);
-    }
+    let initial_commands =
+        policies.initial_policies().iter().flat_map(|policy| policy.installation(&[0], NOW_MS)).collect();
     let dir = tempfile::tempdir()?;
     let mut supers = form_with_members(dir.path(), initial_commands, options.members).await?;
     let third = supers.pop().context("the group has no third super")?;

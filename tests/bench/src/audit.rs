@@ -9,10 +9,10 @@ use clap::Args;
 use kernel::base::id::{NodeId, RoundId, Seat, Term};
 use kernel::base::random::Random;
 use kernel::machine::command::{Answer, Command, Settle, StartTerm};
-use kernel::machine::features::FeatureLevel;
 use kernel::machine::settings::Settings;
 use kernel::policies::columns::DecisionInputs;
 use kernel::round::{Bits, OpenRound, PartialReport, merge, rtt_code};
+use kernel::testing;
 use net::keys::NodeKey;
 use store::{Disk, KEYFRAME_ROUNDS, Store};
 
@@ -167,27 +167,8 @@ impl Network {
                 rtt.push(rtt_code(200 + (self.random.next_u64() % 90_000) as u32));
             }
         }
-        PartialReport {
-            checks: None,
-            cluster: meta.cluster.to_string(),
-            open: OpenRound { round: RoundId(round), term: meta.term, base: meta.settled },
-            seat: Seat(0),
-            pinged,
-            answered,
-            void: none.clone(),
-            facts: Vec::new(),
-            rtt,
-            data: Vec::new(),
-            addresses: Vec::new(),
-            return_requests: none,
-            lag_ms: 2,
-            open_since_ms: 1,
-            open_all_round: true,
-            refused: 0,
-            secret: [5; 16],
-            spread_ms: 4_000,
-            level: FeatureLevel::NEWEST,
-            holdings_digest: meta.holdings_digest,
-        }
+        let open = OpenRound { round: RoundId(round), term: meta.term, base: meta.settled };
+        let empty = testing::partial_report(&meta.cluster, open, Seat(0), rtt.len());
+        PartialReport { pinged, answered, rtt, holdings_digest: meta.holdings_digest, ..empty }
     }
 }

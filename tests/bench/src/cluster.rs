@@ -2,23 +2,18 @@
 
 use anyhow::{Result, anyhow, bail};
 use kernel::base::envelope::CLAIM_TYPE;
-use kernel::base::id::{ClusterId, Digest, Genesis, LogIndex, NodeId, ProtocolVersion, RoundId, Seat, Signature, Term};
-use kernel::base::limits::CHUNK_BYTES;
+use kernel::base::id::{ClusterId, Digest, Genesis, LogIndex, NodeId, Seat, Signature};
 use kernel::base::random::Random;
-use kernel::machine::command::{
-    AuthMethod, Chunk, Claim, Command, CreateCluster, Entry, Ip, Join, Operate, Operation, RaiseLevel, Ready, Stage,
-    StartTerm, Super,
-};
+use kernel::machine::command::{AuthMethod, Claim, Command, CreateCluster, Entry, Ip, Join};
 use kernel::machine::features::FeatureLevel;
-use kernel::machine::outcome::{Rejection, RowWrite};
+use kernel::machine::outcome::RowWrite;
 use kernel::machine::settings::Settings;
 use kernel::machine::state::State;
 use kernel::policies::columns::DecisionInputs;
-use kernel::policies::decide::{Description, LimitSettings, Slot};
-use kernel::round::{
-    Bits, GuardResult, Indexed, OpenRound, PartialReport, Report, SeatReport, SignedPartialReport, fact, rtt_code,
-};
+use kernel::policies::decide::{LimitSettings, Slot};
+use kernel::round::{GuardResult, Indexed, OpenRound, Presence, Report, SignedPartialReport, fact, rtt_code};
 use kernel::signed::Proof;
+use kernel::testing::{self, PolicyUpload};
 use net::keys::NodeKey;
 use policy::{Admitted, Engine};
 use serde_json::{Value, json};
@@ -73,33 +68,21 @@ impl DefaultPolicies {
         })
     }
 
-    /// The data from which [`activation_commands`] creates the commands for both policies.
-    pub(crate) fn initial_policies(&self) -> [InitialPolicy<'_>; 2] {
-        let Self { reward, ban, ban_config } = self;
-        [
-            InitialPolicy {
-                slot: Slot::Reward,
-                component: REWARD,
-                config: REWARD_CONFIG,
-                description: &reward.description,
-            },
-            InitialPolicy { slot: Slot::Ban, component: BAN, config: ban_config, description: &ban.description },
-        ]
+    /// Both policies, to make them active from the first round.
+    pub(crate) fn initial_policies(&self) -> [PolicyUpload; 2] {
+        let upload = |slot, component: &[u8], config: &str, admitted: &Admitted| PolicyUpload {
+            config: config.into(),
+            by: AuthMethod::File,
+            ..PolicyUpload::new(slot, component, admitted.description.clone())
+        };
+        [upload(Slot::Reward, REWARD, REWARD_CONFIG, &self.reward), upload(Slot::Ban, BAN, self.ban_config, &self.ban)]
     }
-}
-
-/// A policy that is active from the first round.
-pub(crate) struct InitialPolicy<'a> {
-    pub(crate) slot: Slot,
-    pub(crate) component: &'a [u8],
-    pub(crate) config: &'a str,
-    pub(crate) description: &'a Description,
 }
 
 impl BenchCluster {
     /// Creates a cluster with these members and policies, and stores it on disk. The members enter the queue at the
     /// next settlement.
-    pub(crate) fn new(store: Store, members: u32, policies: &[InitialPolicy<'_>]) -> Result<Self> {
+    pub(crate) fn new(store: Store, members: u32, policies: &[PolicyUpload]) -> Result<Self> {
         Self::with_settings(store, members, policies, Settings::default())
     }
 
@@ -107,7 +90,7 @@ impl BenchCluster {
     pub(crate) fn with_settings(
         store: Store,
         members: u32,
-        policies: &[InitialPolicy<'_>],
+        policies: &[PolicyUpload],
         settings: Settings,
     ) -> Result<Self> {
         Self::at_level(store, members, policies, settings, FeatureLevel::NEWEST)
@@ -117,7 +100,7 @@ impl BenchCluster {
     pub(crate) fn at_level(
         store: Store,
         members: u32,
-        policies: &[InitialPolicy<'_>],
+        policies: &[PolicyUpload],
         settings: Settings,
         level: FeatureLevel,
     ) -> Result<Self> {
@@ -131,18 +114,13 @@ impl BenchCluster {
             joins_group_round: 1_000_000,
             ..settings
         };
-        cluster.apply(Command::CreateCluster(Box::new(CreateCluster {
-            cluster: ClusterId { id: "bench".into(), genesis: Genesis([1; 16]) },
-            founder: Super { node: founder, name: "super-1".into(), address: "127.0.0.1:7001".into() },
-            settings,
-            now_ms,
-        })))?;
-        cluster.apply(Command::StartTerm(StartTerm { term: Term(1), leader: founder, now_ms }))?;
-        cluster.apply(Command::RaiseLevel(RaiseLevel { level, now_ms }))?;
-        for policy in policies {
-            for command in activation_commands(policy, now_ms)? {
-                cluster.apply(command)?;
-            }
+        let id = ClusterId { id: "bench".into(), genesis: Genesis([1; 16]) };
+        cluster
+            .apply(testing::create(CreateCluster { cluster: id, ..testing::creation(founder, settings, now_ms) }))?;
+        cluster.apply(testing::start_term(1, founder, now_ms))?;
+        cluster.apply(testing::raise_level(level, now_ms))?;
+        for command in policies.iter().flat_map(|policy| policy.installation(&[0], now_ms)) {
+            cluster.apply(command)?;
         }
         for number in 0..members {
             cluster.apply(Command::Join(join(number, now_ms)))?;
@@ -158,9 +136,7 @@ impl BenchCluster {
     pub(crate) fn apply(&mut self, command: Command) -> Result<()> {
         let index = LogIndex(self.state.meta.applied.0 + 1);
         let outcome = self.state.apply(index, &command);
-        if let Err(reject) = outcome.reply {
-            return fail(&reject);
-        }
+        outcome.reply.map_err(|reject| anyhow!("the kernel rejected a command of the benchmark: {reject:?}"))?;
         self.entries.push(Entry { index, command });
         self.writes.extend(outcome.writes);
         Ok(())
@@ -201,33 +177,6 @@ impl BenchCluster {
     }
 }
 
-/// The commands that activate a policy in a group with one super.
-pub(crate) fn activation_commands(policy: &InitialPolicy<'_>, now_ms: u64) -> Result<Vec<Command>> {
-    let component = Digest::of(policy.component);
-    let mut commands = Vec::new();
-    for (at, bytes) in policy.component.chunks(CHUNK_BYTES).enumerate() {
-        let offset = u32::try_from(at * CHUNK_BYTES)?;
-        let size = u32::try_from(policy.component.len())?;
-        commands.push(Command::Chunk(Chunk { component, size, offset, bytes: bytes.to_vec() }));
-    }
-    let digest = Digest::of_policy(component, Digest::of(policy.config.as_bytes()));
-    let slot = policy.slot;
-    commands.push(Command::Stage(Stage {
-        slot,
-        component,
-        config: policy.config.into(),
-        author: None,
-        description: policy.description.clone(),
-        by: AuthMethod::File,
-        now_ms,
-    }));
-    commands.push(Command::Ready(Ready { seat: Seat(0), policy: digest }));
-    let operation = Operation::Activate { slot, policy: digest, round: None };
-    let operate = Operate { by: AuthMethod::File, reason: String::new(), now_ms, operation, author: None };
-    commands.push(Command::Operate(operate));
-    Ok(commands)
-}
-
 /// Simulates a super's observations.
 pub(crate) struct SimulatedObserver {
     signer: NodeId,
@@ -242,74 +191,28 @@ impl SimulatedObserver {
 
     /// Observations of the next round: almost all members are up, with different round-trip times.
     pub(crate) fn observe(&mut self, state: &State) -> Result<(Report, Vec<SignedPartialReport>)> {
-        let meta = &state.meta;
-        let (round, term, base, cluster) = (meta.settled.next(), meta.term, meta.settled, meta.cluster.to_string());
-        let members = state.queue.len();
-        let (mut pinged, mut answered) = (Bits::zeros(members), Bits::zeros(members));
-        let (mut facts, mut rtt, mut presence) = (Vec::new(), Vec::new(), Vec::new());
-        for at in 0..members {
-            pinged.set(at);
+        let (meta, members) = (&state.meta, state.queue.len());
+        let open = OpenRound { round: meta.settled.next(), term: meta.term, base: meta.settled };
+        let mut partial = testing::partial_report(&meta.cluster, open, Seat(0), members);
+        let mut presence = Vec::with_capacity(members);
+        for (at, rtt) in partial.rtt.iter_mut().enumerate() {
+            partial.pinged.set(at);
             let is_up = !self.random.next_u64().is_multiple_of(MISSING);
-            if is_up {
-                answered.set(at);
-            } else {
-                facts.push(Indexed { index: u32::try_from(at)?, value: fact::ABSENT });
-            }
             let us = 200 + u32::try_from(self.random.next_u64() % 90_000)?;
-            rtt.push(if is_up { rtt_code(us) } else { 0 });
-            presence.push(u8::from(is_up));
-        }
-        let mut fact_column = vec![0; members];
-        for fact in &facts {
-            if let Some(row) = fact_column.get_mut(fact.index as usize) {
-                *row = fact.value;
+            if is_up {
+                partial.answered.set(at);
+                *rtt = rtt_code(us);
+            } else {
+                partial.facts.push(Indexed { index: u32::try_from(at)?, value: fact::ABSENT });
             }
+            presence.push(if is_up { Presence::Up } else { Presence::Down });
         }
-        let seat = SeatReport {
-            seat: Seat(0),
-            reported: true,
-            lag_ms: 2,
-            open_since_ms: 1,
-            refused: 0,
-            grace_until: RoundId(0),
-            load_rounds: 0,
-            rtt: rtt.clone(),
-        };
+        let mut seen = presence.iter().copied();
         let report = Report {
-            round,
-            term,
-            facts: fact_column,
-            pinged: vec![1; members],
-            answered: presence.clone(),
-            presence,
-            data: vec![0; members],
-            addresses: Vec::new(),
-            return_requests: Bits::zeros(members),
-            seats: vec![seat],
+            facts: presence.iter().map(|seen| if *seen == Presence::Up { 0 } else { fact::ABSENT }).collect(),
+            seats: vec![testing::seat_report(partial.rtt.clone())],
             guard_result: GuardResult { partials: 1, trusted_up: u32::try_from(members)?, ..GuardResult::default() },
-            checks: None,
-        };
-        let partial = PartialReport {
-            cluster,
-            open: OpenRound { round, term, base },
-            seat: Seat(0),
-            pinged,
-            answered,
-            void: Bits::zeros(members),
-            facts,
-            rtt,
-            data: Vec::new(),
-            addresses: Vec::new(),
-            return_requests: Bits::zeros(members),
-            lag_ms: 2,
-            open_since_ms: 1,
-            open_all_round: true,
-            refused: 0,
-            secret: [5; 16],
-            spread_ms: 4_000,
-            level: FeatureLevel::NEWEST,
-            holdings_digest: None,
-            checks: None,
+            ..testing::report(state, |_| seen.next().unwrap_or_default())
         };
         let payload = minicbor::to_vec(&partial)?;
         let signed = SignedPartialReport { signer: self.signer, payload, signature: Signature([0; 64]) };
@@ -331,20 +234,7 @@ pub(crate) fn member_key(number: u32) -> NodeKey {
 pub(crate) fn join(number: u32, now_ms: u64) -> Join {
     // At most a hundred members have addresses in the same network, because the cluster limits this number.
     let [_, high, middle, low] = (number / 100 * 256 + number % 100).to_be_bytes();
-    Join {
-        node: if number < SIGNERS { member_key(number).id() } else { NodeId(Digest::of(&number.to_be_bytes()).0) },
-        name: format!("follower-{number}"),
-        version: ProtocolVersion::OURS,
-        invitation: None,
-        software: "0.1.0".into(),
-        ip: Ip::V4([10, high, middle, low]),
-        port: 7_101,
-        rest: Some("127.0.0.1:8081".into()),
-        now_ms,
-        service: None,
-    }
-}
-
-fn fail(reject: &Rejection) -> Result<()> {
-    bail!("the kernel rejected a command of the benchmark: {reject:?}")
+    let node = if number < SIGNERS { member_key(number).id() } else { NodeId(Digest::of(&number.to_be_bytes()).0) };
+    let (ip, rest) = (Ip::V4([10, high, middle, low]), Some("127.0.0.1:8081".into()));
+    Join { ip, rest, ..testing::join(node, &format!("follower-{number}"), now_ms) }
 }

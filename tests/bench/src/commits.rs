@@ -17,7 +17,8 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use clap::Args;
 use kernel::base::id::NodeId;
-use kernel::machine::command::{AuthMethod, Command, Operate, Operation};
+use kernel::machine::command::Operation;
+use kernel::testing;
 use raft::Group;
 
 use crate::api_clients::ApiGroup;
@@ -130,14 +131,7 @@ async fn load(group: &Group, clients: usize, time: Duration) -> Result<Throughpu
         let (group, node) = (group.clone(), nodes.get(number % nodes.len()).copied());
         async move {
             let operation = Operation::SetClass { node: node.context("no member")?, class: number as u32 };
-            let operate = Operate {
-                by: AuthMethod::Token,
-                reason: "x".repeat(REASON_BYTES),
-                now_ms: NOW_MS,
-                operation,
-                author: None,
-            };
-            propose(&group, Command::Operate(operate)).await.map(drop)
+            propose(&group, testing::operate(operation, &"x".repeat(REASON_BYTES), NOW_MS)).await.map(drop)
         }
     };
     run_clients(clients, time, set_class).await

@@ -9,10 +9,11 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use anyhow::{Result, anyhow};
-use kernel::base::id::{ClusterId, Genesis, NodeId, ProtocolVersion};
-use kernel::machine::command::{Command, CreateCluster, Ip, Join, Super};
+use kernel::base::id::NodeId;
+use kernel::machine::command::{Command, CreateCluster, Super};
 use kernel::machine::outcome::Reply;
 use kernel::machine::settings::Settings;
+use kernel::testing;
 use raft::{BlockingMode, Caller, Connecting, Connector, Group, GroupOptions, Io, Lane, LogRetention, Roster, Timing};
 use store::{Disk, Replica, SpoolLocation, Store};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, ReadBuf};
@@ -133,7 +134,6 @@ impl SuperIdentity {
 async fn open(identity: SuperIdentity, listener: TcpListener) -> Result<RunningSuper> {
     let (key, address) = (super_key(identity.number), identity.address.to_string());
     let founder = Super { node: key, name: format!("super-{}", identity.number), address: address.clone() };
-    let cluster = ClusterId { id: "bench".into(), genesis: Genesis([1; 16]) };
     // The default limit of joins in a round is too low for the benchmarks.
     let settings = Settings { joins_round: 1_000_000, ..Settings::default() };
     let store = Arc::new(Store::open(&Disk::file(identity.folder.join("state.redb")), HISTORY_BYTES)?);
@@ -149,7 +149,7 @@ async fn open(identity: SuperIdentity, listener: TcpListener) -> Result<RunningS
         log_retention: LogRetention::default(),
         blocking: BlockingMode::OnThreads,
         watcher: Arc::new(()),
-        create_cluster: CreateCluster { cluster, founder, settings, now_ms: NOW_MS },
+        create_cluster: CreateCluster { founder, ..testing::creation(key, settings, NOW_MS) },
         may_create_cluster: identity.number == 0,
     };
     let group = Group::open(options).await?;
@@ -180,20 +180,7 @@ fn serve(group: &Group, listener: TcpListener) -> ServerHandle {
 }
 
 fn join(number: u16) -> Command {
-    let [high, low] = number.to_be_bytes();
-    Command::Join(Join {
-        node: member(number),
-        name: format!("node-{number}"),
-        version: ProtocolVersion::OURS,
-        software: "bench".into(),
-        // Joins from loopback addresses are not limited per network.
-        ip: Ip::V4([127, 0, high, low]),
-        port: 7_000,
-        service: None,
-        rest: None,
-        invitation: None,
-        now_ms: NOW_MS,
-    })
+    Command::Join(testing::join(member(number), &format!("node-{number}"), NOW_MS))
 }
 
 /// The key of a member.

@@ -3,7 +3,8 @@
 
 use std::collections::BTreeSet;
 
-use kernel::machine::command::{AuthMethod, Command, Operate, Operation};
+use kernel::machine::command::Operation;
+use kernel::testing;
 
 use crate::raft::{Config, Id, Payload};
 use crate::real::MembershipChange;
@@ -87,9 +88,8 @@ impl World {
         let Some(leader) = self.leader().filter(|_| needs_accept && is_due) else { return };
         self.operator.accepted_us = now_us;
         self.count("losses accepted");
-        let (by, reason, now_ms) = (AuthMethod::Socket, String::new(), self.oracle.state.meta.stamp_ms);
-        let operate = Operate { by, reason, now_ms, operation: Operation::AcceptRound, author: None };
-        self.propose(leader, Payload::Command(Command::Operate(operate)));
+        let accept = testing::operate(Operation::AcceptRound, "", self.oracle.state.meta.stamp_ms);
+        self.propose(leader, Payload::Command(accept));
     }
 
     /// Checks the group and continues a membership change.

@@ -1,7 +1,8 @@
 //! Owners change their payout addresses, and the operator closes one period after the other. The operator gets no answers,
 //! so it repeats each command until it sees the payout, and sometimes long after.
 
-use kernel::machine::command::{AuthMethod, Command, Operate, Operation};
+use kernel::machine::command::Operation;
+use kernel::testing;
 
 use crate::random::Draw as _;
 use crate::world::World;
@@ -33,7 +34,6 @@ impl World {
         let Some(leader) = self.leader() else { return };
         let (name, minimum) = (format!("period-{period}"), self.random.one_of(&[0, 0, 60]));
         let (operation, now_ms) = (Operation::ClosePayout { name, minimum }, self.stamp(leader));
-        let operate = Operate { by: AuthMethod::Socket, reason: String::new(), now_ms, operation, author: None };
-        self.propose_all(vec![Command::Operate(operate)]);
+        self.propose_all(vec![testing::operate(operation, "", now_ms)]);
     }
 }

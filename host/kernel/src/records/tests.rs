@@ -16,7 +16,7 @@ use super::review::POLICY_FAULT;
 use super::seal::Seal;
 use super::validators::{Evidence, PolicyReadiness, SignedAttestation, Validator, ValidatorConnected, least_quorum};
 use crate::base::envelope::{ATTESTATION_TYPE, FORWARD_TYPE, RECORD_TYPE, pae};
-use crate::base::id::{ClusterId, Digest, Genesis, NodeId, RoundId, Signature};
+use crate::base::id::{ClusterId, Digest, NodeId, RoundId, Signature};
 use crate::base::random::Random;
 use crate::base::units::Points;
 use crate::machine::command::{Amount, Claim, Command, Compensation, Join, Operation, SettingChange, Transfer};
@@ -24,6 +24,7 @@ use crate::machine::outcome::{Rejection, Reply, RowWrite, Transferred};
 use crate::machine::settings::Settings;
 use crate::policies::decide::Slot;
 use crate::scripts::world::{START_MS, SimulatedRound, World, policy};
+use crate::testing;
 
 fn key(number: u8) -> SigningKey {
     SigningKey::from_bytes(&[number; 32])
@@ -48,7 +49,7 @@ fn submitted(author: &SigningKey, body: &str, expires_ms: u64) -> SubmittedRecor
 }
 
 fn cluster() -> ClusterId {
-    ClusterId { id: "lab".into(), genesis: Genesis([7; 16]) }
+    testing::cluster_id()
 }
 
 /// A cluster with a signing policy and the validators with keys 1 to n.
@@ -90,9 +91,7 @@ fn fund(world: &mut World, key: &SigningKey, points: i64) {
     world.settle(&SimulatedRound::default());
     let line = Compensation { node, points: Points(points), round: RoundId(1), reason: String::new() };
     world.operate("", Operation::Compensate(vec![line])).reply.unwrap();
-    let (expires_ms, amount, digest) = (now_ms + 600_000, Amount::All, Digest::of(&node.0));
-    let claim =
-        Claim { node, sequence: 1, expires_ms, amount, to: node, digest, now_ms, key: None, proof: None, via: None };
+    let claim = Claim { expires_ms: now_ms + 600_000, ..testing::claim(node, 1, Amount::All, now_ms) };
     world.apply(Command::Claim(claim)).reply.unwrap();
 }
 

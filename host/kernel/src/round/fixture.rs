@@ -4,11 +4,11 @@ use ed25519_dalek::{Signer as _, SigningKey};
 
 use super::*;
 use crate::base::envelope::{PARTIAL_TYPE, pae};
-use crate::base::id::{ClusterId, Genesis, MemberNumber, NodeId, ProtocolVersion, Signature};
+use crate::base::id::{MemberNumber, NodeId, ProtocolVersion, Signature};
 use crate::machine::command::{Ip, Super};
-use crate::machine::features::FeatureLevel;
 use crate::machine::state::State;
 use crate::members::{Hot, Member, Profile, QueueState};
+use crate::testing;
 
 pub(crate) fn key(seat: u8) -> SigningKey {
     SigningKey::from_bytes(&[seat + 1; 32])
@@ -64,7 +64,7 @@ pub(crate) fn profile(number: u32) -> Profile {
 /// up, and all supers pinged them.
 pub(crate) fn state(seats: u8, members: u8) -> State {
     let mut state = State::default();
-    state.meta.cluster = ClusterId { id: "lab".into(), genesis: Genesis([7; 16]) };
+    state.meta.cluster = testing::cluster_id();
     state.meta.seats = (0..seats).map(row).collect();
     state.meta.term = Term(1);
     state.meta.settled = RoundId(9);
@@ -94,28 +94,7 @@ pub(crate) fn requeue(state: &mut State) {
 pub(crate) const OPEN: OpenRound = OpenRound { round: RoundId(10), term: Term(1), base: RoundId(9) };
 
 pub(crate) fn partial(seat: u8, len: usize) -> PartialReport {
-    PartialReport {
-        cluster: ClusterId { id: "lab".into(), genesis: Genesis([7; 16]) }.to_string(),
-        open: OPEN,
-        seat: Seat(seat),
-        pinged: Bits::zeros(len),
-        answered: Bits::zeros(len),
-        void: Bits::zeros(len),
-        facts: Vec::new(),
-        rtt: vec![0; len],
-        data: Vec::new(),
-        addresses: Vec::new(),
-        return_requests: Bits::zeros(len),
-        lag_ms: 0,
-        open_since_ms: 1,
-        open_all_round: true,
-        refused: 0,
-        secret: [seat; 16],
-        spread_ms: 1_000,
-        level: FeatureLevel::NEWEST,
-        holdings_digest: None,
-        checks: None,
-    }
+    testing::partial_report(&testing::cluster_id(), OPEN, Seat(seat), len)
 }
 
 /// A partial report from one letter per member: `s`een, `m`issed, `v`oid; any other letter = no result.

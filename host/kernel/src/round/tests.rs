@@ -5,87 +5,27 @@ use alloc::collections::{BTreeMap, VecDeque};
 
 use proptest::prelude::*;
 
-use super::fixture::{key, node, row, sign};
+use super::fixture::{node, row, sign};
 use super::leader::{LeaderRounds, LeaderStep, MergeInput};
 use super::opening::Availability;
 use super::walk::{Carry, PingOut, Pong, Timing, Walk, WalkStart, expected_members, holdings_digest_after};
 use super::*;
-use crate::base::id::{ClusterId, Digest, Genesis, LogIndex, NodeId, ProtocolVersion};
+use crate::base::id::{LogIndex, NodeId, ProtocolVersion};
 use crate::base::standing::Standing;
-use crate::machine::command::{
-    AuthMethod, Chunk, Command, CreateCluster, Ip, Join, Operate, Operation, Ready, Settle, Stage, StartTerm,
-};
+use crate::machine::command::{Command, Operation, Settle};
 use crate::machine::outcome::{ClusterEvent, Move, Reply, RoundRecord};
 use crate::machine::settings::Settings;
 use crate::machine::state::State;
 use crate::policies::columns::DecisionInputs;
-use crate::policies::decide::{
-    Call, Description, Evaluation, Fault, Judgement, Policy, Reward, Slot, Tariff, presence,
-};
+use crate::policies::decide::{Fault, Slot};
+use crate::testing::{self, NativePolicy, PolicyUpload};
 
 /// The interval between rounds, µs.
 const I: u64 = 1_000_000;
 /// Half the grace period: an honest follower reconnects within it.
 const BACKOFF_US: u64 = 3 * I / 2;
-
-/// A ban policy. A member gets a strike in each round in which it is down, and loses all strikes when it is up. The
-/// memory counts how often each member was down.
-struct Strikes(Description);
-
-impl Policy for Strikes {
-    fn description(&self) -> &Description {
-        &self.0
-    }
-
-    fn reward(&self, _: &Call<'_>) -> Evaluation<Reward> {
-        unreachable!("a ban policy")
-    }
-
-    fn judge(&self, call: &Call<'_>) -> Evaluation<Judgement> {
-        let mut judgement = Judgement { memory: call.memory.to_vec(), ..Judgement::default() };
-        let (rows, _) = judgement.memory.as_chunks_mut::<2>();
-        let m = call.members;
-        for ((presence, strikes), row) in m.presence.iter().zip(&m.strikes).zip(rows) {
-            let strikes = match *presence {
-                presence::DOWN => {
-                    *row = (u16::from_le_bytes(*row) + 1).to_le_bytes();
-                    strikes + 1
-                }
-                presence::UP => 0,
-                _ => *strikes,
-            };
-            judgement.strikes.push(strikes);
-            judgement.standing.push(match strikes {
-                0 => 0,
-                1..3 => 1,
-                3..5 => 2,
-                _ => 3,
-            });
-            judgement.until.push(if strikes >= 5 { 8 } else { 0 });
-            judgement.reasons.push(u16::from(strikes > 0));
-        }
-        Evaluation::native(Ok(judgement))
-    }
-}
-
-/// A reward policy: ten points for each member that is up.
-struct Flat(Description);
-
-impl Policy for Flat {
-    fn description(&self) -> &Description {
-        &self.0
-    }
-
-    fn reward(&self, call: &Call<'_>) -> Evaluation<Reward> {
-        let points = call.members.presence.iter().map(|p| if *p == presence::UP { 10 } else { 0 }).collect();
-        let (reasons, memory) = (vec![0; call.members.len()], call.memory.to_vec());
-        Evaluation::native(Ok(Reward { points, reasons, memory, tariff: Tariff::default() }))
-    }
-
-    fn judge(&self, _: &Call<'_>) -> Evaluation<Judgement> {
-        unreachable!("a reward policy")
-    }
-}
+const BAN: &str = "streak:1,3,5,8";
+const REWARD: &str = "flat:10";
 
 struct Random(u64);
 
@@ -143,8 +83,6 @@ struct Sim {
     observers: Vec<Observer>,
     followers: BTreeMap<NodeId, Follower>,
     pongs: Vec<(u64, Seat, OpenRound, PingOut)>,
-    strikes: Strikes,
-    flat: Flat,
     rounds: Vec<RoundRecord>,
     moves: Vec<Move>,
     /// When each round was first opened.
@@ -155,12 +93,6 @@ struct Sim {
 impl Sim {
     /// `connections`: number of supers that each follower connects to.
     fn new(seats: u8, connections: u8, members: u8, seed: u64) -> Self {
-        let describe = |name: &str, memory_bytes| Description {
-            name: name.into(),
-            memory_bytes,
-            reasons: vec!["missed".into()],
-            ..Description::default()
-        };
         let mut sim = Self {
             state: State::default(),
             index: 0,
@@ -170,21 +102,13 @@ impl Sim {
             observers: Vec::new(),
             followers: BTreeMap::new(),
             pongs: Vec::new(),
-            strikes: Strikes(describe("strikes", 2)),
-            flat: Flat(describe("flat", 0)),
             rounds: Vec::new(),
             moves: Vec::new(),
             opened: BTreeMap::new(),
             cut: None,
         };
         let settings = Settings { interval_ms: I / 1_000, ..Settings::default() };
-        let cluster = ClusterId { id: "lab".into(), genesis: Genesis([7; 16]) };
-        sim.apply(Command::CreateCluster(Box::new(CreateCluster {
-            cluster,
-            founder: row(0).holder,
-            settings,
-            now_ms: 0,
-        })));
+        sim.apply(testing::create(testing::creation(row(0).holder.node, settings, 0)));
         for seat in 1..seats {
             sim.state.meta.seats.push(SeatRow { open_since_ms: 0, ..row(seat) });
         }
@@ -197,48 +121,21 @@ impl Sim {
                 availability: Availability::default(),
             });
         }
-        sim.install(Slot::Ban, sim.strikes.0.clone());
-        sim.install(Slot::Reward, sim.flat.0.clone());
+        let ready: Vec<u8> = (0..seats).collect();
+        for command in [BAN, REWARD].into_iter().flat_map(|text| PolicyUpload::native(text).installation(&ready, 0)) {
+            sim.apply(command);
+        }
         sim.start_term(1);
         for i in 0..members {
-            let join = Join {
-                node: node(i),
-                name: String::new(),
-                version: ProtocolVersion::OURS,
-                software: "1".into(),
-                ip: Ip::V4([127, 0, 0, 1]),
-                port: 1,
-                rest: None,
-                now_ms: 0,
-                service: None,
-                invitation: None,
-            };
-            sim.apply(Command::Join(join));
+            sim.apply(Command::Join(testing::join(node(i), "", 0)));
             let streams = (0..seats).map(|seat| ((seat + i) % seats < connections).then_some(0)).collect();
             sim.followers.insert(node(i), Follower { behaviour: Behaviour::Steady, connected_us: streams });
         }
         sim
     }
 
-    fn install(&mut self, slot: Slot, description: Description) {
-        let bytes = description.name.clone().into_bytes();
-        let component = Digest::of(&bytes);
-        let size = bytes.len() as u32;
-        self.apply(Command::Chunk(Chunk { component, size, offset: 0, bytes }));
-        let (config, by) = ("{}".into(), AuthMethod::File);
-        let staged =
-            self.apply(Command::Stage(Stage { slot, component, config, description, by, now_ms: 0, author: None }));
-        let Reply::Staged { policy, .. } = staged else { panic!("{staged:?}") };
-        for seat in 0..self.observers.len() as u8 {
-            self.apply(Command::Ready(Ready { seat: Seat(seat), policy }));
-        }
-        let operation = Operation::Activate { slot, policy, round: None };
-        self.apply(Command::Operate(Operate { by, reason: String::new(), now_ms: 0, operation, author: None }));
-    }
-
     fn start_term(&mut self, term: u64) {
-        let leader = NodeId(key(0).verifying_key().to_bytes());
-        self.apply(Command::StartTerm(StartTerm { term: Term(term), leader, now_ms: self.now_us / 1_000 }));
+        self.apply(testing::start_term(term, row(0).holder.node, self.now_us / 1_000));
         self.leader_rounds = LeaderRounds::new(Term(term), self.now_us);
     }
 
@@ -479,7 +376,8 @@ impl Sim {
         );
         let decision_inputs =
             DecisionInputs::gather(&self.state, report, merge_input.signed.clone(), self.now_us / 1_000);
-        let (settle, log) = decision_inputs.run(Some(&self.strikes), Some(&self.flat), "native");
+        let (ban, reward) = (NativePolicy::parse(BAN), NativePolicy::parse(REWARD));
+        let (settle, log) = decision_inputs.run(Some(&ban), Some(&reward), "native");
         assert!(log.is_empty());
         settle
     }
@@ -510,7 +408,7 @@ impl Sim {
             .count();
         let mut row = Vec::new();
         self.state.slot(Slot::Ban).memory.read(self.state.members[&node(i)].profile.number, &mut row);
-        assert_eq!(u16::from_le_bytes([row[0], row[1]]) as usize, downs, "member {i}");
+        assert_eq!(row, (downs as u32).to_le_bytes(), "member {i}");
     }
 }
 
@@ -616,9 +514,7 @@ proptest! {
         };
         prop_assert!(suspect.clone().all(is_missing));
         prop_assert!(sim.moves.is_empty());
-        let operation = Operation::AcceptRound;
-        let operate = Operate { by: AuthMethod::Socket, reason: "fire".into(), now_ms: 0, operation, author: None };
-        sim.apply(Command::Operate(operate));
+        sim.apply(testing::operate(Operation::AcceptRound, "fire", 0));
         // The super may have considered itself cut off, so that a grace period passes first.
         sim.run(32 * I);
         prop_assert!(sim.moves.iter().any(|moved| moved.node < node(8)));
@@ -630,18 +526,9 @@ proptest! {
 fn a_round_is_settled_with_a_neutral_decision_if_a_policy_is_not_compiled() {
     let mut sim = Sim::new(1, 1, 3, 5);
     sim.run(3 * I);
-    let report = Report { round: sim.state.meta.settled.next(), term: Term(1), ..Report::default() };
-    let report = Report {
-        presence: vec![1; 3],
-        facts: vec![0; 3],
-        pinged: vec![1; 3],
-        answered: vec![1; 3],
-        data: vec![0; 3],
-        return_requests: Bits::zeros(3),
-        ..report
-    };
+    let report = testing::report(&sim.state, |_| Presence::Up);
     let decision_inputs = DecisionInputs::gather(&sim.state, report, Vec::new(), 4_000);
-    let (settle, _) = decision_inputs.run(None, Some(&sim.flat), "native");
+    let (settle, _) = decision_inputs.run(None, Some(&NativePolicy::parse(REWARD)), "native");
     sim.apply(Command::Settle(Box::new(settle)));
     let record = sim.rounds.last().unwrap();
     let faults: Vec<Option<&Fault>> = record.slots.iter().map(|slot| slot.fault.as_ref()).collect();

@@ -3,7 +3,6 @@
 
 use std::collections::BTreeSet;
 
-use super::native_policies::NativePolicy;
 use super::world::{SimulatedRound, World, node, policy};
 use crate::base::id::{NodeId, RoundId};
 use crate::base::standing::Standing;
@@ -13,6 +12,7 @@ use crate::machine::outcome::RowWrite;
 use crate::machine::settings::Settings;
 use crate::machine::state::State;
 use crate::policies::decide::Slot;
+use crate::testing::PolicyUpload;
 
 const POLICIES: [&str; 2] = ["flat:10", "strikes:1,2,4,5"];
 /// Number of members in each cluster.
@@ -92,12 +92,7 @@ impl Twins {
     /// Activates a policy in the `wrong` cluster, and returns the first round that it decides.
     fn activate_wrong_policy(&mut self, policy_name: &str) -> RoundId {
         self.wrong.stage(policy_name, true);
-        let operation = Operation::Activate {
-            slot: NativePolicy::parse(policy_name).slot(),
-            policy: policy(policy_name),
-            round: None,
-        };
-        self.wrong.operate("", operation).reply.unwrap();
+        self.wrong.operate("", PolicyUpload::native(policy_name).activation()).reply.unwrap();
         self.wrong.state.meta.settled.plus(2)
     }
 

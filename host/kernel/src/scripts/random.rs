@@ -4,18 +4,16 @@
 
 use std::collections::BTreeMap;
 
-use super::native_policies::NativePolicy;
 use super::stored_rows::{check_encoding, check_roundtrip};
 use super::world::{SimulatedRound, World, node, policy};
-use crate::base::id::{ClusterId, Digest, LogIndex, NodeId, ProtocolVersion, RoundId, Seat, Term};
+use crate::base::id::{Digest, NodeId, ProtocolVersion, RoundId, Seat};
 use crate::base::limits::{COMPENSATION_POINTS, COMPENSATIONS, LIFTED_NODES};
 use crate::base::random::Random;
 use crate::base::standing::Standing;
 use crate::base::units::Points;
 use crate::machine::command::{
-    Amount, Answer, AuthMethod, Chunk, Claim, Command, Compensation, CreateCluster, Ip, Leave, Operate, OperateIf,
-    OperateOnce, Operation, RaiseLevel, Ready, ReportOutdated, SettingChange, Settle, Stage, StartTerm, Super, Unready,
-    UpdateSupers,
+    Amount, Answer, AuthMethod, Chunk, Claim, Command, Compensation, Ip, Leave, Operate, OperateIf, OperateOnce,
+    Operation, Ready, ReportOutdated, SettingChange, Settle, Super, Unready,
 };
 use crate::machine::features::FeatureLevel;
 use crate::machine::outcome::{ClusterEvent, Outcome, Rejection, Reply, RowWrite};
@@ -24,6 +22,7 @@ use crate::members::owner::OwnerAction;
 use crate::operator::idempotency::request_digest;
 use crate::policies::decide::{Fault, FaultKind, Slot, Tariff};
 use crate::round::{Bits, Indexed};
+use crate::testing::{self, NativePolicy, PolicyUpload};
 
 const COMMANDS: u32 = 100_000;
 const SEED: u64 = 0x9e37_79b9;
@@ -64,7 +63,7 @@ fn invariants_hold_over_100_000_random_commands() {
     for step in 0..COMMANDS {
         if step == COMMANDS / 2 {
             // The second half uses the newest feature level.
-            world.apply(Command::RaiseLevel(RaiseLevel { level: FeatureLevel::NEWEST, now_ms: 0 })).reply.unwrap();
+            world.apply(testing::raise_level(FeatureLevel::NEWEST, 0)).reply.unwrap();
         }
         let command = generator.command(&mut world);
         if step % 20 == 0 {
@@ -264,22 +263,13 @@ impl CommandGenerator {
                 }
             }
             95..99 => self.policy_command(now_ms),
-            _ if self.one_in(3) => Command::UpdateSupers(UpdateSupers {
-                membership_index: LogIndex((world.state.meta.membership_index.0 + self.below(4)).saturating_sub(1)),
-                supers: (0..self.choose(&[0, 1, 1, 1, 1, 1, 2, 2, 3, 8, 9])).map(|_| self.random_super()).collect(),
-                now_ms,
-                reason: None,
-                author: None,
-            }),
-            _ if self.one_in(2) => {
-                Command::StartTerm(StartTerm { term: Term(self.below(50)), leader: self.node(), now_ms })
+            _ if self.one_in(3) => {
+                let index = (world.state.meta.membership_index.0 + self.below(4)).saturating_sub(1);
+                let count = self.choose(&[0, 1, 1, 1, 1, 1, 2, 2, 3, 8, 9]);
+                testing::update_supers(index, (0..count).map(|_| self.random_super()).collect(), now_ms)
             }
-            _ => Command::CreateCluster(Box::new(CreateCluster {
-                cluster: ClusterId::default(),
-                founder: Super { node: self.node(), name: String::new(), address: String::new() },
-                settings: Settings::default(),
-                now_ms,
-            })),
+            _ if self.one_in(2) => testing::start_term(self.below(50), self.node(), now_ms),
+            _ => testing::create(testing::creation(self.node(), Settings::default(), now_ms)),
         }
     }
 
@@ -382,18 +372,7 @@ impl CommandGenerator {
         let ahead = if self.one_in(10) { self.below(200_000_000) } else { 600_000 };
         let to = if self.one_in(3) { self.node() } else { node };
         let expires_ms = world.state.meta.stamp_ms.saturating_add(ahead).saturating_sub(self.choose(&[0, 0, 900_000]));
-        Claim {
-            node,
-            sequence,
-            expires_ms,
-            amount,
-            to,
-            digest,
-            now_ms: world.now_ms,
-            key: None,
-            proof: None,
-            via: None,
-        }
+        Claim { expires_ms, to, digest, ..testing::claim(node, sequence, amount, world.now_ms) }
     }
 
     fn operation(&mut self, world: &World) -> Operation {
@@ -488,30 +467,17 @@ impl CommandGenerator {
 
     fn policy_command(&mut self, now_ms: u64) -> Command {
         let policy_name = self.choose(&POLICIES);
-        let parsed = NativePolicy::parse(policy_name);
-        let component = Digest::of(policy_name.as_bytes());
+        let mut upload = PolicyUpload::native(policy_name);
         match self.below(5) {
             0 => Command::Ready(Ready { seat: Seat(self.below(2) as u8), policy: policy(policy_name) }),
             1 => {
-                let mut description = parsed.description();
-                description.memory_bytes =
-                    if self.one_in(2) { self.below(400) as u32 } else { description.memory_bytes };
-                let config = self.choose(&["{}", "{\"a\":1}"]);
-                let by = AuthMethod::File;
-                Command::Stage(Stage {
-                    slot: parsed.slot(),
-                    component,
-                    config: config.into(),
-                    description,
-                    by,
-                    now_ms,
-                    author: None,
-                })
+                if self.one_in(2) {
+                    upload.description.memory_bytes = self.below(400) as u32;
+                }
+                let config = self.choose(&["{}", "{\"a\":1}"]).into();
+                PolicyUpload { config, by: AuthMethod::File, ..upload }.stage(now_ms)
             }
-            2 => {
-                let size = policy_name.len() as u32;
-                Command::Chunk(Chunk { component, size, offset: 0, bytes: policy_name.as_bytes().to_vec() })
-            }
+            2 => upload.chunks().remove(0),
             3 => {
                 let component = Digest::of(&[self.below(6) as u8]);
                 let (size, offset) = (self.below(9) as u32, self.below(9) as u32);

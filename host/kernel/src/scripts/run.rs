@@ -22,7 +22,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::native_policies::NativePolicy;
 use super::print;
 use super::world::{START_MS, SimulatedRound, World, name, node, policy};
 use crate::base::id::{Digest, NodeId, RoundId, Seat, Term};
@@ -38,6 +37,7 @@ use crate::members::admission::Terms;
 use crate::members::owner::OwnerAction;
 use crate::policies::decide::{FaultKind, Slot};
 use crate::round::cause;
+use crate::testing::{self, NativePolicy};
 
 /// A script in progress.
 #[derive(Default)]
@@ -386,18 +386,7 @@ impl ScriptRunner {
         let expires_ms = START_MS + words.named::<u64>("expires")?.unwrap_or(3_600_000);
         let digest = Digest::of(format!("{signer:?} {amount:?} {sequence} {to:?} {expires_ms}").as_bytes());
         let now_ms = self.world.now_ms;
-        let claim = Claim {
-            node: signer,
-            sequence,
-            expires_ms,
-            amount,
-            to,
-            digest,
-            now_ms,
-            key: self.key,
-            proof: None,
-            via: None,
-        };
+        let claim = Claim { expires_ms, to, digest, key: self.key, ..testing::claim(signer, sequence, amount, now_ms) };
         let outcome = self.world.apply(Command::Claim(claim));
         Ok(self.print(&outcome, false))
     }
@@ -410,7 +399,7 @@ impl ScriptRunner {
         let digest = Digest::of(format!("{from:?} {amount} {sequence} {to:?} {expires_ms}").as_bytes());
         let now_ms = self.world.now_ms;
         let transfer =
-            Transfer { from, sequence, expires_ms, to, amount, digest, now_ms, key: self.key, proof: None, via: None };
+            Transfer { expires_ms, digest, key: self.key, ..testing::transfer(from, to, sequence, amount, now_ms) };
         let outcome = self.world.apply(Command::Transfer(transfer));
         Ok(self.print(&outcome, false))
     }

@@ -3,15 +3,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::native_policies::{NativePolicy, Row};
 use super::stored_rows::{StoredRows, check_encoding, check_roundtrip};
-use crate::base::id::{ClusterId, Digest, Genesis, LogIndex, NodeId, ProtocolVersion, Seat, Term};
+use crate::base::id::{Digest, LogIndex, NodeId, Seat, Term};
 use crate::base::limits::{SEATS, SEQUENCE_MAX};
 use crate::base::standing::Standing;
 use crate::base::units::Points;
 use crate::machine::command::{
-    Answer, AuthMethod, Chunk, Command, CreateCluster, Ip, Join, Operate, OperateOnce, Operation, RaiseLevel, Ready,
-    Settle, SlotDecision, Stage, StartTerm, Super,
+    Answer, BanColumns, Command, CreateCluster, Join, OperateOnce, Operation, Ready, RewardColumns, Settle,
+    SlotDecision, Super,
 };
 use crate::machine::features::FeatureLevel;
 use crate::machine::outcome::{ClusterEvent, Outcome, RowWrite};
@@ -22,8 +21,11 @@ use crate::members::{Member, QueueState};
 use crate::operator::idempotency::request_digest;
 use crate::points::ledger::Account;
 use crate::points::payout::rows_digest;
-use crate::policies::decide::{Fault, FaultKind, Slot};
-use crate::round::{Bits, GuardResult, Presence, Report, SeatReport};
+use crate::policies::columns::DecisionInputs;
+use crate::policies::decide::{Call, Fault, FaultKind, Judgement, Policy as _, Reward, Slot};
+use crate::policies::encode_delta;
+use crate::round::{GuardResult, Presence, Report, SeatReport};
+use crate::testing::{self, NativePolicy, PolicyUpload};
 
 /// Time at the start, ms since 1970.
 pub(crate) const START_MS: u64 = 1_000_000_000_000;
@@ -72,24 +74,19 @@ pub(crate) fn name(node: NodeId) -> String {
 
 /// The digest of a native policy, by its name.
 pub(crate) fn policy(policy_name: &str) -> Digest {
-    Digest::of_policy(Digest::of(policy_name.as_bytes()), Digest::of(b"{}"))
+    PolicyUpload::native(policy_name).digest()
 }
 
 impl World {
     /// A cluster of one super, with these settings and active policies.
     pub(crate) fn create(settings: Settings, policies: &[&str]) -> Self {
         let mut world = Self { now_ms: START_MS, term: Term(1), ..Self::default() };
-        world.apply(Command::CreateCluster(Box::new(CreateCluster {
-            cluster: ClusterId { id: "lab".into(), genesis: Genesis([7; 16]) },
-            founder: Super { node: node("super"), name: "s0".into(), address: "localhost:1".into() },
-            settings,
-            now_ms: START_MS,
-        })));
-        world.apply(Command::StartTerm(StartTerm { term: Term(1), leader: node("super"), now_ms: START_MS }));
+        let founder = Super { node: node("super"), name: "s0".into(), address: "localhost:1".into() };
+        world.apply(testing::create(CreateCluster { founder, ..testing::creation(node("super"), settings, START_MS) }));
+        world.apply(testing::start_term(1, node("super"), START_MS));
         for policy_name in policies {
             world.stage(policy_name, true);
-            let slot = NativePolicy::parse(policy_name).slot();
-            world.operate("", Operation::Activate { slot, policy: policy(policy_name), round: None });
+            world.operate("", PolicyUpload::native(policy_name).activation());
         }
         world
     }
@@ -237,21 +234,10 @@ impl World {
 
     /// Uploads and stages a native policy. `ready`: whether the super also acknowledges it.
     pub(crate) fn stage(&mut self, policy_name: &str, ready: bool) -> Outcome {
-        let component = Digest::of(policy_name.as_bytes());
-        self.policy_names.insert(policy(policy_name), policy_name.into());
-        let chunk =
-            Chunk { component, size: policy_name.len() as u32, offset: 0, bytes: policy_name.as_bytes().to_vec() };
-        self.apply(Command::Chunk(chunk));
-        let parsed = NativePolicy::parse(policy_name);
-        let staged = self.apply(Command::Stage(Stage {
-            slot: parsed.slot(),
-            component,
-            config: "{}".into(),
-            description: parsed.description(),
-            by: AuthMethod::Socket,
-            now_ms: self.now_ms,
-            author: None,
-        }));
+        let upload = PolicyUpload::native(policy_name);
+        self.policy_names.insert(upload.digest(), policy_name.into());
+        upload.chunks().into_iter().for_each(|chunk| drop(self.apply(chunk)));
+        let staged = self.apply(upload.stage(self.now_ms));
         if ready {
             self.apply(Command::Ready(Ready { seat: Seat(0), policy: policy(policy_name) }));
         }
@@ -259,113 +245,63 @@ impl World {
     }
 
     pub(crate) fn raise_level(&mut self, level: FeatureLevel) {
-        self.apply(Command::RaiseLevel(RaiseLevel { level, now_ms: self.now_ms })).reply.unwrap();
+        self.apply(testing::raise_level(level, self.now_ms)).reply.unwrap();
     }
 
     /// A request of a member's own key, with its next sequence and without a proof.
     pub(crate) fn owner_request(&self, node: NodeId, action: OwnerAction) -> Command {
         let sequence = self.state.members.get(&node).map_or(0, Member::next_owner_sequence);
         let expires_ms = self.now_ms.max(self.state.meta.stamp_ms).saturating_add(60_000);
-        let request =
-            OwnerRequest { node, sequence, expires_ms, action, now_ms: self.now_ms, key: None, proof: None, via: None };
-        Command::Owner(Box::new(request))
+        Command::Owner(Box::new(OwnerRequest {
+            expires_ms,
+            ..testing::owner_request(node, sequence, action, self.now_ms)
+        }))
     }
 
     /// Applies an operator's decision.
     pub(crate) fn operate(&mut self, reason: &str, operation: Operation) -> Outcome {
-        let operate =
-            Operate { by: AuthMethod::Socket, reason: reason.into(), now_ms: self.now_ms, operation, author: None };
-        self.apply(Command::Operate(operate))
+        self.apply(testing::operate(operation, reason, self.now_ms))
     }
 
     /// Applies an operator's decision with an idempotency key, and with a tag as its condition.
     pub(crate) fn operate_once(&mut self, key: Digest, tag: Option<Digest>, operation: Operation) -> Outcome {
         let request = request_digest(&operation, "");
-        let operate =
-            Operate { by: AuthMethod::Socket, reason: String::new(), now_ms: self.now_ms, operation, author: None };
+        let operate = testing::decision(operation, "", self.now_ms);
         self.apply(Command::OperateOnce(Box::new(OperateOnce { key, request, tag, operate })))
     }
 
     /// A join with default values.
     pub(crate) fn join(&self, name: &str) -> Join {
-        Join {
-            node: node(name),
-            name: name.to_lowercase(),
-            version: ProtocolVersion::OURS,
-            software: "0.1.0".into(),
-            ip: Ip::V4([127, 0, 0, 1]),
-            port: 7_000,
-            rest: None,
-            now_ms: self.now_ms,
-            service: None,
-            invitation: None,
-        }
+        testing::join(node(name), &name.to_lowercase(), self.now_ms)
     }
 
     /// The settlement that an honest leader would propose.
     pub(crate) fn settlement(&self, observed: &SimulatedRound) -> Settle {
         let state = &self.state;
-        let suspect = observed.causes != 0;
         let presence = |node: &NodeId| match (observed.down.contains(node), observed.unknown.contains(node)) {
             (true, _) => Presence::Down,
             (false, true) => Presence::Unknown,
             (false, false) => Presence::Up,
         };
-        let len = state.queue.len();
-        let up = state.queue.iter().map(|node| u8::from(presence(node) == Presence::Up));
+        let (report, len) = (testing::report(state, presence), state.queue.len());
+        let grace_until = state.meta.seats[0].grace_until;
         let report = Report {
-            round: state.meta.settled.next(),
             term: self.term,
-            presence: state.queue.iter().map(|node| presence(node).code()).collect(),
-            facts: vec![0; len],
             pinged: vec![1; len],
-            answered: up.clone().collect(),
-            data: up.map(|up| 7 * u64::from(up)).collect(),
-            addresses: Vec::new(),
-            return_requests: Bits::zeros(len),
-            seats: Vec::from([SeatReport {
-                seat: Seat(0),
-                reported: true,
-                lag_ms: 0,
-                open_since_ms: START_MS,
-                refused: 0,
-                grace_until: state.meta.seats[0].grace_until,
-                load_rounds: 0,
-                rtt: vec![900; len],
-            }]),
+            data: report.answered.iter().map(|up| 7 * u64::from(*up)).collect(),
+            seats: vec![SeatReport { open_since_ms: START_MS, grace_until, ..testing::seat_report(vec![900; len]) }],
             guard_result: GuardResult { causes: observed.causes, ..GuardResult::default() },
-            checks: None,
+            ..report
         };
-        let rows = |slot: Slot, suspect: bool| -> Vec<(Presence, Vec<u8>)> {
-            let row = |node: &NodeId| {
-                let mut row = Vec::new();
-                state.slot(slot).memory.read(state.members[node].profile.number, &mut row);
-                row
-            };
-            let visible_presence = |node: &NodeId| {
-                if suspect && presence(node) == Presence::Down { Presence::Unknown } else { presence(node) }
-            };
-            state.queue.iter().map(|node| (visible_presence(node), row(node))).collect()
-        };
-        let native_policy = |slot| {
-            state
-                .active(slot)
-                .map(|(_, row)| NativePolicy::parse(core::str::from_utf8(&state.components[&row.component]).unwrap()))
-        };
-        let fault = |kind| Fault::new(kind, "by the script");
-        let (ban_rows, reward_rows) = (rows(Slot::Ban, suspect), rows(Slot::Reward, suspect));
-        let ban = match (native_policy(Slot::Ban), observed.ban_fault) {
-            (None, _) => Answer::NotCalled,
-            (Some(_), _) if !state.calls_ban_policy(&report) => Answer::NotCalled,
-            (Some(_), Some(kind)) => Answer::Fault(fault(kind)),
-            (Some(policy), None) => policy.judge(&self.rows(&ban_rows)),
-        };
-        let reward = match (native_policy(Slot::Reward), observed.reward_fault) {
-            (None, _) => Answer::NotCalled,
-            (Some(_), Some(kind)) => Answer::Fault(fault(kind)),
-            (Some(policy), None) => policy.reward(&self.rows(&reward_rows)),
-        };
-        let active = |slot: Slot| state.slot(slot).row.active;
+        let inputs = DecisionInputs::gather(state, report.clone(), Vec::new(), self.now_ms);
+        let ban = self.decide(&inputs, Slot::Ban, observed.ban_fault, |policy, call| {
+            let Judgement { strikes, standing, until, reasons, memory } = policy.judge(call).result?;
+            Ok(BanColumns { strikes, standing, until, reasons, delta: encode_delta(call.memory, &memory) })
+        });
+        let reward = self.decide(&inputs, Slot::Reward, observed.reward_fault, |policy, call| {
+            let Reward { points, reasons, memory, tariff } = policy.reward(call).result?;
+            Ok(RewardColumns { points, reasons, delta: encode_delta(call.memory, &memory), tariff })
+        });
         Settle {
             round: report.round,
             term: report.term,
@@ -373,21 +309,31 @@ impl World {
             settings_version: state.meta.settings_version,
             report,
             partials: Vec::new(),
-            ban: SlotDecision { policy: active(Slot::Ban), input: Some(Digest::of(b"ban")), answer: ban, fuel: 1 },
-            reward: SlotDecision {
-                policy: active(Slot::Reward),
-                input: Some(Digest::of(b"reward")),
-                answer: reward,
-                fuel: 1,
-            },
+            ban,
+            reward,
             engine: "native".into(),
             state_index: state.meta.applied,
         }
     }
 
-    fn rows<'a>(&'a self, inputs: &'a [(Presence, Vec<u8>)]) -> Vec<Row<'a>> {
-        let members = self.state.queue.iter().map(|node| &self.state.members[node]);
-        members.zip(inputs).map(|(member, (presence, memory))| Row { member, presence: *presence, memory }).collect()
+    /// Calls the active policy of a slot. Unlike a leader, this does not check the answer, so that `apply` must.
+    fn decide<T>(
+        &self,
+        inputs: &DecisionInputs,
+        slot: Slot,
+        fault: Option<FaultKind>,
+        run: fn(&NativePolicy, &Call<'_>) -> Result<T, Fault>,
+    ) -> SlotDecision<T> {
+        let answer = match (inputs.inputs(slot).zip(self.state.active(slot)), fault) {
+            (None, _) => Answer::NotCalled,
+            (Some(_), Some(kind)) => Answer::Fault(Fault::new(kind, "by the script")),
+            (Some((inputs, (_, row))), None) => {
+                let policy = NativePolicy::parse(str::from_utf8(&self.state.components[&row.component]).unwrap());
+                run(&policy, &inputs.call()).map_or_else(Answer::Fault, Answer::Columns)
+            }
+        };
+        let input = Some(Digest::of(slot.name().as_bytes()));
+        SlotDecision { policy: self.state.slot(slot).row.active, input, answer, fuel: 1 }
     }
 
     /// Settles the next round, an interval later.

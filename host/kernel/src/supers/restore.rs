@@ -145,7 +145,7 @@ mod tests {
     use super::*;
     use crate::base::id::Genesis;
     use crate::base::standing::Standing;
-    use crate::machine::command::{Command, Leave, Operation, RaiseLevel, SettingChange, Super, UpdateSupers};
+    use crate::machine::command::{Command, Leave, Operation, RaiseLevel, SettingChange, Super};
     use crate::machine::features::FeatureLevel;
     use crate::machine::settings::Settings;
     use crate::members::{Hello, HelloRejection};
@@ -241,13 +241,7 @@ mod tests {
 
         let supers = |names: &[&str], index| {
             let member = |name: &&str| Super { node: node(name), name: (*name).into(), address: "a:1".into() };
-            Command::UpdateSupers(UpdateSupers {
-                membership_index: LogIndex(index),
-                supers: names.iter().map(member).collect(),
-                now_ms: 0,
-                reason: None,
-                author: None,
-            })
+            crate::testing::update_supers(index, names.iter().map(member).collect(), 0)
         };
         world.apply(supers(&["super", "b"], 1_000));
         assert_eq!(read_file_setting(&mut world, "7"), 8, "config files have no effect in a group");

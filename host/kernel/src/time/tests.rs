@@ -15,6 +15,7 @@ use crate::policies::columns::DecisionInputs;
 use crate::policies::decide::{Slot, flag};
 use crate::scripts::world::{START_MS, SimulatedRound, World, node};
 use crate::supers::permits::TrustedRole;
+use crate::testing;
 
 const ROUND: i64 = 10_000;
 const MINUTE: i64 = 60_000;
@@ -99,16 +100,8 @@ impl Cluster {
         let action =
             OwnerAction::DeclareMaintenance { start_ms: Some(self.at(in_ms)), duration_ms: duration_ms as u64 };
         let (sequence, now_ms) = (self.world.state.members[&node("A")].next_owner_sequence(), self.world.now_ms);
-        let request = OwnerRequest {
-            node: node("A"),
-            sequence,
-            expires_ms: now_ms + 1,
-            action,
-            now_ms,
-            key: None,
-            proof: None,
-            via: None,
-        };
+        let request =
+            OwnerRequest { expires_ms: now_ms + 1, ..testing::owner_request(node("A"), sequence, action, now_ms) };
         self.world.apply(Command::Owner(Box::new(request))).reply
     }
 

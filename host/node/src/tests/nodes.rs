@@ -16,6 +16,7 @@ use kernel::machine::settings::Settings;
 use kernel::machine::state::State;
 use kernel::policies::decide::Slot;
 use kernel::signed::Proof;
+use kernel::testing::{self, PolicyUpload};
 use net::addresses::is_own_address;
 use net::keys::NodeKey;
 use net::network_faults::NetworkFaults;

@@ -10,15 +10,17 @@ mod suite;
 
 use std::sync::Arc;
 
-use kernel::base::id::{ClusterId, Genesis, NodeId, ProtocolVersion, Term};
-use kernel::machine::command::{Command, CreateCluster, Ip, Join, StartTerm, Super};
+use kernel::base::id::{ClusterId, Genesis, NodeId};
+use kernel::machine::command::{Command, CreateCluster, Ip, Join, Super};
 use kernel::machine::settings::Settings;
+use kernel::testing;
 use store::{Disk, Identity, Replica, SpoolLocation, Store};
 
 use crate::{BlockingMode, OpenReplica, ReplicaFiles};
 
 /// More bytes of history than any test writes.
 const PLENTY: u64 = 1 << 30;
+const NOW_MS: u64 = 1_700_000_000_000;
 
 fn cluster() -> ClusterId {
     ClusterId { id: "lab".into(), genesis: Genesis([3; 16]) }
@@ -59,31 +61,18 @@ impl Disks {
 }
 
 fn create_cluster() -> Command {
-    Command::CreateCluster(Box::new(CreateCluster {
-        cluster: cluster(),
-        founder: Super { node: key(0), name: "super-0".into(), address: "10.0.0.0:7001".into() },
-        settings: Settings::default(),
-        now_ms: 1_700_000_000_000,
-    }))
+    let founder = Super { node: key(0), name: "super-0".into(), address: "10.0.0.0:7001".into() };
+    let creation = testing::creation(key(0), Settings::default(), NOW_MS);
+    testing::create(CreateCluster { cluster: cluster(), founder, ..creation })
 }
 
 fn start_term(term: u64) -> Command {
-    Command::StartTerm(StartTerm { term: Term(term), leader: key(0), now_ms: 1_700_000_000_000 })
+    testing::start_term(term, key(0), NOW_MS)
 }
 
 fn join(number: u64) -> Command {
     let mut node = [1; 32];
     node[..8].copy_from_slice(&number.to_be_bytes());
-    Command::Join(Join {
-        node: NodeId(node),
-        name: format!("follower-{number}"),
-        version: ProtocolVersion::OURS,
-        software: "0.1.0".into(),
-        ip: Ip::V4([10, (number >> 16) as u8, (number >> 8) as u8, number as u8]),
-        port: 7_000,
-        rest: None,
-        now_ms: 1_700_000_000_000 + number,
-        service: None,
-        invitation: None,
-    })
+    let ip = Ip::V4([10, (number >> 16) as u8, (number >> 8) as u8, number as u8]);
+    Command::Join(Join { ip, ..testing::join(NodeId(node), &format!("follower-{number}"), NOW_MS + number) })
 }

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use kernel::base::id::{LogIndex, RoundId, Term};
 use kernel::machine::command::{Answer, Command, Settle, SlotDecision};
 use kernel::machine::outcome::ClusterEvent;
-use kernel::round::{Bits, GuardResult, Report};
+use kernel::round::Report;
 use openraft::storage::{IOFlushed, RaftLogStorage, RaftStateMachine};
 use openraft::{EntryPayload, RaftLogReader};
 use store::lossy::{Failure, LossyDisk, Power};
@@ -144,20 +144,7 @@ fn settle(round: u64) -> Command {
         SlotDecision { policy: None, input: None, answer: Answer::NotCalled, fuel: 0 }
     }
     let (round, term) = (RoundId(round), Term(0));
-    let report = Report {
-        round,
-        term,
-        presence: Vec::new(),
-        facts: Vec::new(),
-        pinged: Vec::new(),
-        answered: Vec::new(),
-        data: Vec::new(),
-        addresses: Vec::new(),
-        return_requests: Bits::zeros(0),
-        seats: Vec::new(),
-        guard_result: GuardResult::default(),
-        checks: None,
-    };
+    let report = Report { round, term, ..Report::default() };
     Command::Settle(Box::new(Settle {
         round,
         term,

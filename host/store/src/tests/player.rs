@@ -4,12 +4,11 @@ use std::sync::LazyLock;
 
 use ed25519_dalek::{Signer as _, SigningKey};
 use kernel::base::envelope::{ATTESTATION_TYPE, CLAIM_TYPE, TRANSFER_TYPE, pae};
-use kernel::base::id::{ClusterId, Digest, Genesis, LogIndex, NodeId, ProtocolVersion, RoundId, Seat, Signature, Term};
+use kernel::base::id::{ClusterId, Digest, Genesis, LogIndex, NodeId, Seat, Signature};
 use kernel::base::units::Points;
 use kernel::machine::command::{
-    Amount, Answer, AuthMethod, BanColumns, Chunk, Claim, Command, Compensation, CreateCluster, Entry, Ip, Join, Leave,
-    Operate, Operation, RaiseLevel, Ready, RewardColumns, SettingChange, Settle, SlotDecision, Stage, StartTerm, Super,
-    Transfer,
+    Amount, Answer, BanColumns, Chunk, Claim, Command, Compensation, CreateCluster, Entry, Ip, Join, Leave, Operation,
+    Ready, RewardColumns, SettingChange, Settle, SlotDecision,
 };
 use kernel::machine::features::FeatureLevel;
 use kernel::machine::outcome::RowWrite;
@@ -21,10 +20,13 @@ use kernel::records::order::{Order, SubmittedRecord};
 use kernel::records::record::Forward;
 use kernel::records::seal::Seal;
 use kernel::records::validators::{Evidence, PolicyReadiness, SignedAttestation, Validator, ValidatorConnected};
-use kernel::round::{Bits, GuardResult, OpenRound, PartialReport, Report, SeatReport, SignedPartialReport};
+use kernel::round::{GuardResult, OpenRound, PartialReport, Presence, Report, SeatReport, SignedPartialReport};
 use kernel::signed::Proof;
+use kernel::testing::{self, PolicyUpload};
 
 use super::draw::Draw;
+
+const SUPER: NodeId = NodeId([200; 32]);
 
 /// A command and the result of applying it.
 #[derive(Clone, Debug)]
@@ -59,7 +61,7 @@ impl Player {
     /// Like [`Player::with_members`], at the newest feature level.
     pub(crate) fn at_newest_level(seed: u64, members: u64) -> (Self, Vec<Step>) {
         let (mut player, mut steps) = Self::begin(Self { signs: true, ..Self::new(seed) }, members);
-        steps.push(player.apply(Command::RaiseLevel(RaiseLevel { level: FeatureLevel::NEWEST, now_ms: 0 })));
+        steps.push(player.apply(testing::raise_level(FeatureLevel::NEWEST, 0)));
         (player, steps)
     }
 
@@ -146,27 +148,13 @@ impl Player {
     }
 
     fn signing_setup_command(&mut self) -> Command {
-        let Some(component) = self.state.components.keys().next().copied() else { return self.chunk() };
+        let Some(component) = self.state.components.values().next() else { return self.chunk() };
         let staged = self.state.policies.iter().find(|(_, row)| row.slot == Slot::Signing);
         let Some((policy, row)) = staged.map(|(policy, row)| (*policy, row.clone())) else {
-            let description = Description {
-                name: "sign".into(),
-                version: "1".into(),
-                memory_bytes: 0,
-                memory_schema: String::new(),
-                reasons: vec!["too long".into(), "spam".into()],
-                extra: Vec::new(),
-                transport: None,
-            };
-            return Command::Stage(Stage {
-                slot: Slot::Signing,
-                component,
-                config: "{}".into(),
-                description,
-                by: AuthMethod::Console,
-                now_ms: self.now_ms,
-                author: None,
-            });
+            let reasons = vec!["too long".into(), "spam".into()];
+            let description =
+                Description { name: "sign".into(), version: "1".into(), reasons, ..Description::default() };
+            return PolicyUpload::new(Slot::Signing, component, description).stage(self.now_ms);
         };
         if row.ready_seats.is_empty() {
             return Command::Ready(Ready { seat: Seat(0), policy });
@@ -180,13 +168,7 @@ impl Player {
     }
 
     pub(crate) fn operation(&mut self, operation: Operation) -> Command {
-        Command::Operate(Operate {
-            by: AuthMethod::Token,
-            reason: "because".into(),
-            now_ms: self.now_ms,
-            operation,
-            author: None,
-        })
+        testing::operate(operation, "because", self.now_ms)
     }
 
     fn validator(&mut self) -> Validator {
@@ -230,24 +212,11 @@ impl Player {
     fn transfer(&mut self) -> Command {
         self.sequence += 1;
         let (from, to) = (self.node(), self.node());
-        let digest = Digest::of(&self.sequence.to_be_bytes());
-        let expires_ms = self.now_ms + 60_000;
         let amount = 1 + self.draw.below(9);
         if self.signs {
             return self.signed(TRANSFER_TYPE, &format!(r#""to":"{to}","amount":{amount}"#), &[from]);
         }
-        Command::Transfer(Transfer {
-            from,
-            sequence: self.sequence,
-            expires_ms,
-            to,
-            amount,
-            digest,
-            now_ms: self.now_ms,
-            key: None,
-            proof: None,
-            via: None,
-        })
+        Command::Transfer(testing::transfer(from, to, self.sequence, amount, self.now_ms))
     }
 
     /// Evidence that a validator signed two roots.
@@ -295,31 +264,20 @@ impl Player {
     }
 
     fn create_cluster(&self) -> Command {
-        Command::CreateCluster(Box::new(CreateCluster {
-            cluster: ClusterId { id: "lab".into(), genesis: Genesis([3; 16]) },
-            founder: Super { node: NodeId([200; 32]), name: "super-1".into(), address: "127.0.0.1:7001".into() },
-            settings: Settings::default(),
-            now_ms: self.now_ms,
-        }))
+        let cluster = ClusterId { id: "lab".into(), genesis: Genesis([3; 16]) };
+        testing::create(CreateCluster { cluster, ..testing::creation(SUPER, Settings::default(), self.now_ms) })
     }
 
     fn start_term(&self) -> Command {
-        let term = Term(self.state.meta.term.0 + 1);
-        Command::StartTerm(StartTerm { term, leader: NodeId([200; 32]), now_ms: self.now_ms })
+        testing::start_term(self.state.meta.term.0 + 1, SUPER, self.now_ms)
     }
 
     fn join(&mut self, member: u64) -> Command {
         Command::Join(Join {
-            node: self.member_key(member),
-            name: format!("follower-{member}"),
-            version: ProtocolVersion::OURS,
             software: format!("0.1.{}", self.draw.below(3)),
             ip: Ip::V4([10, (member >> 8) as u8, member as u8, 1]),
             port: 7_000 + self.draw.below(2) as u16,
-            rest: None,
-            now_ms: self.now_ms,
-            service: None,
-            invitation: None,
+            ..testing::join(self.member_key(member), &format!("follower-{member}"), self.now_ms)
         })
     }
 
@@ -340,20 +298,7 @@ impl Player {
             return self.signed(CLAIM_TYPE, &format!(r#""node":"{node}","to":"{to}","amount":{amount}"#), &[signer]);
         }
         self.sequence += 1;
-        let digest = Digest::of(&self.sequence.to_be_bytes());
-        let expires_ms = self.now_ms + 60_000;
-        Command::Claim(Claim {
-            node,
-            sequence: self.sequence,
-            expires_ms,
-            amount,
-            to,
-            digest,
-            now_ms: self.now_ms,
-            key: None,
-            proof: None,
-            via: None,
-        })
+        Command::Claim(Claim { to, ..testing::claim(node, self.sequence, amount, self.now_ms) })
     }
 
     fn operate(&mut self) -> Command {
@@ -377,13 +322,7 @@ impl Player {
             }]),
             _ => Operation::Rollback(slot),
         };
-        Command::Operate(Operate {
-            by: AuthMethod::Token,
-            reason: "because".into(),
-            now_ms: self.now_ms,
-            operation,
-            author: None,
-        })
+        self.operation(operation)
     }
 
     fn chunk(&mut self) -> Command {
@@ -402,95 +341,48 @@ impl Player {
             memory_bytes: 8 * (number as u32 % 3),
             memory_schema: "m".into(),
             reasons: vec!["missed".into(), "late".into()],
-            extra: Vec::new(),
-            transport: None,
+            ..Description::default()
         };
-        Command::Stage(Stage {
-            slot: Slot::ALL[number as usize % 3],
-            component: Digest::of(&component(number)),
-            config: format!("{{\"a\":{number}}}"),
-            description,
-            by: AuthMethod::Console,
-            now_ms: self.now_ms,
-            author: None,
-        })
+        let upload = PolicyUpload::new(Slot::ALL[number as usize % 3], &component(number), description);
+        PolicyUpload { config: format!("{{\"a\":{number}}}"), ..upload }.stage(self.now_ms)
     }
 
     fn activate(&mut self) -> Command {
-        let Some((policy, slot)) = self.state.policies.iter().map(|(digest, row)| (*digest, row.slot)).nth(0) else {
+        if self.state.policies.is_empty() {
             return self.stage();
-        };
+        }
         let position = self.draw.below(self.state.policies.len() as u64) as usize;
-        let (policy, slot) =
-            self.state.policies.iter().map(|(digest, row)| (*digest, row.slot)).nth(position).unwrap_or((policy, slot));
+        let (policy, slot) = self.state.policies.iter().map(|(digest, row)| (*digest, row.slot)).nth(position).unwrap();
         if self.state.policies[&policy].ready_seats.is_empty() {
             return Command::Ready(Ready { seat: Seat(0), policy });
         }
-        let operation = Operation::Activate { slot, policy, round: None };
-        Command::Operate(Operate {
-            by: AuthMethod::Socket,
-            reason: "a better one".into(),
-            now_ms: self.now_ms,
-            operation,
-            author: None,
-        })
+        testing::operate(Operation::Activate { slot, policy, round: None }, "a better one", self.now_ms)
     }
 
     /// A settlement of the next round, with decisions where policies are active.
     pub(crate) fn settlement(&mut self) -> Settle {
         let meta = &self.state.meta;
         let (round, term, members) = (meta.settled.next(), meta.term, self.state.queue.len());
-        let (cluster, settings_version, base) = (meta.cluster.to_string(), meta.settings_version, meta.settled);
-        let presence: Vec<u8> = (0..members).map(|_| [1, 1, 1, 1, 0, 2][self.draw.below(6) as usize]).collect();
+        let (settings_version, open) = (meta.settings_version, OpenRound { round, term, base: meta.settled });
+        let report =
+            testing::report(&self.state, |_| Presence::from_code([1, 1, 1, 1, 0, 2][self.draw.below(6) as usize]));
         let rtt: Vec<u16> =
-            presence.iter().map(|code| u16::from(*code == 1) * self.draw.below(30_000) as u16).collect();
-        let guard_result = GuardResult { causes: u8::from(self.draw.below(6) == 0), ..GuardResult::default() };
+            report.presence.iter().map(|code| u16::from(*code == 1) * self.draw.below(30_000) as u16).collect();
         let partial = PartialReport {
-            cluster,
-            open: OpenRound { round, term, base },
-            seat: Seat(0),
-            pinged: Bits::zeros(members),
-            answered: Bits::zeros(members),
-            void: Bits::zeros(members),
-            facts: Vec::new(),
             rtt: rtt.clone(),
-            data: Vec::new(),
-            addresses: Vec::new(),
-            return_requests: Bits::zeros(members),
             lag_ms: 1,
             open_since_ms: 5,
-            open_all_round: true,
-            refused: 0,
             secret: [7; 16],
-            spread_ms: 1_000,
             level: FeatureLevel::default(),
-            holdings_digest: None,
-            checks: None,
+            ..testing::partial_report(&meta.cluster, open, Seat(0), members)
         };
         let payload = minicbor::to_vec(&partial).unwrap();
-        let seat = SeatReport {
-            seat: Seat(0),
-            reported: true,
-            lag_ms: 1,
-            open_since_ms: 5,
-            refused: 0,
-            grace_until: RoundId(0),
-            load_rounds: 0,
-            rtt,
-        };
         let report = Report {
-            round,
-            term,
-            presence,
-            facts: vec![0; members],
             pinged: vec![1; members],
             answered: vec![1; members],
-            data: vec![0; members],
-            addresses: Vec::new(),
-            return_requests: Bits::zeros(members),
-            seats: vec![seat],
-            guard_result,
-            checks: None,
+            seats: vec![SeatReport { lag_ms: 1, open_since_ms: 5, ..testing::seat_report(rtt) }],
+            guard_result: GuardResult { causes: u8::from(self.draw.below(6) == 0), ..GuardResult::default() },
+            ..report
         };
         Settle {
             round,
@@ -498,7 +390,7 @@ impl Player {
             now_ms: self.now_ms,
             settings_version,
             report,
-            partials: vec![SignedPartialReport { signer: NodeId([200; 32]), payload, signature: Signature([9; 64]) }],
+            partials: vec![SignedPartialReport { signer: SUPER, payload, signature: Signature([9; 64]) }],
             ban: self.ban(members),
             reward: self.reward(members),
             engine: "none".into(),

@@ -1,20 +1,20 @@
 //! Tests a group of one super, with storage in memory.
 
-use kernel::base::id::{ClusterId, Genesis, LogIndex, ProtocolVersion, Term};
-use kernel::machine::command::{Command, Entry, Ip, Join, StartTerm, Super};
+use kernel::base::id::{ClusterId, Genesis, LogIndex, Term};
+use kernel::machine::command::{Command, Entry, Join, StartTerm};
 use kernel::machine::settings::Settings;
 use kernel::machine::state::State;
+use kernel::testing;
 use net::keys::NodeKey;
 
 use super::*;
 
 fn new_cluster(id: &str, founder: u8) -> CreateCluster {
     let node = NodeKey::from_seed(&[founder; 32]).id();
+    let settings = Settings { joins_round: 100_000, ..Settings::default() };
     CreateCluster {
-        cluster: ClusterId { id: id.into(), genesis: Genesis([7; 16]) },
-        founder: Super { node, name: "super-1".into(), address: "127.0.0.1:7001".into() },
-        settings: Settings { joins_round: 100_000, ..Settings::default() },
-        now_ms: 0,
+        cluster: ClusterId { id: id.into(), ..testing::cluster_id() },
+        ..testing::creation(node, settings, 0)
     }
 }
 
@@ -28,18 +28,7 @@ async fn start(disks: &Disks, create_cluster: CreateCluster) -> Result<(Group, b
 fn join(seed: u16, group: &Group) -> Command {
     let mut bytes = [9; 32];
     bytes[..2].copy_from_slice(&seed.to_le_bytes());
-    Command::Join(Join {
-        node: NodeKey::from_seed(&bytes).id(),
-        name: String::new(),
-        version: ProtocolVersion::OURS,
-        software: String::new(),
-        ip: Ip::V4([127, 0, 0, 1]),
-        port: seed,
-        rest: None,
-        now_ms: group.now_ms(),
-        service: None,
-        invitation: None,
-    })
+    Command::Join(Join { port: seed, ..testing::join(NodeKey::from_seed(&bytes).id(), "", group.now_ms()) })
 }
 
 async fn kill(group: &Group, tasks: &Tasks) {

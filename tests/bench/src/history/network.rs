@@ -3,13 +3,14 @@
 use std::sync::Arc;
 
 use anyhow::Result;
-use kernel::base::id::{LogIndex, NodeId, RoundId, Seat};
+use kernel::base::id::{NodeId, RoundId, Seat};
 use kernel::base::random::Random;
-use kernel::machine::command::{Command, Super, UpdateSupers};
+use kernel::machine::command::{Command, Super};
 use kernel::machine::features::FeatureLevel;
 use kernel::machine::settings::Settings;
 use kernel::policies::columns::DecisionInputs;
-use kernel::round::{Bits, Indexed, OpenRound, PartialReport, merge, rtt_code};
+use kernel::round::{Indexed, OpenRound, PartialReport, merge, rtt_code};
+use kernel::testing;
 use net::keys::NodeKey;
 use store::Store;
 
@@ -64,13 +65,7 @@ impl Network {
         let (supers, now_ms) =
             ([founder(), NodeKey::from_seed(&[8; 32]), NodeKey::from_seed(&[9; 32])], cluster.now_ms);
         let describe = |key: &NodeKey| Super { node: key.id(), name: String::new(), address: "127.0.0.1:7001".into() };
-        cluster.apply(Command::UpdateSupers(UpdateSupers {
-            membership_index: LogIndex(1),
-            supers: supers.iter().map(describe).collect(),
-            now_ms,
-            reason: None,
-            author: None,
-        }))?;
+        cluster.apply(testing::update_supers(1, supers.iter().map(describe).collect(), now_ms))?;
         let mut random = Random::new(1);
         let member = |_| {
             // The routes to the supers differ by up to 20 ms.
@@ -106,28 +101,12 @@ impl Network {
 
     fn observe(&mut self, open: OpenRound) -> Vec<PartialReport> {
         let (state, queue, random) = (&self.cluster.state, &self.base.1, &mut self.random);
-        let none = Bits::zeros(queue.len());
         let empty = |seat: Seat| PartialReport {
-            cluster: state.meta.cluster.to_string(),
-            open,
-            seat,
-            pinged: none.clone(),
-            answered: none.clone(),
-            void: none.clone(),
-            facts: Vec::new(),
             rtt: Vec::with_capacity(queue.len()),
-            data: Vec::new(),
-            addresses: Vec::new(),
-            return_requests: none.clone(),
-            lag_ms: 2,
-            open_since_ms: 1,
-            open_all_round: true,
-            refused: 0,
             secret: [(); 16].map(|()| random.next_u64() as u8),
             spread_ms: 4_000,
-            level: FeatureLevel::NEWEST,
             holdings_digest: state.meta.holdings_digest,
-            checks: None,
+            ..testing::partial_report(&state.meta.cluster, open, seat, queue.len())
         };
         let seats = state.meta.seats.iter().filter(|row| row.takes_part(&open));
         let mut partials: Vec<_> = seats.map(|row| row.seat).map(empty).collect();

@@ -7,18 +7,20 @@ use std::collections::BTreeSet;
 
 use kernel::base::random::Random;
 use kernel::checks::CheckMode;
-use kernel::machine::command::Command;
+use kernel::machine::command::Operation;
 use kernel::machine::settings::Settings;
+use kernel::machine::state::State;
 use kernel::policies::decide::Slot;
+use kernel::testing;
 
 use crate::net::NetworkQuality;
-use crate::raft::{Id, Payload};
+use crate::raft::Id;
 use crate::random::Draw as _;
 use crate::real::MembershipChange;
 use crate::services::{RIGHT_CHECK, WRONG_CHECK};
 use crate::supers::ProcessState;
 use crate::world::{Event, World};
-use crate::{MS, Micros, Options, S, Scenario};
+use crate::{MS, Micros, Options, S, Scenario, policies};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum FaultKind {
@@ -472,39 +474,27 @@ impl World {
     fn activate_check(&mut self, component: &[u8]) -> bool {
         let Some(leader) = self.leader() else { return false };
         let state = &self.supers[usize::from(leader)].process_ref().expect("it leads").state;
-        let (seats, now_ms) = (state.meta.seats.iter().map(|row| row.seat.0), state.meta.stamp_ms);
-        let (policy, commands) = crate::supers::stage(Slot::Check, component, seats, now_ms);
-        let row = &state.slot(Slot::Check).row;
-        let is_active = row.active == Some(policy) && row.scheduled.is_none();
-        for command in commands.into_iter().chain([crate::supers::activate(Slot::Check, policy, now_ms)]) {
-            self.propose(leader, Payload::Command(command));
-        }
-        self.drive(leader);
+        let (upload, row) = (policies::upload(component), &state.slot(Slot::Check).row);
+        let is_active = row.active == Some(upload.digest()) && row.scheduled.is_none();
+        self.propose_all(upload.installation(&seats(state), state.meta.stamp_ms));
         is_active
     }
 
     /// Activates a random version of a policy, or rolls back to the previous policy.
     fn swap_policy(&mut self, ban: bool) {
         let Some(leader) = self.leader() else { return };
-        let version = self.random.below(3);
-        let (slot, name) = if ban { (Slot::Ban, "strikes") } else { (Slot::Reward, "flat") };
+        let (name, version) = (if ban { "strikes" } else { "flat" }, self.random.below(3));
+        let upload = policies::upload(format!("{name} {version}").as_bytes());
         let state = &self.supers[usize::from(leader)].process_ref().expect("it leads").state;
-        let seats: Vec<u8> = state.meta.seats.iter().map(|row| row.seat.0).collect();
-        let now_ms = state.meta.stamp_ms;
-        let (policy, mut commands) = crate::supers::stage(slot, format!("{name} {version}").as_bytes(), seats, now_ms);
-        let rolls_back = self.random.below(4) == 0;
-        if rolls_back {
-            let operation = kernel::machine::command::Operation::Rollback(slot);
-            let by = kernel::machine::command::AuthMethod::Socket;
-            let operate =
-                kernel::machine::command::Operate { by, reason: String::new(), now_ms, operation, author: None };
-            commands = vec![Command::Operate(operate)];
+        let commands = if self.random.below(4) == 0 {
+            vec![testing::operate(Operation::Rollback(upload.slot), "", state.meta.stamp_ms)]
         } else {
-            commands.push(crate::supers::activate(slot, policy, now_ms));
-        }
-        for command in commands {
-            self.propose(leader, Payload::Command(command));
-        }
-        self.drive(leader);
+            upload.installation(&seats(state), state.meta.stamp_ms)
+        };
+        self.propose_all(commands);
     }
+}
+
+fn seats(state: &State) -> Vec<u8> {
+    state.meta.seats.iter().map(|row| row.seat.0).collect()
 }

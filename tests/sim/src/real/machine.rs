@@ -8,6 +8,7 @@ use kernel::base::id::{ClusterId, LogIndex, NodeId};
 use kernel::machine::command::{Command, CreateCluster, Super as Holder};
 use kernel::machine::outcome::RowWrite;
 use kernel::machine::state::State;
+use kernel::testing;
 use raft::{BlockingMode, Group, GroupOptions, LogRetention, Roster, Timing, WallClock, Watcher};
 use store::lossy::{Failure, LossyDisk, Power};
 use store::{
@@ -192,7 +193,7 @@ impl RealRaft {
             log_retention: LOG_RETENTION,
             blocking: BlockingMode::Inline,
             watcher: Arc::new(AppliedWatcher { id, run_number, notify_tx: self.notify_tx.clone() }),
-            create_cluster: CreateCluster { cluster, founder, settings, now_ms: 0 },
+            create_cluster: CreateCluster { cluster, founder, ..testing::creation(machine.key, settings, 0) },
             may_create_cluster: false,
         };
         let (clock, notify_tx) = (Arc::clone(&machine.clock), self.notify_tx.clone());

@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
-use kernel::base::id::{LogIndex, RoundId, Term};
-use kernel::machine::command::{Command, StartTerm, UpdateSupers};
+use kernel::base::id::{LogIndex, RoundId};
+use kernel::machine::command::Command;
 use kernel::machine::outcome::{Rejection, Reply};
 use kernel::round::leader::LeaderRounds;
+use kernel::testing;
 use kernel::time::clock::StateTime;
 
 use super::{KEPT_ENTRIES, SNAPSHOT_ENTRIES};
@@ -26,7 +27,7 @@ impl World {
         self.log_event(|_| format!("super {id} leads term {term}"));
         self.oracle.check_elected(term, id);
         let now_ms = self.stamp(id);
-        self.propose(id, Payload::Command(Command::StartTerm(StartTerm { term: Term(term), leader, now_ms })));
+        self.propose(id, Payload::Command(testing::start_term(term, leader, now_ms)));
     }
 
     /// Applies all committed entries.
@@ -199,9 +200,7 @@ impl World {
         let is_known = supers.len() == state.meta.seats.len()
             && supers.iter().all(|new| state.meta.seats.iter().any(|row| row.holder.node == new.node));
         if !is_known {
-            let supers =
-                UpdateSupers { membership_index: LogIndex(config_index), supers, now_ms, reason: None, author: None };
-            self.propose(id, Payload::Command(Command::UpdateSupers(supers)));
+            self.propose(id, Payload::Command(testing::update_supers(config_index, supers, now_ms)));
         }
     }
 

@@ -3,7 +3,6 @@
 //! Its event loop works like that of the program: it handles received messages, then deadlines, and measures its own
 //! delay.
 
-pub(crate) use creation::{activate, stage};
 pub(crate) use replica::Replica;
 
 mod apply;

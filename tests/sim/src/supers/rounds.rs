@@ -11,10 +11,9 @@ use wire::message::{Ping, ToFollower};
 use super::checks::ActiveChecks;
 use super::{ActiveWalk, ProcessState};
 use crate::net::{PeerMessage, SuperMessage};
-use crate::policies::NativePolicy;
 use crate::raft::{Id, Payload};
 use crate::world::{Event, World};
-use crate::{MS, Micros, PlantedBug};
+use crate::{MS, Micros, PlantedBug, policies};
 
 /// Maximum number of simultaneous walks.
 const WALKS: usize = 2;
@@ -271,7 +270,7 @@ impl World {
         let deciding = DecisionInputs::gather(state, report, gathered.signed, now_ms);
         let active_policy = |slot: Slot| {
             let row = deciding.policy(slot).and_then(|digest| state.policies.get(&digest))?;
-            NativePolicy::of(state.components.get(&row.component)?)
+            Some(policies::native(state.components.get(&row.component)?))
         };
         let (ban, reward) = (active_policy(Slot::Ban), active_policy(Slot::Reward));
         let (ban, reward) = (ban.as_ref().map(|p| p as &dyn Policy), reward.as_ref().map(|p| p as &dyn Policy));

@@ -5,13 +5,14 @@ use super::objection::ObjectionError;
 use super::*;
 use crate::base::limits::{MAINTENANCE_WINDOWS, OBJECTION_CHARS, OPEN_OBJECTIONS};
 use crate::base::standing::Standing;
-use crate::machine::command::{Command, Leave, Operation, RaiseLevel};
+use crate::machine::command::{Command, Leave, Operation};
 use crate::machine::settings::Settings;
 use crate::machine::state::Meta;
 use crate::policies::columns::DecisionInputs;
 use crate::policies::decide::{Slot, flag};
 use crate::round::guard;
 use crate::scripts::world::{SimulatedRound, World, node};
+use crate::testing;
 
 const HOUR: u64 = 3_600_000;
 const DAY: u64 = 24 * HOUR;
@@ -19,7 +20,7 @@ const DAY: u64 = 24 * HOUR;
 /// A cluster whose only member, A, was up for one round.
 fn cluster() -> World {
     let mut world = World::create(Settings::default(), &["strikes", "flat"]);
-    world.apply(Command::RaiseLevel(RaiseLevel { level: FeatureLevel::THREE, now_ms: world.now_ms }));
+    world.raise_level(FeatureLevel::THREE);
     join(&mut world).unwrap();
     settle(&mut world, 2, &SimulatedRound::default());
     world
@@ -43,16 +44,7 @@ fn member(world: &World) -> &Member {
 
 fn request(world: &World, action: OwnerAction) -> OwnerRequest {
     let (sequence, now_ms) = (member(world).next_owner_sequence(), world.now_ms);
-    OwnerRequest {
-        node: node("A"),
-        sequence,
-        expires_ms: now_ms + HOUR,
-        action,
-        now_ms,
-        key: None,
-        proof: None,
-        via: None,
-    }
+    OwnerRequest { expires_ms: now_ms + HOUR, ..testing::owner_request(node("A"), sequence, action, now_ms) }
 }
 
 fn ask(world: &mut World, action: OwnerAction) -> Result<Reply, Rejection> {

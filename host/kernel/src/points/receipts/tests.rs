@@ -6,6 +6,7 @@ use crate::machine::outcome::Reply;
 use crate::machine::settings::Settings;
 use crate::members::owner::{OwnerAction, OwnerRequest};
 use crate::scripts::world::{SimulatedRound, World, node};
+use crate::testing;
 
 const MINUTE: u64 = 60_000;
 
@@ -39,45 +40,18 @@ fn sign(world: &World, kind: Kind, (sequence, amount): (u64, u64), key: Option<&
     let digest = content_digest(&(sequence, amount, expires_ms));
     match kind {
         Kind::Claim => {
-            let amount = Amount::Exactly(amount);
-            Command::Claim(Claim {
-                node: a,
-                sequence,
-                expires_ms,
-                amount,
-                to: a,
-                digest,
-                now_ms,
-                key,
-                proof: None,
-                via: None,
-            })
+            let claim = testing::claim(a, sequence, Amount::Exactly(amount), now_ms);
+            Command::Claim(Claim { expires_ms, digest, key, ..claim })
         }
-        Kind::Transfer => Command::Transfer(Transfer {
-            from: a,
-            sequence,
-            expires_ms,
-            to: node("C"),
-            amount,
-            digest,
-            now_ms,
-            key,
-            proof: None,
-            via: None,
-        }),
+        Kind::Transfer => {
+            let transfer = testing::transfer(a, node("C"), sequence, amount, now_ms);
+            Command::Transfer(Transfer { expires_ms, digest, key, ..transfer })
+        }
         Kind::Owner => {
             let start_ms = Some(crate::scripts::world::START_MS + (10_000 + amount) * MINUTE);
             let action = OwnerAction::DeclareMaintenance { start_ms, duration_ms: MINUTE };
-            Command::Owner(Box::new(OwnerRequest {
-                node: a,
-                sequence,
-                expires_ms,
-                action,
-                now_ms,
-                key,
-                proof: None,
-                via: None,
-            }))
+            let request = testing::owner_request(a, sequence, action, now_ms);
+            Command::Owner(Box::new(OwnerRequest { expires_ms, key, ..request }))
         }
     }
 }

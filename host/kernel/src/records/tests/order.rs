@@ -168,16 +168,9 @@ fn a_transfer_moves_points_once() {
     fund(&mut world, &key(1), 10);
     let now_ms = world.now_ms;
     let transfer = |from, sequence, to, amount: u64| Transfer {
-        from,
-        sequence,
         expires_ms: now_ms + 1_000,
-        to,
-        amount,
         digest: Digest::of(format!("{sequence} {amount}").as_bytes()),
-        now_ms,
-        key: None,
-        proof: None,
-        via: None,
+        ..testing::transfer(from, to, sequence, amount, now_ms)
     };
     let mut send = |transfer: Transfer| world.apply(Command::Transfer(transfer)).reply;
     let transferred = |amount, credited, wallet| {

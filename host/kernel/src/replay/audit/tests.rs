@@ -4,19 +4,20 @@ use ed25519_dalek::Signer as _;
 
 use super::*;
 use crate::base::envelope::{CLAIM_TYPE, STATEMENT_TYPE, pae};
-use crate::base::id::{ClusterId, Genesis, ProtocolVersion, Seat, Signature, Term};
+use crate::base::id::{Genesis, ProtocolVersion, Signature};
 use crate::base::standing::Standing;
 use crate::machine::command::*;
 use crate::machine::settings::Settings;
 use crate::points::statement::{SealStatement, SignedStatement};
 use crate::policies::columns::DecisionInputs;
-use crate::policies::decide::{Call, Description, Evaluation, Fault, FaultKind, Judgement, Reward, Slot, presence};
+use crate::policies::decide::{Fault, FaultKind, presence};
 use crate::records::validators::Validator;
 use crate::round::fixture::{key, partial_from, row, sign};
 use crate::round::leader::MergeInput;
 use crate::round::{OpenRound, PartialReport, Report, SeatRow, cause};
-use crate::scripts::world::{World, node};
+use crate::scripts::world::node;
 use crate::signed::tests::{id, signed};
+use crate::testing::{self, NativePolicy, PolicyUpload};
 
 mod cluster;
 mod payouts;
@@ -88,19 +89,7 @@ fn only_commands_with_an_effect_count_as_unchecked() {
     // Each start of a super submits the settings of its config file.
     (0..3).for_each(|_| cluster.operate(Operation::ApplyFileSettings(Vec::new())));
     cluster.operate(Operation::SetClass { node: node("a"), class: 7 });
-    let (from, to, digest) = (node("a"), node("b"), Digest::default());
-    let transfer = Transfer {
-        from,
-        sequence: 1,
-        expires_ms: 1 << 20,
-        to,
-        amount: 2,
-        digest,
-        now_ms: 0,
-        key: None,
-        proof: None,
-        via: None,
-    };
+    let transfer = Transfer { expires_ms: 1 << 20, ..testing::transfer(node("a"), node("b"), 1, 2, 0) };
     for _attempt in 0..2 {
         cluster.claim("a", "a");
         cluster.accept(Command::Transfer(transfer.clone()));
@@ -112,7 +101,7 @@ fn only_commands_with_an_effect_count_as_unchecked() {
 #[test]
 fn signed_requests_are_verified_and_forged_ones_are_counted() {
     let mut cluster = Cluster::new();
-    cluster.accept(Command::Join(Join { node: id(1), ..World::default().join("e") }));
+    cluster.accept(Command::Join(testing::join(id(1), "e", 0)));
     cluster.rounds(1, "ssss");
     cluster.rounds(1, "sssss");
     let claim = signed(&cluster.state, CLAIM_TYPE, &[1], r#""sequence":1,"amount":"all""#).unwrap();

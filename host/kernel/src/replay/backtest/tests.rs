@@ -1,9 +1,9 @@
 use super::*;
 use crate::base::units::Points;
 use crate::policies::decide::{Policy, Slot, flag};
-use crate::replay::shadow::tests::Native;
 use crate::round::{Presence, cause};
 use crate::scripts::world::{SimulatedRound, World, node, policy};
+use crate::testing::NativePolicy;
 
 const ROUND_MS: u64 = 10_000;
 const REWARD: &str = "flat:10";
@@ -18,7 +18,7 @@ fn row(name: &str) -> PolicyRow {
 
 /// Takes a step. Returns the number of members that asked to return.
 fn advance(trial: &mut Trial, step: &Step, ban: &str) -> usize {
-    let (ban, reward, mut requests) = (Native::of(ban), Native::of(REWARD), 0);
+    let (ban, reward, mut requests) = (NativePolicy::parse(ban), NativePolicy::parse(REWARD), 0);
     trial.advance(step, &mut |inputs| {
         let flags = inputs.inputs(Slot::Reward).unwrap().members.flags;
         requests = flags.iter().filter(|flags| *flags & flag::ASKED_TO_RETURN != 0).count();

@@ -2,103 +2,22 @@ use alloc::collections::{BTreeMap, BTreeSet};
 
 use super::*;
 use crate::machine::command::SettingChange;
-use crate::machine::command::{Answer, AuthMethod, Leave, Operate, RaiseLevel};
+use crate::machine::command::{Leave, RaiseLevel};
 use crate::machine::features::FeatureLevel;
 use crate::machine::settings::Settings;
-use crate::members::owner::{OwnerAction, OwnerRequest};
+use crate::members::owner::OwnerAction;
+use crate::policies::ShadowRun;
 use crate::policies::columns::DecisionInputs;
-use crate::policies::decide::{Call, Description, Evaluation, FaultKind, Judgement, Policy, Reward};
-use crate::policies::{ShadowRun, inflate_delta};
-use crate::round::{Presence, cause, fixture};
-use crate::scripts::native_policies::{NativePolicy, Row};
+use crate::policies::decide::Policy;
+use crate::round::{Presence, cause};
 use crate::scripts::world::{SimulatedRound, World, node, policy};
-
-/// Runs a policy of the transcripts as a [`Policy`].
-pub(crate) struct Native {
-    native: NativePolicy,
-    description: Description,
-}
-
-impl Native {
-    pub(crate) fn of(name: &str) -> Self {
-        let native = NativePolicy::parse(name);
-        Self { description: native.description(), native }
-    }
-
-    fn evaluate<A, T>(
-        &self,
-        call: &Call<'_>,
-        decide: impl Fn(&[Row<'_>]) -> Answer<A>,
-        convert: impl Fn(A, &dyn Fn(&[u8]) -> Vec<u8>) -> T,
-    ) -> Evaluation<T> {
-        let columns = call.members;
-        let bytes = self.description.memory_bytes as usize;
-        let member = |strikes: &u16| {
-            let mut member = Member::new(fixture::profile(0));
-            member.hot.strikes = *strikes;
-            member
-        };
-        let members: Vec<Member> = columns.strikes.iter().map(member).collect();
-        let rows: Vec<Row<'_>> = members
-            .iter()
-            .enumerate()
-            .map(|(at, member)| Row {
-                member,
-                presence: Presence::from_code(columns.presence[at]),
-                memory: &call.memory[at * bytes..(at + 1) * bytes],
-            })
-            .collect();
-        let after = |delta: &[u8]| {
-            let change = inflate_delta(delta, call.memory.len()).unwrap();
-            call.memory.iter().zip(change).map(|(before, change)| before ^ change).collect()
-        };
-        let result = match decide(&rows) {
-            Answer::Columns(columns) => Ok(convert(columns, &after)),
-            Answer::Fault(fault) => Err(fault),
-            Answer::NotCalled => Err(Fault::new(FaultKind::Trap, "not called")),
-        };
-        Evaluation { result, fuel: 1, log: Vec::new() }
-    }
-}
-
-impl Policy for Native {
-    fn description(&self) -> &Description {
-        &self.description
-    }
-
-    fn reward(&self, call: &Call<'_>) -> Evaluation<Reward> {
-        self.evaluate(
-            call,
-            |rows| self.native.reward(rows),
-            |columns, after| Reward {
-                memory: after(&columns.delta),
-                points: columns.points,
-                reasons: columns.reasons,
-                tariff: columns.tariff,
-            },
-        )
-    }
-
-    fn judge(&self, call: &Call<'_>) -> Evaluation<Judgement> {
-        self.evaluate(
-            call,
-            |rows| self.native.judge(rows),
-            |columns, after| Judgement {
-                memory: after(&columns.delta),
-                strikes: columns.strikes,
-                standing: columns.standing,
-                until: columns.until,
-                reasons: columns.reasons,
-            },
-        )
-    }
-}
+use crate::testing::{self, NativePolicy};
 
 /// A cluster whose log a shadow follows.
 struct ShadowedCluster {
     world: World,
     shadow: Shadow,
-    policies: BTreeMap<Digest, Native>,
+    policies: BTreeMap<Digest, NativePolicy>,
     index: LogIndex,
 }
 
@@ -123,7 +42,8 @@ impl ShadowedCluster {
         let digest = policy(shadowed);
         let slot = NativePolicy::parse(shadowed).slot();
         let shadow = Shadow::begin(world.state.clone(), slot, digest, &world.state.policies[&digest]);
-        let policies = policies.iter().chain([&shadowed]).map(|name| (policy(name), Native::of(name))).collect();
+        let policies =
+            policies.iter().chain([&shadowed]).map(|name| (policy(name), NativePolicy::parse(name))).collect();
         Self { index: world.state.meta.applied, world, shadow, policies }
     }
 
@@ -151,14 +71,7 @@ impl ShadowedCluster {
     }
 
     fn operate(&mut self, operation: Operation) {
-        let operate = Operate {
-            by: AuthMethod::Socket,
-            reason: "why".into(),
-            now_ms: self.world.now_ms,
-            operation,
-            author: None,
-        };
-        assert_eq!(self.apply(Command::Operate(operate)), None);
+        assert_eq!(self.apply(testing::operate(operation, "why", self.world.now_ms)), None);
     }
 
     fn standings(&self, name: &str) -> (Standing, Standing) {
@@ -185,19 +98,7 @@ fn a_shadow_of_the_active_policy_has_no_differences() {
             0 => drop(cluster.apply(Command::Leave(Leave { node: node(name), now_ms }))),
             1 => {
                 let amount = Amount::Exactly(1 + (bits & 63));
-                let claim = Claim {
-                    node: node(name),
-                    sequence: bits,
-                    expires_ms: now_ms + 1_000,
-                    amount,
-                    to: node(name),
-                    digest: Digest::of(&bits.to_le_bytes()),
-                    now_ms,
-                    key: None,
-                    proof: None,
-                    via: None,
-                };
-                cluster.apply(Command::Claim(claim));
+                cluster.apply(Command::Claim(testing::claim(node(name), bits, amount, now_ms)));
             }
             2 => cluster.operate(Operation::LiftNodes(vec![node(name)])),
             _ => drop(cluster.apply(Command::Join(cluster.world.join(name)))),
@@ -279,20 +180,7 @@ fn a_stricter_policy_bans_a_member_that_the_active_one_only_warns() {
 fn a_member_that_is_removed_only_in_the_shadow_returns_when_it_is_up_also_to_a_closed_network() {
     let mut cluster = ShadowedCluster::new(&["flat:10", "lenient"], "strikes:1,2,3,4", &[]);
     let (a, now_ms) = (node("A"), cluster.world.now_ms);
-    let digest = Digest::of(b"claim");
-    let claim = Claim {
-        node: a,
-        sequence: 1,
-        expires_ms: now_ms + 1,
-        amount: Amount::All,
-        to: a,
-        digest,
-        now_ms,
-        key: None,
-        proof: None,
-        via: None,
-    };
-    cluster.apply(Command::Claim(claim));
+    cluster.apply(Command::Claim(testing::claim(a, 1, Amount::All, now_ms)));
     cluster.apply(Command::RaiseLevel(RaiseLevel { level: FeatureLevel::NEWEST, now_ms }));
     let change = SettingChange { key: "cluster.admission".into(), value: "invited".into() };
     cluster.operate(Operation::ChangeSettings([change].into()));
@@ -369,19 +257,7 @@ fn a_shadow_of_a_reward_policy_differs_only_in_points() {
     assert_eq!((round.real_points, round.simulated_points, round.differing_points), (Points(80), Points(30), 10));
     // The claim exceeds the points that the member earned in the shadow. It takes all of them, without a penalty.
     let now_ms = cluster.world.now_ms;
-    let claim = Claim {
-        node: node("C"),
-        sequence: 1,
-        expires_ms: now_ms + 1,
-        amount: Amount::Exactly(20),
-        to: node("C"),
-        digest: Digest::of(b"claim"),
-        now_ms,
-        key: None,
-        proof: None,
-        via: None,
-    };
-    cluster.apply(Command::Claim(claim));
+    cluster.apply(Command::Claim(testing::claim(node("C"), 1, Amount::Exactly(20), now_ms)));
     assert_eq!(cluster.shadow.simulated.members[&node("C")].hot.penalties, Points::ZERO);
     assert_eq!((cluster.shadow.simulated.sum(), cluster.shadow.real.sum()), (0, 0));
 }
@@ -394,17 +270,7 @@ fn an_accepted_objection_restores_a_member_under_a_stricter_and_a_milder_policy(
         (0..3).for_each(|_| drop(cluster.round(&["A"])));
         let (node, now_ms) = (node("A"), cluster.world.now_ms);
         let action = OwnerAction::Object { reason: "a power cut".into() };
-        let request = OwnerRequest {
-            node,
-            sequence: 1,
-            expires_ms: now_ms + 60_000,
-            action,
-            now_ms,
-            key: None,
-            proof: None,
-            via: None,
-        };
-        cluster.apply(Command::Owner(Box::new(request)));
+        cluster.apply(Command::Owner(Box::new(testing::owner_request(node, 1, action, now_ms))));
         cluster.operate(Operation::AnswerObjection { node, accepted: true, reason: "sorry".into(), number: None });
         cluster.round(&[]);
         let hot = &cluster.shadow.simulated.members[&node].hot;

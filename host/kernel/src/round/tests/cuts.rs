@@ -142,14 +142,7 @@ fn the_only_follower_is_judged_once_an_operator_confirms_the_loss() {
     assert!(sim.moves.is_empty());
     let last = sim.rounds.last().unwrap();
     assert_eq!((last.counts.1, last.guard_result.causes), (1, cause::MISSING | cause::CUT_OFF));
-    let operate = Operate {
-        by: AuthMethod::Socket,
-        reason: "sold".into(),
-        now_ms: 0,
-        operation: Operation::AcceptRound,
-        author: None,
-    };
-    sim.apply(Command::Operate(operate));
+    sim.apply(testing::operate(Operation::AcceptRound, "sold", 0));
     sim.run(32 * I);
     assert_eq!(sim.state.members[&node(0)].hot.standing, Standing::Banned);
 }

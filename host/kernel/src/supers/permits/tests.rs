@@ -1,10 +1,10 @@
 use alloc::vec::Vec;
 
 use super::*;
-use crate::base::id::LogIndex;
-use crate::machine::command::{Command, Operation, Super, UpdateSupers};
+use crate::machine::command::{Operation, Super};
 use crate::machine::settings::Settings;
 use crate::scripts::world::{World, node};
+use crate::testing;
 
 const UNKNOWN: Result<Reply, Rejection> = Err(Rejection::Permit(PermitError::Unknown));
 
@@ -54,9 +54,7 @@ fn a_super_can_retry_until_it_has_its_seat() {
     join(world, 1, "A", role).unwrap();
     let new = Super { node: node("A"), name: String::new(), address: "10.0.0.9:7001".into() };
     let supers = Vec::from([world.state.meta.seats[0].holder.clone(), new]);
-    let update =
-        UpdateSupers { supers, membership_index: LogIndex(9), now_ms: world.now_ms, reason: None, author: None };
-    world.apply(Command::UpdateSupers(update)).reply.unwrap();
+    world.apply(testing::update_supers(9, supers, world.now_ms)).reply.unwrap();
     assert_eq!(join(world, 1, "A", role), used_by("A"));
 }
 

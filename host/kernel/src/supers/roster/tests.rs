@@ -1,13 +1,14 @@
 use alloc::vec;
 
 use super::*;
-use crate::base::id::{LogIndex, NodeId};
+use crate::base::id::NodeId;
 use crate::machine::command::Command;
 use crate::machine::outcome::Outcome;
 use crate::machine::settings::Settings;
 use crate::members::ABSENCE_COUNTED;
 use crate::round::{OpenRound, SeatReport, fact};
 use crate::scripts::world::{SimulatedRound, World, node, policy};
+use crate::testing;
 
 fn cluster() -> World {
     let mut world = World::create(Settings::default(), &["flat", "strikes"]);
@@ -22,14 +23,7 @@ fn cluster() -> World {
 fn update_supers(world: &mut World, membership_index: u64, names: &[&str]) -> Outcome {
     let supers =
         names.iter().map(|name| Super { node: node(name), name: (*name).into(), address: "a:1".into() }).collect();
-    let now_ms = world.now_ms;
-    world.apply(Command::UpdateSupers(UpdateSupers {
-        membership_index: LogIndex(membership_index),
-        supers,
-        now_ms,
-        reason: None,
-        author: None,
-    }))
+    world.apply(testing::update_supers(membership_index, supers, world.now_ms))
 }
 
 fn seats(world: &World) -> String {

@@ -2,7 +2,7 @@
 
 use kernel::base::envelope::{APPROVAL_TYPE, APPROVERS_TYPE};
 use kernel::base::id::LogIndex;
-use kernel::machine::command::{Operate, Operation};
+use kernel::machine::command::Operation;
 use kernel::machine::features::FeatureLevel;
 
 use super::*;
@@ -40,8 +40,7 @@ async fn a_policy_of_the_file_waits_for_its_approvals_also_over_a_restart() {
     let keys = json!([{ "name": "ada", "key": ada.id().to_string() }, { "name": "bob", "key": bob.id().to_string() }]);
     let list = json!({ "version": 1, "threshold": 2, "keys": keys });
     let operation = Operation::SetApprovers(sign(&group(&super_1), APPROVERS_TYPE, list, &[&ada, &bob]));
-    let operate = Operate { by: AuthMethod::Socket, reason: "test".into(), now_ms: 0, operation, author: None };
-    group(&super_1).propose(Command::Operate(operate)).await.unwrap().unwrap();
+    group(&super_1).propose(testing::operate(operation, "test", 0)).await.unwrap().unwrap();
     let approve = async |node: &Node, policy: Digest, signers: &[&NodeKey]| {
         let payload = json!({ "slot": "ban", "policy": policy.to_string() });
         group(node).propose(signed(&group(node), APPROVAL_TYPE, payload, signers)).await.unwrap().unwrap();

@@ -8,7 +8,7 @@ use kernel::checks::exchange::{Request, Seed};
 use kernel::checks::filter::{Filter, Network};
 use kernel::checks::result::{CheckOutcome, HostReason};
 use kernel::checks::service::Service;
-use kernel::machine::command::{Operate, Operation, SettingChange};
+use kernel::machine::command::{Operation, SettingChange};
 use kernel::policies::decide::{Call, Description, Evaluation, Fault, FaultKind, Judgement, Policy, Reward};
 use kernel::round::Presence;
 use net::joining::client::{SetupClient, SetupError};
@@ -92,9 +92,7 @@ pub(super) async fn follower(dir: &Path, number: u8, supers: Vec<PeerAddress>, m
 
 pub(super) async fn set(group: &Group, key: &str, value: &str) {
     let operation = Operation::ChangeSettings(vec![SettingChange { key: key.into(), value: value.into() }]);
-    let operate =
-        Operate { by: AuthMethod::Socket, reason: "test".into(), now_ms: group.now_ms(), operation, author: None };
-    group.propose(Command::Operate(operate)).await.unwrap().unwrap();
+    group.propose(testing::operate(operation, "test", group.now_ms())).await.unwrap().unwrap();
 }
 
 /// Waits until a follower has a status that meets a condition.

@@ -2,7 +2,7 @@
 
 use api::events::Subscription;
 use follower::FollowerPart;
-use kernel::machine::command::{AuthMethod, Operate, Operation, Stage};
+use kernel::machine::command::Operation;
 use serde_json::Value;
 
 use super::*;
@@ -12,24 +12,18 @@ async fn propose(node: &Node, command: Command) -> Reply {
 }
 
 async fn operate(node: &Node, operation: Operation) -> Reply {
-    let now_ms = group(node).now_ms();
-    let operate = Operate { by: AuthMethod::Console, reason: "test".into(), now_ms, operation, author: None };
-    propose(node, Command::Operate(operate)).await
+    propose(node, testing::operate(operation, "test", group(node).now_ms())).await
 }
 
 /// Stages the reward policy with another config. It is ready, but not active.
 async fn stage(node: &Node) -> Digest {
-    let row = group(node).read(|state| state.active(Slot::Reward).unwrap().1.clone());
-    let stage = Stage {
-        slot: Slot::Reward,
-        component: row.component,
-        config: r#"{"points_per_round":25}"#.into(),
-        description: row.description,
-        by: AuthMethod::Console,
-        now_ms: group(node).now_ms(),
-        author: None,
-    };
-    let Reply::Staged { policy, .. } = propose(node, Command::Stage(stage)).await else { panic!("not staged") };
+    let upload = group(node).read(|state| {
+        let (_, row) = state.active(Slot::Reward).unwrap();
+        PolicyUpload::new(Slot::Reward, &state.components[&row.component], row.description.clone())
+    });
+    let upload = PolicyUpload { config: r#"{"points_per_round":25}"#.into(), ..upload };
+    propose(node, upload.stage(group(node).now_ms())).await;
+    let policy = upload.digest();
     until(node, "ready", |state| (!state.policies.get(&policy)?.ready_seats.is_empty()).then_some(())).await;
     policy
 }

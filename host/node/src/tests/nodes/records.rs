@@ -10,7 +10,7 @@ use api::header::{Header, random_nonce};
 use follower::FollowerPart;
 use http_body_util::BodyExt as _;
 use kernel::base::envelope::RECORD_TYPE;
-use kernel::machine::command::{AuthMethod, Operate, Operation};
+use kernel::machine::command::Operation;
 use kernel::records::certificate::Verdict;
 use kernel::records::order::OrderResult;
 use kernel::records::record::Record;
@@ -77,9 +77,7 @@ impl TestValidator {
 
 async fn operate(cluster: &TestCluster, operation: Operation) -> Reply {
     let leader = cluster.leader().await;
-    let operate =
-        Operate { by: AuthMethod::Socket, reason: "test".into(), now_ms: leader.now_ms(), operation, author: None };
-    leader.propose(Command::Operate(operate)).await.unwrap().unwrap()
+    leader.propose(testing::operate(operation, "test", leader.now_ms())).await.unwrap().unwrap()
 }
 
 /// Starts supers and validators, and waits until each validator is connected to all supers.

@@ -3,7 +3,7 @@
 use config::Storage;
 use kernel::base::envelope::PAYOUT_ADDRESS_TYPE;
 use kernel::base::id::LogIndex;
-use kernel::machine::command::{Answer, AuthMethod, Entry, Operate, Operation, SettingChange};
+use kernel::machine::command::{Answer, Entry, Operation, SettingChange};
 use kernel::machine::features::FeatureLevel;
 use kernel::machine::outcome::RowWrite;
 use kernel::points::address::PayoutAddress;
@@ -23,9 +23,7 @@ use crate::audit::{AuditError, AuditResult};
 
 async fn operate(cluster: &TestCluster, operation: Operation) {
     let leader = cluster.leader().await;
-    let operate =
-        Operate { by: AuthMethod::Socket, reason: "test".into(), now_ms: leader.now_ms(), operation, author: None };
-    leader.propose(Command::Operate(operate)).await.unwrap().unwrap();
+    leader.propose(testing::operate(operation, "test", leader.now_ms())).await.unwrap().unwrap();
 }
 
 /// A cluster with a statement in every round, and a follower that has earned points.

@@ -10,9 +10,10 @@ use std::time::Duration;
 use axum::Router;
 use axum::body::Body;
 use axum::http::Request;
-use kernel::base::id::{ClusterId, Genesis, NodeId};
+use kernel::base::id::NodeId;
 use kernel::machine::command::{CreateCluster, Super};
 use kernel::machine::settings::Settings;
+use kernel::testing;
 use raft::{BlockingMode, Caller, Connecting, Connector, Group, GroupOptions, Io, Lane, LogRetention, Roster, Timing};
 use rest::App;
 use rest::access::AdminAuth;
@@ -89,7 +90,6 @@ impl TestSuper {
         let store = Arc::new(Store::open(&Disk::memory(), 1 << 20).unwrap());
         let name = format!("super-{n}");
         let founder = Super { node: key, name: name.clone(), address: address.clone() };
-        let cluster = ClusterId { id: "lab".into(), genesis: Genesis([7; 16]) };
         let options = GroupOptions {
             key,
             address: address.clone(),
@@ -102,7 +102,7 @@ impl TestSuper {
             log_retention: LogRetention::default(),
             blocking: BlockingMode::OnThreads,
             watcher: Arc::new(()),
-            create_cluster: CreateCluster { cluster, founder, settings: Settings::default(), now_ms: 0 },
+            create_cluster: CreateCluster { founder, ..testing::creation(key, Settings::default(), 0) },
             may_create_cluster: n == 0,
         };
         let group = with_timeout(Group::open(options)).await.unwrap();

@@ -14,18 +14,16 @@ use config::Role;
 use follower::FollowerPart;
 use follower::role::FollowerView;
 use http_body_util::BodyExt as _;
-use kernel::base::id::{ClusterId, Digest, Genesis, NodeId, ProtocolVersion, RoundId, Seat};
-use kernel::machine::command::{
-    AuthMethod, Chunk, Command, CreateCluster, Ip, Join, Operate, Operation, RaiseLevel, Ready, Stage, Super,
-};
+use kernel::base::id::{Digest, NodeId, RoundId};
+use kernel::machine::command::{AuthMethod, Command, Ip, Join, Operate, Operation};
 use kernel::machine::features::FeatureLevel;
 use kernel::machine::outcome::{ClusterEvent, Rejection, Reply};
 use kernel::machine::settings::Settings;
 use kernel::machine::state::State;
 use kernel::operator::names::OperatorRole;
-use kernel::policies::columns::DecisionInputs;
-use kernel::policies::decide::{Call, Description, Evaluation, Judgement, Policy, Reward, Slot, Tariff, presence};
-use kernel::round::{Bits, Report, SeatReport};
+use kernel::policies::decide::{Description, Slot};
+use kernel::round::{Presence, Report};
+use kernel::testing::{self, NativePolicy, PolicyUpload};
 use net::announce::AnnouncedNodes;
 use net::dial::Dialer;
 use net::keys::NodeKey;
@@ -163,12 +161,7 @@ impl Rig {
         let (metrics, tasks) = (participating_metrics(), Tasks::new());
         let store = Arc::new(disks.open(history_bytes).unwrap());
         let node = key(200).id();
-        let create_cluster = CreateCluster {
-            cluster: ClusterId { id: "lab".into(), genesis: Genesis([7; 16]) },
-            founder: Super { node, name: "super-1".into(), address: "127.0.0.1:7001".into() },
-            settings: Settings::default(),
-            now_ms: 0,
-        };
+        let create_cluster = testing::creation(node, Settings::default(), 0);
         let (group, is_created) =
             group::open_single(disks, Arc::clone(&store), create_cluster, Arc::clone(&metrics), &tasks).await.unwrap();
         let (order, order_receiver) = watch::channel(PingOrder::default());
@@ -183,7 +176,7 @@ impl Rig {
         let rig = Self { router: tcp, socket, app, part, notices: group.events(), group, events, order, _tasks: tasks };
         if is_created {
             for slot in [Slot::Reward, Slot::Ban, Slot::Signing] {
-                rig.install(slot, "{\"level\":3}", NativePolicy.description().clone()).await;
+                rig.install(slot, "{\"level\":3}", description()).await;
             }
         }
         rig
@@ -191,15 +184,12 @@ impl Rig {
 
     /// Stages and activates a policy whose component cannot run.
     pub async fn install(&self, slot: Slot, config: &str, description: Description) {
-        let bytes = slot.name().as_bytes().to_vec();
-        let (component, now_ms) = (Digest::of(&bytes), self.group.now_ms());
-        let size = u32::try_from(bytes.len()).unwrap();
-        self.propose(Command::Chunk(Chunk { component, size, offset: 0, bytes })).await;
-        let (config, by) = (config.into(), AuthMethod::File);
-        let staged = Command::Stage(Stage { slot, component, config, description, by, now_ms, author: None });
-        let Reply::Staged { policy, .. } = self.propose(staged).await else { panic!("not staged") };
-        self.propose(Command::Ready(Ready { seat: Seat(0), policy })).await;
-        self.decide(Operation::Activate { slot, policy, round: None }).await;
+        let upload = PolicyUpload::new(slot, slot.name().as_bytes(), description);
+        let upload = PolicyUpload { config: config.into(), by: AuthMethod::File, ..upload };
+        for command in upload.staging(&[0], self.group.now_ms()) {
+            self.propose(command).await;
+        }
+        self.decide(upload.activation()).await;
     }
 
     pub async fn propose(&self, command: Command) -> Reply {
@@ -208,14 +198,12 @@ impl Rig {
 
     /// Activates the latest feature level.
     pub async fn raise_level(&self) {
-        self.propose(Command::RaiseLevel(RaiseLevel { level: FeatureLevel::NEWEST, now_ms: self.group.now_ms() }))
-            .await;
+        self.propose(testing::raise_level(FeatureLevel::NEWEST, self.group.now_ms())).await;
     }
 
     pub async fn decide(&self, operation: Operation) -> Reply {
-        let now_ms = self.group.now_ms();
-        let operate = Operate { by: AuthMethod::Console, reason: "test".into(), now_ms, operation, author: None };
-        self.propose(Command::Operate(operate)).await
+        let decision = testing::decision(operation, "test", self.group.now_ms());
+        self.propose(Command::Operate(Operate { by: AuthMethod::Console, ..decision })).await
     }
 
     /// Lets followers 1 to `count` join and enter the queue, in round 1.
@@ -234,18 +222,8 @@ impl Rig {
 
     /// The request with which follower `n` joins.
     pub fn join_of(&self, n: u8) -> Join {
-        Join {
-            node: key(n).id(),
-            name: format!("follower-{n}"),
-            version: ProtocolVersion::OURS,
-            software: "0.1.0".into(),
-            ip: Ip::V4([127, 0, 0, n]),
-            port: 7_100 + u16::from(n),
-            rest: None,
-            service: None,
-            now_ms: self.group.now_ms(),
-            invitation: None,
-        }
+        let join = testing::join(key(n).id(), &format!("follower-{n}"), self.group.now_ms());
+        Join { ip: Ip::V4([127, 0, 0, n]), port: 7_100 + u16::from(n), ..join }
     }
 
     /// Settles the next round: the given followers are down, all others are up.
@@ -261,34 +239,14 @@ impl Rig {
     /// Like [`Rig::settle_at`], with a change of the report.
     pub async fn settle_with(&mut self, down: &[u8], now_ms: u64, change: impl FnOnce(&mut Report, &State)) -> RoundId {
         let down: Vec<NodeId> = down.iter().map(|n| key(*n).id()).collect();
-        let decision = self.group.read(|state| {
-            let queue = &state.queue;
-            let up = |node: &NodeId| if down.contains(node) { presence::DOWN } else { presence::UP };
-            let mut report = Report {
-                round: state.meta.settled.next(),
-                term: state.meta.term,
-                presence: queue.iter().map(up).collect(),
-                facts: vec![0; queue.len()],
-                pinged: vec![1; queue.len()],
-                answered: queue.iter().map(|node| u8::from(!down.contains(node))).collect(),
-                data: vec![0; queue.len()],
-                return_requests: Bits::zeros(queue.len()),
-                seats: vec![SeatReport {
-                    seat: Seat(0),
-                    reported: true,
-                    lag_ms: 0,
-                    open_since_ms: 1,
-                    refused: 0,
-                    grace_until: RoundId(0),
-                    load_rounds: 0,
-                    rtt: queue.iter().map(|node| if down.contains(node) { 0 } else { 250 }).collect(),
-                }],
-                ..Report::default()
-            };
+        let [mut ban, mut reward] = ["streak:1,2,2,5", "flat:10,2"].map(NativePolicy::parse);
+        (ban.description, reward.description) = (description(), description());
+        let settle = self.group.read(|state| {
+            let mut report =
+                testing::report(state, |node| if down.contains(node) { Presence::Down } else { Presence::Up });
             change(&mut report, state);
-            DecisionInputs::gather(state, report, Vec::new(), now_ms)
+            testing::settlement(state, report, &ban, &reward, now_ms)
         });
-        let settle = decision.run(Some(&NativePolicy), Some(&NativePolicy), "native").0;
         let Reply::Settled { round } = self.propose(Command::Settle(Box::new(settle))).await else {
             panic!("not settled")
         };
@@ -490,45 +448,8 @@ pub async fn ask(router: &Router, request: Request<Body>) -> Answer {
     Answer { status: parts.status, headers: parts.headers, text }
 }
 
-/// The native reward and ban policies of the rig.
-struct NativePolicy;
-
-impl Policy for NativePolicy {
-    fn description(&self) -> &Description {
-        static DESCRIPTION: std::sync::OnceLock<Description> = std::sync::OnceLock::new();
-        DESCRIPTION.get_or_init(|| Description {
-            name: "rule".into(),
-            version: "1.0.0".into(),
-            reasons: vec!["missed".into(), "answered".into()],
-            ..Description::default()
-        })
-    }
-
-    fn reward(&self, call: &Call<'_>) -> Evaluation<Reward> {
-        let up: Vec<bool> = call.members.presence.iter().map(|code| *code == presence::UP).collect();
-        Evaluation::native(Ok(Reward {
-            points: up.iter().map(|up| if *up { 10 } else { 0 }).collect(),
-            reasons: up.iter().map(|up| if *up { 2 } else { 0 }).collect(),
-            memory: Vec::new(),
-            tariff: Tariff::default(),
-        }))
-    }
-
-    fn judge(&self, call: &Call<'_>) -> Evaluation<Judgement> {
-        let members = call.members;
-        let strikes: Vec<u16> = members
-            .presence
-            .iter()
-            .zip(&members.strikes)
-            .map(|(code, strikes)| if *code == presence::DOWN { strikes + 1 } else { 0 })
-            .collect();
-        let banned: Vec<bool> = strikes.iter().map(|strikes| *strikes >= 2).collect();
-        Evaluation::native(Ok(Judgement {
-            standing: strikes.iter().map(|strikes| (*strikes).min(1) as u8 + 2 * u8::from(*strikes >= 2)).collect(),
-            until: banned.iter().map(|banned| if *banned { 5 } else { 0 }).collect(),
-            reasons: strikes.iter().map(|strikes| u16::from(*strikes > 0)).collect(),
-            strikes,
-            memory: Vec::new(),
-        }))
-    }
+/// The description of all policies of the rig.
+fn description() -> Description {
+    let reasons = vec!["missed".into(), "answered".into()];
+    Description { name: "rule".into(), version: "1.0.0".into(), reasons, ..Description::default() }
 }

@@ -1,8 +1,9 @@
 //! A group of one.
 
 use kernel::base::id::{LogIndex, Term};
-use kernel::machine::command::{Command, CreateCluster, Entry, StartTerm, Super};
+use kernel::machine::command::{CreateCluster, Entry, Super};
 use kernel::machine::settings::Settings;
+use kernel::testing;
 
 use super::*;
 
@@ -101,11 +102,8 @@ async fn a_state_of_a_release_without_a_log_is_continued() {
         let store = store::Store::open(&setup.state, 64 << 20).unwrap();
         let mut state = kernel::machine::state::State::default();
         let founder = Super { node: key(0), name: "super-0".into(), address: setup.address() };
-        let create_cluster =
-            CreateCluster { cluster: rig::cluster(), founder, settings: Settings::default(), now_ms: 5 };
-        let start_term = StartTerm { term: Term(7), leader: key(0), now_ms: 6 };
-        let commands =
-            [Command::CreateCluster(Box::new(create_cluster)), Command::StartTerm(start_term), join(0), join(1)];
+        let creation = CreateCluster { founder, ..testing::creation(key(0), Settings::default(), 5) };
+        let commands = [testing::create(creation), testing::start_term(7, key(0), 6), join(0), join(1)];
         for (command, index) in commands.into_iter().zip(1..) {
             let outcome = state.apply(LogIndex(index), &command);
             store.commit(&[Entry { index: LogIndex(index), command }], &outcome.writes).unwrap();

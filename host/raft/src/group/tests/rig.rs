@@ -8,9 +8,10 @@ use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use kernel::base::id::{ClusterId, Genesis, NodeId, ProtocolVersion};
-use kernel::machine::command::{Command, CreateCluster, Ip, Join, Super};
+use kernel::base::id::{ClusterId, NodeId};
+use kernel::machine::command::{Command, CreateCluster, Super};
 use kernel::machine::settings::Settings;
+use kernel::testing;
 use store::{Disk, Replica, SpoolLocation, Store};
 use tokio::io::{
     AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, DuplexStream, ReadBuf, ReadHalf, WriteHalf, duplex,
@@ -38,7 +39,7 @@ pub(crate) fn key(n: u8) -> NodeId {
 }
 
 pub(crate) fn cluster() -> ClusterId {
-    ClusterId { id: "lab".into(), genesis: Genesis([7; 16]) }
+    testing::cluster_id()
 }
 
 /// The command with which a member joins; a different member for each number.
@@ -48,18 +49,7 @@ pub(crate) fn join(n: u16) -> Command {
         let bytes = [[9, a, b].as_slice(), &[5; 28], &[last]].concat();
         NodeId::checked(bytes.try_into().ok()?).ok()
     });
-    Command::Join(Join {
-        node: node.unwrap(),
-        name: format!("node-{n}"),
-        version: ProtocolVersion { major: 0, minor: 1 },
-        software: "test".into(),
-        ip: Ip::V4([127, 0, 0, 1]),
-        port: 7_000,
-        rest: None,
-        now_ms: 1,
-        service: None,
-        invitation: None,
-    })
+    Command::Join(testing::join(node.unwrap(), &format!("node-{n}"), 1))
 }
 
 /// The network between replicas: pipes that can be cut and delayed.
@@ -262,7 +252,7 @@ pub(crate) fn group_options(
         log_retention: LogRetention::default(),
         blocking: BlockingMode::Inline,
         watcher: Arc::new(()),
-        create_cluster: CreateCluster { cluster: cluster(), founder, settings: Settings::default(), now_ms: 0 },
+        create_cluster: CreateCluster { founder, ..testing::creation(setup.key(), Settings::default(), 0) },
         may_create_cluster,
     }
 }

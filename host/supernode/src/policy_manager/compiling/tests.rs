@@ -3,9 +3,8 @@
 use std::path::Path;
 
 use config::Config;
-use kernel::base::id::{ClusterId, Genesis};
-use kernel::machine::command::{CreateCluster, Super};
 use kernel::machine::settings::Settings;
+use kernel::testing;
 use net::keys::NodeKey;
 use net::tasks::Tasks;
 use policy::Engine;
@@ -20,12 +19,7 @@ const HANG: Duration = Duration::from_secs(60);
 /// Starts a group of one super, and the policy manager of that super.
 async fn start_super(disk: &Disks) -> (Tasks, Group, PolicyManager) {
     let (tasks, node) = (Tasks::new(), NodeKey::from_seed(&[1; 32]).id());
-    let create_cluster = CreateCluster {
-        cluster: ClusterId { id: "lab".into(), genesis: Genesis([7; 16]) },
-        founder: Super { node, name: "super-1".into(), address: "127.0.0.1:7001".into() },
-        settings: Settings::default(),
-        now_ms: 0,
-    };
+    let create_cluster = testing::creation(node, Settings::default(), 0);
     let store = Arc::new(disk.open(1 << 20).unwrap());
     let (group, _) = group::open_single(disk, store, create_cluster, Arc::default(), &tasks).await.unwrap();
     let policies = PolicyManager::new(group.clone(), node, Engine::new().unwrap());

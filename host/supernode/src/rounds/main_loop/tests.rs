@@ -3,14 +3,13 @@
 use std::future::poll_fn;
 
 use futures_util::FutureExt as _;
-use kernel::base::id::{ClusterId, Digest, Genesis, ProtocolVersion, Seat};
-use kernel::machine::command::{
-    AuthMethod, Chunk, CreateCluster, Ip, Join, Operate, Operation, Ready, SettingChange, Stage, Super,
-};
+use kernel::base::id::{Digest, ProtocolVersion};
+use kernel::machine::command::{Join, Operation, SettingChange};
 use kernel::machine::settings::Settings;
 use kernel::members::admission::{AdmissionError, Terms};
 use kernel::policies::decide::{Description, Slot};
 use kernel::round::Presence;
+use kernel::testing::{self, PolicyUpload};
 use net::listen::Limits;
 use policy::Engine;
 use prometheus_client::metrics::counter::Counter;
@@ -45,12 +44,7 @@ async fn rig() -> (Rig, Supernode) {
 async fn rig_with_rounds(interval_ms: u64) -> (Rig, Supernode) {
     let key = Arc::new(NodeKey::from_seed(&[1; 32]));
     let (tasks, metrics) = (Tasks::new(), Arc::new(SuperMetrics::new()));
-    let create_cluster = CreateCluster {
-        cluster: ClusterId { id: "lab".into(), genesis: Genesis([7; 16]) },
-        founder: Super { node: key.id(), name: "super-1".into(), address: "127.0.0.1:7001".into() },
-        settings: Settings { interval_ms, ..Settings::default() },
-        now_ms: 0,
-    };
+    let create_cluster = testing::creation(key.id(), Settings { interval_ms, ..Settings::default() }, 0);
     let disks = Disks::memory();
     let store = Arc::new(disks.open(1 << 20).unwrap());
     let (group, _) = group::open_single(&disks, store, create_cluster, Arc::clone(&metrics), &tasks).await.unwrap();
@@ -170,33 +164,17 @@ impl Rig {
     }
 
     async fn operate(&self, operation: Operation) -> Reply {
-        let operate = Operate {
-            by: AuthMethod::Console,
-            reason: "test".into(),
-            now_ms: self.group.now_ms(),
-            operation,
-            author: None,
-        };
-        self.propose(Command::Operate(operate)).await
+        self.propose(testing::operate(operation, "test", self.group.now_ms())).await
     }
 
     /// Stages a ban policy that is ready but not active.
     async fn stage_policy(&self) -> Digest {
-        let bytes = b"no component, but nobody runs it".to_vec();
-        let (component, size) = (Digest::of(&bytes), bytes.len() as u32);
-        self.propose(Command::Chunk(Chunk { component, size, offset: 0, bytes })).await;
-        let stage = Stage {
-            slot: Slot::Ban,
-            component,
-            config: "{}".into(),
-            description: Description { name: "lenient".into(), version: "0.2.0".into(), ..Description::default() },
-            by: AuthMethod::Console,
-            now_ms: self.group.now_ms(),
-            author: None,
-        };
-        let Reply::Staged { policy, .. } = self.propose(Command::Stage(stage)).await else { panic!("not staged") };
-        self.propose(Command::Ready(Ready { seat: Seat(0), policy })).await;
-        policy
+        let description = Description { name: "lenient".into(), version: "0.2.0".into(), ..Description::default() };
+        let upload = PolicyUpload::new(Slot::Ban, b"no component, but nobody runs it", description);
+        for command in upload.staging(&[0], self.group.now_ms()) {
+            self.propose(command).await;
+        }
+        upload.digest()
     }
 
     /// Waits until the stream to the follower is closed.
@@ -278,18 +256,7 @@ async fn a_full_mailbox_does_not_starve_results() {
 async fn the_service_of_an_attached_follower_is_committed_when_the_level_rises() {
     let (rig, mut supernode) = rig().await;
     let service = Service::new(8080, "/debian", "").unwrap();
-    let join = Join {
-        node: FOLLOWER,
-        name: "f".into(),
-        version: ProtocolVersion::OURS,
-        software: String::new(),
-        ip: Ip::V4([127, 0, 0, 1]),
-        port: 7101,
-        rest: None,
-        now_ms: rig.group.now_ms(),
-        service: Some(service.clone()),
-        invitation: None,
-    };
+    let join = Join { service: Some(service.clone()), ..testing::join(FOLLOWER, "f", rig.group.now_ms()) };
     rig.propose(Command::Join(join)).await;
     let declared = || rig.group.read(|state| state.members[&FOLLOWER].profile.declared_service().cloned());
     assert_eq!(declared(), None);

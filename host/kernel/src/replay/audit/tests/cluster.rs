@@ -2,45 +2,17 @@
 
 use super::*;
 
-/// Pays 10 points to members that are up. Counts misses in its memory, and bans for the third one.
-pub(super) struct Counting(Description);
+/// Counts misses in its memory, and bans for the third one.
+const BAN: &str = "keeps:3,5";
+const REWARD: &str = "flat:10";
 
-impl Counting {
-    fn new() -> Self {
-        Self(Description { name: "counting".into(), memory_bytes: 1, ..Description::default() })
-    }
-}
-
-impl Policy for Counting {
-    fn description(&self) -> &Description {
-        &self.0
-    }
-
-    fn reward(&self, call: &Call<'_>) -> Evaluation<Reward> {
-        let points = call.members.presence.iter().map(|code| 10 * i64::from(*code == presence::UP)).collect();
-        let (reasons, memory) = (vec![0; call.members.len()], call.memory.to_vec());
-        Evaluation::native(Ok(Reward { points, reasons, memory, ..Reward::default() }))
-    }
-
-    fn judge(&self, call: &Call<'_>) -> Evaluation<Judgement> {
-        let rows = call.memory.iter().zip(&call.members.presence);
-        let memory: Vec<u8> = rows.map(|(misses, code)| misses + u8::from(*code == presence::DOWN)).collect();
-        Evaluation::native(Ok(Judgement {
-            strikes: memory.iter().map(|misses| u16::from(*misses)).collect(),
-            standing: memory.iter().map(|misses| if *misses >= 3 { 3 } else { 0 }).collect(),
-            until: memory.iter().map(|misses| if *misses >= 3 { 5 } else { 0 }).collect(),
-            reasons: vec![0; memory.len()],
-            memory,
-        }))
-    }
-}
-
-/// Provides the policy, or fails to.
+/// Provides the policies, or fails to.
 pub(super) struct Available(pub bool);
 
 impl Policies for Available {
-    fn get(&mut self, _: &State, _: Digest) -> Result<Box<dyn Policy>, Box<dyn core::error::Error>> {
-        if self.0 { Ok(Box::new(Counting::new())) } else { Err("no component".into()) }
+    fn get(&mut self, _: &State, digest: Digest) -> Result<Box<dyn Policy>, Box<dyn core::error::Error>> {
+        let text = if digest == PolicyUpload::native(BAN).digest() { BAN } else { REWARD };
+        if self.0 { Ok(Box::new(NativePolicy::parse(text))) } else { Err("no component".into()) }
     }
 }
 
@@ -65,34 +37,19 @@ impl Cluster {
     /// Two supers, four members and four validators after two rounds. Every second round gets a statement.
     pub(super) fn at_level(level: FeatureLevel) -> Self {
         let mut cluster = Self::default();
-        cluster.accept(Command::CreateCluster(Box::new(CreateCluster {
-            cluster: ClusterId { id: "lab".into(), genesis: Genesis([7; 16]) },
-            founder: row(0).holder,
-            settings: Settings { statement_rounds: 2, ..Settings::default() },
-            now_ms: 0,
-        })));
+        let settings = Settings { statement_rounds: 2, ..Settings::default() };
+        cluster.accept(testing::create(testing::creation(row(0).holder.node, settings, 0)));
         cluster.accept(Command::RaiseLevel(RaiseLevel { level, now_ms: 0 }));
         cluster.start_term();
-        let component = Digest::of(b"c");
-        cluster.accept(Command::Chunk(Chunk { component, size: 1, offset: 0, bytes: b"c".to_vec() }));
-        for slot in Slot::OF_ROUNDS {
-            let (config, description) = (format!("{{\"{slot}\":1}}"), Counting::new().0);
-            let policy = Digest::of_policy(component, Digest::of(config.as_bytes()));
-            let by = AuthMethod::Socket;
-            cluster.accept(Command::Stage(Stage { slot, component, config, description, by, now_ms: 0, author: None }));
-            cluster.accept(Command::Ready(Ready { seat: Seat(0), policy }));
-            cluster.operate(Operation::Activate { slot, policy, round: None });
+        for command in [REWARD, BAN].into_iter().flat_map(|text| PolicyUpload::native(text).installation(&[0], 0)) {
+            cluster.accept(command);
         }
         cluster.set_supers(2);
         for (number, name) in (0..).zip(["a", "b", "c", "d"]) {
             cluster.join(name);
             let (node, address) = (validator(number), "localhost:1".into());
-            cluster.operate(Operation::AddValidator(Validator {
-                node,
-                name: name.into(),
-                address,
-                has_connected: false,
-            }));
+            let validator = Validator { node, name: name.into(), address, has_connected: false };
+            cluster.operate(Operation::AddValidator(validator));
         }
         cluster.rounds(2, "ssss");
         cluster
@@ -115,49 +72,25 @@ impl Cluster {
     }
 
     pub(super) fn operate(&mut self, operation: Operation) {
-        self.accept(Command::Operate(Operate {
-            by: AuthMethod::Socket,
-            reason: "test".into(),
-            now_ms: 0,
-            operation,
-            author: None,
-        }));
+        self.accept(testing::operate(operation, "test", 0));
     }
 
     pub(super) fn join(&mut self, name: &str) {
-        self.accept(Command::Join(World::default().join(name)));
+        self.accept(Command::Join(testing::join(node(name), name, 0)));
     }
 
     pub(super) fn claim(&mut self, name: &str, to: &str) {
-        let (node, to, digest, amount) = (node(name), node(to), Digest::default(), Amount::Exactly(5));
-        self.accept(Command::Claim(Claim {
-            node,
-            sequence: 1,
-            expires_ms: 1 << 20,
-            amount,
-            to,
-            digest,
-            now_ms: 0,
-            key: None,
-            proof: None,
-            via: None,
-        }));
+        let claim = testing::claim(node(name), 1, Amount::Exactly(5), 0);
+        self.accept(Command::Claim(Claim { to: node(to), expires_ms: 1 << 20, ..claim }));
     }
 
     pub(super) fn start_term(&mut self) {
-        let term = Term(self.state.meta.term.0 + 1);
-        self.accept(Command::StartTerm(StartTerm { term, leader: row(0).holder.node, now_ms: 0 }));
+        self.accept(testing::start_term(self.state.meta.term.0 + 1, row(0).holder.node, 0));
     }
 
     pub(super) fn set_supers(&mut self, count: u8) {
-        let (membership_index, supers) = (self.state.meta.applied, (0..count).map(|seat| row(seat).holder).collect());
-        self.accept(Command::UpdateSupers(UpdateSupers {
-            membership_index,
-            supers,
-            now_ms: 0,
-            reason: None,
-            author: None,
-        }));
+        let supers = (0..count).map(|seat| row(seat).holder).collect();
+        self.accept(testing::update_supers(self.state.meta.applied.0, supers, 0));
     }
 
     /// Opens the round that is `ahead` of the last settled one. All supers observe the same: see [`partial_from`].
@@ -180,7 +113,7 @@ impl Cluster {
         change(&mut report);
         let now_ms = self.state.meta.settled_ms + 10_000;
         let inputs = DecisionInputs::gather(&self.state, report, observed.signed.clone(), now_ms);
-        inputs.run(Some(&Counting::new()), Some(&Counting::new()), "native").0
+        inputs.run(Some(&NativePolicy::parse(BAN)), Some(&NativePolicy::parse(REWARD)), "native").0
     }
 
     pub(super) fn decide(&self, letters: &str) -> Settle {

@@ -1,9 +1,9 @@
 //! Tests policy changes in a group: staging on any super, compiling on all of them, shadowing, activation and rollback.
 
 use config::builtin;
-use kernel::machine::command::{AuthMethod, Operate, Operation};
+use kernel::machine::command::{AuthMethod, Operation};
 use kernel::machine::outcome::Rejection;
-use kernel::policies::decide::FaultKind;
+use kernel::policies::decide::{Description, FaultKind};
 use supernode::SuperPart;
 
 use super::*;
@@ -30,9 +30,7 @@ impl TestCluster {
 
     async fn operate(&self, operation: Operation) -> Result<Reply, Rejection> {
         let group = self.leader().await;
-        let operate =
-            Operate { by: AuthMethod::Socket, reason: "test".into(), now_ms: group.now_ms(), operation, author: None };
-        group.propose(Command::Operate(operate)).await.unwrap()
+        group.propose(testing::operate(operation, "test", group.now_ms())).await.unwrap()
     }
 }
 
@@ -127,22 +125,11 @@ async fn a_super_that_cannot_run_a_policy_reports_the_reason() {
     let cluster = TestCluster::of(1, 1_000).await;
     let leader = cluster.leader().await;
     // These bytes never passed admission. Only a faulty super or one of a later release would propose them.
-    let bytes = b"\0asm of another release".to_vec();
-    let (component, now_ms) = (Digest::of(&bytes), leader.now_ms());
-    let chunk = kernel::machine::command::Chunk { component, size: bytes.len() as u32, offset: 0, bytes };
-    leader.propose(Command::Chunk(chunk)).await.unwrap().unwrap();
-    let stage = kernel::machine::command::Stage {
-        slot: Slot::Ban,
-        component,
-        config: "{}".into(),
-        description: kernel::policies::decide::Description::default(),
-        by: AuthMethod::Socket,
-        now_ms,
-        author: None,
-    };
-    let Reply::Staged { policy, .. } = leader.propose(Command::Stage(stage)).await.unwrap().unwrap() else {
-        panic!("not staged")
-    };
+    let upload = PolicyUpload::new(Slot::Ban, b"\0asm of another release", Description::default());
+    for command in upload.staging(&[], leader.now_ms()) {
+        leader.propose(command).await.unwrap().unwrap();
+    }
+    let policy = upload.digest();
     until(&leader, |state| !state.policies[&policy].unready_seats.is_empty()).await;
     let why = leader.read(|state| state.policies[&policy].unready_seats[0].1.clone());
     assert!(why.starts_with("component: ") || why.starts_with("decode: "), "{why}");

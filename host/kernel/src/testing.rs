@@ -1,0 +1,227 @@
+//! Commands from which tests, simulations and benchmarks build a cluster. Each harness applies them in its own way: to
+//! a state, to a store, or through Raft.
+//!
+//! Functions that return the content of a command fill it with usual values. A caller overrides the fields that matter
+//! to it, as in `Join { port: 1, ..testing::join(node, "a", 0) }`.
+#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test that is set up wrongly may panic")]
+
+use alloc::boxed::Box;
+use alloc::string::{String, ToString};
+use alloc::vec;
+use alloc::vec::Vec;
+
+use crate::base::id::{ClusterId, Digest, Genesis, LogIndex, NodeId, ProtocolVersion, RoundId, Seat, Term};
+use crate::base::limits::CHUNK_BYTES;
+use crate::machine::command::{
+    Amount, AuthMethod, Chunk, Claim, Command, CreateCluster, Ip, Join, Operate, Operation, RaiseLevel, Ready, Settle,
+    Stage, StartTerm, Super, Transfer, UpdateSupers,
+};
+use crate::machine::features::FeatureLevel;
+use crate::machine::settings::Settings;
+use crate::machine::state::State;
+use crate::members::owner::{OwnerAction, OwnerRequest};
+use crate::policies::columns::DecisionInputs;
+use crate::policies::decide::{Description, Policy, Slot};
+use crate::round::{Bits, OpenRound, PartialReport, Presence, Report, SeatReport};
+
+mod native_policy;
+
+pub use native_policy::NativePolicy;
+
+/// Time after which the requests of this module expire, ms.
+const VALID_MS: u64 = 60_000;
+
+/// The cluster `lab`.
+pub fn cluster_id() -> ClusterId {
+    ClusterId { id: "lab".into(), genesis: Genesis([7; 16]) }
+}
+
+/// The creation of the cluster `lab` by `super-1`.
+pub fn creation(founder: NodeId, settings: Settings, now_ms: u64) -> CreateCluster {
+    let founder = Super { node: founder, name: "super-1".into(), address: "127.0.0.1:7001".into() };
+    CreateCluster { cluster: cluster_id(), founder, settings, now_ms }
+}
+
+pub fn create(creation: CreateCluster) -> Command {
+    Command::CreateCluster(Box::new(creation))
+}
+
+pub fn start_term(term: u64, leader: NodeId, now_ms: u64) -> Command {
+    Command::StartTerm(StartTerm { term: Term(term), leader, now_ms })
+}
+
+pub fn raise_level(level: FeatureLevel, now_ms: u64) -> Command {
+    Command::RaiseLevel(RaiseLevel { level, now_ms })
+}
+
+pub fn update_supers(membership_index: u64, supers: Vec<Super>, now_ms: u64) -> Command {
+    let membership_index = LogIndex(membership_index);
+    Command::UpdateSupers(UpdateSupers { membership_index, supers, now_ms, reason: None, author: None })
+}
+
+/// An operator's decision that came through the admin socket.
+pub fn decision(operation: Operation, reason: &str, now_ms: u64) -> Operate {
+    Operate { by: AuthMethod::Socket, reason: reason.into(), now_ms, operation, author: None }
+}
+
+/// A [`decision`] as a command.
+pub fn operate(operation: Operation, reason: &str, now_ms: u64) -> Command {
+    Command::Operate(decision(operation, reason, now_ms))
+}
+
+/// A join from the loopback address, to which the limits of network groups do not apply.
+pub fn join(node: NodeId, name: &str, now_ms: u64) -> Join {
+    Join {
+        node,
+        name: name.into(),
+        version: ProtocolVersion::OURS,
+        software: "0.1.0".into(),
+        ip: Ip::V4([127, 0, 0, 1]),
+        port: 7_000,
+        rest: None,
+        now_ms,
+        service: None,
+        invitation: None,
+    }
+}
+
+/// A claim to the node's own wallet. Like the next two requests, it has no proof, which feature level 5 requires.
+pub fn claim(node: NodeId, sequence: u64, amount: Amount, now_ms: u64) -> Claim {
+    let (expires_ms, digest) = (now_ms.saturating_add(VALID_MS), Digest::of(&sequence.to_be_bytes()));
+    Claim { node, sequence, expires_ms, amount, to: node, digest, now_ms, key: None, proof: None, via: None }
+}
+
+pub fn transfer(from: NodeId, to: NodeId, sequence: u64, amount: u64, now_ms: u64) -> Transfer {
+    let (expires_ms, digest) = (now_ms.saturating_add(VALID_MS), Digest::of(&sequence.to_be_bytes()));
+    Transfer { from, sequence, expires_ms, to, amount, digest, now_ms, key: None, proof: None, via: None }
+}
+
+pub fn owner_request(node: NodeId, sequence: u64, action: OwnerAction, now_ms: u64) -> OwnerRequest {
+    let expires_ms = now_ms.saturating_add(VALID_MS);
+    OwnerRequest { node, sequence, expires_ms, action, now_ms, key: None, proof: None, via: None }
+}
+
+/// A policy that is about to be staged. The kernel never runs a component, so any bytes will do.
+#[derive(Clone, Debug)]
+pub struct PolicyUpload {
+    pub slot: Slot,
+    pub component: Vec<u8>,
+    pub config: String,
+    pub description: Description,
+    pub by: AuthMethod,
+}
+
+impl PolicyUpload {
+    /// A policy with an empty config.
+    pub fn new(slot: Slot, component: &[u8], description: Description) -> Self {
+        Self { slot, component: component.into(), config: "{}".into(), description, by: AuthMethod::Socket }
+    }
+
+    /// The [`NativePolicy`] with this text, which is also its component.
+    pub fn native(text: &str) -> Self {
+        let policy = NativePolicy::parse(text);
+        Self::new(policy.slot(), text.as_bytes(), policy.description)
+    }
+
+    /// The digest of the policy, which covers component and config.
+    pub fn digest(&self) -> Digest {
+        Digest::of_policy(Digest::of(&self.component), Digest::of(self.config.as_bytes()))
+    }
+
+    /// Uploads the component.
+    pub fn chunks(&self) -> Vec<Command> {
+        let (component, size) = (Digest::of(&self.component), self.component.len() as u32);
+        let pieces = self.component.chunks(CHUNK_BYTES).zip((0..).step_by(CHUNK_BYTES));
+        pieces.map(|(bytes, offset)| Command::Chunk(Chunk { component, size, offset, bytes: bytes.into() })).collect()
+    }
+
+    /// Makes a candidate from the uploaded component.
+    pub fn stage(&self, now_ms: u64) -> Command {
+        let Self { slot, component, config, description, by } = self.clone();
+        Command::Stage(Stage { slot, component: Digest::of(&component), config, description, by, now_ms, author: None })
+    }
+
+    /// Uploads and stages the policy, and reports it as ready on these seats.
+    pub fn staging(&self, seats: &[u8], now_ms: u64) -> Vec<Command> {
+        let (mut commands, policy) = (self.chunks(), self.digest());
+        commands.push(self.stage(now_ms));
+        commands.extend(seats.iter().map(|seat| Command::Ready(Ready { seat: Seat(*seat), policy })));
+        commands
+    }
+
+    /// Activates the staged policy as early as possible.
+    pub fn activation(&self) -> Operation {
+        Operation::Activate { slot: self.slot, policy: self.digest(), round: None }
+    }
+
+    /// [Stages](Self::staging) and activates the policy.
+    pub fn installation(&self, seats: &[u8], now_ms: u64) -> Vec<Command> {
+        let mut commands = self.staging(seats, now_ms);
+        commands.push(Command::Operate(Operate { by: self.by, ..decision(self.activation(), "", now_ms) }));
+        commands
+    }
+}
+
+/// The report of a super that has pinged none of the `members` in the queue.
+pub fn partial_report(cluster: &ClusterId, open: OpenRound, seat: Seat, members: usize) -> PartialReport {
+    PartialReport {
+        cluster: cluster.to_string(),
+        open,
+        seat,
+        pinged: Bits::zeros(members),
+        answered: Bits::zeros(members),
+        void: Bits::zeros(members),
+        facts: Vec::new(),
+        rtt: vec![0; members],
+        data: Vec::new(),
+        addresses: Vec::new(),
+        return_requests: Bits::zeros(members),
+        lag_ms: 0,
+        open_since_ms: 1,
+        open_all_round: true,
+        refused: 0,
+        secret: [seat.0; 16],
+        spread_ms: 1_000,
+        level: FeatureLevel::NEWEST,
+        holdings_digest: None,
+        checks: None,
+    }
+}
+
+/// The part of a report that the first seat contributes, with these codes of round trips.
+pub fn seat_report(rtt: Vec<u16>) -> SeatReport {
+    SeatReport {
+        seat: Seat(0),
+        reported: true,
+        lag_ms: 0,
+        open_since_ms: 1,
+        refused: 0,
+        grace_until: RoundId(0),
+        load_rounds: 0,
+        rtt,
+    }
+}
+
+/// The merged report of the next round, in which only the first seat observed the queue. The guard has not evaluated
+/// it, so the round is trusted.
+pub fn report(state: &State, presence: impl FnMut(&NodeId) -> Presence) -> Report {
+    let seen: Vec<Presence> = state.queue.iter().map(presence).collect();
+    let column = |value: fn(Presence) -> u8| seen.iter().copied().map(value).collect();
+    Report {
+        round: state.meta.settled.next(),
+        term: state.meta.term,
+        presence: column(Presence::code),
+        facts: vec![0; seen.len()],
+        pinged: column(|seen| u8::from(seen != Presence::Unknown)),
+        answered: column(|seen| u8::from(seen == Presence::Up)),
+        data: vec![0; seen.len()],
+        return_requests: Bits::zeros(seen.len()),
+        seats: vec![seat_report(seen.iter().map(|seen| if *seen == Presence::Up { 250 } else { 0 }).collect())],
+        ..Report::default()
+    }
+}
+
+/// The settlement that a leader proposes for a report, without partial reports.
+pub fn settlement(state: &State, report: Report, ban: &dyn Policy, reward: &dyn Policy, now_ms: u64) -> Settle {
+    DecisionInputs::gather(state, report, Vec::new(), now_ms).run(Some(ban), Some(reward), "native").0
+}
