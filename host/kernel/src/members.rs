@@ -26,10 +26,13 @@ pub mod join;
 pub mod owner;
 mod profile;
 pub mod queue;
+pub mod reception;
 pub mod reliability;
 pub mod remove;
+pub mod status;
 mod table;
 pub(crate) mod warning;
+pub mod welcome;
 
 pub use profile::SharedProfile;
 pub use table::NodeTable;

@@ -9,9 +9,10 @@
 //! --seeds 0..20000` runs many seeds and continues after failures; `--seed N` runs one and prints its events.
 //!
 //! Network, disks, clocks and processes are simulated. The kernel is the real one: walks, signed partial reports,
-//! merge, guard, the leader's timing, the cluster's time, settlements, seats and ledger. So is the follower: its choice
-//! of supers, its waits, its frames and its files. A super's main loop is a model. With `--real`, Raft, the store and
-//! the gRPC between replicas are real too, which is several times slower. TLS is tested in `tests/cluster`.
+//! merge, guard, the leader's timing, the cluster's time, settlements, seats, ledger, and the answers to hellos.
+//! So is the follower: its choice of supers, its waits, its frames and its files. A super's main loop is a model. With
+//! `--real`, Raft, the store and the gRPC between replicas are real too, which is several times slower. TLS is tested in
+//! `tests/cluster`.
 //!
 //! If a seed fails, either the program or the simulation is wrong. Never weaken the oracle to make a seed pass.
 #![forbid(unsafe_code)]
@@ -99,6 +100,8 @@ pub enum Scenario {
     Services,
     /// Owners replace the keys of followers during random faults, while supers forge claims and thieves use former keys.
     Keys,
+    /// The network admits only invited followers. Some of them start without an invitation, or with a false one.
+    Invitations,
 }
 
 impl Scenario {

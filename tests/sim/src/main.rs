@@ -12,7 +12,7 @@
 //! runs 100,000 rounds for each seed. `--real` uses the program's real Raft. `--seconds` sets the simulated time
 //! until the faults stop. `--failovers` lets supers fail in quick succession. `--services` enforces checks, and
 //! breaks services, their origin, the check and the supers' routes. `--keys` replaces the keys of followers and forges claims.
-//! `--payouts` adds payouts to any of these.
+//! `--invitations` admits only invited followers. `--payouts` adds payouts to any of these.
 //!
 //! If a seed fails, the program prints the command that repeats the seed, and exits with 1.
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "this is a command line tool")]
@@ -41,6 +41,7 @@ fn main() -> ExitCode {
             "--failovers" => Some(Scenario::Failovers),
             "--services" => Some(Scenario::Services),
             "--keys" => Some(Scenario::Keys),
+            "--invitations" => Some(Scenario::Invitations),
             "--long" => Some(Scenario::Long),
             "--real" => Some(Scenario::Real),
             _ => None,
@@ -64,7 +65,7 @@ fn main() -> ExitCode {
             _ => {
                 eprintln!(
                     "unknown or incomplete option `{argument}`\n\
-                     usage: sim [--paths | --short-paths | --failovers | --services | --keys | --long | --real] [--payouts] [--seconds N] [--seed N | --seeds A..B]"
+                     usage: sim [--paths | --short-paths | --failovers | --services | --keys | --invitations | --long | --real] [--payouts] [--seconds N] [--seed N | --seeds A..B]"
                 );
                 return ExitCode::from(2);
             }
@@ -181,6 +182,7 @@ fn repeat_command(seed: u64, options: Options) -> String {
         Scenario::Failovers => "--failovers ",
         Scenario::Services => "--services ",
         Scenario::Keys => "--keys ",
+        Scenario::Invitations => "--invitations ",
         Scenario::Long => "--long ",
         Scenario::Real => "--real ",
     };
@@ -203,7 +205,8 @@ fn print_false_suspensions(total: &Total, options: Options) {
         | Scenario::Long
         | Scenario::Real
         | Scenario::Services
-        | Scenario::Keys => return,
+        | Scenario::Keys
+        | Scenario::Invitations => return,
     };
     let hours = hours_of(count("member rounds"), seconds);
     println!(

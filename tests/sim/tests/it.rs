@@ -37,6 +37,14 @@ fn a_run_with_payouts_pays_every_point_once() {
 }
 
 #[test]
+fn only_followers_with_an_invitation_join_a_closed_network() {
+    let result = check(Options { scenario: Scenario::Invitations, length_us: 60 * S, ..Options::default() });
+    for counter in ["joins with an invitation", "refusals without an invitation", "refusals of false invitations"] {
+        assert!(result.counts.get(counter) > Some(&1), "{counter}: {:#?}", result.counts);
+    }
+}
+
+#[test]
 fn the_oracle_detects_a_deliberate_bug() {
     let options = Options { bug: PlantedBug::SettledTwice, ..Options::default() };
     let mut violations = (0..10).filter_map(|seed| run_seed(seed, options).violation);

@@ -10,9 +10,7 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 use crate::base::id::{MemberNumber, NodeId, ProtocolVersion, RoundId, is_name};
-use crate::base::limits::{
-    FULL_RETRY_ROUNDS, GOODBYE_WINDOW_MS, GOODBYES, HELLOS_ROUND, PONG_ADDRESS_CHARS, REFUSED_WAIT_MS,
-};
+use crate::base::limits::{GOODBYE_WINDOW_MS, GOODBYES, HELLOS_ROUND, PONG_ADDRESS_CHARS};
 use crate::base::standing::Standing;
 use crate::checks::service::Service;
 use crate::machine::command::{Ip, Join, Leave, ReportOutdated};
@@ -20,6 +18,7 @@ use crate::machine::features::FeatureLevel;
 use crate::machine::outcome::{Move, MoveCause, Rejection, Reply};
 use crate::machine::state::{Effects, Meta, NetworkGroup, State};
 use crate::members::admission::{AdmissionError, Terms};
+use crate::members::reception::full_retry_ms;
 use crate::members::{Hello, HelloRejection, Member, Profile, QueueState, REMOVED_BY_RESTORE, is_printable, network};
 use crate::policies::decide::Slot;
 use crate::settlement::ban::Ban;
@@ -63,8 +62,7 @@ impl State {
             Err(Rejection::WrongRole) => Err(HelloRejection::WrongRole),
             Err(Rejection::SlowDown) => Err(HelloRejection::SlowDown { retry_ms: meta.settings.interval_ms }),
             Err(Rejection::Full { what }) => {
-                let rounds_ms = meta.settings.interval_ms.saturating_mul(FULL_RETRY_ROUNDS);
-                Err(HelloRejection::Full { what, retry_ms: rounds_ms.min(REFUSED_WAIT_MS) })
+                Err(HelloRejection::Full { what, retry_ms: full_retry_ms(meta.settings.interval_ms) })
             }
             Err(Rejection::Malformed { what }) => Err(HelloRejection::Malformed { what }),
             // The checks above cover every other reason to reject a join.

@@ -10,17 +10,13 @@ use std::time::Duration;
 use kernel::base::id::NodeId;
 use kernel::base::limits::VOID_LAG_DIVISOR;
 use kernel::members::HelloRejection;
+use kernel::members::reception::{WAITING_HELLOS, hello_wait_us};
+use kernel::members::welcome::WelcomeContent;
 use kernel::round::walk::Timing;
 use kernel::round::{OpenRound, SeatRow, SignedPartialReport};
 
-use super::hello::WelcomeContent;
 use crate::mailbox::{AttachRequest, RoundMessage, StreamId};
 use crate::rounds::main_loop::Supernode;
-
-/// Hellos that may wait until this super is open.
-const MAX_WAITING_HELLOS: usize = 1_024;
-/// How long a hello may wait at a super that has just started, µs. If the ping timeout is longer, that applies.
-const START_WAIT_US: u64 = 5_000_000;
 
 /// An announced round that cannot start here yet: the settlement whose queue it uses is not applied.
 #[derive(Clone, Copy, Debug)]
@@ -169,12 +165,11 @@ impl Supernode {
 
     /// Stores a hello until this super is open. Otherwise a super would lose its followers at each restart.
     pub(super) fn queue_hello(&mut self, attach: Box<AttachRequest>) {
-        if self.waiting_hellos.len() >= MAX_WAITING_HELLOS {
+        if self.waiting_hellos.len() >= WAITING_HELLOS {
             return self.refuse_busy(*attach);
         }
         let has_just_started = self.open_since_ms == 0;
-        let wait_us = if has_just_started { START_WAIT_US.max(self.timing.timeout_us) } else { self.timing.timeout_us };
-        let until_us = self.now_us().saturating_add(wait_us);
+        let until_us = self.now_us().saturating_add(hello_wait_us(self.timing.timeout_us, has_just_started));
         self.waiting_hellos.push_back(WaitingHello { until_us, attach });
     }
 

@@ -5,16 +5,13 @@
 use std::sync::Arc;
 
 use kernel::base::id::{NodeId, RoundId};
-use kernel::base::standing::Standing;
 use kernel::checks::CheckMode;
 use kernel::checks::report::CheckedRound;
 use kernel::machine::state::State;
-use kernel::members::{HelloRejection, Member, QueueState};
-use kernel::settlement::ban::Ban;
+use kernel::members::HelloRejection;
 use net::cluster_time::system_time_ms;
 use wire::message::{FollowerStatus, ToFollower, Welcome};
 
-use super::hello::welcome;
 use crate::checks::own_checks;
 use crate::early_warnings::EarlyWarnings;
 use crate::rounds::main_loop::Supernode;
@@ -37,11 +34,7 @@ impl Supernode {
     /// Handles a settled round.
     pub(super) fn handle_settlement(&mut self, round: RoundId) {
         self.publish_order(round);
-        self.excluded_members = self.group.read(|state| {
-            let is_excluded =
-                |m: &&Member| m.hot.standing == Standing::Banned || m.hot.queue_state == QueueState::OutOutdated;
-            state.members.values().filter(is_excluded).count() as u64
-        });
+        self.excluded_members = self.group.read(State::excluded_members);
         let row = self.seat_row();
         self.availability.note_settlement(round, row.as_ref());
         self.followers.forget_replacements(self.now_us());
@@ -121,7 +114,7 @@ impl Supernode {
             .any(|node| self.followers.welcome_version(node).is_some_and(|version| version != self.welcome_version));
         has_changed.then(|| {
             let (spread_ms, now_ms) = (self.spread_ms(), system_time_ms());
-            self.group.read(|state| welcome(state, spread_ms, now_ms, self.public_url.clone()))
+            self.group.read(|state| state.welcome(spread_ms, now_ms, self.public_url.clone()))
         })
     }
 
@@ -164,35 +157,13 @@ fn stream_action(
     checked: Option<&CheckedRound>,
     node: &NodeId,
 ) -> StreamAction {
-    if let Err(error) = state.check_key(node) {
-        return StreamAction::Close(Some(HelloRejection::NotAdmitted(error)));
-    }
-    let Some(member) = state.members.get(node) else { return StreamAction::Close(None) };
-    if member.retirement().is_some() {
-        return StreamAction::Close(Some(HelloRejection::Retired));
-    }
-    if let Some(Ban { until, reason, .. }) = member.ban(state.meta.settled) {
-        let until_ms = state.round_end_ms(until);
-        return StreamAction::Close(Some(HelloRejection::Banned { until, until_ms, reason: reason.into() }));
-    }
-    match member.hot.queue_state {
-        QueueState::Out => return StreamAction::Close(None),
-        QueueState::OutOutdated => {
-            let accept = state.meta.settings.accept_versions.to_string();
-            return StreamAction::Close(Some(HelloRejection::Outdated { accept }));
-        }
-        QueueState::Entering | QueueState::Queued | QueueState::Leaving | QueueState::Outdated => {}
-    }
-    if state.is_missing(member) && warnings.round < state.meta.settled {
+    let status = match state.follower_status(node) {
+        Ok(status) => status,
+        Err(refusal) => return StreamAction::Close(refusal),
+    };
+    if warnings.round < state.meta.settled && state.members.get(node).is_some_and(|member| state.is_missing(member)) {
         return StreamAction::AwaitWarning;
     }
-    match state.member_status(node) {
-        Some(status) => {
-            let until_ms = status.until.map(|until| state.round_end_ms(until));
-            let (warning, checks) = (warnings.text(state, node), own_checks(state, checked, node));
-            let maintenance = member.windows().iter().copied().find(|window| window.end_ms > state.meta.stamp_ms);
-            StreamAction::SendStatus(Box::new(FollowerStatus { status, until_ms, warning, checks, maintenance }))
-        }
-        None => StreamAction::Close(None),
-    }
+    let (warning, checks) = (warnings.text(state, node), own_checks(state, checked, node));
+    StreamAction::SendStatus(Box::new(FollowerStatus { warning, checks, ..status }))
 }

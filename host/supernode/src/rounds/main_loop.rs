@@ -23,6 +23,7 @@ use kernel::machine::command::Command;
 use kernel::machine::features::FeatureLevel;
 use kernel::machine::outcome::{ClusterEvent, Rejection, Reply};
 use kernel::members::HelloRejection;
+use kernel::members::welcome::WelcomeContent;
 use kernel::round::OpenRound;
 use kernel::round::leader::LeaderRounds;
 use kernel::round::opening::{Availability, Queues};
@@ -35,7 +36,6 @@ use wire::message::Ping;
 
 use super::availability::{WaitingHello, WaitingRound};
 use super::follower_links::FollowerLinks;
-use super::hello::WelcomeContent;
 use super::peers::Peers;
 use super::walks::OpenWalk;
 use crate::checks::Checker;
@@ -430,7 +430,7 @@ impl Supernode {
     pub(super) fn close(&mut self, node: &NodeId, refusal: Option<HelloRejection>) {
         if let Some(link) = self.followers.detach(node) {
             if let Some(refusal) = refusal {
-                link.out.refuse(self.rejection_with_retry(refusal));
+                link.out.refuse(self.load().refusal_message(refusal));
             }
             self.handle_detached(node);
         }

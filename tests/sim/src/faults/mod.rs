@@ -228,6 +228,10 @@ impl Plan {
                 kinds.extend([FaultKind::NewKey, FaultKind::Theft]);
                 (gap_us, default_length_us) = (gap_us.min(5 * interval_us), 300 * S);
             }
+            Scenario::Invitations => {
+                kinds.retain(|kind| matches!(kind, FaultKind::Death | FaultKind::Path | FaultKind::Restart));
+                default_length_us = 200 * S;
+            }
             Scenario::Long => {
                 kinds = vec![FaultKind::Kill, FaultKind::Power, FaultKind::Group, FaultKind::Swap, FaultKind::Death];
                 (supers, followers, interval_us, gap_us) = (3, 5, S, 100 * S);
@@ -242,13 +246,17 @@ impl Plan {
             moves_bp: 10_000,
             moves_rounds: 1,
             joins_group_round: 100,
+            admission: u64::from(options.scenario == Scenario::Invitations),
             checks_mode: if options.scenario == Scenario::Services { CheckMode::Enforce as u64 } else { 0 },
             observers: match options.scenario {
                 Scenario::Paths | Scenario::ShortRounds => 2,
                 Scenario::Failovers => 1,
-                Scenario::Randomized | Scenario::Real | Scenario::Long | Scenario::Services | Scenario::Keys => {
-                    random.one_of(&[1, 2, 2])
-                }
+                Scenario::Randomized
+                | Scenario::Real
+                | Scenario::Long
+                | Scenario::Services
+                | Scenario::Keys
+                | Scenario::Invitations => random.one_of(&[1, 2, 2]),
             },
             ..Settings::default()
         };

@@ -4,6 +4,7 @@
 //! A process is one future, which the simulation polls itself: a paused process is not polled, and a killed one is
 //! dropped. Woken processes run in the order of their numbers, so the order in which tokio wakes them has no effect.
 
+mod invitations;
 mod keys;
 mod machine;
 mod owner;
@@ -24,6 +25,7 @@ use keys::Keys;
 pub(crate) use keys::THIEF;
 use machine::Machine;
 use net::dial::Dialer;
+use net::joining::applicant::token_file;
 use net::keys::NodeKey;
 use net::known_peers::KnownPeers;
 use net::network_faults::NetworkFaults;
@@ -99,6 +101,8 @@ impl Follower {
 struct Process {
     /// Ends with the error that the program would print.
     role: Pin<Box<dyn Future<Output = Result<(), String>>>>,
+    /// The key with which it started.
+    node: NodeId,
     waker: Waker,
     stop: CancellationToken,
     view: watch::Receiver<FollowerView>,
@@ -146,7 +150,9 @@ async fn run_role(
     let known = KnownPeers::open(folder).map_err(|error| error.to_string())?;
     let dialer = Dialer { key, known, network_faults: NetworkFaults::default() };
     let opened = PreparedFollower::open(&config, Some(folder), dialer, machine, &stop).await;
-    opened.map_err(|error| format!("{error:#}"))?.run(view, stop).await.map_err(|error| error.to_string())
+    let mut prepared = opened.map_err(|error| format!("{error:#}"))?;
+    prepared.settings.token_file = Some(token_file(folder));
+    prepared.run(view, stop).await.map_err(|error| error.to_string())
 }
 
 impl World {
@@ -201,7 +207,8 @@ impl World {
         let role = run_role(config, key, Arc::clone(&follower.machine), view_tx, stop.clone());
         waker.wake_by_ref();
         // tokio's budget is for one task, and all followers share the simulation's task.
-        follower.process = Some(Process { role: Box::pin(tokio::task::unconstrained(role)), waker, stop, view });
+        let role = Box::pin(tokio::task::unconstrained(role));
+        follower.process = Some(Process { role, node: follower.node, waker, stop, view });
         follower.health = Health::Healthy;
     }
 
@@ -223,9 +230,15 @@ impl World {
 
     /// Ends a pause, or the loss of pongs.
     pub(crate) fn resume_follower(&mut self, at: usize) {
-        if let Some(process) = &self.followers[at].process {
+        let follower = &mut self.followers[at];
+        let Some(process) = &follower.process else { return };
+        if process.node == follower.node {
             process.waker.wake_by_ref();
-            self.followers[at].health = Health::Healthy;
+            follower.health = Health::Healthy;
+        } else {
+            // Its key was replaced during the fault. Supers refuse the old key, so the owner restarts it with the new one.
+            self.kill_follower(at, false);
+            self.start_follower(at);
         }
     }
 

@@ -8,6 +8,7 @@ use config::PeerAddress;
 use kernel::base::envelope::MAINTENANCE_TYPE;
 use kernel::machine::command::Claim;
 use kernel::machine::outcome::{Rejection, Reply};
+use kernel::members::HelloRejection;
 use serde_json::json;
 
 use super::Health;
@@ -42,6 +43,7 @@ impl World {
     /// Writes a follower's config and starts it for the first time.
     pub(crate) fn install_follower(&mut self, at: usize) {
         self.configure(at);
+        self.store_first_token(at);
         self.start_follower(at);
         self.unmark_faulty(at);
         self.followers[at].owner.next_claim_us = self.now_us + 20 * S + self.random.below(40 * S);
@@ -136,7 +138,11 @@ impl World {
             }
             let remedy = view.refused.as_ref().map(|refused| refused.explanation.remedy.as_str());
             let message = [view.failed.as_deref(), remedy].map(Option::unwrap_or_default).concat();
+            let refusal = view.refused.as_ref().map(|refused| refused.refusal.clone());
             drop(view);
+            if let Some(HelloRejection::NotAdmitted(error)) = refusal {
+                self.ask_for_invitation(at, error);
+            }
             if !self.follow_remedy(at, &message)
                 && !roster.iter().any(|id| self.followers[at].owner.learned.contains(id))
             {

@@ -76,6 +76,7 @@ impl World {
         }
         self.follow_new_keys(&outcome, &mut before);
         self.check_thefts(command, &outcome);
+        self.check_invitation(command, &outcome);
         self.check_payouts(command, &outcome);
         self.record_promises(command, &outcome);
         if let Command::Claim(claim) = command {

@@ -36,6 +36,9 @@ impl World {
         for component in [&b"strikes 1"[..], b"flat 1"].into_iter().chain(self.has_services().then_some(RIGHT_CHECK)) {
             commands.extend(policies::upload(component).installation(&seats, now_ms));
         }
+        if self.needs_invitations() {
+            commands.push(self.invite(now_ms));
+        }
         let mut state = State::default();
         let mut index = 0;
         for command in &commands {

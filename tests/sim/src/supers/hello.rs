@@ -1,27 +1,19 @@
-//! Answers the hello of a follower as the program's super does, and updates the follower after each settlement.
+//! Answers the hello of a follower with the kernel's decisions, and updates the follower after each settlement.
 
 use api::directory::Directory;
-use kernel::base::id::NodeId;
-use kernel::machine::command::{Ip, Join};
+use kernel::machine::command::Ip;
 use kernel::machine::outcome::{Rejection, Reply};
 use kernel::machine::state::State;
+use kernel::members::reception::{Arrival, HelloAnswer, SuperLoad, hello_wait_us};
+use kernel::members::welcome::WelcomeContent;
 use kernel::members::{self, HelloRejection};
-use kernel::round::merge::grace_rounds;
-use kernel::settlement::ban::Ban;
-use wire::message::{FollowerStatus, Hello, Policies, RefusalMessage, SuperAddress, ToFollower, Welcome};
+use wire::message::{Hello, ToFollower};
 
-use super::{PendingRequest, Super};
+use super::{PendingRequest, Process, Super};
 use crate::net::{ProposalRequest, SuperMessage};
 use crate::raft::Id;
 use crate::world::World;
-use crate::{MS, Micros, S};
-
-/// Followers reconnect at a random time within this interval after a lost connection, ms.
-pub(super) const SPREAD_MS: u64 = 1_000;
-/// How long a hello may wait at a super that has just started.
-const START_WAIT_US: Micros = 5 * S;
-/// Number of rounds after which a refused follower retries at the latest.
-const RETRY_ROUNDS: u64 = 2;
+use crate::{MS, Micros};
 
 /// A hello that has no answer yet.
 #[derive(Clone, Debug)]
@@ -44,18 +36,43 @@ impl Super {
     }
 }
 
+impl Process {
+    /// A simulated super has one core, and no limit of followers.
+    pub(super) fn load(&self) -> SuperLoad {
+        SuperLoad {
+            interval_ms: self.state.meta.settings.interval_ms,
+            followers: self.attached.len(),
+            joins: self.pending_requests.values().filter_map(PendingRequest::hello).count(),
+            max_followers: usize::MAX,
+            excluded_members: self.state.excluded_members(),
+            cores: 1,
+        }
+    }
+
+    fn welcome(&self, wall_ms: u64) -> ToFollower {
+        ToFollower::Welcome(self.state.welcome(self.load().spread_ms(&self.state), wall_ms, None))
+    }
+}
+
 impl World {
     pub(super) fn handle_hello(&mut self, id: Id, pending: PendingHello) {
-        let (hello, now_us) = (self.kernel_hello(&pending), self.now_us);
+        let (hello, now_us) = (self.kernel_hello(id, &pending), self.now_us);
         let process = self.supers[usize::from(id)].process_mut().expect("it runs");
-        match process.state.check_hello(&hello) {
-            Err(refusal) => self.refuse(id, &pending, refusal),
-            Ok(_) if process.availability.open_since_us().is_none() => {
-                let least_us = if process.open_since_ms == 0 { START_WAIT_US } else { 0 };
-                process.waiting_hellos.push_back((now_us + process.timeout_us().max(least_us), pending));
+        let arrival = Arrival {
+            same_key: None,
+            is_attached: process.attached.contains_key(&hello.join.node),
+            is_open: process.availability.open_since_us().is_some(),
+        };
+        match process.load().answer_hello(process.state.check_hello(&hello), arrival) {
+            HelloAnswer::Refuse(refusal) | HelloAnswer::Full(refusal) => self.refuse(id, &pending, refusal),
+            HelloAnswer::Wait => {
+                let wait_us = hello_wait_us(process.timeout_us(), process.open_since_ms == 0);
+                process.waiting_hellos.push_back((now_us + wait_us, pending));
             }
-            Ok(false) => self.accept(id, &pending),
-            Ok(true) => self.request_proposal(id, PendingRequest::Join(pending), ProposalRequest::Join(hello.join)),
+            HelloAnswer::Welcome => self.accept(id, &pending),
+            HelloAnswer::Join => {
+                self.request_proposal(id, PendingRequest::Join(pending), ProposalRequest::Join(hello.join))
+            }
         }
     }
 
@@ -77,41 +94,31 @@ impl World {
 
     /// Handles the answer to a join; `None` if the group gave none.
     pub(super) fn handle_joined(&mut self, id: Id, pending: &PendingHello, answer: Option<&Result<Reply, Rejection>>) {
-        if answer.is_some_and(Result::is_ok) {
-            return self.accept(id, pending);
-        }
-        let state = &self.supers[usize::from(id)].process_ref().expect("it runs").state;
-        let refusal = state.check_hello(&self.kernel_hello(pending)).err().filter(|_| answer.is_some());
-        self.refuse(id, pending, refusal.unwrap_or(HelloRejection::Busy { retry_ms: SPREAD_MS }));
+        let process = self.supers[usize::from(id)].process_ref().expect("it runs");
+        let refusal = match answer {
+            Some(Ok(_)) => return self.accept(id, pending),
+            Some(Err(_)) => process.load().refusal_after_join(&process.state, &self.kernel_hello(id, pending)),
+            None => process.load().busy(&process.state),
+        };
+        self.refuse(id, pending, refusal);
     }
 
-    fn kernel_hello(&self, pending: &PendingHello) -> members::Hello {
-        let PendingHello { from, hello, .. } = pending;
-        let join = Join {
-            node: self.followers[*from].node,
-            name: hello.name.clone(),
-            version: hello.version,
-            software: hello.software.clone(),
-            ip: source(*from),
-            port: hello.port,
-            rest: hello.rest.clone(),
-            now_ms: 0,
-            service: hello.service.clone(),
-            invitation: None,
-        };
+    fn kernel_hello(&self, id: Id, PendingHello { from, hello, .. }: &PendingHello) -> members::Hello {
+        let process = self.supers[usize::from(id)].process_ref().expect("it runs");
+        let (load, state) = (process.load(), &process.state);
         members::Hello {
-            join,
+            join: hello.join(self.followers[*from].node, source(*from), state.meta.stamp_ms),
             cluster: hello.cluster.clone(),
             source_port: hello.port,
             port_taken: false,
-            busy_ms: None,
+            busy_ms: load.has_too_many_joins().then(|| load.spread_ms(state)),
         }
     }
 
     fn accept(&mut self, id: Id, pending: &PendingHello) {
         let (node, wall_ms) = (self.followers[pending.from].node, self.wall_ms(id));
         let process = self.supers[usize::from(id)].process_mut().expect("it runs");
-        let welcome = welcome(&process.state, wall_ms);
+        let welcome = process.welcome(wall_ms);
         let before = process.attached.insert(node, (pending.from, pending.stream));
         process.excused.remove(&node);
         for active in &mut process.walks {
@@ -142,22 +149,23 @@ impl World {
     /// Ends a stream, with or without a refusal.
     fn close(&mut self, id: Id, (to, stream): (usize, u64), refusal: Option<HelloRejection>) {
         if let Some(refusal) = refusal {
-            let retry_ms = Some(RETRY_ROUNDS * self.interval_us / MS);
-            self.send_to_follower(id, to, stream, ToFollower::Refused(RefusalMessage { refusal, retry_ms }).into());
+            let load = self.supers[usize::from(id)].process_ref().expect("it runs").load();
+            self.send_to_follower(id, to, stream, ToFollower::Refused(load.refusal_message(refusal)).into());
         }
         self.send_to_follower(id, to, stream, SuperMessage::Close);
     }
 
     /// After a settlement: closes the streams of members that are banned or out of the queue. The others get their
-    /// status, and a new welcome if the leader or the supers have changed.
+    /// status, and a new welcome if its content has changed.
     pub(super) fn update_followers(&mut self, id: Id) {
         let wall_ms = self.wall_ms(id);
         let process = self.supers[usize::from(id)].process_mut().expect("it runs");
         let state = &process.state;
-        let content = (state.meta.leader, state.meta.membership_index);
-        let has_changed = std::mem::replace(&mut process.welcome_content, content) != content;
-        let welcome = has_changed.then(|| welcome(state, wall_ms));
-        let updates: Vec<_> = process.attached.iter().map(|(node, link)| (*node, *link, status(state, node))).collect();
+        let content = WelcomeContent::of(state);
+        let has_changed = process.welcome_content.replace(content) != Some(content);
+        let welcome = has_changed.then(|| process.welcome(wall_ms));
+        let updates: Vec<_> =
+            process.attached.iter().map(|(node, link)| (*node, *link, state.follower_status(node))).collect();
         for (node, (to, stream), status) in updates {
             match status {
                 Ok(status) => {
@@ -172,40 +180,4 @@ impl World {
             }
         }
     }
-}
-
-/// A member's status, or the refusal with which its stream ends.
-fn status(state: &State, node: &NodeId) -> Result<FollowerStatus, Option<HelloRejection>> {
-    let member = state.members.get(node).ok_or(None)?;
-    if let Some(Ban { until, reason, .. }) = member.ban(state.meta.settled) {
-        return Err(Some(HelloRejection::Banned { until, until_ms: state.round_end_ms(until), reason: reason.into() }));
-    }
-    let status = state.member_status(node).filter(|_| !member.hot.queue_state.is_out()).ok_or(None)?;
-    Ok(FollowerStatus {
-        until_ms: status.until.map(|until| state.round_end_ms(until)),
-        status,
-        warning: None,
-        checks: None,
-        maintenance: None,
-    })
-}
-
-fn welcome(state: &State, wall_ms: u64) -> ToFollower {
-    let settings = &state.meta.settings;
-    let holders = state.meta.seats.iter().map(|row| &row.holder);
-    ToFollower::Welcome(Welcome {
-        cluster: state.meta.cluster.clone(),
-        leader: state.meta.leader,
-        interval_ms: settings.interval_ms,
-        timeout_ms: settings.timeout_ms(),
-        settings_version: state.meta.settings_version,
-        reconnect_spread_ms: SPREAD_MS,
-        backoff_cap_ms: grace_rounds(settings, SPREAD_MS) * settings.interval_ms / 2,
-        supers: holders.map(|holder| SuperAddress { key: holder.node, address: holder.address.clone() }).collect(),
-        observers: settings.observers as u32,
-        validator_set_version: 0,
-        policies: Some(Policies { as_of: state.meta.applied, settled: state.meta.settled, slots: Vec::new() }),
-        time_ms: Some(wall_ms),
-        public_url: None,
-    })
 }

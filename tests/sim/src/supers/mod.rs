@@ -18,10 +18,11 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use hello::PendingHello;
-use kernel::base::id::{LogIndex, NodeId, RoundId, Term};
+use kernel::base::id::{NodeId, RoundId, Term};
 use kernel::base::limits::VOID_LAG_DIVISOR;
 use kernel::machine::command::Super as Holder;
 use kernel::machine::state::State;
+use kernel::members::welcome::WelcomeContent;
 use kernel::round::leader::LeaderRounds;
 use kernel::round::opening::{Availability, Queues};
 use kernel::round::walk::{Carry, Walk};
@@ -139,8 +140,8 @@ pub(crate) struct Process {
     waiting_hellos: VecDeque<(Micros, PendingHello)>,
     /// Members that this super has refused, and until when their absence is excused.
     excused: BTreeMap<NodeId, Micros>,
-    /// The leader and the membership in the last welcome that all attached followers got.
-    welcome_content: (Option<NodeId>, LogIndex),
+    /// The content of the last welcome that all attached followers got.
+    welcome_content: Option<WelcomeContent>,
     pending_requests: BTreeMap<u64, PendingRequest>,
     forwarded: Vec<ForwardedRequest>,
     last_request: u64,

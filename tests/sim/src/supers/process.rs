@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use kernel::base::id::{LogIndex, RoundId, Term};
+use kernel::base::id::{RoundId, Term};
 use kernel::round::opening::{Availability, Queues};
 use kernel::round::walk::Carry;
 use kernel::time::clock::Clock;
@@ -135,7 +135,7 @@ impl World {
             attached: BTreeMap::new(),
             waiting_hellos: VecDeque::new(),
             excused: BTreeMap::new(),
-            welcome_content: (None, LogIndex(0)),
+            welcome_content: None,
             pending_requests: BTreeMap::new(),
             forwarded: Vec::new(),
             // Each process run has its own request numbers, so that an answer to an earlier run is ignored.

@@ -104,7 +104,7 @@ impl World {
             open_since_ms: process.open_since_ms,
             was_open_at_start: process.availability.open_since_us().is_some_and(|since_us| since_us < now_us),
             was_cut_off: process.availability.lost_followers(),
-            spread_ms: super::hello::SPREAD_MS,
+            spread_ms: process.load().spread_ms(&process.state),
             carry: std::mem::take(&mut process.carry),
         });
         for node in process.attached.keys() {

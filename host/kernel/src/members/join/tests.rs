@@ -1,4 +1,5 @@
 use super::*;
+use crate::base::limits::REFUSED_WAIT_MS;
 use crate::machine::command::{Command, Operation};
 use crate::machine::settings::Settings;
 use crate::scripts::world::{SimulatedRound, World, node};

@@ -1,0 +1,94 @@
+//! What a super does with a follower's stream after a settlement: it sends the follower's status, or ends the stream.
+//! See `protocol.md#standing`.
+
+use alloc::string::{String, ToString};
+use alloc::vec::Vec;
+
+use crate::base::id::NodeId;
+use crate::base::standing::Standing;
+use crate::checks::result::CheckOutcome;
+use crate::machine::outcome::MemberStatus;
+use crate::machine::state::State;
+use crate::members::owner::maintenance::Window;
+use crate::members::{HelloRejection, QueueState};
+use crate::round::Presence;
+use crate::settlement::ban::Ban;
+
+/// A follower's own status.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FollowerStatus {
+    /// The follower's status after a settlement.
+    pub status: MemberStatus,
+    /// Estimated end of the follower's suspension or ban, ms since 1970; `None` if there is none, or if it has no fixed
+    /// end.
+    pub until_ms: Option<u64>,
+    /// A warning, for example of an approaching suspension.
+    pub warning: Option<String>,
+    /// The checks of its service in that round; `None` while checks are off.
+    pub checks: Option<OwnChecks>,
+    /// Its active or next maintenance window.
+    pub maintenance: Option<Window>,
+}
+
+impl FollowerStatus {
+    /// Whether all is well with the follower. Of two such statuses in a row, the second has only new numbers.
+    #[must_use]
+    pub fn is_routine(&self) -> bool {
+        let mut checks = self.checks.iter().flat_map(|checks| &checks.lines);
+        (self.status.standing, self.status.presence) == (Standing::Good, Presence::Up)
+            && self.warning.is_none()
+            && self.maintenance.is_none()
+            && checks.all(|line| line.outcome == CheckOutcome::Passed)
+    }
+}
+
+/// The checks of a follower's service in one round.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct OwnChecks {
+    /// Whether a failed check makes the follower down.
+    pub is_enforced: bool,
+    /// One for each super that checked.
+    pub lines: Vec<CheckLine>,
+}
+
+/// The result of one super's check, for people.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CheckLine {
+    /// The super's name.
+    pub observer: String,
+    pub outcome: CheckOutcome,
+    /// The reason with value and limit; may be empty.
+    pub text: String,
+    /// Duration of the exchange, µs; 0 = none.
+    pub duration_us: u32,
+}
+
+impl State {
+    /// The status of an attached follower. Its warning and its checks are not part of the state, so the super adds them.
+    /// An error means that the stream must end, and contains the refusal if the follower gets one.
+    pub fn follower_status(&self, node: &NodeId) -> Result<FollowerStatus, Option<HelloRejection>> {
+        self.check_key(node).map_err(HelloRejection::NotAdmitted)?;
+        let member = self.members.get(node).ok_or(None)?;
+        if member.retirement().is_some() {
+            return Err(Some(HelloRejection::Retired));
+        }
+        if let Some(Ban { until, reason, .. }) = member.ban(self.meta.settled) {
+            return Err(Some(HelloRejection::Banned {
+                until,
+                until_ms: self.round_end_ms(until),
+                reason: reason.into(),
+            }));
+        }
+        match member.hot.queue_state {
+            QueueState::Out => return Err(None),
+            QueueState::OutOutdated => {
+                return Err(Some(HelloRejection::Outdated { accept: self.meta.settings.accept_versions.to_string() }));
+            }
+            QueueState::Entering | QueueState::Queued | QueueState::Leaving | QueueState::Outdated => {}
+        }
+        let status = self.member_status(node).ok_or(None)?;
+        let until_ms = status.until.map(|until| self.round_end_ms(until));
+        let maintenance = member.windows().iter().copied().find(|window| window.end_ms > self.meta.stamp_ms);
+        Ok(FollowerStatus { status, until_ms, warning: None, checks: None, maintenance })
+    }
+}
