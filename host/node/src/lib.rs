@@ -1,7 +1,8 @@
 //! Starts a node of any role, for the program `pingward`, the demo and the tests.
 //!
-//! Each role is a crate: [`supernode`], [`follower`], [`validator`] and [`bootstrap`]. The crate [`server`] runs one of
-//! them. This crate only chooses the role that a config names, so its tests are those that need several roles.
+//! Each role is a crate: [`supernode`], [`follower`], [`validator`] and [`bootstrap`]. A super's API is in [`routes`].
+//! The crate [`server`] runs one role. This crate only chooses the role that a config names, so its tests are those
+//! that need several roles.
 #![cfg_attr(
     test,
     allow(
@@ -110,7 +111,7 @@ struct Roles {
 impl Roles {
     fn start(self) -> StartRole {
         Arc::new(move |base| match base.config.role {
-            Role::Super => supernode::start(base, self.supernode.clone()),
+            Role::Super => supernode::start(base, self.supernode.clone(), routes::create_api),
             Role::Follower => follower::start(base, self.follower.clone()),
             Role::Validator => validator::start(base, self.validator.clone()),
             Role::Bootstrap => bootstrap::start(base),

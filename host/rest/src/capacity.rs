@@ -7,6 +7,7 @@
 //! wait for each other and be committed one by one instead of together. Health routes do not count towards the limit,
 //! because a flood of requests must not make the node look dead.
 
+use std::any::Any;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -14,6 +15,7 @@ use api::problem::{Code, Problem};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::unsent::UnsentResponses;
+use crate::Answer;
 
 /// Maximum number of concurrent requests.
 pub const REQUESTS: usize = 256;
@@ -78,22 +80,28 @@ impl ReadLimiter {
     ///
     /// # Errors
     /// `busy` if there is no capacity within `max_wait`.
-    pub async fn run<T: Send + 'static>(
+    pub fn run<T: Send + 'static>(
         &self,
         max_wait: Duration,
         work: impl FnOnce() -> T + Send + 'static,
-    ) -> Result<T, Problem> {
-        let permit = tokio::time::timeout(max_wait, Arc::clone(&self.semaphore).acquire_owned()).await;
-        let Ok(Ok(permit)) = permit else {
-            return Err(Problem::new(Code::Busy, "this node is processing its maximum number of reads"));
-        };
-        // The read counts until it ends, even if its client has disconnected.
-        let work = move || {
-            let done = work();
-            drop(permit);
-            done
-        };
-        blocking(work).await
+    ) -> Answer<'_, T> {
+        downcast(self.run_boxed(max_wait, Box::new(move || Box::new(work()))))
+    }
+
+    fn run_boxed(&self, max_wait: Duration, work: Work) -> Answer<'_, AnyValue> {
+        Box::pin(async move {
+            let permit = tokio::time::timeout(max_wait, Arc::clone(&self.semaphore).acquire_owned()).await;
+            let Ok(Ok(permit)) = permit else {
+                return Err(Problem::new(Code::Busy, "this node is processing its maximum number of reads"));
+            };
+            // The read counts until it ends, even if its client has disconnected.
+            let work = move || {
+                let done = work();
+                drop(permit);
+                done
+            };
+            run_blocking(Box::new(work)).await
+        })
     }
 
     /// Takes all capacity, until the permits are dropped.
@@ -107,17 +115,27 @@ impl ReadLimiter {
 ///
 /// # Errors
 /// `internal` if it panicked.
-pub async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, Problem> {
-    let (sender, result) = tokio::sync::oneshot::channel();
-    run_blocking(Box::new(move || drop(sender.send(work())))).await;
-    result.await.map_err(|_| Problem::of(Code::Internal))
+pub fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Answer<'static, T> {
+    downcast(run_blocking(Box::new(move || Box::new(work()))))
 }
 
-/// Takes a trait object, because tokio's code is compiled again for each type of closure.
-async fn run_blocking(work: Box<dyn FnOnce() + Send>) {
-    if let Err(error) = tokio::task::spawn_blocking(work).await {
-        tracing::error!(%error, "read failed: it panicked, or the node is stopping");
-    }
+/// The result of a read, whatever its type. Code that is generic over that type would be compiled once per route.
+pub type AnyValue = Box<dyn Any + Send>;
+
+type Work = Box<dyn FnOnce() -> AnyValue + Send>;
+
+/// Gives the result of a read its type back.
+pub fn downcast<T: Send + 'static>(read: Answer<'_, AnyValue>) -> Answer<'_, T> {
+    Box::pin(async move { read.await?.downcast().map(|value| *value).map_err(|_| Problem::of(Code::Internal)) })
+}
+
+fn run_blocking(work: Work) -> Answer<'static, AnyValue> {
+    Box::pin(async move {
+        tokio::task::spawn_blocking(work).await.map_err(|error| {
+            tracing::error!(%error, "read failed: it panicked, or the node is stopping");
+            Problem::of(Code::Internal)
+        })
+    })
 }
 
 /// The capacity that a request uses until its response is ready. A request without a body takes the capacity

@@ -39,8 +39,8 @@ pub struct Context {
 impl Context {
     /// The part of the node's role, for programs that run nodes in their own process; `None` on a node of another role.
     #[must_use]
-    pub fn part<P: Part>(&self) -> Option<&P> {
-        (self.part.as_ref() as &dyn Any).downcast_ref()
+    pub fn part<P: Any>(&self) -> Option<&P> {
+        self.part.inner().unwrap_or(self.part.as_ref() as &dyn Any).downcast_ref()
     }
 
     #[must_use]
@@ -88,6 +88,11 @@ pub trait Part: Any + Send + Sync {
     /// can look into a cluster that has none.
     fn find_operator(self: Arc<Self>, _: &App, _: Digest, _: ReadLevel) -> Answer<'_, Option<(NamedOperator, u64)>> {
         Box::pin(std::future::ready(Ok(None)))
+    }
+
+    /// The data of the role, if it is another type than the one that implements this trait.
+    fn inner(&self) -> Option<&dyn Any> {
+        None
     }
 
     /// The error for a route of another role. Its hint names a node to ask.

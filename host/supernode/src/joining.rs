@@ -25,8 +25,8 @@ use wire::pb;
 
 use crate::SuperPart;
 use crate::checks::trial::Trials;
-use crate::explain::incident;
 use crate::group::{Group, SuperConnector};
+use crate::incident;
 
 /// Any key can ask for a call back, so their number at a time is limited.
 const CALLS_BACK: usize = 32;

@@ -7,8 +7,8 @@
 //! - The [`checks`] of the members' services run beside the pings of each round.
 //! - The [`policy_manager`] compiles policies, and proposes new ones. A [`shadow`] tries one without effect.
 //! - [`records`] and [`statements`] are the super's side of the work of validators.
-//! - The [`routes`] of the REST API read all of these through [`SuperPart`]. [`explain`], [`early_warnings`] and
-//!   [`alerts`] turn the state into sentences for people.
+//! - [`early_warnings`] and [`alerts`] turn the state into sentences for people.
+//! - The REST API, in the crate `routes`, reads all of these through [`SuperPart`].
 //!
 //! The kernel makes all decisions. This crate does the I/O around it.
 #![cfg_attr(
@@ -28,10 +28,9 @@ pub mod checks;
 pub mod clock_alerts;
 pub mod connected_followers;
 pub mod early_warnings;
-pub mod explain;
-pub mod forecast_fit;
 pub mod group;
 pub mod grpc;
+pub mod incident;
 pub mod joining;
 pub mod mailbox;
 pub mod metrics;
@@ -42,12 +41,18 @@ pub mod records;
 mod reload;
 pub mod restore;
 pub mod rounds;
-pub mod routes;
 pub mod shadow;
 mod start;
 pub mod statements;
-#[cfg(test)]
-mod test_cluster;
+#[cfg(any(test, feature = "testing"))]
+#[allow(
+    clippy::unwrap_used,
+    clippy::expect_used,
+    clippy::panic,
+    clippy::indexing_slicing,
+    reason = "only tests use it"
+)]
+pub mod test_cluster;
 
 pub use part::SuperPart;
-pub use start::{SuperOptions, start};
+pub use start::{CreateApi, SuperOptions, start};

@@ -18,11 +18,8 @@ use crate::metrics::SuperMetrics;
 use crate::policy_manager::PolicyManager;
 use crate::records::hub::Hub;
 use crate::rounds::main_loop::PingOrder;
-use crate::routes::pool::PoolCache;
-use crate::routes::queue_order::QueueOrders;
 use crate::shadow::Shadows;
 use crate::statements::AuditReports;
-use crate::statements::trees::StatementTrees;
 
 /// Handles to the parts of a super.
 pub struct SuperPart {
@@ -62,7 +59,4 @@ pub struct SuperPart {
     /// Whether all state is lost at a restart. Acknowledged changes are then not durable.
     pub in_memory: bool,
     pub metrics: Arc<SuperMetrics>,
-    pub pool: PoolCache,
-    pub queue_orders: QueueOrders,
-    pub statement_trees: StatementTrees,
 }

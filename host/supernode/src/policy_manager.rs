@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
-use api::problem::Problem;
+use api::problem::{Code, Problem};
 use config::text::pluralize;
 use config::{Component, PolicySource, builtin};
 use kernel::base::id::{Digest, NodeId, RoundId, Seat};
@@ -143,6 +143,19 @@ pub enum PolicyError {
     /// The thread that read, checked or compiled a component panicked.
     #[error("compiling ended without a result")]
     Compiler,
+}
+
+impl From<PolicyError> for Problem {
+    fn from(error: PolicyError) -> Self {
+        match error {
+            PolicyError::Group(error) => error.into(),
+            PolicyError::Rejected { reject, .. } => reject.into(),
+            PolicyError::Compiler => {
+                tracing::error!("the thread that checks a policy panicked");
+                Self::of(Code::Internal)
+            }
+        }
+    }
 }
 
 impl PolicyManager {

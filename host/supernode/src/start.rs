@@ -47,11 +47,8 @@ use crate::records::hub::Hub;
 use crate::records::ordering::RecordOrderer;
 use crate::rounds::main_loop::{PingOrder, Supernode, SupernodeParts};
 use crate::rounds::peers::Peers;
-use crate::routes::pool::PoolCache;
-use crate::routes::queue_order::QueueOrders;
 use crate::shadow::{self, Shadows};
 use crate::start::addresses::{ClusterMarker, SuperAddresses};
-use crate::statements::trees::StatementTrees;
 use crate::{SuperPart, early_warnings, grpc, joining as setup, notify, statements};
 
 /// Maximum number of followers' messages that wait for the super's loop. If there are more, the streams wait.
@@ -70,12 +67,15 @@ pub struct SuperOptions {
     pub compiler: Compiler,
 }
 
+/// Creates the REST API of a super. The crate `routes` has it, and depends on this one.
+pub type CreateApi = fn(Arc<SuperPart>) -> Arc<dyn rest::Part>;
+
 /// Starts the role of a super.
-pub fn start(base: Base, options: SuperOptions) -> Starting {
-    Box::pin(start_super(base, options))
+pub fn start(base: Base, options: SuperOptions, create_api: CreateApi) -> Starting {
+    Box::pin(start_super(base, options, create_api))
 }
 
-async fn start_super(base: Base, options: SuperOptions) -> anyhow::Result<Node> {
+async fn start_super(base: Base, options: SuperOptions, create_api: CreateApi) -> anyhow::Result<Node> {
     let config = &base.config;
     let grpc = bind(config.grpc, "listen.grpc").await?;
     let grpc_address = grpc.local_addr()?;
@@ -182,11 +182,8 @@ async fn start_super(base: Base, options: SuperOptions) -> anyhow::Result<Node> 
         in_memory,
         node,
         metrics: Arc::clone(&metrics),
-        pool: PoolCache::default(),
-        queue_orders: QueueOrders::default(),
-        statement_trees: StatementTrees::default(),
     });
-    let context = base.context(events.clone(), part.clone());
+    let context = base.context(events.clone(), create_api(Arc::clone(&part)));
 
     let draining = base.tasks.draining();
     if let Some(sink) = base.options.notifications.clone() {

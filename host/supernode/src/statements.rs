@@ -3,7 +3,7 @@
 //! 1. Each validator reads the leader's history, derives all balances and standings, and signs their root
 //!    (the crate `validator`).
 //! 2. The leader serves that history, and proposes a statement once a quorum has signed it ([`service`]).
-//! 3. Any super rebuilds the tree of a sealed statement from history, and returns proofs from it ([`trees`]).
+//! 3. Any super rebuilds the tree of a sealed statement from history, and returns proofs from it (the crate `routes`).
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -12,7 +12,6 @@ use kernel::base::id::NodeId;
 use wire::statements::AuditReport;
 
 pub mod service;
-pub mod trees;
 
 /// The last report of each validator to this super. Clones share them.
 #[derive(Clone, Debug, Default)]

@@ -5,8 +5,8 @@ use api::view::{EarningsBy, SumStatus};
 use clap::Args;
 use kernel::base::id::{LogIndex, NodeId};
 use kernel::machine::settings::Settings;
+use routes::points::earnings::{Calendar, Node, Request};
 use store::{Disk, LineKey, Seek, Store};
-use supernode::routes::earnings::{Calendar, Node, Request};
 
 use crate::cluster::{BenchCluster, DefaultPolicies};
 use crate::figures::{Samples, print_head, print_target};

@@ -48,7 +48,7 @@ pub(crate) fn run(options: &Options) -> Result<bool> {
             let projection = Projection::gather(state, |other, _| other == node).context("no ban policy")?;
             let outlook = projection.run(ban, || true).remove(node).context("no outlook")?;
             let (round, warnings) = (Some(RoundId(round)), EarlyWarnings::default());
-            let explanation = supernode::explain::explain(state, &cluster.store, *node, round, &outlook, &warnings)?;
+            let explanation = routes::explain::explain(state, &cluster.store, *node, round, &outlook, &warnings)?;
             ensure!(explanation.verdict.is_some() && !explanation.now.thresholds.is_empty(), "incomplete explanation");
             Ok(api::view::to_json(&explanation).to_string())
         })?;

@@ -9,8 +9,8 @@ use kernel::machine::command::{Command, RaiseLevel};
 use kernel::machine::features::FeatureLevel;
 use kernel::members::reliability::{HOUR_MS, KEPT_HOURS};
 use kernel::policies::columns::DecisionInputs;
+use routes::forecast::fit::StoredHours;
 use store::{Disk, Store};
-use supernode::forecast_fit::StoredHours;
 
 use crate::cluster::{BenchCluster, DefaultPolicies};
 use crate::figures::{Samples, print_head, print_target};

@@ -105,6 +105,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
         "host/supernode",
         &["kernel", "wire", "store", "policy", "probe", "raft", "config", "api", "net", "rest", "server", "compiler"],
     ),
+    ("host/routes", &["kernel", "wire", "store", "policy", "raft", "config", "api", "net", "rest", "supernode"]),
     (
         "host/node",
         &[
@@ -124,6 +125,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
             "compiler",
             "validator",
             "supernode",
+            "routes",
         ],
     ),
     ("host/commands", &["kernel", "wire", "store", "config", "api", "net", "rest", "server", "follower"]),
@@ -393,7 +395,8 @@ fn commands_read_input_with_a_limit() {
 
 #[test]
 fn every_metric_is_updated() {
-    let crates = ["rest", "server", "follower", "validator", "supernode"].map(|name| root().join("host").join(name));
+    let crates =
+        ["rest", "server", "follower", "validator", "supernode", "routes"].map(|name| root().join("host").join(name));
     let (metrics, sources): (Vec<PathBuf>, Vec<PathBuf>) =
         crates.iter().flat_map(|folder| files(folder, ".rs")).partition(|path| path.ends_with("src/metrics.rs"));
     let read = |paths: Vec<PathBuf>| paths.into_iter().map(|path| std::fs::read_to_string(path).unwrap());

@@ -1,6 +1,7 @@
-//! Lets log filters name modules as release 0.5.0 did, when the crate `node` contained every role.
+//! Lets log filters name modules as earlier releases did. In 0.5.0 the crate `node` contained every role, and in 0.6.0
+//! `supernode` contained its routes.
 
-/// The names of modules that log, in release 0.5.0 and today. A submodule keeps its name unless it has a row.
+/// The names of modules that log, in an earlier release and today. A submodule keeps its name unless it has a row.
 const ALIASES: &[(&str, &str)] = &[
     ("node::alerts", "supernode::alerts"),
     ("node::announce", "net::announce"),
@@ -20,7 +21,8 @@ const ALIASES: &[(&str, &str)] = &[
     ("node::records::signer", "validator::signer"),
     ("node::records::super_streams", "validator::super_streams"),
     ("node::rest", "rest"),
-    ("node::rest", "supernode::routes"),
+    ("node::rest", "routes"),
+    ("node::rest::backup", "routes::cluster::backup"),
     ("node::rest::profile", "rest::profiling"),
     ("node::roles", "supernode::rounds"),
     ("node::roles::follower", "follower::role"),
@@ -41,6 +43,9 @@ const ALIASES: &[(&str, &str)] = &[
     ("pingward::commands::log_writer", "commands::options::log_writer"),
     ("pingward::commands::notify", "commands::owner::notify"),
     ("pingward::hooks", "commands::hooks"),
+    ("supernode::routes", "routes"),
+    ("supernode::routes::backup", "routes::cluster::backup"),
+    ("supernode::routes::payouts", "routes::points::payouts"),
 ];
 
 /// Adds a directive for each module that the filter names by an alias.
@@ -85,6 +90,13 @@ mod tests {
     }
 
     #[test]
+    fn the_crate_supernode_stands_for_its_routes_too() {
+        for filter in ["supernode=debug,warn", "supernode::routes::backup=debug,warn", "node::rest=debug,warn"] {
+            assert!(logs(filter, "routes::cluster::backup", Level::DEBUG), "{filter}");
+        }
+    }
+
+    #[test]
     fn the_longest_target_applies_in_any_order() {
         for filter in ["node=debug,node::records=error", "node::records=error,node=debug"] {
             for module in ["records::sync", "supernode::records::hub", "validator::signer::judge"] {
@@ -99,7 +111,7 @@ mod tests {
 
     #[test]
     fn other_filters_stay_as_they_are() {
-        for filter in ["info", "supernode=debug,warn", "[round]=trace,openraft=error"] {
+        for filter in ["info", "supernode::rounds=debug,warn", "[round]=trace,openraft=error"] {
             assert_eq!(expand(filter), filter);
         }
     }

@@ -84,7 +84,7 @@ pub fn openapi() -> OpenApi {
     let mut api = ApiInfo::openapi();
     api.merge(rest::describe(rest::ROUTES).into_openapi());
     api.merge(rest::describe(records::routes::ROUTES).into_openapi());
-    api.merge(rest::describe(supernode::routes::ROUTES).into_openapi());
+    api.merge(rest::describe(routes::ROUTES).into_openapi());
     complete_description(api)
 }
 

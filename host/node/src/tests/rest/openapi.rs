@@ -215,7 +215,7 @@ fn every_key_and_digest_has_a_pattern() {
 #[test]
 fn the_names_of_described_types_are_unique() {
     let mut names = BTreeSet::new();
-    let mut folders = ["api", "rest", "records", "supernode", "node"]
+    let mut folders = ["api", "rest", "records", "routes", "node"]
         .map(|name| Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(name).join("src"))
         .to_vec();
     while let Some(folder) = folders.pop() {

@@ -11,12 +11,12 @@ use kernel::machine::outcome::MemberStatus;
 use kernel::members::HelloRejection;
 use kernel::policies::decide::Slot;
 use kernel::round::Presence;
+use routes::nodes::list::{NodesQuery, page};
+use routes::nodes::observations::Observations;
+use routes::nodes::pool::PoolCache;
 use serde_json::{Value, json};
 use store::Seek;
 use supernode::connected_followers::ConnectedFollowers;
-use supernode::routes::node_list::{NodesQuery, page};
-use supernode::routes::observations::Observations;
-use supernode::routes::pool::PoolCache;
 use wire::message::{FollowerStatus, PolicyName, ScheduledPolicy, SlotPolicies};
 
 use super::rig::{Rig, TOKEN, ask, follower, key};

@@ -343,7 +343,7 @@ fn participating_metrics() -> Arc<SuperMetrics> {
 
 /// The context of a super's API.
 pub fn super_context(name: &str, part: Arc<SuperPart>) -> Context {
-    Context { node: part.node, name: name.into(), ..context(Role::Super, Metrics::new(), part) }
+    Context { node: part.node, name: name.into(), ..context(Role::Super, Metrics::new(), routes::create_api(part)) }
 }
 
 pub fn super_part(node: NodeId, group: Group, store: Arc<Store>, order: watch::Receiver<PingOrder>) -> SuperPart {
@@ -359,10 +359,7 @@ pub fn super_part(node: NodeId, group: Group, store: Arc<Store>, order: watch::R
     SuperPart {
         node,
         checks: checker.clone(),
-        pool: Default::default(),
         metrics: participating_metrics(),
-        queue_orders: Default::default(),
-        statement_trees: Default::default(),
         listed: Default::default(),
         policies: policies.clone(),
         shadows: Shadows::default(),

@@ -162,7 +162,7 @@ async fn the_router_has_no_route_that_the_description_lacks() {
     let tables = [
         rest::describe(rest::ROUTES).into_openapi(),
         rest::describe(records::routes::ROUTES).into_openapi(),
-        rest::describe(supernode::routes::ROUTES).into_openapi(),
+        rest::describe(routes::ROUTES).into_openapi(),
     ];
     let served: Rights = tables.iter().flat_map(|table| rights_in(&serde_json::to_value(table).unwrap())).collect();
     assert_eq!(served, documented);

@@ -1,0 +1,5 @@
+//! Who may join the cluster, and who may operate it.
+
+pub mod keys;
+pub mod operators;
+pub mod permits;

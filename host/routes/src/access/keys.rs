@@ -1,0 +1,130 @@
+//! Decisions about keys: operators admit a key without an invitation, or expel one permanently.
+
+use api::problem::{Code, Problem};
+use api::request::{AdmitBody, ExpelBody};
+use api::view::{Changed, KeyView, Keys};
+use axum::extract::State;
+use kernel::base::id::NodeId;
+use kernel::machine::command::Operation;
+use kernel::machine::features::FeatureLevel;
+use kernel::machine::state::State as Cluster;
+use kernel::members::admission::Terms;
+use rest::input::{JsonBody, QueryParams, ReadLevel, parse_id};
+use rest::paging::{self, MAX_PAGE_ITEMS, filtered_page_of_map};
+use serde::Deserialize;
+use utoipa::IntoParams;
+
+use crate::App;
+use crate::conditions::ChangeAuthor;
+use crate::nodes::endpoints::parse_endpoint;
+use crate::nodes::list::check_word;
+use crate::operate::{apply_change, require_text};
+use crate::path::PathParam;
+use crate::response::{ChangeResponse, ReadResponse};
+
+/// Parameters of the list of keys.
+#[derive(Clone, Debug, Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub struct KeysQuery {
+    /// Only keys with this status: `admitted`, `expelled` or `replaced`.
+    pub status: Option<String>,
+    /// Maximum number of items per page, 1 to 1000.
+    #[param(minimum = 1, maximum = 1000)]
+    pub limit: Option<u16>,
+    /// Continue after this position, the `next` of the previous page.
+    pub after: Option<String>,
+    /// Return the items before this position, the `previous` of the page that follows.
+    pub before: Option<String>,
+    /// How fresh the data must be; the default is `linearizable`.
+    pub read: Option<ReadLevel>,
+}
+
+/// Lists the keys that are expelled or replaced, and those that are admitted and have not joined yet.
+#[utoipa::path(get, path = "/v1/keys", tag = "operator", params(KeysQuery), responses((status = 200, body = Keys)))]
+pub async fn keys(
+    State(app): State<App>,
+    QueryParams(query): QueryParams<KeysQuery>,
+) -> Result<ReadResponse<Keys>, Problem> {
+    check_word("status", query.status.as_deref(), &["admitted", "expelled", "replaced"])?;
+    let limit = paging::limit(query.limit, MAX_PAGE_ITEMS)?;
+    let seek = paging::seek::<NodeId>(query.after.as_deref(), query.before.as_deref())?;
+    let freshness = app.await_freshness(query.read.unwrap_or_default()).await?;
+    let read = move |state: &Cluster| {
+        let (keys, links) = filtered_page_of_map(&state.wallets, seek, limit, |key, wallet| {
+            let status = KeyView::status_name(wallet.status.as_deref()?);
+            query.status.as_deref().is_none_or(|wanted| wanted == status).then(|| KeyView::of(key, state))?
+        });
+        Keys { keys, links }
+    };
+    app.read_limited(freshness, &app.capacity.lists, read).await
+}
+
+/// Reads the fields of a request that say what a new member gets.
+pub fn parse_terms(
+    class: Option<u32>,
+    owner: Option<&str>,
+    endpoint: Option<&str>,
+    server_name: Option<&str>,
+) -> Result<Terms, Problem> {
+    if server_name.is_some() && endpoint.is_none() {
+        return Err(Problem::new(Code::BadEndpoint, "server_name: it needs an `endpoint`"));
+    }
+    Ok(Terms {
+        class: class.unwrap_or(0),
+        owner: owner.map(|owner| parse_id("owner", owner)).transpose()?,
+        endpoint: endpoint.map(|endpoint| parse_endpoint(endpoint, server_name)).transpose()?,
+    })
+}
+
+/// Lets a key join without an invitation.
+///
+/// This also works for a follower of a release that knows no invitations. Nothing changes for a member. The role
+/// `admin` is needed for an `endpoint`, and for an expelled key: admitting it takes the expulsion back.
+#[utoipa::path(post, path = "/v1/keys/{key}/admit", operation_id = "admit_key", tag = "operator", request_body = AdmitBody,
+    params(("key" = String, Path, description = "Public key of the node, 64 hex digits", pattern = "^[0-9a-fA-F]{64}$")),
+    responses((status = 200, body = Changed), (status = 403, description = "forbidden"),
+        (status = 409, description = "retired, endpoint_taken")))]
+pub async fn admit(
+    by: ChangeAuthor,
+    State(app): State<App>,
+    PathParam(node): PathParam<NodeId>,
+    JsonBody(body): JsonBody<AdmitBody>,
+) -> Result<ChangeResponse<Changed>, Problem> {
+    let terms = parse_terms(body.class, body.owner.as_deref(), body.endpoint.as_deref(), body.server_name.as_deref())?;
+    decide(&app, by, body.reason, Operation::Admit { node, terms }).await
+}
+
+/// Refuses a key permanently, whether it is a member or not.
+///
+/// A member is disconnected, and leaves the queue at the next settlement. Its earned points can still be claimed.
+/// Only an admin can take this back, by admitting the key.
+#[utoipa::path(post, path = "/v1/keys/{key}/expel", operation_id = "expel_key", tag = "operator", request_body = ExpelBody,
+    params(("key" = String, Path, description = "Public key of the node, 64 hex digits", pattern = "^[0-9a-fA-F]{64}$")),
+    responses((status = 200, body = Changed), (status = 410, description = "key_replaced: `successor` is the new key")))]
+pub async fn expel(
+    by: ChangeAuthor,
+    State(app): State<App>,
+    PathParam(node): PathParam<NodeId>,
+    JsonBody(body): JsonBody<ExpelBody>,
+) -> Result<ChangeResponse<Changed>, Problem> {
+    require_text("reason", &body.reason)?;
+    decide(&app, by, body.reason, Operation::Expel(node)).await
+}
+
+async fn decide(
+    app: &App,
+    by: ChangeAuthor,
+    reason: String,
+    operation: Operation,
+) -> Result<ChangeResponse<Changed>, Problem> {
+    app.require_level(FeatureLevel::FIVE, Code::Unsupported).await?;
+    apply_change(app, by, reason, operation).await.map_err(|problem| {
+        if problem.code != Code::WrongRole {
+            return problem;
+        }
+        Problem::new(Code::WrongRole, "the key belongs to a super or a validator").hint(
+            "name the key of a follower; `pingward cluster remove` and `pingward validators remove` remove others",
+        )
+    })
+}

@@ -1,0 +1,86 @@
+//! Named operators. The client creates the token, so this API gets only its digest, and never returns that.
+
+use std::time::Duration;
+
+use api::problem::{Code, Problem};
+use api::request::{AddOperator, Reason};
+use api::view::{Changed, OperatorView, Operators};
+use axum::extract::State;
+use axum::http::StatusCode;
+use kernel::base::id::Digest;
+use kernel::machine::command::Operation;
+use kernel::machine::features::FeatureLevel;
+use kernel::operator::names::NamedOperator;
+use rest::input::{JsonBody, QueryParams, ReadLevel, ReadQuery, parse_id};
+
+use crate::App;
+use crate::conditions::ChangeAuthor;
+use crate::operate::apply_change;
+use crate::path::PathParam;
+use crate::response::{ChangeResponse, Freshness, ReadResponse};
+
+/// How long the check of a token waits for the leader.
+const LEADER_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The operator whose token has this digest, and the cluster's time in ms.
+pub async fn find(app: &App, digest: Digest, level: ReadLevel) -> Result<Option<(NamedOperator, u64)>, Problem> {
+    let group = &app.part.group;
+    let has_leader = group.leadership().borrow().leader.is_some();
+    if level == ReadLevel::Linearizable && has_leader {
+        // Operators must be able to read a super that is cut off. `apply` checks the token of a change again.
+        let _may_fail = tokio::time::timeout(LEADER_TIMEOUT, group.linearizable()).await;
+    }
+    let found =
+        app.read(Freshness::LOCAL, move |state| state.operators().find(|other| other.digest == digest).cloned());
+    Ok(found.await?.body.map(|operator| (operator, group.now_ms())))
+}
+
+/// Lists the named operators, also those whose tokens have expired.
+#[utoipa::path(get, path = "/v1/operators", tag = "operator", params(ReadQuery),
+    responses((status = 200, body = Operators)))]
+pub async fn operators(
+    State(app): State<App>,
+    QueryParams(query): QueryParams<ReadQuery>,
+) -> Result<ReadResponse<Operators>, Problem> {
+    let (freshness, now_ms) = (app.await_freshness(query.level()).await?, app.part.group.now_ms());
+    let read = app.read(freshness, move |state| Operators {
+        operators: state.operators().map(|operator| OperatorView::of(operator, now_ms)).collect(),
+    });
+    read.await
+}
+
+/// Adds a named operator, whose token is valid on all supers.
+///
+/// `pingward operators add` creates the token and calls this route. The name of an expired token is free again.
+#[utoipa::path(post, path = "/v1/operators", tag = "operator", request_body = AddOperator,
+    responses((status = 201, body = OperatorView), (status = 409, description = "operator_exists")))]
+pub async fn add_operator(
+    by: ChangeAuthor,
+    State(app): State<App>,
+    JsonBody(body): JsonBody<AddOperator>,
+) -> Result<ChangeResponse<OperatorView>, Problem> {
+    let AddOperator { name, role, digest, valid_ms, reason } = body;
+    let digest = parse_id("digest", &digest)?;
+    app.require_level(FeatureLevel::FIVE, Code::Unsupported).await?;
+    apply_change(&app, by, reason, Operation::AddOperator { name, role: role.into(), digest, valid_ms }).await?;
+    let now_ms = app.part.group.now_ms();
+    let added = app.read_changed(move |state| {
+        state.operators().find(|operator| operator.digest == digest).map(|operator| OperatorView::of(operator, now_ms))
+    });
+    let revoked = || Problem::new(Code::UnknownOperator, "the operator was added, and has been revoked since");
+    Ok(ChangeResponse(StatusCode::CREATED, added.await?.ok_or_else(revoked)?))
+}
+
+/// Revokes an operator's token on all supers, and frees the name.
+#[utoipa::path(delete, path = "/v1/operators/{name}", tag = "operator", request_body = Reason,
+    params(("name" = String, Path, description = "Name of the operator")),
+    responses((status = 200, body = Changed), (status = 404, description = "unknown_operator")))]
+pub async fn revoke_operator(
+    by: ChangeAuthor,
+    State(app): State<App>,
+    PathParam(name): PathParam<String>,
+    JsonBody(body): JsonBody<Reason>,
+) -> Result<ChangeResponse<Changed>, Problem> {
+    app.require_level(FeatureLevel::FIVE, Code::Unsupported).await?;
+    apply_change(&app, by, body.reason, Operation::RevokeOperator(name)).await
+}

@@ -1,0 +1,159 @@
+//! The state of the routes, and how they read the cluster.
+//!
+//! The reads pass their closures on as trait objects. Otherwise the code that waits for capacity and locks the state
+//! would be compiled again for each route.
+
+use std::ops::Deref;
+use std::sync::Arc;
+
+use api::problem::{Code, Problem};
+use kernel::machine::features::FeatureLevel;
+use kernel::machine::state::State;
+use kernel::policies::decide::Slot;
+use rest::capacity::{AnyValue, ReadLimiter, blocking, downcast};
+use rest::input::ReadLevel;
+use rest::{Answer, store_failed};
+use store::{Store, StoreError};
+use supernode::SuperPart;
+use supernode::group::GroupError;
+
+use crate::nodes::pool::PoolCache;
+use crate::nodes::queue_order::QueueOrders;
+use crate::points::statement_trees::StatementTrees;
+use crate::response::{Freshness, ReadResponse};
+
+type StateRead = Box<dyn FnOnce(&State) -> AnyValue + Send>;
+/// Reads history, and returns the step that completes the result from the state.
+type HistoryRead = Box<dyn FnOnce(&Store) -> Result<StateRead, StoreError> + Send>;
+
+/// What the routes store between requests. All listeners share it.
+#[derive(Default)]
+pub struct Caches {
+    pub pool: PoolCache,
+    pub queue_orders: QueueOrders,
+    pub statement_trees: StatementTrees,
+}
+
+/// The state of a super's routes, for one listener.
+#[derive(Clone)]
+pub struct App {
+    pub(crate) shared: rest::App,
+    pub(crate) part: Arc<SuperPart>,
+    pub(crate) caches: Arc<Caches>,
+}
+
+impl Deref for App {
+    type Target = rest::App;
+
+    fn deref(&self) -> &rest::App {
+        &self.shared
+    }
+}
+
+impl AsRef<rest::App> for App {
+    fn as_ref(&self) -> &rest::App {
+        &self.shared
+    }
+}
+
+impl App {
+    /// Waits until this super can answer a read with the requested freshness.
+    pub(crate) async fn await_freshness(&self, level: ReadLevel) -> Result<Freshness, Problem> {
+        match level {
+            ReadLevel::Local => Ok(Freshness::LOCAL),
+            ReadLevel::Linearizable => self.await_linearizable().await.map_err(|problem| {
+                if problem.code != Code::NoLeader {
+                    return problem;
+                }
+                problem.hint(
+                    "add ?read=local (on the command line: --read local) to read this super's state, which may be old",
+                )
+            }),
+        }
+    }
+
+    /// Waits until this super has applied every command that any super acknowledged before this call.
+    pub(crate) async fn await_linearizable(&self) -> Result<Freshness, Problem> {
+        let waiting = self.part.group.linearizable();
+        let waited = tokio::time::timeout(self.response_timeout / 6, waiting).await;
+        waited.unwrap_or(Err(GroupError::NoLeader))?;
+        Ok(Freshness::LINEARIZABLE)
+    }
+
+    /// Fails with `code` unless all supers support a feature level. An older one could not apply the log entry.
+    pub(crate) async fn require_level(&self, level: FeatureLevel, code: Code) -> Result<(), Problem> {
+        let has_level = move |state: &State| state.has_level(level);
+        // A feature level never falls, so an old state can confirm it.
+        let is_supported = self.read(Freshness::LOCAL, has_level).await?.body
+            || self.read(self.await_linearizable().await?, has_level).await?.body;
+        if is_supported { Ok(()) } else { Err(Problem::of(code)) }
+    }
+
+    /// Fails unless all supers know a slot.
+    pub(crate) async fn require_slot(&self, slot: Slot) -> Result<(), Problem> {
+        self.require_level(slot.level(), Code::Unsupported).await
+    }
+
+    /// Reads a few rows of the state. This runs on a blocking thread, because a commit locks the state until its data
+    /// is on disk.
+    pub(crate) fn read<T: Send + 'static>(
+        &self,
+        freshness: Freshness,
+        read_state: impl FnOnce(&State) -> T + Send + 'static,
+    ) -> Answer<'_, ReadResponse<T>> {
+        downcast(self.run_state_read(None, state_read(freshness, read_state)))
+    }
+
+    /// Reads a state that includes a change that this request has made.
+    pub(crate) async fn read_changed<T: Send + 'static>(
+        &self,
+        read_state: impl FnOnce(&State) -> T + Send + 'static,
+    ) -> Result<T, Problem> {
+        // The change is made, so the error must not claim that the request had no effect.
+        let freshness = self.await_linearizable().await.map_err(|_| Problem::of(Code::OutcomeUnknown))?;
+        Ok(self.read(freshness, read_state).await?.body)
+    }
+
+    /// Reads many rows of the state, within the limit of `limiter`. Commands wait for `read_state`, so it must be
+    /// short.
+    pub(crate) fn read_limited<'a, T: Send + 'static>(
+        &self,
+        freshness: Freshness,
+        limiter: &'a ReadLimiter,
+        read_state: impl FnOnce(&State) -> T + Send + 'static,
+    ) -> Answer<'a, ReadResponse<T>> {
+        downcast(self.run_state_read(Some(limiter), state_read(freshness, read_state)))
+    }
+
+    /// Reads history, then the state, which has the names of the nodes that occur in the history.
+    pub(crate) fn history<H: Send + 'static, T: Send + 'static>(
+        &self,
+        freshness: Freshness,
+        read_store: impl FnOnce(&Store) -> Result<H, StoreError> + Send + 'static,
+        read_state: impl FnOnce(H, &State) -> T + Send + 'static,
+    ) -> Answer<'_, ReadResponse<T>> {
+        downcast(self.run_history_read(Box::new(move |store| {
+            let history = read_store(store)?;
+            Ok(state_read(freshness, move |state| read_state(history, state)))
+        })))
+    }
+
+    fn run_state_read<'a>(&self, limiter: Option<&'a ReadLimiter>, read: StateRead) -> Answer<'a, AnyValue> {
+        let group = self.part.group.clone();
+        let work = move || group.read(read);
+        match limiter {
+            Some(limiter) => limiter.run(self.capacity_timeout(), work),
+            None => blocking(work),
+        }
+    }
+
+    fn run_history_read(&self, read: HistoryRead) -> Answer<'_, AnyValue> {
+        let part = Arc::clone(&self.part);
+        let work = move || read(&part.store).map(|finish| part.group.read(finish));
+        Box::pin(async move { self.capacity.history.run(self.capacity_timeout(), work).await?.map_err(store_failed) })
+    }
+}
+
+fn state_read<T: Send + 'static>(freshness: Freshness, read: impl FnOnce(&State) -> T + Send + 'static) -> StateRead {
+    Box::new(move |state| Box::new(freshness.read(state, read)))
+}

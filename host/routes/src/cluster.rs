@@ -1,0 +1,261 @@
+//! Membership of the group of supers. Any super accepts requests for changes, and the leader decides on them.
+
+pub mod backup;
+pub mod changes;
+pub mod settings;
+pub mod time;
+
+use api::problem::{Code, Problem};
+use api::request::{AddBody, RemoveBody};
+use api::view::{MemberChanged, MemberView, Members, name_of, non_empty, nonzero_round};
+use axum::extract::State;
+use axum::http::StatusCode;
+use config::{self, PeerAddress};
+use kernel::base::id::{Digest, NodeId};
+use kernel::base::limits::REASON_BYTES;
+use kernel::machine::command::{Command, OperateOnce, Operation};
+use kernel::machine::outcome::{Rejection, Reply};
+use kernel::members::is_printable;
+use raft::{ChangeError, GroupError};
+use rest::input::{JsonBody, QueryParams, ReadQuery, parse_id};
+use rest::tag::Tag;
+use serde::Serialize;
+use utoipa::ToSchema;
+use wire::raft::{ChangeRequest, MembershipChange};
+
+use crate::App;
+use crate::conditions::{ChangeAuthor, Tagged, require_key_support};
+use crate::operate::unexpected_reply;
+use crate::path::PathParam;
+use crate::response::{ChangeResponse, ReadResponse};
+
+/// Lists the supers of the group: voters, leader and replication state.
+///
+/// Fields that only the leader knows are null on other supers.
+#[utoipa::path(get, path = "/v1/cluster/members", operation_id = "cluster_members", tag = "cluster", params(ReadQuery),
+    responses((status = 200, body = Members)))]
+pub async fn members(
+    State(app): State<App>,
+    QueryParams(query): QueryParams<ReadQuery>,
+) -> Result<Tagged<Members>, Problem> {
+    let group = app.part.group.clone();
+    let read = app.read(app.await_freshness(query.level()).await?, move |state| {
+        let (index, members) = group.members_with_index()?;
+        Ok::<_, Problem>((Some(index), Members { members: member_views(&members, state) }))
+    });
+    Ok(Tagged::uncached(read.await?.transpose()?))
+}
+
+/// Adds a super as a learner.
+///
+/// The super must be running and empty, and its config must name supers of the group. If a member of the group moved to
+/// another address with its disk, only its address changes.
+#[utoipa::path(post, path = "/v1/cluster/members", operation_id = "add_super", tag = "cluster", request_body = AddBody,
+    params(("If-Match" = Option<String>, Header, description = "Tag of the read that the change is based on; an outdated tag gives 412 `changed`")),
+    responses((status = 201, body = MemberChanged),
+        (status = 409, description = "already_member, group_full, group_busy, unreachable, invitation")))]
+pub async fn add(
+    by: ChangeAuthor,
+    State(app): State<App>,
+    JsonBody(body): JsonBody<AddBody>,
+) -> Result<ChangeResponse<MemberChanged>, Problem> {
+    let node: NodeId = parse_id("node", &body.node)?;
+    let wrong = |why: &str| Problem::new(Code::BadJson, format!("address: {why}"));
+    let address = config::parse_address(&body.address).map_err(|why| wrong(&why.to_string()))?;
+    if address.key.is_some_and(|key| key != node) {
+        return Err(wrong("its key differs from `node`"));
+    }
+    let address = PeerAddress { key: None, ..address }.to_string();
+    change_group(&app, by, StatusCode::CREATED, node, MembershipChange::Add { key: node, address }.into()).await
+}
+
+/// Makes a learner a voter.
+///
+/// The request waits up to 10 s until the learner has caught up with the log and keeps up. Otherwise it is rejected as
+/// `not_caught_up`. The new voter gets the lowest free seat.
+#[utoipa::path(post, path = "/v1/cluster/members/{node}/promote", tag = "cluster",
+    params(("node" = String, Path, description = "Public key of the node, 64 hex digits"),
+        ("If-Match" = Option<String>, Header, description = "Tag of the read that the change is based on; an outdated tag gives 412 `changed`")),
+    responses((status = 200, body = MemberChanged), (status = 404, description = "unknown_member"),
+        (status = 409, description = "already_member, not_caught_up, unreachable, quorum, group_full, group_busy")))]
+pub async fn promote(
+    by: ChangeAuthor,
+    State(app): State<App>,
+    PathParam(node): PathParam<NodeId>,
+) -> Result<ChangeResponse<MemberChanged>, Problem> {
+    change_group(&app, by, StatusCode::OK, node, MembershipChange::Promote(node).into()).await
+}
+
+/// Removes a super from the group.
+///
+/// If the key has two replicas, the older one is removed.
+#[utoipa::path(delete, path = "/v1/cluster/members/{node}", operation_id = "remove_super", tag = "cluster", request_body = RemoveBody,
+    params(("node" = String, Path, description = "Public key of the node, 64 hex digits"),
+        ("If-Match" = Option<String>, Header, description = "Tag of the read that the change is based on; an outdated tag gives 412 `changed`")),
+    responses((status = 200, body = MemberChanged), (status = 404, description = "unknown_member"),
+        (status = 409, description = "quorum: a majority of the remaining voters does not answer; group_busy")))]
+pub async fn remove(
+    by: ChangeAuthor,
+    State(app): State<App>,
+    PathParam(node): PathParam<NodeId>,
+    JsonBody(RemoveBody { reason }): JsonBody<RemoveBody>,
+) -> Result<ChangeResponse<MemberChanged>, Problem> {
+    if !is_printable(&reason, REASON_BYTES) {
+        let detail = format!("reason: at most {REASON_BYTES} printable ASCII characters");
+        return Err(Problem::new(Code::BadJson, detail));
+    }
+    let change = ChangeRequest { reason, ..MembershipChange::Remove(node).into() };
+    change_group(&app, by, StatusCode::OK, node, change).await
+}
+
+/// Summary of the replicated state.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct Agreed {
+    /// The last log index that this super has applied.
+    pub applied: u64,
+    /// The last settled round; null before the first.
+    pub round: Option<u64>,
+    /// SHA-256 of the state at that log index. If two supers with the same `applied` have different digests, one of
+    /// them is broken.
+    pub digest: String,
+}
+
+/// Returns a digest of this super's replicated state, to compare with other supers at the same log index.
+#[utoipa::path(get, path = "/v1/cluster/state", tag = "cluster", params(ReadQuery),
+    responses((status = 200, body = Agreed)))]
+pub async fn state(
+    State(app): State<App>,
+    QueryParams(query): QueryParams<ReadQuery>,
+) -> Result<ReadResponse<Agreed>, Problem> {
+    let summarize = |state: &kernel::machine::state::State| Agreed {
+        applied: state.meta.applied.0,
+        round: nonzero_round(state.meta.settled),
+        digest: state.digest().to_string(),
+    };
+    app.read_limited(app.await_freshness(query.level()).await?, &app.capacity.counts, summarize).await
+}
+
+async fn change_group(
+    app: &App,
+    by: ChangeAuthor,
+    status: StatusCode,
+    node: NodeId,
+    change: ChangeRequest,
+) -> Result<ChangeResponse<MemberChanged>, Problem> {
+    let replica = match by.key {
+        Some(key) => change_once(app, key, &by, change).await?,
+        None => change_now(app, &by, change).await?,
+    };
+    let members = app.part.group.members().ok();
+    let voters = members.map(|members| members.iter().filter(|member| member.voter).count() as u64);
+    let failure_tolerance = voters.map(|voters| voters.saturating_sub(1) / 2);
+    Ok(ChangeResponse(status, MemberChanged { node: node.to_string(), replica, failure_tolerance }))
+}
+
+/// Changes the group, unless a request with the same key has changed it already. Returns the replica number.
+///
+/// The group stores its members outside of the replicated state, so the answer is stored after the change. Its target
+/// is stored before the change. With the target, the leader recognises a repetition whose first answer was lost.
+async fn change_once(app: &App, key: Digest, by: &ChangeAuthor, change: ChangeRequest) -> Result<u64, Problem> {
+    require_key_support(app).await?;
+    let request = Digest::of(describe_change(&change).as_bytes());
+    let target_key = Digest::of(&[b"target".as_slice(), &key.0, &request.0].concat());
+    let read_stored = move |state: &kernel::machine::state::State| {
+        (state.answered_request(&key).cloned(), state.answered_request(&target_key).cloned())
+    };
+    let (answered, begun) = app.read(app.await_linearizable().await?, read_stored).await?.body;
+    if let Some(answered) = answered {
+        if answered.request != request {
+            return Err(Rejection::KeyUsed { now_ms: answered.now_ms }.into());
+        }
+        return stored_replica(&answered.reply);
+    }
+    let group = &app.part.group;
+    let store = |key, replica| {
+        let operation = Operation::StoreGroupChange { replica };
+        let operate = by.decide(operation, String::new(), group.now_ms());
+        group.propose(Command::OperateOnce(Box::new(OperateOnce { key, request, tag: None, operate })))
+    };
+    let target = match (begun, group.change_target(&change.change)) {
+        (Some(begun), _) => Some(stored_replica(&begun.reply)?),
+        (None, Some(target)) => Some(stored_replica(&store(target_key, target).await??)?),
+        (None, None) => None,
+    };
+    let replica = change_now(app, by, ChangeRequest { target, ..change }).await?;
+    // The change was made. A super that has removed itself can no longer store the answer.
+    if let Err(error) = store(key, replica).await {
+        tracing::debug!(%error, "the answer to a change of the group is not stored");
+    }
+    Ok(replica)
+}
+
+fn stored_replica(reply: &Reply) -> Result<u64, Problem> {
+    let Reply::Changed { count: replica } = reply else { return Err(unexpected_reply(reply)) };
+    Ok(*replica)
+}
+
+/// The content of a request, by which a repetition is recognised.
+fn describe_change(request: &ChangeRequest) -> String {
+    let change = match &request.change {
+        MembershipChange::Add { key, address } => format!("add {key} {address}"),
+        MembershipChange::Promote(key) => format!("promote {key}"),
+        MembershipChange::Remove(key) => format!("remove {key}"),
+    };
+    format!("{change} {}", request.reason)
+}
+
+async fn change_now(app: &App, by: &ChangeAuthor, change: ChangeRequest) -> Result<u64, Problem> {
+    let group = &app.part.group;
+    let current_index = group.members_with_index().ok().map(|(index, _)| index);
+    let expected_index = by.if_match.log_index(current_index).map(|index| index.0);
+    match group.change(ChangeRequest { expected_index, operator: by.operator.author().operator, ..change }).await {
+        Ok(replica) => Ok(replica),
+        Err(ChangeError::Refused { code, .. }) if code == "changed" => {
+            app.await_linearizable().await?;
+            Err(Tag::from(group.members_with_index()?.0).changed_problem("the group"))
+        }
+        Err(error) => Err(change_problem(error)),
+    }
+}
+
+/// Converts an error of the group. The detail is the group's own text, which has the exact numbers.
+fn change_problem(error: ChangeError) -> Problem {
+    match error {
+        ChangeError::Group(GroupError::Unknown) => Problem::from(GroupError::Unknown)
+            .hint("look at `pingward cluster members` before you retry: the change may have been applied"),
+        ChangeError::Group(error) => error.into(),
+        ChangeError::Refused { code, detail } => {
+            let code = match code.as_str() {
+                "already_member" => Code::AlreadyMember,
+                "unknown_member" => Code::UnknownMember,
+                "full" => Code::GroupFull,
+                "busy" => Code::GroupBusy,
+                "unreachable" => Code::Unreachable,
+                "not_caught_up" => Code::NotCaughtUp,
+                "quorum" => Code::Quorum,
+                "invitation" => Code::Invitation,
+                _ => Code::ChangeRefused,
+            };
+            Problem::new(code, detail)
+        }
+    }
+}
+
+/// All members, ordered by replica number.
+fn member_views(members: &[raft::Member], state: &kernel::machine::state::State) -> Vec<MemberView> {
+    let is_leader_known = members.iter().any(|member| member.leader);
+    let view = |member: &raft::Member| MemberView {
+        node: member.key.to_string(),
+        name: name_of(state, &member.key).or_else(|| non_empty(&member.name)),
+        address: member.address.clone(),
+        replica: member.replica,
+        seat: member.seat.map(|seat| seat.0),
+        state: if member.voter { "voter".into() } else { "learner".into() },
+        leader: is_leader_known.then_some(member.leader),
+        lag: member.lag,
+        reachable: member.reachable,
+        silent_ms: member.since_answer.map(|silent| u64::try_from(silent.as_millis()).unwrap_or(u64::MAX)),
+        problem: member.problem.clone(),
+    };
+    members.iter().map(view).collect()
+}

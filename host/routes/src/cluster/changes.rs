@@ -1,0 +1,143 @@
+//! The log of changes, with its filters.
+
+use api::problem::{Code, Problem};
+use api::view::{CHANGE_TOPICS, ChangeContext, ChangeView, Changes, current_key};
+use axum::extract::State;
+use kernel::base::id::{LogIndex, NodeId};
+use rest::input::{QueryParams, ReadLevel};
+use rest::paging::{self, HISTORY_PAGE, MAX_PAGE_ITEMS, history_links};
+use serde::Deserialize;
+use store::{Direction, LineKey, Page, Seek, StoreError};
+use supernode::SuperPart;
+use utoipa::IntoParams;
+
+use crate::App;
+use crate::nodes::list::check_word;
+use crate::response::ReadResponse;
+use crate::short_ids::find_node;
+
+/// Maximum number of rows that are read for one page.
+const MAX_ROWS_READ: usize = 10_000;
+
+/// Parameters of the change log.
+#[derive(Clone, Debug, Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub struct ChangesQuery {
+    /// Maximum number of items per page, 1 to 1000.
+    #[param(minimum = 1, maximum = 1000)]
+    pub limit: Option<u16>,
+    /// Continue after this position, the `next` of the previous page. 0 starts with the oldest item.
+    pub after: Option<String>,
+    /// Return the items before this position, the `previous` of the page that follows.
+    pub before: Option<String>,
+    /// Only this topic: `policies`, `settings`, `nodes`, `points`, `access` or `cluster`.
+    pub topic: Option<String>,
+    /// Only changes with this `kind`, such as `rollback`.
+    pub kind: Option<String>,
+    /// Only changes that name this node: its key, the first digits, or its name.
+    pub node: Option<String>,
+    /// Only changes with this `author`: an operator's name, or for example `admin token`.
+    pub operator: Option<String>,
+    /// Only changes that have all these words in their text, differences, author or reason, in any case.
+    pub search: Option<String>,
+    /// `false` leaves out the bookkeeping of supers, and `true` lists only that.
+    pub routine: Option<bool>,
+    /// How fresh the data must be; the default is `linearizable`.
+    pub read: Option<ReadLevel>,
+}
+
+/// A query with its node resolved.
+struct Filter {
+    query: ChangesQuery,
+    /// The key as the client gave it, and the node's current one.
+    keys: Option<[String; 2]>,
+}
+
+impl Filter {
+    fn matches(&self, change: &ChangeView) -> bool {
+        let ChangesQuery { topic, kind, operator, search, routine, .. } = &self.query;
+        let stored = || [Some(&change.what), change.from.as_ref(), change.to.as_ref()].into_iter().flatten();
+        // A node that the cluster has forgotten is only in the stored texts.
+        let names_node = |[given, current]: &[String; 2]| {
+            change.nodes.iter().any(|named| named.node == *current) || stored().any(|text| text.contains(given))
+        };
+        let has_words = |search: &str| {
+            let shown = [&change.text, &change.author].into_iter().chain(&change.reason);
+            let texts = shown.chain(change.diff.iter().map(|difference| &difference.text));
+            let all = texts.map(|text| text.to_lowercase()).collect::<Vec<_>>().join(" ");
+            search.to_lowercase().split_whitespace().all(|word| all.contains(word))
+        };
+        topic.as_deref().is_none_or(|topic| change.topic == topic)
+            && kind.as_deref().is_none_or(|kind| change.kind == kind)
+            && operator.as_deref().is_none_or(|operator| change.author == operator)
+            && routine.is_none_or(|routine| change.routine == routine)
+            && self.keys.as_ref().is_none_or(names_node)
+            && search.as_deref().is_none_or(has_words)
+    }
+}
+
+/// Lists the changes of the cluster: what changed, who changed it, when and why.
+///
+/// Without a position, this is the newest page; within a page, the oldest comes first. A filter looks at 10,000 changes
+/// at most, so a page can be short or empty although the list continues.
+#[utoipa::path(get, path = "/v1/changes", tag = "read", params(ChangesQuery), responses((status = 200, body = Changes)))]
+pub async fn changes(
+    State(app): State<App>,
+    QueryParams(query): QueryParams<ChangesQuery>,
+) -> Result<ReadResponse<Changes>, Problem> {
+    check_word("topic", query.topic.as_deref(), &CHANGE_TOPICS)?;
+    let limit = paging::limit(query.limit, HISTORY_PAGE)?;
+    let seek = paging::seek::<LineKey>(query.after.as_deref(), query.before.as_deref())?;
+    let freshness = app.await_freshness(query.read.unwrap_or_default()).await?;
+    let node: Option<NodeId> = match &query.node {
+        Some(text) => Some(find_node(&app, ("node", Code::BadQuery), text).await?),
+        None => None,
+    };
+    let part = std::sync::Arc::clone(&app.part);
+    app.history(
+        freshness,
+        move |store| {
+            let keys = node.map(|node| [node, part.group.read(|state| current_key(&node, state))]);
+            let filter = Filter { query, keys: keys.map(|keys| keys.map(|key| key.to_string())) };
+            Ok((read_page(&part, &filter, seek, limit)?, store.changes_since()?))
+        },
+        move |(page, since), state| Changes {
+            links: history_links(&page, seek.as_ref(), since, state),
+            changes: page.items,
+        },
+    )
+    .await
+}
+
+/// The filter applies to views, not to stored rows, so that it finds the names that readers see.
+fn read_page(
+    part: &SuperPart,
+    filter: &Filter,
+    mut seek: Option<Seek<LineKey>>,
+    limit: usize,
+) -> Result<Page<ChangeView, LineKey>, StoreError> {
+    let direction = seek.map_or(Direction::Backward, |seek| seek.direction());
+    let (mut found, mut has_others, mut read) = (Vec::new(), None, 0);
+    let stopped_at = loop {
+        let rows = part.store.changes(seek, if read == 0 { limit + 1 } else { MAX_PAGE_ITEMS.into() })?;
+        read += rows.items.len();
+        let mut context = part.group.read(|state| ChangeContext::read(&rows.items, state));
+        context.complete(|digest| part.store.past_policy(digest))?;
+        let views = rows.items.iter().map(|change| ChangeView::of(change, &context));
+        found.extend(views.filter(|change| filter.matches(change)));
+        let (ahead, behind) = match direction {
+            Direction::Forward => (rows.next.map(Seek::After), rows.previous),
+            Direction::Backward => (rows.previous.map(Seek::Before), rows.next),
+        };
+        has_others.get_or_insert(behind.is_some());
+        if found.len() > limit || ahead.is_none() || read >= MAX_ROWS_READ {
+            break ahead.map(|seek| *seek.key());
+        }
+        seek = ahead;
+    };
+    let key = |change: &ChangeView| LineKey { index: LogIndex(change.index), part: change.part };
+    found.sort_by_key(key);
+    let has_others = has_others.unwrap_or_default();
+    Ok(Page::new(found, limit, direction, has_others, key).stopped_at(direction, stopped_at, has_others))
+}

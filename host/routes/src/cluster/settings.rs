@@ -1,0 +1,97 @@
+//! The cluster's settings.
+
+use api::problem::{Code, Problem};
+use api::request::SetBody;
+use api::view::{Difference, EffectiveFrom, SettingKeys, SettingsChanged, SettingsPreview, SettingsView, Warning};
+use axum::Json;
+use axum::extract::State;
+use axum::http::StatusCode;
+use kernel::base::id::RoundId;
+use kernel::machine::command::{Operation, SettingChange};
+use kernel::machine::outcome::Rejection;
+use kernel::machine::state::State as Cluster;
+use kernel::operator::preview::SettingEffect;
+use rest::input::{JsonBody, QueryParams, ReadQuery};
+use rest::tag::IfNoneMatch;
+use serde_json::Value;
+
+use crate::App;
+use crate::conditions::{ChangeAuthor, Tagged};
+use crate::operate::schedule_change;
+use crate::response::{ChangeResponse, Freshness};
+
+/// Returns the active settings, and the scheduled changes.
+#[utoipa::path(get, path = "/v1/settings", tag = "read",
+    params(ReadQuery, ("If-None-Match" = Option<String>, Header, description = "Tag of an earlier read; gives 304 if nothing changed since")),
+    responses((status = 200, body = SettingsView), (status = 304, description = "nothing changed since the read with this tag")))]
+pub async fn settings(
+    State(app): State<App>,
+    known: IfNoneMatch,
+    QueryParams(query): QueryParams<ReadQuery>,
+) -> Result<Tagged<SettingsView>, Problem> {
+    let read_settings = |state: &Cluster| (state.settings_tag(), SettingsView::of(state));
+    let read = app.read(app.await_freshness(query.level()).await?, read_settings).await?;
+    Ok(Tagged::cacheable(read, &known))
+}
+
+/// Lists the meaning, unit, bounds and default of the settings.
+#[utoipa::path(get, path = "/v1/settings/keys", tag = "read", responses((status = 200, body = SettingKeys)))]
+pub async fn setting_keys() -> Json<SettingKeys> {
+    Json(SettingKeys::all())
+}
+
+fn setting_changes(body: &SetBody) -> Result<Vec<SettingChange>, Problem> {
+    let change = |(key, value): (&String, &Value)| match value {
+        Value::String(text) => Ok(SettingChange { key: key.clone(), value: text.clone() }),
+        Value::Bool(_) | Value::Number(_) => Ok(SettingChange { key: key.clone(), value: value.to_string() }),
+        Value::Null | Value::Array(_) | Value::Object(_) => {
+            let detail = format!("settings.{key}: expected a whole number, true or false, or text");
+            Err(Problem::new(Code::BadJson, detail))
+        }
+    };
+    body.settings.iter().map(change).collect()
+}
+
+fn setting_warnings(state: &Cluster, changes: &[SettingChange]) -> Result<Vec<Warning>, Rejection> {
+    let warning = |SettingEffect { setting, members, text }| Warning { setting: setting.into(), members, text };
+    Ok(state.preview_settings(changes)?.into_iter().map(warning).collect())
+}
+
+/// Changes settings, either all or none.
+///
+/// They apply two rounds after the last settled one. A narrower range of accepted versions waits for
+/// `guardrails.notice_rounds`; a wider one applies immediately. A shorter interval ends the current round early.
+#[utoipa::path(put, path = "/v1/settings", tag = "operator", request_body = SetBody,
+    params(("If-Match" = Option<String>, Header, description = "Tag of the read that the change is based on; an outdated tag gives 412 `changed`")),
+    responses((status = 202, body = SettingsChanged)))]
+pub async fn set(
+    by: ChangeAuthor,
+    State(app): State<App>,
+    JsonBody(body): JsonBody<SetBody>,
+) -> Result<ChangeResponse<SettingsChanged>, Problem> {
+    let changes = setting_changes(&body)?;
+    let previewed = changes.clone();
+    // A rejected change has no effects; the group returns the reason.
+    let warnings =
+        app.read(Freshness::LOCAL, move |state| setting_warnings(state, &previewed).unwrap_or_default()).await?.body;
+    let ChangeResponse(status, EffectiveFrom { round, memory_empty, .. }) =
+        schedule_change(&app, by, body.reason, Operation::ChangeSettings(changes)).await?;
+    let (now_ms, freshness) = (app.part.group.now_ms(), app.await_linearizable().await.unwrap_or(Freshness::LOCAL));
+    let applies_in_ms = app.read(freshness, move |state| state.applies_in_ms(RoundId(round), now_ms)).await?.body;
+    Ok(ChangeResponse(status, SettingsChanged { round, memory_empty, applies_in_ms: Some(applies_in_ms), warnings }))
+}
+
+/// Returns the old and new values of a change of settings, and its effects on members, without changing anything.
+#[utoipa::path(post, path = "/v1/settings/preview", tag = "operator", request_body = SetBody,
+    responses((status = 200, body = SettingsPreview)))]
+pub async fn preview(
+    State(app): State<App>,
+    JsonBody(body): JsonBody<SetBody>,
+) -> Result<ChangeResponse<SettingsPreview>, Problem> {
+    let changes = setting_changes(&body)?;
+    let preview = move |state: &Cluster| -> Result<SettingsPreview, Rejection> {
+        let diff = Difference::of_settings(&state.latest_settings(), &state.settings_with(&changes)?);
+        Ok(SettingsPreview { diff, warnings: setting_warnings(state, &changes)? })
+    };
+    Ok(ChangeResponse(StatusCode::OK, app.read(app.await_linearizable().await?, preview).await?.body?))
+}

@@ -1,0 +1,319 @@
+//! Explains the decisions about a member. [`stored`] reads history, this file builds the JSON, [`sentences`],
+//! [`situation`] and [`checks`] put it into words, and [`advice`] says what the owner can do.
+//!
+//! Invariants: every cause that is named was recorded by the settlement. No past state is rebuilt, so an old round
+//! takes no longer than a new one. The state is never locked while the disk is read.
+
+mod advice;
+mod checks;
+pub(crate) mod route;
+mod sentences;
+mod situation;
+mod spans;
+mod stored;
+#[cfg(test)]
+mod tests;
+
+use advice::Observation;
+use api::view::explanation::{
+    Explanation, OthersHit, PolicyPart, SeenView, SightingView, Situation, ThresholdView, VerdictView,
+};
+use api::view::{
+    FaultView, FormerKey, KeyView, MaintenanceWindow, MemberChecks, MoveView, ReliabilityView, RoundSummary, name_of,
+    non_empty, nonzero_round,
+};
+use kernel::base::id::{Digest, NodeId, RoundId};
+use kernel::base::limits::OBJECTION_PAUSE_MS;
+use kernel::base::standing::Standing;
+use kernel::checks::CheckMode;
+use kernel::machine::outcome::Move;
+use kernel::machine::state::State;
+use kernel::members::admission::AdmissionError;
+use kernel::members::owner::objection::Objection;
+use kernel::members::{Member, QueueState};
+use kernel::policies::decide::Slot;
+use kernel::replay::outlook::Outlook;
+use kernel::round::{Presence, fact};
+use kernel::settlement::exceptions::Exception;
+use kernel::settlement::grounds::{Grounds, PingResult, Sighting};
+use store::{Store, StoreError};
+pub use stored::{StoredChecks, has_failed_check};
+use stored::{StoredRound, read_member_grounds, reasons_of};
+use supernode::early_warnings::EarlyWarnings;
+use supernode::group::Group;
+
+/// Short access to a state that may change between two calls.
+pub trait ReadState {
+    fn read_state<T>(&self, read: impl FnOnce(&State) -> T) -> T;
+}
+
+impl ReadState for Group {
+    fn read_state<T>(&self, read: impl FnOnce(&State) -> T) -> T {
+        self.read(read)
+    }
+}
+
+impl ReadState for State {
+    fn read_state<T>(&self, read: impl FnOnce(&State) -> T) -> T {
+        read(self)
+    }
+}
+
+/// Why there is no explanation.
+#[derive(Debug, thiserror::Error)]
+pub enum ExplainError {
+    /// The key is not a member.
+    #[error("the node is not a member")]
+    NoMember,
+    /// Nothing about the member in this round is stored.
+    #[error("round {round} is not stored")]
+    UnknownRound {
+        /// The requested round.
+        round: RoundId,
+        /// The last settled round.
+        settled: RoundId,
+    },
+    /// History cannot be read.
+    #[error(transparent)]
+    Store(#[from] StoreError),
+}
+
+/// What the sentences and the advice need besides the JSON.
+struct Background {
+    /// The exceptions that the explanation names.
+    exceptions: Vec<Exception>,
+    /// The last settled round's observation; `None` if the member had none that counted.
+    latest: Option<Observation>,
+    /// The observation that led to the member's standing, if that is warned or worse.
+    at_cause: Option<Observation>,
+    /// The member's warnings without the early one.
+    cluster_warning: Option<String>,
+    /// Whether the thresholds are later than the ban policy wants.
+    is_delayed_by_guardrail: bool,
+    is_outdated: bool,
+    has_points: bool,
+    /// Whether the cluster has made payouts, and the member has no address for them.
+    lacks_payout_address: bool,
+}
+
+/// Explains a round for a member. Without `round`, this is the round in which it was warned, suspended or banned; for
+/// other members it is the last settled one. Blocks the thread.
+///
+/// # Errors
+/// [`ExplainError`].
+pub fn explain(
+    cluster: &impl ReadState,
+    store: &Store,
+    node: NodeId,
+    round: Option<RoundId>,
+    outlook: &Outlook,
+    warnings: &EarlyWarnings,
+) -> Result<Explanation, ExplainError> {
+    let (member, settled) = cluster.read_state(|state| (state.members.get(&node).cloned(), state.meta.settled));
+    let member = member.ok_or(ExplainError::NoMember)?;
+    let stored = StoredRound::read(cluster, store, (node, &member), round, settled)?;
+    // In a suspect round, the ban policy sees only the members that answered.
+    let is_suspect = stored.record.as_ref().is_some_and(|record| record.guard_result.is_suspect());
+    let seen_by_policy = stored.grounds.as_ref().filter(|grounds| !is_suspect || grounds.presence == Presence::Up);
+    let verdict = seen_by_policy.and_then(|grounds| grounds.verdict);
+    let part = |slot, reason: Option<u16>| {
+        let policy = stored.policy(slot).zip(reason);
+        policy.map(|(digest, reason)| policy_part(store, &stored, (slot, digest), reason)).transpose()
+    };
+    let ban_policy = part(Slot::Ban, stored.grounds.as_ref().map(|_| verdict.map_or(0, |verdict| verdict.reason)))?;
+    let reward_policy = part(Slot::Reward, stored.reward.map(|(_, reason)| reason))?;
+    let check_policy = part(Slot::Check, Some(0))?;
+    let checks = member_checks(cluster, store, stored.round, stored.grounds.as_ref())?;
+    let (latest, latest_checks) = if stored.round == settled {
+        (stored.grounds.as_ref().and_then(Observation::of), checks.clone())
+    } else {
+        read_latest(cluster, store, &member, settled)?
+    };
+    let background = cluster.read_state(|state| Background {
+        exceptions: stored.exceptions.clone(),
+        // In a suspect round, the supers may be the ones at fault.
+        latest: latest.filter(|seen| *seen == Observation::Up || !state.meta.suspect),
+        at_cause: stored.cause_grounds.as_ref().and_then(Observation::of),
+        cluster_warning: state.cluster_warning(&node),
+        is_delayed_by_guardrail: outlook.held.is_some() && outlook.lasting_hold().is_none(),
+        is_outdated: matches!(member.hot.queue_state, QueueState::Outdated | QueueState::OutOutdated),
+        has_points: member.hot.earned.0 > 0,
+        lacks_payout_address: !state.payouts.is_empty() && member.payout_address().is_none(),
+    });
+    // The answer of a policy that failed a check is stored, but had no effect.
+    let verdict = verdict.filter(|_| ban_policy.as_ref().is_some_and(|part| part.fault.is_none()));
+    let mut explanation = cluster.read_state(|state| {
+        let views = |moves: &[Move]| moves.iter().map(|moved| MoveView::of(moved, state)).collect();
+        Explanation {
+            node: node.to_string(),
+            name: non_empty(&member.profile.name),
+            round: stored.round.0,
+            summary: stored.record.as_ref().map(RoundSummary::of),
+            seen: stored.grounds.as_ref().map(|grounds| seen(grounds, checks, state)),
+            recent: stored.recent.into_iter().map(Into::into).collect(),
+            last_up_round: nonzero_round(stored.last_up),
+            check_policy,
+            ban_policy,
+            verdict: verdict.map(|verdict| VerdictView {
+                standing: verdict.standing.name().into(),
+                strikes: verdict.strikes,
+                rounds: Some(verdict.rounds).filter(|rounds| *rounds > 0 && verdict.standing.is_excluded()),
+            }),
+            exceptions: stored.exceptions.iter().map(|exception| exception.name().into()).collect(),
+            reward_policy,
+            points: stored.reward.map(|(points, _)| points),
+            moves: views(&stored.moves),
+            others: stored.others.map(|(hits, moves)| OthersHit {
+                warned: hits.warned,
+                suspended: hits.suspended,
+                banned: hits.banned,
+                moves: views(&moves),
+            }),
+            now: Situation {
+                warning: warnings.text(state, &node),
+                held: stored.last_held.filter(|_| is_still_held(&member, state)).map(|held| held.name().into()),
+                checks: latest_checks,
+                in_pool: (state.check_mode() != CheckMode::Off)
+                    .then(|| state.pool().iter().any(|entry| *entry.node == node)),
+                ..situation_of((&node, &member), settled, outlook, state)
+            },
+            reliability: ReliabilityView::of(state.members.get(&node).unwrap_or(&member), state),
+            ban_rounds: stored.ban_rounds,
+            last_incident: stored.incident.map(Into::into),
+            advice: Vec::new(),
+            sections: Vec::new(),
+            text: Vec::new(),
+        }
+    });
+    explanation.advice = advice::all(&explanation, &background);
+    explanation.sections = sentences::sections(&explanation, &background);
+    explanation.text = sentences::paragraphs(&explanation.sections, &explanation.advice);
+    Ok(explanation)
+}
+
+/// A member's observation and checks in the last settled round.
+fn read_latest(
+    cluster: &impl ReadState,
+    store: &Store,
+    member: &Member,
+    settled: RoundId,
+) -> Result<(Option<Observation>, Option<MemberChecks>), StoreError> {
+    // The settlement of a large cluster takes long to read, and would add nothing here.
+    if member.hot.presence != Presence::Down && cluster.read_state(State::check_mode) == CheckMode::Off {
+        return Ok((member.has_answered().then_some(Observation::Up), None));
+    }
+    let grounds = read_member_grounds(cluster, store, member, settled)?;
+    Ok((grounds.as_ref().and_then(Observation::of), member_checks(cluster, store, settled, grounds.as_ref())?))
+}
+
+fn policy_part(
+    store: &Store,
+    stored: &StoredRound,
+    (slot, digest): (Slot, Digest),
+    reason: u16,
+) -> Result<PolicyPart, StoreError> {
+    let part = stored.record.as_ref().and_then(|record| record.slot_record(slot));
+    let row = store.past_policy(digest)?;
+    let description = row.as_ref().map(|row| &row.description);
+    let fault = part.and_then(|part| part.fault.as_ref());
+    Ok(PolicyPart {
+        policy: digest.to_string(),
+        name: description.and_then(|description| non_empty(&description.name)),
+        version: description.and_then(|description| non_empty(&description.version)),
+        config: row.as_ref().and_then(|row| serde_json::from_str(&row.config).ok()),
+        reason: description
+            .filter(|_| fault.is_none())
+            .and_then(|description| non_empty(description.reason_text(reason))),
+        fault: fault.map(|fault| FaultView { kind: fault.kind.name().into(), message: fault.message.clone() }),
+    })
+}
+
+/// The checks in a member's part of a round, with the texts of the component that was active then.
+fn member_checks(
+    cluster: &impl ReadState,
+    store: &Store,
+    round: RoundId,
+    grounds: Option<&Grounds>,
+) -> Result<Option<MemberChecks>, StoreError> {
+    let Some(Grounds { checks: Some(checks), sightings, .. }) = grounds else { return Ok(None) };
+    let reasons = reasons_of(store, checks.policy)?;
+    let mut view = cluster.read_state(|state| {
+        let name = |seat| name_of(state, &sightings.iter().find(|sighting| sighting.seat == seat)?.observer?);
+        MemberChecks::of((round, checks.mode, checks.is_excused), &checks.results, name, &reasons)
+    });
+    // The record of a ban has the texts itself, because it can outlive the component's description.
+    for (check, text) in view.supers.iter_mut().zip(&checks.texts) {
+        check.text = non_empty(text);
+    }
+    Ok(Some(view))
+}
+
+fn seen(grounds: &Grounds, checks: Option<MemberChecks>, state: &State) -> SeenView {
+    let sighting = |sighting: &Sighting| SightingView {
+        seat: sighting.seat.0,
+        node: sighting.observer.map(|node| node.to_string()),
+        name: sighting.observer.and_then(|node| name_of(state, &node)),
+        result: match sighting.result {
+            PingResult::Answered => "answered".into(),
+            PingResult::Missed => "missed".into(),
+            PingResult::NotPinged => "not_pinged".into(),
+            PingResult::NoReport => "no_report".into(),
+        },
+        rtt_us: Some(sighting.rtt_us).filter(|us| *us > 0),
+    };
+    let facts = fact::NAMES.into_iter().enumerate().filter(|(bit, _)| grounds.facts & 1 << bit != 0);
+    SeenView {
+        presence: grounds.presence.name().map(Into::into),
+        facts: facts.map(|(_, name)| name.into()).collect(),
+        supers: grounds.sightings.iter().map(sighting).collect(),
+        checks,
+    }
+}
+
+/// Whether no operator has acted on a member's held move since the last settlement.
+fn is_still_held(member: &Member, state: &State) -> bool {
+    state.slot(Slot::Ban).row.has_held_moves && !member.hot.is_overridden
+}
+
+fn situation_of((node, member): (&NodeId, &Member), settled: RoundId, outlook: &Outlook, state: &State) -> Situation {
+    let hot = &member.hot;
+    let until_round = nonzero_round(hot.until).filter(|_| hot.standing.is_excluded());
+    let thresholds = outlook.thresholds.iter().map(|threshold| ThresholdView {
+        standing: threshold.standing.name().into(),
+        misses: threshold.misses,
+        in_ms: threshold.in_ms,
+    });
+    let may_object = member.may_object(&state.meta);
+    let rejection = member.objection().and_then(|last| last.answer.as_ref()).filter(|answer| !answer.accepted);
+    let pause_end_ms = rejection.map(|answer| answer.time_ms.saturating_add(OBJECTION_PAUSE_MS));
+    Situation {
+        round: settled.0,
+        standing: hot.standing.name().into(),
+        strikes: hot.strikes,
+        reason: non_empty(&member.profile.reason),
+        out: hot.queue_state.is_out(),
+        retired: member.retirement().is_some(),
+        expelled: KeyView::of(node, state).filter(|_| state.check_key(node) == Err(AdmissionError::Expelled)),
+        owner: member.owner_key().map(|key| key.to_string()),
+        next_key: state.next_key(node).map(|key| key.to_string()),
+        payout_address: member.payout_address().map(|address| address.as_str().into()),
+        former_keys: FormerKey::all_of(member),
+        in_pool: None,
+        checks: None,
+        maintenance: MaintenanceWindow::next(member, state.meta.stamp_ms, state),
+        objection: member.objection().map(Objection::status).map(Into::into),
+        may_object,
+        may_object_ms: pause_end_ms
+            .filter(|ms| !may_object && *ms > state.meta.stamp_ms && member.retirement().is_none()),
+        until_round,
+        until_ms: until_round.filter(|_| hot.until > settled).map(|_| state.round_end_ms(hot.until)),
+        probation_left: (hot.standing == Standing::Probation).then_some(hot.probation_left),
+        suspect_rounds: state.meta.suspect_rounds,
+        held: None,
+        warning: None,
+        thresholds: thresholds.collect(),
+        rounds_ahead: outlook.rounds,
+        held_ahead: outlook.lasting_hold().map(|held| held.name().into()),
+        suspect_ahead: outlook.ends_suspect,
+    }
+}

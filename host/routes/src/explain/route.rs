@@ -1,0 +1,69 @@
+//! Why a member has its standing and points.
+
+use std::sync::Arc;
+
+use api::problem::{Code, Problem};
+use api::view::current_key;
+use api::view::explanation::Explanation;
+use axum::extract::State;
+use kernel::base::id::{NodeId, RoundId};
+use rest::input::{QueryParams, ReadLevel};
+use rest::store_failed;
+use serde::Deserialize;
+use supernode::early_warnings::outlook_of;
+use utoipa::IntoParams;
+
+use crate::App;
+use crate::explain::ExplainError;
+use crate::nodes::explain_status;
+use crate::path::PathParam;
+use crate::response::ReadResponse;
+use crate::rounds::unknown_round;
+
+/// Time for which the ban policy is run forward, ms. A slow policy is run over fewer rounds.
+const OUTLOOK_MS: u64 = 40;
+
+/// Parameters of an explanation.
+#[derive(Clone, Debug, Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub struct ExplainQuery {
+    /// The round. The default is the one in which the member was warned, suspended or banned. For other members it is
+    /// the last settled one.
+    pub round: Option<u64>,
+    /// How fresh the data must be; the default is `linearizable`. The response header `Pingward-Read` has the level
+    /// used and the applied log index.
+    pub read: Option<ReadLevel>,
+}
+
+/// Explains what was seen and decided about a member in a round, and what comes next.
+///
+/// This works for every stored round. The round of a ban can be explained for as long as the member is known. A
+/// replaced key names the member that had it.
+#[utoipa::path(get, path = "/v1/nodes/{node}/explain", tag = "read",
+    params(("node" = String, Path, description = "Public key of the node, 64 hex digits"), ExplainQuery),
+    responses((status = 200, body = Explanation)))]
+pub async fn explain(
+    State(app): State<App>,
+    PathParam(node): PathParam<NodeId>,
+    QueryParams(query): QueryParams<ExplainQuery>,
+) -> Result<ReadResponse<Explanation>, Problem> {
+    let freshness = app.await_freshness(query.read.unwrap_or_default()).await?;
+    let part = &app.part;
+    let (group, store, policies) = (part.group.clone(), Arc::clone(&part.store), part.policies.clone());
+    let warnings = Arc::clone(&part.warnings.borrow());
+    let work = move || {
+        let (applied, node) = group.read(|state| (state.meta.applied, current_key(&node, state)));
+        let outlook = outlook_of(&group, &policies, OUTLOOK_MS, &node).unwrap_or_default();
+        match crate::explain::explain(&group, &store, node, query.round.map(RoundId), &outlook, &warnings) {
+            Ok(body) => Ok(ReadResponse { freshness, applied, body }),
+            Err(ExplainError::NoMember) => Err(group.read(|state| explain_status(&node, state)).unwrap_or_else(|| {
+                Problem::new(Code::UnknownNode, format!("{node} is not a follower of this cluster"))
+                    .hint("only followers are judged; `pingward nodes` lists them")
+            })),
+            Err(ExplainError::UnknownRound { round, settled }) => Err(unknown_round(round, settled)),
+            Err(ExplainError::Store(error)) => Err(store_failed(error)),
+        }
+    };
+    app.capacity.explanations.run(app.capacity_timeout(), work).await?
+}

@@ -1,0 +1,47 @@
+//! The REST routes of a super: reads, signed requests, and changes by operators.
+//!
+//! [`ROUTES`] lists them all. Each subject has a file with its main routes, and a folder with the others;
+//! `nodes/bans.rs` is one to copy. The second group of modules below has the steps that routes share. Responses use the
+//! views of [`api::view`]. Reads run outside of the super's main loop.
+//!
+//! Invariant: each change of the cluster is an entry in the log, and the response is sent when the entry is durable.
+#![cfg_attr(
+    test,
+    allow(
+        clippy::unwrap_used,
+        clippy::expect_used,
+        clippy::panic,
+        clippy::indexing_slicing,
+        reason = "a test that fails may panic"
+    )
+)]
+#![forbid(unsafe_code)]
+#![allow(unused_qualifications, reason = "the macros that describe routes generate full paths")]
+
+mod access;
+mod cluster;
+pub mod explain;
+pub mod forecast;
+pub mod nodes;
+mod owners;
+pub mod points;
+mod policies;
+mod records;
+mod rounds;
+mod status;
+
+mod app;
+mod conditions;
+mod csv_file;
+mod operate;
+mod part;
+mod path;
+mod response;
+mod short_ids;
+mod signed;
+mod sorted;
+mod table;
+
+pub use app::App;
+pub use part::create_api;
+pub use table::ROUTES;

@@ -1,0 +1,115 @@
+//! The list of bans, and operators' bans and lifts.
+
+use api::problem::{Code, Problem};
+use api::request::{BanBody, LiftBody};
+use api::view::{BanView, Banned, Bans, Changed};
+use axum::extract::State;
+use axum::http::StatusCode;
+use kernel::base::id::RoundId;
+use kernel::base::standing::Standing;
+use kernel::machine::command::Operation;
+use kernel::machine::outcome::Rejection;
+use kernel::machine::state::State as Cluster;
+use rest::input::{COMPENSATION_BYTES, JsonBody, QueryParams};
+use rest::paging::{HISTORY_PAGE, ListQuery, history_links};
+use store::MoveKey;
+
+use crate::App;
+use crate::conditions::ChangeAuthor;
+use crate::operate::{apply_change, require_members, require_text, settled_at_request};
+use crate::response::{ChangeResponse, Freshness, ReadResponse};
+use crate::short_ids::{find_node, find_nodes, find_policy};
+
+/// Lists bans.
+///
+/// Without a position, this is the newest page; within a page, the oldest comes first.
+#[utoipa::path(get, path = "/v1/bans", tag = "read", params(ListQuery), responses((status = 200, body = Bans)))]
+pub async fn bans(
+    State(app): State<App>,
+    QueryParams(query): QueryParams<ListQuery>,
+) -> Result<ReadResponse<Bans>, Problem> {
+    let (limit, seek) = (query.limit(HISTORY_PAGE)?, query.seek::<MoveKey>()?);
+    app.history(
+        app.await_freshness(query.level()).await?,
+        move |store| Ok((store.moves_to(Standing::Banned, seek, limit)?, store.moves_since()?)),
+        move |(page, since), state| Bans {
+            bans: page.items.iter().map(|moved| BanView::of(moved, state)).collect(),
+            links: history_links(&page, seek.as_ref(), since, state),
+        },
+    )
+    .await
+}
+
+/// Bans a member for a number of rounds.
+#[utoipa::path(post, path = "/v1/bans", tag = "operator", request_body = BanBody,
+    responses((status = 201, body = Banned), (status = 200, description = "`dry_run`: nobody was banned", body = Banned)))]
+pub async fn ban(
+    by: ChangeAuthor,
+    State(app): State<App>,
+    JsonBody(body): JsonBody<BanBody>,
+) -> Result<ChangeResponse<Banned>, Problem> {
+    let node = find_node(&app, ("node", Code::BadJson), &body.node).await?;
+    require_text("reason", &body.reason)?;
+    let (key, rounds) = (by.key, body.rounds);
+    require_members(&app, key, vec![node]).await?;
+    if body.dry_run {
+        let preview = move |state: &Cluster| -> Result<Banned, Rejection> {
+            state.check_reason(&body.reason)?;
+            let until = state.check_ban(&node, rounds)?;
+            let (until_round, until_ms) = (until.0, state.round_end_ms(until));
+            Ok(Banned { node: node.to_string(), until_round, until_ms, reason: body.reason })
+        };
+        return Ok(ChangeResponse(StatusCode::OK, app.read(Freshness::LOCAL, preview).await?.body?));
+    }
+    apply_change(&app, by, body.reason.clone(), Operation::Ban { node, rounds }).await?;
+    let until = app.read(app.await_linearizable().await?, move |state| {
+        // After a repeated request, the member may have another standing already.
+        let until = settled_at_request(state, key).map(|settled| settled.plus(rounds));
+        let current = || state.members.get(&node).map_or(state.meta.settled, |member| member.hot.until);
+        let until = until.unwrap_or_else(current);
+        (until.0, state.round_end_ms(until))
+    });
+    let (until_round, until_ms) = until.await?.body;
+    Ok(ChangeResponse(
+        StatusCode::CREATED,
+        Banned { node: node.to_string(), until_round, until_ms, reason: body.reason },
+    ))
+}
+
+async fn lift_operation(body: &LiftBody, app: &App) -> Result<Operation, Problem> {
+    let usage = "name either `node`, `nodes`, or `policy` and `since`";
+    match (&body.node, &body.nodes, &body.policy, body.since) {
+        (Some(node), None, None, None) => {
+            Ok(Operation::LiftNodes(vec![find_node(app, ("node", Code::BadJson), node).await?]))
+        }
+        (None, Some(nodes), None, None) if !nodes.is_empty() => {
+            let texts: Vec<&str> = nodes.iter().map(String::as_str).collect();
+            Ok(Operation::LiftNodes(find_nodes(app, ("nodes[]", Code::BadJson), &texts).await?))
+        }
+        (None, None, Some(policy), Some(since)) => {
+            let policy = find_policy(app, ("policy", Code::BadJson), policy).await?;
+            Ok(Operation::LiftPolicy { policy, since: RoundId(since) })
+        }
+        _ => Err(Problem::new(Code::BadJson, usage)),
+    }
+}
+
+/// Lifts bans and suspensions.
+///
+/// The members become `good`, with 0 strikes and an empty memory of the ban policy. They return to the queue when they
+/// next connect. With `policy`, a member whose ban or suspension was held, so that it never took
+/// effect, keeps its standing and loses its strikes.
+#[utoipa::path(post, path = "/v1/bans/lift", tag = "operator", request_body = LiftBody,
+    responses((status = 200, body = Changed)))]
+pub async fn lift(
+    by: ChangeAuthor,
+    State(app): State<App>,
+    JsonBody(body): JsonBody<LiftBody, COMPENSATION_BYTES>,
+) -> Result<ChangeResponse<Changed>, Problem> {
+    let operation = lift_operation(&body, &app).await?;
+    require_text("reason", &body.reason)?;
+    if let Operation::LiftNodes(nodes) = &operation {
+        require_members(&app, by.key, nodes.clone()).await?;
+    }
+    apply_change(&app, by, body.reason, operation).await
+}

@@ -1,0 +1,42 @@
+//! The class of a member, which operators set.
+
+use api::problem::Problem;
+use api::request::ClassBody;
+use axum::extract::State;
+use axum::http::StatusCode;
+use kernel::base::id::NodeId;
+use kernel::machine::command::Operation;
+use rest::input::JsonBody;
+use serde::Serialize;
+use utoipa::ToSchema;
+
+use crate::App;
+use crate::conditions::ChangeAuthor;
+use crate::operate::{apply_change, require_members};
+use crate::path::PathParam;
+use crate::response::ChangeResponse;
+
+/// The new class of a member.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct Class {
+    /// Public key of the member.
+    pub node: String,
+    /// The class.
+    pub class: u32,
+}
+
+/// Sets a member's class, a number that is an input of policies.
+#[utoipa::path(put, path = "/v1/nodes/{node}/class", tag = "operator", request_body = ClassBody,
+    params(("node" = String, Path, description = "Public key of the node, 64 hex digits"),
+        ("If-Match" = Option<String>, Header, description = "Tag of the read that the change is based on; an outdated tag gives 412 `changed`")),
+    responses((status = 200, body = Class)))]
+pub async fn class(
+    by: ChangeAuthor,
+    State(app): State<App>,
+    PathParam(node): PathParam<NodeId>,
+    JsonBody(body): JsonBody<ClassBody>,
+) -> Result<ChangeResponse<Class>, Problem> {
+    require_members(&app, by.key, vec![node]).await?;
+    apply_change(&app, by, body.reason, Operation::SetClass { node, class: body.class }).await?;
+    Ok(ChangeResponse(StatusCode::OK, Class { node: node.to_string(), class: body.class }))
+}

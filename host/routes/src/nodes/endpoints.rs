@@ -1,0 +1,78 @@
+//! An operator's approval of the endpoint at which supers check a member.
+
+use api::problem::{Code, Problem};
+use api::request::{EndpointBody, Reason};
+use api::view::ApprovedEndpoint;
+use axum::extract::State;
+use axum::http::StatusCode;
+use kernel::base::id::NodeId;
+use kernel::checks::service::{Endpoint, ServiceError};
+use kernel::machine::command::Operation;
+use kernel::machine::features::FeatureLevel;
+use kernel::machine::outcome::Reply;
+use rest::input::JsonBody;
+
+use crate::App;
+use crate::conditions::ChangeAuthor;
+use crate::operate::{propose_operation, require_members, unexpected_reply};
+use crate::path::PathParam;
+use crate::response::ChangeResponse;
+
+/// Approves the endpoint at which supers check a member, and which the pool publishes.
+///
+/// It replaces the service that the follower declares at its own address. Each super still applies its own rules for
+/// networks and ports. The member is out of the pool until it has passed a check there.
+#[utoipa::path(put, path = "/v1/nodes/{node}/endpoint", tag = "operator", request_body = EndpointBody,
+    params(("node" = String, Path, description = "Public key of the node, 64 hex digits")),
+    responses((status = 200, body = ApprovedEndpoint), (status = 409, description = "endpoint_taken")))]
+pub async fn approve_endpoint(
+    by: ChangeAuthor,
+    State(app): State<App>,
+    PathParam(node): PathParam<NodeId>,
+    JsonBody(body): JsonBody<EndpointBody>,
+) -> Result<ChangeResponse<ApprovedEndpoint>, Problem> {
+    let endpoint = parse_endpoint(&body.endpoint, body.server_name.as_deref())?;
+    set_endpoint(&app, by, body.reason, node, Some(endpoint)).await
+}
+
+/// Reads the fields `endpoint` and `server_name` of a request.
+pub fn parse_endpoint(endpoint: &str, server_name: Option<&str>) -> Result<Endpoint, Problem> {
+    Endpoint::parse(endpoint, server_name.unwrap_or_default()).map_err(|error| {
+        let field = if error == ServiceError::Name { "server_name" } else { "endpoint" };
+        Problem::new(Code::BadEndpoint, format!("{field}: {error}"))
+    })
+}
+
+/// Withdraws the approval of a member's endpoint.
+///
+/// Supers then check the service that the follower declares, at the address from which it connects.
+#[utoipa::path(delete, path = "/v1/nodes/{node}/endpoint", tag = "operator", request_body = Reason,
+    params(("node" = String, Path, description = "Public key of the node, 64 hex digits")),
+    responses((status = 200, body = ApprovedEndpoint)))]
+pub async fn withdraw_endpoint(
+    by: ChangeAuthor,
+    State(app): State<App>,
+    PathParam(node): PathParam<NodeId>,
+    JsonBody(body): JsonBody<Reason>,
+) -> Result<ChangeResponse<ApprovedEndpoint>, Problem> {
+    set_endpoint(&app, by, body.reason, node, None).await
+}
+
+async fn set_endpoint(
+    app: &App,
+    by: ChangeAuthor,
+    reason: String,
+    node: NodeId,
+    endpoint: Option<Endpoint>,
+) -> Result<ChangeResponse<ApprovedEndpoint>, Problem> {
+    app.require_level(FeatureLevel::FIVE, Code::Unsupported).await?;
+    require_members(app, by.key, vec![node]).await?;
+    let approved = ApprovedEndpoint {
+        node: node.to_string(),
+        endpoint: endpoint.as_ref().map(ToString::to_string),
+        server_name: endpoint.as_ref().and_then(Endpoint::server_name).map(Into::into),
+    };
+    let reply = propose_operation(app, by, reason, Operation::ApproveEndpoint { node, endpoint }).await?;
+    let Reply::Done = reply else { return Err(unexpected_reply(&reply)) };
+    Ok(ChangeResponse(StatusCode::OK, approved))
+}

@@ -1,0 +1,316 @@
+//! The list of nodes, with its filters and orders.
+
+use std::collections::BTreeSet;
+use std::ops::{RangeBounds as _, RangeInclusive};
+use std::sync::Arc;
+
+use api::problem::{Code, Problem};
+use api::view::{NodeView, Nodes, OtherNode, is_connected, other_view};
+use axum::extract::State;
+use config::Role;
+use kernel::base::id::{IdPrefix, NodeId, ParseIdError};
+use kernel::machine::state::State as Cluster;
+use kernel::members::Member;
+use rest::access::Caller;
+use rest::input::{QueryParams, ReadLevel};
+use rest::paging::{self, MAX_PAGE_ITEMS, page_links};
+use serde::Deserialize;
+use store::{Direction, Page, Seek};
+use utoipa::IntoParams;
+
+use crate::App;
+use crate::nodes::observations::Observations;
+use crate::nodes::order::Order;
+use crate::response::ReadResponse;
+use crate::short_ids::may_be_name;
+use crate::sorted::{SortedPage, SortedPosition};
+
+/// Parameters of the list of nodes.
+#[derive(Clone, Debug, Default, Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub struct NodesQuery {
+    /// Maximum number of items per page, 1 to 1000.
+    #[param(minimum = 1, maximum = 1000)]
+    pub limit: Option<u16>,
+    /// Continue after this position, the `next` of the previous page.
+    pub after: Option<String>,
+    /// Return the items before this position, the `previous` of the page that follows.
+    pub before: Option<String>,
+    /// Only these nodes: up to 100 keys, first digits of keys or names, separated by commas.
+    #[param(value_type = Option<String>)]
+    pub keys: Option<KeyList>,
+    /// Only the nodes of this owner key, 64 hex digits.
+    #[param(value_type = Option<String>)]
+    pub owner: Option<OwnerFilter>,
+    /// Only nodes with this display name.
+    pub name: Option<String>,
+    /// Only nodes with this standing: `good`, `warned`, `suspended`, `banned`, `probation`.
+    pub standing: Option<String>,
+    /// Only nodes with this role: `super`, `follower`, `validator` or `bootstrap`.
+    pub role: Option<String>,
+    /// `true`: only connected nodes; `false`: only nodes that are not connected.
+    pub connected: Option<bool>,
+    /// The same as `connected`.
+    pub open: Option<bool>,
+    /// Sort by `name`, `role`, `standing`, `connected`, `joined_round`, `last_answer_ago_ms`, `failures_7d`, or a field
+    /// whose name ends with `_percent`, such as `uptime_day_percent` and `down_6h_percent`. A `-` before it reverses
+    /// the order: `-connected` lists connected nodes first. Nodes without a value come last. The default is the order of
+    /// the public keys. With `sort`, a node whose value changes meanwhile can be missing from the pages or occur twice.
+    pub sort: Option<String>,
+    /// How fresh the data must be; the default is `linearizable`. The response header `Pingward-Read` has the level
+    /// used and the applied log index.
+    pub read: Option<ReadLevel>,
+}
+
+/// Maximum number of keys in a query. More would exceed the length of URLs that proxies accept.
+const MAX_KEYS: usize = 100;
+
+/// The nodes that a query selects. A name or the first digits select every node that has them.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(try_from = "String")]
+pub struct KeyList {
+    keys: BTreeSet<NodeId>,
+    prefixes: Vec<RangeInclusive<NodeId>>,
+    names: BTreeSet<String>,
+}
+
+impl KeyList {
+    /// Whether the list has a node.
+    pub fn selects(&self, node: &NodeId, name: &str) -> bool {
+        self.keys.contains(node) || self.names.contains(name) || self.prefixes.iter().any(|keys| keys.contains(node))
+    }
+}
+
+impl TryFrom<String> for KeyList {
+    type Error = String;
+
+    fn try_from(text: String) -> Result<Self, String> {
+        if text.split(',').count() > MAX_KEYS {
+            return Err(format!("name at most {MAX_KEYS} keys"));
+        }
+        let mut list = Self::default();
+        for item in text.split(',') {
+            match NodeId::parse(item) {
+                Ok(key) => _ = list.keys.insert(key),
+                Err(error) if may_be_name(item, &error) => {
+                    list.prefixes.extend(IdPrefix::parse(item).map(|prefix| prefix.keys()));
+                    list.names.insert(item.trim().into());
+                }
+                Err(error) => return Err(error.to_string()),
+            }
+        }
+        Ok(list)
+    }
+}
+
+/// The owner that a query selects.
+#[derive(Clone, Copy, Debug, Deserialize)]
+#[serde(try_from = "String")]
+pub struct OwnerFilter(pub NodeId);
+
+impl TryFrom<String> for OwnerFilter {
+    type Error = ParseIdError;
+
+    fn try_from(text: String) -> Result<Self, ParseIdError> {
+        NodeId::parse(&text).map(Self)
+    }
+}
+
+/// A node that can appear in the list.
+#[derive(Clone, Copy, Debug)]
+pub enum Row<'a> {
+    /// A follower.
+    Member(&'a Member),
+    /// A node of another role.
+    Other(OtherNode<'a>),
+}
+
+impl Row<'_> {
+    /// The node's role.
+    pub const fn role(self) -> Role {
+        match self {
+            Self::Member(_) => Role::Follower,
+            Self::Other(other) => other.role,
+        }
+    }
+
+    /// The node's display name; may be empty.
+    pub fn name(&self) -> &str {
+        match self {
+            Self::Member(member) => &member.profile.name,
+            Self::Other(other) => other.name,
+        }
+    }
+
+    /// Whether the node is connected.
+    pub fn is_connected(self, node: &NodeId, observations: &Observations, state: &Cluster) -> bool {
+        let observation = observations.of_node(node, state);
+        match self {
+            Self::Member(member) => is_connected(member, &observation),
+            Self::Other(_) => observation.connected,
+        }
+    }
+
+    /// Describes the node.
+    pub fn view(self, node: &NodeId, observations: &Observations, state: &Cluster) -> NodeView {
+        let observation = observations.with_service(node, state);
+        match self {
+            Self::Member(member) => NodeView::of(node, member, &observation, state),
+            Self::Other(other) => other_view(node, other, &observation),
+        }
+    }
+}
+
+impl NodesQuery {
+    /// Whether the row matches the filters. This runs before a view is created, because most rows may not match.
+    pub fn matches(&self, node: &NodeId, row: Row<'_>, observations: &Observations, state: &Cluster) -> bool {
+        if self.keys.as_ref().is_some_and(|keys| !keys.selects(node, row.name())) {
+            return false;
+        }
+        let (standing, owner) = match row {
+            Row::Member(member) => (Some(member.hot.standing.name()), member.owner_key()),
+            Row::Other(_) => (None, None),
+        };
+        let matches_connection =
+            |wanted: Option<bool>| wanted.is_none_or(|wanted| wanted == row.is_connected(node, observations, state));
+        self.name.as_ref().is_none_or(|wanted| wanted == row.name() && !wanted.is_empty())
+            && self.standing.as_deref().is_none_or(|wanted| standing == Some(wanted))
+            && self.owner.is_none_or(|wanted| owner == Some(wanted.0))
+            && self.role.as_deref().is_none_or(|wanted| wanted == row.role().name())
+            && matches_connection(self.connected)
+            && matches_connection(self.open)
+    }
+
+    fn check(&self) -> Result<(), Problem> {
+        check_word("standing", self.standing.as_deref(), &STANDINGS)?;
+        check_word("role", self.role.as_deref(), &Role::NAMES)
+    }
+}
+
+/// Checks that a parameter of a query is one of these words.
+pub fn check_word(parameter: &str, value: Option<&str>, words: &[&str]) -> Result<(), Problem> {
+    match value.filter(|value| !words.contains(value)) {
+        Some(value) => {
+            let detail = format!("{parameter}: `{value}` is not one of {}", words.join(", "));
+            Err(Problem::new(Code::BadQuery, detail))
+        }
+        None => Ok(()),
+    }
+}
+
+/// All standings, from the best to the worst.
+pub const STANDINGS: [&str; 5] = ["good", "probation", "warned", "suspended", "banned"];
+
+/// Maximum number of members that are read at once. This takes a few ms, during which commands wait.
+pub const MAX_ROWS_READ: usize = 20_000;
+
+/// Lists the nodes of all roles that the cluster knows.
+///
+/// Members stay in the list after they have left. Use `connected=true` to leave them out, or `sort=-connected` to list
+/// them last.
+#[utoipa::path(get, path = "/v1/nodes", tag = "read", params(NodesQuery), responses((status = 200, body = Nodes)))]
+pub async fn nodes(
+    State(app): State<App>,
+    caller: Caller,
+    QueryParams(query): QueryParams<NodesQuery>,
+) -> Result<ReadResponse<Nodes>, Problem> {
+    query.check()?;
+    let limit = paging::limit(query.limit, MAX_PAGE_ITEMS)?;
+    let observations = Observations::read(&app, caller)?;
+    let (after, before) = (query.after.as_deref(), query.before.as_deref());
+    let Some(order) = query.sort.as_deref().map(Order::parse).transpose()? else {
+        let seek = paging::seek::<NodeId>(after, before)?;
+        let freshness = app.await_freshness(query.read.unwrap_or_default()).await?;
+        let read = move |state: &Cluster| page(state, &query, &observations, seek, limit, MAX_ROWS_READ);
+        return app.read_limited(freshness, &app.capacity.lists, read).await;
+    };
+    let page = SortedPage::new(order.is_descending, after, before, limit)?;
+    let freshness = app.await_freshness(query.read.unwrap_or_default()).await?;
+    let observations = Arc::new(observations);
+    let add = {
+        let observations = Arc::clone(&observations);
+        move |page: &mut SortedPage, node: &NodeId, row: Row<'_>, state: &Cluster| {
+            if query.matches(node, row, &observations, state) {
+                page.add(node, order.value(node, row, &observations, state));
+            }
+        }
+    };
+    let add_other = add.clone();
+    let finish = move |mut page: SortedPage, state: &Cluster| {
+        for (node, other) in observations.others(state) {
+            add_other(&mut page, &node, Row::Other(other), state);
+        }
+        view_sorted(&page.into_page(), &observations, state)
+    };
+    app.fold_members(
+        freshness,
+        page,
+        move |page, node, member, state| add(page, node, Row::Member(member), state),
+        finish,
+    )
+    .await
+}
+
+fn view_sorted(page: &Page<SortedPosition, SortedPosition>, observations: &Observations, state: &Cluster) -> Nodes {
+    let others = observations.others(state);
+    let view = |position: &SortedPosition| {
+        let node = &position.node;
+        let row = state.members.get(node).map(Row::Member).or_else(|| others.get(node).copied().map(Row::Other));
+        row.map(|row| row.view(node, observations, state))
+    };
+    Nodes { nodes: page.items.iter().filter_map(view).collect(), links: page_links(page) }
+}
+
+/// Creates a page in the order of the public keys, from at most `max_rows` members.
+pub fn page(
+    state: &Cluster,
+    query: &NodesQuery,
+    observations: &Observations,
+    seek: Option<Seek<NodeId>>,
+    limit: usize,
+    max_rows: usize,
+) -> Nodes {
+    let direction = seek.map_or(Direction::Forward, |seek| seek.direction());
+    let (range, skipped) = paging::ranges(seek);
+    let mut members = state.members.range(range);
+    let (mut rows, mut last_read, mut stopped_at) = (Vec::new(), None, None);
+    for read in 0_usize.. {
+        let next = match direction {
+            Direction::Forward => members.next(),
+            Direction::Backward => members.next_back(),
+        };
+        let Some((node, member)) = next else { break };
+        if read == max_rows {
+            stopped_at = last_read;
+            break;
+        }
+        last_read = Some(*node);
+        let row = Row::Member(member);
+        rows.extend(query.matches(node, row, observations, state).then_some((*node, row)));
+        if rows.len() > limit {
+            break;
+        }
+    }
+    let others = observations.others(state);
+    // Nodes beyond the last member that was read belong to a later page.
+    let is_on_page = |node: &NodeId| {
+        range.contains(node)
+            && stopped_at.is_none_or(|last| match direction {
+                Direction::Forward => *node <= last,
+                Direction::Backward => *node >= last,
+            })
+    };
+    let on_page = others.iter().filter(|(node, _)| is_on_page(node)).map(|(node, other)| (*node, Row::Other(*other)));
+    rows.extend(on_page.filter(|(node, row)| query.matches(node, *row, observations, state)));
+    rows.sort_by_key(|(node, _)| *node);
+    let has_skipped = skipped.is_some_and(|skipped| {
+        state.members.range(skipped).next().is_some() || others.keys().any(|node| skipped.contains(node))
+    });
+    let page = Page::new(rows, limit, direction, has_skipped, |(node, _)| *node);
+    let page = page.stopped_at(direction, stopped_at, has_skipped);
+    Nodes {
+        links: page_links(&page),
+        nodes: page.items.iter().map(|(node, row)| row.view(node, observations, state)).collect(),
+    }
+}

@@ -1,0 +1,114 @@
+//! What this super observes about nodes at the moment. It is not part of the replicated state.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use api::problem::Problem;
+use api::view::{MemberChecks, NodeObservation, OtherNode};
+use config::Role;
+use kernel::base::id::NodeId;
+use kernel::checks::report::CheckedRound;
+use kernel::machine::state::State as Cluster;
+use kernel::members::Member;
+use rest::access::Caller;
+use supernode::connected_followers::ConnectedFollowers;
+use wire::records::NodeInfo;
+
+use crate::App;
+use crate::nodes::pool::PoolCache;
+
+/// Live data of this super about all nodes.
+#[derive(Clone, Debug)]
+pub struct Observations {
+    /// This super's public key.
+    pub own_key: NodeId,
+    /// The followers that are connected to this super.
+    pub streams: ConnectedFollowers,
+    /// The supers of the group that answer, and the validators that are connected to this super.
+    pub reachable: BTreeSet<NodeId>,
+    /// The supers of the group, including those without a seat.
+    pub supers: Vec<raft::Member>,
+    /// What supers, validators and bootstrap nodes say about themselves.
+    pub announced: BTreeMap<NodeId, NodeInfo>,
+    /// The cluster's current time, ms since 1970.
+    pub now_ms: u64,
+    /// Whether the client may see addresses.
+    pub shows_addresses: bool,
+    /// The checks of the last settled round.
+    pub checked: Option<Arc<CheckedRound>>,
+    pub pool: PoolCache,
+}
+
+impl Observations {
+    /// Reads the live data.
+    ///
+    /// # Errors
+    /// `wrong_role` on a node that is not a super.
+    pub fn read(app: &App, caller: Caller) -> Result<Self, Problem> {
+        let part = &app.part;
+        // A super that has not joined a group yet does not know any other super.
+        let supers = part.group.members().unwrap_or_default();
+        let answering = supers.iter().filter(|member| member.reachable == Some(true)).map(|member| member.key);
+        Ok(Self {
+            own_key: app.context().node,
+            streams: part.streams.clone(),
+            reachable: answering.chain(part.hub.streams()).collect(),
+            supers,
+            announced: part.announced.current(),
+            now_ms: part.group.now_ms(),
+            shows_addresses: app.shows_addresses(caller),
+            checked: part.checks.latest(),
+            pool: app.caches.pool.clone(),
+        })
+    }
+
+    /// All known nodes that are not followers.
+    pub fn others<'a>(&'a self, state: &'a Cluster) -> BTreeMap<NodeId, OtherNode<'a>> {
+        let other = |node: &NodeId, role, name, address| {
+            (*node, OtherNode { role, name, address, info: self.announced.get(node) })
+        };
+        let bootstrap = self.announced.iter().filter(|(_, info)| info.role == Role::Bootstrap.name());
+        let bootstrap = bootstrap.map(|(node, info)| other(node, Role::Bootstrap, info.name.as_str(), ""));
+        let validators = state.validators.set.iter();
+        let validators = validators.map(|row| other(&row.node, Role::Validator, row.name.as_str(), &row.address));
+        let supers = self.supers.iter().map(|row| other(&row.key, Role::Super, row.name.as_str(), &row.address));
+        let seats = state.meta.seats.iter().map(|row| &row.holder);
+        let seats = seats.map(|row| other(&row.node, Role::Super, row.name.as_str(), &row.address));
+        // A node announces its role itself, so what the cluster knows replaces it.
+        let mut others: BTreeMap<_, _> = bootstrap.chain(validators).chain(supers).chain(seats).collect();
+        others.retain(|node, _| !state.members.contains_key(node));
+        others
+    }
+
+    /// What this super observes of one node.
+    pub fn of_node(&self, node: &NodeId, state: &Cluster) -> NodeObservation {
+        let stream = self.streams.get(node);
+        let others = state.meta.seats.iter().filter(|row| row.holder.node != self.own_key);
+        let others = others.fold(0, |bits, row| bits | 1_u8.checked_shl(row.seat.0.into()).unwrap_or(0));
+        let is_bootstrap = self.announced.get(node).is_some_and(|info| info.role == Role::Bootstrap.name());
+        NodeObservation {
+            connected: stream.is_some() || *node == self.own_key || self.reachable.contains(node) || is_bootstrap,
+            other_seats: others,
+            last_pong_ms: stream.as_ref().and_then(|stream| stream.last_pong_ms),
+            rtt_us: stream.as_ref().and_then(|stream| stream.rtt_us),
+            now_ms: self.now_ms,
+            same_key: stream.and_then(|stream| stream.same_key),
+            shows_addresses: self.shows_addresses,
+            accepted_versions: state.members.get(node).and_then(|member| version_mismatch(state, member)),
+            in_pool: false,
+            checks: None,
+        }
+    }
+
+    /// Like [`Self::of_node`], with the member's checks and its place in the pool. Filters and orders do not need these.
+    pub fn with_service(&self, node: &NodeId, state: &Cluster) -> NodeObservation {
+        let checks = self.checked.as_deref().and_then(|checked| MemberChecks::latest(node, checked, state));
+        NodeObservation { in_pool: self.pool.of(state).contains(node), checks, ..self.of_node(node, state) }
+    }
+}
+
+/// The accepted protocol versions, if the member's version is not among them.
+pub fn version_mismatch(state: &Cluster, member: &Member) -> Option<String> {
+    let accepted = &state.meta.settings.accept_versions;
+    (!accepted.accepts(member.profile.version)).then(|| accepted.to_string())
+}

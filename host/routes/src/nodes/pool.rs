@@ -1,0 +1,250 @@
+//! The pool of checked endpoints, for load balancers and service discovery.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+
+use api::problem::Problem;
+use api::view::{PoolEntryView, PoolState, PoolView, nonzero_round};
+use axum::extract::State;
+use axum::response::IntoResponse;
+use kernel::base::id::{Digest, LogIndex, NodeId};
+use kernel::checks::CheckMode;
+use kernel::checks::pool::PoolEntry;
+use kernel::checks::service::Endpoint;
+use kernel::machine::state::State as Cluster;
+use kernel::policies::decide::Slot;
+use rest::input::{QueryParams, ReadLevel};
+use rest::tag::IfNoneMatch;
+use serde::{Deserialize, Serialize};
+use utoipa::{IntoParams, ToSchema};
+
+use crate::App;
+use crate::conditions::Tagged;
+use crate::response::{ReadResponse, Rendered};
+
+/// The list is stale if no round was settled for this many intervals and [`ELECTION_MS`].
+const STALE_ROUNDS: u64 = 3;
+/// Time for a change of leader, which can take longer than several short rounds.
+const ELECTION_MS: u64 = 5_000;
+/// The response header with the state, which only the default format has in its body.
+const STATE_HEADER: &str = "pingward-pool";
+
+/// The pool of the latest state that anybody asked about. Clones share it.
+#[derive(Clone, Debug, Default)]
+pub struct PoolCache(Arc<Mutex<(LogIndex, Arc<PoolSnapshot>)>>);
+
+impl PoolCache {
+    /// Reads the pool, at most once for each log index.
+    pub fn of(&self, state: &Cluster) -> Arc<PoolSnapshot> {
+        let mut cached = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let (applied, snapshot) = &mut *cached;
+        if *applied != state.meta.applied {
+            let rows: Vec<Row> = state.pool().into_iter().map(Row::from).collect();
+            // Most commands do not change the pool, and then its listing need not be built again.
+            if rows != snapshot.rows {
+                *snapshot = Arc::new(PoolSnapshot { rows, listing: OnceLock::new() });
+            }
+            *applied = state.meta.applied;
+        }
+        Arc::clone(snapshot)
+    }
+}
+
+/// A copy of the pool.
+#[derive(Debug, Default)]
+pub struct PoolSnapshot {
+    /// In order of key.
+    rows: Vec<Row>,
+    /// Built at its first use, when the state is no longer locked.
+    listing: OnceLock<Listing>,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+struct Row {
+    node: NodeId,
+    name: String,
+    class: u32,
+    endpoint: Endpoint,
+}
+
+impl From<PoolEntry<'_>> for Row {
+    fn from(PoolEntry { node, member, endpoint }: PoolEntry<'_>) -> Self {
+        Self { node: *node, name: member.profile.name.clone(), class: member.profile.class, endpoint }
+    }
+}
+
+#[derive(Debug)]
+struct Listing {
+    entries: Vec<PoolEntryView>,
+    /// The digest of the entries of each class that has any; `None` stands for all classes.
+    digests: BTreeMap<Option<u32>, Digest>,
+}
+
+impl PoolSnapshot {
+    pub const fn len(&self) -> usize {
+        self.rows.len()
+    }
+
+    pub const fn is_empty(&self) -> bool {
+        self.rows.is_empty()
+    }
+
+    pub fn contains(&self, node: &NodeId) -> bool {
+        self.rows.binary_search_by_key(&node, |row| &row.node).is_ok()
+    }
+
+    fn listing(&self) -> &Listing {
+        self.listing.get_or_init(|| {
+            let view = |row: &Row| PoolEntryView::new(&row.node, &row.name, row.class, &row.endpoint);
+            let entries: Vec<_> = self.rows.iter().map(view).collect();
+            let mut classes = BTreeMap::<Option<u32>, Vec<&PoolEntryView>>::new();
+            for entry in &entries {
+                for class in [None, Some(entry.class)] {
+                    classes.entry(class).or_default().push(entry);
+                }
+            }
+            let digests = classes.into_iter().map(|(class, entries)| (class, digest(&entries))).collect();
+            Listing { entries, digests }
+        })
+    }
+}
+
+fn digest(value: &impl Serialize) -> Digest {
+    Digest::of(&Rendered::json(value).bytes)
+}
+
+/// The form of the list.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum PoolFormat {
+    #[default]
+    Json,
+    HttpSd,
+    Lines,
+}
+
+/// Parameters of the pool.
+#[derive(Clone, Debug, Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub struct PoolQuery {
+    /// Only members with this class.
+    pub class: Option<u32>,
+    /// `json` is the default. `http_sd` is an array for the HTTP service discovery of Prometheus, with the labels
+    /// `__meta_pingward_node`, `_name`, `_class`, `_path` and `_server_name`. `lines` has one `host:port` per line.
+    #[param(inline)]
+    pub format: Option<PoolFormat>,
+    /// How fresh the data must be; the default is `linearizable`. The response header `Pingward-Read` has the level
+    /// used and the applied log index.
+    pub read: Option<ReadLevel>,
+}
+
+/// An endpoint in the format `http_sd`.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct TargetGroup {
+    /// One `host:port`.
+    pub targets: Vec<String>,
+    /// Labels whose names begin with `__meta_pingward_`.
+    pub labels: BTreeMap<String, String>,
+}
+
+impl From<&PoolEntryView> for TargetGroup {
+    fn from(entry: &PoolEntryView) -> Self {
+        let labels = [
+            ("node", Some(entry.node.clone())),
+            ("name", entry.name.clone()),
+            ("class", Some(entry.class.to_string())),
+            ("path", entry.path.clone()),
+            ("server_name", entry.server_name.clone()),
+        ];
+        let labels = labels.into_iter().filter_map(|(name, value)| Some((format!("__meta_pingward_{name}"), value?)));
+        Self { targets: vec![entry.address.clone()], labels: labels.collect() }
+    }
+}
+
+/// The pool as JSON. Its form depends on `format`.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+#[serde(untagged)]
+pub enum PoolAnswer {
+    /// The default.
+    Pool(PoolView),
+    /// With `http_sd`.
+    Targets(Vec<TargetGroup>),
+}
+
+/// Returns the checked endpoints that may get traffic, all in one response.
+///
+/// The `ETag` covers the entries, `state` and `transport`, but not the round. In every format, the header
+/// `Pingward-Pool` has the `state`. A super that is cut off answers `no_leader`, or with `read=local` a `stale` list.
+#[utoipa::path(get, path = "/v1/pool", tag = "read",
+    params(PoolQuery, ("If-None-Match" = Option<String>, Header, description = "Tag of an earlier read; gives 304 if nothing changed since")),
+    responses((status = 200, content((PoolAnswer = "application/json"), (String = "text/plain"))),
+        (status = 304, description = "nothing changed since the read with this tag")))]
+pub async fn pool(
+    State(app): State<App>,
+    known: IfNoneMatch,
+    QueryParams(query): QueryParams<PoolQuery>,
+) -> Result<impl IntoResponse, Problem> {
+    let freshness = app.await_freshness(query.read.unwrap_or_default()).await?;
+    let (part, pool) = (Arc::clone(&app.part), app.caches.pool.clone());
+    let (class, format) = (query.class, query.format.unwrap_or_default());
+    let work = move || {
+        let (has_leader, now_ms) = (part.group.leadership().borrow().leader.is_some(), part.group.now_ms());
+        let read = |state: &Cluster| (pool.of(state), without_entries(state, has_leader, now_ms));
+        let ReadResponse { applied, body: (snapshot, view), .. } = part.group.read(|state| freshness.read(state, read));
+        let listing = snapshot.listing();
+        let entries_digest = listing.digests.get(&class).map(ToString::to_string);
+        let (state, tag) = (view.state, digest(&(format, view.state, &view.transport, entries_digest)));
+        let entries = listing.entries.iter().filter(|entry| class.is_none_or(|class| class == entry.class));
+        let body = if known.has(&tag.into()) { Rendered::text(String::new()) } else { render(format, view, entries) };
+        let read = ReadResponse { freshness, applied, body: (tag, body) };
+        ([(STATE_HEADER, state.name())], Tagged::cacheable(read, &known))
+    };
+    app.capacity.lists.run(app.capacity_timeout(), work).await
+}
+
+fn without_entries(state: &Cluster, has_leader: bool, now_ms: u64) -> PoolView {
+    let meta = &state.meta;
+    let settled_ms = nonzero_round(meta.settled).map(|_| meta.settled_ms);
+    let stale_ms = state.round_end_ms(meta.settled.plus(STALE_ROUNDS)).saturating_add(ELECTION_MS);
+    let is_late = settled_ms.is_some() && now_ms > stale_ms;
+    let transport = state.active(Slot::Check).and_then(|(_, row)| row.description.transport);
+    PoolView {
+        state: match state.check_mode() {
+            _ if !has_leader => PoolState::Stale,
+            CheckMode::Off => PoolState::Off,
+            CheckMode::Observe | CheckMode::Enforce if is_late => PoolState::Stale,
+            CheckMode::Observe | CheckMode::Enforce => PoolState::Current,
+        },
+        round: meta.settled.0,
+        settled_ms,
+        trusted_round: nonzero_round(meta.trusted),
+        transport: transport.map(|transport| transport.name().into()),
+        entries: Vec::new(),
+    }
+}
+
+fn render<'a>(format: PoolFormat, view: PoolView, entries: impl Iterator<Item = &'a PoolEntryView>) -> Rendered {
+    match format {
+        PoolFormat::Json => Rendered::json(&PoolAnswer::Pool(PoolView { entries: entries.cloned().collect(), ..view })),
+        PoolFormat::HttpSd => Rendered::json(&PoolAnswer::Targets(entries.map(TargetGroup::from).collect())),
+        PoolFormat::Lines => Rendered::text(entries.flat_map(|entry| [entry.address.as_str(), "\n"]).collect()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kernel::machine::settings::Settings;
+
+    use super::*;
+    use supernode::test_cluster::TestCluster;
+
+    #[test]
+    fn the_pool_is_stale_without_a_leader_or_without_rounds() {
+        let mut state = TestCluster::new(Settings::default(), 1).state;
+        state.meta.settings.set_unchecked("checks.mode", "observe").unwrap();
+        let after = |ms: u64, has_leader| without_entries(&state, has_leader, state.meta.settled_ms + ms).state;
+        assert_eq!(after(35_000, true), PoolState::Current);
+        assert_eq!([after(35_001, true), after(0, false)], [PoolState::Stale; 2]);
+    }
+}

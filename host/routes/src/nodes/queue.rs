@@ -1,0 +1,112 @@
+//! The follower queue.
+
+use std::collections::BTreeSet;
+
+use api::problem::{Code, Problem};
+use api::view::{Outdated, Queue, QueueEntry};
+use axum::extract::State;
+use kernel::base::id::{NodeId, RoundId};
+use kernel::machine::state::State as Cluster;
+use rest::access::Caller;
+use rest::input::QueryParams;
+use rest::paging::{Cursor, ListQuery, MAX_PAGE_ITEMS, page_links};
+use store::{Direction, Page, Seek};
+
+use crate::App;
+use crate::nodes::observations::version_mismatch;
+use crate::response::ReadResponse;
+
+fn outdated_members(state: &Cluster) -> Option<Outdated> {
+    let mut excluded = state.members.values().filter_map(|member| version_mismatch(state, member));
+    let accept_versions = excluded.next()?;
+    Some(Outdated { members: 1 + excluded.count() as u64, accept_versions })
+}
+
+/// A position in the queue. All pages use the order of the round in which the client started.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct QueueCursor {
+    round: RoundId,
+    node: NodeId,
+}
+
+impl Cursor for QueueCursor {
+    fn read(text: &str) -> Option<Self> {
+        let (round, node) = text.split_once('-')?;
+        Some(Self { round: RoundId::read(round)?, node: NodeId::read(node)? })
+    }
+    fn write(&self) -> String {
+        format!("{}-{}", self.round, self.node)
+    }
+}
+
+/// Lists the follower queue, in the ping order of the last settled round.
+#[utoipa::path(get, path = "/v1/followers/queue", tag = "read", params(ListQuery), responses((status = 200, body = Queue)))]
+pub async fn queue(
+    State(app): State<App>,
+    caller: Caller,
+    QueryParams(query): QueryParams<ListQuery>,
+) -> Result<ReadResponse<Queue>, Problem> {
+    let (limit, seek) = (query.limit(MAX_PAGE_ITEMS)?, query.seek::<QueueCursor>()?);
+    let shows_addresses = app.shows_addresses(caller);
+    let freshness = app.await_freshness(query.level()).await?;
+    let orders = &app.caches.queue_orders;
+    let (round, order) = match seek.map(|seek| seek.key().round) {
+        Some(round) => (round, orders.get(round).ok_or_else(order_expired)?),
+        None => {
+            let newest = app.part.order.borrow().clone();
+            orders.store(newest.round, &newest.nodes);
+            (newest.round, newest.nodes)
+        }
+    };
+    app.read_limited(freshness, &app.capacity.lists, move |state| {
+        page(state, round, &order, seek, limit, shows_addresses)
+    })
+    .await
+}
+
+fn order_expired() -> Problem {
+    Problem::new(Code::BadQuery, "the queue's order at the first page is no longer stored")
+        .hint("start again without `after` or `before`, and use larger pages")
+}
+
+fn page(
+    state: &Cluster,
+    round: RoundId,
+    order: &[NodeId],
+    seek: Option<Seek<QueueCursor>>,
+    limit: usize,
+    shows_addresses: bool,
+) -> Queue {
+    let queued = |node: &NodeId| state.members.get(node).is_some_and(|member| member.hot.queue_state.is_queued());
+    let in_order: BTreeSet<&NodeId> = order.iter().collect();
+    let joined_since = state.queue.iter().filter(|node| !in_order.contains(node));
+    let queue: Vec<&NodeId> = order.iter().chain(joined_since).filter(|node| queued(node)).collect();
+    // The client continues at a member of the order, or at a member that joined since. The latter are sorted by key.
+    // Either may have left the queue.
+    let rank = |node: &NodeId| match order.iter().position(|other| other == node) {
+        Some(at) => order.iter().take(at).filter(|node| queued(node)).count(),
+        None => queue.iter().filter(|other| in_order.contains(**other) || **other < node).count(),
+    };
+    let (range, has_others) = match seek {
+        None => (0..queue.len(), false),
+        Some(Seek::After(QueueCursor { node, .. })) => {
+            let start = rank(&node) + usize::from(queued(&node));
+            (start..queue.len(), start > 0)
+        }
+        Some(Seek::Before(QueueCursor { node, .. })) => (0..rank(&node), rank(&node) < queue.len()),
+    };
+    let direction = seek.map_or(Direction::Forward, |seek| seek.direction());
+    let nodes = direction.take(range.filter_map(|at| Some((at, **queue.get(at)?))), limit + 1);
+    let page = Page::new(nodes, limit, direction, has_others, |(_, node)| QueueCursor { round, node: *node });
+    let entry = |(at, node): &(usize, NodeId)| {
+        let position = u64::try_from(at + 1).unwrap_or(u64::MAX);
+        state.members.get(node).map(|member| QueueEntry::of(position, node, member, shows_addresses))
+    };
+    let excluded = if state.queue.is_empty() { outdated_members(state) } else { None };
+    Queue {
+        round: state.meta.settled.0,
+        queue: page.items.iter().filter_map(entry).collect(),
+        outdated: excluded,
+        links: page_links(&page),
+    }
+}

@@ -1,0 +1,105 @@
+//! The steps that all changes by operators share. Each change is a command in the log, and the change log records who
+//! made it, when and why.
+
+use api::problem::{Code, Problem};
+use api::view::{Changed, EffectiveFrom};
+use axum::http::StatusCode;
+use kernel::base::id::{Digest, NodeId, RoundId};
+use kernel::machine::command::{Command, OperateIf, OperateOnce, Operation};
+use kernel::machine::outcome::{Rejection, Reply};
+use kernel::machine::state::State as Cluster;
+use kernel::operator::idempotency::request_digest;
+
+use crate::App;
+use crate::conditions::{ChangeAuthor, require_key_support};
+use crate::nodes::unknown_node;
+use crate::policies::etag;
+use crate::response::{ChangeResponse, Freshness};
+
+pub async fn propose_operation(
+    app: &App,
+    by: ChangeAuthor,
+    reason: String,
+    operation: Operation,
+) -> Result<Reply, Problem> {
+    let group = &app.part.group;
+    let tag = by.if_match.tag_for(app, &operation).await?;
+    let is_about_policies = matches!(
+        operation,
+        Operation::Activate { .. }
+            | Operation::EmergencyActivate { .. }
+            | Operation::SetShadow { .. }
+            | Operation::Rollback(_)
+            | Operation::AcceptMoves(_)
+    );
+    let operate = by.decide(operation, reason, group.now_ms());
+    let command = match (by.key, tag) {
+        (Some(key), tag) => {
+            require_key_support(app).await?;
+            let request = request_digest(&operate.operation, &operate.reason);
+            Command::OperateOnce(Box::new(OperateOnce { key, request, tag, operate }))
+        }
+        (None, Some(tag)) => Command::OperateIf(OperateIf { tag, operate }),
+        (None, None) => Command::Operate(operate),
+    };
+    match group.propose(command).await? {
+        Err(Rejection::Changed { tag }) if is_about_policies => {
+            Err(app.read(Freshness::LOCAL, move |state| etag(tag, state)).await?.body.changed_problem("the resource"))
+        }
+        reply => Ok(reply?),
+    }
+}
+
+/// The last settled round when a request with this key was applied; `None` without a key.
+pub fn settled_at_request(state: &Cluster, key: Option<Digest>) -> Option<RoundId> {
+    key.and_then(|key| state.answered_request(&key)).map(|answered| answered.settled)
+}
+
+pub async fn apply_change(
+    app: &App,
+    by: ChangeAuthor,
+    reason: String,
+    operation: Operation,
+) -> Result<ChangeResponse<Changed>, Problem> {
+    let reply = propose_operation(app, by, reason, operation).await?;
+    let Reply::Changed { count } = reply else { return Err(unexpected_reply(&reply)) };
+    Ok(ChangeResponse(StatusCode::OK, Changed { changed: count }))
+}
+
+pub async fn schedule_change(
+    app: &App,
+    by: ChangeAuthor,
+    reason: String,
+    operation: Operation,
+) -> Result<ChangeResponse<EffectiveFrom>, Problem> {
+    let reply = propose_operation(app, by, reason, operation).await?;
+    let Reply::From { round, memory_empty, strikes_reset } = reply else { return Err(unexpected_reply(&reply)) };
+    Ok(ChangeResponse(StatusCode::ACCEPTED, EffectiveFrom { round: round.0, memory_empty, strikes_reset }))
+}
+
+pub fn require_text(field: &str, text: &str) -> Result<(), Problem> {
+    if text.trim().is_empty() {
+        return Err(Problem::new(Code::BadJson, format!("{field}: a reason is required for the change log")));
+    }
+    Ok(())
+}
+
+/// Returns an error that names the first node that is not a member. The kernel would reject the change without naming
+/// the node. A repeated request gets its first answer, even if the member was forgotten since.
+pub async fn require_members(app: &App, key: Option<Digest>, nodes: Vec<NodeId>) -> Result<(), Problem> {
+    let missing = app.read(app.await_linearizable().await?, move |state| {
+        if key.is_some_and(|key| state.answered_request(&key).is_some()) {
+            return None;
+        }
+        let node = nodes.into_iter().find(|node| !state.members.contains_key(node))?;
+        let is_super = state.meta.seats.iter().any(|row| row.holder.node == node);
+        Some(if is_super { Rejection::WrongRole.into() } else { unknown_node(&node, state) })
+    });
+    missing.await?.body.map_or(Ok(()), Err)
+}
+
+/// Logs a reply that has the wrong kind for its command, and returns an internal error.
+pub fn unexpected_reply(reply: &Reply) -> Problem {
+    tracing::error!(?reply, "unexpected reply to a command");
+    Problem::of(Code::Internal)
+}

@@ -1,0 +1,144 @@
+//! The steps that all signed requests of owners share, the retirement of a node, and the changes of its keys and
+//! payout address.
+
+pub mod maintenance;
+pub mod objections;
+
+use api::envelope::Envelope;
+use api::payload::{
+    KeyReplacementPayload, OwnerPayload, Payload as _, PayloadKind, PayoutAddressPayload, RetirementPayload,
+};
+use api::problem::{Code, Problem};
+use api::view::{Ownership, RetirementView, current_key};
+use axum::extract::{Request, State};
+use axum::http::StatusCode;
+use kernel::base::id::NodeId;
+use kernel::machine::command::Command;
+use kernel::machine::features::FeatureLevel;
+use kernel::machine::outcome::Rejection;
+use kernel::machine::state::State as Cluster;
+use kernel::members::Member;
+use kernel::members::owner::{OwnerAction, OwnerRequest};
+
+use crate::App;
+use crate::nodes::no_member;
+use crate::response::ChangeResponse;
+use crate::signed::{read_command, unexpected_command};
+
+/// Verifies a request and applies it. Returns the member that it is about.
+pub async fn submit(app: &App, request: Request, kind: PayloadKind) -> Result<NodeId, Problem> {
+    let command = read_command(app, request, kind).await?;
+    let Command::Owner(request) = command else { return Err(unexpected_command(&command)) };
+    let node = request.node;
+    // A request that changes nothing is answered from the state, so that clients cannot fill the log.
+    let check = move |state: &Cluster| {
+        require_support(state)?;
+        let is_of_level_five = matches!(
+            request.action,
+            OwnerAction::SetOwner { .. } | OwnerAction::ReplaceKey { .. } | OwnerAction::SetPayoutAddress { .. }
+        );
+        if is_of_level_five && !state.has_level(FeatureLevel::FIVE) {
+            return Err(Problem::of(Code::Unsupported));
+        }
+        match state.check_owner_request(&request) {
+            Ok(change) => Ok(change.map(|_| request)),
+            Err(rejection) => Err(explain(rejection, &request, state)),
+        }
+    };
+    if let Some(request) = app.read(app.await_linearizable().await?, check).await?.body? {
+        app.part.group.propose(Command::Owner(request)).await??;
+    }
+    Ok(node)
+}
+
+fn explain(rejection: Rejection, request: &OwnerRequest, state: &Cluster) -> Problem {
+    let problem = Problem::of_signed(rejection, request.expires_ms);
+    if problem.code == Code::UnknownNode {
+        no_member(&request.node, state)
+    } else if problem.code == Code::SlowDown {
+        problem.with("retry_ms", state.meta.settings.interval_ms)
+    } else if problem.code == Code::StaleSequence {
+        problem.hint("`pingward nodes NODE` shows what was done; for a new request, sign it with a free sequence")
+    } else {
+        problem
+    }
+}
+
+/// Checks that all supers know these requests. A super of an older release could not apply the log entry.
+pub fn require_support(state: &Cluster) -> Result<(), Problem> {
+    if state.has_level(FeatureLevel::THREE) { Ok(()) } else { Err(Problem::of(Code::Unsupported)) }
+}
+
+/// Answers a change with a view of the member that includes the change. `view` gets the member's current key, which a
+/// settlement may have replaced meanwhile.
+pub async fn respond<T: Send + 'static>(
+    app: &App,
+    node: NodeId,
+    view: impl FnOnce(&NodeId, &Member, &Cluster) -> Option<T> + Send + 'static,
+) -> Result<ChangeResponse<T>, Problem> {
+    let view = app.read_changed(move |state| {
+        let node = current_key(&node, state);
+        state.members.get(&node).and_then(|member| view(&node, member, state)).ok_or_else(|| no_member(&node, state))
+    });
+    Ok(ChangeResponse(StatusCode::OK, view.await??))
+}
+
+/// Retires a node.
+///
+/// The node leaves the queue without a strike, its earned points go to its owner's wallet, and the supers refuse its
+/// key. With a payout address, the points wait for the next payout instead. The owner cannot undo this.
+/// If the node has an owner key, only that key may sign.
+#[utoipa::path(post, path = "/v1/retirements", tag = "signed",
+    request_body(content = Envelope, description = "The payload is a RetirementPayload, type application/vnd.pingward.retirement+json"),
+    responses((status = 200, body = RetirementView), (status = 403, description = "wrong_signer"),
+        (status = 409, description = "retired, stale_sequence")))]
+pub async fn retire(State(app): State<App>, request: Request) -> Result<ChangeResponse<RetirementView>, Problem> {
+    let node = submit(&app, request, RetirementPayload::KIND).await?;
+    respond(&app, node, |_, member, _| member.retirement().map(RetirementView::of)).await
+}
+
+/// Gives a node an owner key, or another one.
+///
+/// From then on, only that key claims the node's points, retires it, or changes its keys. The node's own key can still
+/// declare maintenance and object.
+#[utoipa::path(post, path = "/v1/owners", tag = "signed",
+    request_body(content = Envelope, description = "The payload is an OwnerPayload, type application/vnd.pingward.owner+json, with two signatures"),
+    responses((status = 200, body = Ownership), (status = 403, description = "wrong_signer"),
+        (status = 409, description = "key_in_use, retired, stale_sequence")))]
+pub async fn set_owner(State(app): State<App>, request: Request) -> Result<ChangeResponse<Ownership>, Problem> {
+    change_ownership(&app, request, OwnerPayload::KIND).await
+}
+
+/// Replaces a node's key at the next settlement.
+///
+/// The member keeps its age, class, standing, ban, policy memory and points. The old key is refused permanently.
+#[utoipa::path(post, path = "/v1/key-replacements", tag = "signed",
+    request_body(content = Envelope, description = "The payload is a KeyReplacementPayload, type application/vnd.pingward.key-replacement+json, with two signatures"),
+    responses((status = 200, body = Ownership), (status = 403, description = "wrong_signer, expelled"),
+        (status = 409, description = "no_owner, key_in_use, key_replacing, too_many_replacements, retired, stale_sequence")))]
+pub async fn replace_key(State(app): State<App>, request: Request) -> Result<ChangeResponse<Ownership>, Problem> {
+    change_ownership(&app, request, KeyReplacementPayload::KIND).await
+}
+
+/// Sets or clears the address to which a node's points are paid out.
+///
+/// The address is public. If the node has an owner key, only that key may sign, and a change of the owner clears it.
+#[utoipa::path(post, path = "/v1/payout-addresses", tag = "signed",
+    request_body(content = Envelope, description = "The payload is a PayoutAddressPayload, type application/vnd.pingward.payout-address+json"),
+    responses((status = 200, body = Ownership), (status = 400, description = "malformed: for example a wrong checksum"),
+        (status = 403, description = "wrong_signer, expelled"), (status = 409, description = "stale_sequence")))]
+pub async fn set_payout_address(
+    State(app): State<App>,
+    request: Request,
+) -> Result<ChangeResponse<Ownership>, Problem> {
+    change_ownership(&app, request, PayoutAddressPayload::KIND).await
+}
+
+async fn change_ownership(
+    app: &App,
+    request: Request,
+    kind: PayloadKind,
+) -> Result<ChangeResponse<Ownership>, Problem> {
+    let node = submit(app, request, kind).await?;
+    respond(app, node, |node, member, state| Some(Ownership::of(node, member, state))).await
+}

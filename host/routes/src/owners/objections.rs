@@ -1,0 +1,137 @@
+//! Objections to bans and suspensions: owners make them, operators answer them, and anybody can read them.
+
+use api::envelope::Envelope;
+use api::payload::{ObjectionPayload, Payload as _};
+use api::problem::{Code, Problem};
+use api::request::ObjectionAnswerBody;
+use api::view::{ObjectionView, Objections};
+use axum::extract::{Request, State};
+use kernel::base::id::NodeId;
+use kernel::machine::command::Operation;
+use kernel::machine::features::FeatureLevel;
+use kernel::machine::state::State as Cluster;
+use kernel::members::Member;
+use kernel::members::owner::objection::Objection;
+use rest::input::{JsonBody, QueryParams, ReadLevel};
+use rest::paging::{self, HISTORY_PAGE, filtered_page_of_map, page_links};
+use serde::Deserialize;
+use utoipa::IntoParams;
+
+use crate::App;
+use crate::conditions::ChangeAuthor;
+use crate::operate::{apply_change, require_members};
+use crate::owners::{require_support, respond, submit};
+use crate::path::PathParam;
+use crate::response::{ChangeResponse, ReadResponse};
+use crate::sorted::{SortValue, SortedPage, SortedPosition, parse_sort};
+
+/// Objects to the last ban or suspension of a node.
+///
+/// The ban continues meanwhile. The operator's answer appears in `objection` of `GET /v1/nodes/{node}`.
+#[utoipa::path(post, path = "/v1/objections", operation_id = "submit_objection", tag = "signed",
+    request_body(content = Envelope, description = "The payload is an ObjectionPayload, type application/vnd.pingward.objection+json"),
+    responses((status = 200, body = ObjectionView), (status = 409, description = "cannot_object, retired, stale_sequence")))]
+pub async fn object(State(app): State<App>, request: Request) -> Result<ChangeResponse<ObjectionView>, Problem> {
+    let node = submit(&app, request, ObjectionPayload::KIND).await?;
+    respond_with_objection(&app, node, None).await
+}
+
+/// Answers with the objection that has this number, or else with the latest one.
+async fn respond_with_objection(
+    app: &App,
+    node: NodeId,
+    number: Option<u64>,
+) -> Result<ChangeResponse<ObjectionView>, Problem> {
+    respond(app, node, move |node, member, state| {
+        let named = member.objections().find(|objection| Some(u64::from(objection.number())) == number);
+        Some(ObjectionView::of(node, named.or(member.objection())?, state))
+    })
+    .await
+}
+
+/// Answers an open objection of a member.
+///
+/// Accepting ends only the contested decision. A later suspension or ban stays in force.
+#[utoipa::path(post, path = "/v1/objections/{node}/answer", operation_id = "answer_objection", tag = "operator",
+    request_body = ObjectionAnswerBody,
+    params(("node" = String, Path, description = "Public key of the node, 64 hex digits")),
+    responses((status = 200, body = ObjectionView), (status = 409, description = "no_objection")))]
+pub async fn answer(
+    by: ChangeAuthor,
+    State(app): State<App>,
+    PathParam(node): PathParam<NodeId>,
+    JsonBody(body): JsonBody<ObjectionAnswerBody>,
+) -> Result<ChangeResponse<ObjectionView>, Problem> {
+    app.read(app.await_linearizable().await?, require_support).await?.body?;
+    if body.number.is_some() {
+        app.require_level(FeatureLevel::FIVE, Code::Unsupported).await?;
+    }
+    require_members(&app, by.key, vec![node]).await?;
+    let operation =
+        Operation::AnswerObjection { node, accepted: body.accept, reason: body.reason, number: body.number };
+    let ChangeResponse(_, answered) = apply_change(&app, by, String::new(), operation).await?;
+    respond_with_objection(&app, node, Some(answered.changed)).await
+}
+
+/// Parameters of the list of objections.
+#[derive(Clone, Debug, Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub struct ObjectionsQuery {
+    /// `true` lists only objections without an answer, `false` only the others.
+    pub open: Option<bool>,
+    /// `time` lists the oldest objection first, and `-time` the newest. The default is the order of the members' keys.
+    pub sort: Option<String>,
+    /// Maximum number of objections per page, 1 to 1000; without `sort`, of members.
+    #[param(minimum = 1, maximum = 1000)]
+    pub limit: Option<u16>,
+    /// Continue after this position, the `next` of the previous page.
+    pub after: Option<String>,
+    /// Return the items before this position, the `previous` of the page that follows.
+    pub before: Option<String>,
+    /// How fresh the data must be; the default is `linearizable`.
+    pub read: Option<ReadLevel>,
+}
+
+/// Lists the latest objection of each member, and those that were still open when it was made.
+#[utoipa::path(get, path = "/v1/objections", operation_id = "objections", tag = "read", params(ObjectionsQuery),
+    responses((status = 200, body = Objections)))]
+pub async fn list(
+    State(app): State<App>,
+    QueryParams(query): QueryParams<ObjectionsQuery>,
+) -> Result<ReadResponse<Objections>, Problem> {
+    let limit = paging::limit(query.limit, HISTORY_PAGE)?;
+    let (after, before, open) = (query.after.as_deref(), query.before.as_deref(), query.open);
+    let level = query.read.unwrap_or_default();
+    let Some(((), is_descending)) = query.sort.as_deref().map(|text| parse_sort(text, &[("time", ())])).transpose()?
+    else {
+        let seek = paging::seek::<NodeId>(after, before)?;
+        let read = move |state: &Cluster| {
+            let (objections, links) = filtered_page_of_map(&state.members, seek, limit, |node, member| {
+                let views: Vec<_> = wanted(member, open).map(|found| ObjectionView::of(node, found, state)).collect();
+                Some(views).filter(|views| !views.is_empty())
+            });
+            Objections { objections: objections.into_iter().flatten().collect(), total: None, links }
+        };
+        return app.read_limited(app.await_freshness(level).await?, &app.capacity.lists, read).await;
+    };
+    let page = SortedPage::new(is_descending, after, before, limit)?;
+    let time = |objection: &Objection| Some(SortValue::Number(objection.time_ms));
+    let add = move |page: &mut SortedPage, node: &NodeId, member: &Member, _: &Cluster| {
+        wanted(member, open).for_each(|objection| page.add(node, time(objection)));
+    };
+    let finish = move |page: SortedPage, state: &Cluster| {
+        let (total, page, mut objections) = (Some(page.total), page.into_page(), Vec::new());
+        for SortedPosition { node, value } in &page.items {
+            let all = state.members.get(node).into_iter().flat_map(|member| wanted(member, open));
+            let here = all.filter(|objection| time(objection) == *value);
+            objections.extend(here.map(|objection| ObjectionView::of(node, objection, state)));
+        }
+        Objections { objections, total, links: page_links(&page) }
+    };
+    app.fold_members(app.await_freshness(level).await?, page, add, finish).await
+}
+
+fn wanted(member: &Member, open: Option<bool>) -> impl Iterator<Item = &Objection> {
+    member.objections().filter(move |objection| open.is_none_or(|open| open == objection.answer.is_none()))
+}

@@ -1,0 +1,94 @@
+//! Parameters in the path of a request.
+
+use std::str::FromStr;
+
+use api::problem::{Code, Problem};
+use axum::extract::{FromRequestParts, Path};
+use axum::http::request::Parts;
+use kernel::base::id::{NodeId, RoundId};
+use kernel::policies::decide::Slot;
+use rest::idempotency;
+
+use crate::App;
+use crate::short_ids::find_node;
+
+/// A parameter in the path.
+#[derive(Clone, Debug)]
+pub struct PathParam<T>(pub T);
+
+impl<T: PathValue> FromRequestParts<App> for PathParam<T> {
+    type Rejection = Problem;
+    async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Problem> {
+        let text = Path::<String>::from_request_parts(parts, app).await;
+        let Path(text) = text.map_err(|error| Problem::new(Code::BadPath, error.body_text()))?;
+        // After a removal, the first digits or the name would no longer be found, and its repetition would not get the first answer.
+        if !parts.method.is_safe() && parts.headers.contains_key(idempotency::HEADER) {
+            return T::read(&text).map(Self).map_err(|problem| {
+                match problem.code == Code::BadPath && text.len() < 64 {
+                    true => problem.hint("a request with an Idempotency-Key must name the complete key"),
+                    false => problem,
+                }
+            });
+        }
+        T::find(&text, app).await.map(Self)
+    }
+}
+
+/// A type that can be parsed from the path.
+pub trait PathValue: Sized + Send {
+    /// Parses the parameter.
+    ///
+    /// # Errors
+    /// A problem with the reason.
+    fn read(text: &str) -> Result<Self, Problem>;
+
+    /// Parses the parameter, or completes a shortened one from the data of this node.
+    ///
+    /// # Errors
+    /// A problem with the reason.
+    fn find(text: &str, _: &App) -> impl Future<Output = Result<Self, Problem>> + Send {
+        std::future::ready(Self::read(text))
+    }
+}
+
+impl PathValue for NodeId {
+    fn read(text: &str) -> Result<Self, Problem> {
+        Self::parse(text).map_err(|error| Problem::new(Code::BadPath, format!("the node: {error}")))
+    }
+
+    async fn find(text: &str, app: &App) -> Result<Self, Problem> {
+        find_node(app, ("the node", Code::BadPath), text).await
+    }
+}
+
+impl PathValue for RoundId {
+    fn read(text: &str) -> Result<Self, Problem> {
+        text.parse().map(Self).map_err(|_| Problem::new(Code::BadPath, "the round is not a whole number"))
+    }
+}
+
+impl PathValue for Slot {
+    fn read(text: &str) -> Result<Self, Problem> {
+        Self::from_str(text).map_err(|error| Problem::new(Code::UnknownSlot, error.to_string()))
+    }
+}
+
+/// Rejects the slots whose policies decide no rounds, on routes that simulate or replay rounds.
+///
+/// # Errors
+/// `not_of_rounds`, `not_replayable`.
+pub fn require_round_slot(slot: Slot) -> Result<(), Problem> {
+    match slot {
+        Slot::Reward | Slot::Ban => Ok(()),
+        Slot::Signing => {
+            Err(Problem::new(Code::NotOfRounds, "the signing policy decides no rounds: it runs when records arrive"))
+        }
+        Slot::Check => Err(Problem::of(Code::NotReplayable)),
+    }
+}
+
+impl PathValue for String {
+    fn read(text: &str) -> Result<Self, Problem> {
+        Ok(text.to_string())
+    }
+}

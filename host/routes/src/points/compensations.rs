@@ -1,0 +1,95 @@
+//! Compensations: operators pay members from the treasury.
+
+use api::problem::{Code, Problem};
+use api::request::CompensateBody;
+use api::view::{Compensated, CompensationDryRun, DryRunLine, non_empty};
+use axum::extract::State;
+use axum::http::StatusCode;
+use kernel::base::id::{Digest, RoundId};
+use kernel::base::limits::REASON_BYTES;
+use kernel::base::units::Points;
+use kernel::machine::command::{Compensation, Operation};
+use kernel::machine::features::FeatureLevel;
+use kernel::machine::outcome::Rejection;
+use kernel::machine::state::State as Cluster;
+use kernel::points::compensate::CompensationPreview;
+use rest::input::{COMPENSATION_BYTES, JsonBody};
+use serde::Serialize;
+use utoipa::ToSchema;
+
+use crate::App;
+use crate::conditions::ChangeAuthor;
+use crate::operate::{apply_change, require_members, require_text};
+use crate::response::{ChangeResponse, Freshness};
+use crate::short_ids::find_nodes;
+
+/// The answer to a compensation.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+#[serde(untagged)]
+pub enum CompensateAnswer {
+    /// It was paid.
+    Paid(Compensated),
+    /// With `dry_run`: nothing was paid.
+    DryRun(CompensationDryRun),
+}
+
+fn compensation_dry_run(state: &Cluster, lines: &[Compensation], key: Option<Digest>) -> CompensationDryRun {
+    let CompensationPreview { total, lines: refusals, refused } = state.preview_compensation(lines, key);
+    let detail = |rejection: Rejection| Problem::from(rejection).detail;
+    let describe = |(line, refused): (&Compensation, Option<Rejection>)| DryRunLine {
+        node: line.node.to_string(),
+        name: state.members.get(&line.node).and_then(|member| non_empty(&member.profile.name)),
+        points: line.points.0,
+        round: line.round.0,
+        refused: refused.map(detail),
+    };
+    CompensationDryRun {
+        accepted: refused.is_none() && refusals.iter().all(Option::is_none),
+        points: total.0,
+        refused: refused.map(detail),
+        lines: lines.iter().zip(refusals).map(describe).collect(),
+    }
+}
+
+/// Pays members from the treasury, either all lines or none.
+#[utoipa::path(post, path = "/v1/compensations", tag = "operator", request_body = CompensateBody,
+    responses((status = 200, body = CompensateAnswer, description = "Paid; with `dry_run`, what would be paid")))]
+pub async fn compensate(
+    by: ChangeAuthor,
+    State(app): State<App>,
+    JsonBody(body): JsonBody<CompensateBody, COMPENSATION_BYTES>,
+) -> Result<ChangeResponse<CompensateAnswer>, Problem> {
+    require_text("reason", &body.reason)?;
+    let texts: Vec<&str> = body.lines.iter().map(|line| line.node.as_str()).collect();
+    let nodes = find_nodes(&app, ("lines[].node", Code::BadJson), &texts).await?;
+    let mut lines = Vec::with_capacity(body.lines.len());
+    for (line, node) in body.lines.iter().zip(nodes) {
+        lines.push(Compensation {
+            node,
+            points: Points(line.points),
+            round: RoundId(line.round),
+            reason: line.reason.clone().unwrap_or_else(|| body.reason.clone()),
+        });
+    }
+    if body.key.as_ref().is_some_and(|key| key.is_empty() || key.len() > REASON_BYTES) {
+        return Err(Problem::new(Code::BadJson, format!("key: 1 to {REASON_BYTES} bytes")));
+    }
+    // Supers of the previous release do not support keys. Until all supers support them, the key is ignored.
+    let supports_keys =
+        app.read(app.await_linearizable().await?, |state| state.has_level(FeatureLevel::ONE)).await?.body;
+    let content_key = body.key.filter(|_| supports_keys).map(|key| Digest::of(key.as_bytes()));
+    if body.dry_run {
+        let preview = move |state: &Cluster| compensation_dry_run(state, &lines, content_key);
+        let preview = app.read_limited(Freshness::LOCAL, &app.capacity.lists, preview).await?.body;
+        return Ok(ChangeResponse(StatusCode::OK, CompensateAnswer::DryRun(preview)));
+    }
+    require_members(&app, by.key, lines.iter().map(|line| line.node).collect()).await?;
+    let points = lines.iter().fold(Points::ZERO, |sum, line| sum.plus(line.points));
+    let operation = match content_key {
+        Some(key) => Operation::CompensateOnce { key, lines },
+        None => Operation::Compensate(lines),
+    };
+    let ChangeResponse(status, done) = apply_change(&app, by, body.reason, operation).await?;
+    let paid = Compensated { lines: done.changed, points: points.0 };
+    Ok(ChangeResponse(status, CompensateAnswer::Paid(paid)))
+}

@@ -1,0 +1,283 @@
+//! What nodes earned by day or month, as JSON or as a CSV file.
+
+mod calendar;
+pub(super) mod caveats;
+
+use std::collections::BTreeSet;
+
+use api::problem::{Code, Problem};
+use api::view::{Amounts, Earnings, EarningsBy, EarningsPeriod, NodeEarnings, current_key, non_empty};
+use axum::body::Body;
+use axum::extract::State;
+use axum::http::HeaderMap;
+use axum::response::{IntoResponse as _, Response};
+use kernel::base::id::{NodeId, RoundId};
+use kernel::base::plain;
+use kernel::machine::state::State as Cluster;
+use kernel::members::Member;
+use rest::input::{QueryParams, ReadLevel};
+use serde::Deserialize;
+use store::{Earner, Store, StoreError};
+use utoipa::IntoParams;
+
+use crate::App;
+use crate::csv_file::{self, Format};
+use crate::response::{Freshness, ReadResponse, Rendered};
+use crate::short_ids::find_nodes;
+
+pub use calendar::Calendar;
+
+/// Maximum number of items in `keys`.
+const MAX_KEYS: usize = 1_000;
+/// Maximum number of nodes times periods. The JSON then has about 16 MB.
+const MAX_SUMS: usize = 200_000;
+
+/// Parameters of earnings.
+#[derive(Clone, Debug, Default, Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub struct EarningsQuery {
+    /// Up to 1000 nodes, separated by commas: keys, their first digits, or names. A replaced key stands for the node's
+    /// current one. Either this or `owner` is required.
+    pub keys: Option<String>,
+    /// The members that this owner key owns today, 64 hex digits.
+    pub owner: Option<String>,
+    /// `day`, which is the default, or `month`.
+    #[param(inline)]
+    pub by: Option<EarningsBy>,
+    /// The time zone of days and months, such as `Europe/Berlin` or `+05:30`. The default is `UTC`.
+    pub tz: Option<String>,
+    /// The first day or month in that zone, such as `2026-01-31` or `2026-01`, or a time such as `2026-01-31T12:00:00Z`.
+    /// By default there are 31 days or 12 months, but none before the cluster's first round.
+    pub from: Option<String>,
+    /// The last day or month, or the time before which the periods end. The default is the current day or month.
+    pub to: Option<String>,
+    /// `json`, or `csv` for a file with one line for each period and node. The default follows the `Accept` header.
+    #[param(inline)]
+    pub format: Option<Format>,
+    /// How fresh the data must be; the default is `linearizable`. The response header `Pingward-Read` has the level
+    /// used and the applied log index.
+    pub read: Option<ReadLevel>,
+}
+
+/// Returns what nodes earned in each day or month, with sums per node, per period and in total.
+///
+/// Claims, payouts and transfers are not income. The sums of a period with the status `exact` never change: if a later
+/// answer has others, its status is `approximate` or `incomplete`, and `notes` says why.
+///
+/// An answer has at most 1100 periods, and at most 200,000 nodes times periods.
+#[utoipa::path(get, path = "/v1/earnings", tag = "read", params(EarningsQuery),
+    responses((status = 200, content((Earnings = "application/json"), (String = "text/csv"))),
+        (status = 404, description = "unknown_node")))]
+pub async fn earnings(
+    State(app): State<App>,
+    headers: HeaderMap,
+    QueryParams(query): QueryParams<EarningsQuery>,
+) -> Result<Response, Problem> {
+    let (period, now_ms) = ((query.from.as_deref(), query.to.as_deref()), app.part.group.now_ms());
+    let calendar = Calendar::parse(query.by.unwrap_or_default(), query.tz.as_deref(), period, now_ms)?;
+    let selection = Selection::parse(&query)?;
+    let freshness = app.await_freshness(query.read.unwrap_or_default()).await?;
+    let nodes = selection.find(&app, freshness).await?;
+    let owner = if let Selection::Owner(owner) = selection { Some(owner) } else { None };
+    let request = Request { nodes, owner, calendar, has_start: query.from.is_some() };
+    let format = Format::requested(query.format, &headers);
+    // The answer can have megabytes, so it is written before the state is locked.
+    let answer = move |store: &Store| Ok(request.answer(store)?.and_then(|earnings| render(&earnings, owner, format)));
+    let ReadResponse { applied, body, .. } = app.history(freshness, answer, |answer, _| answer).await?.transpose()?;
+    Ok(match body {
+        Answer::Json(body) => ReadResponse { freshness, applied, body }.into_response(),
+        Answer::Csv(mut response) => {
+            freshness.set_header(applied, &mut response);
+            response
+        }
+    })
+}
+
+/// The nodes that a query names.
+enum Selection<'a> {
+    Keys(Vec<&'a str>),
+    Owner(NodeId),
+}
+
+impl<'a> Selection<'a> {
+    fn parse(query: &'a EarningsQuery) -> Result<Self, Problem> {
+        let refuse = |detail: String| Problem::new(Code::BadQuery, detail);
+        match (&query.keys, &query.owner) {
+            (Some(keys), None) => {
+                let keys: Vec<_> = keys.split(',').map(str::trim).filter(|key| !key.is_empty()).collect();
+                match keys.len() {
+                    1..=MAX_KEYS => Ok(Self::Keys(keys)),
+                    _ => Err(refuse(format!("keys: name 1 to {MAX_KEYS} nodes"))),
+                }
+            }
+            (None, Some(owner)) => {
+                NodeId::parse(owner).map(Self::Owner).map_err(|error| refuse(format!("owner: {error}")))
+            }
+            (None, None) | (Some(_), Some(_)) => Err(refuse("use either `keys` or `owner`".into())
+                .hint("`keys=home-1,home-2` names nodes, and `owner=KEY` stands for all nodes of an owner key")),
+        }
+    }
+
+    /// The nodes, each once, ordered by name and key.
+    async fn find(&self, app: &App, freshness: Freshness) -> Result<Vec<Node>, Problem> {
+        let found = match self {
+            Self::Keys(texts) => {
+                let keys = find_nodes(app, ("keys", Code::BadQuery), texts).await?;
+                let read = move |state: &Cluster| {
+                    let keys: BTreeSet<_> = keys.iter().map(|key| current_key(key, state)).collect();
+                    keys.iter().map(|key| Node::of(key, state.members.get(key))).collect::<Vec<_>>()
+                };
+                app.read(freshness, read).await
+            }
+            &Self::Owner(owner) => {
+                let add = move |nodes: &mut Vec<Node>, key: &NodeId, member: &Member, _: &Cluster| {
+                    nodes.extend((member.owner_key() == Some(owner)).then(|| Node::of(key, Some(member))));
+                };
+                app.fold_members(freshness, Vec::new(), add, |nodes, _| nodes).await
+            }
+        };
+        let mut nodes = found?.body;
+        nodes.sort_by_cached_key(|node| (node.name.is_none(), node.name.clone(), node.earner.node));
+        Ok(nodes)
+    }
+}
+
+/// What the state knows about a node.
+pub struct Node {
+    earner: Earner,
+    name: Option<String>,
+    earned: Option<i64>,
+}
+
+impl Node {
+    /// Reads a node, which may have been removed.
+    pub fn of(key: &NodeId, member: Option<&Member>) -> Self {
+        Self {
+            earner: Earner { node: *key, member: member.map(|member| member.profile.number) },
+            name: member.and_then(|member| non_empty(&member.profile.name)),
+            earned: member.map(|member| member.hot.earned.0),
+        }
+    }
+}
+
+/// The nodes and periods that a client asks for.
+pub struct Request {
+    pub nodes: Vec<Node>,
+    /// The owner key by which the nodes were selected.
+    pub owner: Option<NodeId>,
+    pub calendar: Calendar,
+    /// Whether the client chose the first period.
+    pub has_start: bool,
+}
+
+impl Request {
+    /// Reads the sums. The inner error is the client's.
+    pub fn answer(mut self, store: &Store) -> Result<Result<Earnings, Problem>, StoreError> {
+        let earners: Vec<_> = self.nodes.iter().map(|node| node.earner).collect();
+        for Earner { node, member } in &earners {
+            if member.is_none() && store.past_numbers(node)?.is_empty() {
+                let detail = format!("keys: {node} is not a follower, and history has none with this key");
+                let hint = "for the nodes of an owner key, use `owner` (on the command line: --owner)";
+                return Ok(Err(Problem::new(Code::UnknownNode, detail).hint(hint)));
+            }
+        }
+        if !self.has_start
+            && let Some(first) = store.lines_since()?.filter(|since| since.round == Some(RoundId(1)))
+        {
+            self.calendar.skip_until(first.now_ms);
+        }
+        let (nodes, periods) = (earners.len(), self.calendar.names.len());
+        if nodes.saturating_mul(periods) > MAX_SUMS {
+            let detail = format!("{nodes} nodes in {periods} periods are more than {MAX_SUMS} sums");
+            return Ok(
+                Err(Problem::new(Code::BadQuery, detail).hint("use a later `from`, fewer nodes, or `by=month`")),
+            );
+        }
+        Ok(store.earnings(&earners, &self.calendar.edges_ms)?.map(|sums| self.view(&sums)).ok_or_else(|| {
+            Problem::new(Code::BadQuery, "these periods have too many single rounds or movements for one answer")
+                .hint("use a shorter time between `from` and `to`, or fewer nodes")
+        }))
+    }
+
+    fn view(self, sums: &store::Earnings) -> Earnings {
+        let Calendar { by, zone_name, names, edges_ms } = self.calendar;
+        let mut notes = caveats::notes(names.iter().map(String::as_str).zip(&sums.caveats));
+        notes.extend(self.owner.map(|_| owner_note(self.nodes.len())));
+        let spans = edges_ms.iter().zip(edges_ms.iter().skip(1));
+        let mut periods: Vec<_> = (names.into_iter().zip(spans).zip(&sums.caveats))
+            .map(|((period, (&from_ms, &to_ms)), found)| EarningsPeriod {
+                period,
+                from_ms,
+                to_ms,
+                status: caveats::status(found),
+                total: Amounts::default(),
+            })
+            .collect();
+        let mut nodes = Vec::with_capacity(self.nodes.len());
+        for (Node { earner, name, earned }, income) in self.nodes.into_iter().zip(&sums.income) {
+            let amounts: Vec<_> = income.iter().map(Amounts::of).collect();
+            for (period, amounts) in periods.iter_mut().zip(&amounts) {
+                period.total = period.total.plus(*amounts);
+            }
+            let total = amounts.iter().copied().fold(Amounts::default(), Amounts::plus);
+            nodes.push(NodeEarnings { node: earner.node.to_string(), name, earned, total, periods: amounts });
+        }
+        let total = nodes.iter().map(|node| node.total).fold(Amounts::default(), Amounts::plus);
+        let status = periods.iter().map(|period| period.status).max().unwrap_or_default();
+        Earnings { by, tz: zone_name, periods, nodes, total, status, notes }
+    }
+}
+
+/// The cluster does not store who owned a node earlier, so an owner's past sums depend on the nodes of today.
+fn owner_note(nodes: usize) -> String {
+    let covered = match nodes {
+        0 => "This key owns no node today.".into(),
+        1 => "The sums cover the node that this key owns today.".into(),
+        _ => format!("The sums cover the {nodes} nodes that this key owns today."),
+    };
+    format!("{covered} For a node that was removed or has another owner, ask by its key.")
+}
+
+enum Answer {
+    Json(Rendered),
+    Csv(Response),
+}
+
+/// The columns of a CSV file. It has no lines with sums, so that each column can be added up.
+const COLUMNS: [&str; 9] =
+    ["period", "node", "name", "rewards", "deductions", "penalties", "compensations", "points", "status"];
+
+fn render(earnings: &Earnings, owner: Option<NodeId>, format: Format) -> Result<Answer, Problem> {
+    if format == Format::Json {
+        return Ok(Answer::Json(Rendered::json(earnings)));
+    }
+    let line = |period: &EarningsPeriod, node: &NodeEarnings, amounts: &Amounts| {
+        [
+            period.period.clone(),
+            node.node.clone(),
+            plain::for_spreadsheet(node.name.as_deref().unwrap_or_default()),
+            amounts.rewards.to_string(),
+            amounts.deductions.to_string(),
+            amounts.penalties.to_string(),
+            amounts.compensations.to_string(),
+            amounts.points.to_string(),
+            period.status.name().into(),
+        ]
+    };
+    let rows = earnings.periods.iter().enumerate().flat_map(|(at, period)| {
+        earnings.nodes.iter().filter_map(move |node| Some(line(period, node, node.periods.get(at)?)))
+    });
+    let body = Body::from(csv_file::lines(Some(COLUMNS), rows)?);
+    let subject = match (owner, earnings.nodes.as_slice()) {
+        (Some(owner), _) => format!("owner-{}", csv_file::word_for(&owner.to_string(), None)),
+        (None, [node]) => csv_file::word_for(&node.node, node.name.as_deref()),
+        (None, nodes) => format!("{}-nodes", nodes.len()),
+    };
+    let mut words = vec!["earnings", subject.as_str()];
+    match earnings.periods.as_slice() {
+        [first, .., last] => words.extend([first.period.as_str(), "to", last.period.as_str()]),
+        periods => words.extend(periods.iter().map(|only| only.period.as_str())),
+    }
+    Ok(Answer::Csv(csv_file::response(&words, body)))
+}

@@ -1,0 +1,287 @@
+//! Movements of points of an account, as pages of JSON or as one CSV file.
+
+use api::period::Period;
+use api::problem::{Code, Problem};
+use api::view::{Amounts, Entries, EntriesTotal, EntryView, name_of};
+use axum::extract::State;
+use axum::http::HeaderMap;
+use axum::response::{IntoResponse as _, Response};
+use config::text::format_utc;
+use kernel::base::id::{LogIndex, MemberNumber, NodeId, RoundId};
+use kernel::base::plain;
+use rest::input::{QueryParams, ReadLevel};
+use rest::paging::{self, HISTORY_PAGE, MAX_PAGE_ITEMS, history_links};
+use serde::Deserialize;
+use store::{AccountLine, Earner, LineKey, Page, Seek, Store, StoreError};
+use utoipa::IntoParams;
+
+use crate::App;
+use crate::csv_file::{self, Format};
+use crate::path::PathParam;
+use crate::points::accounts::{AccountOwner, unknown_account};
+use crate::points::earnings::caveats;
+use crate::response::Freshness;
+
+/// Parameters of the list of movements.
+#[derive(Clone, Debug, Default, Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub struct EntriesQuery {
+    /// Maximum number of items per page, 1 to 1000. A CSV file has no pages.
+    #[param(minimum = 1, maximum = 1000)]
+    pub limit: Option<u16>,
+    /// Continue after this position, the `next` of the previous page; 0 starts with the oldest item.
+    pub after: Option<String>,
+    /// Return the items before this position, the `previous` of the page that follows.
+    pub before: Option<String>,
+    /// Only movements since this time, such as `2026-01-01` (UTC) or `2026-01-01T00:00:00+01:00`. The list then begins
+    /// with the oldest one.
+    pub from: Option<String>,
+    /// Only movements before this time. A date includes the whole day.
+    pub to: Option<String>,
+    /// `json`, or `csv` for one file with all movements. The default follows the `Accept` header.
+    #[param(inline)]
+    pub format: Option<Format>,
+    /// How fresh the data must be; the default is `linearizable`. The response header `Pingward-Read` has the level
+    /// used and the applied log index.
+    pub read: Option<ReadLevel>,
+}
+
+/// Lists movements of a key's points, each with its round and policy.
+///
+/// Without a position, this is the newest page; within a page, the oldest comes first. Entries are stored for
+/// `history.statements_days`; the rewards of rounds that history has deleted are one entry per day. A period
+/// that would divide such an entry is refused.
+///
+/// For `treasury`, the payments of each round are omitted; their sum is `issued` of the round.
+#[utoipa::path(get, path = "/v1/accounts/{key}/entries", tag = "read",
+    params(("key" = String, Path, description = "Public key, 64 hex digits, or `treasury`"), EntriesQuery),
+    responses((status = 200, description = "With `format=csv`: all movements as a file",
+        content((Entries = "application/json"), (String = "text/csv")))))]
+pub async fn entries(
+    State(app): State<App>,
+    PathParam(owner): PathParam<AccountOwner>,
+    headers: HeaderMap,
+    QueryParams(query): QueryParams<EntriesQuery>,
+) -> Result<Response, Problem> {
+    let period = Period::parse(query.from.as_deref(), query.to.as_deref())?;
+    let is_csv = Format::requested(query.format, &headers) == Format::Csv;
+    let limit = paging::limit(query.limit, HISTORY_PAGE)?;
+    let seek = paging::seek::<LineKey>(query.after.as_deref(), query.before.as_deref())?;
+    if is_csv && (query.limit.is_some() || seek.is_some()) {
+        return Err(csv_file::has_no_pages().hint("use `from` and `to` for a part of the movements"));
+    }
+    let freshness = app.await_freshness(query.read.unwrap_or_default()).await?;
+    let is_in_history = move |store: &Store| match owner {
+        AccountOwner::Treasury => Ok(true),
+        AccountOwner::Key(key) => store.has_past_account(key),
+    };
+    let known = app.history(freshness, is_in_history, move |is_in_history, state| match owner {
+        AccountOwner::Treasury => Ok(None),
+        AccountOwner::Key(key) => match state.members.get(&key) {
+            None if !is_in_history && !state.wallets.contains_key(&key) => Err(unknown_account(&key)),
+            member => Ok(member.map(|member| member.profile.number)),
+        },
+    });
+    let known = known.await?;
+    let (applied, account) = (known.applied, Account { owner, member: known.body? });
+    if is_csv {
+        let mut response = csv_response(app, account, period, &query).await?;
+        freshness.set_header(applied, &mut response);
+        return Ok(response);
+    }
+    let page = app.history(
+        freshness,
+        move |store| {
+            let total = if seek.is_none() && period != Period::ALL { account.total(store, period)? } else { None };
+            Ok((account.read_checked(store, period, seek, limit)?, total, store.lines_since()?))
+        },
+        move |(page, total, since), state| {
+            page.map(|page| Entries {
+                entries: page.items.iter().map(|item| EntryView::of(item, account.key(), state)).collect(),
+                total,
+                links: history_links(&page, seek.as_ref(), since, state),
+            })
+        },
+    );
+    Ok(page.await?.transpose()?.into_response())
+}
+
+/// An account that exists.
+#[derive(Clone, Copy, Debug)]
+struct Account {
+    owner: AccountOwner,
+    /// The member number of the owner; `None` if it is not a member.
+    member: Option<MemberNumber>,
+}
+
+impl Account {
+    /// The key; `None` for the treasury.
+    const fn key(self) -> Option<NodeId> {
+        match self.owner {
+            AccountOwner::Key(key) => Some(key),
+            AccountOwner::Treasury => None,
+        }
+    }
+
+    /// The sums of a key's lines in a period.
+    fn total(self, store: &Store, period: Period) -> Result<Option<EntriesTotal>, StoreError> {
+        let Some(node) = self.key() else { return Ok(None) };
+        let sums = store.earnings(&[Earner { node, member: self.member }], &[period.from_ms, period.to_ms])?;
+        Ok(sums.and_then(|sums| {
+            let (income, found) = (sums.income.first()?.first()?, sums.caveats.first()?);
+            let earnings = Amounts::of(income);
+            Some(EntriesTotal {
+                amount: earnings.points.saturating_add(income.moved),
+                earnings,
+                status: caveats::status(found),
+                notes: caveats::notes([("this period", found)]),
+            })
+        }))
+    }
+
+    /// Reads a page, unless its position or an edge of the period lies within rounds that were added up.
+    fn read_checked(
+        self,
+        store: &Store,
+        period: Period,
+        seek: Option<Seek<LineKey>>,
+        limit: usize,
+    ) -> Result<Result<Page<AccountLine, LineKey>, Problem>, StoreError> {
+        let page = match self.owner {
+            AccountOwner::Treasury => Some(self.read(store, period, seek, limit)?),
+            AccountOwner::Key(_) => store.continue_account(seek, |seek| self.read(store, period, seek, limit))?,
+        };
+        // The edges are checked after the reading, because history can add up more rounds at any moment.
+        for (parameter, edge_ms) in [("from", period.from_ms), ("to", period.to_ms)] {
+            if let AccountOwner::Key(key) = self.owner
+                && period != Period::ALL
+                && let Some(rounds) = store.sum_across(key, self.member, edge_ms)?
+            {
+                return Ok(Err(divided_sum(parameter, edge_ms, rounds)));
+            }
+        }
+        Ok(page.ok_or_else(|| {
+            Problem::new(Code::BadQuery, "the position has expired: its round is now part of the sum of a day")
+                .hint("read that day again, with `from` and `to`")
+        }))
+    }
+
+    /// Reads a page of the lines in a period.
+    fn read(
+        self,
+        store: &Store,
+        period: Period,
+        seek: Option<Seek<LineKey>>,
+        limit: usize,
+    ) -> Result<Page<AccountLine, LineKey>, StoreError> {
+        if period == Period::ALL {
+            return self.read_all(store, seek, limit);
+        }
+        let (start, end) = store.line_keys_between(period.from_ms, period.to_ms)?;
+        let mut page = self.read_all(store, Some(seek.unwrap_or(Seek::After(start))), limit)?;
+        let time = |item: Option<&AccountLine>| item.map(|item| item.line.now_ms);
+        let begins_before = time(page.items.first()).is_some_and(|at| at < period.from_ms);
+        let ends_after = time(page.items.last()).is_some_and(|at| at >= period.to_ms);
+        // Pages outside of the period have no items.
+        page.previous = page.previous.filter(|previous| *previous > start && !begins_before);
+        page.next = page.next.filter(|next| *next < end && !ends_after);
+        page.items.retain(|item| period.contains(item.line.now_ms));
+        Ok(page)
+    }
+
+    fn read_all(
+        self,
+        store: &Store,
+        seek: Option<Seek<LineKey>>,
+        limit: usize,
+    ) -> Result<Page<AccountLine, LineKey>, StoreError> {
+        let mut page = match self.owner {
+            AccountOwner::Key(key) => store.lines(key, self.member, seek, limit)?,
+            AccountOwner::Treasury => {
+                let Page { items, next, previous } = store.lines_of_treasury(seek, limit)?;
+                let items = items.into_iter().map(AccountLine::from).collect();
+                Page { items, next, previous }
+            }
+        };
+        store.correct_dates(&mut page.items)?;
+        Ok(page)
+    }
+}
+
+/// The error for an edge of a period that lies within a sum. No sum goes beyond a day in UTC.
+fn divided_sum(parameter: &str, edge_ms: u64, (first, last): (RoundId, RoundId)) -> Problem {
+    const DAY_MS: u64 = 86_400_000;
+    let midnight = edge_ms - edge_ms % DAY_MS;
+    let [before, after] = [midnight, midnight.saturating_add(DAY_MS)].map(|ms| format_utc(ms).replace(' ', "T"));
+    let detail = format!(
+        "`{parameter}` lies within rounds {first} to {last}; history has only the sum of their rewards, which cannot be \
+         divided"
+    );
+    Problem::new(Code::BadQuery, detail).hint(format!("use midnight in UTC as `{parameter}`: {before} or {after}"))
+}
+
+/// The columns of a CSV file. Programs may rely on their positions, so new ones go to the end.
+const COLUMNS: [&str; 11] =
+    ["time_utc", "round", "kind", "points", "from", "to", "reason", "policy", "index", "part", "amount"];
+
+/// Sends all lines of a period, in a file whose name has the account and the period.
+async fn csv_response(app: App, account: Account, period: Period, query: &EntriesQuery) -> Result<Response, Problem> {
+    let subject = match account.key() {
+        Some(key) => {
+            let name = app.read(Freshness::LOCAL, move |state| name_of(state, &key)).await?.body;
+            csv_file::word_for(&key.to_string(), name.as_deref())
+        }
+        None => "treasury".into(),
+    };
+    let mut words = vec!["entries", subject.as_str()];
+    match (query.from.as_deref(), query.to.as_deref()) {
+        (Some(from), Some(to)) if from == to => words.push(from),
+        (Some(from), Some(to)) => words.extend([from, "to", to]),
+        (Some(from), None) => words.extend(["from", from]),
+        (None, Some(to)) => words.extend(["to", to]),
+        (None, None) => {}
+    }
+    let start = (period == Period::ALL).then_some(LineKey { index: LogIndex(0), part: 0 });
+    let first = read_csv(app.clone(), account, period, start, true).await?;
+    let body = csv_file::in_parts(first, move |after| read_csv(app.clone(), account, period, Some(after), false));
+    Ok(csv_file::response(&words, body))
+}
+
+/// Reads a page of a CSV file, and the position after which the next one begins.
+async fn read_csv(
+    app: App,
+    account: Account,
+    period: Period,
+    after: Option<LineKey>,
+    with_header: bool,
+) -> Result<csv_file::Part<LineKey>, Problem> {
+    let page = app.history(
+        Freshness::LOCAL,
+        move |store| account.read_checked(store, period, after.map(Seek::After), MAX_PAGE_ITEMS.into()),
+        move |page, state| {
+            let page = page?;
+            let rows = page.items.iter().map(|item| csv_line(EntryView::of(item, account.key(), state)));
+            Ok::<_, Problem>((csv_file::lines(with_header.then_some(COLUMNS), rows)?, page.next))
+        },
+    );
+    page.await?.body
+}
+
+fn csv_line(entry: EntryView) -> [String; COLUMNS.len()] {
+    let optional = |text: Option<String>| text.map(|text| plain::for_spreadsheet(&text)).unwrap_or_default();
+    [
+        // Spreadsheet programs read a time without a zone as a time.
+        format_utc(entry.time_ms).trim_end_matches('Z').into(),
+        entry.round.map(|round| round.to_string()).unwrap_or_default(),
+        entry.kind.into_owned(),
+        entry.points.to_string(),
+        entry.from,
+        entry.to,
+        optional(entry.reason),
+        optional(entry.policy),
+        entry.index.to_string(),
+        entry.part.to_string(),
+        entry.amount.to_string(),
+    ]
+}

@@ -1,0 +1,92 @@
+//! The points of members.
+
+use api::problem::Problem;
+use api::view::{PageLinks, RewardView, Rewards};
+use axum::extract::State;
+use kernel::base::id::NodeId;
+use kernel::machine::state::State as Cluster;
+use kernel::members::Member;
+use rest::access::Caller;
+use rest::input::{QueryParams, ReadLevel};
+use rest::paging::{self, MAX_PAGE_ITEMS, filtered_page_of_map, page_links};
+use serde::Deserialize;
+use utoipa::IntoParams;
+
+use crate::App;
+use crate::nodes::list::{KeyList, OwnerFilter};
+use crate::response::ReadResponse;
+use crate::sorted::{SortValue, SortedPage, parse_sort};
+
+/// Parameters of the list of rewards.
+#[derive(Clone, Debug, Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub struct RewardsQuery {
+    /// Maximum number of items per page, 1 to 1000.
+    #[param(minimum = 1, maximum = 1000)]
+    pub limit: Option<u16>,
+    /// Continue after this position, the `next` of the previous page.
+    pub after: Option<String>,
+    /// Return the items before this position, the `previous` of the page that follows.
+    pub before: Option<String>,
+    /// Only these members: up to 100 keys, first digits of keys or names, separated by commas.
+    #[param(value_type = Option<String>)]
+    pub keys: Option<KeyList>,
+    /// Only the members of this owner key, 64 hex digits.
+    #[param(value_type = Option<String>)]
+    pub owner: Option<OwnerFilter>,
+    /// Sort by `name` or `earned`. A `-` before it reverses the order. The default is the order of the public keys.
+    pub sort: Option<String>,
+    /// How fresh the data must be; the default is `linearizable`.
+    pub read: Option<ReadLevel>,
+}
+
+impl RewardsQuery {
+    fn matches(&self, node: &NodeId, member: &Member) -> bool {
+        self.keys.as_ref().is_none_or(|keys| keys.selects(node, &member.profile.name))
+            && self.owner.is_none_or(|owner| member.owner_key() == Some(owner.0))
+    }
+}
+
+type SortField = fn(&Member) -> Option<SortValue>;
+
+const FIELDS: [(&str, SortField); 2] = [
+    ("name", |member| SortValue::of_name(&member.profile.name)),
+    ("earned", |member| u64::try_from(member.hot.earned.0).ok().map(SortValue::Number)),
+];
+
+/// Lists the points that members earned, claimed and lost.
+#[utoipa::path(get, path = "/v1/rewards", tag = "read", params(RewardsQuery), responses((status = 200, body = Rewards)))]
+pub async fn rewards(
+    State(app): State<App>,
+    caller: Caller,
+    QueryParams(query): QueryParams<RewardsQuery>,
+) -> Result<ReadResponse<Rewards>, Problem> {
+    let limit = paging::limit(query.limit, MAX_PAGE_ITEMS)?;
+    let (after, before, level) = (query.after.as_deref(), query.before.as_deref(), query.read.unwrap_or_default());
+    let shows_addresses = app.shows_addresses(caller);
+    let answer = move |nodes: Vec<NodeId>, links: PageLinks, state: &Cluster| {
+        let view = |node: &NodeId| Some(RewardView::of(node, state.members.get(node)?, shows_addresses));
+        Rewards { rewards: nodes.iter().filter_map(view).collect(), links, total_issued: state.meta.issued.0 }
+    };
+    let Some((field, is_descending)) = query.sort.as_deref().map(|text| parse_sort(text, &FIELDS)).transpose()? else {
+        let seek = paging::seek::<NodeId>(after, before)?;
+        let read = move |state: &Cluster| {
+            let select = |node: &NodeId, member: &Member| query.matches(node, member).then_some(*node);
+            let (nodes, links) = filtered_page_of_map(&state.members, seek, limit, select);
+            answer(nodes, links, state)
+        };
+        return app.read_limited(app.await_freshness(level).await?, &app.capacity.lists, read).await;
+    };
+    let page = SortedPage::new(is_descending, after, before, limit)?;
+    let add = move |page: &mut SortedPage, node: &NodeId, member: &Member, _: &Cluster| {
+        if query.matches(node, member) {
+            page.add(node, field(member));
+        }
+    };
+    let finish = move |page: SortedPage, state: &Cluster| {
+        let page = page.into_page();
+        answer(page.items.iter().map(|position| position.node).collect(), page_links(&page), state)
+    };
+    app.fold_members(app.await_freshness(level).await?, page, add, finish).await
+}

@@ -1,0 +1,111 @@
+//! Statements: balances and standings that a quorum of the validators has derived and signed.
+
+use std::sync::Arc;
+
+use api::problem::{Code, Problem};
+use api::view::{HoldingView, StatementView, StatementsView, ValidatorProgress, non_empty, nonzero_round};
+use axum::extract::State;
+use kernel::base::id::{NodeId, RoundId};
+use kernel::machine::features::FeatureLevel;
+use kernel::machine::state::State as Cluster;
+use rest::input::{QueryParams, ReadLevel, ReadQuery};
+use serde::Deserialize;
+use utoipa::IntoParams;
+
+use crate::App;
+use crate::path::PathParam;
+use crate::response::ReadResponse;
+
+/// Returns the latest statement, and how far each validator has checked the rounds.
+#[utoipa::path(get, path = "/v1/statements", tag = "read", params(ReadQuery), responses((status = 200, body = StatementsView)))]
+pub async fn statements(
+    State(app): State<App>,
+    QueryParams(query): QueryParams<ReadQuery>,
+) -> Result<ReadResponse<StatementsView>, Problem> {
+    let (reports, node) = (app.part.audit_reports.clone(), app.context().node);
+    let freshness = app.await_freshness(query.level()).await?;
+    let link = app.read(freshness, |state| state.meta.statement).await?.body;
+    let view = app.history(
+        freshness,
+        move |store| link.map_or(Ok(None), |link| store.sealed_statement(link, link.round)),
+        move |latest, state| {
+            let progress = state.validators.set.iter().map(|validator| {
+                let report = reports.get(&validator.node).unwrap_or_default();
+                ValidatorProgress {
+                    node: validator.node.to_string(),
+                    name: non_empty(&validator.name),
+                    checked_round: nonzero_round(report.checked),
+                    problem: report.problem,
+                }
+            });
+            StatementsView {
+                latest: latest.as_ref().map(StatementView::of),
+                round: state.meta.settled.0,
+                next_round: state.next_statement_round().map(|round| round.0),
+                off_reason: state.statement_rounds().is_none().then(|| off_reason(state).0.into()),
+                quorum: state.quorum(),
+                validators: (state.meta.leader == Some(node)).then(|| progress.collect()),
+            }
+        },
+    );
+    view.await
+}
+
+/// Parameters of the request for a key's statement.
+#[derive(Clone, Debug, Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub struct StatementQuery {
+    /// Return the newest statement of this round or an earlier one. The default is the latest statement.
+    pub round: Option<u64>,
+    /// How fresh the data must be; the default is `linearizable`. The response header `Pingward-Read` has the level
+    /// used and the applied log index.
+    pub read: Option<ReadLevel>,
+}
+
+/// Returns the balances and the standing of a key, with the proof that a quorum of the validators signed them.
+///
+/// `pingward verify` checks the response offline.
+#[utoipa::path(get, path = "/v1/statements/{node}", tag = "read",
+    params(("node" = String, Path, description = "Public key of a member or wallet, 64 hex digits"), StatementQuery),
+    responses((status = 200, body = HoldingView)))]
+pub async fn node_statement(
+    State(app): State<App>,
+    PathParam(node): PathParam<NodeId>,
+    QueryParams(query): QueryParams<StatementQuery>,
+) -> Result<ReadResponse<HoldingView>, Problem> {
+    let freshness = app.await_freshness(query.read.unwrap_or_default()).await?;
+    let latest = app.read(freshness, |state| state.meta.statement.ok_or_else(|| none_sealed(state)));
+    let ReadResponse { applied, body: latest, .. } = latest.await?.transpose()?;
+    let (store, round) = (Arc::clone(&app.part.store), query.round.map_or(latest.round, RoundId));
+    let sealed = app.caches.statement_trees.get(store, latest, round);
+    let busy = |_| Problem::new(Code::Busy, "this super is rebuilding a statement from its history");
+    let sealed = tokio::time::timeout(app.response_timeout / 2, sealed).await.map_err(busy)??;
+    let (signed, tree) = &*sealed;
+    let proof = tree.proof(&node).ok_or_else(|| {
+        let detail = format!("{node} was no member and had no wallet after round {}", signed.statement.round);
+        Problem::new(Code::UnknownAccount, detail).hint("a key that is newer appears in the next statement")
+    })?;
+    Ok(ReadResponse { freshness, applied, body: HoldingView::of(&proof, signed) })
+}
+
+fn none_sealed(state: &Cluster) -> Problem {
+    let Some(next) = state.next_statement_round() else {
+        let (reason, hint) = off_reason(state);
+        return Problem::new(Code::NoStatement, format!("this cluster makes no statements: {reason}")).hint(hint);
+    };
+    let settled = state.meta.settled;
+    let detail = format!("no statement is sealed yet; round {settled} is settled, and round {next} gets the next one");
+    Problem::new(Code::NoStatement, detail)
+}
+
+/// Why a cluster makes no statements, and the remedy.
+fn off_reason(state: &Cluster) -> (&'static str, &'static str) {
+    if state.validators.set.is_empty() {
+        ("it has no validators", "an operator adds them with `pingward validators add`")
+    } else if state.has_level(FeatureLevel::THREE) {
+        ("statements.rounds is 0", "an operator changes that with `pingward cluster set statements.rounds 360`")
+    } else {
+        ("not all supers support them", "upgrade all supers to release 0.4.0 or later")
+    }
+}

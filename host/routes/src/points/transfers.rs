@@ -1,0 +1,42 @@
+//! Transfers: the owner of a wallet signs a request to move points to another wallet.
+
+use api::envelope::Envelope;
+use api::payload::{Payload as _, TransferPayload};
+use api::problem::Problem;
+use api::view::TransferDone;
+use axum::extract::{Request, State};
+use axum::http::StatusCode;
+use kernel::machine::command::Command;
+use kernel::machine::outcome::Reply;
+
+use crate::App;
+use crate::operate::unexpected_reply;
+use crate::response::ChangeResponse;
+use crate::signed::{read_command, unexpected_command};
+
+/// Moves points between wallets.
+///
+/// Repeating a transfer is safe: the points move only once, and the response is the first one, even after later
+/// transfers. This also applies if the transfer is signed again, with the same sequence or the same `Idempotency-Key`.
+#[utoipa::path(post, path = "/v1/transfers", tag = "signed", request_body(content = Envelope,
+        description = "The payload is a TransferPayload, type application/vnd.pingward.transfer+json"),
+    responses((status = 200, body = TransferDone), (status = 409, description = "insufficient, stale_sequence")))]
+pub async fn transfer(State(app): State<App>, request: Request) -> Result<ChangeResponse<TransferDone>, Problem> {
+    let part = &app.part;
+    let command = read_command(&app, request, TransferPayload::KIND).await?;
+    let Command::Transfer(transfer) = command else { return Err(unexpected_command(&command)) };
+    // A transfer that changes nothing is answered from the state, so that clients cannot fill the log.
+    let read = app.read(app.await_linearizable().await?, move |state| {
+        (state.answer_to_transfer(&transfer), state.first_transfer_digest(&transfer), transfer)
+    });
+    let (prior_reply, digest, transfer) = read.await?.body;
+    let expires_ms = transfer.expires_ms;
+    let reply = match prior_reply {
+        Some(answer) => answer,
+        None => part.group.propose(Command::Transfer(transfer)).await?,
+    };
+    let reply = reply.map_err(|reject| Problem::of_signed(reject, expires_ms))?;
+    let Reply::Transferred(done) = reply else { return Err(unexpected_reply(&reply)) };
+    let (amount, credited, wallet) = (done.amount.0, done.credited.0, done.wallet.0);
+    Ok(ChangeResponse(StatusCode::OK, TransferDone { transfer: digest.to_string(), amount, credited, wallet }))
+}

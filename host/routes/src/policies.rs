@@ -1,0 +1,43 @@
+//! The policies of all slots.
+
+pub mod activation;
+pub mod approvals;
+pub mod shadow;
+pub mod stage;
+
+use api::problem::Problem;
+use api::view::PoliciesView;
+use axum::extract::State;
+use kernel::base::id::Digest;
+use kernel::machine::state::State as Cluster;
+use rest::input::{QueryParams, ReadQuery};
+use rest::tag::{IfNoneMatch, Tag};
+
+use crate::App;
+use crate::conditions::Tagged;
+
+/// The `ETag` for a tag of the policies. Their view shows rounds as durations, so it also depends on the interval.
+pub fn etag(tag: Digest, state: &Cluster) -> Tag {
+    Tag::with_variant(tag, state.meta.settings.interval_ms)
+}
+
+/// Returns the policies of each slot: active, previous, staged, shadowed and scheduled.
+#[utoipa::path(get, path = "/v1/policies", tag = "read",
+    params(ReadQuery, ("If-None-Match" = Option<String>, Header, description = "Tag of an earlier read; gives 304 if nothing changed since")),
+    responses((status = 200, body = PoliciesView), (status = 304, description = "nothing changed since the read with this tag")))]
+pub async fn policies(
+    State(app): State<App>,
+    known: IfNoneMatch,
+    QueryParams(query): QueryParams<ReadQuery>,
+) -> Result<Tagged<PoliciesView>, Problem> {
+    let freshness = app.await_freshness(query.level()).await?;
+    let rounds = app.read(freshness, PoliciesView::rounds).await?.body;
+    let read = app.history(
+        freshness,
+        move |store| {
+            rounds.into_iter().filter_map(|round| store.round(round).transpose()).collect::<Result<Vec<_>, _>>()
+        },
+        |rounds, state| (etag(state.policies_tag(), state), PoliciesView::of(state, &rounds)),
+    );
+    Ok(Tagged::cacheable(read.await?, &known))
+}

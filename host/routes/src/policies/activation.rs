@@ -1,0 +1,120 @@
+//! Decisions about the policy of a slot: activation, rollback, and the acceptance of its paused moves.
+
+use api::problem::{Code, Problem};
+use api::request::{ActivateBody, Reason};
+use api::view::{EffectiveFrom, ReplicaView, replicas};
+use axum::extract::State;
+use axum::http::StatusCode;
+use kernel::base::id::{Digest, RoundId};
+use kernel::machine::command::Operation;
+use kernel::machine::outcome::Reply;
+use kernel::policies::decide::Slot;
+use rest::input::JsonBody;
+use serde::Serialize;
+use utoipa::ToSchema;
+
+use crate::App;
+use crate::conditions::ChangeAuthor;
+use crate::operate::{propose_operation, schedule_change, unexpected_reply};
+use crate::path::PathParam;
+use crate::policies::approvals::ask_for_approval;
+use crate::response::{ChangeResponse, Freshness};
+use crate::short_ids::find_policy;
+
+/// Activates a staged policy from a round on.
+///
+/// The earliest round is two after the last settled one, or later if `guardrails.notice_rounds` is higher. A majority
+/// of the supers must have acknowledged the policy.
+#[utoipa::path(post, path = "/v1/policies/{slot}/activate", tag = "operator", request_body = ActivateBody,
+    params(("slot" = String, Path, description = "`reward`, `ban`, `signing` or `check`"),
+        ("If-Match" = Option<String>, Header, description = "Tag of the read that the change is based on; an outdated tag gives 412 `changed`")),
+    responses((status = 202, body = EffectiveFrom), (status = 409, description = "`policy_not_ready`, `not_approved`, `too_early`")))]
+pub async fn activate(
+    by: ChangeAuthor,
+    State(app): State<App>,
+    PathParam(slot): PathParam<Slot>,
+    JsonBody(body): JsonBody<ActivateBody>,
+) -> Result<ChangeResponse<EffectiveFrom>, Problem> {
+    app.require_slot(slot).await?;
+    let policy = find_policy(&app, ("digest", Code::BadJson), &body.digest).await?;
+    let round = body.round.map(RoundId);
+    let operation = match body.emergency {
+        true => Operation::EmergencyActivate { slot, policy, round },
+        false => Operation::Activate { slot, policy, round },
+    };
+    match schedule_change(&app, by, body.reason, operation).await {
+        Err(problem) if problem.code == Code::PolicyNotReady => Err(not_ready(&app, policy).await.unwrap_or(problem)),
+        Err(problem) if problem.code == Code::NotApproved => Err(ask_for_approval(problem, slot, policy)),
+        done => done,
+    }
+}
+
+/// Creates an error with the names of the supers that are not ready; the kernel returns only their seats. `None` if a
+/// majority is ready, because something else prevents the activation then.
+async fn not_ready(app: &App, policy: Digest) -> Option<Problem> {
+    let replicas = app.read(Freshness::LOCAL, move |state| {
+        state.policies.get(&policy).map(|row| replicas(row, state)).unwrap_or_default()
+    });
+    let replicas = replicas.await.ok()?.body;
+    let count = replicas.len();
+    let missing: Vec<ReplicaView> = replicas.into_iter().filter(|replica| replica.state != "ready").collect();
+    if missing.len() * 2 < count {
+        return None;
+    }
+    let summaries: Vec<String> = missing.iter().map(ReplicaView::summary).collect();
+    let detail =
+        format!("a majority of the supers must acknowledge the policy first; missing: {}", summaries.join("; "));
+    Some(Problem::new(Code::PolicyNotReady, detail).with("missing", serde_json::to_value(missing).ok()?))
+}
+
+/// The slot whose paused moves were accepted.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct SlotAccepted {
+    /// Name of the slot. Its paused moves take effect with the next settlement.
+    pub slot: &'static str,
+}
+
+/// Accepts the paused moves of a policy.
+///
+/// They take effect with the next settlement. Earlier moves then do not count towards the limit over time.
+#[utoipa::path(post, path = "/v1/policies/{slot}/accept", tag = "operator", request_body = Reason,
+    params(("slot" = String, Path, description = "`ban`: only this slot has moves"),
+        ("If-Match" = Option<String>, Header, description = "Tag of the read that the change is based on; an outdated tag gives 412 `changed`")),
+    responses((status = 200, body = SlotAccepted)))]
+pub async fn accept_policy(
+    by: ChangeAuthor,
+    State(app): State<App>,
+    PathParam(slot): PathParam<Slot>,
+    JsonBody(body): JsonBody<Reason>,
+) -> Result<ChangeResponse<SlotAccepted>, Problem> {
+    app.require_slot(slot).await?;
+    let reply = propose_operation(&app, by, body.reason, Operation::AcceptMoves(slot)).await?;
+    let Reply::Done = reply else { return Err(unexpected_reply(&reply)) };
+    Ok(ChangeResponse(StatusCode::OK, SlotAccepted { slot: slot.name() }))
+}
+
+/// Reverts to the previous policy, or cancels a scheduled one.
+///
+/// A second rollback gets the answer of the first. Only an activation brings back a policy that was rolled back.
+#[utoipa::path(post, path = "/v1/policies/{slot}/rollback", tag = "operator", request_body = Reason,
+    params(("slot" = String, Path, description = "`reward`, `ban`, `signing` or `check`"),
+        ("If-Match" = Option<String>, Header, description = "Tag of the read that the change is based on; an outdated tag gives 412 `changed`")),
+    responses((status = 202, body = EffectiveFrom), (status = 409, description = "nothing_to_roll_back, not_approved")))]
+pub async fn rollback(
+    by: ChangeAuthor,
+    State(app): State<App>,
+    PathParam(slot): PathParam<Slot>,
+    JsonBody(body): JsonBody<Reason>,
+) -> Result<ChangeResponse<EffectiveFrom>, Problem> {
+    app.require_slot(slot).await?;
+    match schedule_change(&app, by, body.reason, Operation::Rollback(slot)).await {
+        Err(problem) if problem.code == Code::NotApproved => {
+            let previous = app.read(Freshness::LOCAL, move |state| state.slot(slot).row.previous).await?.body;
+            Err(match previous {
+                Some(policy) => ask_for_approval(problem, slot, policy),
+                None => problem,
+            })
+        }
+        done => done,
+    }
+}

@@ -1,0 +1,113 @@
+//! The keys that approve policies, and their approvals.
+
+use api::envelope::Envelope;
+use api::payload::{ApprovalPayload, ApproversPayload, Payload as _};
+use api::problem::{Code, Problem};
+use api::request::SetApprovers;
+use api::view::{ApprovalsView, ApproversView, PolicyApproved, non_empty};
+use axum::extract::{Request, State};
+use axum::http::StatusCode;
+use kernel::base::id::Digest;
+use kernel::machine::command::{Command, Operation};
+use kernel::machine::features::FeatureLevel;
+use kernel::machine::outcome::Rejection;
+use kernel::machine::state::State as Cluster;
+use kernel::policies::approval::Approval;
+use kernel::policies::decide::Slot;
+use kernel::signed::Proof;
+use rest::input::{BODY_BYTES, QueryParams, ReadQuery, body, parse_object};
+
+use crate::App;
+use crate::conditions::ChangeAuthor;
+use crate::operate::apply_change;
+use crate::response::{ChangeResponse, ReadResponse};
+use crate::signed::{read_command, unexpected_command, verify};
+
+/// Returns the keys that approve policies, and how many of them must sign.
+#[utoipa::path(get, path = "/v1/approvers", tag = "read", params(ReadQuery),
+    responses((status = 200, body = ApproversView)))]
+pub async fn approvers(
+    State(app): State<App>,
+    QueryParams(query): QueryParams<ReadQuery>,
+) -> Result<ReadResponse<ApproversView>, Problem> {
+    app.read(app.await_freshness(query.level()).await?, ApproversView::of).await
+}
+
+/// Replaces the keys that approve policies.
+///
+/// This needs an admin, and as many signatures of current approvers as a policy needs. The first list needs those of its
+/// own keys. Active policies stay; a scheduled one is cancelled if it lacks approvals when it is due.
+#[utoipa::path(put, path = "/v1/approvers", tag = "operator",
+    request_body(content = SetApprovers, description = "The payload is an ApproversPayload, type application/vnd.pingward.approvers+json"),
+    responses((status = 200, body = ApproversView), (status = 409, description = "not_approved, stale_approvers")))]
+pub async fn set_approvers(
+    by: ChangeAuthor,
+    State(app): State<App>,
+    request: Request,
+) -> Result<ChangeResponse<ApproversView>, Problem> {
+    let body = parse_object(&body(request, BODY_BYTES).await?);
+    let SetApprovers { envelope, reason } = body.map_err(|detail| Problem::new(Code::BadEnvelope, detail))?;
+    let (proof, _) = verify(&app, &envelope, ApproversPayload::KIND, Proof::approvers).await?;
+    app.require_level(FeatureLevel::FIVE, Code::Unsupported).await?;
+    apply_change(&app, by, reason, Operation::SetApprovers(proof)).await.map_err(|problem| {
+        if problem.code != Code::NotApproved {
+            return problem;
+        }
+        Problem { detail: format!("the new list of approvers has too few {}", problem.detail), ..problem }
+            .hint("let more of them sign the same list with `pingward sign FILE --key KEY`, then submit it again")
+    })?;
+    Ok(ChangeResponse(StatusCode::OK, app.read_changed(ApproversView::of).await?))
+}
+
+/// Approves a staged policy in the name of each signer.
+///
+/// Approvers can sign one envelope together, or send one each. Repeating an approval changes nothing.
+#[utoipa::path(post, path = "/v1/approvals", operation_id = "approve_policy", tag = "signed",
+    request_body(content = Envelope, description = "The payload is an ApprovalPayload, type application/vnd.pingward.approval+json"),
+    responses((status = 200, body = PolicyApproved), (status = 403, description = "not_an_approver"),
+        (status = 404, description = "unknown_policy")))]
+pub async fn approve(State(app): State<App>, request: Request) -> Result<ChangeResponse<PolicyApproved>, Problem> {
+    let command = read_command(&app, request, ApprovalPayload::KIND).await?;
+    let Command::Approve(approval) = command else { return Err(unexpected_command(&command)) };
+    let (slot, policy) = (approval.slot, approval.policy);
+    app.require_level(FeatureLevel::FIVE, Code::Unsupported).await?;
+    // An approval that changes nothing is answered from the state, so that clients cannot fill the log.
+    let check = move |state: &Cluster| match state.check_approval(&approval) {
+        Ok(is_new) => Ok(is_new.then_some(approval)),
+        Err(rejection) => Err(explain(rejection, &approval, state)),
+    };
+    if let Some(approval) = app.read(app.await_linearizable().await?, check).await?.body? {
+        app.part.group.propose(Command::Approve(approval)).await??;
+    }
+    let approved = app.read_changed(move |state| {
+        Some(PolicyApproved {
+            slot: slot.name().into(),
+            digest: policy.to_string(),
+            name: non_empty(&state.policies.get(&policy)?.description.name),
+            approvals: ApprovalsView::of(&policy, state)?,
+        })
+    });
+    // Meanwhile a newer candidate may have replaced the policy, or the approvers may have ended approvals.
+    Ok(ChangeResponse(StatusCode::OK, approved.await?.ok_or_else(|| Problem::of(Code::UnknownPolicy))?))
+}
+
+fn explain(rejection: Rejection, approval: &Approval, state: &Cluster) -> Problem {
+    let problem = Problem::of_signed(rejection, approval.expires_ms);
+    if state.approvers().is_none() {
+        Problem::new(Code::NotAnApprover, "this cluster has no approvers, so its policies need no approval")
+            .hint("`pingward policy approvers set` names the keys that approve policies")
+    } else if problem.code == Code::UnknownPolicy {
+        Problem::new(Code::UnknownPolicy, format!("{} is not staged in the slot {}", approval.policy, approval.slot))
+            .hint("an admin stages the policy first; then send the same approval again")
+    } else {
+        problem
+    }
+}
+
+/// Adds what the approvers must sign to the error `not_approved`.
+pub fn ask_for_approval(problem: Problem, slot: Slot, policy: Digest) -> Problem {
+    Problem { detail: format!("the {slot} policy {policy} has too few {}", problem.detail), ..problem }
+        .hint(format!("approvers sign it with `pingward policy approve {slot} {policy} --key FILE`"))
+        .with("slot", slot.name())
+        .with("digest", policy.to_string())
+}

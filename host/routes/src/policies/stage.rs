@@ -1,0 +1,264 @@
+//! Staging and dry runs of policies.
+//!
+//! This node checks each component before it sends it to the cluster. Only the compilation runs in a separate process.
+
+use std::sync::Arc;
+
+use api::problem::{Code, Problem};
+use api::view::{
+    ApprovalsView, Difference, DryRunView, PolicyAbout, PolicyParts, RemovedView, ShadowView, StagedView, non_empty,
+    replicas,
+};
+use axum::body::Body;
+use axum::extract::{FromRequest as _, Multipart, Request, State};
+use axum::http::StatusCode;
+use axum::response::{IntoResponse as _, Response};
+use config::builtin;
+use config::json::canonical;
+use kernel::base::id::Digest;
+use kernel::base::limits::{COMPONENT_BYTES, CONFIG_BYTES};
+use kernel::base::plain::shortened;
+use kernel::base::text::decode;
+use kernel::machine::state::State as Cluster;
+use kernel::policies::decide::Slot;
+use policy::{Admitted, Findings};
+use rest::access::OperatorAuth;
+use rest::capacity::blocking;
+use rest::input::{QueryParams, body};
+use rest::layers::STAGE_ROUTE;
+use rest::store_failed;
+use serde::Deserialize;
+use serde_json::json;
+use supernode::shadow;
+use utoipa::{IntoParams, ToSchema};
+
+use crate::App;
+use crate::path::{PathParam, require_round_slot};
+use crate::response::{ChangeResponse, Freshness};
+
+/// Maximum bytes of a body: the largest component, the largest config with spaces and escaped characters, and the form
+/// around them.
+const BODY_BYTES: usize = COMPONENT_BYTES + 4 * CONFIG_BYTES + (64 << 10);
+
+/// The form of the request, for the API's description.
+#[derive(Clone, Debug, ToSchema)]
+#[allow(dead_code, reason = "this type only describes the form, whose parts are read one by one")]
+pub struct StageBody {
+    /// The component, at most 4 MiB. Without it and without `builtin`, the component of the active policy is used.
+    #[schema(value_type = String, required = false, format = Binary, content_media_type = "application/wasm")]
+    component: Vec<u8>,
+    /// In place of `component`: the name of a component that is built into this super, such as `ban-strikes`.
+    builtin: Option<String>,
+    /// The policy's whole config, a JSON object. The default is `{}`, or the default config of a built-in component.
+    config: Option<String>,
+}
+
+/// Parameters of staging a policy.
+#[derive(Clone, Debug, Default, Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub struct StageQuery {
+    /// Do not stage the policy: simulate it on the last 100 rounds, and return how its decisions differ. Not available
+    /// in the slots `signing` and `check`.
+    #[serde(default)]
+    pub dry_run: bool,
+    /// Do not stage the policy: check it, and return `about` and `diff`. Unlike `dry_run`, this works in every slot.
+    #[serde(default)]
+    pub preview: bool,
+}
+
+/// Stages a component with a config as a candidate for the slot.
+///
+/// Every super then compiles and tests it; `GET /v1/policies` shows the progress. Approvers sign the `digest` of the
+/// response, which a dry run and a refusal have too.
+#[utoipa::path(post, path = STAGE_ROUTE, tag = "operator",
+    params(("slot" = String, Path, description = "`reward`, `ban`, `signing` or `check`"), StageQuery),
+    request_body(content = StageBody, content_type = "multipart/form-data"),
+    responses((status = 201, body = StagedView), (status = 200, description = "`dry_run` or `preview`: nothing was staged", body = DryRunView),
+        (status = 422, description = "not_admitted: `findings` lists the errors and their fixes")))]
+pub async fn stage(
+    by: OperatorAuth,
+    State(app): State<App>,
+    PathParam(slot): PathParam<Slot>,
+    QueryParams(query): QueryParams<StageQuery>,
+    request: Request,
+) -> Result<Response, Problem> {
+    let (component, config) = StageForm::read(request).await?.resolve(&app, slot).await?;
+    let (bytes, config_digest) = (Arc::clone(&component), Digest::of(config.as_bytes()));
+    let answer = if query.dry_run || query.preview {
+        preview(&app, slot, component, config, query.dry_run)
+            .await
+            .map(|view| ChangeResponse(StatusCode::OK, view).into_response())
+    } else {
+        let staged = stage_policy(&app, slot, component, &config, &by).await;
+        staged.map(|view| ChangeResponse(StatusCode::CREATED, view).into_response())
+    };
+    match answer {
+        Ok(response) => Ok(response),
+        Err(problem) => {
+            let digest = blocking(move || Digest::of_policy(Digest::of(&bytes), config_digest)).await?;
+            Err(problem.with("digest", digest.to_string()))
+        }
+    }
+}
+
+async fn stage_policy(
+    app: &App,
+    slot: Slot,
+    component: Arc<[u8]>,
+    config: &str,
+    by: &OperatorAuth,
+) -> Result<StagedView, Problem> {
+    app.require_slot(slot).await?;
+    let staged = app.part.policies.stage_candidate(slot, component, config, by.method(), Some(by.author())).await?;
+    let staged = staged.map_err(|findings| not_admitted(&findings))?;
+    let view = app.read(Freshness::LOCAL, move |state| {
+        let row = state.policies.get(&staged.policy)?;
+        Some(StagedView {
+            slot: slot.name().into(),
+            digest: staged.policy.to_string(),
+            component: row.component.to_string(),
+            config_digest: row.config_digest.to_string(),
+            name: non_empty(&row.description.name),
+            version: non_empty(&row.description.version),
+            memory_bytes: row.description.memory_bytes,
+            memory_schema: non_empty(&row.description.memory_schema),
+            memory_empty: staged.memory_empty,
+            strikes_reset: staged.strikes_reset,
+            removed: staged
+                .removed
+                .as_ref()
+                .map(|removed| RemovedView { digest: removed.policy.to_string(), name: non_empty(&removed.name) }),
+            replicas: replicas(row, state),
+            approvals: ApprovalsView::of(&staged.policy, state),
+            about: PolicyAbout::of(row.into(), state.meta.settings.interval_ms),
+            diff: Difference::to_active(slot, row.into(), state),
+        })
+    });
+    // The policy may be removed already: a slot has at most four candidates, and newer ones replace the oldest.
+    view.await?.body.ok_or_else(|| Problem::of(Code::UnknownPolicy))
+}
+
+async fn preview(
+    app: &App,
+    slot: Slot,
+    component: Arc<[u8]>,
+    config: String,
+    simulates: bool,
+) -> Result<DryRunView, Problem> {
+    if simulates {
+        require_round_slot(slot)?;
+    }
+    let part = &app.part;
+    let (limits, at) =
+        part.group.read(|state| (state.meta.settings.policy_limits(), (state.meta.settled, state.meta.applied)));
+    let admitted = part.policies.admit(slot, component, config.clone(), limits).await?;
+    let admitted: Admitted = admitted.map_err(|findings| not_admitted(&findings))?;
+    let (digest, description, text) = (admitted.digest, admitted.description.clone(), config.clone());
+    let component = admitted.component;
+    let describe = move |state: &Cluster| {
+        let policy = PolicyParts { component, config: &text, description: &description };
+        DryRunView {
+            digest: digest.to_string(),
+            name: non_empty(&description.name),
+            version: non_empty(&description.version),
+            differences: None,
+            approvals: ApprovalsView::of(&digest, state),
+            about: PolicyAbout::of(policy, state.meta.settings.interval_ms),
+            diff: Difference::to_active(slot, policy, state),
+        }
+    };
+    let view = app.read(Freshness::LOCAL, describe).await?.body;
+    if !simulates {
+        return Ok(view);
+    }
+    let (store, policies) = (Arc::clone(&part.store), part.policies.clone());
+    let run = move || {
+        let run = shadow::dry_run(&store, &policies, slot, &admitted, (&config, limits), at)?;
+        Ok(run.map(|run| ShadowView::from_dry_run(&run)))
+    };
+    let differences = app.capacity.dry_runs.run(app.capacity_timeout(), run).await?.map_err(store_failed)?;
+    Ok(DryRunView { differences, ..view })
+}
+
+/// The parts of the form.
+#[derive(Default)]
+struct StageForm {
+    component: Option<Arc<[u8]>>,
+    builtin: Option<String>,
+    config: Option<String>,
+}
+
+impl StageForm {
+    async fn read(request: Request) -> Result<Self, Problem> {
+        let (parts, sent_body) = request.into_parts();
+        let request = Request::from_parts(parts.clone(), sent_body);
+        // Read the complete body first. Until then the request uses no capacity, so slow clients do not block others.
+        let bytes = body(request, BODY_BYTES).await?;
+        let bad = |detail: String| Problem::new(Code::BadForm, detail);
+        let form = Multipart::from_request(Request::from_parts(parts, Body::from(bytes)), &()).await;
+        let mut form = form.map_err(|error| bad(error.body_text()))?;
+        let Self { mut component, mut builtin, mut config } = Self::default();
+        while let Some(field) = form.next_field().await.map_err(|error| bad(error.body_text()))? {
+            let name = field.name().unwrap_or_default().to_string();
+            let bytes = field.bytes().await.map_err(|error| bad(error.body_text()))?;
+            match name.as_str() {
+                "component" if component.is_none() => component = Some(Arc::from(&bytes[..])),
+                "builtin" if builtin.is_none() => builtin = Some(String::from_utf8_lossy(&bytes).into_owned()),
+                "config" if config.is_none() => {
+                    let text = decode(&bytes).map_err(|error| bad(format!("config: {error}; {}", error.hint())))?;
+                    config = Some(canonical(&text).map_err(|error| bad(format!("config: {error}")))?);
+                }
+                "component" | "builtin" | "config" => return Err(bad(format!("{name}: this part occurs twice"))),
+                other => {
+                    return Err(bad(format!(
+                        "unknown part `{other}`; the parts are `component`, `builtin` and `config`"
+                    )));
+                }
+            }
+        }
+        Ok(Self { component, builtin, config })
+    }
+
+    /// The component and the config that the form names.
+    async fn resolve(self, app: &App, slot: Slot) -> Result<(Arc<[u8]>, String), Problem> {
+        let bad = |detail: String| Problem::new(Code::BadForm, detail);
+        match (self.component, self.builtin, self.config) {
+            (Some(component), None, config) => Ok((component, config.unwrap_or_else(|| "{}".into()))),
+            (None, Some(name), config) => {
+                let of_slot = || builtin::ALL.iter().filter(|builtin| builtin.slot == slot);
+                let found = of_slot().find(|builtin| builtin.name == name.strip_prefix("builtin:").unwrap_or(&name));
+                let found = found.ok_or_else(|| {
+                    let names: Vec<&str> = of_slot().map(|builtin| builtin.name).collect();
+                    bad(format!("builtin: the slot {slot} has no built-in component `{}`", shortened(&name, 64)))
+                        .hint(format!("use {}", names.join(" or ")))
+                })?;
+                Ok((found.component.into(), config.unwrap_or_else(|| found.config.into())))
+            }
+            (None, None, Some(config)) => {
+                let active = move |state: &Cluster| state.components.get(&state.active(slot)?.1.component).cloned();
+                let component = app.read(app.await_linearizable().await?, active).await?.body.ok_or_else(|| {
+                    bad(format!("component: the slot {slot} has no active policy that could get this config"))
+                        .hint("name a component: a file, or a built-in one")
+                })?;
+                Ok((component, config))
+            }
+            (Some(_), Some(_), _) => Err(bad("builtin: this part cannot be used together with `component`".into())),
+            (None, None, None) => Err(bad("component: this part is missing".into())),
+        }
+    }
+}
+
+/// The error for a component that failed an admission check.
+fn not_admitted(findings: &Findings) -> Problem {
+    let finding_rows =
+        findings.iter().map(|finding| json!({ "check": finding.check, "what": finding.message, "cure": finding.hint }));
+    let finding_rows: Vec<_> = finding_rows.collect();
+    let first = findings.iter().next();
+    let detail = first.map_or_else(String::new, |finding| format!("{}: {}", finding.check, finding.message));
+    let problem = Problem::new(Code::NotAdmitted, detail).with("findings", finding_rows);
+    match first {
+        Some(finding) => problem.hint(finding.hint.clone()),
+        None => problem,
+    }
+}

@@ -1,0 +1,85 @@
+//! Counts of records, for clients that would otherwise read the whole list.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use api::problem::Problem;
+use axum::extract::State;
+use kernel::machine::state::State as Cluster;
+use kernel::records::certificate::Verdict;
+use rest::input::{QueryParams, ReadQuery};
+use serde::Serialize;
+use utoipa::ToSchema;
+
+use crate::App;
+use crate::response::ReadResponse;
+
+/// Maximum number of reasons in a summary.
+const MAX_LISTED: usize = 100;
+/// Number of the latest batches that a summary of records reads, in addition to those that wait.
+const BATCHES: usize = 256;
+/// Period over which the rate of records is measured, ms.
+const RATE_MS: u64 = 60_000;
+
+/// The recent flow of records.
+#[derive(Clone, Debug, Default, Serialize, ToSchema)]
+pub struct RecordSummary {
+    /// Number of records that are ordered and not sealed yet.
+    pub waiting: u64,
+    /// Sealed records per second, by the time of their ordering. It covers the last minute, or the latest 256 sealed
+    /// batches if they took less time.
+    pub sealed_per_second: f64,
+    /// Number of records that `refusals` covers: those of the latest 256 sealed batches whose verdicts are still stored.
+    pub examined: u64,
+    /// The 100 most frequent reasons for which these records were refused, most frequent first.
+    pub refusals: Vec<RefusalCount>,
+}
+
+/// How often records were refused for one reason.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct RefusalCount {
+    /// The signing policy's reason.
+    pub reason: String,
+    /// Number of records.
+    pub records: u64,
+}
+
+/// Returns how many records wait, how fast they are sealed, and why the latest ones were refused.
+#[utoipa::path(get, path = "/v1/records/summary", tag = "records", params(ReadQuery), responses((status = 200, body = RecordSummary)))]
+pub async fn record_summary(
+    State(app): State<App>,
+    QueryParams(query): QueryParams<ReadQuery>,
+) -> Result<ReadResponse<RecordSummary>, Problem> {
+    let freshness = app.await_freshness(query.level()).await?;
+    let group = app.part.group.clone();
+    let read = move || {
+        let now_ms = group.now_ms();
+        let copy_batches = |state: &Cluster| {
+            let sealed = state.batches.values().rev().filter(|batch| batch.sealed.is_some());
+            let waiting = state.contents.values().map(|contents| contents.records.len() as u64).sum();
+            let batches: Vec<_> = sealed.take(BATCHES).map(Arc::clone).collect();
+            (batches, RecordSummary { waiting, ..RecordSummary::default() })
+        };
+        let (batches, mut response) = group.read(|state| freshness.read(state, copy_batches)).split();
+        let summary = &mut response.body;
+
+        let covered_ms = batches.get(BATCHES - 1).map(|oldest| now_ms.saturating_sub(oldest.ordered_ms));
+        let period_ms = covered_ms.unwrap_or(RATE_MS).clamp(1, RATE_MS);
+        let recent = batches.iter().filter(|batch| now_ms.saturating_sub(batch.ordered_ms) < period_ms);
+        let sealed: u32 = recent.map(|batch| batch.count).sum();
+        summary.sealed_per_second = f64::from(sealed) * 1_000.0 / period_ms as f64;
+
+        let mut reasons = BTreeMap::<String, u64>::new();
+        for verdict in batches.iter().filter_map(|batch| batch.sealed.as_ref()).flat_map(|seal| seal.verdicts()) {
+            summary.examined += 1;
+            if let Verdict::Refused(reason) = verdict {
+                *reasons.entry(reason).or_default() += 1;
+            }
+        }
+        summary.refusals = reasons.into_iter().map(|(reason, records)| RefusalCount { reason, records }).collect();
+        summary.refusals.sort_by_key(|refusal| std::cmp::Reverse(refusal.records));
+        summary.refusals.truncate(MAX_LISTED);
+        response
+    };
+    app.capacity.lists.run(app.capacity_timeout(), read).await
+}

@@ -1,0 +1,109 @@
+//! Responses with a body and the freshness of the data.
+
+use axum::Json;
+use axum::http::{HeaderValue, StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use kernel::base::id::LogIndex;
+use kernel::machine::state::State;
+use rest::input::READ_HEADER;
+use serde::Serialize;
+
+/// The freshness of a read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Freshness(&'static str);
+
+impl Freshness {
+    /// The state that this super has applied.
+    pub const LOCAL: Self = Self("local");
+    /// Not older than any earlier response of any super. Only `App::await_linearizable` may return this, because it
+    /// waits until the state is fresh enough.
+    pub(crate) const LINEARIZABLE: Self = Self("linearizable");
+
+    /// Reads the state, and records its freshness and log index.
+    pub fn read<T>(self, state: &State, read_state: impl FnOnce(&State) -> T) -> ReadResponse<T> {
+        ReadResponse { freshness: self, applied: state.meta.applied, body: read_state(state) }
+    }
+}
+
+/// A result with its freshness and log index.
+#[derive(Clone, Debug)]
+pub struct ReadResponse<T> {
+    /// How fresh the data is.
+    pub freshness: Freshness,
+    /// The last log index that was applied when the data was read.
+    pub applied: LogIndex,
+    /// The result.
+    pub body: T,
+}
+
+impl<A, T> ReadResponse<(A, T)> {
+    /// Separates a pair into its first value and a response with the second.
+    pub fn split(self) -> (A, ReadResponse<T>) {
+        let (first, body) = self.body;
+        (first, ReadResponse { freshness: self.freshness, applied: self.applied, body })
+    }
+}
+
+impl<T, E> ReadResponse<Result<T, E>> {
+    /// Moves the result out of the response, like `Option::transpose`.
+    ///
+    /// # Errors
+    /// The error in the body.
+    pub fn transpose(self) -> Result<ReadResponse<T>, E> {
+        let (freshness, applied) = (self.freshness, self.applied);
+        self.body.map(|body| ReadResponse { freshness, applied, body })
+    }
+}
+
+impl Freshness {
+    /// Sets the freshness header of a response.
+    pub fn set_header(self, applied: LogIndex, response: &mut Response) {
+        if let Ok(value) = HeaderValue::from_str(&format!("{}; applied={applied}", self.0)) {
+            response.headers_mut().insert(READ_HEADER, value);
+        }
+    }
+}
+
+impl<T: Serialize> IntoResponse for ReadResponse<T> {
+    fn into_response(self) -> Response {
+        let mut response = Json(self.body).into_response();
+        self.freshness.set_header(self.applied, &mut response);
+        response
+    }
+}
+
+/// A body that is serialised already, because it is too long for the threads that serve requests.
+#[derive(Clone, Debug)]
+pub struct Rendered {
+    content_type: &'static str,
+    pub bytes: Vec<u8>,
+}
+
+impl Rendered {
+    pub fn json(view: &impl Serialize) -> Self {
+        // Views are plain structs with string keys, so serialising them cannot fail.
+        Self { content_type: "application/json", bytes: serde_json::to_vec(view).unwrap_or_default() }
+    }
+
+    pub const fn text(text: String) -> Self {
+        Self { content_type: "text/plain; charset=utf-8", bytes: text.into_bytes() }
+    }
+}
+
+impl IntoResponse for ReadResponse<Rendered> {
+    fn into_response(self) -> Response {
+        let mut response = ([(header::CONTENT_TYPE, self.body.content_type)], self.body.bytes).into_response();
+        self.freshness.set_header(self.applied, &mut response);
+        response
+    }
+}
+
+/// The status and body of a completed change.
+#[derive(Clone, Debug)]
+pub struct ChangeResponse<T>(pub StatusCode, pub T);
+
+impl<T: Serialize> IntoResponse for ChangeResponse<T> {
+    fn into_response(self) -> Response {
+        (self.0, Json(self.1)).into_response()
+    }
+}

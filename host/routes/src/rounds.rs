@@ -1,0 +1,140 @@
+//! Settled rounds.
+
+pub mod excerpt;
+pub mod inputs;
+pub mod series;
+
+use api::problem::{Code, Problem};
+use api::request::Reason;
+use api::view::{Accepted, PageLinks, RoundMember, RoundSummary, RoundView, Rounds};
+use axum::extract::State;
+use kernel::base::id::RoundId;
+use kernel::machine::command::Operation;
+use kernel::machine::state::State as Cluster;
+use rest::input::{JsonBody, QueryParams, ReadQuery};
+use rest::paging::{HISTORY_PAGE, ListQuery, MAX_PAGE_ITEMS, history_links, page_links};
+use serde::Serialize;
+use store::{Direction, Page, Seek, Store};
+use utoipa::ToSchema;
+
+use crate::App;
+use crate::conditions::ChangeAuthor;
+use crate::explain::StoredChecks;
+use crate::operate::{apply_change, settled_at_request};
+use crate::path::PathParam;
+use crate::response::{ChangeResponse, ReadResponse};
+
+/// Lists settled rounds.
+///
+/// Without a position, this is the newest page; within a page, the oldest comes first.
+#[utoipa::path(get, path = "/v1/rounds", tag = "read", params(ListQuery), responses((status = 200, body = Rounds)))]
+pub async fn rounds(
+    State(app): State<App>,
+    QueryParams(query): QueryParams<ListQuery>,
+) -> Result<ReadResponse<Rounds>, Problem> {
+    let (limit, seek) = (query.limit(HISTORY_PAGE)?, query.seek::<RoundId>()?);
+    app.history(
+        app.await_freshness(query.level()).await?,
+        move |store| Ok((store.rounds(seek, limit)?, store.rounds_since()?)),
+        move |(page, since), state| Rounds {
+            rounds: page.items.iter().map(RoundSummary::of).collect(),
+            links: history_links(&page, seek.as_ref(), since, state),
+        },
+    )
+    .await
+}
+
+/// Returns a settled round, with the data that its guard checked and the call of each slot's policy.
+#[utoipa::path(get, path = "/v1/rounds/{round}", tag = "read", params(("round" = u64, Path, description = "Round number"), ReadQuery),
+    responses((status = 200, body = RoundView)))]
+pub async fn round(
+    State(app): State<App>,
+    PathParam(round): PathParam<RoundId>,
+    QueryParams(query): QueryParams<ReadQuery>,
+) -> Result<ReadResponse<RoundView>, Problem> {
+    let found = app.history(
+        app.await_freshness(query.level()).await?,
+        move |store| store.round(round),
+        move |found, state| found.as_ref().map(RoundView::of).ok_or_else(|| unknown_round(round, state.meta.settled)),
+    );
+    found.await?.transpose()
+}
+
+/// The error for a round that cannot be shown.
+pub fn unknown_round(round: RoundId, settled: RoundId) -> Problem {
+    let detail = if round > settled {
+        format!("round {round} is not settled yet; the last settled one is {settled}")
+    } else {
+        format!("round {round} is no longer stored, or never existed")
+    };
+    Problem::new(Code::UnknownRound, detail).with("settled", settled.0)
+}
+
+/// A page of a round's members, ordered by member number.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct RoundMembers {
+    /// Round number.
+    pub round: u64,
+    /// The members of the round.
+    pub members: Vec<RoundMember>,
+    /// The neighbouring pages.
+    #[serde(flatten)]
+    pub links: PageLinks,
+}
+
+/// Lists the members of a settled round, with their presence, checks and points.
+#[utoipa::path(get, path = "/v1/rounds/{round}/members", operation_id = "round_members", tag = "read", params(("round" = u64, Path, description = "Round number"), ListQuery),
+    responses((status = 200, body = RoundMembers)))]
+pub async fn members(
+    State(app): State<App>,
+    PathParam(round): PathParam<RoundId>,
+    QueryParams(query): QueryParams<ListQuery>,
+) -> Result<ReadResponse<RoundMembers>, Problem> {
+    // The position in this list is a member's number. `RoundId` parses any whole number.
+    let (limit, seek) = (query.limit(MAX_PAGE_ITEMS)?, query.seek::<RoundId>()?);
+    let group = app.part.group.clone();
+    let read_round = move |store: &Store| {
+        let Some(record) = store.round(round)? else { return Ok(None) };
+        Ok(Some((StoredChecks::read(&group, store, &record)?, record)))
+    };
+    let found = app.history(app.await_freshness(query.level()).await?, read_round, move |found, state| {
+        let (checks, record) = found.ok_or_else(|| unknown_round(round, state.meta.settled))?;
+        let numbers = &record.members;
+        let (range, has_others) = match seek {
+            None => (0..numbers.len(), false),
+            Some(Seek::After(last)) => {
+                let start = numbers.partition_point(|number| u64::from(number.0) <= last.0);
+                (start..numbers.len(), start > 0)
+            }
+            Some(Seek::Before(first)) => {
+                let end = numbers.partition_point(|number| u64::from(number.0) < first.0);
+                (0..end, end < numbers.len())
+            }
+        };
+        let direction = seek.map_or(Direction::Forward, |seek| seek.direction());
+        let member = |at| RoundMember::at(&record, at, checks.as_ref().and_then(|checks| checks.of(at, state)), state);
+        let members = direction.take(range.filter_map(member), limit + 1);
+        let number = |member: &RoundMember| RoundId(member.number.into());
+        let page = Page::new(members, limit, direction, has_others, number);
+        Ok(RoundMembers { round: round.0, links: page_links(&page), members: page.items })
+    });
+    found.await?.transpose()
+}
+
+/// Trusts the observations of the last settled round.
+///
+/// Use this if rounds stay suspect because many members are really down. Later rounds are compared with the members
+/// that were up in the last settled round.
+#[utoipa::path(post, path = "/v1/rounds/accept", tag = "operator", request_body = Reason,
+    responses((status = 200, body = Accepted)))]
+pub async fn accept_round(
+    by: ChangeAuthor,
+    State(app): State<App>,
+    JsonBody(body): JsonBody<Reason>,
+) -> Result<ChangeResponse<Accepted>, Problem> {
+    let key = by.key;
+    let ChangeResponse(status, changed) = apply_change(&app, by, body.reason, Operation::AcceptRound).await?;
+    let trusted = move |state: &Cluster| settled_at_request(state, key).unwrap_or(state.meta.trusted);
+    let round = app.read(app.await_linearizable().await?, trusted).await?.body;
+    Ok(ChangeResponse(status, Accepted { round: round.0, up: changed.changed }))
+}

@@ -1,0 +1,358 @@
+//! The input of a policy in a settled round, rebuilt from history and checked against the digest in the settlement.
+//! Rebuilding takes seconds of CPU time, so only operators can request it, unless `rest.public_inputs` is set.
+
+use api::problem::{Code, Problem};
+use api::view::{
+    FaultSaid, InputRow, InputsView, JudgedView, MemberChecks, PaidView, RowAnswer, TariffView, hex, non_empty,
+};
+use axum::extract::{FromRequestParts, State};
+use axum::http::request::Parts;
+use kernel::base::id::{Digest, NodeId, RoundId};
+use kernel::machine::command::{Answer, Settle};
+use kernel::machine::outcome::SlotRecord;
+use kernel::machine::state::State as Cluster;
+use kernel::policies::columns::{DecisionInputs, Inputs};
+use kernel::policies::decide::{Fault, Slot};
+use kernel::policies::{PolicyRow, inflate_delta};
+use rest::access::Caller;
+use rest::input::{QueryParams, ReadLevel};
+use serde::Deserialize;
+use store::{Store, StoreError};
+use supernode::group::Group;
+use utoipa::IntoParams;
+
+use crate::App;
+use crate::path::{PathParam, require_round_slot};
+use crate::response::{Freshness, ReadResponse};
+use crate::rounds::unknown_round;
+use crate::short_ids::find_node;
+
+/// Maximum number of members per response.
+const MAX_MEMBERS: usize = 10_000;
+/// Maximum estimated bytes of a response. The command line client rejects responses above 16 MiB.
+const MAX_BYTES: usize = 14 << 20;
+/// Estimated bytes per member without the policy's memory, which is included twice (before and after the call) in hex.
+const ROW_BYTES: usize = 400;
+/// Estimated bytes of one super's check of a member, with the longest text.
+const CHECK_BYTES: usize = 450;
+
+/// Parameters of the request for a policy's input.
+#[derive(Clone, Debug, Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub struct InputsQuery {
+    /// `reward` or `ban`.
+    pub slot: String,
+    /// Return only these members: public keys of 64 hex digits, separated by commas. The default is all members.
+    pub nodes: Option<String>,
+    /// Leave out this number of members, and return as many of the others as fit into a response. Without it, too many
+    /// members are an error.
+    pub skip: Option<u32>,
+    /// How fresh the data must be; the default is `linearizable`. The response header `Pingward-Read` has the level
+    /// used and the applied log index.
+    pub read: Option<ReadLevel>,
+}
+
+/// A client that may read the inputs and components of policies.
+pub struct InputsReader;
+
+impl FromRequestParts<App> for InputsReader {
+    type Rejection = Problem;
+    async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Problem> {
+        let is_public = app.part.public_inputs;
+        if Caller::from_request_parts(parts, app).await?.is_operator() || is_public {
+            return Ok(Self);
+        }
+        Err(Problem::new(Code::NoToken, "only operators may read the inputs of policies, because rest.public_inputs is false")
+            .hint("use an operator's token or the admin socket, or ask the operator to run the command or to set rest.public_inputs"))
+    }
+}
+
+/// Parameters of the request for a policy's component.
+#[derive(Clone, Debug, Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub struct RoundComponentQuery {
+    /// `reward` or `ban`.
+    pub slot: String,
+}
+
+/// Returns the WebAssembly file of the policy that had a slot in a round.
+///
+/// No token is needed if the super's config sets `rest.public_inputs`.
+#[utoipa::path(get, path = "/v1/rounds/{round}/component", tag = "operator",
+    params(("round" = u64, Path, description = "Round number"), RoundComponentQuery),
+    responses((status = 200, description = "The component", body = Vec<u8>, content_type = "application/octet-stream")),
+    security(("token" = [])))]
+pub async fn round_component(
+    _: InputsReader,
+    State(app): State<App>,
+    PathParam(round): PathParam<RoundId>,
+    QueryParams(query): QueryParams<RoundComponentQuery>,
+) -> Result<Vec<u8>, Problem> {
+    let slot: Slot = query.slot.parse().map_err(|_| Problem::of(Code::UnknownSlot))?;
+    require_round_slot(slot)?;
+    let read = move |store: &Store| {
+        let Some(record) = store.round(round)? else { return Ok(None) };
+        let policy = record.slot_record(slot).and_then(|part| part.policy);
+        let row = policy.map(|policy| store.past_policy(policy)).transpose()?.flatten();
+        Ok(Some(row.map(|row| store.past_component(row.component)).transpose()?.flatten()))
+    };
+    let of_round =
+        move |found: Option<_>, state: &Cluster| found.ok_or_else(|| unknown_round(round, state.meta.settled));
+    let component = app.history(Freshness::LOCAL, read, of_round).await?.body?;
+    component.map(|bytes| bytes.to_vec()).ok_or_else(|| {
+        Problem::new(Code::InputsUnknown, format!("no component of a {slot} policy is stored for round {round}"))
+            .hint("try a later round")
+    })
+}
+
+/// Returns the input and answer of a slot's policy in a round, for each member.
+///
+/// The input is rebuilt from history and checked against its digest in the settlement. No token is needed if the
+/// super's config sets `rest.public_inputs`.
+#[utoipa::path(get, path = "/v1/rounds/{round}/inputs", tag = "operator",
+    params(("round" = u64, Path, description = "Round number"), InputsQuery),
+    responses((status = 200, body = InputsView)), security(("token" = [])))]
+pub async fn inputs(
+    _: InputsReader,
+    State(app): State<App>,
+    PathParam(round): PathParam<RoundId>,
+    QueryParams(query): QueryParams<InputsQuery>,
+) -> Result<ReadResponse<InputsView>, Problem> {
+    let slot: Slot = query.slot.parse().map_err(|_| Problem::of(Code::UnknownSlot))?;
+    require_round_slot(slot)?;
+    let nodes = match query.nodes.as_deref() {
+        Some(text) => Some(find_nodes(&app, text).await?),
+        None => None,
+    };
+    let group = app.part.group.clone();
+    let read_store = move |store: &Store| {
+        let nodes = nodes.map(|nodes| keys_in_round(&group, store, round, nodes)).transpose()?;
+        rebuild(store, round, slot, nodes.as_deref(), query.skip)
+    };
+    let view =
+        app.history(app.await_freshness(query.read.unwrap_or_default()).await?, read_store, move |result, state| {
+            match result {
+                RebuildResult::Inputs(view) => Ok(*view),
+                RebuildResult::UnknownRound => Err(unknown_round(round, state.meta.settled)),
+                RebuildResult::Problem(problem) => Err(problem),
+            }
+        });
+    view.await?.transpose()
+}
+
+async fn find_nodes(app: &App, text: &str) -> Result<Vec<NodeId>, Problem> {
+    let mut keys = Vec::new();
+    for key in text.split(',') {
+        keys.push(find_node(app, ("nodes", Code::BadQuery), key).await?);
+    }
+    if keys.len() > MAX_MEMBERS { Err(too_many(keys.len(), MAX_MEMBERS)) } else { Ok(keys) }
+}
+
+/// The keys that these members had in a round. They differ if an owner has replaced a key since.
+fn keys_in_round(group: &Group, store: &Store, round: RoundId, nodes: Vec<NodeId>) -> Result<Vec<NodeId>, StoreError> {
+    let Some(record) = store.round(round)? else { return Ok(nodes) };
+    let former = store.former_keys_at(record.index)?;
+    Ok(group.read(|state| {
+        let former_key = |node: &NodeId| former.get(&state.members.get(node)?.profile.number).copied();
+        nodes.iter().map(|node| former_key(node).unwrap_or(*node)).collect()
+    }))
+}
+
+fn too_many(members: usize, max: usize) -> Problem {
+    Problem::new(Code::TooManyMembers, format!("the response would have {members} members, but the limit is {max}"))
+        .with("members", members)
+        .with("most", max)
+}
+
+enum RebuildResult {
+    Inputs(Box<InputsView>),
+    UnknownRound,
+    Problem(Problem),
+}
+
+fn rebuild(
+    store: &Store,
+    round: RoundId,
+    slot: Slot,
+    nodes: Option<&[NodeId]>,
+    skip: Option<u32>,
+) -> Result<RebuildResult, StoreError> {
+    let Some(record) = store.round(round)? else { return Ok(RebuildResult::UnknownRound) };
+    let part = record.slot_record(slot);
+    let Some((part, input)) = part.and_then(|part| Some((part, part.input?))) else {
+        return Ok(RebuildResult::Problem(not_called(slot, round, part, record.guard_result.is_suspect())));
+    };
+    if nodes.is_none() && skip.is_none() && record.members.len() > MAX_MEMBERS {
+        return Ok(RebuildResult::Problem(too_many(record.members.len(), MAX_MEMBERS)));
+    }
+    let Some(settle) = store.settlement(round)? else { return Ok(RebuildResult::UnknownRound) };
+    let Some(state) = store.state_at(settle.state_index)? else {
+        let detail = format!("the stored history is too short to rebuild the policy's input of round {round}");
+        let hint = "try a later round; to keep more history, raise history.max_bytes";
+        return Ok(RebuildResult::Problem(Problem::new(Code::InputsUnknown, detail).hint(hint)));
+    };
+    let decision = DecisionInputs::gather(&state, settle.report.clone(), Vec::new(), settle.now_ms);
+    let inputs = decision.inputs(slot).filter(|inputs| inputs.digest() == input);
+    let policy = part.policy.and_then(|digest| Some((digest, state.policies.get(&digest)?)));
+    let (Some(inputs), Some((digest, row))) = (inputs, policy) else {
+        let detail =
+            format!("digest mismatch: the rebuilt input of round {round} differs from {input} in its settlement");
+        return Ok(RebuildResult::Problem(Problem::new(Code::InputsUnknown, detail)));
+    };
+    let queue: Vec<NodeId> = state.queued().map(|(node, _)| *node).collect();
+    let mut positions: Vec<usize> = match nodes {
+        None => (0..queue.len()).collect(),
+        Some(nodes) => (0..queue.len()).filter(|at| queue.get(*at).is_some_and(|node| nodes.contains(node))).collect(),
+    };
+    if let Some(missing) = nodes.and_then(|nodes| nodes.iter().find(|node| !queue.contains(node))) {
+        let detail = format!("{missing} was not in the queue in round {round}");
+        return Ok(RebuildResult::Problem(Problem::new(Code::UnknownNode, detail).hint("name members of that round")));
+    }
+    let checking_seats = settle.report.checks.as_ref().map_or(0, |checks| checks.seats.len());
+    let max_members =
+        MAX_BYTES / (ROW_BYTES + 4 * row.description.memory_bytes as usize + checking_seats * CHECK_BYTES);
+    if let Some(skip) = skip {
+        positions = positions.into_iter().skip(skip as usize).take(max_members.min(MAX_MEMBERS)).collect();
+    }
+    if positions.len() > max_members {
+        return Ok(RebuildResult::Problem(too_many(positions.len(), max_members)));
+    }
+    let fault = part.fault.as_ref();
+    let call =
+        RebuiltCall { state: &state, settle: &settle, digest, row, inputs: &inputs, input, fault, queue: &queue };
+    Ok(RebuildResult::Inputs(Box::new(call.view(&positions))))
+}
+
+fn not_called(slot: Slot, round: RoundId, part: Option<&SlotRecord>, suspect: bool) -> Problem {
+    let fault = part.and_then(|part| part.fault.as_ref()).map(|fault| fault.message.clone());
+    let why = match (part.and_then(|part| part.policy), fault) {
+        (None, _) => "the slot had no policy".to_string(),
+        (Some(_), Some(fault)) => fault,
+        (Some(_), None) if suspect => "the round was suspect, so no member was judged".into(),
+        (Some(_), None) => "there was nothing to decide".into(),
+    };
+    Problem::new(Code::NotCalled, format!("the {slot} policy was not called in round {round}: {why}"))
+}
+
+/// A policy's call that was rebuilt from history.
+struct RebuiltCall<'a> {
+    state: &'a Cluster,
+    settle: &'a Settle,
+    digest: Digest,
+    row: &'a PolicyRow,
+    inputs: &'a Inputs,
+    input: Digest,
+    /// Why the answer was discarded. The answer may still be stored.
+    fault: Option<&'a Fault>,
+    queue: &'a [NodeId],
+}
+
+impl RebuiltCall<'_> {
+    fn view(&self, positions: &[usize]) -> InputsView {
+        let (round, members) = (&self.inputs.round, &self.inputs.members);
+        let tariff = if self.inputs.slot == Slot::Reward { self.tariff() } else { None };
+        let settings = self.inputs.settings.entries().into_iter();
+        let memory_after = self.memory_after();
+        InputsView {
+            round: round.number,
+            slot: self.inputs.slot.name().into(),
+            cluster: self.state.meta.cluster.to_string(),
+            policy: self.digest.to_string(),
+            component: self.row.component.to_string(),
+            name: non_empty(&self.row.description.name).unwrap_or_default(),
+            version: non_empty(&self.row.description.version).unwrap_or_default(),
+            config: serde_json::from_str(&self.row.config).unwrap_or_default(),
+            memory_bytes: self.row.description.memory_bytes,
+            reasons: self.row.description.reasons.clone(),
+            engine: self.settle.engine.clone(),
+            input: self.input.to_string(),
+            now_ms: round.now_ms,
+            elapsed_ms: round.elapsed_ms,
+            interval_ms: round.interval_ms,
+            suspect: round.suspect,
+            seed: hex(&round.seed.0),
+            population: members.len(),
+            settings: settings.map(|(key, value)| (key.to_string(), value)).collect(),
+            extra: members.extra.iter().map(|column| column.name.clone()).collect(),
+            fault: self.fault.map(fault_view),
+            tariff,
+            members: positions.iter().map(|at| self.member(*at, memory_after.as_ref())).collect(),
+        }
+    }
+
+    fn tariff(&self) -> Option<TariffView> {
+        let Answer::Columns(columns) = &self.settle.reward.answer else { return None };
+        Some(columns.tariff.into())
+    }
+
+    fn member(&self, at: usize, after: Option<&Vec<u8>>) -> InputRow {
+        fn of<T: Copy + Default>(column: &[T], at: usize) -> T {
+            column.get(at).copied().unwrap_or_default()
+        }
+        let (m, bytes) = (&self.inputs.members, self.row.description.memory_bytes as usize);
+        let node = self.queue.get(at).copied().unwrap_or(NodeId([0; 32]));
+        let name = self.state.members.get(&node).map(|member| member.profile.name.clone());
+        let memory = |of: &[u8]| hex(of.get(at * bytes..(at + 1) * bytes).unwrap_or_default());
+        let answer = match (&self.settle.ban.answer, &self.settle.reward.answer, self.inputs.slot) {
+            (Answer::Columns(columns), _, Slot::Ban) => Some(RowAnswer::Judged(JudgedView {
+                standing: of(&columns.standing, at),
+                strikes: of(&columns.strikes, at),
+                until: of(&columns.until, at),
+                reason: of(&columns.reasons, at),
+            })),
+            (_, Answer::Columns(columns), Slot::Reward) => {
+                Some(RowAnswer::Paid(PaidView { points: of(&columns.points, at), reason: of(&columns.reasons, at) }))
+            }
+            _ => None,
+        };
+        InputRow {
+            node: node.to_string(),
+            name: name.unwrap_or_default(),
+            presence: of(&m.presence, at),
+            facts: of(&m.facts, at),
+            rtt_us: of(&m.rtt_us, at),
+            observers: of(&m.observers, at),
+            age: of(&m.age, at),
+            standing: of(&m.standing, at),
+            strikes: of(&m.strikes, at),
+            earned: of(&m.earned, at),
+            data: of(&m.data, at),
+            class: of(&m.class, at),
+            group: of(&m.group, at),
+            flags: of(&m.flags, at),
+            memory: memory(&self.inputs.memory),
+            extra: m.extra.iter().map(|column| of(&column.values, at)).collect(),
+            checks: self
+                .settle
+                .report
+                .checks
+                .as_ref()
+                .map(|checks| MemberChecks::at(self.settle.round, checks, at, self.state)),
+            answer,
+            memory_after: after.map(|after| memory(after)),
+        }
+    }
+
+    /// The policy's memory after the call. The settlement contains only the difference.
+    fn memory_after(&self) -> Option<Vec<u8>> {
+        let delta = match self.inputs.slot {
+            Slot::Ban => match &self.settle.ban.answer {
+                Answer::Columns(columns) => &columns.delta,
+                Answer::Fault(_) | Answer::NotCalled => return None,
+            },
+            Slot::Reward => match &self.settle.reward.answer {
+                Answer::Columns(columns) => &columns.delta,
+                Answer::Fault(_) | Answer::NotCalled => return None,
+            },
+            Slot::Signing | Slot::Check => return None,
+        };
+        let change = inflate_delta(delta, self.inputs.memory.len())?;
+        Some(self.inputs.memory.iter().zip(change).map(|(before, change)| before ^ change).collect())
+    }
+}
+
+fn fault_view(fault: &Fault) -> FaultSaid {
+    FaultSaid { kind: fault.kind.name().into(), message: fault.message.clone() }
+}

@@ -1,0 +1,191 @@
+//! Rounds as time series for plots: of the network, and of one member.
+
+use api::problem::{Code, Problem};
+use api::view::HistoryLinks;
+use axum::extract::State;
+use kernel::base::id::{NodeId, RoundId};
+use kernel::machine::outcome::RoundRecord;
+use kernel::policies::decide::Slot;
+use kernel::round::Presence;
+use rest::input::{QueryParams, ReadLevel};
+use rest::paging::{self, HISTORY_PAGE, ListQuery, MAX_PAGE_ITEMS, history_links};
+use serde::{Deserialize, Serialize};
+use store::{Seek, Store, StoreError};
+use utoipa::{IntoParams, ToSchema};
+
+use crate::App;
+use crate::explain::has_failed_check;
+use crate::nodes::no_member;
+use crate::path::PathParam;
+use crate::response::ReadResponse;
+
+/// Maximum number of rounds in a series. A day has 8,640 rounds of the default length.
+const MAX_SERIES_ROUNDS: u64 = 10_000;
+
+/// Parameters of a series.
+#[derive(Clone, Debug, Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub struct SeriesQuery {
+    /// Number of rounds per bucket; the default is 1. `step` times `limit` must be at most 10,000.
+    #[param(minimum = 1, maximum = 10000)]
+    pub step: Option<u16>,
+    /// Maximum number of buckets, 1 to 1000; the default is 100.
+    #[param(minimum = 1, maximum = 1000)]
+    pub limit: Option<u16>,
+    /// How fresh the data must be; the default is `linearizable`.
+    pub read: Option<ReadLevel>,
+}
+
+/// The latest rounds, in buckets.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct RoundSeries {
+    /// The buckets, oldest first. A complete one ends with a round whose number is a multiple of `step`.
+    pub buckets: Vec<RoundBucket>,
+}
+
+/// Sums over consecutive rounds. Divide them by `rounds` to get means.
+#[derive(Clone, Debug, Default, Serialize, ToSchema)]
+pub struct RoundBucket {
+    /// The last round.
+    pub round: u64,
+    /// Time of its settlement, ms since 1970.
+    pub time_ms: u64,
+    /// Number of rounds. The first and the last bucket can have fewer than `step`.
+    pub rounds: u64,
+    /// Number of suspect rounds.
+    pub suspect_rounds: u64,
+    /// Members that were up.
+    pub up: u64,
+    /// Members that had a fair chance to answer but did not, or that failed an enforced check.
+    pub down: u64,
+    /// Members that had no fair chance to answer.
+    pub unknown: u64,
+    /// Banned members outside of the queue. A member that stays away moves from `down` to here, so plot both.
+    pub banned: u64,
+    /// Points issued.
+    pub issued: i64,
+    /// Fuel that the reward policy used.
+    pub reward_fuel: u64,
+    /// Fuel that the ban policy used.
+    pub ban_fuel: u64,
+}
+
+impl RoundBucket {
+    fn add(&mut self, record: &RoundRecord) {
+        let (up, down, unknown) = record.counts;
+        let fuel = |slot| record.slots.iter().find(|part| part.slot == slot).map_or(0, |part| part.fuel);
+        (self.round, self.time_ms) = (record.round.0, record.now_ms);
+        self.rounds += 1;
+        self.suspect_rounds += u64::from(record.guard_result.is_suspect());
+        self.up += u64::from(up);
+        self.down += u64::from(down);
+        self.unknown += u64::from(unknown);
+        self.banned += u64::from(record.banned.unwrap_or_default());
+        self.issued = self.issued.saturating_add(record.issued.0);
+        self.reward_fuel = self.reward_fuel.saturating_add(fuel(Slot::Reward));
+        self.ban_fuel = self.ban_fuel.saturating_add(fuel(Slot::Ban));
+    }
+}
+
+/// Returns presence, points and fuel of the latest rounds, summed in buckets.
+#[utoipa::path(get, path = "/v1/rounds/series", tag = "read", params(SeriesQuery), responses((status = 200, body = RoundSeries)))]
+pub async fn round_series(
+    State(app): State<App>,
+    QueryParams(query): QueryParams<SeriesQuery>,
+) -> Result<ReadResponse<RoundSeries>, Problem> {
+    let (step, limit) = (u64::from(query.step.unwrap_or(1)), paging::limit(query.limit, HISTORY_PAGE)? as u64);
+    if !(1..=MAX_SERIES_ROUNDS).contains(&(step * limit)) {
+        let detail = format!("step: {step} times the limit {limit} is not from 1 to {MAX_SERIES_ROUNDS}");
+        return Err(Problem::new(Code::BadQuery, detail).hint("change `step` or `limit`; /v1/rounds has older rounds"));
+    }
+    let freshness = app.await_freshness(query.read.unwrap_or_default()).await?;
+    app.history(freshness, move |store| read_buckets(store, step, limit), |buckets, _| RoundSeries { buckets }).await
+}
+
+fn read_buckets(store: &Store, step: u64, limit: u64) -> Result<Vec<RoundBucket>, StoreError> {
+    let last = store.rounds(None, 1)?.items.last().map_or(0, |record| record.round.0);
+    // The borders of the buckets are fixed, so that a plot keeps its shape when rounds are added.
+    let mut after = last.div_ceil(step).saturating_sub(limit) * step;
+    let mut buckets = std::collections::BTreeMap::<u64, RoundBucket>::new();
+    while after < last {
+        let records = store.rounds(Some(Seek::After(RoundId(after))), MAX_PAGE_ITEMS.into())?.items;
+        for record in records.iter().take_while(|record| record.round.0 <= last) {
+            buckets.entry(record.round.0.div_ceil(step)).or_default().add(record);
+        }
+        after = records.last().map_or(last, |record| record.round.0);
+    }
+    Ok(buckets.into_values().collect())
+}
+
+/// A page of the rounds of one member.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct NodeRounds {
+    /// The rounds, oldest first.
+    pub rounds: Vec<NodeRound>,
+    /// The neighbouring pages.
+    #[serde(flatten)]
+    pub links: HistoryLinks,
+}
+
+/// One member in one round.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct NodeRound {
+    /// Round number.
+    pub round: u64,
+    /// Time of the settlement, ms since 1970.
+    pub time_ms: u64,
+    /// Whether the guard distrusted the observations.
+    pub suspect: bool,
+    /// Whether the member was in the queue.
+    pub queued: bool,
+    /// `up` or `down`; null if the member was not in the queue, or had no fair chance to answer.
+    pub presence: Option<&'static str>,
+    /// Whether it answered, and was down because its service failed the check.
+    pub failed_check: bool,
+    /// Points that it gained or lost; null if there was no decision.
+    pub points: Option<i64>,
+}
+
+/// Lists a member's presence and points in each round.
+///
+/// Without a position, this is the newest page. A page has at most 100 rounds, also with a higher `limit`.
+#[utoipa::path(get, path = "/v1/nodes/{node}/rounds", tag = "read",
+    params(("node" = String, Path, description = "Public key of the node, 64 hex digits"), ListQuery),
+    responses((status = 200, body = NodeRounds)))]
+pub async fn node_rounds(
+    State(app): State<App>,
+    PathParam(node): PathParam<NodeId>,
+    QueryParams(query): QueryParams<ListQuery>,
+) -> Result<ReadResponse<NodeRounds>, Problem> {
+    // Each round is decoded with the columns of all members, so pages are short.
+    let (limit, seek) = (query.limit(HISTORY_PAGE)?.min(HISTORY_PAGE.into()), query.seek::<RoundId>()?);
+    let freshness = app.await_freshness(query.level()).await?;
+    let number = app.read(freshness, move |state| {
+        state.members.get(&node).map(|member| member.profile.number).ok_or_else(|| no_member(&node, state))
+    });
+    let number = number.await?.body?;
+    let read_store = move |store: &Store| {
+        let (page, mut rounds) = (store.rounds(seek, limit)?, Vec::new());
+        for head in &page.items {
+            // History may have deleted the round meanwhile.
+            let Some(record) = store.round(head.round)? else { continue };
+            let at = record.members.binary_search(&number).ok();
+            rounds.push(NodeRound {
+                round: record.round.0,
+                time_ms: record.now_ms,
+                suspect: record.guard_result.is_suspect(),
+                queued: at.is_some(),
+                presence: at.and_then(|at| Presence::from_code(*record.presence.get(at)?).name()),
+                failed_check: has_failed_check(&record, number),
+                points: at.and_then(|at| record.points.get(at).copied()),
+            });
+        }
+        Ok((rounds, page, store.rounds_since()?))
+    };
+    app.history(freshness, read_store, move |(rounds, page, since), state| NodeRounds {
+        rounds,
+        links: history_links(&page, seek.as_ref(), since, state),
+    })
+    .await
+}

@@ -1,0 +1,139 @@
+//! Completes shortened keys and digests, which people copy from tables, and finds nodes by name.
+//!
+//! A request can name a node or a policy by at least 8 digits of its key or digest, and a node also by its display name.
+//! If several match, the error lists them.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use api::problem::{Code, Problem};
+use kernel::base::id::{Digest, IdPrefix, NodeId, ParseIdError, is_name};
+use kernel::machine::state::State;
+use kernel::members::Member;
+use rest::short_ids::single;
+
+use crate::App;
+use crate::response::Freshness;
+
+/// Reads the key of a node or wallet, completes it, or finds it by the node's name. `name` is the parameter, and
+/// `invalid` the code for a text that is none of these.
+///
+/// # Errors
+/// `invalid`, also if several nodes match; `unknown_node` if none does.
+pub async fn find_node(app: &App, parameter: (&str, Code), text: &str) -> Result<NodeId, Problem> {
+    find_nodes(app, parameter, &[text]).await?.pop().ok_or_else(|| Problem::of(Code::Internal))
+}
+
+/// Like [`find_node`] for several texts, with one pass over the members. In the name of the parameter, `[]` gets the
+/// position of the text that an error is about.
+///
+/// # Errors
+/// The error for the first text that has one.
+pub async fn find_nodes(app: &App, (name, invalid): (&str, Code), texts: &[&str]) -> Result<Vec<NodeId>, Problem> {
+    let parsed: Vec<_> = texts.iter().map(|text| NodeId::parse(text)).collect();
+    let is_open = |(text, key): (&&str, &Result<NodeId, ParseIdError>)| {
+        key.as_ref().is_err_and(|error| may_be_name(text, error)).then(|| text.trim().to_owned())
+    };
+    let candidates = candidates(app, texts.iter().zip(&parsed).filter_map(is_open).collect()).await?;
+    let complete = |(at, (text, key)): (usize, (&&str, Result<NodeId, ParseIdError>))| {
+        key.or_else(|error| {
+            let (name, text) = (name.replace("[]", &format!("[{at}]")), text.trim());
+            let malformed = || Problem::new(invalid, format!("{name}: {error}"));
+            let found = candidates.get(text).cloned().ok_or_else(malformed)?;
+            if let Some(prefix) = IdPrefix::parse(text) {
+                let digits = prefix.digits();
+                let unknown = || Problem::new(Code::UnknownNode, format!("{name}: no key begins with {digits}"));
+                return single(found, unknown, || (invalid, format!("{name}: several keys begin with {digits}")));
+            }
+            let unknown = || match text.bytes().all(|byte| byte.is_ascii_hexdigit()) {
+                true => malformed(),
+                false => Problem::new(Code::UnknownNode, format!("{name}: no node has the name `{text}`")),
+            };
+            let is_ambiguous = found.len() > 1;
+            single(found, unknown, || (invalid, format!("{name}: several nodes have the name `{text}`")))
+                .map_err(|problem| if is_ambiguous { problem.hint("use the key of one of them") } else { problem })
+        })
+    };
+    texts.iter().zip(parsed).enumerate().map(complete).collect()
+}
+
+/// Whether a text that is no key can be a name, or the first digits of a key.
+pub fn may_be_name(text: &str, error: &ParseIdError) -> bool {
+    *error != ParseIdError::WeakKey && (is_name(text.trim()) || IdPrefix::parse(text).is_some())
+}
+
+type Candidates = BTreeMap<String, BTreeSet<NodeId>>;
+
+/// The nodes that each text can mean. Anybody can choose a name, so a name never hides a key that begins with it.
+async fn candidates(app: &App, texts: BTreeSet<String>) -> Result<Candidates, Problem> {
+    if texts.is_empty() {
+        return Ok(Candidates::new());
+    }
+    let announced: Vec<NodeId> = app.part.announced.current().into_keys().collect();
+    let by_digits = move |state: &State| -> Candidates {
+        let with = |text: &str| IdPrefix::parse(text).map(|prefix| nodes_with(&prefix, &announced, state));
+        texts.iter().map(|text| (text.clone(), with(text).unwrap_or_default())).collect()
+    };
+    let found = app.read(Freshness::LOCAL, by_digits).await?.body;
+    let (names, mut found): (Candidates, Candidates) = found.into_iter().partition(|(_, keys)| keys.is_empty());
+    if names.is_empty() {
+        return Ok(found);
+    }
+    let add =
+        |names: &mut Candidates, node: &NodeId, name: &str| _ = names.get_mut(name).map(|keys| keys.insert(*node));
+    let add_member =
+        move |names: &mut Candidates, node: &NodeId, member: &Member, _: &State| add(names, node, &member.profile.name);
+    let add_others = move |mut names: Candidates, state: &State| {
+        state.meta.seats.iter().for_each(|row| add(&mut names, &row.holder.node, &row.holder.name));
+        state.validators.set.iter().for_each(|validator| add(&mut names, &validator.node, &validator.name));
+        names
+    };
+    found.extend(app.fold_members(Freshness::LOCAL, names, add_member, add_others).await?.body);
+    Ok(found)
+}
+
+/// Reads the digest of a policy, or completes it, like [`find_node`].
+///
+/// # Errors
+/// As [`find_node`], but with `unknown_policy`.
+pub async fn find_policy(app: &App, (name, invalid): (&str, Code), text: &str) -> Result<Digest, Problem> {
+    let error = match text.parse::<Digest>() {
+        Ok(digest) => return Ok(digest),
+        Err(error) => error,
+    };
+    let prefix = IdPrefix::parse(text).ok_or_else(|| Problem::new(invalid, format!("{name}: {error}")))?;
+    let digits = prefix.digits().to_owned();
+    let found = app.read(Freshness::LOCAL, move |state| {
+        state.policies.range(prefix.digests()).map(|(digest, _)| *digest).collect::<BTreeSet<Digest>>()
+    });
+    let unknown = || Problem::new(Code::UnknownPolicy, format!("{name}: no policy's digest begins with {digits}"));
+    single(found.await?.body, unknown, || (invalid, format!("{name}: several policies begin with {digits}")))
+}
+
+/// The members, wallets, supers, validators and announced nodes whose key begins with these digits.
+fn nodes_with(prefix: &IdPrefix, announced: &[NodeId], state: &State) -> BTreeSet<NodeId> {
+    let keys = prefix.keys();
+    let members = state.members.range(keys.clone()).map(|(key, _)| *key);
+    let wallets = state.wallets.range(keys.clone()).map(|(key, _)| *key);
+    let supers = state.meta.seats.iter().map(|row| row.holder.node);
+    let validators = state.validators.set.iter().map(|validator| validator.node);
+    let others = supers.chain(validators).chain(announced.iter().copied());
+    members.chain(wallets).chain(others.filter(|key| keys.contains(key))).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_ambiguous_form_names_the_candidates() {
+        let find = |found: &[u64]| {
+            let unknown = || Problem::of(Code::UnknownNode);
+            single(found.iter().copied().collect(), unknown, || (Code::BadPath, "several".into()))
+        };
+        assert_eq!(find(&[7]), Ok(7));
+        assert_eq!(find(&[]).unwrap_err().code, Code::UnknownNode);
+        let several = find(&[7, 8]).unwrap_err();
+        assert_eq!((several.code, several.detail.as_str()), (Code::BadPath, "several: 7, 8"));
+        assert_eq!(several.more["candidates"], serde_json::json!(["7", "8"]));
+    }
+}

@@ -1,0 +1,169 @@
+//! A super's answers to the routes of status, readiness and metrics.
+
+use std::sync::Arc;
+
+use api::problem::Problem;
+use api::view::{
+    self, Check, ChecksStatus, ForgeryView, GroupStatus, HistoryReach, NetworkForecast, RoundChecks, Status,
+};
+use axum::response::{IntoResponse as _, Response};
+use kernel::checks::CheckMode;
+use kernel::policies::decide::Slot;
+use rest::capacity::blocking;
+use rest::metrics::Series;
+use supernode::metrics::forecast::add_forecast;
+use supernode::metrics::{StateFigures, add_history};
+
+use crate::App;
+use crate::response::Freshness;
+
+pub async fn status(app: &App, common: Status) -> Result<Response, Problem> {
+    let part = &app.part;
+    let (streams, in_memory) = (part.streams.clone(), part.in_memory);
+    let (now_ms, public_url) = (part.group.now_ms(), part.public_url.clone());
+    let alert_source = part.alerts.clone();
+    let (health, alerts) = blocking(move || (alert_source.health(), alert_source.firing())).await?;
+    let (voters, voters_answering) = health.voters();
+    let (checked, pool) = (part.checks.latest(), app.caches.pool.clone());
+    let last_checks = checked.map(|checked| RoundChecks::from(&checked.checks.counts()));
+    let read = app.read(Freshness::LOCAL, move |state| {
+        let meta = &state.meta;
+        let settled = view::nonzero_round(meta.settled);
+        Status {
+            cluster: state.is_created().then(|| meta.cluster.to_string()),
+            leader: health.leader.map(|leader| leader.to_string()),
+            round: Some(meta.settled.0),
+            // Commands may have been applied since the time was read.
+            time_ms: Some(now_ms.max(meta.stamp_ms)),
+            suspect: settled.map(|_| meta.suspect),
+            group: Some(GroupStatus {
+                storage: if in_memory { "memory".into() } else { "disk".into() },
+                public_url,
+                feature_level: meta.level.0,
+                term: meta.term.0,
+                settled_ms: settled.map(|_| meta.settled_ms),
+                suspect_rounds: meta.suspect_rounds,
+                trusted_round: view::nonzero_round(meta.trusted),
+                queue: state.queue.len(),
+                members: state.members.len(),
+                connected: streams.count(),
+                held: Slot::ALL
+                    .into_iter()
+                    .filter(|slot| state.slot(*slot).row.has_held_moves)
+                    .map(|slot| slot.name().into())
+                    .collect(),
+                refused_by: Slot::ALL
+                    .into_iter()
+                    .filter_map(|slot| state.slot(slot).row.limiting_setting.clone())
+                    .collect(),
+                clock_off_ms: health.clock_off_ms,
+                settings_version: meta.settings_version,
+                validators: state.validators.set.len(),
+                quorum: state.quorum(),
+                records: records_state(state, &health.stuck_batches),
+                voters: Some(voters),
+                voters_answering,
+                validators_connected: Some(health.validators.iter().filter(|(_, connected)| *connected).count()),
+                service_checks: (state.check_mode() != CheckMode::Off).then(|| ChecksStatus {
+                    mode: state.check_mode().name().into(),
+                    policy_name: state.active(Slot::Check).map(|(_, row)| row.description.name.clone()),
+                    last: last_checks,
+                    pool: pool.of(state).len(),
+                }),
+                closed: state.is_closed(),
+                forgeries: state.open_forgeries().map(|forgery| ForgeryView::of(forgery, state)).collect(),
+                history: health.history.as_ref().map(HistoryReach::from),
+                alerts,
+            }),
+            ..common
+        }
+    });
+    Ok(read.await?.into_response())
+}
+
+/// The state of the records as text for the API.
+fn records_state(state: &kernel::machine::state::State, stuck: &[u64]) -> String {
+    match (stuck.first(), state.validators.set.len()) {
+        (Some(batch), _) => format!("stuck({batch})"),
+        (None, 0) => "no validators".into(),
+        (None, _) if state.slot(Slot::Signing).row.active.is_none() => "no policy".into(),
+        (None, n) if state.quorum() == n => "tolerates no failure".into(),
+        (None, _) => "ok".into(),
+    }
+}
+
+pub async fn checks(app: &App) -> Result<Vec<Check>, Problem> {
+    let part = &app.part;
+    let leadership = *part.group.leadership().borrow();
+    let is_leader = leadership.leader == Some(app.context().node);
+    if let Some(why) = part.group.exclusion() {
+        return Ok(vec![Check::required("in_group", Some(why.to_string()))]);
+    }
+    if part.group.replica().is_none() {
+        let why = "this super has not joined a group yet: its log says what it waits for, such as a \
+                   `pingward cluster add` on a super of the group";
+        return Ok(vec![Check::required("in_group", Some(why.into()))]);
+    }
+    let alerts = part.alerts.clone();
+    let health = blocking(move || alerts.health()).await?;
+    let leader = match (health.leader, leadership.ready || !is_leader) {
+        _ if let Some(lost) = health.lost_majority() => Some(format!("{lost}; start the others again")),
+        (None, _) => Some("there is no leader; wait, or check the logs of the supers".to_string()),
+        (Some(leader), false) => Some(format!("the new leader {leader} is still applying earlier log entries; wait")),
+        (Some(_), true) => None,
+    };
+    let slots = app.read(Freshness::LOCAL, |state| {
+        Slot::ALL.map(|slot| (slot, state.slot(slot).row.active, state.slot(slot).row.has_held_moves))
+    });
+    let slots = slots.await?.body;
+    let unprepared = slots.iter().filter_map(|(slot, active, _)| {
+        let digest = active.filter(|digest| part.policies.prepared(digest).is_none())?;
+        let failed = health.unready_policies.iter().find(|unready| unready.is_here && unready.policy == digest);
+        Some(match failed {
+            Some(unready) => format!("the {slot} policy {digest} cannot run here: {}", unready.reason),
+            None => format!("the {slot} policy {digest} is not compiled here yet; wait, or check the log"),
+        })
+    });
+    let held = slots.iter().filter(|(_, _, held)| *held).map(|(slot, ..)| {
+        format!("moves of the {slot} policy are paused; run `pingward policy accept {slot}` or `pingward policy rollback {slot}`")
+    });
+    let join = |all: Vec<String>| (!all.is_empty()).then(|| all.join("; "));
+    let not_participating = (part.metrics.open.get() == 0).then(|| {
+        let why = if is_leader {
+            "this super is the leader, but settles no rounds: check its log for errors, and its disk"
+        } else {
+            "this super does not participate in rounds: check that it is a voter and can reach the leader, with \
+             `pingward cluster members` on another super"
+        };
+        why.to_string()
+    });
+    Ok(vec![
+        Check::required("leader", leader),
+        Check::required("takes_part", not_participating),
+        Check::required("policies_prepared", join(unprepared.collect())),
+        // All supers pause the same moves. As a required check, this would take all of them out of service at once.
+        Check::optional("nothing_held", join(held.collect())),
+    ])
+}
+
+pub async fn add_series(app: &App, series: &mut Series) -> Result<(), Problem> {
+    let part = &app.part;
+    let metrics = &part.metrics;
+    let leadership = *part.group.leadership().borrow();
+    metrics.leading.set(i64::from(leadership.ready && leadership.leader == Some(part.node)));
+    metrics.streams.set(i64::try_from(part.streams.count()).unwrap_or(i64::MAX));
+    metrics.add_counts(series);
+    let (alerts, store) = (part.alerts.clone(), Arc::clone(&part.store));
+    let (health, history_bytes) = blocking(move || (alerts.health(), store.history_bytes().ok())).await?;
+    health.add_to(series);
+    add_history(series, history_bytes, part.store.history_max_bytes(), health.history.as_ref());
+    let policies = part.policies.clone();
+    let read = app.read_limited(Freshness::LOCAL, &app.capacity.counts, move |state| {
+        StateFigures::of(state, |policy| policies.prepared(policy).is_some())
+    });
+    if let Some(figures) = read.await?.body {
+        figures.add_to(series);
+    }
+    add_forecast(series, &app.read_limited(Freshness::LOCAL, &app.capacity.counts, NetworkForecast::of).await?.body);
+    Ok(())
+}
