@@ -12,55 +12,68 @@ use api::view::{HistoryLinks, PageLinks, SinceView};
 use kernel::base::id::{LogIndex, NodeId, RoundId};
 use kernel::machine::state::State as Cluster;
 use kernel::members::NodeTable;
-use serde::Deserialize;
 use store::{Direction, LineKey, MoveKey, Page, Seek, Since};
-use utoipa::IntoParams;
-
-use super::input::ReadLevel;
 
 /// Maximum number of items per page.
 pub const MAX_PAGE_ITEMS: u16 = 1_000;
 /// Default number of items per page of history.
 pub const HISTORY_PAGE: u16 = 100;
 
-/// Parameters of a list.
-#[derive(Clone, Debug, Default, Deserialize, IntoParams)]
-#[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
-pub struct ListQuery {
-    /// Maximum number of items per page, 1 to 1000.
-    #[param(minimum = 1, maximum = 1000)]
-    pub limit: Option<u16>,
-    /// Continue after this position, the `next` of the previous page. For lists of history, 0 starts with the oldest
-    /// item.
-    pub after: Option<String>,
-    /// Return the items before this position, the `previous` of the page that follows.
-    pub before: Option<String>,
-    /// How fresh the data must be; the default is `linearizable`. The response header `Pingward-Read` has the level
-    /// used and the applied log index.
-    pub read: Option<ReadLevel>,
+/// Declares the query of a list. `..page` stands for `limit`, `after` and `before`, and `read` is added at the end.
+///
+/// A flattened struct cannot do this: serde would neither parse its numbers nor reject unknown parameters.
+#[macro_export]
+macro_rules! list_query {
+    (
+        $(#[$($about:tt)*])*
+        pub struct $name:ident {
+            $($(#[$($first_about:tt)*])* pub $first:ident: Option<$first_type:ident>,)*
+            ..page,
+            $($last:tt)*
+        }
+    ) => {
+        $(#[$($about)*])*
+        #[derive(Clone, Debug, Default, ::serde::Deserialize, ::utoipa::IntoParams)]
+        #[serde(deny_unknown_fields)]
+        #[into_params(parameter_in = Query)]
+        pub struct $name {
+            $($(#[$($first_about)*])* pub $first: Option<$first_type>,)*
+            /// Maximum number of items per page, 1 to 1000.
+            #[param(minimum = 1, maximum = 1000)]
+            pub limit: Option<u16>,
+            /// Continue after this position, the `next` of the previous page. For lists of history, 0 starts with the oldest
+            /// item.
+            pub after: Option<String>,
+            /// Return the items before this position, the `previous` of the page that follows.
+            pub before: Option<String>,
+            $($last)*
+            /// How fresh the data must be; the default is `linearizable`. The response header `Pingward-Read` has the level
+            /// used and the applied log index.
+            pub read: Option<$crate::input::ReadLevel>,
+        }
+
+        impl $name {
+            pub fn level(&self) -> $crate::input::ReadLevel {
+                self.read.unwrap_or_default()
+            }
+
+            /// The maximum number of items for the page.
+            pub fn limit(&self, default: u16) -> Result<usize, ::api::problem::Problem> {
+                $crate::paging::limit(self.limit, default)
+            }
+
+            /// The position of the page; `None` if the client names none.
+            pub fn seek<T: $crate::paging::Cursor>(&self) -> Result<Option<::store::Seek<T>>, ::api::problem::Problem> {
+                $crate::paging::seek(self.after.as_deref(), self.before.as_deref())
+            }
+        }
+    };
 }
 
-impl ListQuery {
-    /// The requested freshness.
-    pub fn level(&self) -> ReadLevel {
-        self.read.unwrap_or_default()
-    }
-
-    /// The maximum number of items for the page.
-    ///
-    /// # Errors
-    /// `bad_query` if the number is out of bounds.
-    pub fn limit(&self, default: u16) -> Result<usize, Problem> {
-        limit(self.limit, default)
-    }
-
-    /// The position of the page.
-    ///
-    /// # Errors
-    /// As [`seek`].
-    pub fn seek<T: Cursor>(&self) -> Result<Option<Seek<T>>, Problem> {
-        seek(self.after.as_deref(), self.before.as_deref())
+list_query! {
+    /// Parameters of a list without filters.
+    pub struct ListQuery {
+        ..page,
     }
 }
 

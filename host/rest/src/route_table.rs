@@ -8,6 +8,7 @@ use utoipa::openapi::security::SecurityRequirement;
 use utoipa_axum::router::{OpenApiRouter, UtoipaMethodRouter};
 
 use crate::access::Right;
+use crate::tag::describe_if_match;
 
 /// Declares handlers, each with the [`Right`] that it needs: `routes!(Read: bans::bans, Operator: operate::ban)`.
 #[macro_export]
@@ -58,7 +59,7 @@ pub fn describe<S: Clone + Send + Sync + 'static>(routes: &[Route<S>]) -> OpenAp
     assemble(routes).0
 }
 
-/// Combines the handlers, and writes the right of each into its description.
+/// Combines the handlers, and writes the right and the conditions of each into its description.
 fn assemble<S: Clone + Send + Sync + 'static>(routes: &[Route<S>]) -> (OpenApiRouter<S>, Vec<Operation>) {
     let (mut router, mut operations) = (OpenApiRouter::default(), Vec::new());
     for (right, (schemas, mut paths, handler)) in routes.iter().flat_map(|route| route().0) {
@@ -74,6 +75,9 @@ fn assemble<S: Clone + Send + Sync + 'static>(routes: &[Route<S>]) -> (OpenApiRo
                 described.extensions.get_or_insert_default().insert("x-right".into(), json!(right));
                 if right.role(true).is_some() {
                     described.security = Some(vec![SecurityRequirement::new("token", [""; 0])]);
+                }
+                if !method.is_safe() {
+                    describe_if_match(path, described);
                 }
                 operations.push(Operation { path: path.clone(), method, right });
             }

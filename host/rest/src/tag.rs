@@ -12,6 +12,9 @@ use axum::http::{HeaderMap, HeaderName, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use kernel::base::id::{Digest, LogIndex};
+use utoipa::openapi::path::{Operation, ParameterBuilder, ParameterIn};
+use utoipa::openapi::schema::{SchemaType, Type};
+use utoipa::openapi::{ObjectBuilder, RefOr, Required};
 
 /// Routes whose changes support `If-Match`.
 const IF_MATCH_ROUTES: [&str; 11] = [
@@ -131,4 +134,20 @@ pub async fn reject_unused_if_match(request: Request, next: Next) -> Response {
         return Problem::new(Code::BadIfMatch, "this route does not support If-Match").into_response();
     }
     next.run(request).await
+}
+
+/// Adds `If-Match` to the description of a change, if its route supports that header.
+pub(crate) fn describe_if_match(route: &str, change: &mut Operation) {
+    if !IF_MATCH_ROUTES.contains(&route) {
+        return;
+    }
+    let schema = ObjectBuilder::new().schema_type(SchemaType::Array(vec![Type::String, Type::Null])).build();
+    let parameter = ParameterBuilder::new()
+        .name("If-Match")
+        .parameter_in(ParameterIn::Header)
+        .required(Required::False)
+        .description(Some("Tag of the read that the change is based on; an outdated tag gives 412 `changed`"))
+        .schema(Some(schema))
+        .build();
+    change.parameters.get_or_insert_default().push(RefOr::T(parameter));
 }

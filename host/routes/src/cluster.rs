@@ -51,7 +51,6 @@ pub async fn members(
 /// The super must be running and empty, and its config must name supers of the group. If a member of the group moved to
 /// another address with its disk, only its address changes.
 #[utoipa::path(post, path = "/v1/cluster/members", operation_id = "add_super", tag = "cluster", request_body = AddBody,
-    params(("If-Match" = Option<String>, Header, description = "Tag of the read that the change is based on; an outdated tag gives 412 `changed`")),
     responses((status = 201, body = MemberChanged),
         (status = 409, description = "already_member, group_full, group_busy, unreachable, invitation")))]
 pub async fn add(
@@ -74,8 +73,7 @@ pub async fn add(
 /// The request waits up to 10 s until the learner has caught up with the log and keeps up. Otherwise it is rejected as
 /// `not_caught_up`. The new voter gets the lowest free seat.
 #[utoipa::path(post, path = "/v1/cluster/members/{node}/promote", tag = "cluster",
-    params(("node" = String, Path, description = "Public key of the node, 64 hex digits"),
-        ("If-Match" = Option<String>, Header, description = "Tag of the read that the change is based on; an outdated tag gives 412 `changed`")),
+    params(("node" = String, Path, description = "Public key of the node, 64 hex digits")),
     responses((status = 200, body = MemberChanged), (status = 404, description = "unknown_member"),
         (status = 409, description = "already_member, not_caught_up, unreachable, quorum, group_full, group_busy")))]
 pub async fn promote(
@@ -90,8 +88,7 @@ pub async fn promote(
 ///
 /// If the key has two replicas, the older one is removed.
 #[utoipa::path(delete, path = "/v1/cluster/members/{node}", operation_id = "remove_super", tag = "cluster", request_body = RemoveBody,
-    params(("node" = String, Path, description = "Public key of the node, 64 hex digits"),
-        ("If-Match" = Option<String>, Header, description = "Tag of the read that the change is based on; an outdated tag gives 412 `changed`")),
+    params(("node" = String, Path, description = "Public key of the node, 64 hex digits")),
     responses((status = 200, body = MemberChanged), (status = 404, description = "unknown_member"),
         (status = 409, description = "quorum: a majority of the remaining voters does not answer; group_busy")))]
 pub async fn remove(

@@ -11,7 +11,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use kernel::base::id::NodeId;
 use kernel::machine::state::State as Cluster;
 use kernel::members::Member;
-use rest::paging::{self, Cursor};
+use rest::paging::Cursor;
 use store::{Direction, Page, Seek};
 
 use crate::App;
@@ -141,13 +141,8 @@ pub struct SortedPage {
 }
 
 impl SortedPage {
-    /// Begins a page at the position of a query.
-    ///
-    /// # Errors
-    /// As [`paging::seek`].
-    pub fn new(is_descending: bool, after: Option<&str>, before: Option<&str>, limit: usize) -> Result<Self, Problem> {
-        let seek = paging::seek(after, before)?;
-        Ok(Self { is_descending, seek, limit, nearest: Vec::new(), has_others: false, total: 0 })
+    pub const fn new(is_descending: bool, seek: Option<Seek<SortedPosition>>, limit: usize) -> Self {
+        Self { is_descending, seek, limit, nearest: Vec::new(), has_others: false, total: 0 }
     }
 
     fn direction(&self) -> Direction {

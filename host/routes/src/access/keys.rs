@@ -9,10 +9,9 @@ use kernel::machine::command::Operation;
 use kernel::machine::features::FeatureLevel;
 use kernel::machine::state::State as Cluster;
 use kernel::members::admission::Terms;
-use rest::input::{JsonBody, QueryParams, ReadLevel, parse_id};
-use rest::paging::{self, MAX_PAGE_ITEMS, filtered_page_of_map};
-use serde::Deserialize;
-use utoipa::IntoParams;
+use rest::input::{JsonBody, QueryParams, parse_id};
+use rest::list_query;
+use rest::paging::{MAX_PAGE_ITEMS, filtered_page_of_map};
 
 use crate::App;
 use crate::conditions::ChangeAuthor;
@@ -22,22 +21,13 @@ use crate::operate::{apply_change, require_text};
 use crate::path::PathParam;
 use crate::response::{ChangeResponse, ReadResponse};
 
-/// Parameters of the list of keys.
-#[derive(Clone, Debug, Deserialize, IntoParams)]
-#[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
-pub struct KeysQuery {
-    /// Only keys with this status: `admitted`, `expelled` or `replaced`.
-    pub status: Option<String>,
-    /// Maximum number of items per page, 1 to 1000.
-    #[param(minimum = 1, maximum = 1000)]
-    pub limit: Option<u16>,
-    /// Continue after this position, the `next` of the previous page.
-    pub after: Option<String>,
-    /// Return the items before this position, the `previous` of the page that follows.
-    pub before: Option<String>,
-    /// How fresh the data must be; the default is `linearizable`.
-    pub read: Option<ReadLevel>,
+list_query! {
+    /// Parameters of the list of keys.
+    pub struct KeysQuery {
+        /// Only keys with this status: `admitted`, `expelled` or `replaced`.
+        pub status: Option<String>,
+        ..page,
+    }
 }
 
 /// Lists the keys that are expelled or replaced, and those that are admitted and have not joined yet.
@@ -47,9 +37,9 @@ pub async fn keys(
     QueryParams(query): QueryParams<KeysQuery>,
 ) -> Result<ReadResponse<Keys>, Problem> {
     check_word("status", query.status.as_deref(), &["admitted", "expelled", "replaced"])?;
-    let limit = paging::limit(query.limit, MAX_PAGE_ITEMS)?;
-    let seek = paging::seek::<NodeId>(query.after.as_deref(), query.before.as_deref())?;
-    let freshness = app.await_freshness(query.read.unwrap_or_default()).await?;
+    let limit = query.limit(MAX_PAGE_ITEMS)?;
+    let seek = query.seek::<NodeId>()?;
+    let freshness = app.await_freshness(query.level()).await?;
     let read = move |state: &Cluster| {
         let (keys, links) = filtered_page_of_map(&state.wallets, seek, limit, |key, wallet| {
             let status = KeyView::status_name(wallet.status.as_deref()?);

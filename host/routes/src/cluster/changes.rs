@@ -4,12 +4,11 @@ use api::problem::{Code, Problem};
 use api::view::{CHANGE_TOPICS, ChangeContext, ChangeView, Changes, current_key};
 use axum::extract::State;
 use kernel::base::id::{LogIndex, NodeId};
-use rest::input::{QueryParams, ReadLevel};
-use rest::paging::{self, HISTORY_PAGE, MAX_PAGE_ITEMS, history_links};
-use serde::Deserialize;
+use rest::input::QueryParams;
+use rest::list_query;
+use rest::paging::{HISTORY_PAGE, MAX_PAGE_ITEMS, history_links};
 use store::{Direction, LineKey, Page, Seek, StoreError};
 use supernode::SuperPart;
-use utoipa::IntoParams;
 
 use crate::App;
 use crate::nodes::list::check_word;
@@ -19,32 +18,23 @@ use crate::short_ids::find_node;
 /// Maximum number of rows that are read for one page.
 const MAX_ROWS_READ: usize = 10_000;
 
-/// Parameters of the change log.
-#[derive(Clone, Debug, Deserialize, IntoParams)]
-#[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
-pub struct ChangesQuery {
-    /// Maximum number of items per page, 1 to 1000.
-    #[param(minimum = 1, maximum = 1000)]
-    pub limit: Option<u16>,
-    /// Continue after this position, the `next` of the previous page. 0 starts with the oldest item.
-    pub after: Option<String>,
-    /// Return the items before this position, the `previous` of the page that follows.
-    pub before: Option<String>,
-    /// Only this topic: `policies`, `settings`, `nodes`, `points`, `access` or `cluster`.
-    pub topic: Option<String>,
-    /// Only changes with this `kind`, such as `rollback`.
-    pub kind: Option<String>,
-    /// Only changes that name this node: its key, the first digits, or its name.
-    pub node: Option<String>,
-    /// Only changes with this `author`: an operator's name, or for example `admin token`.
-    pub operator: Option<String>,
-    /// Only changes that have all these words in their text, differences, author or reason, in any case.
-    pub search: Option<String>,
-    /// `false` leaves out the bookkeeping of supers, and `true` lists only that.
-    pub routine: Option<bool>,
-    /// How fresh the data must be; the default is `linearizable`.
-    pub read: Option<ReadLevel>,
+list_query! {
+    /// Parameters of the change log.
+    pub struct ChangesQuery {
+        ..page,
+        /// Only this topic: `policies`, `settings`, `nodes`, `points`, `access` or `cluster`.
+        pub topic: Option<String>,
+        /// Only changes with this `kind`, such as `rollback`.
+        pub kind: Option<String>,
+        /// Only changes that name this node: its key, the first digits, or its name.
+        pub node: Option<String>,
+        /// Only changes with this `author`: an operator's name, or for example `admin token`.
+        pub operator: Option<String>,
+        /// Only changes that have all these words in their text, differences, author or reason, in any case.
+        pub search: Option<String>,
+        /// `false` leaves out the bookkeeping of supers, and `true` lists only that.
+        pub routine: Option<bool>,
+    }
 }
 
 /// A query with its node resolved.
@@ -87,9 +77,9 @@ pub async fn changes(
     QueryParams(query): QueryParams<ChangesQuery>,
 ) -> Result<ReadResponse<Changes>, Problem> {
     check_word("topic", query.topic.as_deref(), &CHANGE_TOPICS)?;
-    let limit = paging::limit(query.limit, HISTORY_PAGE)?;
-    let seek = paging::seek::<LineKey>(query.after.as_deref(), query.before.as_deref())?;
-    let freshness = app.await_freshness(query.read.unwrap_or_default()).await?;
+    let limit = query.limit(HISTORY_PAGE)?;
+    let seek = query.seek::<LineKey>()?;
+    let freshness = app.await_freshness(query.level()).await?;
     let node: Option<NodeId> = match &query.node {
         Some(text) => Some(find_node(&app, ("node", Code::BadQuery), text).await?),
         None => None,

@@ -62,7 +62,6 @@ fn setting_warnings(state: &Cluster, changes: &[SettingChange]) -> Result<Vec<Wa
 /// They apply two rounds after the last settled one. A narrower range of accepted versions waits for
 /// `guardrails.notice_rounds`; a wider one applies immediately. A shorter interval ends the current round early.
 #[utoipa::path(put, path = "/v1/settings", tag = "operator", request_body = SetBody,
-    params(("If-Match" = Option<String>, Header, description = "Tag of the read that the change is based on; an outdated tag gives 412 `changed`")),
     responses((status = 202, body = SettingsChanged)))]
 pub async fn set(
     by: ChangeAuthor,

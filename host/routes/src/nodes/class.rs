@@ -27,8 +27,7 @@ pub struct Class {
 
 /// Sets a member's class, a number that is an input of policies.
 #[utoipa::path(put, path = "/v1/nodes/{node}/class", tag = "operator", request_body = ClassBody,
-    params(("node" = String, Path, description = "Public key of the node, 64 hex digits"),
-        ("If-Match" = Option<String>, Header, description = "Tag of the read that the change is based on; an outdated tag gives 412 `changed`")),
+    params(("node" = String, Path, description = "Public key of the node, 64 hex digits")),
     responses((status = 200, body = Class)))]
 pub async fn class(
     by: ChangeAuthor,

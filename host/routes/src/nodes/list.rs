@@ -12,11 +12,11 @@ use kernel::base::id::{IdPrefix, NodeId, ParseIdError};
 use kernel::machine::state::State as Cluster;
 use kernel::members::Member;
 use rest::access::Caller;
-use rest::input::{QueryParams, ReadLevel};
+use rest::input::QueryParams;
+use rest::list_query;
 use rest::paging::{self, MAX_PAGE_ITEMS, page_links};
 use serde::Deserialize;
 use store::{Direction, Page, Seek};
-use utoipa::IntoParams;
 
 use crate::App;
 use crate::nodes::observations::Observations;
@@ -25,42 +25,33 @@ use crate::response::ReadResponse;
 use crate::short_ids::may_be_name;
 use crate::sorted::{SortedPage, SortedPosition};
 
-/// Parameters of the list of nodes.
-#[derive(Clone, Debug, Default, Deserialize, IntoParams)]
-#[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
-pub struct NodesQuery {
-    /// Maximum number of items per page, 1 to 1000.
-    #[param(minimum = 1, maximum = 1000)]
-    pub limit: Option<u16>,
-    /// Continue after this position, the `next` of the previous page.
-    pub after: Option<String>,
-    /// Return the items before this position, the `previous` of the page that follows.
-    pub before: Option<String>,
-    /// Only these nodes: up to 100 keys, first digits of keys or names, separated by commas.
-    #[param(value_type = Option<String>)]
-    pub keys: Option<KeyList>,
-    /// Only the nodes of this owner key, 64 hex digits.
-    #[param(value_type = Option<String>)]
-    pub owner: Option<OwnerFilter>,
-    /// Only nodes with this display name.
-    pub name: Option<String>,
-    /// Only nodes with this standing: `good`, `warned`, `suspended`, `banned`, `probation`.
-    pub standing: Option<String>,
-    /// Only nodes with this role: `super`, `follower`, `validator` or `bootstrap`.
-    pub role: Option<String>,
-    /// `true`: only connected nodes; `false`: only nodes that are not connected.
-    pub connected: Option<bool>,
-    /// The same as `connected`.
-    pub open: Option<bool>,
-    /// Sort by `name`, `role`, `standing`, `connected`, `joined_round`, `last_answer_ago_ms`, `failures_7d`, or a field
-    /// whose name ends with `_percent`, such as `uptime_day_percent` and `down_6h_percent`. A `-` before it reverses
-    /// the order: `-connected` lists connected nodes first. Nodes without a value come last. The default is the order of
-    /// the public keys. With `sort`, a node whose value changes meanwhile can be missing from the pages or occur twice.
-    pub sort: Option<String>,
-    /// How fresh the data must be; the default is `linearizable`. The response header `Pingward-Read` has the level
-    /// used and the applied log index.
-    pub read: Option<ReadLevel>,
+list_query! {
+    /// Parameters of the list of nodes.
+    pub struct NodesQuery {
+        ..page,
+        /// Only these nodes: up to 100 keys, first digits of keys or names, separated by commas.
+        #[param(value_type = Option<String>)]
+        pub keys: Option<KeyList>,
+        /// Only the nodes of this owner key, 64 hex digits.
+        #[param(value_type = Option<String>)]
+        pub owner: Option<OwnerFilter>,
+        /// Only nodes with this display name.
+        pub name: Option<String>,
+        /// Only nodes with this standing: `good`, `warned`, `suspended`, `banned`, `probation`.
+        pub standing: Option<String>,
+        /// Only nodes with this role: `super`, `follower`, `validator` or `bootstrap`.
+        pub role: Option<String>,
+        /// `true`: only connected nodes; `false`: only nodes that are not connected.
+        pub connected: Option<bool>,
+        /// The same as `connected`.
+        pub open: Option<bool>,
+        /// Sort by `name`, `role`, `standing`, `connected`, `joined_round`, `last_answer_ago_ms`, `failures_7d`, or a
+        /// field whose name ends with `_percent`, such as `uptime_day_percent` and `down_6h_percent`. A `-` before it
+        /// reverses the order: `-connected` lists connected nodes first. Nodes without a value come last. The default
+        /// is the order of the public keys. With `sort`, a node whose value changes meanwhile can be missing from the
+        /// pages or occur twice.
+        pub sort: Option<String>,
+    }
 }
 
 /// Maximum number of keys in a query. More would exceed the length of URLs that proxies accept.
@@ -216,17 +207,16 @@ pub async fn nodes(
     QueryParams(query): QueryParams<NodesQuery>,
 ) -> Result<ReadResponse<Nodes>, Problem> {
     query.check()?;
-    let limit = paging::limit(query.limit, MAX_PAGE_ITEMS)?;
+    let limit = query.limit(MAX_PAGE_ITEMS)?;
     let observations = Observations::read(&app, caller)?;
-    let (after, before) = (query.after.as_deref(), query.before.as_deref());
     let Some(order) = query.sort.as_deref().map(Order::parse).transpose()? else {
-        let seek = paging::seek::<NodeId>(after, before)?;
-        let freshness = app.await_freshness(query.read.unwrap_or_default()).await?;
+        let seek = query.seek::<NodeId>()?;
+        let freshness = app.await_freshness(query.level()).await?;
         let read = move |state: &Cluster| page(state, &query, &observations, seek, limit, MAX_ROWS_READ);
         return app.read_limited(freshness, &app.capacity.lists, read).await;
     };
-    let page = SortedPage::new(order.is_descending, after, before, limit)?;
-    let freshness = app.await_freshness(query.read.unwrap_or_default()).await?;
+    let page = SortedPage::new(order.is_descending, query.seek()?, limit);
+    let freshness = app.await_freshness(query.level()).await?;
     let observations = Arc::new(observations);
     let add = {
         let observations = Arc::clone(&observations);

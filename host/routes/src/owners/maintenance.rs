@@ -8,10 +8,9 @@ use axum::extract::{Request, State};
 use kernel::base::id::NodeId;
 use kernel::machine::state::State as Cluster;
 use kernel::members::Member;
-use rest::input::{QueryParams, ReadLevel, ReadQuery};
-use rest::paging::{self, HISTORY_PAGE, filtered_page_of_map, page_links};
-use serde::Deserialize;
-use utoipa::IntoParams;
+use rest::input::{QueryParams, ReadQuery};
+use rest::list_query;
+use rest::paging::{HISTORY_PAGE, filtered_page_of_map, page_links};
 
 use crate::App;
 use crate::nodes::no_member;
@@ -64,22 +63,14 @@ pub async fn of_node(
     app.read(app.await_freshness(query.level()).await?, read).await?.transpose()
 }
 
-/// Parameters of the list of maintenance.
-#[derive(Clone, Debug, Deserialize, IntoParams)]
-#[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
-pub struct MaintenanceQuery {
-    /// `start` lists the earliest window first, and `-start` the latest. The default is the order of the members' keys.
-    pub sort: Option<String>,
-    /// Maximum number of items per page, 1 to 1000.
-    #[param(minimum = 1, maximum = 1000)]
-    pub limit: Option<u16>,
-    /// Continue after this position, the `next` of the previous page.
-    pub after: Option<String>,
-    /// Return the items before this position, the `previous` of the page that follows.
-    pub before: Option<String>,
-    /// How fresh the data must be; the default is `linearizable`.
-    pub read: Option<ReadLevel>,
+list_query! {
+    /// Parameters of the list of maintenance.
+    pub struct MaintenanceQuery {
+        /// `start` lists the earliest window first, and `-start` the latest. The default is the order of the members'
+        /// keys.
+        pub sort: Option<String>,
+        ..page,
+    }
 }
 
 /// Lists the active or next maintenance window of each member that has one.
@@ -89,8 +80,8 @@ pub async fn list(
     State(app): State<App>,
     QueryParams(query): QueryParams<MaintenanceQuery>,
 ) -> Result<ReadResponse<MaintenanceList>, Problem> {
-    let limit = paging::limit(query.limit, HISTORY_PAGE)?;
-    let (after, before, level) = (query.after.as_deref(), query.before.as_deref(), query.read.unwrap_or_default());
+    let limit = query.limit(HISTORY_PAGE)?;
+    let level = query.level();
     let now_ms = app.part.group.now_ms();
     let view = move |node: &NodeId, member: &Member, state: &Cluster| {
         let window = MaintenanceWindow::next(member, now_ms, state)?;
@@ -98,7 +89,7 @@ pub async fn list(
     };
     let Some(((), is_descending)) = query.sort.as_deref().map(|text| parse_sort(text, &[("start", ())])).transpose()?
     else {
-        let seek = paging::seek::<NodeId>(after, before)?;
+        let seek = query.seek::<NodeId>()?;
         let read = move |state: &Cluster| {
             let (windows, links) =
                 filtered_page_of_map(&state.members, seek, limit, |node, member| view(node, member, state));
@@ -106,7 +97,7 @@ pub async fn list(
         };
         return app.read_limited(app.await_freshness(level).await?, &app.capacity.lists, read).await;
     };
-    let page = SortedPage::new(is_descending, after, before, limit)?;
+    let page = SortedPage::new(is_descending, query.seek()?, limit);
     let add = move |page: &mut SortedPage, node: &NodeId, member: &Member, state: &Cluster| {
         if let Some(window) = MaintenanceWindow::next(member, now_ms, state) {
             page.add(node, Some(SortValue::Number(window.start_ms)));

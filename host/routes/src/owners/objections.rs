@@ -12,10 +12,9 @@ use kernel::machine::features::FeatureLevel;
 use kernel::machine::state::State as Cluster;
 use kernel::members::Member;
 use kernel::members::owner::objection::Objection;
-use rest::input::{JsonBody, QueryParams, ReadLevel};
-use rest::paging::{self, HISTORY_PAGE, filtered_page_of_map, page_links};
-use serde::Deserialize;
-use utoipa::IntoParams;
+use rest::input::{JsonBody, QueryParams};
+use rest::list_query;
+use rest::paging::{HISTORY_PAGE, filtered_page_of_map, page_links};
 
 use crate::App;
 use crate::conditions::ChangeAuthor;
@@ -73,24 +72,16 @@ pub async fn answer(
     respond_with_objection(&app, node, Some(answered.changed)).await
 }
 
-/// Parameters of the list of objections.
-#[derive(Clone, Debug, Deserialize, IntoParams)]
-#[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
-pub struct ObjectionsQuery {
-    /// `true` lists only objections without an answer, `false` only the others.
-    pub open: Option<bool>,
-    /// `time` lists the oldest objection first, and `-time` the newest. The default is the order of the members' keys.
-    pub sort: Option<String>,
-    /// Maximum number of objections per page, 1 to 1000; without `sort`, of members.
-    #[param(minimum = 1, maximum = 1000)]
-    pub limit: Option<u16>,
-    /// Continue after this position, the `next` of the previous page.
-    pub after: Option<String>,
-    /// Return the items before this position, the `previous` of the page that follows.
-    pub before: Option<String>,
-    /// How fresh the data must be; the default is `linearizable`.
-    pub read: Option<ReadLevel>,
+list_query! {
+    /// Parameters of the list of objections.
+    pub struct ObjectionsQuery {
+        /// `true` lists only objections without an answer, `false` only the others.
+        pub open: Option<bool>,
+        /// `time` lists the oldest objection first, and `-time` the newest. The default is the order of the members'
+        /// keys, in which `limit` counts members.
+        pub sort: Option<String>,
+        ..page,
+    }
 }
 
 /// Lists the latest objection of each member, and those that were still open when it was made.
@@ -100,12 +91,11 @@ pub async fn list(
     State(app): State<App>,
     QueryParams(query): QueryParams<ObjectionsQuery>,
 ) -> Result<ReadResponse<Objections>, Problem> {
-    let limit = paging::limit(query.limit, HISTORY_PAGE)?;
-    let (after, before, open) = (query.after.as_deref(), query.before.as_deref(), query.open);
-    let level = query.read.unwrap_or_default();
+    let limit = query.limit(HISTORY_PAGE)?;
+    let (open, level) = (query.open, query.level());
     let Some(((), is_descending)) = query.sort.as_deref().map(|text| parse_sort(text, &[("time", ())])).transpose()?
     else {
-        let seek = paging::seek::<NodeId>(after, before)?;
+        let seek = query.seek::<NodeId>()?;
         let read = move |state: &Cluster| {
             let (objections, links) = filtered_page_of_map(&state.members, seek, limit, |node, member| {
                 let views: Vec<_> = wanted(member, open).map(|found| ObjectionView::of(node, found, state)).collect();
@@ -115,7 +105,7 @@ pub async fn list(
         };
         return app.read_limited(app.await_freshness(level).await?, &app.capacity.lists, read).await;
     };
-    let page = SortedPage::new(is_descending, after, before, limit)?;
+    let page = SortedPage::new(is_descending, query.seek()?, limit);
     let time = |objection: &Objection| Some(SortValue::Number(objection.time_ms));
     let add = move |page: &mut SortedPage, node: &NodeId, member: &Member, _: &Cluster| {
         wanted(member, open).for_each(|objection| page.add(node, time(objection)));

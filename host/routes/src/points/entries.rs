@@ -9,11 +9,10 @@ use axum::response::{IntoResponse as _, Response};
 use config::text::format_utc;
 use kernel::base::id::{LogIndex, MemberNumber, NodeId, RoundId};
 use kernel::base::plain;
-use rest::input::{QueryParams, ReadLevel};
-use rest::paging::{self, HISTORY_PAGE, MAX_PAGE_ITEMS, history_links};
-use serde::Deserialize;
+use rest::input::QueryParams;
+use rest::list_query;
+use rest::paging::{HISTORY_PAGE, MAX_PAGE_ITEMS, history_links};
 use store::{AccountLine, Earner, LineKey, Page, Seek, Store, StoreError};
-use utoipa::IntoParams;
 
 use crate::App;
 use crate::csv_file::{self, Format};
@@ -22,29 +21,19 @@ use crate::points::accounts::{AccountOwner, unknown_account};
 use crate::points::earnings::caveats;
 use crate::response::Freshness;
 
-/// Parameters of the list of movements.
-#[derive(Clone, Debug, Default, Deserialize, IntoParams)]
-#[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
-pub struct EntriesQuery {
-    /// Maximum number of items per page, 1 to 1000. A CSV file has no pages.
-    #[param(minimum = 1, maximum = 1000)]
-    pub limit: Option<u16>,
-    /// Continue after this position, the `next` of the previous page; 0 starts with the oldest item.
-    pub after: Option<String>,
-    /// Return the items before this position, the `previous` of the page that follows.
-    pub before: Option<String>,
-    /// Only movements since this time, such as `2026-01-01` (UTC) or `2026-01-01T00:00:00+01:00`. The list then begins
-    /// with the oldest one.
-    pub from: Option<String>,
-    /// Only movements before this time. A date includes the whole day.
-    pub to: Option<String>,
-    /// `json`, or `csv` for one file with all movements. The default follows the `Accept` header.
-    #[param(inline)]
-    pub format: Option<Format>,
-    /// How fresh the data must be; the default is `linearizable`. The response header `Pingward-Read` has the level
-    /// used and the applied log index.
-    pub read: Option<ReadLevel>,
+list_query! {
+    /// Parameters of the list of movements.
+    pub struct EntriesQuery {
+        ..page,
+        /// Only movements since this time, such as `2026-01-01` (UTC) or `2026-01-01T00:00:00+01:00`. The list then
+        /// begins with the oldest one.
+        pub from: Option<String>,
+        /// Only movements before this time. A date includes the whole day.
+        pub to: Option<String>,
+        /// `json`, or `csv` for one file with all movements, without pages. The default follows the `Accept` header.
+        #[param(inline)]
+        pub format: Option<Format>,
+    }
 }
 
 /// Lists movements of a key's points, each with its round and policy.
@@ -66,12 +55,12 @@ pub async fn entries(
 ) -> Result<Response, Problem> {
     let period = Period::parse(query.from.as_deref(), query.to.as_deref())?;
     let is_csv = Format::requested(query.format, &headers) == Format::Csv;
-    let limit = paging::limit(query.limit, HISTORY_PAGE)?;
-    let seek = paging::seek::<LineKey>(query.after.as_deref(), query.before.as_deref())?;
+    let limit = query.limit(HISTORY_PAGE)?;
+    let seek = query.seek::<LineKey>()?;
     if is_csv && (query.limit.is_some() || seek.is_some()) {
         return Err(csv_file::has_no_pages().hint("use `from` and `to` for a part of the movements"));
     }
-    let freshness = app.await_freshness(query.read.unwrap_or_default()).await?;
+    let freshness = app.await_freshness(query.level()).await?;
     let is_in_history = move |store: &Store| match owner {
         AccountOwner::Treasury => Ok(true),
         AccountOwner::Key(key) => store.has_past_account(key),

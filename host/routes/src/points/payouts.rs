@@ -16,10 +16,9 @@ use kernel::machine::outcome::Reply;
 use kernel::machine::state::State as Cluster;
 use kernel::points::payout::{self, Payout, PayoutPlan, PayoutRow};
 use rest::input::{JsonBody, QueryParams, ReadLevel, ReadQuery};
-use rest::paging::{self, HISTORY_PAGE, ListQuery, MAX_PAGE_ITEMS, page_of_map};
-use serde::Deserialize;
+use rest::list_query;
+use rest::paging::{HISTORY_PAGE, ListQuery, MAX_PAGE_ITEMS, page_of_map};
 use store::{Seek, Store};
-use utoipa::IntoParams;
 
 use crate::App;
 use crate::conditions::ChangeAuthor;
@@ -106,24 +105,14 @@ async fn find(app: &App, name: String, level: ReadLevel) -> Result<ReadResponse<
     app.read(app.await_freshness(level).await?, read).await?.transpose()
 }
 
-/// Parameters of the rows of a payout.
-#[derive(Clone, Debug, Default, Deserialize, IntoParams)]
-#[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
-pub struct RowsQuery {
-    /// Maximum number of items per page, 1 to 1000. A CSV file has no pages.
-    #[param(minimum = 1, maximum = 1000)]
-    pub limit: Option<u16>,
-    /// Continue after this position, the `next` of the previous page.
-    pub after: Option<String>,
-    /// Return the items before this position, the `previous` of the page that follows.
-    pub before: Option<String>,
-    /// `json`, or `csv` for one file with all rows. The default follows the `Accept` header.
-    #[param(inline)]
-    pub format: Option<Format>,
-    /// How fresh the data must be; the default is `linearizable`. The response header `Pingward-Read` has the level
-    /// used and the applied log index.
-    pub read: Option<ReadLevel>,
+list_query! {
+    /// Parameters of the rows of a payout.
+    pub struct RowsQuery {
+        ..page,
+        /// `json`, or `csv` for one file with all rows, without pages. The default follows the `Accept` header.
+        #[param(inline)]
+        pub format: Option<Format>,
+    }
 }
 
 /// Lists what each member got in a payout. The rows never change, and are stored permanently.
@@ -141,12 +130,12 @@ pub async fn rows(
     QueryParams(query): QueryParams<RowsQuery>,
 ) -> Result<Response, Problem> {
     let is_csv = Format::requested(query.format, &headers) == Format::Csv;
-    let limit = paging::limit(query.limit, MAX_PAGE_ITEMS)?;
-    let seek = paging::seek::<u64>(query.after.as_deref(), query.before.as_deref())?;
+    let limit = query.limit(MAX_PAGE_ITEMS)?;
+    let seek = query.seek::<u64>()?;
     if is_csv && (query.limit.is_some() || seek.is_some()) {
         return Err(csv_file::has_no_pages());
     }
-    let ReadResponse { freshness, applied, body: payout } = find(&app, name, query.read.unwrap_or_default()).await?;
+    let ReadResponse { freshness, applied, body: payout } = find(&app, name, query.level()).await?;
     let (number, count) = (payout.number, payout.paid.members as usize);
     if is_csv {
         let read = move |start| read_csv(app.clone(), (number, count), start);

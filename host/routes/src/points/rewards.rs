@@ -7,38 +7,28 @@ use kernel::base::id::NodeId;
 use kernel::machine::state::State as Cluster;
 use kernel::members::Member;
 use rest::access::Caller;
-use rest::input::{QueryParams, ReadLevel};
-use rest::paging::{self, MAX_PAGE_ITEMS, filtered_page_of_map, page_links};
-use serde::Deserialize;
-use utoipa::IntoParams;
+use rest::input::QueryParams;
+use rest::list_query;
+use rest::paging::{MAX_PAGE_ITEMS, filtered_page_of_map, page_links};
 
 use crate::App;
 use crate::nodes::list::{KeyList, OwnerFilter};
 use crate::response::ReadResponse;
 use crate::sorted::{SortValue, SortedPage, parse_sort};
 
-/// Parameters of the list of rewards.
-#[derive(Clone, Debug, Deserialize, IntoParams)]
-#[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
-pub struct RewardsQuery {
-    /// Maximum number of items per page, 1 to 1000.
-    #[param(minimum = 1, maximum = 1000)]
-    pub limit: Option<u16>,
-    /// Continue after this position, the `next` of the previous page.
-    pub after: Option<String>,
-    /// Return the items before this position, the `previous` of the page that follows.
-    pub before: Option<String>,
-    /// Only these members: up to 100 keys, first digits of keys or names, separated by commas.
-    #[param(value_type = Option<String>)]
-    pub keys: Option<KeyList>,
-    /// Only the members of this owner key, 64 hex digits.
-    #[param(value_type = Option<String>)]
-    pub owner: Option<OwnerFilter>,
-    /// Sort by `name` or `earned`. A `-` before it reverses the order. The default is the order of the public keys.
-    pub sort: Option<String>,
-    /// How fresh the data must be; the default is `linearizable`.
-    pub read: Option<ReadLevel>,
+list_query! {
+    /// Parameters of the list of rewards.
+    pub struct RewardsQuery {
+        ..page,
+        /// Only these members: up to 100 keys, first digits of keys or names, separated by commas.
+        #[param(value_type = Option<String>)]
+        pub keys: Option<KeyList>,
+        /// Only the members of this owner key, 64 hex digits.
+        #[param(value_type = Option<String>)]
+        pub owner: Option<OwnerFilter>,
+        /// Sort by `name` or `earned`. A `-` before it reverses the order. The default is the order of the public keys.
+        pub sort: Option<String>,
+    }
 }
 
 impl RewardsQuery {
@@ -62,15 +52,15 @@ pub async fn rewards(
     caller: Caller,
     QueryParams(query): QueryParams<RewardsQuery>,
 ) -> Result<ReadResponse<Rewards>, Problem> {
-    let limit = paging::limit(query.limit, MAX_PAGE_ITEMS)?;
-    let (after, before, level) = (query.after.as_deref(), query.before.as_deref(), query.read.unwrap_or_default());
+    let limit = query.limit(MAX_PAGE_ITEMS)?;
+    let level = query.level();
     let shows_addresses = app.shows_addresses(caller);
     let answer = move |nodes: Vec<NodeId>, links: PageLinks, state: &Cluster| {
         let view = |node: &NodeId| Some(RewardView::of(node, state.members.get(node)?, shows_addresses));
         Rewards { rewards: nodes.iter().filter_map(view).collect(), links, total_issued: state.meta.issued.0 }
     };
     let Some((field, is_descending)) = query.sort.as_deref().map(|text| parse_sort(text, &FIELDS)).transpose()? else {
-        let seek = paging::seek::<NodeId>(after, before)?;
+        let seek = query.seek::<NodeId>()?;
         let read = move |state: &Cluster| {
             let select = |node: &NodeId, member: &Member| query.matches(node, member).then_some(*node);
             let (nodes, links) = filtered_page_of_map(&state.members, seek, limit, select);
@@ -78,7 +68,7 @@ pub async fn rewards(
         };
         return app.read_limited(app.await_freshness(level).await?, &app.capacity.lists, read).await;
     };
-    let page = SortedPage::new(is_descending, after, before, limit)?;
+    let page = SortedPage::new(is_descending, query.seek()?, limit);
     let add = move |page: &mut SortedPage, node: &NodeId, member: &Member, _: &Cluster| {
         if query.matches(node, member) {
             page.add(node, field(member));

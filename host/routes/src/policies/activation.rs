@@ -26,8 +26,7 @@ use crate::short_ids::find_policy;
 /// The earliest round is two after the last settled one, or later if `guardrails.notice_rounds` is higher. A majority
 /// of the supers must have acknowledged the policy.
 #[utoipa::path(post, path = "/v1/policies/{slot}/activate", tag = "operator", request_body = ActivateBody,
-    params(("slot" = String, Path, description = "`reward`, `ban`, `signing` or `check`"),
-        ("If-Match" = Option<String>, Header, description = "Tag of the read that the change is based on; an outdated tag gives 412 `changed`")),
+    params(("slot" = String, Path, description = "`reward`, `ban`, `signing` or `check`")),
     responses((status = 202, body = EffectiveFrom), (status = 409, description = "`policy_not_ready`, `not_approved`, `too_early`")))]
 pub async fn activate(
     by: ChangeAuthor,
@@ -78,8 +77,7 @@ pub struct SlotAccepted {
 ///
 /// They take effect with the next settlement. Earlier moves then do not count towards the limit over time.
 #[utoipa::path(post, path = "/v1/policies/{slot}/accept", tag = "operator", request_body = Reason,
-    params(("slot" = String, Path, description = "`ban`: only this slot has moves"),
-        ("If-Match" = Option<String>, Header, description = "Tag of the read that the change is based on; an outdated tag gives 412 `changed`")),
+    params(("slot" = String, Path, description = "`ban`: only this slot has moves")),
     responses((status = 200, body = SlotAccepted)))]
 pub async fn accept_policy(
     by: ChangeAuthor,
@@ -97,8 +95,7 @@ pub async fn accept_policy(
 ///
 /// A second rollback gets the answer of the first. Only an activation brings back a policy that was rolled back.
 #[utoipa::path(post, path = "/v1/policies/{slot}/rollback", tag = "operator", request_body = Reason,
-    params(("slot" = String, Path, description = "`reward`, `ban`, `signing` or `check`"),
-        ("If-Match" = Option<String>, Header, description = "Tag of the read that the change is based on; an outdated tag gives 412 `changed`")),
+    params(("slot" = String, Path, description = "`reward`, `ban`, `signing` or `check`")),
     responses((status = 202, body = EffectiveFrom), (status = 409, description = "nothing_to_roll_back, not_approved")))]
 pub async fn rollback(
     by: ChangeAuthor,

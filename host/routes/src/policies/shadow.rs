@@ -21,8 +21,7 @@ use crate::short_ids::find_policy;
 /// The simulation has its own ledger and standings, and no effect on the cluster. `digest: null` ends it.
 #[utoipa::path(post, path = "/v1/policies/{slot}/shadow", operation_id = "begin", tag = "operator",
     request_body = ShadowBody,
-    params(("slot" = String, Path, description = "`reward` or `ban`"),
-        ("If-Match" = Option<String>, Header, description = "Tag of the read that the change is based on; an outdated tag gives 412 `changed`")),
+    params(("slot" = String, Path, description = "`reward` or `ban`")),
     responses((status = 202, body = EffectiveFrom)))]
 pub async fn set_shadow(
     by: ChangeAuthor,

@@ -71,7 +71,6 @@ pub async fn validators(
 ///
 /// The new set signs all batches that are not sealed yet.
 #[utoipa::path(post, path = "/v1/validators", operation_id = "add_validator", tag = "records", request_body = AddValidator,
-    params(("If-Match" = Option<String>, Header, description = "Tag of the read that the change is based on; an outdated tag gives 412 `changed`")),
     responses((status = 200, body = Changed), (status = 409, description = "wrong_role, full")))]
 pub async fn add(
     by: ChangeAuthor,
@@ -93,8 +92,7 @@ pub async fn add(
 ///
 /// The new set signs all batches that are not sealed yet.
 #[utoipa::path(delete, path = "/v1/validators/{node}", operation_id = "remove_validator", tag = "records", request_body = Reason,
-    params(("node" = String, Path, description = "Public key of the node, 64 hex digits"),
-        ("If-Match" = Option<String>, Header, description = "Tag of the read that the change is based on; an outdated tag gives 412 `changed`")),
+    params(("node" = String, Path, description = "Public key of the node, 64 hex digits")),
     responses((status = 200, body = Changed), (status = 404, description = "unknown_validator")))]
 pub async fn remove(
     by: ChangeAuthor,
