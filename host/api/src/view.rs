@@ -4,6 +4,7 @@
 //! that the client may not see. Times are whole ms since 1970, points are whole numbers, nodes and wallets are 64 hex
 //! digits.
 
+mod alert_codes;
 mod approvals;
 mod builtin_docs;
 mod changes;
@@ -42,6 +43,7 @@ mod validators;
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
+pub use alert_codes::{AlertCode, AlertScope};
 pub use approvals::{ApprovalsView, ApproverView, ApproversView, PolicyApproved};
 pub use changes::{CHANGE_TOPICS, ChangeContext, ChangeView, Changes, NamedNode};
 pub use checks::{

@@ -1,5 +1,8 @@
 #!/usr/bin/env python3
-"""Generates alerts.yml, the dashboards and the page alerts.md from monitoring.toml. Needs Python 3.11."""
+"""Generates alerts.yml, the dashboards and the page alerts.md from monitoring.toml. Needs Python 3.11.
+
+The page also follows the table of alert codes in the crate `api`.
+"""
 
 import argparse
 import json
@@ -12,8 +15,9 @@ from typing import Any
 
 FOLDER = Path(__file__).resolve().parent
 MANUAL = FOLDER.parent.parent / "docs/alerts.md"
+CODE_TABLE = FOLDER.parent.parent / "api/src/view/alert_codes.rs"
 INTRODUCTION = """\
-<!-- Generated from monitoring.toml by: python3 host/deploy/monitoring/generate.py -->
+<!-- Generated from monitoring.toml and alert_codes.rs by: python3 host/deploy/monitoring/generate.py -->
 
 # Alerts
 
@@ -23,6 +27,17 @@ Prometheus, and comes after its own delay.
 
 A rule fires when its problem has lasted for the time in the column *after*, and resolves a minute after the problem
 ends. `critical` needs action at once, `warning` on the same day, and `info` can wait.
+
+Only the leader sends [notifications](notifications.md) about the supers' own alerts, with these exceptions.
+Each super sends {of_each_super} itself.
+"""
+WITHOUT_RULE = """
+## Without a rule
+
+Only the supers themselves raise these alerts.
+
+| alert | problem | what to do |
+|---|---|---|
 """
 TABLE_HEADER = "| alert | severity | after | problem | what to do |\n|---|---|---|---|---|\n"
 ROLES = ["super", "follower", "validator", "bootstrap"]
@@ -53,18 +68,22 @@ LINK_TO_OTHER_ROLES = {
 
 def check_keys(table, required, optional):
     """Exits if a table lacks a key or has an unknown one, because a misspelt `for` would change an alert."""
-    name = table.get("name") or table.get("title")
+    name = table.get("name") or table.get("title") or table.get("code")
     for problem, keys in [("lacks", required - table.keys()), ("has the unknown", table.keys() - required - optional)]:
         if keys:
             sys.exit(f"monitoring.toml: {name} {problem} key `{min(keys)}`; the keys are {sorted(required | optional)}")
 
 
-def read_rows():
-    """Reads and checks monitoring.toml."""
+def read_source():
     try:
-        rows = tomllib.loads((FOLDER / "monitoring.toml").read_text())["row"]
+        return tomllib.loads((FOLDER / "monitoring.toml").read_text())
     except tomllib.TOMLDecodeError as error:
         sys.exit(f"monitoring.toml: {error}")
+
+
+def read_rows():
+    """Reads and checks the rows of monitoring.toml."""
+    rows = read_source()["row"]
     for row in rows:
         check_keys(row, {"title", "roles", "panels", "alert"}, set())
         if not set(row["roles"]) <= set(ROLES):
@@ -111,9 +130,20 @@ def rule_file(rows):
     return "\n".join(lines) + "\n"
 
 
+def read_scopes(described):
+    """The scope of each alert code. Exits unless the codes are those of these entries of monitoring.toml."""
+    scopes = dict(re.findall(r'^ +\w+ = "(\w+)", (\w+);$', CODE_TABLE.read_text(), re.MULTILINE))
+    if odd := scopes.keys() ^ {alert["code"] for alert in described if "code" in alert}:
+        sys.exit(f"the code `{min(odd)}` must be both in monitoring.toml and in {CODE_TABLE}")
+    return scopes
+
+
 def manual(rows: list[dict[str, Any]]) -> str:
-    """The text of alerts.md: a table for each subject."""
-    page = INTRODUCTION
+    """The text of alerts.md: a table for each subject, and one for the alerts without a rule."""
+    without_rule = read_source()["without_rule"]
+    scopes = read_scopes([*alerts_of(rows).values(), *without_rule])
+    *first, last = [f"`{code}`" for code, scope in scopes.items() if scope == "EachSuper"]
+    page = INTRODUCTION.format(of_each_super=f"{', '.join(first)} and {last}")
     for row in rows:
         roles = "all" if row["roles"] == ROLES else ", ".join(row["roles"])
         page += f"\n## {row['title']}\n\nRoles: {roles}.\n\n{TABLE_HEADER}"
@@ -121,6 +151,10 @@ def manual(rows: list[dict[str, Any]]) -> str:
             names = f"`{alert['name']}`" + (f" (`{alert['code']}`)" if "code" in alert else "")
             texts = [LABEL.sub(lambda label: label[1].upper(), alert[key]) for key in ("when", "action")]
             page += f"| {' | '.join([names, alert['severity'], alert.get('for', 'at once'), *texts])} |\n"
+    page += WITHOUT_RULE
+    for alert in without_rule:
+        check_keys(alert, {"code", "when", "action"}, set())
+        page += f"| `{alert['code']}` | {alert['when']} | {alert['action']} |\n"
     return page
 
 

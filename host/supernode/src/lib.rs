@@ -25,7 +25,6 @@
 
 pub mod alerts;
 pub mod checks;
-pub mod clock_alerts;
 pub mod connected_followers;
 pub mod early_warnings;
 pub mod group;

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 use api::events::{Event, EventKind, Start, Subscription, Update, WarningEvent};
 use api::notify::{Kind, Notification, Sink, Subject, parse_standing};
-use api::view::{Alert, MoveView, OwnerEvent};
+use api::view::{Alert, AlertCode, MoveView, OwnerEvent};
 use config::text::format_utc;
 use kernel::base::id::NodeId;
 use net::cluster_time::system_time_ms;
@@ -91,7 +91,7 @@ impl Reporter {
     fn report_alerts(&mut self, mut firing: Vec<Alert>, leader: Leader, now: Instant) {
         if std::mem::take(&mut self.has_lost_events) {
             let summary = "too many changes at once, so some were not reported";
-            firing.push(Alert::new("changes_lost", summary, "`pingward nodes` shows all standings"));
+            firing.push(AlertCode::ChangesLost.alert(summary, "`pingward nodes` shows all standings"));
         }
         for (kind, text) in self.alerts.update(&firing, leader, now) {
             let text = format!("{} on {}: {text}", kind.name(), self.name);

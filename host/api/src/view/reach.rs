@@ -48,7 +48,7 @@ pub struct HistoryNeed {
 
 impl HistoryReach {
     /// The code of the alert about a limit that is too low.
-    pub const ALERT_CODE: &str = "history_short";
+    pub const ALERT_CODE: &str = super::AlertCode::HistoryShort.name();
 
     /// The stored rounds and the capacity in one line.
     #[must_use]

@@ -2,7 +2,7 @@
 //!
 //! They follow from the replicated state, so every super raises them, also after a restart.
 
-use api::view::Alert;
+use api::view::{Alert, AlertCode};
 use kernel::base::id::{Digest, NodeId};
 use kernel::machine::state::State;
 use kernel::policies::decide::Slot;
@@ -80,12 +80,12 @@ impl Health {
             } else {
                 "`pingward rounds` shows the cause; if the missing nodes are really gone, `pingward rounds accept`"
             };
-            Alert::new("rounds_suspect", summary, hint)
+            AlertCode::RoundsSuspect.alert(summary, hint)
         });
         let unready = self.unready_policies.iter().map(|UnreadyPolicy { slot, policy, node_name, reason, .. }| {
             let summary = format!("the {slot} policy {policy} cannot run on {node_name}: {reason}");
             let hint = format!("see the log of {node_name}; correct the cause there, or activate another policy");
-            Alert::new("policy_cannot_run", summary, hint).about(format!("{policy} on {node_name}"))
+            AlertCode::PolicyCannotRun.alert(summary, hint).about(format!("{policy} on {node_name}"))
         });
         let failing = self.failing_policies.iter().map(|FailingPolicy { slot, limit }| {
             let hint = match limit {
@@ -93,7 +93,7 @@ impl Health {
                 None => format!("the leader's log has the fault; `pingward policy rollback {slot}` ends the policy"),
             };
             let summary = format!("the {slot} policy fails in every round, so it decides nothing");
-            Alert::new("policy_failing", summary, hint).about(slot)
+            AlertCode::PolicyFailing.alert(summary, hint).about(slot)
         });
         suspect.into_iter().chain(unready).chain(failing).collect()
     }

@@ -1,10 +1,9 @@
 //! The alert `state_diverged`, as the wrong super, the other supers and the leader of a dispute report it.
 
-use api::view::Alert;
+use api::view::{Alert, AlertCode};
 
 use super::Health;
 
-const CODE: &str = "state_diverged";
 pub(crate) const DISPUTE_SUMMARY: &str =
     "the supers have different states, and none has a majority: no round is settled, and no points are spent";
 pub(crate) const DISPUTE_HINT: &str = "start the supers that are down. If that does not end it, compare `pingward rewards \
@@ -25,23 +24,23 @@ impl Health {
         let cure = |name: &str| format!("`pingward cluster remove {name}`, empty its data folder, and add it again");
         if self.has_wrong_state {
             let summary = "this super is excluded, because its state differs from that of the majority";
-            return vec![Alert::new(CODE, summary, format!("on another super: {}", cure("NAME")))];
+            return vec![AlertCode::StateDiverged.alert(summary, format!("on another super: {}", cure("NAME")))];
         }
         let mut all = Vec::new();
         for member in self.members.iter().filter(|member| member.diverged) {
             let name = if member.name.is_empty() { member.key.to_string() } else { member.name.clone() };
             let summary = format!("the super {name} is excluded, because its state differs from that of the majority");
-            all.push(Alert::new(CODE, summary, cure(&name)).about(member.replica));
+            all.push(AlertCode::StateDiverged.alert(summary, cure(&name)).about(member.replica));
         }
         if self.leads && self.is_disputed {
-            all.push(Alert::new(CODE, DISPUTE_SUMMARY, DISPUTE_HINT));
+            all.push(AlertCode::StateDiverged.alert(DISPUTE_SUMMARY, DISPUTE_HINT));
         } else if self.diverged > self.excluded_supers() {
             // A super of an older release does not exclude itself.
             let summary = match self.diverged {
                 1 => "the state of one super differs from that of the majority; the log names it".to_owned(),
                 count => format!("the states of {count} supers differ from that of the majority; the log names them"),
             };
-            all.push(Alert::new(CODE, summary, cure("NAME")));
+            all.push(AlertCode::StateDiverged.alert(summary, cure("NAME")));
         }
         all
     }

@@ -1,12 +1,10 @@
 //! The alert `forged_command`: a super has proposed a request that its author had not signed.
 
-use api::view::Alert;
+use api::view::{Alert, AlertCode};
 use config::text::{format_utc, pluralize};
 use kernel::base::id::NodeId;
 use kernel::machine::state::State;
 use kernel::signed::forgery::Forgery;
-
-pub(crate) const CODE: &str = "forged_command";
 
 /// A super of the group, and its recent forgeries.
 #[derive(Clone, Debug)]
@@ -47,6 +45,6 @@ impl SuperForgeries {
         });
         // Names need not be unique, and this super may have chosen that of another.
         let hint = format!("treat its machine and key as stolen: `pingward cluster remove {}`{doubt}", self.node);
-        Some(Alert::new(CODE, summary, hint).about(self.node))
+        Some(AlertCode::ForgedCommand.alert(summary, hint).about(self.node))
     }
 }

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use api::view::Alert;
+use api::view::{Alert, AlertCode};
 use kernel::base::id::{RoundId, Seat};
 use kernel::checks::CheckMode;
 use kernel::checks::report::{CheckColumns, CheckReport, CheckedRound};
@@ -23,13 +23,9 @@ pub(crate) const LASTING_ROUNDS: u32 = 2;
 /// A super has many void checks if they are at least its checks divided by this.
 const VOID_DIVISOR: usize = 4;
 
-const NO_COMPONENT: &str = "check_missing";
-const VOID: &str = "checks_void";
-const DISAGREEMENT: &str = "checks_disagree";
-const FAULTS: &str = "check_faults";
-const EMPTY_POOL: &str = "pool_empty";
 /// The alerts that a super can raise only after it has seen [`LASTING_ROUNDS`] rounds.
-pub(crate) const ROUND_ALERTS: [&str; 4] = [VOID, DISAGREEMENT, FAULTS, EMPTY_POOL];
+pub(crate) const ROUND_ALERTS: [AlertCode; 4] =
+    [AlertCode::ChecksVoid, AlertCode::ChecksDisagree, AlertCode::CheckFaults, AlertCode::PoolEmpty];
 
 /// The advice for suspect rounds in which most checks fail.
 pub(crate) const SUSPECT_HINT: &str = "most checks fail at once; `pingward explain NODE` shows why. Check the origin \
@@ -99,8 +95,7 @@ impl CheckWatch {
 
 fn no_component(mode: CheckMode) -> Alert {
     let effect = if mode == CheckMode::Enforce { "no member counts as up" } else { "nothing is checked" };
-    Alert::new(
-        NO_COMPONENT,
+    AlertCode::CheckMissing.alert(
         format!("checks.mode is {mode}, but the slot `check` has no component, so {effect}"),
         "stage one with `pingward policy stage check builtin:check-http` and activate it, or run `pingward cluster set \
          checks.mode off`",
@@ -136,7 +131,7 @@ fn many_void(state: &State, seat: Seat, columns: &CheckColumns) -> Option<Alert>
     let cure = cures.into_iter().find(|(reason, _)| reason.code() == verdict.reason);
     let summary =
         format!("{} of {all} checks by {name} do not count; commonest reason: {}", void.len(), verdict.text(&[]));
-    Some(Alert::new(VOID, summary, cure.map_or("see the log of that super", |(_, cure)| cure)).about(name))
+    Some(AlertCode::ChecksVoid.alert(summary, cure.map_or("see the log of that super", |(_, cure)| cure)).about(name))
 }
 
 /// A super that fails at least two, and more than half, of the members that other supers pass.
@@ -157,7 +152,7 @@ fn disagreement(state: &State, checks: &CheckReport, seat: Seat, columns: &Check
     let summary = format!("{failed} of {shared} services that pass at other supers fail at {name}{example}");
     let hint =
         "check that super's clock, firewall and `checks.allow_ports`; `pingward check URL` there tries a service";
-    Some(Alert::new(DISAGREEMENT, summary, hint).about(name))
+    Some(AlertCode::ChecksDisagree.alert(summary, hint).about(name))
 }
 
 /// Faults on a minority of the replies. They cause no rollback, so the members with such replies would stay unknown.
@@ -165,8 +160,7 @@ fn faults(checks: &CheckReport) -> Option<Alert> {
     let results = checks.seats.iter().flat_map(|(_, columns)| columns.results());
     let faults = results.filter(|result| result.verdict.reason == HostReason::Fault.code()).count();
     (faults > 0 && checks.fault.is_none()).then(|| {
-        Alert::new(
-            FAULTS,
+        AlertCode::CheckFaults.alert(
             format!("the check component fails on some replies; checks that did not count in the last round: {faults}"),
             "the supers' logs have the fault; correct the component, so that it judges every reply",
         )
@@ -174,8 +168,7 @@ fn faults(checks: &CheckReport) -> Option<Alert> {
 }
 
 fn empty_pool([passed, failed, unknown]: [usize; 3]) -> Alert {
-    Alert::new(
-        EMPTY_POOL,
+    AlertCode::PoolEmpty.alert(
         format!("the pool is empty; members in the last round: {passed} passed, {failed} failed, {unknown} unknown"),
         "`pingward explain NODE` shows why a member is not in the pool",
     )
@@ -208,8 +201,9 @@ impl CheckHealth {
             let members = gauges("outcome", OUTCOMES.map(CheckOutcome::name).into_iter().zip(members));
             series.add("check_members", "Members by the merged outcome of their checks in the last round", members);
         }
-        let count = |code| (code, self.alerts.iter().filter(|alert| alert.code == code).count());
-        let problems = gauges("kind", ROUND_ALERTS.into_iter().chain([NO_COMPONENT]).map(count));
+        let count =
+            |code: AlertCode| (code.name(), self.alerts.iter().filter(|alert| alert.code == code.name()).count());
+        let problems = gauges("kind", ROUND_ALERTS.into_iter().chain([AlertCode::CheckMissing]).map(count));
         series.add("check_problems", "Problems of the checks, by the code of their alert", problems);
     }
 }

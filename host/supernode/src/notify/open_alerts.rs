@@ -5,14 +5,11 @@
 use std::time::{Duration, Instant};
 
 use api::notify::Kind;
-use api::view::{Alert, HistoryReach};
+use api::view::{Alert, AlertCode, AlertScope};
 use serde::{Deserialize, Serialize};
 
-use crate::alerts::{ALERT_DELAY, forgeries};
+use crate::alerts::ALERT_DELAY;
 use crate::checks::health::{LASTING_ROUNDS, ROUND_ALERTS};
-
-/// Alerts that each super reports, because there is no leader, or the leader cannot know of them or may conceal them.
-const OWN_ALERTS: [&str; 5] = ["no_majority", "no_rounds", "clock_off", HistoryReach::ALERT_CODE, forgeries::CODE];
 
 /// After a start or a change of leader, a problem that still exists is an alert again within this time.
 const DETECTION_TIME: Duration = ALERT_DELAY.saturating_add(Duration::from_secs(2));
@@ -72,14 +69,15 @@ impl OpenAlerts {
         self.open.retain(|open| {
             // A super that has just started needs several rounds to notice that they are late, or that checks have
             // a problem.
+            let code = AlertCode::parse(&open.code);
             let is_unknown = !is_up_to_date
-                || open.code == "no_rounds" && self.rounds_seen == 0
-                || ROUND_ALERTS.contains(&open.code.as_str()) && self.rounds_seen <= LASTING_ROUNDS;
+                || code == Some(AlertCode::NoRounds) && self.rounds_seen == 0
+                || code.is_some_and(|code| ROUND_ALERTS.contains(&code)) && self.rounds_seen <= LASTING_ROUNDS;
             if is_unknown || firing.iter().any(|alert| open.is(alert)) {
                 return true;
             }
             let note = match leader {
-                _ if OWN_ALERTS.contains(&open.code.as_str()) => "",
+                _ if is_of_each_super(&open.code) => "",
                 Leader::This => "",
                 // Only the leader measures some problems, so a former leader cannot tell whether they have ended.
                 Leader::Other => "; another super leads now, and sends its own alert if the problem lasts",
@@ -88,7 +86,7 @@ impl OpenAlerts {
             changes.push((Kind::Resolved, format!("{}{note}", open.summary)));
             false
         });
-        for alert in firing.iter().filter(|alert| leader == Leader::This || OWN_ALERTS.contains(&alert.code.as_ref())) {
+        for alert in firing.iter().filter(|alert| leader == Leader::This || is_of_each_super(&alert.code)) {
             if !self.open.iter().any(|open| open.is(alert)) {
                 changes.push((Kind::Alert, format!("{}; {}", alert.summary, alert.hint)));
                 let (code, about, summary) = (alert.code.to_string(), alert.about.clone(), alert.summary.clone());
@@ -97,6 +95,10 @@ impl OpenAlerts {
         }
         changes
     }
+}
+
+fn is_of_each_super(code: &str) -> bool {
+    AlertCode::parse(code).is_some_and(|code| code.scope() == AlertScope::EachSuper)
 }
 
 #[cfg(test)]

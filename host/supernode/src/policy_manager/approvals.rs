@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::{MutexGuard, PoisonError};
 
-use api::view::Alert;
+use api::view::{Alert, AlertCode};
 use kernel::base::id::Digest;
 use kernel::machine::command::{AuthMethod, Operation};
 use kernel::machine::outcome::Rejection;
@@ -48,7 +48,7 @@ impl Unapproved {
             "approvers ({}) run `pingward policy approve {slot} {policy} --key FILE`; this super then activates it",
             missing.join(", ")
         );
-        Alert::new("policy_unapproved", summary, hint).about(slot)
+        AlertCode::PolicyUnapproved.alert(summary, hint).about(slot)
     }
 }
 

@@ -32,7 +32,7 @@ fn alerts(seats: &[[Verdict; 4]]) -> Vec<Alert> {
     let (state, mut watch) = (state("observe"), CheckWatch::default());
     watch.update(&state, Some(&round(&state, 1, seats)));
     let mut alerts = watch.update(&state, Some(&round(&state, 2, seats))).alerts;
-    assert_eq!(alerts.pop().unwrap().code, EMPTY_POOL);
+    assert_eq!(alerts.pop().unwrap().code, "pool_empty");
     alerts
 }
 
@@ -50,7 +50,7 @@ fn a_problem_is_an_alert_from_its_second_round_until_checks_are_off() {
 
 #[test]
 fn an_empty_slot_is_an_alert_only_while_checks_are_on_and_rounds_have_begun() {
-    for (mode, settled, expected) in [("off", 1, &[][..]), ("enforce", 0, &[]), ("enforce", 1, &[NO_COMPONENT])] {
+    for (mode, settled, expected) in [("off", 1, &[][..]), ("enforce", 0, &[]), ("enforce", 1, &["check_missing"])] {
         let mut state = state(mode);
         state.meta.settled = RoundId(settled);
         let [.., check] = &mut state.slots;
@@ -86,5 +86,5 @@ fn a_super_is_named_only_if_it_fails_most_of_what_others_pass() {
 #[test]
 fn faults_on_a_few_replies_are_an_alert() {
     let found = alerts(&[[HostReason::Fault.into(), PASSED, PASSED, PASSED]]);
-    assert_eq!(found.iter().map(|alert| &*alert.code).collect::<Vec<_>>(), [FAULTS]);
+    assert_eq!(found.iter().map(|alert| &*alert.code).collect::<Vec<_>>(), ["check_faults"]);
 }

@@ -1,6 +1,6 @@
 //! The alerts about time. Each hint names the clock that is wrong, as far as the supers can know it.
 
-use api::view::Alert;
+use api::view::{Alert, AlertCode};
 use config::text::format_duration;
 use kernel::machine::features::FeatureLevel;
 use kernel::machine::state::Meta;
@@ -65,14 +65,13 @@ impl TimeHealth {
                                                   each super, and set the wrong clocks"
                 .into(),
         };
-        Alert::new("clock_off", format!("this machine's clock is {off} {direction} the cluster's time"), hint)
+        AlertCode::ClockOff.alert(format!("this machine's clock is {off} {direction} the cluster's time"), hint)
     }
 }
 
 fn time_jumped(jump_ms: i64) -> Alert {
     let (size, direction) = (format_duration(jump_ms.unsigned_abs()), if jump_ms < 0 { "back" } else { "forward" });
-    Alert::new(
-        "time_jumped",
+    AlertCode::TimeJumped.alert(
         format!("the cluster's time jumped {direction} by {size}, after a downtime or a change of the super's clock"),
         "if `date -u` shows the right time, `pingward cluster time confirm` ends this alert; otherwise set the clock, \
          and the cluster's time follows it",
