@@ -4,32 +4,27 @@
 //! These steps are the same for all sources: the API, the config file at a start or SIGHUP, and the demo's `swap`. If a
 //! policy fails admission, the active policy stays and the caller gets the findings.
 
-use std::collections::BTreeMap;
-use std::sync::{Arc, PoisonError, RwLock};
-use std::time::{Duration, Instant};
-
-use api::problem::{Code, Problem};
-use config::text::pluralize;
-use config::{Component, PolicySource, builtin};
-use kernel::base::id::{Digest, NodeId, RoundId, Seat};
-use kernel::base::limits::{CHUNK_BYTES, COMPONENT_BYTES};
-use kernel::machine::command::{AuthMethod, Author, Chunk, Command, Operate, Operation, Ready, Stage};
-use kernel::machine::outcome::{Rejection, Removed, Reply};
-use kernel::policies::decide::{LimitSettings, Slot};
-use policy::{Admitted, Engine, Findings, PreparedPolicy, admit};
-
-use crate::group::{Group, GroupError};
-
 mod approvals;
 mod compiling;
 mod config_file;
+mod staging;
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, PoisonError, RwLock};
+use std::time::Instant;
+
+use api::problem::{Code, Problem};
+use kernel::base::id::{Digest, NodeId, Seat};
+use kernel::machine::command::{AuthMethod, Command, Operate, Operation, Ready};
+use kernel::machine::outcome::{Rejection, Reply};
+use kernel::policies::decide::{LimitSettings, Slot};
+use policy::{Engine, Findings, PreparedPolicy};
+
+use crate::group::{Group, GroupError};
 
 pub use approvals::Unapproved;
-
-/// How long a swap waits until enough supers and validators have compiled its policy.
-const READY_TIMEOUT: Duration = Duration::from_secs(60);
-/// How often it checks that.
-const READY_INTERVAL: Duration = Duration::from_secs(1);
+pub use config_file::ReloadResult;
+pub use staging::{ProposalResult, Scheduled, Staged, describe_memory_reset};
 
 /// Compiles the cluster's policies on one super, and proposes new policies to the group. Clones share the compiled
 /// policies.
@@ -61,69 +56,6 @@ enum Preparation {
     /// The compilation failed. It is retried, because the cause may be temporary, such as a busy machine or too little
     /// memory.
     Failed { tries: u32, retry_at: Instant },
-}
-
-/// The result of proposing a policy for a slot.
-#[derive(Clone, Debug)]
-pub enum ProposalResult {
-    /// The policy is already active or scheduled.
-    Unchanged { policy: Digest },
-    /// The config file names another policy than the cluster, and the cluster's policy applies. Either the file names
-    /// the same policy as before, or the file may not change this cluster: see `protocol.md#policy-changes`.
-    OverriddenByCluster {
-        /// The policy in the file.
-        file: Digest,
-        /// The active policy; `None` = the slot is neutral.
-        active: Option<Digest>,
-    },
-    /// The policy will be active from a later round on.
-    Scheduled(Scheduled),
-    /// The policy is staged, but lacks approvals; the active policy stays.
-    Unapproved(Unapproved),
-    /// The policy cannot be read or failed admission; the active policy stays.
-    Refused {
-        /// The file or the builtin that contains the policy.
-        component: String,
-        /// The reasons and their remedies, one line each.
-        findings: Vec<String>,
-    },
-}
-
-/// A policy that was scheduled.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Scheduled {
-    pub policy: Digest,
-    /// Its name and version.
-    pub name: String,
-    /// The first round that it decides.
-    pub first_round: RoundId,
-    /// Number of members whose policy memory does not carry over from the active policy; 0 = no memory is lost.
-    pub memory_empty: u64,
-    /// Number of members whose strikes do not carry over from the active policy; 0 = no strikes are lost.
-    pub strikes_reset: u64,
-}
-
-/// A policy that was staged.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Staged {
-    pub policy: Digest,
-    /// Like [`Scheduled::memory_empty`], if the policy were activated now.
-    pub memory_empty: u64,
-    /// Like [`Scheduled::strikes_reset`], if the policy were activated now.
-    pub strikes_reset: u64,
-    /// The candidate that was removed because the slot had reached its limit of candidates.
-    pub removed: Option<Removed>,
-}
-
-#[derive(Clone, Debug)]
-pub struct ReloadResult {
-    /// The result for each slot that the config names.
-    pub slots: Vec<(Slot, ProposalResult)>,
-    /// The cluster settings that the file changed, as `key = value`. Settings that were removed from the file are not
-    /// included.
-    pub settings: Vec<String>,
-    /// Why the cluster rejected the settings; `None` = it accepted them.
-    pub settings_refused: Option<String>,
 }
 
 /// Why a policy or a setting could not be changed, apart from mistakes in the policy itself.
@@ -209,177 +141,6 @@ impl PolicyManager {
         f(&mut self.inner.prepared.write().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// Stages a policy and schedules it for its slot, from the earliest round that the cluster's settings allow.
-    ///
-    /// # Errors
-    /// [`PolicyError`] when the cluster rejects or does not answer a step. An invalid component is not an error: the
-    /// result is then [`ProposalResult::Refused`].
-    pub async fn swap(&self, slot: Slot, source: &PolicySource, by: AuthMethod) -> Result<ProposalResult, PolicyError> {
-        let _guard = self.inner.change_lock.lock().await;
-        match self.read_source(source).await? {
-            Ok(bytes) => self.stage_and_activate(slot, source, bytes, by).await,
-            Err(refused) => Ok(refused),
-        }
-    }
-
-    async fn stage_and_activate(
-        &self,
-        slot: Slot,
-        source: &PolicySource,
-        bytes: Arc<[u8]>,
-        by: AuthMethod,
-    ) -> Result<ProposalResult, PolicyError> {
-        let policy = digest_of(&bytes, &source.config);
-        if self.inner.group.read(|state| approvals::target(state, slot)) == Some(policy) {
-            return Ok(ProposalResult::Unchanged { policy });
-        }
-        let (unapproved, is_staged) =
-            self.inner.group.read(|state| (Unapproved::of(state, slot, policy), state.policies.contains_key(&policy)));
-        // A policy that waits for approvals is staged only once, however often the file is read.
-        if (unapproved.is_none() || !is_staged)
-            && let Err(findings) = self.stage(slot, bytes, &source.config, by, None).await?
-        {
-            return Ok(ProposalResult::Refused { component: source.component.to_string(), findings: lines(&findings) });
-        }
-        if let Some(unapproved) = unapproved {
-            return Ok(ProposalResult::Unapproved(unapproved));
-        }
-        let name = self.inner.group.read(|state| {
-            let row = state.policies.get(&policy);
-            row.map(|row| format!("{} {}", row.description.name, row.description.version)).unwrap_or_default()
-        });
-        let operation = Operation::Activate { slot, policy, round: None };
-        let began = Instant::now();
-        let reply = loop {
-            match self.operate(by, &source.component.to_string(), operation.clone()).await {
-                // Other nodes are still compiling the policy. A config file must not delay a start or a reload.
-                Err(PolicyError::Rejected {
-                    reject: Rejection::NotReady { .. } | Rejection::ValidatorsNotReady { .. },
-                    ..
-                }) if by != AuthMethod::File && began.elapsed() < READY_TIMEOUT => {
-                    tokio::time::sleep(READY_INTERVAL).await
-                }
-                reply => break reply?,
-            }
-        };
-        let Reply::From { round: first_round, memory_empty, strikes_reset } = reply else {
-            return Err(unexpected_reply("activating", &reply));
-        };
-        Ok(ProposalResult::Scheduled(Scheduled { policy, name, first_round, memory_empty, strikes_reset }))
-    }
-
-    /// Stages a component with a config as a candidate of a slot. This super admits and replicates it; then each super
-    /// compiles and acknowledges it. `config` is canonical JSON. Returns the findings if the component fails admission.
-    /// See `protocol.md#policy-changes`.
-    ///
-    /// # Errors
-    /// The same as for [`PolicyManager::swap`].
-    pub async fn stage_candidate(
-        &self,
-        slot: Slot,
-        bytes: Arc<[u8]>,
-        config: &str,
-        by: AuthMethod,
-        author: Option<Author>,
-    ) -> Result<Result<Staged, Findings>, PolicyError> {
-        let _guard = self.inner.change_lock.lock().await;
-        self.stage(slot, bytes, config, by, author).await
-    }
-
-    /// Admits a component, uploads and stages it through the log, and acknowledges it. Returns the findings if it fails
-    /// admission.
-    async fn stage(
-        &self,
-        slot: Slot,
-        bytes: Arc<[u8]>,
-        config: &str,
-        by: AuthMethod,
-        author: Option<Author>,
-    ) -> Result<Result<Staged, Findings>, PolicyError> {
-        // A super of an earlier release could not decode a command that names a newer slot.
-        if !self.inner.group.read(|state| state.has_level(slot.level())) {
-            let what = format!("the slot {slot}: it needs feature level {}; upgrade all supers first", slot.level());
-            return Err(PolicyError::Rejected { step: "staging", reject: Rejection::Malformed { what } });
-        }
-        let limits = self.inner.group.read(|state| state.meta.settings.policy_limits());
-        let admitted = match self.admit(slot, Arc::clone(&bytes), config.to_string(), limits).await? {
-            Ok(admitted) => admitted,
-            Err(findings) => return Ok(Err(findings)),
-        };
-        let policy = admitted.digest;
-        self.upload(admitted.component, &bytes).await?;
-        let stage = Stage {
-            slot,
-            component: admitted.component,
-            config: config.to_string(),
-            description: admitted.description.clone(),
-            by,
-            now_ms: self.inner.group.now_ms(),
-            author,
-        };
-        // Cache the compiled policy before the state contains it. Otherwise the task that watches the state would
-        // compile it again.
-        self.update_prepared(|all| all.insert(policy, Preparation::Ready(admitted.policy)));
-        let reply = match self.propose("staging", Command::Stage(stage)).await {
-            Ok(reply) => reply,
-            Err(error) => {
-                if !self.inner.group.read(|state| state.policies.contains_key(&policy)) {
-                    self.update_prepared(|all| all.remove(&policy));
-                }
-                return Err(error);
-            }
-        };
-        let Reply::Staged { memory_empty, strikes_reset, removed, .. } = reply else {
-            return Err(unexpected_reply("staging", &reply));
-        };
-        // The leader can answer before this super has applied the command, and the next steps read the local state.
-        self.inner.group.linearizable().await?;
-        ignore_retryable(self.acknowledge(policy).await)?;
-        Ok(Ok(Staged { policy, memory_empty, strikes_reset, removed }))
-    }
-
-    /// Checks a component for admission, without changing anything.
-    ///
-    /// # Errors
-    /// [`PolicyError::Compiler`] when the compiling thread panicked.
-    pub async fn admit(
-        &self,
-        slot: Slot,
-        bytes: Arc<[u8]>,
-        config: String,
-        limits: LimitSettings,
-    ) -> Result<Result<Admitted, Findings>, PolicyError> {
-        let engine = self.inner.engine.clone();
-        tokio::task::spawn_blocking(move || admit(&engine, slot, &bytes, &config, &limits))
-            .await
-            .map_err(|_| PolicyError::Compiler)
-    }
-
-    async fn upload(&self, component: Digest, bytes: &[u8]) -> Result<(), PolicyError> {
-        let size = u32::try_from(bytes.len()).unwrap_or(u32::MAX);
-        let mut offset = 0_u32;
-        // Allow one more attempt than there are chunks: an earlier upload may be unfinished, and the first reply then
-        // names the offset at which to continue.
-        let mut tries = bytes.len().div_ceil(CHUNK_BYTES) + 1;
-        while offset < size {
-            let rest = bytes.get(offset as usize..).unwrap_or_default();
-            let bytes = rest.get(..CHUNK_BYTES).unwrap_or(rest).to_vec();
-            let chunk = Chunk { component, size, offset, bytes };
-            offset = match self.propose("uploading", Command::Chunk(chunk)).await {
-                Ok(Reply::Received { bytes }) => bytes,
-                Ok(other) => return Err(unexpected_reply("uploading", &other)),
-                Err(PolicyError::Rejected { reject: Rejection::BadChunk { received, .. }, .. })
-                    if tries > 0 && received != offset =>
-                {
-                    received
-                }
-                Err(error) => return Err(error),
-            };
-            tries = tries.saturating_sub(1);
-        }
-        Ok(())
-    }
-
     /// Reports to the group that a policy can run on this super, unless the state already contains this
     /// acknowledgement.
     async fn acknowledge(&self, policy: Digest) -> Result<(), PolicyError> {
@@ -410,35 +171,6 @@ impl PolicyManager {
     async fn propose(&self, step: &'static str, command: Command) -> Result<Reply, PolicyError> {
         self.inner.group.propose(command).await?.map_err(|reject| PolicyError::Rejected { step, reject })
     }
-
-    async fn read_source(&self, source: &PolicySource) -> Result<Result<Arc<[u8]>, ProposalResult>, PolicyError> {
-        let refused = |finding: String| {
-            Ok(Err(ProposalResult::Refused { component: source.component.to_string(), findings: vec![finding] }))
-        };
-        match &source.component {
-            Component::Builtin(name) => match builtin::find(name) {
-                Some(builtin) => Ok(Ok(builtin.component.into())),
-                None => {
-                    let known: Vec<_> = builtin::ALL.iter().map(|builtin| builtin.name).collect();
-                    refused(format!("there is no builtin policy with this name; this release has {}", known.join(", ")))
-                }
-            },
-            Component::File(path) => {
-                let path = path.clone();
-                let read =
-                    tokio::task::spawn_blocking(move || config::input::read_bytes(&path, COMPONENT_BYTES as u64)).await;
-                match read.map_err(|_| PolicyError::Compiler)? {
-                    Ok(bytes) => Ok(Ok(bytes.into())),
-                    Err(error) if config::input::is_too_large(&error) => {
-                        refused(format!("{error}; build it with `pingward policy build`"))
-                    }
-                    Err(error) => {
-                        refused(format!("the file cannot be read: {error}; check the path and its permissions"))
-                    }
-                }
-            }
-        }
-    }
 }
 
 /// Ignores errors after which the caller retries, for example because the group has no leader. Only the end of the
@@ -454,23 +186,6 @@ fn ignore_retryable(result: Result<(), PolicyError>) -> Result<(), PolicyError> 
     }
 }
 
-/// Describes what happens to members' memory and strikes when the policy changes.
-#[must_use]
-pub fn describe_memory_reset(memory_empty: u64, strikes_reset: u64) -> String {
-    let memory = match memory_empty {
-        0 => "memory is preserved".to_owned(),
-        empty => format!("memory of {} starts empty", pluralize(&empty, "member", "members")),
-    };
-    match strikes_reset {
-        0 => memory,
-        count => format!(
-            "{memory}; strikes of {} start at 0 or at this policy's saved values, because each policy counts its own \
-             strikes",
-            pluralize(&count, "member", "members")
-        ),
-    }
-}
-
 fn lines(findings: &Findings) -> Vec<String> {
     findings.0.iter().map(ToString::to_string).collect()
 }
@@ -478,13 +193,4 @@ fn lines(findings: &Findings) -> Vec<String> {
 /// The reason and the remedy of a rejection, with the same text as in the API.
 fn describe_rejection(reject: &Rejection) -> String {
     Problem::from(reject.clone()).summary()
-}
-
-fn unexpected_reply(step: &'static str, reply: &Reply) -> PolicyError {
-    let what = format!("unexpected reply to {step}: {reply:?}");
-    PolicyError::Rejected { step, reject: Rejection::Malformed { what } }
-}
-
-fn digest_of(bytes: &[u8], config: &str) -> Digest {
-    Digest::of_policy(Digest::of(bytes), Digest::of(config.as_bytes()))
 }

@@ -1,6 +1,8 @@
 //! Starts a validator. It first learns its cluster, then opens its stored records, and then connects to the supers and
 //! serves requests.
 
+use std::net::SocketAddr;
+use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::{Context as _, bail};
@@ -17,15 +19,16 @@ use net::known_peers::KnownPeers;
 use net::listen::Gate;
 use net::tasks::{infallible, run_until};
 use net::{announce, disk_space, tls};
-use policy::Compiler;
-use records::archive::Archive;
+use policy::{Compiler, Engine};
+use records::archive::{self, Archive};
 use records::feed::SealedFeed;
 use records::retention::RetentionLimits;
 use records::submit::Ingress;
 use records::sync::RecordSync;
-use records::{RecordsPart, archive, recovery};
+use records::{RecordsPart, recovery};
 use server::{Base, Node, Starting, bind};
 use store::{Disk, Records};
+use tokio::net::TcpListener;
 use tokio::sync::{Notify, watch};
 
 use crate::signer::{Signer, ValidatorFaults};
@@ -57,166 +60,210 @@ async fn start_validator(base: Base, options: ValidatorOptions) -> anyhow::Resul
         tracing::warn!(note, "config warning");
     }
     let listener = bind(config.grpc, "listen.grpc").await?;
-    let grpc_address = listener.local_addr()?;
-    let is_persistent = options.records.is_none() && config.storage == Storage::Disk;
-    let known = if is_persistent { KnownPeers::open(&config.data_dir)? } else { KnownPeers::in_memory() };
-    let known = known.with_restart(base.options.restart.clone());
-    known.set_configured(&config.supers);
-    let dialer =
-        Dialer { key: base.key.clone(), known: known.clone(), network_faults: base.options.network_faults.clone() };
-    let directory_cache =
-        DirectoryCache::open(dialer.clone(), &config.cluster_id, is_persistent.then_some(config.data_dir.as_path()));
-    let tasks = base.tasks.clone();
-    let draining = tasks.draining();
-
-    // Each signature contains the cluster's id and genesis. So the validator must first get them from a super or a
-    // bootstrap node.
-    let sources: Vec<PeerAddress> = config.supers.iter().chain(&config.bootstrap).cloned().collect();
-    if sources.is_empty() {
-        bail!("cluster.supers is empty: a validator needs the address of a super, such as [\"10.0.0.1:7001\"]");
-    }
-    let cluster = match known.cluster() {
-        Some(cluster) => cluster,
-        None => {
-            tracing::info!("requesting the directory");
-            base.startup_router
-                .set_waiting_for("no super or bootstrap node has answered yet; is one of cluster.supers running?");
-            let directory = tokio::select! {
-                directory = directory_cache.fetch_first(&sources) => directory,
-                () = draining.cancelled() => bail!("stopped before a super or bootstrap node answered"),
-            };
-            let cluster: ClusterId = directory.cluster.parse().context("the directory has an invalid cluster id")?;
-            known.pin_cluster(&cluster)?;
-            cluster
-        }
-    };
-    let retention = RetentionLimits::of(&config.records);
-    let store = match options.records {
-        Some(disk) => Arc::new(Records::open(&disk, cluster.genesis)?),
-        None if is_persistent => {
-            base.startup_router.set_waiting_for("the validator is verifying its records");
-            let opened = archive::open(&config.data_dir, cluster.genesis, retention).await;
-            Arc::new(opened.map_err(|error| disk_space::explain(error, &config.data_dir))?)
-        }
-        None => Arc::new(Records::open(&Disk::memory(), cluster.genesis)?),
-    };
+    let grpc = listener.local_addr()?;
+    let folder = (options.records.is_none() && config.storage == Storage::Disk).then_some(config.data_dir.as_path());
+    let dialer = open_dialer(&base, folder)?;
+    let directory_cache = DirectoryCache::open(dialer.clone(), &config.cluster_id, folder);
+    let cluster = learn_cluster(&base, &dialer.known, &directory_cache).await?;
+    let store = Arc::new(open_records(&base, options.records, folder, &cluster).await?);
     let feed = SealedFeed::default();
     feed.publish([], store.complete_to()?);
+
     let cache = base.has_folder.then(|| compiler::cache(&config.data_dir, &base.key));
     let engine = compiler::engine(options.compiler, cache)?;
-    let validators = ValidatorConnections::new(dialer.clone());
     let (signer, persisting) = Signer::new(
         base.key.clone(),
         cluster.clone(),
         Arc::clone(&store),
         engine.clone(),
-        validators,
+        ValidatorConnections::new(dialer.clone()),
         options.faults,
         feed.clone(),
     );
     signer.abstain_to(store.abstain_to()?);
-    tasks.spawn_dependency("persisting batches", infallible(persisting));
+    base.tasks.spawn_dependency("persisting batches", infallible(persisting));
 
     let view = watch::Sender::new(ValidatorView::default());
-    let supers = server::watch_supers(&known, Some(view.subscribe()), &tasks);
-    let (ingress, forwarding) = Ingress::new(dialer.clone(), supers.clone(), draining.clone());
-    tasks.spawn("forwarding records", infallible(forwarding));
-    let sync = RecordSync {
-        dialer: dialer.clone(),
-        directory: directory_cache.directory(),
-        stale: directory_cache.stale(),
-        store: Arc::clone(&store),
-        feed: feed.clone(),
-        cluster: cluster.to_string(),
-        streams_all: true,
-        complete_until_ms: Arc::default(),
-    };
-    let folder = is_persistent.then(|| config.data_dir.clone());
-    let recovering = recovery::keep_open(Arc::clone(&store), folder, base.options.restart.clone(), draining.clone());
-    tasks.spawn("the disk of records", infallible(recovering));
-    let pruning = retention.run(Arc::clone(&store), feed.complete_to(), draining.clone());
-    tasks.spawn("limiting stored records", infallible(pruning));
+    let supers = server::watch_supers(&dialer.known, Some(view.subscribe()), &base.tasks);
+    let startup = Startup { base: &base, folder, dialer, directory_cache, cluster, store, signer, view, supers };
     let missing_records = Arc::new(Notify::new());
-    // Start with one notification, so that the batches that were sealed while this validator was offline are fetched at
-    // once.
-    missing_records.notify_one();
-    tasks.spawn(
-        "fetching missing batches",
-        infallible(sync.clone().run(Some(Arc::clone(&missing_records)), draining.clone())),
-    );
-    let info = announce::own_info(config.role, &config.name, base.rest_address);
-    let announced_to = supers.clone();
-    let announcing = announce::run(
-        dialer.clone(),
-        config.cluster_id.clone(),
-        Box::new(move || announced_to.borrow().clone()),
-        info,
-        draining.clone(),
-    );
-    tasks.spawn("announcing this node", infallible(announcing));
-    let (_, is_needed) = watch::channel(true);
-    let refreshing = directory_cache.clone().run(
-        supers.clone(),
-        config.bootstrap.clone(),
-        REFRESH_INTERVAL,
-        is_needed,
-        draining.clone(),
-    );
-    tasks.spawn("the directory", infallible(refreshing));
-    let statement_signer = StatementSigner {
-        dialer: dialer.clone(),
-        cluster: cluster.clone(),
-        view: view.subscribe(),
-        engine,
-        file: is_persistent.then(|| config.data_dir.join(CHECKPOINT_FILE)),
-        accepted: RoundId(config.accept_until_round),
-    };
-    tasks.spawn("statements", infallible(Box::pin(statement_signer.run(draining.clone()))));
-    let super_streams = SuperStreams {
-        dialer,
-        name: config.name.clone(),
-        cluster: cluster.clone(),
-        signer: signer.clone(),
-        store: Arc::clone(&store),
-        supers,
-        stale: directory_cache.stale(),
-        missing_records,
-        view: view.clone(),
-        handshake_lock: Arc::default(),
-    };
-    tasks.spawn("streams to supers", infallible(super_streams.run(draining.clone())));
+    let records = startup.start_records(feed, Arc::clone(&missing_records));
+    startup.start_statements(engine);
+    startup.connect_to_supers(missing_records);
+    startup.serve(listener)?;
+    startup.ask_to_join(grpc);
 
-    let limits = base.grpc_limits();
-    let gate = Gate::new(limits, base.metrics.connections_refused.clone());
-    let max_streams = usize::try_from(config.records.streams).unwrap_or(usize::MAX);
-    let record_service =
-        record_server::server(cluster.clone(), signer.clone(), Arc::clone(&store), max_streams, draining.clone());
-    let services = NodeServices::default().with(record_service).with_max_calls(KEEPER_CALLS);
-    let served = services.serve(listener, gate, tls::server_config(&base.key)?, draining.clone());
-    tasks.spawn("gRPC", infallible(served));
-    let address = config.advertise.as_ref().map_or_else(|| grpc_address.to_string(), ToString::to_string);
-    if let Some(application) = Application::of(config, &base.key, TrustedRole::Validator, address) {
-        let supers = known.supers();
-        tasks.spawn_connection("asking to join", run_until(draining.clone(), application.run(known, supers, None)));
+    let Startup { cluster, signer, view, .. } = startup;
+    let events = Events::new(system_time_ms());
+    records.publish_events(events.clone(), &base.tasks);
+    let context = base.context(events, Arc::new(ValidatorPart { view: view.subscribe(), signer, records }));
+    let (node, rest) = (base.key.id(), base.rest_address);
+    tracing::info!(%node, name = config.name, %cluster, %grpc, %rest, "starting validator");
+    base.finish(&context, Some(grpc))
+}
+
+fn open_dialer(base: &Base, folder: Option<&Path>) -> anyhow::Result<Dialer> {
+    let known = folder.map_or_else(|| Ok(KnownPeers::in_memory()), KnownPeers::open)?;
+    let known = known.with_restart(base.options.restart.clone());
+    known.set_configured(&base.config.supers);
+    Ok(Dialer { key: base.key.clone(), known, network_faults: base.options.network_faults.clone() })
+}
+
+/// Each signature contains the cluster's id and genesis. So a new validator must first get them from a super or a
+/// bootstrap node.
+async fn learn_cluster(base: &Base, known: &KnownPeers, directory_cache: &DirectoryCache) -> anyhow::Result<ClusterId> {
+    let sources: Vec<PeerAddress> = base.config.supers.iter().chain(&base.config.bootstrap).cloned().collect();
+    if sources.is_empty() {
+        bail!("cluster.supers is empty: a validator needs the address of a super, such as [\"10.0.0.1:7001\"]");
+    }
+    if let Some(cluster) = known.cluster() {
+        return Ok(cluster);
+    }
+    tracing::info!("requesting the directory");
+    base.startup_router
+        .set_waiting_for("no super or bootstrap node has answered yet; is one of cluster.supers running?");
+    let draining = base.tasks.draining();
+    let directory = tokio::select! {
+        directory = directory_cache.fetch_first(&sources) => directory,
+        () = draining.cancelled() => bail!("stopped before a super or bootstrap node answered"),
+    };
+    let cluster: ClusterId = directory.cluster.parse().context("the directory has an invalid cluster id")?;
+    known.pin_cluster(&cluster)?;
+    Ok(cluster)
+}
+
+async fn open_records(
+    base: &Base,
+    disk: Option<Disk>,
+    folder: Option<&Path>,
+    cluster: &ClusterId,
+) -> anyhow::Result<Records> {
+    let Some(folder) = folder else { return Ok(Records::open(&disk.unwrap_or_else(Disk::memory), cluster.genesis)?) };
+    base.startup_router.set_waiting_for("the validator is verifying its records");
+    let opened = archive::open(folder, cluster.genesis, RetentionLimits::of(&base.config.records)).await;
+    opened.map_err(|error| disk_space::explain(error, folder))
+}
+
+/// What the tasks of a validator share.
+struct Startup<'a> {
+    base: &'a Base,
+    /// `None` if the validator stores nothing in its data folder.
+    folder: Option<&'a Path>,
+    dialer: Dialer,
+    directory_cache: DirectoryCache,
+    cluster: ClusterId,
+    store: Arc<Records>,
+    signer: Signer,
+    view: watch::Sender<ValidatorView>,
+    supers: watch::Receiver<Vec<PeerAddress>>,
+}
+
+impl Startup<'_> {
+    /// Starts the tasks that forward new records, fetch missing ones and delete old ones.
+    fn start_records(&self, feed: SealedFeed, missing_records: Arc<Notify>) -> RecordsPart {
+        let Base { config, tasks, options, .. } = self.base;
+        let (ingress, forwarding) = Ingress::new(self.dialer.clone(), self.supers.clone(), tasks.draining());
+        tasks.spawn("forwarding records", infallible(forwarding));
+        let folder = self.folder.map(Path::to_path_buf);
+        let recovering =
+            recovery::keep_open(Arc::clone(&self.store), folder, options.restart.clone(), tasks.draining());
+        tasks.spawn("the disk of records", infallible(recovering));
+        let retention = RetentionLimits::of(&config.records);
+        let pruning = retention.run(Arc::clone(&self.store), feed.complete_to(), tasks.draining());
+        tasks.spawn("limiting stored records", infallible(pruning));
+        let sync = RecordSync {
+            dialer: self.dialer.clone(),
+            directory: self.directory_cache.directory(),
+            stale: self.directory_cache.stale(),
+            store: Arc::clone(&self.store),
+            feed: feed.clone(),
+            cluster: self.cluster.to_string(),
+            streams_all: true,
+            complete_until_ms: Arc::default(),
+        };
+        // The batches that were sealed while this validator was offline are fetched at once.
+        missing_records.notify_one();
+        tasks.spawn("fetching missing batches", infallible(sync.clone().run(Some(missing_records), tasks.draining())));
+        RecordsPart {
+            cluster: watch::channel(Some(self.cluster.clone())).1,
+            ingress,
+            sync: watch::channel(Some(sync)).1,
+            store: watch::channel(Some(Arc::clone(&self.store))).1,
+            open_failure: watch::channel(None).1,
+            archive: Archive::new(self.folder),
+            feed,
+            accepts_raw: config.records.raw_open,
+            directory: self.directory_cache.directory(),
+            has_no_validators: watch::channel(false).1,
+            keys: Arc::default(),
+        }
     }
 
-    let (node, rest) = (base.key.id(), base.rest_address);
-    let events = Events::new(system_time_ms());
-    let records = RecordsPart {
-        cluster: watch::channel(Some(cluster.clone())).1,
-        ingress,
-        sync: watch::channel(Some(sync)).1,
-        store: watch::channel(Some(store)).1,
-        open_failure: watch::channel(None).1,
-        archive: Archive::new(is_persistent.then_some(config.data_dir.as_path())),
-        feed,
-        accepts_raw: config.records.raw_open,
-        directory: directory_cache.directory(),
-        has_no_validators: watch::channel(false).1,
-        keys: Arc::default(),
-    };
-    records.publish_events(events.clone(), &tasks);
-    let context = base.context(events, Arc::new(ValidatorPart { view: view.subscribe(), signer, records }));
-    tracing::info!(%node, name = config.name, %cluster, grpc = %grpc_address, %rest, "starting validator");
-    base.finish(&context, Some(grpc_address))
+    fn start_statements(&self, engine: Engine) {
+        let signer = StatementSigner {
+            dialer: self.dialer.clone(),
+            cluster: self.cluster.clone(),
+            view: self.view.subscribe(),
+            engine,
+            file: self.folder.map(|folder| folder.join(CHECKPOINT_FILE)),
+            accepted: RoundId(self.base.config.accept_until_round),
+        };
+        self.base.tasks.spawn("statements", infallible(Box::pin(signer.run(self.base.tasks.draining()))));
+    }
+
+    /// Announces this node to the supers, refreshes their directory, and opens the streams on which batches arrive.
+    fn connect_to_supers(&self, missing_records: Arc<Notify>) {
+        let Base { config, tasks, rest_address, .. } = self.base;
+        let info = announce::own_info(config.role, &config.name, *rest_address);
+        let supers = self.supers.clone();
+        let announced_to = Box::new(move || supers.borrow().clone());
+        let announcing =
+            announce::run(self.dialer.clone(), config.cluster_id.clone(), announced_to, info, tasks.draining());
+        tasks.spawn("announcing this node", infallible(announcing));
+        let (_, is_needed) = watch::channel(true);
+        let refreshing = self.directory_cache.clone().run(
+            self.supers.clone(),
+            config.bootstrap.clone(),
+            REFRESH_INTERVAL,
+            is_needed,
+            tasks.draining(),
+        );
+        tasks.spawn("the directory", infallible(refreshing));
+        let streams = SuperStreams {
+            dialer: self.dialer.clone(),
+            name: config.name.clone(),
+            cluster: self.cluster.clone(),
+            signer: self.signer.clone(),
+            store: Arc::clone(&self.store),
+            supers: self.supers.clone(),
+            stale: self.directory_cache.stale(),
+            missing_records,
+            view: self.view.clone(),
+            handshake_lock: Arc::default(),
+        };
+        tasks.spawn("streams to supers", infallible(streams.run(tasks.draining())));
+    }
+
+    /// Starts the gRPC server for other validators and followers.
+    fn serve(&self, listener: TcpListener) -> anyhow::Result<()> {
+        let Base { config, tasks, key, metrics, .. } = self.base;
+        let gate = Gate::new(self.base.grpc_limits(), metrics.connections_refused.clone());
+        let max_streams = usize::try_from(config.records.streams).unwrap_or(usize::MAX);
+        let (cluster, store) = (self.cluster.clone(), Arc::clone(&self.store));
+        let service = record_server::server(cluster, self.signer.clone(), store, max_streams, tasks.draining());
+        let services = NodeServices::default().with(service).with_max_calls(KEEPER_CALLS);
+        tasks.spawn("gRPC", infallible(services.serve(listener, gate, tls::server_config(key)?, tasks.draining())));
+        Ok(())
+    }
+
+    /// Asks the supers to add this validator, if its config allows that.
+    fn ask_to_join(&self, grpc: SocketAddr) {
+        let Base { config, tasks, key, .. } = self.base;
+        let address = config.advertise.as_ref().map_or_else(|| grpc.to_string(), ToString::to_string);
+        if let Some(application) = Application::of(config, key, TrustedRole::Validator, address) {
+            let known = &self.dialer.known;
+            let applying = application.run(known.clone(), known.supers(), None);
+            tasks.spawn_connection("asking to join", run_until(tasks.draining(), applying));
+        }
+    }
 }

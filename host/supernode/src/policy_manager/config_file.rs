@@ -15,15 +15,25 @@ use kernel::machine::features::FeatureLevel;
 use kernel::machine::state::State;
 use kernel::policies::decide::Slot;
 
-use super::{
-    PolicyError, PolicyManager, ProposalResult, ReloadResult, describe_memory_reset, describe_rejection, digest_of,
-};
+use super::staging::digest_of;
+use super::{PolicyError, PolicyManager, ProposalResult, describe_memory_reset, describe_rejection};
 
 /// The policies and settings in a config file.
 #[derive(Clone, Debug, Default)]
 pub(super) struct FileContent {
     settings: Vec<SettingChange>,
     policies: Vec<(Slot, Digest)>,
+}
+
+#[derive(Clone, Debug)]
+pub struct ReloadResult {
+    /// The result for each slot that the config names.
+    pub slots: Vec<(Slot, ProposalResult)>,
+    /// The cluster settings that the file changed, as `key = value`. Settings that were removed from the file are not
+    /// included.
+    pub settings: Vec<String>,
+    /// Why the cluster rejected the settings; `None` = it accepted them.
+    pub settings_refused: Option<String>,
 }
 
 impl PolicyManager {

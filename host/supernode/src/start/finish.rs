@@ -1,0 +1,170 @@
+//! The last steps of a start, which need the cluster's state.
+
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use anyhow::bail;
+use api::events::Events;
+use config::Config;
+use kernel::machine::state::State;
+use kernel::policies::decide::Slot;
+use net::tasks::Tasks;
+use rest::Context;
+use server::{Base, Node};
+
+use super::addresses;
+use super::replica::Replica;
+use crate::SuperPart;
+use crate::group::Group;
+use crate::policy_manager::{ProposalResult, ReloadResult};
+use crate::rounds::main_loop::Supernode;
+use crate::shadow::{self, ShadowRunner};
+
+pub(super) struct Startup {
+    pub part: Arc<SuperPart>,
+    pub replica: Replica,
+    pub grpc: SocketAddr,
+    pub rest: SocketAddr,
+    /// Whether this super, if it is empty, waits until an operator adds it.
+    pub waits_for_operator: bool,
+}
+
+impl Startup {
+    /// Prepares the policies, opens the API, and starts `rounds`. A super that waits to be added to a cluster has no
+    /// state yet. It opens its API at once, and does the rest in a task, once it has joined.
+    pub async fn finish(self, base: Base, context: &Arc<Context>, rounds: Box<Supernode>) -> anyhow::Result<Node> {
+        let (group, tasks, config) = (self.part.group.clone(), base.tasks.clone(), base.config.clone());
+        base.startup_router.set_waiting_for("the super is preparing its policies");
+        let has_state = group.read(State::is_created);
+        let prepared = if has_state && group.exclusion().is_none() { self.prepare(&config).await } else { Ok(()) };
+        // A super that is excluded from its group serves only its own API, which shows the reason. This is checked
+        // again, because the super may learn of its exclusion while it prepares its policies.
+        if let Some(why) = group.exclusion() {
+            tracing::error!("this super does not participate in its group: {why}");
+            return Ok(base.finish(context, Some(self.grpc))?.with_replica(self.part));
+        }
+        prepared?;
+        let running = base.finish(context, Some(self.grpc))?.with_replica(self.part.clone());
+        let events = context.events.clone();
+        if has_state {
+            self.run_policies(events, &tasks);
+            tasks.spawn("the super's loop", Box::pin(rounds.run()));
+            return Ok(running);
+        }
+        if self.waits_for_operator {
+            self.replica.addresses.log_waiting(&config, self.part.node);
+        }
+        tasks.clone().spawn("joining", async move {
+            let draining = tasks.draining();
+            tokio::select! {
+                () = draining.cancelled() => return anyhow::Ok(()),
+                joined = group.wait_until_joined() => joined?,
+            }
+            self.prepare(&config).await?;
+            self.run_policies(events, &tasks);
+            rounds.run().await
+        });
+        Ok(running)
+    }
+
+    async fn prepare(&self, config: &Config) -> anyhow::Result<()> {
+        let (part, replica) = (&self.part, &self.replica);
+        // Compile the active policies before any round opens, even if this super reported them as ready before it
+        // restarted.
+        part.policies.compile_missing(&mut BTreeSet::new()).await?;
+        let reload = part.policies.apply_file(config).await?;
+        check_founder_policies(&part.group, &reload)?;
+        self.update_own_address().await;
+        part.listed.set(config);
+        if replica.addresses.is_alone() {
+            addresses::warn_missing_supers(&part.group, part.node);
+        }
+        if let Some(marker) = &replica.marker {
+            marker.write(&part.group.read(|state| state.meta.cluster.to_string()));
+        }
+        log_start(config, part, self.grpc, self.rest, replica.created);
+        Ok(())
+    }
+
+    /// Starts the tasks that run shadows and compile new policies.
+    fn run_policies(&self, events: Events, tasks: &Tasks) {
+        let part = &self.part;
+        let runner = Box::new(ShadowRunner {
+            group: part.group.clone(),
+            store: Arc::clone(&part.store),
+            policies: part.policies.clone(),
+            events,
+            metrics: Arc::clone(&part.metrics),
+            shadows: part.shadows.clone(),
+        });
+        tasks.spawn("shadows", shadow::run(runner, tasks.draining()));
+        tasks.spawn("preparing policies", part.policies.clone().run(tasks.draining()));
+    }
+
+    /// Updates the address of this super in the cluster's state, and so in the directory, after the super has moved.
+    /// This happens only if it is the only super. In a larger group an operator has to change the address.
+    async fn update_own_address(&self) {
+        let (ours, address) = (self.part.node, &self.replica.addresses.address);
+        let before = self.part.group.read(|state| match state.meta.seats.as_slice() {
+            [row] if row.holder.node == ours => Some(row.holder.address.clone()),
+            _ => None,
+        });
+        let Some(before) = before.filter(|before| before != address) else { return };
+        match self.part.group.add(ours, address.clone()).await {
+            Ok(_) => {
+                tracing::info!(from = before, to = address, "this super's address changed; updated it in the cluster")
+            }
+            Err(error) => {
+                let cure = format!("run `pingward cluster add {ours}@{address}`");
+                tracing::warn!(
+                    from = before, to = address, %error, cure,
+                    "this super's address changed, but the cluster could not be updated"
+                );
+            }
+        }
+    }
+}
+
+/// Fails if a policy of the config was rejected and its slot has no active policy for the first round. Later, a
+/// rejected policy changes nothing, because the active one stays.
+fn check_founder_policies(group: &Group, reload: &ReloadResult) -> anyhow::Result<()> {
+    for (slot, outcome) in &reload.slots {
+        let has_no_policy = group.read(|state| state.meta.settled.0 == 0 && state.slot(*slot).row.active.is_none());
+        if let ProposalResult::Refused { component, findings } = outcome
+            && has_no_policy
+        {
+            bail!("the {slot} policy {component} was rejected:\n  {}", findings.join("\n  "));
+        }
+    }
+    Ok(())
+}
+
+/// Logs what an operator needs to know about a super that has started.
+fn log_start(config: &Config, part: &SuperPart, grpc: SocketAddr, rest: SocketAddr, created: bool) {
+    for note in &config.warnings {
+        tracing::warn!(note, "config warning");
+    }
+    let (cluster, settled, members) =
+        part.group.read(|state| (state.meta.cluster.to_string(), state.meta.settled.0, state.queue.len()));
+    let message = if created { "created a new cluster" } else { "opened the existing cluster" };
+    let public_url = part.public_url.as_deref();
+    tracing::info!(cluster, node = %part.node, %grpc, %rest, public_url, settled, members, "{message}");
+    for slot in Slot::ALL {
+        let active = part.group.read(|state| {
+            state.active(slot).map(|(digest, row)| {
+                (digest, format!("{} {}", row.description.name, row.description.version), row.config.clone())
+            })
+        });
+        match active {
+            Some((policy, name, config)) => tracing::info!(slot = slot.name(), %policy, name, config, "policy active"),
+            None if slot == Slot::Check => {}
+            None => tracing::warn!(slot = slot.name(), "no active policy; the slot is neutral"),
+        }
+    }
+    if part.in_memory {
+        tracing::warn!(
+            "storage = \"memory\": acknowledged changes are lost at a restart, and every start creates a new cluster"
+        );
+    }
+}
