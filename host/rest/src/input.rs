@@ -1,5 +1,6 @@
 //! Parsing of client input: size-limited bodies, queries without unknown parameters, and ids.
 
+use std::error::Error as _;
 use std::str::FromStr;
 use std::time::Duration;
 
@@ -103,9 +104,7 @@ impl<S: Sync, T: DeserializeOwned> FromRequestParts<S> for QueryParams<T> {
     async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Problem> {
         let query = Query::<T>::try_from_uri(&parts.uri);
         query.map(|Query(params)| Self(params)).map_err(|error| {
-            let text = error.body_text();
-            let text = text.strip_prefix("Failed to deserialize query string: ").unwrap_or(&text);
-            Problem::new(Code::BadQuery, text)
+            Problem::new(Code::BadQuery, error.source().map_or_else(|| error.body_text(), ToString::to_string))
         })
     }
 }

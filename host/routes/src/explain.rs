@@ -37,8 +37,8 @@ use kernel::round::{Presence, fact};
 use kernel::settlement::exceptions::Exception;
 use kernel::settlement::grounds::{Grounds, PingResult, Sighting};
 use store::{Store, StoreError};
+use stored::{RecentRound, StoredRound, read_member_grounds, reasons_of};
 pub use stored::{StoredChecks, has_failed_check};
-use stored::{StoredRound, read_member_grounds, reasons_of};
 use supernode::early_warnings::EarlyWarnings;
 use supernode::group::Group;
 
@@ -82,6 +82,15 @@ pub enum ExplainError {
 struct Background {
     /// The exceptions that the explanation names.
     exceptions: Vec<Exception>,
+    /// The member's present standing.
+    standing: Standing,
+    /// The member's bits of [`fact`] in the explained round.
+    facts: u16,
+    /// The result of each super's ping in that round.
+    pings: Vec<PingResult>,
+    /// Why that round was suspect, as bits of [`kernel::round::cause`].
+    causes: u8,
+    recent: Vec<RecentRound>,
     /// The last settled round's observation; `None` if the member had none that counted.
     latest: Option<Observation>,
     /// The observation that led to the member's standing, if that is warned or worse.
@@ -131,6 +140,11 @@ pub fn explain(
     };
     let background = cluster.read_state(|state| Background {
         exceptions: stored.exceptions.clone(),
+        standing: member.hot.standing,
+        facts: stored.grounds.as_ref().map_or(0, |grounds| grounds.facts),
+        pings: stored.grounds.iter().flat_map(|grounds| &grounds.sightings).map(|one| one.result).collect(),
+        causes: stored.record.as_ref().map_or(0, |record| record.guard_result.causes),
+        recent: stored.recent.clone(),
         // In a suspect round, the supers may be the ones at fault.
         latest: latest.filter(|seen| *seen == Observation::Up || !state.meta.suspect),
         at_cause: stored.cause_grounds.as_ref().and_then(Observation::of),
@@ -150,7 +164,7 @@ pub fn explain(
             round: stored.round.0,
             summary: stored.record.as_ref().map(RoundSummary::of),
             seen: stored.grounds.as_ref().map(|grounds| seen(grounds, checks, state)),
-            recent: stored.recent.into_iter().map(Into::into).collect(),
+            recent: stored.recent.iter().map(|seen| seen.name().into()).collect(),
             last_up_round: nonzero_round(stored.last_up),
             check_policy,
             ban_policy,

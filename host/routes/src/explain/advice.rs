@@ -4,6 +4,7 @@
 
 use api::view::explanation::{Advice, Explanation};
 use config::text::format_utc;
+use kernel::base::standing::Standing;
 use kernel::round::{Presence, fact};
 use kernel::settlement::grounds::{Grounds, PingResult};
 
@@ -69,12 +70,13 @@ pub(super) fn all(explanation: &Explanation, background: &Background) -> Vec<Adv
         all.push(step("expelled", text, background.has_points.then_some(claim.as_str())));
     } else {
         all.extend(cause(explanation, background));
-        if checks::has_failed(explanation) && all.iter().all(|advice| advice.cause != "failed_check") {
-            all.push(repair(Fault::FailedCheck));
+        let repair_service = repair(Fault::FailedCheck);
+        if checks::has_failed(explanation) && all.iter().all(|advice| advice.cause != repair_service.cause) {
+            all.push(repair_service);
         }
-        all.extend(way_back(explanation));
+        all.extend(way_back(explanation, background.standing));
     }
-    all.extend(objections(explanation));
+    all.extend(objections(explanation, background.standing));
     all.extend(history(explanation));
     if background.lacks_payout_address && !now.retired && now.expelled.is_none() {
         let text = "This network makes payouts, and the node has no address for them. Payouts leave its points out.";
@@ -85,8 +87,8 @@ pub(super) fn all(explanation: &Explanation, background: &Background) -> Vec<Adv
 
 /// The advice for the cause of a bad standing, or of a miss that may lead to one.
 fn cause(explanation: &Explanation, background: &Background) -> Option<Advice> {
-    let now = &explanation.now;
-    let is_bad = now.standing != "good" && now.standing != "probation";
+    let (now, standing) = (&explanation.now, background.standing);
+    let is_bad = !matches!(standing, Standing::Good | Standing::Probation);
     let incident = explanation.last_incident.as_ref().filter(|incident| incident.standing == now.standing);
     let is_in_maintenance = now.maintenance.as_ref().is_some_and(|window| window.status == "active");
     Some(match (background.latest, background.at_cause) {
@@ -96,7 +98,7 @@ fn cause(explanation: &Explanation, background: &Background) -> Option<Advice> {
         _ if incident.is_some_and(|incident| incident.by_operator) && now.until_ms.is_some() => {
             step("operator", "An operator made this decision, so no repair ends it. An operator can lift it.", None)
         }
-        _ if now.out && now.standing != "banned" => {
+        _ if now.out && standing != Standing::Banned => {
             step("left", "Start the node, or its service, to earn points again.", Some("run"))
         }
         (Some(Observation::Down(_)), _) if is_in_maintenance => {
@@ -108,7 +110,7 @@ fn cause(explanation: &Explanation, background: &Background) -> Option<Advice> {
             let text = "The node was up, so the ban policy had another reason. Compare it with the network's rules.";
             linked(step("policy", text, None), "policies")
         }
-        _ if !is_bad || now.standing == "banned" => return None,
+        _ if !is_bad || standing == Standing::Banned => return None,
         (Some(Observation::Up), _) => {
             step("recovering", "The node is up again. Keep it running until its standing is good.", None)
         }
@@ -142,21 +144,22 @@ fn repair(fault: Fault) -> Advice {
 }
 
 /// How a member gets from a ban or a probation back to good standing.
-fn way_back(explanation: &Explanation) -> Option<Advice> {
-    let now = &explanation.now;
-    Some(match now.standing.as_ref() {
-        "banned" if now.until_ms.is_some() => {
+fn way_back(explanation: &Explanation, standing: Standing) -> Option<Advice> {
+    Some(match standing {
+        Standing::Banned if explanation.now.until_ms.is_some() => {
             step("banned", "Keep the node running: it connects when the ban ends, and returns on probation.", None)
         }
-        "banned" => step("banned", "Nothing keeps the node out any more. Start it, or its service.", Some("run")),
-        "probation" => {
+        Standing::Banned => {
+            step("banned", "Nothing keeps the node out any more. Start it, or its service.", Some("run"))
+        }
+        Standing::Probation => {
             step("probation", "Keep the node running. On probation, the ban policy may allow fewer misses.", None)
         }
-        _ => return None,
+        Standing::Good | Standing::Warned | Standing::Suspended => return None,
     })
 }
 
-fn objections(explanation: &Explanation) -> Vec<Advice> {
+fn objections(explanation: &Explanation, standing: Standing) -> Vec<Advice> {
     let (now, mut all) = (&explanation.now, Vec::new());
     if let Some(status) = &now.objection {
         let pause = now.may_object_ms.map(|ms| format!(" The next one is possible from {}.", format_utc(ms)));
@@ -164,7 +167,7 @@ fn objections(explanation: &Explanation) -> Vec<Advice> {
         let command = format!("objections {}", label(None, &explanation.node));
         all.push(linked(step("objection", text, Some(&command)), "objections"));
     }
-    let is_excluded = now.standing == "suspended" || now.standing == "banned" && now.until_ms.is_some();
+    let is_excluded = standing == Standing::Suspended || standing == Standing::Banned && now.until_ms.is_some();
     if is_excluded && now.may_object && now.expelled.is_none() {
         let text = "To object to the decision, say what happened. An operator then answers.";
         all.push(step("object", text, Some("object --reason TEXT")));

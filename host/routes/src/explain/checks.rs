@@ -2,18 +2,23 @@
 
 use api::view::explanation::{Explanation, SeenView, Situation};
 use api::view::{CheckView, MemberChecks};
+use kernel::base::standing::Standing;
+use kernel::checks::CheckMode;
+use kernel::checks::result::CheckOutcome::{self, Failed, Passed, Unknown};
+use kernel::settlement::grounds::PingResult;
 
+use super::Background;
 use super::sentences::policy_sentence;
 use super::spans::Sentence;
 
 /// Whether a failed check made the member down.
 pub(super) fn is_enforced(checks: Option<&MemberChecks>) -> bool {
-    checks.is_some_and(|checks| checks.mode == "enforce")
+    checks.is_some_and(|checks| checks.mode == CheckMode::Enforce.name())
 }
 
 /// Whether the member answered a ping in a round with checks. Its presence alone does not tell.
-pub(super) fn has_answered(seen: &SeenView) -> bool {
-    seen.checks.is_some() && seen.supers.iter().any(|sighting| sighting.result == "answered")
+pub(super) fn has_answered(seen: &SeenView, background: &Background) -> bool {
+    seen.checks.is_some() && background.pings.contains(&PingResult::Answered)
 }
 
 /// The checks of the explained round.
@@ -30,15 +35,15 @@ pub(super) fn in_round(explanation: &Explanation) -> Vec<Sentence> {
 }
 
 /// The member's place in the pool, and its latest checks unless they are those of the explained round.
-pub(super) fn now(now: &Situation, explained_round: u64) -> Vec<String> {
+pub(super) fn now(now: &Situation, standing: Standing, explained_round: u64) -> Vec<String> {
     let Some(in_pool) = now.in_pool else { return Vec::new() };
-    let outcome = now.checks.as_ref().map(|checks| checks.outcome.as_ref());
+    let outcome = now.checks.as_ref().map(|checks| outcome_of(&checks.outcome));
     let pool = match (in_pool, outcome) {
-        (true, Some("failed")) if now.suspect_rounds > 0 => {
+        (true, Some(Failed)) if now.suspect_rounds > 0 => {
             "Its service stays in the pool, because suspect rounds do not change the pool."
         }
         (true, _) => "Its service is in the pool.",
-        (false, Some("passed")) if now.standing != "suspended" && now.standing != "banned" => {
+        (false, Some(Passed)) if !standing.is_excluded() => {
             "Its service is not in the pool. That needs a trusted round in which it passes at its published endpoint, \
              and no maintenance."
         }
@@ -46,7 +51,7 @@ pub(super) fn now(now: &Situation, explained_round: u64) -> Vec<String> {
     };
     let mut text = Vec::new();
     // The reason of a policy can promise that the next answer helps.
-    if is_enforced(now.checks.as_ref()) && outcome == Some("failed") {
+    if is_enforced(now.checks.as_ref()) && outcome == Some(Failed) {
         text.push("Checks are enforced, so an answer counts only if the service passes too.".into());
     }
     text.push(pool.to_string());
@@ -60,38 +65,40 @@ pub(super) fn now(now: &Situation, explained_round: u64) -> Vec<String> {
 pub(super) fn has_failed(explanation: &Explanation) -> bool {
     let explained = explanation.seen.as_ref().and_then(|seen| seen.checks.as_ref());
     let latest = explanation.now.checks.as_ref().or(explained.filter(|_| explanation.now.out));
-    explanation.now.in_pool.is_some() && latest.is_some_and(|checks| checks.outcome == "failed")
+    explanation.now.in_pool.is_some() && latest.is_some_and(|checks| outcome_of(&checks.outcome) == Failed)
 }
 
 fn results(checks: &MemberChecks) -> Vec<String> {
     if checks.supers.is_empty() {
         return vec!["No super checked the service.".into()];
     }
-    let has_failure = checks.supers.iter().any(|check| check.outcome == "failed");
-    let consequence = match checks.outcome.as_ref() {
-        "passed" if has_failure => Some("One passed check is enough."),
-        "unknown" if has_failure => Some("The failure does not count, because the other check might have passed."),
-        "failed" if checks.excused == Some(true) => Some(
+    let has_failure = checks.supers.iter().any(|check| outcome_of(&check.outcome) == Failed);
+    let consequence = match outcome_of(&checks.outcome) {
+        Passed if has_failure => Some("One passed check is enough."),
+        Unknown if has_failure => Some("The failure does not count, because the other check might have passed."),
+        Failed if checks.excused == Some(true) => Some(
             "The failure gives no strike yet, because the checks next to it did not show that only this service was \
              broken. Further failures will count.",
         ),
-        "failed" if !is_enforced(Some(checks)) => Some(
+        Failed if !is_enforced(Some(checks)) => Some(
             "Checks were only observed, so the failure did not make the node down. It would if the operator enforced \
              them, and policies can read the result already.",
         ),
-        _ => None,
+        Passed | Failed | Unknown => None,
     };
     checks.supers.iter().map(sentence).chain(consequence.map(String::from)).collect()
 }
 
 fn sentence(check: &CheckView) -> String {
-    let outcome = match check.outcome.as_ref() {
-        "unknown" => "did not count",
-        outcome => outcome,
-    };
+    let counts = outcome_of(&check.outcome) != Unknown;
+    let outcome = if counts { &*check.outcome } else { "did not count" };
     let duration = check.duration_us.map(|us| format!(" after {:.1} ms", f64::from(us) / 1_000.0)).unwrap_or_default();
     let value = check.value.filter(|value| *value != 0).map(|value| format!(", with the value {value}"));
     let detail = check.text.as_ref().map(|text| format!(": {text}")).or(value).unwrap_or_default();
-    let duration = if check.outcome == "unknown" { "" } else { &duration };
+    let duration = if counts { duration.as_str() } else { "" };
     format!("{}'s check {outcome}{duration}{detail}.", check.observer)
+}
+
+fn outcome_of(name: &str) -> CheckOutcome {
+    [Passed, Failed].into_iter().find(|outcome| outcome.name() == name).unwrap_or(Unknown)
 }

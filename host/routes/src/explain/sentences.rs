@@ -1,16 +1,29 @@
 //! An explanation in sentences for the node's owner. They say nothing that the JSON does not contain.
 
 use api::view::MoveView;
-use api::view::explanation::{Advice, Explanation, OthersHit, Paragraph, PolicyPart, Section, SeenView, SightingView};
+use api::view::explanation::{Advice, Explanation, OthersHit, Paragraph, PolicyPart, Section, SightingView};
 use config::text::{format_utc, pluralize, rounds};
+use kernel::base::standing::Standing;
+use kernel::round::{Presence, cause, fact};
 use kernel::settlement::exceptions::Exception;
+use kernel::settlement::grounds::PingResult;
 use kernel::settlement::judge::BAN_DEFERRED;
 
 use super::spans::Sentence;
+use super::stored::RecentRound;
 use super::{Background, checks, situation};
 
 /// A longer config is only in the JSON, characters.
 const CONFIG_CHARS: usize = 400;
+
+const FACTS: [(u16, &str); 6] = [
+    (fact::LATE, "An answer arrived too late."),
+    (fact::STALE_NONCE, "It answered a ping of an earlier round, or answered twice."),
+    (fact::OUT_OF_TURN, "It sent an answer that belongs to no ping."),
+    (fact::MALFORMED, "It sent an invalid message."),
+    (fact::FLOOD, "It sent too many messages, so its connection was closed."),
+    (fact::UNCONFIRMED, "Most other nodes were silent at that moment too, so the super may have been cut off."),
+];
 
 pub(super) fn sections(explanation: &Explanation, background: &Background) -> Vec<Section> {
     let time_ms = explanation.summary.as_ref().map(|summary| summary.time_ms);
@@ -20,9 +33,9 @@ pub(super) fn sections(explanation: &Explanation, background: &Background) -> Ve
     let sections = [
         ("now", "Now".into(), None, situation::now(explanation, background)),
         ("incident", "Last incident".into(), None, situation::incident(explanation)),
-        ("seen", format!("What was seen in round {round}"), time_ms, seen(explanation)),
+        ("seen", format!("What was seen in round {round}"), time_ms, seen(explanation, background)),
         ("checks", format!("Checks of the service in round {round}"), None, checks::in_round(explanation)),
-        ("decided", "What was decided".into(), None, decided(explanation, &background.exceptions)),
+        ("decided", "What was decided".into(), None, decided(explanation, background)),
         ("keys", "Keys".into(), None, situation::keys(&explanation.now)),
         ("uptime", "Uptime".into(), None, uptime),
     ];
@@ -68,7 +81,7 @@ pub(super) fn because(reason: Option<&String>) -> String {
     }
 }
 
-fn seen(explanation: &Explanation) -> Vec<Sentence> {
+fn seen(explanation: &Explanation, background: &Background) -> Vec<Sentence> {
     let Some(seen) = &explanation.seen else {
         let why = match (&explanation.summary, explanation.round) {
             (_, 0) => "No round had been settled yet.",
@@ -77,31 +90,34 @@ fn seen(explanation: &Explanation) -> Vec<Sentence> {
         };
         return vec![why.into()];
     };
-    let has_answered = checks::has_answered(seen);
+    let has_answered = checks::has_answered(seen, background);
     let mut text: Vec<String> = vec![match seen.presence.as_deref() {
-        Some("down") if has_answered => "The node was down: it answered, but its service failed the check.".into(),
+        presence if has_answered && presence == Presence::Down.name() => {
+            "The node was down: it answered, but its service failed the check.".into()
+        }
         None if has_answered => "The node answered, but the round counts neither for nor against it.".into(),
         Some(presence) => format!("The node was {presence}."),
         None => "No super had a fair chance to see the node. That does not count as a miss.".into(),
     }];
-    text.extend(seen.facts.iter().filter_map(|fact| fact_sentence(fact)).map(String::from));
-    text.extend(seen.supers.iter().map(|one| sighting(one, seen)));
+    text.extend(FACTS.into_iter().filter(|(bit, _)| background.facts & bit != 0).map(|(_, fact)| String::from(fact)));
+    let pings = seen.supers.iter().zip(&background.pings);
+    text.extend(pings.map(|(one, result)| sighting(one, *result, has_answered, background.facts)));
     if let Some(last) = explanation.last_up_round.filter(|last| *last < explanation.round) {
         let what = if seen.checks.is_some() { "It was last up" } else { "Its last answer was" };
         text.push(format!("{what} in round {last}, {} earlier.", rounds(explanation.round - last)));
     }
     let mut text: Vec<Sentence> = text.into_iter().map(Sentence::from).collect();
-    let recent = explanation.recent.iter().skip_while(|word| **word == "out");
+    let recent = background.recent.iter().skip_while(|seen| **seen == RecentRound::Out);
     let strip: String = recent
-        .map(|word| match word.as_ref() {
-            "up" => '+',
-            "down" => 'x',
-            "failed" => 'c',
-            _ => '.',
+        .map(|seen| match seen {
+            RecentRound::Up => '+',
+            RecentRound::Down => 'x',
+            RecentRound::FailedCheck => 'c',
+            RecentRound::Suspect | RecentRound::Unknown | RecentRound::Out => '.',
         })
         .collect();
     if strip.len() > 1 {
-        let failed = if strip.contains('c') { " c failed check," } else { "" };
+        let failed = if background.recent.contains(&RecentRound::FailedCheck) { " c failed check," } else { "" };
         let legend = format!("+ up, x down,{failed} . not counted");
         text.push(Sentence::recent(format!("The {} rounds up to this one: {strip} ({legend})", strip.len())));
     }
@@ -111,37 +127,26 @@ fn seen(explanation: &Explanation) -> Vec<Sentence> {
     text
 }
 
-fn fact_sentence(fact: &str) -> Option<&'static str> {
-    Some(match fact {
-        "late" => "An answer arrived too late.",
-        "stale_nonce" => "It answered a ping of an earlier round, or answered twice.",
-        "out_of_turn" => "It sent an answer that belongs to no ping.",
-        "malformed" => "It sent an invalid message.",
-        "flood" => "It sent too many messages, so its connection was closed.",
-        "unconfirmed" => "Most other nodes were silent at that moment too, so the super may have been cut off.",
-        _ => return None,
-    })
-}
-
-fn sighting(sighting: &SightingView, seen: &SeenView) -> String {
-    let was_absent = seen.facts.iter().any(|fact| fact == "absent");
+fn sighting(sighting: &SightingView, result: PingResult, has_answered: bool, facts: u16) -> String {
+    let was_absent = facts & fact::ABSENT != 0;
     let name = sighting.name.clone().unwrap_or_else(|| format!("The super on seat {}", sighting.seat));
-    match (sighting.result.as_ref(), sighting.rtt_us) {
-        ("answered", Some(us)) => format!("{name} got an answer after {:.1} ms.", f64::from(us) / 1_000.0),
-        ("answered", None) => format!("{name} got an answer."),
-        ("missed", _) => format!("{name} sent a ping and got no answer in time."),
-        ("not_pinged", _) if checks::has_answered(seen) => format!("{name} sent no ping that counted."),
-        ("not_pinged", _) if was_absent => format!("{name} had no connection to the node."),
-        ("not_pinged", _) => format!("{name} had no connection to the node, or its ping did not count."),
-        _ => format!("{name} sent no report."),
+    match (result, sighting.rtt_us) {
+        (PingResult::Answered, Some(us)) => format!("{name} got an answer after {:.1} ms.", f64::from(us) / 1_000.0),
+        (PingResult::Answered, None) => format!("{name} got an answer."),
+        (PingResult::Missed, _) => format!("{name} sent a ping and got no answer in time."),
+        (PingResult::NotPinged, _) if has_answered => format!("{name} sent no ping that counted."),
+        (PingResult::NotPinged, _) if was_absent => format!("{name} had no connection to the node."),
+        (PingResult::NotPinged, _) => format!("{name} had no connection to the node, or its ping did not count."),
+        (PingResult::NoReport, _) => format!("{name} sent no report."),
     }
 }
 
-fn decided(explanation: &Explanation, exceptions: &[Exception]) -> Vec<Sentence> {
+fn decided(explanation: &Explanation, background: &Background) -> Vec<Sentence> {
+    let exceptions = &background.exceptions;
     let mut text: Vec<Sentence> = Vec::new();
     let suspect = explanation.summary.as_ref().filter(|summary| summary.suspect);
-    if let Some(summary) = suspect {
-        let causes = enumerate(summary.causes.iter().map(|cause| cause_words(cause, is_enforced(explanation)).into()));
+    if suspect.is_some() {
+        let causes = cause_words(background.causes, is_enforced(explanation));
         text.push(format!("Nobody got a strike, because the observations could not be trusted: {causes}.").into());
     }
     let has_answered = |part: &&PolicyPart| explanation.verdict.is_some() || part.fault.is_some();
@@ -151,7 +156,7 @@ fn decided(explanation: &Explanation, exceptions: &[Exception]) -> Vec<Sentence>
             let strikes = pluralize(&verdict.strikes, "strike", "strikes");
             let reason = because(part.reason.as_ref());
             text.push(format!("Its verdict was {}, with {strikes}{reason}", verdict.standing).into());
-            if explanation.seen.as_ref().is_some_and(|seen| seen.facts.iter().any(|fact| fact == "failed_check")) {
+            if background.facts & fact::FAILED_CHECK != 0 {
                 text.push("For policies, a failed check is a missed round.".into());
             }
             text.extend(
@@ -165,22 +170,23 @@ fn decided(explanation: &Explanation, exceptions: &[Exception]) -> Vec<Sentence>
     let said = explanation.ban_policy.as_ref().and_then(|part| part.reason.as_ref());
     text.extend(explanation.moves.iter().map(|moved| Sentence::from(change(moved, said))));
     text.extend(explanation.others.as_ref().filter(|_| explanation.verdict.is_some()).map(others).map(Sentence::from));
-    text.extend(payment(explanation, exceptions));
+    text.extend(payment(explanation, background));
     let address = explanation.now.payout_address.as_ref().filter(|_| explanation.points.is_some());
     text.extend(address.map(|address| Sentence::from("Payouts assign its earned points to ").code(address).text(".")));
     text
 }
 
-fn payment(explanation: &Explanation, exceptions: &[Exception]) -> Vec<Sentence> {
+fn payment(explanation: &Explanation, background: &Background) -> Vec<Sentence> {
+    let exceptions = &background.exceptions;
     let (Some(part), Some(points)) = (&explanation.reward_policy, explanation.points) else { return Vec::new() };
     let mut text = policy("reward", part);
     let amount = pluralize(&points.unsigned_abs(), "point", "points");
     let verb = if points < 0 { "lost" } else { "got" };
     // The policy's reason explains the points that it asked for, not their absence.
     let reason = part.reason.as_ref().filter(|_| !exceptions.contains(&Exception::PointsWithheld));
-    let is_up = explanation.seen.as_ref().is_some_and(|seen| seen.presence.as_deref() == Some("up"));
+    let is_up = explanation.seen.as_ref().is_some_and(|seen| seen.presence.as_deref() == Presence::Up.name());
     // A policy that knows nothing of checks says of such a node that it did not answer.
-    let lacks_service = !is_up && explanation.seen.as_ref().is_some_and(checks::has_answered);
+    let lacks_service = !is_up && explanation.seen.as_ref().is_some_and(|seen| checks::has_answered(seen, background));
     text.push(if lacks_service && points == 0 && part.fault.is_none() {
         "The node got 0 points, because it passed no check.".into()
     } else {
@@ -199,7 +205,9 @@ fn payment(explanation: &Explanation, exceptions: &[Exception]) -> Vec<Sentence>
         let condition = if is_enforced(explanation) { "answered and passed their check" } else { "answered" };
         text.push(format!("In a suspect round, only nodes that {condition} are paid.").into());
     }
-    let is_return = |moved: &MoveView| is_automatic(moved) && moved.from == "suspended" && moved.to != "banned";
+    let is_return = |moved: &MoveView| {
+        is_automatic(moved) && moved.from == Standing::Suspended.name() && moved.to != Standing::Banned.name()
+    };
     if points == 0 && explanation.moves.iter().any(is_return) {
         text.push("The reward policy saw the standing from before this round, which was suspended.".into());
     }
@@ -262,17 +270,18 @@ fn is_enforced(explanation: &Explanation) -> bool {
     checks::is_enforced(explanation.seen.as_ref().and_then(|seen| seen.checks.as_ref()))
 }
 
-fn cause_words(cause: &str, has_enforced_checks: bool) -> &str {
-    match cause {
-        "many_missing" if has_enforced_checks => "many members were down at once",
-        "many_missing" => "many members were missing at once",
-        "lag" => "the supers were late",
-        "leader_change" => "the leader had changed",
-        "disagreement" => "the supers disagreed",
-        "cut_off" => "a super may have been cut off",
-        "checks" => "most checks of a super failed, which may be its own fault",
-        other => other,
-    }
+fn cause_words(causes: u8, has_enforced_checks: bool) -> String {
+    let missing =
+        if has_enforced_checks { "many members were down at once" } else { "many members were missing at once" };
+    let all = [
+        (cause::MISSING, missing),
+        (cause::LAG, "the supers were late"),
+        (cause::LEADER, "the leader had changed"),
+        (cause::DISAGREEMENT, "the supers disagreed"),
+        (cause::CUT_OFF, "a super may have been cut off"),
+        (cause::CHECKS, "most checks of a super failed, which may be its own fault"),
+    ];
+    enumerate(all.into_iter().filter(|(bit, _)| causes & bit != 0).map(|(_, words)| words.into()))
 }
 
 fn policy(slot: &str, part: &PolicyPart) -> Vec<Sentence> {
@@ -295,7 +304,10 @@ pub(super) fn policy_sentence(role: &str, part: &PolicyPart) -> Sentence {
 
 /// Describes a change of standing. `said` is a reason that needs no repetition.
 fn change(moved: &MoveView, said: Option<&String>) -> String {
-    let until = moved.until_round.filter(|_| moved.to == "banned").map(|round| format!(" through round {round}"));
+    let until = moved
+        .until_round
+        .filter(|_| moved.to == Standing::Banned.name())
+        .map(|round| format!(" through round {round}"));
     let from = if moved.from == moved.to { String::new() } else { format!("from {} ", moved.from) };
     let change = format!("{from}to {}{}", moved.to, until.unwrap_or_default());
     let reason = because(moved.reason.as_ref().filter(|reason| Some(*reason) != said));
@@ -311,8 +323,10 @@ fn is_automatic(moved: &MoveView) -> bool {
 }
 
 fn others(others: &OthersHit) -> String {
-    let counts = [(others.banned, "banned"), (others.suspended, "suspended"), (others.warned, "warned")];
-    let group = |(count, standing): (u32, &str)| {
+    let counts =
+        [(others.banned, Standing::Banned), (others.suspended, Standing::Suspended), (others.warned, Standing::Warned)];
+    let group = |(count, standing): (u32, Standing)| {
+        let standing = standing.name();
         let moves = others.moves.iter().filter(|moved| moved.to == standing);
         let names = enumerate(moves.clone().map(|moved| label(moved.name.as_ref(), &moved.node)));
         match moves.count() {

@@ -1,9 +1,10 @@
 //! A member's present situation and its last incident in sentences.
 
-use api::notify::without_standing;
+use api::notify::{parse_standing, without_standing};
 use api::view::explanation::{Explanation, Situation};
 use api::view::{FormerKey, IncidentView, KeyView};
 use config::text::{pluralize, rounds};
+use kernel::base::standing::Standing;
 use kernel::operator::preview::format_duration;
 
 use super::sentences::{because, enumerate, label};
@@ -12,10 +13,10 @@ use super::{Background, checks};
 
 /// A standing as it follows "is".
 fn standing_words(standing: &str) -> &str {
-    match standing {
-        "good" => "in good standing",
-        "probation" => "on probation",
-        other => other,
+    match parse_standing(standing) {
+        Some(Standing::Good) => "in good standing",
+        Some(Standing::Probation) => "on probation",
+        Some(Standing::Warned | Standing::Suspended | Standing::Banned) | None => standing,
     }
 }
 
@@ -38,7 +39,7 @@ pub(super) fn now(explanation: &Explanation, background: &Background) -> Vec<Sen
     }
     let mut text: Vec<Sentence> =
         vec![format!("{name} is {}", standing_because(&now.standing, now.reason.as_ref())).into()];
-    text.extend(consequence(now));
+    text.extend(consequence(now, background.standing));
     text.extend(now.maintenance.as_ref().map(|window| {
         let start = Sentence::from("Its owner has declared maintenance from ").time(window.start_ms);
         start.text(" to ").time(window.end_ms).text(".")
@@ -47,9 +48,10 @@ pub(super) fn now(explanation: &Explanation, background: &Background) -> Vec<Sen
         Sentence::from(format!("The ban policy wants it {held}, but a guardrail holds this move for an operator."))
     }));
     text.extend(suspect_rounds(now.suspect_rounds));
-    text.extend(checks::now(now, explanation.round).into_iter().map(Sentence::from));
+    text.extend(checks::now(now, background.standing, explanation.round).into_iter().map(Sentence::from));
     // An early warning names the same times as the thresholds.
-    let has_times = now.held_ahead.is_some() || now.thresholds.iter().any(|step| step.standing != "warned");
+    let has_times =
+        now.held_ahead.is_some() || now.thresholds.iter().any(|step| step.standing != Standing::Warned.name());
     let warning = if has_times { &background.cluster_warning } else { &now.warning };
     text.extend(warning.as_ref().map(|warning| Sentence::from(format!("Warning: {warning}."))));
     text.extend(thresholds(now).into_iter().map(Sentence::from));
@@ -60,17 +62,17 @@ pub(super) fn now(explanation: &Explanation, background: &Background) -> Vec<Sen
 }
 
 /// What the standing means for the member.
-fn consequence(now: &Situation) -> Option<Sentence> {
+fn consequence(now: &Situation, standing: Standing) -> Option<Sentence> {
     let until =
         |start: &str, (round, ms): (u64, u64)| Sentence::from(format!("{start} round {round}, at about ")).time(ms);
-    Some(match (now.standing.as_ref(), now.until_round.zip(now.until_ms)) {
+    Some(match (standing, now.until_round.zip(now.until_ms)) {
         _ if now.retired => "Its owner has retired it, so it cannot connect again.".into(),
-        ("banned", Some(end)) => until("The ban ends after", end).text("."),
-        ("banned", None) => "The ban is over. The node returns on probation when it connects.".into(),
+        (Standing::Banned, Some(end)) => until("The ban ends after", end).text("."),
+        (Standing::Banned, None) => "The ban is over. The node returns on probation when it connects.".into(),
         _ if now.out => "It has left the queue, so it is neither pinged nor paid until it connects again.".into(),
-        ("suspended", Some(end)) => until("It is pinged but not paid. The earliest return is", end).text("."),
-        ("suspended", None) => "It is pinged but not paid, until the ban policy ends the suspension.".into(),
-        ("warned", _) => "The warning itself costs no points.".into(),
+        (Standing::Suspended, Some(end)) => until("It is pinged but not paid. The earliest return is", end).text("."),
+        (Standing::Suspended, None) => "It is pinged but not paid, until the ban policy ends the suspension.".into(),
+        (Standing::Warned, _) => "The warning itself costs no points.".into(),
         _ => {
             let left = pluralize(&now.probation_left?.max(1), "trusted round", "trusted rounds");
             format!("The probation ends after {left}.").into()

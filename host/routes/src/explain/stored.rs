@@ -34,7 +34,7 @@ pub(super) struct StoredRound {
     pub exceptions: Vec<Exception>,
     /// The move that a guardrail held in the last settled round.
     pub last_held: Option<Standing>,
-    pub recent: Vec<&'static str>,
+    pub recent: Vec<RecentRound>,
     pub last_up: RoundId,
     pub moves: Vec<Move>,
     pub others: Option<(Hits, Vec<Move>)>,
@@ -95,7 +95,8 @@ impl StoredRound {
         let last_exceptions =
             if round == settled { exceptions.clone() } else { exceptions_in(store.round(settled)?.as_ref(), &numbers) };
         let recent = read_recent(store, &numbers, round)?;
-        let seen_up = recent.iter().rev().position(|word| *word == "up").map(|ago| RoundId(round.0 - ago as u64));
+        let seen_up =
+            recent.iter().rev().position(|seen| *seen == RecentRound::Up).map(|ago| RoundId(round.0 - ago as u64));
         let last_ups = of_round().map(|ban| ban.last_up).chain(seen_up).chain([member.hot.last_up]);
         let RoundMoves { count, hits, named } = read_others(store, &moves, round)?;
         // The oldest changes are deleted first, so those of the round are complete if an older one is stored.
@@ -267,15 +268,45 @@ fn presence(record: &RoundRecord, at: usize) -> Presence {
     record.presence.get(at).copied().map_or(Presence::Unknown, Presence::from_code)
 }
 
-fn read_recent(store: &Store, numbers: &[MemberNumber], last: RoundId) -> Result<Vec<&'static str>, StoreError> {
+/// How a member was seen in one of the rounds up to the explained one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum RecentRound {
+    Up,
+    Down,
+    FailedCheck,
+    /// Down in a suspect round.
+    Suspect,
+    Unknown,
+    /// Not in the queue.
+    Out,
+}
+
+impl RecentRound {
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Up => "up",
+            Self::Down => "down",
+            Self::FailedCheck => "failed",
+            Self::Suspect => "suspect",
+            Self::Unknown => "unknown",
+            Self::Out => "out",
+        }
+    }
+}
+
+fn read_recent(store: &Store, numbers: &[MemberNumber], last: RoundId) -> Result<Vec<RecentRound>, StoreError> {
     let mut recent = Vec::new();
     for round in (last.0.saturating_sub(RECENT_ROUNDS - 1)..=last.0).rev() {
         let Some(record) = store.round(RoundId(round))? else { break };
         recent.push(match row_of(&record, numbers).map(|at| presence(&record, at)) {
-            None => "out",
-            Some(Presence::Down) if record.guard_result.is_suspect() => "suspect",
-            Some(Presence::Down) if numbers.iter().any(|number| has_failed_check(&record, *number)) => "failed",
-            Some(presence) => presence.name().unwrap_or("unknown"),
+            None => RecentRound::Out,
+            Some(Presence::Down) if record.guard_result.is_suspect() => RecentRound::Suspect,
+            Some(Presence::Down) if numbers.iter().any(|number| has_failed_check(&record, *number)) => {
+                RecentRound::FailedCheck
+            }
+            Some(Presence::Down) => RecentRound::Down,
+            Some(Presence::Up) => RecentRound::Up,
+            Some(Presence::Unknown) => RecentRound::Unknown,
         });
     }
     recent.reverse();
