@@ -10,7 +10,7 @@ use kernel::policies::decide::Slot;
 use rest::idempotency;
 
 use crate::App;
-use crate::short_ids::find_node;
+use crate::short_ids::{Origin, find_node};
 
 /// A parameter in the path.
 #[derive(Clone, Debug)]
@@ -57,7 +57,7 @@ impl PathValue for NodeId {
     }
 
     async fn find(text: &str, app: &App) -> Result<Self, Problem> {
-        find_node(app, ("the node", Code::BadPath), text).await
+        find_node(app, Origin::Path("the node"), text).await
     }
 }
 

@@ -14,13 +14,36 @@ use rest::short_ids::single;
 use crate::App;
 use crate::response::Freshness;
 
-/// Reads the key of a node or wallet, completes it, or finds it by the node's name. `name` is the parameter, and
-/// `invalid` the code for a text that is none of these.
+/// The part of the request that has a text, with the name by which errors refer to the text.
+#[derive(Clone, Copy, Debug)]
+pub enum Origin {
+    Path(&'static str),
+    Query(&'static str),
+    Body(&'static str),
+}
+
+impl Origin {
+    const fn name(self) -> &'static str {
+        let (Self::Path(name) | Self::Query(name) | Self::Body(name)) = self;
+        name
+    }
+
+    /// The code for an invalid text.
+    const fn code(self) -> Code {
+        match self {
+            Self::Path(_) => Code::BadPath,
+            Self::Query(_) => Code::BadQuery,
+            Self::Body(_) => Code::BadJson,
+        }
+    }
+}
+
+/// Reads the key of a node or wallet, completes it, or finds it by the node's name.
 ///
 /// # Errors
-/// `invalid`, also if several nodes match; `unknown_node` if none does.
-pub async fn find_node(app: &App, parameter: (&str, Code), text: &str) -> Result<NodeId, Problem> {
-    find_nodes(app, parameter, &[text]).await?.pop().ok_or_else(|| Problem::of(Code::Internal))
+/// The code of `origin` if the text is invalid or several nodes match; `unknown_node` if none does.
+pub async fn find_node(app: &App, origin: Origin, text: &str) -> Result<NodeId, Problem> {
+    find_nodes(app, origin, &[text]).await?.pop().ok_or_else(|| Problem::of(Code::Internal))
 }
 
 /// Like [`find_node`] for several texts, with one pass over the members. In the name of the parameter, `[]` gets the
@@ -28,7 +51,8 @@ pub async fn find_node(app: &App, parameter: (&str, Code), text: &str) -> Result
 ///
 /// # Errors
 /// The error for the first text that has one.
-pub async fn find_nodes(app: &App, (name, invalid): (&str, Code), texts: &[&str]) -> Result<Vec<NodeId>, Problem> {
+pub async fn find_nodes(app: &App, origin: Origin, texts: &[&str]) -> Result<Vec<NodeId>, Problem> {
+    let (name, invalid) = (origin.name(), origin.code());
     let parsed: Vec<_> = texts.iter().map(|text| NodeId::parse(text)).collect();
     let is_open = |(text, key): (&&str, &Result<NodeId, ParseIdError>)| {
         key.as_ref().is_err_and(|error| may_be_name(text, error)).then(|| text.trim().to_owned())
@@ -95,7 +119,8 @@ async fn candidates(app: &App, texts: BTreeSet<String>) -> Result<Candidates, Pr
 ///
 /// # Errors
 /// As [`find_node`], but with `unknown_policy`.
-pub async fn find_policy(app: &App, (name, invalid): (&str, Code), text: &str) -> Result<Digest, Problem> {
+pub async fn find_policy(app: &App, origin: Origin, text: &str) -> Result<Digest, Problem> {
+    let (name, invalid) = (origin.name(), origin.code());
     let error = match text.parse::<Digest>() {
         Ok(digest) => return Ok(digest),
         Err(error) => error,

@@ -1,6 +1,6 @@
 //! The log of changes, with its filters.
 
-use api::problem::{Code, Problem};
+use api::problem::Problem;
 use api::view::{CHANGE_TOPICS, ChangeContext, ChangeView, Changes, current_key};
 use axum::extract::State;
 use kernel::base::id::{LogIndex, NodeId};
@@ -13,7 +13,7 @@ use supernode::SuperPart;
 use crate::App;
 use crate::nodes::list::check_word;
 use crate::response::ReadResponse;
-use crate::short_ids::find_node;
+use crate::short_ids::{Origin, find_node};
 
 /// Maximum number of rows that are read for one page.
 const MAX_ROWS_READ: usize = 10_000;
@@ -81,7 +81,7 @@ pub async fn changes(
     let seek = query.seek::<LineKey>()?;
     let freshness = app.await_freshness(query.level()).await?;
     let node: Option<NodeId> = match &query.node {
-        Some(text) => Some(find_node(&app, ("node", Code::BadQuery), text).await?),
+        Some(text) => Some(find_node(&app, Origin::Query("node"), text).await?),
         None => None,
     };
     let part = std::sync::Arc::clone(&app.part);

@@ -18,7 +18,7 @@ use crate::App;
 use crate::conditions::ChangeAuthor;
 use crate::operate::{apply_change, require_members, require_text, settled_at_request};
 use crate::response::{ChangeResponse, Freshness, ReadResponse};
-use crate::short_ids::{find_node, find_nodes, find_policy};
+use crate::short_ids::{Origin, find_node, find_nodes, find_policy};
 
 /// Lists bans.
 ///
@@ -48,7 +48,7 @@ pub async fn ban(
     State(app): State<App>,
     JsonBody(body): JsonBody<BanBody>,
 ) -> Result<ChangeResponse<Banned>, Problem> {
-    let node = find_node(&app, ("node", Code::BadJson), &body.node).await?;
+    let node = find_node(&app, Origin::Body("node"), &body.node).await?;
     require_text("reason", &body.reason)?;
     let (key, rounds) = (by.key, body.rounds);
     require_members(&app, key, vec![node]).await?;
@@ -80,14 +80,14 @@ async fn lift_operation(body: &LiftBody, app: &App) -> Result<Operation, Problem
     let usage = "name either `node`, `nodes`, or `policy` and `since`";
     match (&body.node, &body.nodes, &body.policy, body.since) {
         (Some(node), None, None, None) => {
-            Ok(Operation::LiftNodes(vec![find_node(app, ("node", Code::BadJson), node).await?]))
+            Ok(Operation::LiftNodes(vec![find_node(app, Origin::Body("node"), node).await?]))
         }
         (None, Some(nodes), None, None) if !nodes.is_empty() => {
             let texts: Vec<&str> = nodes.iter().map(String::as_str).collect();
-            Ok(Operation::LiftNodes(find_nodes(app, ("nodes[]", Code::BadJson), &texts).await?))
+            Ok(Operation::LiftNodes(find_nodes(app, Origin::Body("nodes[]"), &texts).await?))
         }
         (None, None, Some(policy), Some(since)) => {
-            let policy = find_policy(app, ("policy", Code::BadJson), policy).await?;
+            let policy = find_policy(app, Origin::Body("policy"), policy).await?;
             Ok(Operation::LiftPolicy { policy, since: RoundId(since) })
         }
         _ => Err(Problem::new(Code::BadJson, usage)),

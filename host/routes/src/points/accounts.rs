@@ -9,7 +9,7 @@ use rest::input::{QueryParams, ReadQuery};
 use crate::App;
 use crate::path::{PathParam, PathValue};
 use crate::response::ReadResponse;
-use crate::short_ids::find_node;
+use crate::short_ids::{Origin, find_node};
 
 #[derive(Clone, Copy, Debug)]
 pub enum AccountOwner {
@@ -34,7 +34,7 @@ impl PathValue for AccountOwner {
     async fn find(text: &str, app: &App) -> Result<Self, Problem> {
         match Self::read(text) {
             Err(problem) => {
-                let key = find_node(app, ("the account", Code::BadPath), text).await;
+                let key = find_node(app, Origin::Path("the account"), text).await;
                 key.map(Self::Key).map_err(|error| Problem { hint: error.hint.or(problem.hint), ..error })
             }
             Ok(owner) => Ok(owner),

@@ -21,7 +21,7 @@ use crate::App;
 use crate::conditions::ChangeAuthor;
 use crate::operate::{apply_change, require_members, require_text};
 use crate::response::{ChangeResponse, Freshness};
-use crate::short_ids::find_nodes;
+use crate::short_ids::{Origin, find_nodes};
 
 /// The answer to a compensation.
 #[derive(Clone, Debug, Serialize, ToSchema)]
@@ -61,7 +61,7 @@ pub async fn compensate(
 ) -> Result<ChangeResponse<CompensateAnswer>, Problem> {
     require_text("reason", &body.reason)?;
     let texts: Vec<&str> = body.lines.iter().map(|line| line.node.as_str()).collect();
-    let nodes = find_nodes(&app, ("lines[].node", Code::BadJson), &texts).await?;
+    let nodes = find_nodes(&app, Origin::Body("lines[].node"), &texts).await?;
     let mut lines = Vec::with_capacity(body.lines.len());
     for (line, node) in body.lines.iter().zip(nodes) {
         lines.push(Compensation {

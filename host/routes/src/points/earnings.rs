@@ -23,7 +23,7 @@ use utoipa::IntoParams;
 use crate::App;
 use crate::csv_file::{self, Format};
 use crate::response::{Freshness, ReadResponse, Rendered};
-use crate::short_ids::find_nodes;
+use crate::short_ids::{Origin, find_nodes};
 
 pub use calendar::Calendar;
 
@@ -123,7 +123,7 @@ impl<'a> Selection<'a> {
     async fn find(&self, app: &App, freshness: Freshness) -> Result<Vec<Node>, Problem> {
         let found = match self {
             Self::Keys(texts) => {
-                let keys = find_nodes(app, ("keys", Code::BadQuery), texts).await?;
+                let keys = find_nodes(app, Origin::Query("keys"), texts).await?;
                 let read = move |state: &Cluster| {
                     let keys: BTreeSet<_> = keys.iter().map(|key| current_key(key, state)).collect();
                     keys.iter().map(|key| Node::of(key, state.members.get(key))).collect::<Vec<_>>()

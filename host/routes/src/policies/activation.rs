@@ -19,7 +19,7 @@ use crate::operate::{propose_operation, schedule_change, unexpected_reply};
 use crate::path::PathParam;
 use crate::policies::approvals::ask_for_approval;
 use crate::response::{ChangeResponse, Freshness};
-use crate::short_ids::find_policy;
+use crate::short_ids::{Origin, find_policy};
 
 /// Activates a staged policy from a round on.
 ///
@@ -35,7 +35,7 @@ pub async fn activate(
     JsonBody(body): JsonBody<ActivateBody>,
 ) -> Result<ChangeResponse<EffectiveFrom>, Problem> {
     app.require_slot(slot).await?;
-    let policy = find_policy(&app, ("digest", Code::BadJson), &body.digest).await?;
+    let policy = find_policy(&app, Origin::Body("digest"), &body.digest).await?;
     let round = body.round.map(RoundId);
     let operation = match body.emergency {
         true => Operation::EmergencyActivate { slot, policy, round },

@@ -1,6 +1,6 @@
 //! Simulation of policies beside the active ones.
 
-use api::problem::{Code, Problem};
+use api::problem::Problem;
 use api::request::ShadowBody;
 use api::view::{EffectiveFrom, ShadowOf, ShadowView};
 use axum::extract::State;
@@ -14,7 +14,7 @@ use crate::conditions::ChangeAuthor;
 use crate::operate::schedule_change;
 use crate::path::{PathParam, require_round_slot};
 use crate::response::{ChangeResponse, Freshness, ReadResponse};
-use crate::short_ids::find_policy;
+use crate::short_ids::{Origin, find_policy};
 
 /// Simulates a staged policy beside the active one, from the next round on.
 ///
@@ -31,7 +31,7 @@ pub async fn set_shadow(
 ) -> Result<ChangeResponse<EffectiveFrom>, Problem> {
     require_round_slot(slot)?;
     let policy = match body.digest.as_deref() {
-        Some(digest) => Some(find_policy(&app, ("digest", Code::BadJson), digest).await?),
+        Some(digest) => Some(find_policy(&app, Origin::Body("digest"), digest).await?),
         None => None,
     };
     let ChangeResponse(_, done) = schedule_change(&app, by, body.reason, Operation::SetShadow { slot, policy }).await?;

@@ -25,7 +25,7 @@ use crate::App;
 use crate::path::{PathParam, require_round_slot};
 use crate::response::{Freshness, ReadResponse};
 use crate::rounds::unknown_round;
-use crate::short_ids::find_node;
+use crate::short_ids::{Origin, find_node};
 
 /// Maximum number of members per response.
 const MAX_MEMBERS: usize = 10_000;
@@ -145,7 +145,7 @@ pub async fn inputs(
 async fn find_nodes(app: &App, text: &str) -> Result<Vec<NodeId>, Problem> {
     let mut keys = Vec::new();
     for key in text.split(',') {
-        keys.push(find_node(app, ("nodes", Code::BadQuery), key).await?);
+        keys.push(find_node(app, Origin::Query("nodes"), key).await?);
     }
     if keys.len() > MAX_MEMBERS { Err(too_many(keys.len(), MAX_MEMBERS)) } else { Ok(keys) }
 }

@@ -25,7 +25,7 @@ pub(super) struct FileContent {
     policies: Vec<(Slot, Digest)>,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct ReloadResult {
     /// The result for each slot that the config names.
     pub slots: Vec<(Slot, ProposalResult)>,
@@ -65,15 +65,14 @@ impl PolicyManager {
                 return Ok(result);
             }
         }
-        let (settings, settings_refused) = self.apply_settings(content.settings).await?;
-        let mut slots = Vec::new();
+        let mut result = self.apply_settings(content.settings).await?;
         for (slot, source) in &config.policies {
             let outcome = self.apply_slot(*slot, source).await?;
             self.note_result(*slot, source, &outcome);
-            slots.push((*slot, outcome));
+            result.slots.push((*slot, outcome));
             self.stage_builtin(*slot).await?;
         }
-        Ok(ReloadResult { slots, settings, settings_refused })
+        Ok(result)
     }
 
     /// The feature level normally rises after the first round, which is too late for a file that configures checks. The
@@ -101,26 +100,25 @@ impl PolicyManager {
         self.inner.group.linearizable().await?;
         let changes = self.inner.group.read(|state| state.edited_settings(&last.settings, &content.settings));
         let settings = changes.iter().map(|change| format!("{} = {}", change.key, change.value)).collect();
-        let (settings, settings_refused) = if changes.is_empty() {
-            (settings, None)
+        let mut result = if changes.is_empty() {
+            ReloadResult::default()
         } else {
             self.propose_settings(Operation::ChangeSettings(changes), settings).await?
         };
-        if settings_refused.is_some() {
+        if result.settings_refused.is_some() {
             // Once the file is corrected, its valid edits must count as edits too.
             content.settings.clone_from(&last.settings);
         }
-        let mut slots = Vec::new();
         for (slot, source) in &config.policies {
             let policy = |file: &FileContent| file.policies.iter().find(|(named, _)| named == slot).copied();
             if policy(last) != policy(&content) {
                 let outcome = self.swap_when_ready(*slot, source).await?;
                 self.note_result(*slot, source, &outcome);
-                slots.push((*slot, outcome));
+                result.slots.push((*slot, outcome));
             }
         }
         *self.inner.last_file.lock().unwrap_or_else(PoisonError::into_inner) = Some(content);
-        Ok(ReloadResult { slots, settings, settings_refused })
+        Ok(result)
     }
 
     /// The cluster rejects an activation until enough nodes have compiled the policy.
@@ -224,12 +222,8 @@ impl PolicyManager {
         Ok(outcome)
     }
 
-    /// Applies the settings that changed in the file since it was last read. Returns the settings with a new value, and
-    /// the reason if the cluster rejects them.
-    async fn apply_settings(
-        &self,
-        file_settings: Vec<SettingChange>,
-    ) -> Result<(Vec<String>, Option<String>), PolicyError> {
+    /// Applies the settings that changed in the file since it was last read.
+    async fn apply_settings(&self, file_settings: Vec<SettingChange>) -> Result<ReloadResult, PolicyError> {
         let (new, effects) = self.inner.group.read(|state| {
             let mut changes = state.changed_file_settings(&file_settings);
             // Invalid settings have no effects. The cluster rejects them when they are proposed below.
@@ -249,17 +243,13 @@ impl PolicyManager {
     }
 
     /// Returns `new` if the cluster accepts the operation, and otherwise its reason.
-    async fn propose_settings(
-        &self,
-        operation: Operation,
-        new: Vec<String>,
-    ) -> Result<(Vec<String>, Option<String>), PolicyError> {
+    async fn propose_settings(&self, operation: Operation, new: Vec<String>) -> Result<ReloadResult, PolicyError> {
         match self.operate(AuthMethod::File, "config file", operation).await {
-            Ok(_) => Ok((new, None)),
+            Ok(_) => Ok(ReloadResult { settings: new, ..ReloadResult::default() }),
             Err(PolicyError::Rejected { reject, .. }) => {
                 let why = describe_rejection(&reject);
                 tracing::warn!(why, "settings of the config file rejected; the cluster's settings stay");
-                Ok((Vec::new(), Some(why)))
+                Ok(ReloadResult { settings_refused: Some(why), ..ReloadResult::default() })
             }
             Err(error) => Err(error),
         }
