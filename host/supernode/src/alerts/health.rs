@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use api::view::{Alert, AlertCode};
 use kernel::base::id::NodeId;
+use kernel::history_reach::Reach;
 use kernel::policies::decide::Slot;
-use kernel::replay::reach::Reach;
 use raft::Member;
 use wire::statements::AuditReport;
 
