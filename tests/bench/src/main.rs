@@ -4,7 +4,6 @@
 //!
 //! ```text
 //! cargo run --release --bin bench -- settle
-//! cargo run --release --bin bench --features bench/scripts -- rules
 //! cargo run --release --bin bench -- load
 //! cargo run --release --bin bench -- backtest
 //! cargo run --release --bin bench -- checks
@@ -14,7 +13,6 @@
 //! cargo run --release --bin bench -- audit
 //! cargo run --release --bin bench -- earnings
 //! cargo run --release --bin bench -- payout
-//! cargo run --release --bin bench -- forecast
 //! cargo run --release --bin bench -- console
 //! cargo run --release --bin bench -- memory
 //! cargo run --release --bin bench -- followers --count 1000 --seconds 60
@@ -34,10 +32,8 @@ mod commits;
 mod console;
 mod earnings;
 mod etcd;
-mod explain;
 mod figures;
 mod followers;
-mod forecast;
 mod group;
 mod growth;
 mod history;
@@ -47,9 +43,7 @@ mod native;
 mod payout;
 mod process;
 mod records;
-mod rules;
 mod runtimes;
-mod scripts;
 mod settle;
 
 use std::process::ExitCode;
@@ -76,12 +70,8 @@ enum Command {
     History(history::Options),
     /// Measure a round of a large cluster: both policy calls, in WebAssembly and natively, and the settlement on disk.
     Settle(settle::Options),
-    /// Compare a policy in WebAssembly with a native build and, with `--features bench/scripts`, with Lua and Rhai.
-    Rules(rules::Options),
     /// Measure the time to load the default policies: compiled here, compiled in a child process, and from the cache.
     Load,
-    /// Measure explanations and early warnings in a large cluster.
-    Explain(explain::Options),
     /// Measure a backtest of a month under four policies, with one thread and with all cores.
     Backtest(backtest::Options),
     /// Measure the processor time of checks beside the blackbox exporter, and of whole rounds with and without checks.
@@ -98,8 +88,6 @@ enum Command {
     Earnings(earnings::Options),
     /// Measure how long a payout to all members of a large cluster delays a round.
     Payout(payout::Options),
-    /// Measure what a month of uptimes and forecasts costs a large cluster, in settlements and in reads.
-    Forecast(forecast::Options),
     /// Compare what a follower costs a super with a bare TLS server, and check that all pongs are counted.
     Followers(followers::Options),
     /// Compare the peak memory of a super with its ceiling, while clients and other nodes misbehave.
@@ -135,9 +123,7 @@ fn run(command: Command) -> anyhow::Result<bool> {
         Command::Growth(options) => growth::run(&options)?,
         Command::History(options) => history::run(&options)?,
         Command::Settle(options) => settle::run(&options)?,
-        Command::Rules(options) => rules::run(&options)?,
         Command::Load => load::run().map(|()| true)?,
-        Command::Explain(options) => explain::run(&options)?,
         Command::Backtest(options) => backtest::run(&options)?,
         Command::Checks(options) => checks::run(&options)?,
         Command::Commits(options) => commits::run(&options)?,
@@ -146,7 +132,6 @@ fn run(command: Command) -> anyhow::Result<bool> {
         Command::Audit(options) => audit::run(&options)?,
         Command::Earnings(options) => earnings::run(&options)?,
         Command::Payout(options) => payout::run(&options)?,
-        Command::Forecast(options) => forecast::run(&options)?,
         Command::Console(options) => console::run(&options)?,
         Command::Memory(options) => memory::run(&options)?,
         Command::Followers(options) => followers::run(&options)?,

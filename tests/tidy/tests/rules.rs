@@ -181,7 +181,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("tests/misbehave", &["pingward-sdk"]),
     ("tests/sim", &["kernel", "wire", "store", "raft", "config", "api", "net", "follower"]),
     ("tests/cluster", &[ANY_HOST_CRATE]),
-    ("tests/bench", &[ANY_HOST_CRATE, "pingward-sdk", "reward-flat", "ban-strikes", "ripe-atlas"]),
+    ("tests/bench", &[ANY_HOST_CRATE, "pingward-sdk", "reward-flat", "ban-strikes"]),
 ];
 
 #[test]
