@@ -1,5 +1,10 @@
-//! Finds the files of this repository for the tests in `tests/rules.rs` and `tests/texts.rs`.
+//! Checks this repository: `rules.rs` its crates and their code, and `texts.rs` its pages and comments.
 #![forbid(unsafe_code)]
+
+#[cfg(test)]
+mod rules;
+#[cfg(test)]
+mod texts;
 
 use std::path::{Path, PathBuf};
 

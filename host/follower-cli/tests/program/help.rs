@@ -1,14 +1,9 @@
 //! The help of this program, as an owner reads it.
-#![allow(clippy::unwrap_used, reason = "a test that fails may panic")]
 
 use std::path::Path;
-use std::process::Command;
 
 fn run(line: &str) -> String {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_pingward-follower"));
-    let output = command.args(line.split(' ')).env_remove("COLUMNS").env("NO_COLOR", "1").output().unwrap();
-    assert!(output.status.success(), "{line}: {}", String::from_utf8_lossy(&output.stderr));
-    String::from_utf8(output.stdout).unwrap()
+    crate::run_ok(Path::new("."), line)
 }
 
 #[test]

@@ -1,12 +1,7 @@
 //! A follower joins a real super and earns points: as this program, and inside another service.
-#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test that fails may panic")]
-
-#[path = "../../follower/examples/embed.rs"]
-#[expect(dead_code, reason = "the test takes the place of the example's `main`")]
-mod embed;
 
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Stdio};
 use std::time::Duration;
 
 use config::{Config, PeerAddress, Role};
@@ -20,22 +15,10 @@ use node::StartOptions;
 use supernode::SuperPart;
 use supernode::group::Group;
 
+use crate::{embed, program, run, run_ok};
+
 /// Only detects hangs.
 const HANG: Duration = Duration::from_secs(180);
-
-/// The program with these arguments. `PINGWARD_FOLLOWER` names another build, or an emulator and its program.
-fn program(dir: &Path, line: &str) -> Command {
-    let given = std::env::var("PINGWARD_FOLLOWER");
-    let words = given.as_ref().map_or(vec![env!("CARGO_BIN_EXE_pingward-follower")], |line| line.split(' ').collect());
-    let mut command = Command::new(words[0]);
-    command.args(&words[1..]).args(line.split(' ')).current_dir(dir);
-    command
-}
-
-fn run(dir: &Path, line: &str) {
-    let output = program(dir, line).output().unwrap();
-    assert!(output.status.success(), "{line}: {}", String::from_utf8_lossy(&output.stderr));
-}
 
 /// Ends with the test, also if that fails.
 struct Process(Child);
@@ -71,7 +54,7 @@ impl Cluster {
     /// Writes the files of a follower into the folder `mine`, and returns its key.
     fn join(&self, dir: &Path) -> NodeId {
         let token = self.token(Role::Follower, Vec::new());
-        run(dir, &format!("join {token} --dir mine --rest 127.0.0.1:0 --no-run"));
+        run_ok(dir, &format!("join {token} --dir mine --rest 127.0.0.1:0 --no-run"));
         NodeKey::load(&dir.join("mine/node.key")).unwrap().id()
     }
 
@@ -97,7 +80,7 @@ async fn the_program_joins_earns_and_claims() {
     let key = cluster.join(dir.path());
     let _follower = Process(program(dir.path(), "run --config mine/node.toml").stderr(Stdio::null()).spawn().unwrap());
     cluster.wait_until(|state| has_earned(state, &key)).await;
-    run(dir.path(), &format!("claim --key mine/node.key --amount 1 --api {}", cluster.super_1.rest_address()));
+    run_ok(dir.path(), &format!("claim --key mine/node.key --amount 1 --api {}", cluster.super_1.rest_address()));
     assert_eq!(cluster.group.read(|state| state.wallets.get(&key).unwrap().balance.0), 1);
     cluster.super_1.kill().await;
 }
@@ -119,9 +102,8 @@ async fn the_token_of_another_role_is_rejected_and_leaves_no_files() {
     let dir = tempfile::tempdir().unwrap();
     let cluster = Cluster::start(dir.path()).await;
     let token = cluster.token(Role::Validator, vec![7; 24]);
-    let output = program(dir.path(), &format!("join {token} --dir mine")).output().unwrap();
-    let error = String::from_utf8_lossy(&output.stderr);
-    assert!(!output.status.success() && error.contains("cannot run a validator"), "{error}");
+    let (code, error) = run(dir.path(), &format!("join {token} --dir mine"));
+    assert!(code != Some(0) && error.contains("cannot run a validator"), "{error}");
     assert!(!dir.path().join("mine").exists());
     cluster.super_1.kill().await;
 }

@@ -1,16 +1,8 @@
 //! The program sets up followers, and rejects other roles before it writes anything.
-#![allow(clippy::unwrap_used, reason = "a test that fails may panic")]
 
 use std::fs;
-use std::path::Path;
-use std::process::Command;
 
-/// Returns the exit code and standard error.
-fn run(dir: &Path, line: &str) -> (Option<i32>, String) {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_pingward-follower"));
-    let output = command.current_dir(dir).args(line.split(' ')).output().unwrap();
-    (output.status.code(), String::from_utf8(output.stderr).unwrap())
-}
+use crate::run;
 
 #[test]
 fn init_writes_a_follower_and_names_this_program() {

@@ -10,8 +10,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use tidy::{files, root};
 use toml::{Table, Value};
+
+use crate::{files, root};
 
 fn manifest(path: &Path) -> Table {
     let text = std::fs::read_to_string(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
@@ -222,6 +223,35 @@ fn cargo_run_starts_pingward() {
     let members = members();
     let defaults = members.iter().filter_map(|(_, manifest)| table(manifest, "package")?.get("default-run")?.as_str());
     assert_eq!(defaults.collect::<Vec<_>>(), ["pingward"], "the README needs exactly one `default-run`");
+}
+
+/// Otherwise `cargo test` builds that crate a second time after `cargo run`, and also all crates above it.
+#[test]
+fn the_benchmarks_turn_on_every_feature_that_tests_turn_on() {
+    let features = |entry: &Value| entry.get("features").and_then(Value::as_array).cloned().unwrap_or_default();
+    let (workspace, bench) = (manifest(&root().join("Cargo.toml")), manifest(&root().join("tests/bench/Cargo.toml")));
+    for (folder, manifest) in members() {
+        let entries = table(&manifest, "dev-dependencies").into_iter().flatten();
+        for (name, entry) in
+            entries.filter(|(name, _)| workspace["workspace"]["dependencies"][*name].get("path").is_some())
+        {
+            let shared = bench["dependencies"].get(name).map(features).unwrap_or_default();
+            let missing = features(entry).into_iter().find(|feature| !shared.contains(feature));
+            assert_eq!(missing, None, "{folder} uses this feature of {name}: add it in tests/bench/Cargo.toml");
+        }
+    }
+}
+
+#[test]
+fn a_library_without_a_test_program_has_no_tests() {
+    for (folder, manifest) in members() {
+        if table(&manifest, "lib").and_then(|lib| lib.get("test")?.as_bool()) == Some(false) {
+            for path in files(&root().join(&folder).join("src"), ".rs") {
+                let has_tests = std::fs::read_to_string(&path).unwrap().contains("#[cfg(test)]");
+                assert!(!has_tests, "{} has tests: remove `test = false` from {folder}/Cargo.toml", path.display());
+            }
+        }
+    }
 }
 
 #[test]

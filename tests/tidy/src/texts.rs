@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use tidy::{files, root};
+use crate::{files, root};
 
 /// Phrases that are hard to understand, each with a better one.
 const BANNED: &[(&str, &str)] = &[
