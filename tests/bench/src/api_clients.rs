@@ -13,11 +13,12 @@ use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST};
 use hyper_util::rt::TokioIo;
 use rest::capacity::REQUESTS;
 use serde_json::json;
+use test_cluster::kit::try_until;
 use tokio::net::TcpStream;
 use tokio::sync::Mutex;
 
 use crate::clients::{Throughput, run_clients};
-use crate::followers::{ATTACH_TIMEOUT, FollowerProcess, until};
+use crate::followers::{ATTACH_TIMEOUT, FollowerProcess};
 use crate::group::SUPERS;
 use crate::process::SuperProcess;
 
@@ -38,7 +39,7 @@ impl ApiGroup {
         let first = supers.first().context("no super")?;
         // The followers only join. Their keys stay members when they are gone.
         let followers = FollowerProcess::start(MEMBERS, &supers)?;
-        until(ATTACH_TIMEOUT, "all followers are members", || Ok(first.members()? >= MEMBERS))?;
+        try_until(ATTACH_TIMEOUT, "all followers to be members", || Ok(first.members()? >= MEMBERS))?;
         drop(followers);
         let page = first.json(&format!("/v1/nodes?role=follower&limit={MEMBERS}"))?;
         let nodes = page.get("nodes").and_then(|nodes| nodes.as_array()).context("no `nodes` in /v1/nodes")?;

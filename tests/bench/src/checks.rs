@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use clap::Args;
+use test_cluster::kit::find_program;
 
 use self::engine::EngineProcess;
 pub(crate) use self::engine::{AS_ENGINE, run_engine};
@@ -39,7 +40,8 @@ pub(crate) struct Options {
 
 /// Runs the benchmark. Returns whether all targets were met.
 pub(crate) fn run(options: &Options) -> Result<bool> {
-    let (Some(nginx), Some(exporter)) = (peers::find("nginx"), peers::find("prometheus-blackbox-exporter")) else {
+    let (Some(nginx), Some(exporter)) = (find_program(&["nginx"]), find_program(&["prometheus-blackbox-exporter"]))
+    else {
         ensure!(std::env::var_os("CI").is_none(), "nginx or prometheus-blackbox-exporter is missing, and CI is set");
         eprintln!("SKIPPED: checks were not measured: .ci/install provides nginx and prometheus-blackbox-exporter");
         return Ok(true);

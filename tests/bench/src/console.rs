@@ -1,19 +1,17 @@
 //! The console in Chromium, on a super with many real followers: first paint, scrolling, and the cost of a viewer.
 
-// The file is a link to that of the end-to-end tests. A packed crate gets a copy.
-mod browser;
-
 use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
 use clap::Args;
 use serde_json::{Value, json};
+use test_cluster::kit::browser::{Browser, find_chromium};
+use test_cluster::kit::try_until;
 
 use crate::figures::{Samples, print_head, print_target};
-use crate::followers::{ATTACH_TIMEOUT, FollowerProcess, until};
+use crate::followers::{ATTACH_TIMEOUT, FollowerProcess};
 use crate::process::SuperProcess;
-use browser::{Browser, find_chromium};
 
 const PAGE_LOADS: usize = 5;
 const FIRST_PAINT: &str = "performance.getEntriesByName('first-contentful-paint')[0]?.startTime";
@@ -55,9 +53,9 @@ pub(crate) fn run(options: &Options) -> Result<bool> {
     let group = SuperProcess::group(None, dir.path(), options.round_ms, 1)?;
     let node = group.first().context("no super")?;
     let _followers = FollowerProcess::start(options.count, &group)?;
-    until(ATTACH_TIMEOUT, "all followers are members", || Ok(node.members()? >= options.count))?;
+    try_until(ATTACH_TIMEOUT, "all followers to be members", || Ok(node.members()? >= options.count))?;
     let ready = node.settled()? + 2;
-    until(ATTACH_TIMEOUT, "all members were pinged", || Ok(node.settled()? >= ready))?;
+    try_until(ATTACH_TIMEOUT, "all members to be pinged", || Ok(node.settled()? >= ready))?;
     println!("{} followers, rounds of {} ms", options.count, options.round_ms);
 
     let url = format!("http://{}", node.rest);

@@ -2,22 +2,23 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
+use std::process::{Command, Stdio};
+use std::time::Duration;
 
-use anyhow::{Result, bail};
+use anyhow::Result;
 use prost::Message;
 use tempfile::TempDir;
+use test_cluster::kit::{Process, free_address, until_async};
 use tonic::client::Grpc;
 use tonic::codegen::http::uri::PathAndQuery;
 use tonic::transport::{Channel, Endpoint};
 
 use crate::clients::{Throughput, run_clients};
-use crate::process::{cpu_seconds, free_address};
+use crate::process::cpu_seconds;
 
 const VALUE_BYTES: usize = 256;
 const KEYS: usize = 10_000;
-const START_TIMEOUT: Duration = Duration::from_secs(60);
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[derive(Message)]
 struct PutRequest {
@@ -45,7 +46,7 @@ struct ResponseHeader {
 
 /// A running cluster. Dropping it kills its members.
 pub(crate) struct Etcd {
-    members: Vec<(Child, Channel)>,
+    members: Vec<(Process, Channel)>,
     folder: TempDir,
 }
 
@@ -56,18 +57,19 @@ impl Etcd {
             println!("etcd is not installed (Debian: etcd-server), so there is no comparison with it");
             return Ok(None);
         }
-        let url = || free_address().map(|address| format!("http://{address}"));
-        let peers = [("a", url()?), ("b", url()?), ("c", url()?)];
+        let url = || format!("http://{}", free_address());
+        let peers = [("a", url()), ("b", url()), ("c", url())];
         let cluster = peers.each_ref().map(|(name, url)| format!("{name}={url}")).join(",");
         let mut etcd = Self { members: Vec::new(), folder: tempfile::tempdir()? };
         for (name, peer) in &peers {
-            let client = url()?;
+            let client = url();
             let mut command = Command::new("etcd");
             command.current_dir(etcd.folder.path()).args(["--name", name, "--initial-cluster", &cluster]);
             command.args(["--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer]);
             command.args(["--listen-client-urls", &client, "--advertise-client-urls", &client]);
-            let channel = Endpoint::from_shared(client)?.timeout(START_TIMEOUT).connect_lazy();
-            etcd.members.push((command.stdout(Stdio::null()).stderr(Stdio::null()).spawn()?, channel));
+            let channel = Endpoint::from_shared(client)?.timeout(ANSWER_TIMEOUT).connect_lazy();
+            let process = Process::try_spawn("etcd", command.stdout(Stdio::null()).stderr(Stdio::null()))?;
+            etcd.members.push((process, channel));
         }
         println!("etcd {}: three processes, puts of {VALUE_BYTES} bytes over gRPC", etcd.leader().await?.1);
         Ok(Some(etcd))
@@ -91,27 +93,18 @@ impl Etcd {
 
     /// The connection to the leader, and its version.
     async fn leader(&self) -> Result<(Channel, String)> {
-        let began = Instant::now();
-        while began.elapsed() < START_TIMEOUT {
+        until_async("a leader of etcd", async || {
             for (_, channel) in &self.members {
                 if let Ok(StatusResponse { header: Some(header), version, leader }) =
                     call(channel.clone(), "/etcdserverpb.Maintenance/Status", ()).await
                     && header.member == leader
                 {
-                    return Ok((channel.clone(), version));
+                    return Some((channel.clone(), version));
                 }
             }
-            tokio::time::sleep(Duration::from_millis(100)).await;
-        }
-        bail!("etcd has no leader after {} s", START_TIMEOUT.as_secs())
-    }
-}
-
-impl Drop for Etcd {
-    fn drop(&mut self) {
-        for (child, _) in &mut self.members {
-            let _has_ended = child.kill().and_then(|()| child.wait());
-        }
+            None
+        })
+        .await
     }
 }
 

@@ -13,13 +13,14 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 use clap::Args;
 use kernel::machine::settings::Settings;
 use kernel::round::walk::Timing;
 use net::listen::capacity::descriptors_for;
 use net::listen::raise_descriptor_limit;
 use rustix::process::Signal;
+use test_cluster::kit::try_until;
 
 pub(crate) use bare::{AS_BARE, run_bare};
 pub(crate) use processes::{AS_FOLLOWERS, FollowerProcess, own_address, run_followers};
@@ -30,8 +31,6 @@ use crate::process::{Round, SuperProcess, Usage};
 const FIRST_TURNS: u64 = 3;
 /// Timeout for all followers to attach and join.
 pub(crate) const ATTACH_TIMEOUT: Duration = Duration::from_secs(900);
-/// Interval for checking a condition.
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Options of the benchmark.
 #[derive(Debug, Args)]
@@ -143,7 +142,7 @@ fn measure_supers(options: &Options) -> Result<Vec<Measurement>> {
     let group = SuperProcess::group(options.binary.as_deref(), dir.path(), options.round_ms, options.supers)?;
     let first = group.first().context("no super")?;
     // The first settlement runs the policies, whose memory is no cost of a follower.
-    until(ATTACH_TIMEOUT, "a round is settled", || Ok(first.settled()? > 0))?;
+    try_until(ATTACH_TIMEOUT, "a settled round", || Ok(first.settled()? > 0))?;
     let idle = usage(&group)?.into_iter().sum();
     let (mut followers, mut started, mut measured) = (Vec::new(), 0, Vec::new());
     for &count in &options.count {
@@ -167,11 +166,11 @@ fn measure_supers(options: &Options) -> Result<Vec<Measurement>> {
 /// Waits until `count` followers are members, and each has been pinged. Returns how long they needed to join.
 pub(crate) fn wait_for_first_turns(first: &SuperProcess, count: u64, round_ms: u64) -> Result<Duration> {
     let started = Instant::now();
-    until(ATTACH_TIMEOUT, "all followers are members", || Ok(first.members()? >= count))?;
+    try_until(ATTACH_TIMEOUT, "all followers to be members", || Ok(first.members()? >= count))?;
     let (joining, ready) = (started.elapsed(), first.settled()? + FIRST_TURNS);
-    until(
+    try_until(
         ATTACH_TIMEOUT + Duration::from_millis(FIRST_TURNS * 2 * round_ms),
-        "all members have had their first turn",
+        "the first turn of all members",
         || Ok(first.settled()? >= ready),
     )?;
     Ok(joining)
@@ -208,7 +207,7 @@ fn measure(
     // No request reaches the API between the two readings, because its cost would count as that of the followers.
     let (before, since) = (usage(group)?, Instant::now());
     match options.stop_ms {
-        Some(stop_ms) => saturate(options, group, Duration::from_millis(stop_ms))?,
+        Some(stop_ms) => saturate(options, group, Duration::from_millis(stop_ms)),
         None => std::thread::sleep(options.duration()),
     }
     let (after, seconds) = (usage(group)?, since.elapsed().as_secs_f64());
@@ -216,7 +215,7 @@ fn measure(
     if options.stop_ms.is_some() {
         // Followers that have left a stopped super must not count as down before they are back.
         let recovered = first.settled()? + 2 * FIRST_TURNS;
-        until(ATTACH_TIMEOUT, "the supers have recovered", || Ok(first.settled()? >= recovered))?;
+        try_until(ATTACH_TIMEOUT, "the supers to recover", || Ok(first.settled()? >= recovered))?;
     }
     let rounds = first.rounds(settled, first.settled()?)?;
     let mut pongs = pongs(group)?;
@@ -248,25 +247,12 @@ fn measure(
 
 /// Takes processor time from the supers, as a quota of a container does. Shorter rounds would not do: they also
 /// overload the followers on this machine, which then really answer late.
-fn saturate(options: &Options, group: &[SuperProcess], stop: Duration) -> Result<()> {
+fn saturate(options: &Options, group: &[SuperProcess], stop: Duration) {
     let since = Instant::now();
     while since.elapsed() < options.duration() {
         for (signal, time) in [(Signal::STOP, stop), (Signal::CONT, Duration::from_millis(options.run_ms))] {
-            group.iter().try_for_each(|process| process.signal(signal))?;
+            group.iter().for_each(|node| node.process.signal(signal));
             std::thread::sleep(time);
         }
     }
-    Ok(())
-}
-
-/// Calls `condition` repeatedly until it is true. `what` completes the error message "waiting until …".
-pub(crate) fn until(timeout: Duration, what: &str, mut condition: impl FnMut() -> Result<bool>) -> Result<()> {
-    let since = Instant::now();
-    while !condition()? {
-        if since.elapsed() > timeout {
-            bail!("timeout after {} s: waiting until {what}", timeout.as_secs());
-        }
-        std::thread::sleep(POLL_INTERVAL);
-    }
-    Ok(())
 }

@@ -14,10 +14,11 @@ use clap::Args;
 use kernel::machine::features::FeatureLevel;
 use network::{Network, PongData, ROUND_MS};
 use store::{Backup, Disk, KEYFRAME_ROUNDS, Store, TableUsage};
+use test_cluster::kit::try_until;
 
 use crate::cluster::DefaultPolicies;
 use crate::figures::{Samples, print_target};
-use crate::followers::{ATTACH_TIMEOUT, FollowerProcess, until, wait_for_first_turns};
+use crate::followers::{ATTACH_TIMEOUT, FollowerProcess, wait_for_first_turns};
 use crate::process::{AS_NODE, SuperProcess};
 
 /// The parts of history, and the numbers of their tables. The first three get a row in every round.
@@ -180,7 +181,7 @@ fn real(options: &Options, dir: &Path) -> Result<Shares> {
     wait_for_first_turns(first, options.followers, options.round_ms)?;
     let (start, before) = backup(dir, "before")?;
     let timeout = ATTACH_TIMEOUT + Duration::from_millis(options.rounds * options.round_ms);
-    until(timeout, "the rounds are settled", || Ok(first.settled()? >= start + options.rounds))?;
+    try_until(timeout, "the rounds", || Ok(first.settled()? >= start + options.rounds))?;
     let (end, after) = backup(dir, "after")?;
     let up: u64 = first.rounds(start, end)?.iter().map(|round| round.up).sum();
     let member_rounds = options.followers * (end - start);

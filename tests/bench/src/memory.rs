@@ -20,6 +20,7 @@ use net::dial::{LocalEndpoint, dial};
 use net::keys::NodeKey;
 use net::known_peers::KnownPeers;
 use net::network_faults::NetworkFaults;
+use test_cluster::kit::try_until;
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::task::JoinSet;
@@ -27,7 +28,7 @@ use tokio_stream::StreamExt as _;
 use tonic::codegen::Service as _;
 
 use crate::figures::print_target;
-use crate::followers::{ATTACH_TIMEOUT, FollowerProcess, until};
+use crate::followers::{ATTACH_TIMEOUT, FollowerProcess};
 use crate::process::SuperProcess;
 
 /// The parts of the ceiling, as in the manual: the fixed one, the one for each follower, and the one for
@@ -90,11 +91,11 @@ pub(crate) fn run(options: &Options) -> Result<bool> {
     let group = SuperProcess::group(options.binary.as_deref(), dir.path(), ROUND_MS, 1)?;
     let node = group.first().context("no super")?;
     let _followers = FollowerProcess::start(options.count, &group)?;
-    until(ATTACH_TIMEOUT, "all followers are members", || Ok(node.members()? >= options.count))?;
+    try_until(ATTACH_TIMEOUT, "all followers to be members", || Ok(node.members()? >= options.count))?;
     // A flood may leave no connection for these requests until the node has closed the others.
     let wait_for_round = || {
         let mut first = None;
-        until(ATTACH_TIMEOUT, "a round is settled", || {
+        try_until(ATTACH_TIMEOUT, "a settled round", || {
             Ok(node.settled().is_ok_and(|round| round > *first.get_or_insert(round)))
         })
     };

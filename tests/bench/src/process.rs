@@ -1,30 +1,23 @@
 //! A super as a separate process, observed through its REST API and the operating system.
 
-use std::io::{Read as _, Write as _};
-use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
+use std::process::Command;
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 use kernel::base::limits::SUPER_FOLLOWERS;
-use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
+use test_cluster::kit::{Answer, Process, TIMEOUT, free_address, request, try_until};
 
 /// Environment variable that starts this program as a node.
 pub(crate) const AS_NODE: &str = "BENCH_AS_NODE";
 
-/// Timeout for a super to start.
-const START_TIMEOUT: Duration = Duration::from_secs(60);
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
-/// Timeout for a response.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 /// Number of items per page.
 const PAGE: u64 = 1_000;
 
 /// A running super. The process is killed when this is dropped.
 pub(crate) struct SuperProcess {
-    child: Child,
+    pub(crate) process: Process,
     /// Address for followers.
     pub(crate) grpc: SocketAddr,
     /// Address of the API.
@@ -74,21 +67,13 @@ impl SuperProcess {
         let node = status.get("node").and_then(Value::as_str).context("no `node` in /v1/status")?;
         let body = serde_json::json!({ "node": node, "address": other.grpc.to_string() }).to_string();
         self.send("/v1/cluster/members", &body)?;
-        let (since, route) = (Instant::now(), format!("/v1/cluster/members/{node}/promote"));
-        while let Err(error) = self.send(&route, "{}") {
-            ensure!(
-                since.elapsed() < START_TIMEOUT,
-                "a super was not promoted within {} s: {error}",
-                START_TIMEOUT.as_secs()
-            );
-            std::thread::sleep(POLL_INTERVAL);
-        }
-        let since = Instant::now();
-        while other.get("/readyz").is_err() {
-            ensure!(since.elapsed() < START_TIMEOUT, "a super was not ready within {} s", START_TIMEOUT.as_secs());
-            std::thread::sleep(POLL_INTERVAL);
-        }
-        Ok(())
+        let (route, mut last) = (format!("/v1/cluster/members/{node}/promote"), Ok(()));
+        let promoted = try_until(TIMEOUT, "a promotion", || {
+            last = self.send(&route, "{}");
+            Ok(last.is_ok())
+        });
+        last.and(promoted)?;
+        try_until(TIMEOUT, "a super to be ready", || Ok(other.get("/readyz").is_ok()))
     }
 
     fn start(
@@ -99,13 +84,12 @@ impl SuperProcess {
         first: Option<SocketAddr>,
         sections: &str,
     ) -> Result<Self> {
-        let (grpc, rest) = (free_address()?, free_address()?);
-        let config = dir.join("node.toml");
+        let (grpc, rest) = (free_address(), free_address());
         // Another binary may be of a release that does not know this key.
         let capacity = if binary.is_none() { format!("max_followers = {SUPER_FOLLOWERS}\n") } else { String::new() };
         let (super_address, cluster) = (first.unwrap_or(grpc), Self::CLUSTER);
         std::fs::write(
-            &config,
+            dir.join("node.toml"),
             format!(
                 "[node]\nrole = \"super\"\nname = \"super-{number}\"\n\n[listen]\ngrpc = \"{grpc}\"\nrest = \"{rest}\"\n{capacity}\n\
                  [cluster]\nid = \"{cluster}\"\nsupers = [\"{super_address}\"]\n\n\
@@ -113,30 +97,12 @@ impl SuperProcess {
                  [guardrails]\nmembers = 1000000\njoins_round = 1000000\n\n{sections}"
             ),
         )?;
-        let binary = binary.map_or_else(std::env::current_exe, |path| Ok(path.to_owned()))?;
-        let log = std::fs::File::create(dir.join("super.log"))?;
-        let child = Command::new(&binary)
-            .args(["run", "--config"])
-            .arg(&config)
-            .env(AS_NODE, "1")
-            .stdin(Stdio::null())
-            .stdout(log.try_clone()?)
-            .stderr(log)
-            .spawn()
-            .with_context(|| format!("starting {}", binary.display()))?;
-        let mut process = Self { child, grpc, rest, token: dir.join("data").join("admin.token") };
-        let since = Instant::now();
+        let binary = binary.map_or_else(std::env::current_exe, std::path::absolute)?;
+        let mut process = Process::run_node(dir, Command::new(binary).env(AS_NODE, "1"))?;
         // A super that waits to be added is not ready yet.
         let ready_route = if first.is_some() { "/v1/problems" } else { "/readyz" };
-        while process.get(ready_route).is_err() {
-            if let Some(status) = process.child.try_wait()? {
-                let log_text = std::fs::read_to_string(dir.join("super.log"))?;
-                bail!("the super exited ({status}):\n{log_text}");
-            }
-            ensure!(since.elapsed() < START_TIMEOUT, "the super was not ready within {} s", START_TIMEOUT.as_secs());
-            std::thread::sleep(POLL_INTERVAL);
-        }
-        Ok(process)
+        process.wait_until("a super to start", || call(rest, "GET", ready_route, &[], "").is_ok())?;
+        Ok(Self { process, grpc, rest, token: dir.join("data/admin.token") })
     }
 
     /// Number of the last settled round.
@@ -161,7 +127,7 @@ impl SuperProcess {
 
     /// Numbers of pings and answers by outcome.
     pub(crate) fn pongs(&self) -> Result<Vec<(String, u64)>> {
-        let text = self.get("/metrics")?;
+        let text = self.get("/metrics")?.text;
         let lines = text.lines().filter_map(|line| line.strip_prefix("pingward_pongs_total{outcome=\""));
         lines
             .map(|line| {
@@ -198,36 +164,32 @@ impl SuperProcess {
 
     /// Used processor time in seconds.
     pub(crate) fn cpu_seconds(&self) -> Result<f64> {
-        cpu_seconds(&Path::new("/proc").join(self.child.id().to_string()))
+        Ok(self.usage()?.cpu_seconds())
     }
 
     pub(crate) fn usage(&self) -> Result<Usage> {
-        Usage::of(self.child.id())
-    }
-
-    pub(crate) fn signal(&self, signal: Signal) -> Result<()> {
-        Ok(kill_process(Pid::from_child(&self.child), signal)?)
+        Usage::of(self.process.id())
     }
 
     /// Bytes that the process has sent to the disk.
     pub(crate) fn disk_bytes(&self) -> Result<u64> {
-        io_counter(&self.child.id().to_string(), "write_bytes")
+        io_counter(&self.process.id().to_string(), "write_bytes")
     }
 
     /// Peak memory in MiB.
     pub(crate) fn peak_mib(&self) -> Result<f64> {
-        peak_mib(self.child.id())
+        peak_mib(self.process.id())
     }
 
     fn metric(&self, name: &str) -> Result<u64> {
-        let text = self.get("/metrics")?;
+        let text = self.get("/metrics")?.text;
         let value = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
         Ok(value.with_context(|| format!("no {name} in /metrics"))?.parse()?)
     }
 
     /// The JSON of a successful response.
     pub(crate) fn json(&self, route: &str) -> Result<Value> {
-        Ok(serde_json::from_str(&self.get(route)?)?)
+        Ok(self.get(route)?.json)
     }
 
     /// Round-trip times of the last pongs of all followers in ms, ascending.
@@ -254,47 +216,22 @@ impl SuperProcess {
     }
 
     /// Sends an operator's request.
-    fn send(&self, route: &str, body: &str) -> Result<String> {
-        let head = format!(
-            "POST {route} HTTP/1.0\r\nHost: {}\r\nAuthorization: Bearer {}\r\nContent-Type: application/json\r\n\
-             Content-Length: {}\r\n\r\n{body}",
-            self.rest,
-            self.token()?,
-            body.len()
-        );
-        self.send_request(route, &head)
+    fn send(&self, route: &str, body: &str) -> Result<()> {
+        let bearer = format!("Bearer {}", self.token()?);
+        call(self.rest, "POST", route, &[("authorization", &bearer), ("content-type", "application/json")], body)
+            .map(drop)
     }
 
-    /// The body of a successful response.
-    fn get(&self, route: &str) -> Result<String> {
-        self.send_request(route, &format!("GET {route} HTTP/1.0\r\nHost: {}\r\n\r\n", self.rest))
-    }
-
-    fn send_request(&self, route: &str, request: &str) -> Result<String> {
-        let mut stream = TcpStream::connect_timeout(&self.rest, ANSWER_TIMEOUT)?;
-        stream.set_read_timeout(Some(ANSWER_TIMEOUT))?;
-        // HTTP/1.0: the body ends with the connection.
-        stream.write_all(request.as_bytes())?;
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer)?;
-        let (head, body) = answer.split_once("\r\n\r\n").with_context(|| format!("incomplete response to {route}"))?;
-        let status = head.split(' ').nth(1).unwrap_or_default();
-        ensure!(status.starts_with('2'), "{route} answered {status}: {body}");
-        Ok(body.to_owned())
+    fn get(&self, route: &str) -> Result<Answer> {
+        call(self.rest, "GET", route, &[], "")
     }
 }
 
-impl Drop for SuperProcess {
-    fn drop(&mut self) {
-        // The process may already have ended.
-        let _killed = self.child.kill();
-        let _status = self.child.wait();
-    }
-}
-
-/// A free local address.
-pub(crate) fn free_address() -> Result<SocketAddr> {
-    Ok(TcpListener::bind("127.0.0.1:0")?.local_addr()?)
+/// Sends a request that must succeed.
+fn call(api: SocketAddr, method: &str, route: &str, headers: &[(&str, &str)], body: &str) -> Result<Answer> {
+    let answer = request(&api.to_string(), method, route, headers, body.as_bytes())?;
+    ensure!(answer.status / 100 == 2, "{route} answered {}: {}", answer.status, answer.text);
+    Ok(answer)
 }
 
 /// A counter in the file `io` of the process with this name in `/proc`.

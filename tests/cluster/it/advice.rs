@@ -2,12 +2,11 @@
 
 use std::path::Path;
 
-use serde_json::Value;
-
-use crate::support::{
-    Process, Site, find_member, free_port, get, last_round, run, run_err, run_ok, try_get, until, wait_for_round,
-    wait_for_standing,
+use cluster::kit::{
+    Process, Site, free_address, get, run, run_err, run_ok, start_super, try_get, until, wait_for_rounds,
+    wait_for_standing, wait_until_paid,
 };
+use serde_json::Value;
 
 /// A node is warned soon, and stays so for the rest of a test.
 const ONLY_WARNINGS: &str = "[policy.ban]\nconfig = { warn = 2, suspend = 5000, ban = 5001 }\n";
@@ -34,8 +33,7 @@ fn assert_contains(text: &str, phrases: &[&str]) {
 fn a_warned_owner_learns_why_and_what_to_do_and_sees_the_incident_after_the_recovery() {
     let folder = tempfile::tempdir().unwrap();
     let folder = folder.path();
-    let site = Site::of_super(folder, "super-1", 500, &format!("{ONLY_WARNINGS}{HOOK}"));
-    let supernode = site.start();
+    let (site, supernode) = start_super(folder, &format!("{ONLY_WARNINGS}{HOOK}"));
     // With these, one missing node makes no round suspect.
     let _others = ["other-1", "other-2"].map(|name| Site::of_follower(folder, name, &site).start());
     let (home, token) = (Site::new(folder, "home"), site.run_ok(&["token", "create", "follower"]));
@@ -46,7 +44,7 @@ fn a_warned_owner_learns_why_and_what_to_do_and_sees_the_incident_after_the_reco
 
     let follower = home.start();
     for name in ["home", "other-1", "other-2"] {
-        until("points", || find_member(&site.api, name).filter(|member| member["earned"].as_i64() > Some(0)));
+        wait_until_paid(&site.api, name);
     }
     assert_contains(&run_err(folder, &["explain", "home", "--api", &home.api]).1, &["wrong_role", &site.api]);
     follower.kill();
@@ -83,14 +81,13 @@ fn a_warned_owner_learns_why_and_what_to_do_and_sees_the_incident_after_the_reco
 fn the_commands_of_a_stopped_follower_find_a_super_whose_url_it_has_never_seen() {
     let folder = tempfile::tempdir().unwrap();
     let folder = folder.path();
-    let proxy = format!("http://127.0.0.1:{}/ward", free_port());
-    let site = Site::of_super(folder, "super-1", 500, &format!("[rest]\npublic_url = \"{proxy}/\"\n"));
-    let _first = site.start();
+    let proxy = format!("http://{}/ward", free_address());
+    let (site, _first) = start_super(folder, &format!("[rest]\npublic_url = \"{proxy}/\"\n"));
     assert_eq!(get(&site.api, "/v1/status")["public_url"], proxy.as_str());
     let home = Site::of_follower(folder, "home", &site);
     home.add_config(HOOK);
     let follower = home.start();
-    until("the queue", || find_member(&site.api, "home").filter(|member| member["earned"].as_i64() > Some(0)));
+    wait_until_paid(&site.api, "home");
     site.run_ok(&["bans", "add", "home", "--rounds", "1000", "--reason", "a test"]);
     let link = wait_for_notification(&home.folder, "banned").1["link"].clone();
     assert!(link.as_str().unwrap().starts_with(&format!("{proxy}/#/nodes/")), "{link}");
@@ -103,10 +100,8 @@ fn the_commands_of_a_stopped_follower_find_a_super_whose_url_it_has_never_seen()
     let arguments = ["join", token.trim(), "--dir", "super-2", "--rest", rest, "--grpc", &second.grpc];
     let _second = Process::start("super-2", folder, &arguments);
     until("the second super", || try_get(&second.api, "/readyz").filter(|ready| ready["ready"] == true));
-    wait_for_round(&site.api, last_round(&site.api) + 1);
-    let file = home.folder.join("node.toml");
-    let (one, both) = (format!("\"{}\"", site.grpc), format!("\"{}\", \"{}\"", site.grpc, second.grpc));
-    std::fs::write(&file, std::fs::read_to_string(&file).unwrap().replace(&one, &both)).unwrap();
+    wait_for_rounds(&site.api, 1);
+    home.edit_config(&format!("{:?}", site.grpc), &format!("{:?}, {:?}", site.grpc, second.grpc));
     let text = run_ok(&home.folder, &["explain", "--config", "node.toml"]);
     assert_contains(&text, &["home is banned: \"a test\".", "An operator made this decision", "pingward object"]);
 }

@@ -1,16 +1,14 @@
 //! A policy decides only after enough approvers have signed it on the command line.
 
+use cluster::kit::{get, run_err, start_super, until_event, wait_for_round};
 use serde_json::Value;
-
-use crate::support::{Site, get, run_err, until_event, wait_for_round};
 
 const STRICT: &str = r#"builtin:ban-strikes --config {"ban_rounds":77}"#;
 
 #[test]
 fn a_policy_and_a_rollback_wait_for_two_of_three_approvers() {
     let folder = tempfile::tempdir().unwrap();
-    let site = Site::of_super(folder.path(), "super-1", 500, "");
-    let _process = site.start();
+    let (site, _process) = start_super(folder.path(), "");
     let api = &site.api;
     let run = |line: &str| site.run_ok(&line.split(' ').collect::<Vec<_>>());
     let refused = |line: &str| run_err(&site.folder, &line.split(' ').collect::<Vec<_>>()).1;

@@ -1,20 +1,15 @@
 //! `pingward policy backtest` on a trace, and on the rounds and records of a running super.
 
-use std::io::{BufRead as _, BufReader, Write as _};
-use std::net::TcpListener;
+use std::net::Ipv4Addr;
 use std::path::Path;
 
+use cluster::kit::{
+    Site, WebServer, get, last_round, repository_file, run, run_err, run_ok, start_super, until, wait_for_rounds,
+    wait_for_standing, wait_until_paid,
+};
 use serde_json::{Value, json};
 
-use crate::support::{
-    Site, find_member, get, last_round, run, run_err, run_ok, until, wait_for_round, wait_for_standing,
-};
-
 const STRICT: &str = r#"builtin:ban-strikes={"warn":1,"suspend":1,"ban":1,"ban_rounds":2}"#;
-
-fn component(path: &str) -> String {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(path).to_string_lossy().into()
-}
 
 fn backtest(folder: &Path, arguments: &[&str]) -> Value {
     serde_json::from_str(&run_ok(folder, &[&["policy", "backtest", "-o", "json"], arguments].concat())).unwrap()
@@ -28,7 +23,7 @@ fn a_trace_gives_the_same_report_with_any_number_of_threads() {
     let row = |hour| format!("{hour},{},{},{2},{2}\n", hour != 3 && hour != 20, hour < 5, hour != 20);
     std::fs::write(folder.join("t.csv"), format!("hour,<script>,dead,a,b\n{}", (0..40).map(row).collect::<String>()))
         .unwrap();
-    let failing = component(r#"tests/misbehave/misbehave.wasm={"act":"panic"}"#);
+    let failing = repository_file(r#"tests/misbehave/misbehave.wasm={"act":"panic"}"#);
     let [(result, page), second] = ["1", "3"].map(|threads| {
         let result =
             backtest(folder, &[STRICT, &failing, "--trace", "t.csv", "--html", "r.html", "--threads", threads]);
@@ -52,15 +47,14 @@ fn a_trace_gives_the_same_report_with_any_number_of_threads() {
 #[test]
 fn policies_are_tried_on_the_rounds_and_records_of_a_super() {
     let folder = tempfile::tempdir().unwrap();
-    let site = Site::of_super(folder.path(), "super-1", 500, "");
-    let _super = site.start();
+    let (site, _super) = start_super(folder.path(), "");
     let (steady, validator) =
         (Site::of_follower(folder.path(), "steady", &site), Site::of_validator(folder.path(), "validator-1", &site));
     let (_others, victim) =
         ([steady.start(), validator.start()], Site::of_follower(folder.path(), "victim", &site).start());
     site.add_validator(&validator);
     for name in ["steady", "victim"] {
-        until("points", || find_member(&site.api, name).filter(|member| member["earned"].as_i64() > Some(0)));
+        wait_until_paid(&site.api, name);
     }
     victim.kill();
     std::fs::write(steady.folder.join("note.txt"), "some text").unwrap();
@@ -68,7 +62,7 @@ fn policies_are_tried_on_the_rounds_and_records_of_a_super() {
         run(&steady.folder, &["record", "submit", "note.txt", "--config", "node.toml"]).status.success().then_some(())
     });
     wait_for_standing(&site.api, "victim", "banned");
-    wait_for_round(&site.api, last_round(&site.api) + 1);
+    wait_for_rounds(&site.api, 1);
 
     let (mild, last) = (r#"{"warn":99,"suspend":99,"ban":99}"#, last_round(&site.api));
     let until = format!("--until={last}");
@@ -81,7 +75,7 @@ fn policies_are_tried_on_the_rounds_and_records_of_a_super() {
     assert_eq!(same["changes"]["changed_nodes"], 0, "{result}");
     assert!(milder["changes"]["spared"].as_u64() > Some(0) && milder["unseen_ms"].as_u64() > Some(0), "{result}");
 
-    let file = component("plugins/prebuilt/ban-strikes.wasm");
+    let file = repository_file("plugins/prebuilt/ban-strikes.wasm");
     let text = site.run_ok(&["policy", "stage", "ban", &file, "--config", mild, "--dry-run", "--since=3", &until]);
     assert!(text.contains(&format!("(3 to {last})")) && text.contains("+ unknown"), "{text}");
 
@@ -90,34 +84,23 @@ fn policies_are_tried_on_the_rounds_and_records_of_a_super() {
     assert_eq!(result["candidates"][0]["verdicts"]["newly_refused"], result["records"]);
 }
 
-/// Starts a web server on loopback whose every answer is this block height, and returns its port.
-fn serve_height(height: u32) -> u16 {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let port = listener.local_addr().unwrap().port();
-    std::thread::spawn(move || {
-        for mut stream in listener.incoming().flatten() {
-            if BufReader::new(&stream).lines().map_while(Result::ok).any(|line| line.is_empty()) {
-                let _client_may_be_gone = write!(stream, "HTTP/1.1 200 OK\r\nconnection: close\r\n\r\n{height}");
-            }
-        }
-    });
-    port
-}
-
 #[test]
 fn thresholds_of_a_policy_are_compared_on_the_stored_results_of_checks() {
     let folder = tempfile::tempdir().unwrap();
-    let (site, file) =
-        (Site::of_super(folder.path(), "super-1", 1_000, ""), component("plugins/prebuilt/cookbook/rpc-lag.wasm"));
+    let (site, file) = (
+        Site::of_super(folder.path(), "super-1", 1_000, ""),
+        repository_file("plugins/prebuilt/cookbook/rpc-lag.wasm"),
+    );
     site.add_config(&format!(
         "[checks]\nmode = 'observe'\nallow_networks = ['127.0.0.1/32']\n\
          [policy.check]\ncomponent = 'builtin:check-http'\nconfig = {{ number = 'body' }}\n\
          [policy.reward]\ncomponent = '{file}'\nconfig = {{}}\n"
     ));
     let _super = site.start();
-    let _followers = [("first", 1_000), ("second", 1_000), ("behind", 993)].map(|(name, height)| {
+    let _followers = [("first", "1000"), ("second", "1000"), ("behind", "993")].map(|(name, height)| {
         let follower = Site::of_follower(folder.path(), name, &site);
-        follower.add_config(&format!("[service]\nport = {}\n", serve_height(height)));
+        let service = WebServer::with_body(Ipv4Addr::LOCALHOST, "200 OK", height);
+        follower.add_config(&format!("[service]\nport = {}\n", service.address.port()));
         follower.start()
     });
     let round = until("a round in which all passed", || {

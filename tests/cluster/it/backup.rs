@@ -1,8 +1,10 @@
 //! Backs up a cluster to a file and restores it, also on another super.
 
+use cluster::kit::{
+    Process, Site, assert_good_standing, get, last_round, run, run_err, run_ok, start_super, until, wait_for_round,
+    wait_until_paid_again,
+};
 use serde_json::Value;
-
-use crate::support::{Process, Site, find_member, get, last_round, run_err, run_ok, until, wait_for_round};
 
 fn json(site: &Site, arguments: &[&str]) -> Value {
     serde_json::from_str(&site.run_ok(&[arguments, &["--output", "json"]].concat())).unwrap()
@@ -75,10 +77,8 @@ fn another_super_restores_a_backup() {
     super_2.wait_for_line("which policy applies", |line| line.contains("config file names another policy"));
     assert!(get(&new.api, "/v1/policies").to_string().contains("\"points_per_round\":10"));
     // This super has another key than the old one. A follower accepts the new key only if its config names it.
-    let path = follower.folder.join("node.toml");
     let pinned = format!("{}@{}", restored["node"].as_str().unwrap(), new.grpc);
-    let config = std::fs::read_to_string(&path).unwrap().replace(&old.grpc, &pinned);
-    std::fs::write(&path, config).unwrap();
+    follower.edit_config(&old.grpc, &pinned);
     let _node = follower.start();
     let before = rewards["rewards"][0]["earned"].as_i64().unwrap();
     until("the follower to earn more points", || {
@@ -102,30 +102,22 @@ pub fn seal_record(site: &Site, text: &str) -> String {
     std::fs::write(site.folder.join("note.txt"), text).unwrap();
     until("a sealed record", || {
         let arguments = ["record", "submit", "note.txt", "--config", "node.toml", "--output", "json"];
-        let output = crate::support::run(&site.folder, &arguments);
+        let output = run(&site.folder, &arguments);
         let answer: Value = serde_json::from_slice(&output.stdout).ok()?;
         (answer["state"] == "signed").then(|| answer["digest"].as_str().unwrap().to_owned())
     })
 }
 
-/// The member with this name, which must have a good standing and no strikes.
-fn assert_good_standing(site: &Site, name: &str) -> Value {
-    let member = find_member(&site.api, name).unwrap();
-    assert_eq!((member["standing"].as_str(), member["strikes"].as_u64()), (Some("good"), Some(0)), "{member}");
-    member
-}
-
-fn wait_until_paid(site: &Site, name: &str) {
-    let earned = assert_good_standing(site, name)["earned"].as_i64();
-    until(&format!("{name} to be paid"), || find_member(&site.api, name).filter(|m| m["earned"].as_i64() > earned));
-    assert_good_standing(site, name);
+fn assert_paid_without_strikes(site: &Site, name: &str) {
+    assert_good_standing(&site.api, name);
+    wait_until_paid_again(&site.api, name);
+    assert_good_standing(&site.api, name);
 }
 
 #[test]
 fn nodes_return_automatically_after_a_restore_without_strikes() {
     let folder = tempfile::tempdir().unwrap();
-    let site = Site::of_super(folder.path(), "super-1", 500, "");
-    let process = site.start();
+    let (site, process) = start_super(folder.path(), "");
     let followers: Vec<Site> =
         (1..=3).map(|n| Site::of_follower(folder.path(), &format!("follower-{n}"), &site)).collect();
     let mut running: Vec<Process> = followers.iter().map(Site::start).collect();
@@ -139,7 +131,7 @@ fn nodes_return_automatically_after_a_restore_without_strikes() {
         stored["records"].as_array()?.iter().any(|record| record["digest"] == old_record.as_str()).then_some(())
     });
     let old_cluster = get(&site.api, "/v1/status")["cluster"].as_str().unwrap().to_owned();
-    followers.iter().for_each(|follower| wait_until_paid(&site, &follower.name));
+    followers.iter().for_each(|follower| assert_paid_without_strikes(&site, &follower.name));
     site.run_ok(&["cluster", "backup", "lab.backup"]);
 
     // Follow the procedure in `host/docs/operations.md`. One follower is down during the restore.
@@ -151,12 +143,12 @@ fn nodes_return_automatically_after_a_restore_without_strikes() {
     let restored = last_round(&site.api);
     running[0].wait_for_line("that it restarts", |line| line.contains("restored from a backup; restarting to join it"));
     running[0].wait_for_line("that it is attached", |line| line.contains("attached") && !line.contains(&old_cluster));
-    followers[..2].iter().for_each(|follower| wait_until_paid(&site, &follower.name));
+    followers[..2].iter().for_each(|follower| assert_paid_without_strikes(&site, &follower.name));
     // If absence counted, the third follower would be banned after these rounds.
     wait_for_round(&site.api, restored + 10);
-    followers.iter().for_each(|follower| drop(assert_good_standing(&site, &follower.name)));
+    followers.iter().for_each(|follower| drop(assert_good_standing(&site.api, &follower.name)));
     let _third = followers[2].start();
-    wait_until_paid(&site, "follower-3");
+    assert_paid_without_strikes(&site, "follower-3");
 
     // Records sealed before the restore are still available with valid proofs.
     let write_keys = |name: &str| {
@@ -168,8 +160,7 @@ fn nodes_return_automatically_after_a_restore_without_strikes() {
     write_keys("keys.json");
     for (at, digest) in [(&followers[0], &old_record), (&validators[0], &old_record), (&followers[0], &new_record)] {
         let record = until("the record", || {
-            let output =
-                crate::support::run(&at.folder, &["record", "get", digest, "--api", &at.api, "--output", "json"]);
+            let output = run(&at.folder, &["record", "get", digest, "--api", &at.api, "--output", "json"]);
             output.status.success().then_some(output.stdout)
         });
         std::fs::write(site.folder.join("record.json"), record).unwrap();
@@ -178,5 +169,5 @@ fn nodes_return_automatically_after_a_restore_without_strikes() {
     }
     let listed = run_ok(&site.folder, &["record", "list", "--cluster", &old_cluster, "--api", &followers[0].api]);
     assert!(listed.contains(&old_record) && !listed.contains(&new_record), "{listed}");
-    followers.iter().for_each(|follower| drop(assert_good_standing(&site, &follower.name)));
+    followers.iter().for_each(|follower| drop(assert_good_standing(&site.api, &follower.name)));
 }

@@ -1,8 +1,10 @@
 //! Bans, returns and claims of followers.
 
+use cluster::kit::{
+    Site, assert_good_standing, find_member, get, get_round, last_round, start_super, until, wait_for_more_than,
+    wait_for_rounds, wait_for_standing, wait_until_paid, wait_until_paid_again,
+};
 use serde_json::Value;
-
-use crate::support::{Site, find_member, get, get_round, last_round, until, wait_for_round, wait_for_standing};
 
 const POLICY: &str = "[policy.ban]\ncomponent = \"builtin:ban-strikes\"\n\
                     config = { warn = 2, suspend = 3, ban = 4, ban_rounds = 6 }\n[guardrails]\nprobation_rounds = 3\n";
@@ -36,7 +38,7 @@ fn killed_follower_is_banned_by_its_policy_and_returns_on_probation() {
     let _steady = steady.start();
     let victim_process = victim.start();
     wait_for_standing(&site.api, "victim", "good");
-    until("the victim to be paid", || find_member(&site.api, "victim").filter(|m| m["earned"].as_i64() > Some(0)));
+    wait_until_paid(&site.api, "victim");
 
     victim_process.kill();
     let died = last_round(&site.api);
@@ -103,28 +105,22 @@ fn regular_shutdown_and_return_cause_no_strikes() {
     let leaver = Site::of_follower(folder.path(), "leaver", &site);
     let _super = site.start();
     let process = leaver.start();
-    until("the follower to be paid", || find_member(&site.api, "leaver").filter(|m| m["earned"].as_i64() > Some(0)));
+    wait_until_paid(&site.api, "leaver");
     let (status, printed) = process.stop();
     assert!(status.success(), "{status}\n{}", printed.join("\n"));
-    let left = last_round(&site.api);
-    wait_for_round(&site.api, left + 7);
-    let after = find_member(&site.api, "leaver").unwrap();
-    assert_eq!((after["standing"].as_str(), after["strikes"].as_u64()), (Some("good"), Some(0)), "{after}");
-    let earned = after["earned"].as_i64().unwrap();
+    wait_for_rounds(&site.api, 7);
+    assert_good_standing(&site.api, "leaver");
     let _process = leaver.start();
-    until("the follower to be paid again", || {
-        find_member(&site.api, "leaver").filter(|m| m["earned"].as_i64() > Some(earned))
-    });
+    wait_until_paid_again(&site.api, "leaver");
 }
 
 #[test]
 fn repeated_claim_is_paid_once() {
     let folder = tempfile::tempdir().unwrap();
-    let site = Site::of_super(folder.path(), "super-1", 1_000, "");
-    let _super = site.start();
+    let (site, _super) = start_super(folder.path(), "");
     let claimer = Site::of_follower(folder.path(), "claimer", &site);
     let _claimer = claimer.start();
-    until("points", || find_member(&site.api, "claimer").filter(|member| member["earned"].as_i64() >= Some(6)));
+    wait_for_more_than(&site.api, "claimer", 5);
     for _ in 0..2 {
         claimer.run_ok(&["claim", "--key", "node.key", "--amount", "3", "--sequence", "1", "--api", &site.api]);
         assert_eq!(find_member(&site.api, "claimer").unwrap()["wallet"], 3);

@@ -3,14 +3,12 @@
 
 use std::path::{Path, PathBuf};
 
+use cluster::kit::ban_policy::{policy_config, set_policy};
+use cluster::kit::{
+    Site, get, get_round, last_round, repository_file, run, run_err, run_ok, until, wait_for_round, wait_for_standing,
+    wait_until_paid,
+};
 use rustix::process::Signal;
-
-use crate::support::{Site, find_member, get, get_round, last_round, run_err, run_ok, until, wait_for_round};
-
-fn component_path(path: &str) -> String {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(path);
-    path.canonicalize().unwrap().to_string_lossy().to_string()
-}
 
 /// What the API returns about a slot in a round.
 fn slot_of_round(api: &str, number: u64, slot: &str) -> serde_json::Value {
@@ -33,19 +31,17 @@ fn captured_round_gives_the_same_decisions() {
     let _super = site.start();
     let _steady = Site::of_follower(folder.path(), "steady", &site).start();
     let victim = Site::of_follower(folder.path(), "victim", &site).start();
-    until("both to be paid", || {
-        let paid = |name: &&str| find_member(&site.api, name).is_some_and(|m| m["earned"].as_i64() > Some(0));
-        ["steady", "victim"].iter().all(paid).then_some(())
-    });
+    wait_until_paid(&site.api, "steady");
+    wait_until_paid(&site.api, "victim");
     victim.kill();
-    crate::support::wait_for_standing(&site.api, "victim", "suspended");
+    wait_for_standing(&site.api, "victim", "suspended");
     let last = last_round(&site.api);
     let called_round =
         (1..=last).rev().find(|number| slot_of_round(&site.api, *number, "ban")["called"] == true).unwrap();
     let number = called_round.to_string();
 
     let (ban, reward) =
-        (component_path("plugins/prebuilt/ban-strikes.wasm"), component_path("plugins/prebuilt/reward-flat.wasm"));
+        (repository_file("plugins/prebuilt/ban-strikes.wasm"), repository_file("plugins/prebuilt/reward-flat.wasm"));
     let stdout = site.run_ok(&["policy", "capture", "--slot", "ban", "--round", &number, "--component", &ban]);
     assert!(stdout.contains("with the policy's decisions") && stdout.contains("2 members"), "{stdout}");
     let name = format!("ban-round-{number}.toml");
@@ -90,11 +86,8 @@ fn fault_names_its_capture_command_and_is_reproduced_by_the_case() {
         let queue = get(&site.api, "/v1/followers/queue?limit=10");
         (queue["queue"].as_array().map(Vec::len) == Some(3)).then_some(())
     });
-    let misbehave = component_path("tests/misbehave/misbehave.wasm");
-    let text = read(&site.folder, "node.toml");
-    let head = text.split("[policy.ban]").next().unwrap();
-    let policy = format!("[policy.ban]\ncomponent = \"{misbehave}\"\nconfig = {{ act = \"panic\", memory = 2 }}\n");
-    std::fs::write(site.folder.join("node.toml"), format!("{head}{policy}")).unwrap();
+    let misbehave = repository_file("tests/misbehave/misbehave.wasm");
+    set_policy(&site, &policy_config(&misbehave, "{ act = \"panic\", memory = 2 }"));
     process.signal(Signal::HUP);
 
     let hint = process
@@ -129,7 +122,7 @@ fn fault_names_its_capture_command_and_is_reproduced_by_the_case() {
     assert_eq!(read(&site.folder, "least.toml").matches("name = \"f-").count(), 1);
     run_ok(&site.folder, &["policy", "test", &misbehave, "--cases", "least.toml"]);
     // The case contains the config of the failed policy, which another policy may reject.
-    let another = component_path("plugins/prebuilt/ban-strikes.wasm");
+    let another = repository_file("plugins/prebuilt/ban-strikes.wasm");
     let (code, stderr) = run_err(&site.folder, &["policy", "test", &another, "--cases", "least.toml"]);
     assert!(code == 1 && stderr.contains("unknown key `act`") && stderr.contains("--policy-config '{}'"), "{stderr}");
     // With a working policy the case fails, because it expects the fault.
@@ -141,11 +134,11 @@ fn fault_names_its_capture_command_and_is_reproduced_by_the_case() {
 fn author_commands_show_the_member_that_causes_a_fault() {
     let folder = tempfile::tempdir().unwrap();
     let misbehave = folder.path().join("my-rule.wasm");
-    std::fs::copy(component_path("tests/misbehave/misbehave.wasm"), &misbehave).unwrap();
+    std::fs::copy(repository_file("tests/misbehave/misbehave.wasm"), &misbehave).unwrap();
     let cases = "[[case]]\nname = \"one member is down\"\nconfig = { act = \"panic\" }\n\
                  rounds = [\"+-\"]\nexpect.standing = [\"good\", \"good\"]\n";
     std::fs::write(folder.path().join("cases.toml"), cases).unwrap();
-    let output = crate::support::run(folder.path(), &["policy", "test", "my-rule.wasm"]);
+    let output = run(folder.path(), &["policy", "test", "my-rule.wasm"]);
     let stdout = String::from_utf8_lossy(&output.stdout).to_string();
     assert_eq!(output.status.code(), Some(1), "{stdout}");
     for word in [
@@ -161,14 +154,12 @@ fn author_commands_show_the_member_that_causes_a_fault() {
     assert!(stdout.contains("failed as expected"), "{stdout}");
     // `policy check` reports faults in its self-test in the same way.
     let config = r#"{"act":"panic","always":true}"#;
-    let output = crate::support::run(folder.path(), &["policy", "check", "my-rule.wasm", "--config", config]);
+    let output = run(folder.path(), &["policy", "check", "my-rule.wasm", "--config", config]);
     let stdout = String::from_utf8_lossy(&output.stdout).to_string();
     assert!(stdout.contains("FAULT in the self-test") && stdout.contains("of 15 alone causes the fault"), "{stdout}");
     assert!(folder.path().join("my-rule.fault-2.toml").exists(), "{stdout}");
-    let output = crate::support::run(
-        folder.path(),
-        &["policy", "bench", "my-rule.wasm", "--config", r#"{"act":"panic"}"#, "--members", "40"],
-    );
+    let output =
+        run(folder.path(), &["policy", "bench", "my-rule.wasm", "--config", r#"{"act":"panic"}"#, "--members", "40"]);
     let stdout = String::from_utf8_lossy(&output.stdout).to_string();
     assert!(stdout.contains("FAULT with 40 members") && stdout.contains("of 40 alone causes the fault"), "{stdout}");
 }

@@ -7,11 +7,12 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::Arc;
 
+use cluster::kit::{
+    Process, Site, free_address, last_round, program, run, run_err, run_ok, start_followers, start_super,
+};
 use rustls::crypto::ring;
 use rustls::pki_types::PrivatePkcs8KeyDer;
 use serde_json::Value;
-
-use crate::support::{Process, Site, free_port, last_round, program, run, run_err, run_ok, start_followers};
 
 #[test]
 fn invalid_command_line_exits_with_2_and_a_suggestion() {
@@ -32,7 +33,7 @@ fn invalid_command_line_exits_with_2_and_a_suggestion() {
 #[test]
 fn unreachable_node_is_an_error_with_its_address() {
     let folder = tempfile::tempdir().unwrap();
-    let api = format!("http://127.0.0.1:{}", free_port());
+    let api = format!("http://{}", free_address());
     for command in ["status", "queue", "nodes", "rewards", "bans", "rounds", "events"] {
         for output in ["table", "json"] {
             let done = run(folder.path(), &[command, "--api", &api, "--output", output]);
@@ -46,7 +47,7 @@ fn unreachable_node_is_an_error_with_its_address() {
 #[test]
 fn errors_are_json_on_request() {
     let folder = tempfile::tempdir().unwrap();
-    let api = format!("http://127.0.0.1:{}", free_port());
+    let api = format!("http://{}", free_address());
     std::fs::write(folder.path().join("bad.toml"), "[node]\nrole = \"king\"\n").unwrap();
     for (arguments, code, field) in [
         (vec!["status", "--api", &api, "--output", "json"], 1, "where"),
@@ -170,8 +171,7 @@ fn completions_exist_for_known_shells_only() {
 
 /// A super with one paid follower, `f-1`.
 fn small_cluster(folder: &Path) -> (Site, Site, [Process; 2]) {
-    let site = Site::of_super(folder, "super-1", 500, "");
-    let running = site.start();
+    let (site, running) = start_super(folder, "");
     let (follower, process) = start_followers(&site, folder, 1).remove(0);
     (site, follower, [process, running])
 }

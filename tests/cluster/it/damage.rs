@@ -4,8 +4,9 @@ use std::fs::File;
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 
+use cluster::kit::{Site, run_err, start_super, try_get, until, wait_for_round};
+
 use crate::backup::seal_record;
-use crate::support::{Site, run, run_err, try_get, until, wait_for_round};
 
 /// Flips a bit in every page of a file but the first. A second call undoes it.
 fn flip_every_page(path: &Path) {
@@ -27,23 +28,18 @@ fn damage_segments(site: &Site) {
     }
 }
 
-fn doctor(site: &Site) -> String {
-    String::from_utf8(run(&site.folder, &["doctor"]).stdout).unwrap()
-}
-
 #[test]
 fn a_super_names_its_damaged_file_and_the_remedy() {
     let folder = tempfile::tempdir().unwrap();
-    let site = Site::of_super(folder.path(), "super-1", 500, "");
-    let running = site.start();
+    let (site, running) = start_super(folder.path(), "");
     wait_for_round(&site.api, 2);
-    assert!(doctor(&site).contains("super.redb is in use"));
+    assert!(site.doctor().contains("super.redb is in use"));
     running.stop();
     for name in ["super.redb", "raft.redb"] {
         let file = site.folder.join("data").join(name);
-        assert!(doctor(&site).contains(&format!("{name} is intact")));
+        assert!(site.doctor().contains(&format!("{name} is intact")));
         flip_every_page(&file);
-        for text in [doctor(&site), run_err(&site.folder, &["run", "--config", "node.toml"]).1] {
+        for text in [site.doctor(), run_err(&site.folder, &["run", "--config", "node.toml"]).1] {
             assert!(text.contains(&format!("{name} is damaged")) && text.contains("replace this super"), "{text}");
         }
         flip_every_page(&file);
@@ -63,8 +59,7 @@ fn a_super_names_its_damaged_file_and_the_remedy() {
 #[test]
 fn validators_and_followers_fetch_damaged_records_again() {
     let folder = tempfile::tempdir().unwrap();
-    let site = Site::of_super(folder.path(), "super-1", 500, "");
-    let _super = site.start();
+    let (site, _super) = start_super(folder.path(), "");
     let validators = ["validator-1", "validator-2"].map(|name| Site::of_validator(folder.path(), name, &site));
     let [first, _second] = validators.each_ref().map(|validator| {
         let running = validator.start();
@@ -82,17 +77,17 @@ fn validators_and_followers_fetch_damaged_records_again() {
 
     running.stop();
     flip_every_page(&follower.folder.join("data/records.redb"));
-    assert!(doctor(&follower).contains("records.redb is damaged"));
+    assert!(follower.doctor().contains("records.redb is damaged"));
     let running = follower.start();
     wait_until_stored(&follower);
-    assert!(doctor(&follower).contains("records.redb.damaged"));
+    assert!(follower.doctor().contains("records.redb.damaged"));
 
     running.stop();
     damage_segments(&follower);
-    assert!(doctor(&follower).contains("0000000001.segment is damaged"));
+    assert!(follower.doctor().contains("0000000001.segment is damaged"));
     let _follower = follower.start();
     wait_until_stored(&follower);
-    assert!(doctor(&follower).contains("records.segments.damaged"));
+    assert!(follower.doctor().contains("records.segments.damaged"));
 
     // The restart empties the validator's cache.
     first.stop();

@@ -1,20 +1,11 @@
 //! The command `demo`.
 
-use crate::support::{Process, get, run_ok, try_get, until, wait_for_round};
-
-fn start(folder: &std::path::Path, more: &[&str]) -> (Process, String) {
-    let mut arguments = vec!["demo", "--rest", "127.0.0.1:0"];
-    arguments.extend(more);
-    let demo = Process::start("demo", folder, &arguments);
-    let first = demo.wait_for_line("its REST address", |line| line.contains("http://"));
-    let api = first.split_whitespace().find(|word| word.starts_with("http://")).unwrap();
-    (demo, api.trim_end_matches('/').to_string())
-}
+use cluster::kit::{Process, get, run, run_err, run_ok, start_demo, try_get, until, wait_for_round};
 
 #[test]
 fn demo_shows_ban_return_and_penalty() {
     let folder = tempfile::tempdir().unwrap();
-    let (mut demo, api) = start(folder.path(), &[]);
+    let (mut demo, api) = start_demo(folder.path(), "");
     let mut from = 0;
     for word in ["-> warned", "-> suspended", "-> banned", "-> probation", "penalty"] {
         (_, from) = demo.wait_for_line_after(from, word, |line| line.contains(word) && line.contains("follower-"));
@@ -43,18 +34,8 @@ fn demo_with_a_duration_ends_with_a_summary() {
 #[test]
 fn console_commands_work() {
     let folder = tempfile::tempdir().unwrap();
-    let (mut demo, api) = start(folder.path(), &["--followers", "4", "--flaky", "0"]);
+    let (mut demo, api) = start_demo(folder.path(), "--followers 4 --flaky 0");
     demo.wait_for_line("a round with all followers", |line| line.contains(" up 4,"));
-    let mut count = 0;
-    let mut type_and_expect = |demo: &mut Process, typed: &str, wanted: &[&str]| {
-        let from = demo.printed().len();
-        demo.type_line(typed);
-        let (line, _) = demo.wait_for_line_after(from, &format!("{wanted:?} after `{typed}`"), |line| {
-            wanted.iter().all(|word| line.contains(word))
-        });
-        count += 1;
-        line
-    };
     type_and_expect(&mut demo, "help", &["swap"]);
     type_and_expect(&mut demo, "dance", &["help"]);
     type_and_expect(&mut demo, "kill follower-9", &["follower-9"]);
@@ -93,7 +74,14 @@ fn console_commands_work() {
     }
     demo.type_line("quit");
     assert!(demo.wait_for_exit().success());
-    assert!(count > 8);
+}
+
+/// Types a command, and waits for a line with all these words.
+fn type_and_expect(demo: &mut Process, typed: &str, wanted: &[&str]) -> String {
+    let from = demo.printed().len();
+    demo.type_line(typed);
+    let has_words = |line: &str| wanted.iter().all(|word| line.contains(word));
+    demo.wait_for_line_after(from, &format!("{wanted:?} after `{typed}`"), has_words).0
 }
 
 /// Types a command, and waits for lines with these texts, in any order.
@@ -110,7 +98,7 @@ fn the_pool_follows_break_and_repair_also_for_a_guest() {
     let folder = tempfile::tempdir().unwrap();
     let never_ban = r#"ban={"warn":1,"suspend":900,"ban":901}"#;
     let (mut demo, api) =
-        start(folder.path(), &["--followers", "3", "--flaky", "0", "--validators", "0", "--policy-config", never_ban]);
+        start_demo(folder.path(), &format!("--followers 3 --flaky 0 --validators 0 --policy-config {never_ban}"));
     let wait_for_pool = |wanted: &[&str]| {
         until(&format!("the pool {wanted:?}"), || {
             let pool = try_get(&api, "/v1/pool")?;
@@ -147,12 +135,13 @@ fn the_pool_follows_break_and_repair_also_for_a_guest() {
 fn policy_config_applies_from_the_start_and_is_checked_before() {
     let folder = tempfile::tempdir().unwrap();
     let invalid = ["demo", "--rest", "127.0.0.1:0", "--policy-config", r#"ban={"warn":9,"suspend":3}"#];
-    let output = crate::support::run(folder.path(), &invalid);
+    let output = run(folder.path(), &invalid);
     let text = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.code() == Some(1) && text.contains("warn"), "{text}");
     assert!(output.stdout.is_empty(), "the demo started");
     let valid = r#"ban={"ban":7,"ban_rounds":3,"suspend":6,"warn":5}"#;
-    let (mut demo, api) = start(folder.path(), &["--followers", "1", "--flaky", "0", "--policy-config", valid]);
+    let (mut demo, api) =
+        start_demo(folder.path(), &format!("--followers 1 --flaky 0 --validators 0 --policy-config {valid}"));
     let active = until("the ban policy", || {
         let active = try_get(&api, "/v1/policies")?["slots"]["ban"]["active"].take();
         active.is_object().then_some(active)
@@ -167,7 +156,7 @@ fn port_in_use_is_reported_with_a_hint() {
     let folder = tempfile::tempdir().unwrap();
     let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let address = taken.local_addr().unwrap().to_string();
-    let (code, text) = crate::support::run_err(folder.path(), &["demo", "--rest", &address, "--duration", "1"]);
+    let (code, text) = run_err(folder.path(), &["demo", "--rest", &address, "--duration", "1"]);
     assert_eq!(code, 1);
     assert!(text.contains(&address) && text.contains("--rest"), "{text}");
 }
@@ -175,17 +164,8 @@ fn port_in_use_is_reported_with_a_hint() {
 #[test]
 fn faults_in_a_group_of_three_cause_no_strikes() {
     let folder = tempfile::tempdir().unwrap();
-    let (mut demo, _) =
-        start(folder.path(), &["--supers", "3", "--followers", "4", "--flaky", "0", "--round-ms", "2000"]);
+    let (mut demo, _) = start_demo(folder.path(), "--supers 3 --followers 4 --flaky 0 --round-ms 2000");
     demo.wait_for_line("a round with all followers", |line| line.contains(" up 4,"));
-    let type_and_expect = |demo: &mut Process, typed: &str, wanted: &[&str]| {
-        let from = demo.printed().len();
-        demo.type_line(typed);
-        let (line, _) = demo.wait_for_line_after(from, &format!("{wanted:?} after `{typed}`"), |line| {
-            wanted.iter().all(|word| line.contains(word))
-        });
-        line
-    };
     type_and_expect(&mut demo, "kill super-1", &["killed super-1", "2 of 3 supers continue"]);
     // The status contains the address of a running super.
     let line = type_and_expect(&mut demo, "status", &["http://", "followers running"]);

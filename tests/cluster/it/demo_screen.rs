@@ -3,9 +3,8 @@
 use std::process::Command;
 use std::time::Instant;
 
+use cluster::kit::{TIMEOUT, program, until};
 use rustix::process::{Pid, Signal, kill_process};
-
-use crate::support::{TIMEOUT, program, until};
 
 /// Runs the demo, and then reports its exit code and whether the terminal's settings are the same as before.
 const SCRIPT: &str = r#"

@@ -1,9 +1,8 @@
 //! A node that hangs is warned early, and its owner can read and reproduce the reasons of its ban.
 
+use cluster::kit::{Site, get, run_err, run_ok, until, wait_for_standing, wait_until_paid};
 use rustix::process::Signal;
 use serde_json::Value;
-
-use crate::support::{Site, find_member, get, run_err, run_ok, until, wait_for_standing};
 
 #[test]
 fn a_ban_is_foreseen_explained_and_derived_again_offline() {
@@ -12,8 +11,8 @@ fn a_ban_is_foreseen_explained_and_derived_again_offline() {
     let running = site.start();
     let _steady = Site::of_follower(folder.path(), "steady", &site).start();
     let victim = Site::of_follower(folder.path(), "victim", &site).start();
-    let paid = |name| find_member(&site.api, name).filter(|member| member["earned"].as_i64() > Some(0));
-    let member = until("both to be paid", || paid("steady").and(paid("victim")));
+    wait_until_paid(&site.api, "steady");
+    let member = wait_until_paid(&site.api, "victim");
     let route = format!("/v1/nodes/{}", member["node"].as_str().unwrap());
     let explain = |arguments: &[&str]| run_ok(folder.path(), &[&["explain", "--api", &site.api], arguments].concat());
     let limits = "warned after 2 rounds (2 s), suspended after 3 rounds (3 s) and banned after 5 rounds (5 s).";

@@ -1,49 +1,27 @@
 //! Followers recover from lifted bans, moved supers and outages without any action of their owners.
 
-use std::path::Path;
-
-use rustix::process::Signal;
-
-use crate::support::{
-    Process, Site, find_member, free_port, get, last_round, run, run_err, until, wait_for_round, wait_for_standing,
+use cluster::kit::{
+    Site, find_member, free_address, free_port, get, last_round, run_err, start_super, until, wait_for_round,
+    wait_for_rounds, wait_for_standing, wait_until_paid_again,
 };
-
-/// Changes a line of a site's config.
-fn edit(site: &Site, from: &str, to: &str) {
-    let file = site.folder.join("node.toml");
-    let text = std::fs::read_to_string(&file).unwrap();
-    assert!(text.contains(from), "no `{from}` in:\n{text}");
-    std::fs::write(file, text.replace(from, to)).unwrap();
-}
-
-fn start_super(parent: &Path) -> (Site, Process) {
-    let site = Site::of_super(parent, "super-1", 500, "");
-    let process = site.start();
-    (site, process)
-}
-
-fn wait_until_paid(site: &Site, name: &str) {
-    let earned = until(name, || find_member(&site.api, name))["earned"].as_i64();
-    until(&format!("{name} to be paid"), || find_member(&site.api, name).filter(|m| m["earned"].as_i64() > earned));
-}
+use rustix::process::Signal;
 
 #[test]
 fn follower_returns_automatically_after_a_lifted_ban() {
     let folder = tempfile::tempdir().unwrap();
-    let (site, _super) = start_super(folder.path());
+    let (site, _super) = start_super(folder.path(), "");
     let follower = Site::of_follower(folder.path(), "victim", &site);
     let process = follower.start();
-    wait_until_paid(&site, "victim");
+    wait_until_paid_again(&site.api, "victim");
     // If nobody lifted the ban, it would last much longer than this test.
     site.run_ok(&["bans", "add", "victim", "--rounds", "100000", "--reason", "a mistake"]);
     process.wait_for_line("that it is banned", |line| line.contains("refused") && line.contains("a mistake"));
-    let now = last_round(&site.api);
-    wait_for_round(&site.api, now + 6);
+    wait_for_rounds(&site.api, 6);
     let refusals =
         process.printed().iter().filter(|line| line.contains("a mistake") && line.contains("refused")).count();
     assert_eq!(refusals, 1, "repeated rejections must be logged only once");
     site.run_ok(&["bans", "lift", "victim", "--reason", "it was the power"]);
-    wait_until_paid(&site, "victim");
+    wait_until_paid_again(&site.api, "victim");
     wait_for_standing(&site.api, "victim", "good");
 }
 
@@ -53,21 +31,19 @@ fn owner_learns_why_the_health_command_or_the_service_fails() {
     let config = "[checks]\nmode = \"observe\"\nallow_networks = [\"127.0.0.1\"]\n\
                   [policy.check]\ncomponent = \"builtin:check-tcp\"\n\
                   [policy.ban]\nconfig = { warn = 200, suspend = 220, ban = 240, ban_rounds = 1 }\n";
-    let site = Site::of_super(folder.path(), "super-1", 500, config);
-    let _super = site.start();
+    let (site, _super) = start_super(folder.path(), config);
     let (follower, port) = (Site::of_follower(folder.path(), "mirror", &site), free_port());
     let service =
         format!("[service]\nport = {port}\n[follower]\nhealth_command = [\"cat\", \"ok\"]\nhealth_interval_ms = 100\n");
-    edit(&follower, "[follower]\n", &service);
+    follower.edit_config("[follower]\n", &service);
     let (process, ok) = (follower.start(), follower.folder.join("ok"));
-    let doctor = || String::from_utf8(run(&follower.folder, &["doctor"]).stdout).unwrap();
     process.wait_for_line("why it waits", |line| line.contains("not connecting") && line.contains("code 1: cat"));
     std::fs::write(&ok, "812").unwrap();
-    wait_until_paid(&site, "mirror");
+    wait_until_paid_again(&site.api, "mirror");
 
     let refused = format!("connection refused on port {port} (super-1)");
     process.wait_for_line("the super's reason", |line| line.contains(&refused));
-    let findings = doctor();
+    let findings = follower.doctor();
     assert!(findings.contains("its data is 812") && findings.contains("hint: start the service"), "{findings}");
     let _service = std::net::TcpListener::bind(("127.0.0.1", port)).unwrap();
     until("the check to pass", || (get(&follower.api, "/v1/status")["checks"]["outcome"] == "passed").then_some(()));
@@ -77,18 +53,18 @@ fn owner_learns_why_the_health_command_or_the_service_fails() {
     assert!(run_err(&follower.folder, &["health"]).1.contains("the health command exited with code 1"));
     until("a miss", || find_member(&site.api, "mirror").filter(|m| m["presence"] == "down" && m["connected"] == true));
     std::fs::write(&ok, "").unwrap();
-    wait_until_paid(&site, "mirror");
+    wait_until_paid_again(&site.api, "mirror");
 }
 
 #[test]
 fn duplicate_key_is_reported_and_one_machine_stays_connected() {
     let folder = tempfile::tempdir().unwrap();
-    let (site, _super) = start_super(folder.path());
+    let (site, _super) = start_super(folder.path(), "");
     let first = Site::of_follower(folder.path(), "first", &site);
     let first_process = first.start();
-    wait_until_paid(&site, "first");
+    wait_until_paid_again(&site.api, "first");
     let copy = Site::of_follower(folder.path(), "copy", &site);
-    edit(&copy, "name = \"copy\"", "name = \"first\"");
+    copy.edit_config("name = \"copy\"", "name = \"first\"");
     std::fs::copy(first.folder.join("node.key"), copy.folder.join("node.key")).unwrap();
     let copy_process = copy.start();
     let reports_duplicate = |line: &str| line.contains("the same key") && line.contains("connects from 127.0.0.1:");
@@ -99,8 +75,7 @@ fn duplicate_key_is_reported_and_one_machine_stays_connected() {
     let shown = until("the other machine", || find_member(&site.api, "first").filter(|m| m["same_key"].is_string()));
     assert!(shown["same_key"] == "hidden" || shown["same_key"].as_str().unwrap().starts_with("127.0.0.1:"), "{shown}");
     // One of the two keeps its stream and is paid in each round.
-    let now = last_round(&site.api);
-    wait_for_round(&site.api, now + 4);
+    wait_for_rounds(&site.api, 4);
     let earned = || find_member(&site.api, "first").unwrap()["earned"].as_i64().unwrap();
     let (before, from) = (earned(), last_round(&site.api));
     wait_for_round(&site.api, from + 4);
@@ -111,22 +86,18 @@ fn duplicate_key_is_reported_and_one_machine_stays_connected() {
 #[test]
 fn follower_finds_a_moved_super_through_the_bootstrap_node() {
     let folder = tempfile::tempdir().unwrap();
-    let (mut site, process) = start_super(folder.path());
-    let bootstrap = Site::of_follower(folder.path(), "bootstrap", &site);
-    let port = std::fs::read_to_string(bootstrap.folder.join("node.toml")).unwrap();
-    let port = port.lines().find(|line| line.starts_with("connect_port")).unwrap().to_owned();
-    edit(&bootstrap, &format!("[follower]\n{port}\n"), "");
-    edit(&bootstrap, "role = \"follower\"", "role = \"bootstrap\"");
-    edit(&bootstrap, "[listen]\n", &format!("[listen]\ngrpc = \"{}\"\n", bootstrap.grpc));
+    let (mut site, process) = start_super(folder.path(), "");
+    let bootstrap = Site::new(folder.path(), "bootstrap");
+    bootstrap.configure("bootstrap", std::slice::from_ref(&site.grpc));
     let bootstrap_process = bootstrap.start();
     let follower = Site::of_follower(folder.path(), "guest", &site);
-    edit(&follower, &format!("supers = [\"{}\"]", site.grpc), &format!("bootstrap = [\"{}\"]", bootstrap.grpc));
+    follower.edit_config(&format!("supers = [\"{}\"]", site.grpc), &format!("bootstrap = [\"{}\"]", bootstrap.grpc));
     let _follower = follower.start();
-    wait_until_paid(&site, "guest");
+    wait_until_paid_again(&site.api, "guest");
 
     process.stop();
-    let moved = format!("127.0.0.1:{}", free_port());
-    edit(&site, &site.grpc, &moved);
+    let moved = free_address().to_string();
+    site.edit_config(&site.grpc, &moved);
     let old = std::mem::replace(&mut site.grpc, moved.clone());
     let _process = site.start();
     let directory = get(&site.api, "/v1/directory").to_string();
@@ -136,18 +107,18 @@ fn follower_finds_a_moved_super_through_the_bootstrap_node() {
     });
     assert!(!directory.is_empty());
     bootstrap_process.stop();
-    edit(&bootstrap, &old, &moved);
+    bootstrap.edit_config(&old, &moved);
     let _bootstrap = bootstrap.start();
-    wait_until_paid(&site, "guest");
+    wait_until_paid_again(&site.api, "guest");
 }
 
 #[test]
 fn node_without_its_key_refuses_to_start() {
     let folder = tempfile::tempdir().unwrap();
-    let (site, _super) = start_super(folder.path());
+    let (site, _super) = start_super(folder.path(), "");
     let follower = Site::of_follower(folder.path(), "careless", &site);
     let process = follower.start();
-    wait_until_paid(&site, "careless");
+    wait_until_paid_again(&site.api, "careless");
     process.stop();
     let (key, backup) = (follower.folder.join("node.key"), follower.folder.join("backup.key"));
     std::fs::rename(&key, &backup).unwrap();
@@ -165,7 +136,7 @@ fn node_without_its_key_refuses_to_start() {
     process.wait_for_line("that the file was set aside", |line| {
         line.contains("known.json") && line.contains("invalid file renamed")
     });
-    wait_until_paid(&site, "careless");
+    wait_until_paid_again(&site.api, "careless");
 }
 
 #[test]
@@ -175,12 +146,11 @@ fn paused_follower_logs_the_pause_and_recovers() {
     let _super = site.start();
     let follower = Site::of_follower(folder.path(), "sleeper", &site);
     let process = follower.start();
-    wait_until_paid(&site, "sleeper");
+    wait_until_paid_again(&site.api, "sleeper");
     process.signal(Signal::STOP);
-    let now = last_round(&site.api);
-    wait_for_round(&site.api, now + 4);
+    wait_for_rounds(&site.api, 4);
     process.signal(Signal::CONT);
     let line = process.wait_for_line("that it slept", |line| line.contains("this machine slept"));
     assert!(line.contains("slept=\""), "{line}");
-    wait_until_paid(&site, "sleeper");
+    wait_until_paid_again(&site.api, "sleeper");
 }

@@ -3,9 +3,8 @@
 
 use std::path::{Path, PathBuf};
 
+use cluster::kit::{Process, Site, get, try_get, until};
 use serde_json::Value;
-
-use crate::support::{Process, Site, get, until};
 
 fn formats() -> Vec<PathBuf> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("formats");
@@ -57,7 +56,7 @@ fn contains_fields(now: &Value, then: &Value) -> bool {
 /// Verifies the files of a format, and starts a node with them and with new addresses.
 fn start(format: &Path, site: &Site) -> Process {
     unpack(&format.join(&site.name), &site.folder);
-    let report = String::from_utf8(crate::support::run(&site.folder, &["doctor"]).stdout).unwrap();
+    let report = site.doctor();
     let files: Vec<_> = report.lines().filter(|line| line.contains(".redb")).collect();
     assert!(
         !files.is_empty() && files.iter().all(|line| line.ends_with("is intact")),
@@ -110,7 +109,7 @@ fn all_data_of_every_format_is_readable() {
         let _nodes = [&validator, &follower].map(|node| start(&format, node));
         for node in [&validator, &follower] {
             let all = until("the records", || {
-                let all = crate::support::try_get(&node.api, "/v1/records")?;
+                let all = try_get(&node.api, "/v1/records")?;
                 all["records"].as_array().is_some_and(|records| !records.is_empty()).then_some(all)
             });
             assert!(contains_fields(&all["records"], &records["records"]), "{}: {all}", node.name);

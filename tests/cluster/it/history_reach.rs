@@ -1,12 +1,12 @@
 //! `status` and `doctor` say how far back history reaches, and their advice ends the warning.
 
-use crate::support::{Site, get, request, run, until, wait_for_round};
+use cluster::kit::{Site, get, request, until, wait_for_round};
 
 const SMALLEST_LIMIT: u64 = 1 << 20;
 
 /// The lines of `doctor` about history, each with the hint below it.
 fn doctor(site: &Site) -> String {
-    let text = String::from_utf8(run(&site.folder, &["doctor"]).stdout).unwrap();
+    let text = site.doctor();
     let lines: Vec<String> = text.lines().map(|line| line.split_whitespace().collect::<Vec<_>>().join(" ")).collect();
     lines
         .into_iter()
@@ -29,9 +29,8 @@ fn a_limit_that_cannot_hold_a_payout_period_is_reported_before_the_loss() {
     let folder = tempfile::tempdir().unwrap();
     // A large component fills history faster than rounds do.
     let site = Site::of_super(folder.path(), "super-1", 500, "[policy.check]\ncomponent = \"builtin:check-http\"\n");
-    let file = site.folder.join("node.toml");
-    let config = std::fs::read_to_string(&file).unwrap();
-    let set_limit = |bytes: u64| std::fs::write(&file, format!("{config}[history]\nmax_bytes = {bytes}\n")).unwrap();
+    let config = site.config();
+    let set_limit = |bytes: u64| site.write_config(&format!("{config}[history]\nmax_bytes = {bytes}\n"));
 
     let running = site.start();
     wait_for_round(&site.api, 8);

@@ -3,12 +3,13 @@
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
-use crate::support::{
-    Process, Site, find_member, free_port, get, last_round, run, run_err, run_ok, try_get, until, wait_for_round,
+use cluster::kit::{
+    Process, Site, free_address, get, run, run_err, run_ok, start_super, try_get, until, wait_for_rounds,
+    wait_until_paid,
 };
 
 fn address() -> String {
-    format!("127.0.0.1:{}", free_port())
+    free_address().to_string()
 }
 
 fn join(folder: &Path, name: &str, token: &str, more: &[&str]) -> Process {
@@ -19,8 +20,7 @@ fn join(folder: &Path, name: &str, token: &str, more: &[&str]) -> Process {
 fn each_role_joins_with_a_token_and_a_permit_works_once() {
     let folder = tempfile::tempdir().unwrap();
     let folder = folder.path();
-    let site = Site::of_super(folder, "super-1", 500, "");
-    let _first = site.start();
+    let (site, _first) = start_super(folder, "");
     let token = |arguments: &[&str]| site.run_ok(&[&["token", "create"], arguments].concat());
     let refusal = |token: &str| run_err(folder, &["join", token, "--dir", "refused", "--no-run"]).1;
 
@@ -49,7 +49,7 @@ fn each_role_joins_with_a_token_and_a_permit_works_once() {
     assert_eq!(run_err(folder, &["join", "--dir", "refused"]).0, 2);
     let _validator = join(folder, "val", &for_validator, &[]);
     until("the validator", || run(&folder.join("val"), &["health"]).status.success().then_some(()));
-    until("points", || find_member(&site.api, "anna").filter(|member| member["earned"].as_i64() > Some(0)));
+    wait_until_paid(&site.api, "anna");
 
     let _second = join(folder, "super-2", &token(&["super"]), &["--grpc", &address()]);
     until("the second seat", || {
@@ -98,17 +98,14 @@ fn init_asks_a_super_and_doctor_repairs_modes_after_showing_them() {
 #[test]
 fn a_validator_has_one_stream_to_a_super_with_two_names() {
     let folder = tempfile::tempdir().unwrap();
-    let site = Site::of_super(folder.path(), "super-1", 500, "");
-    let _super = site.start();
+    let (site, _super) = start_super(folder.path(), "");
     let validator = Site::of_validator(folder.path(), "validator-1", &site);
-    let file = validator.folder.join("node.toml");
-    let config = std::fs::read_to_string(&file).unwrap();
-    std::fs::write(&file, config.replace(&site.grpc, &site.grpc.replace("127.0.0.1", "localhost"))).unwrap();
+    validator.edit_config(&site.grpc, &site.grpc.replace("127.0.0.1", "localhost"));
     let running = validator.start();
     site.add_validator(&validator);
     let is_connection = |line: &str| line.contains("connected to a super");
     running.wait_for_line("the first stream", is_connection);
-    wait_for_round(&site.api, last_round(&site.api) + 8);
+    wait_for_rounds(&site.api, 8);
     assert_eq!(running.printed().iter().filter(|line| is_connection(line)).count(), 1);
 }
 
@@ -116,8 +113,7 @@ fn a_validator_has_one_stream_to_a_super_with_two_names() {
 fn a_closed_network_takes_invited_followers_and_the_others_learn_why_not() {
     let folder = tempfile::tempdir().unwrap();
     let folder = folder.path();
-    let site = Site::of_super(folder, "super-1", 500, "");
-    let _supernode = site.start();
+    let (site, _supernode) = start_super(folder, "");
     until("feature level 5", || try_get(&site.api, "/v1/status").filter(|it| it["feature_level"].as_u64() >= Some(5)));
     let public = site.run_ok(&["token", "create", "follower"]);
     site.run_ok(&["cluster", "set", "cluster.admission=invited"]);

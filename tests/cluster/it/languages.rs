@@ -5,7 +5,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::support::{program, run, run_err, run_ok};
+use cluster::kit::{program, run, run_err, run_ok};
 
 /// Runs a command that must succeed. Returns its standard error.
 fn run_ok_stderr(folder: &Path, arguments: &[&str]) -> String {

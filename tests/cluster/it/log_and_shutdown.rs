@@ -2,12 +2,15 @@
 
 use std::fs::OpenOptions;
 use std::io::pipe;
-use std::process::Stdio;
+use std::process::{Command, Stdio};
 
+use cluster::kit::{
+    Process, Site, free_address, get, program, request, until, wait_for_round, wait_for_rounds, wait_until_paid,
+    wait_until_paid_again,
+};
 use rustix::process::Signal;
 
 use crate::bombs;
-use crate::support::{Process, Site, find_member, free_port, get, last_round, request, until, wait_for_round};
 
 /// Checks that super and follower work without a log: rounds, settings, reload, restart of the super, and shutdown.
 /// `log` creates the standard error of a process. After `close_log`, nothing can be written to it.
@@ -17,21 +20,18 @@ fn check_without_log(mut log: impl FnMut() -> Stdio, mut close_log: impl FnMut()
     let follower = Site::of_follower(folder.path(), "follower-1", &site);
     let node = site.start_with_log(log());
     let follower_process = follower.start_with_log(log());
-    until("the follower to be paid", || {
-        find_member(&site.api, "follower-1").filter(|m| m["earned"].as_i64() > Some(0))
-    });
+    wait_until_paid(&site.api, "follower-1");
     close_log();
     // Each of these actions writes a log line.
     site.run_ok(&["cluster", "set", "round.ping_timeout_ms", "200", "--reason", "a line", "--config", "node.toml"]);
     node.signal(Signal::HUP);
     follower_process.signal(Signal::HUP);
-    wait_for_round(&site.api, last_round(&site.api) + 3);
+    wait_for_rounds(&site.api, 3);
     let (status, _) = node.stop();
     assert!(status.success(), "the super ended with {status}");
     let node = site.start_with_log(log());
     close_log();
-    let earned = find_member(&site.api, "follower-1").unwrap()["earned"].as_i64();
-    until("the follower to return", || find_member(&site.api, "follower-1").filter(|m| m["earned"].as_i64() > earned));
+    wait_until_paid_again(&site.api, "follower-1");
     for process in [follower_process, node] {
         let (status, _) = process.stop();
         assert!(status.success(), "{status}");
@@ -62,7 +62,7 @@ fn node_runs_with_a_full_log_pipe() {
     let (reader, writer) = pipe().unwrap();
     // The trace log is much larger than the capacity of a pipe.
     let arguments = ["run", "--config", "node.toml", "--log", "trace"];
-    let process = Process::start_with_log("super-1", &site.folder, &arguments, writer.into());
+    let process = Process::spawn("super-1", &site.folder, Command::new(program()).args(arguments), writer.into());
     wait_for_round(&site.api, 10);
     let (status, _) = process.stop();
     assert!(status.success(), "{status}");
@@ -80,10 +80,8 @@ fn follower_stops_while_it_looks_for_a_bootstrap_node() {
     let folder = tempfile::tempdir().unwrap();
     let missing_super = Site::of_super(folder.path(), "nobody", 500, "");
     let site = Site::of_follower(folder.path(), "follower-1", &missing_super);
-    let file = site.folder.join("node.toml");
-    let text = std::fs::read_to_string(&file).unwrap();
-    let bootstrap = format!("bootstrap = [\"127.0.0.1:{}\"]", free_port());
-    std::fs::write(&file, text.replace(&format!("supers = [\"{}\"]", missing_super.grpc), &bootstrap)).unwrap();
+    let bootstrap = format!("bootstrap = [\"{}\"]", free_address());
+    site.edit_config(&format!("supers = [\"{}\"]", missing_super.grpc), &bootstrap);
     for signal in [Signal::TERM, Signal::INT] {
         let mut process = Process::start("follower-1", &site.folder, &["run", "--config", "node.toml"]);
         wait_until_alive(&site);
@@ -105,9 +103,7 @@ fn super_stops_while_it_compiles_a_policy() {
     let status = process.wait_for_exit();
     assert!(status.success(), "{status}\n{}", process.printed().join("\n"));
     // The interrupted start must not affect the next one.
-    let file = site.folder.join("node.toml");
-    let text = std::fs::read_to_string(&file).unwrap().replace("slow.wasm", "builtin:ban-strikes");
-    std::fs::write(&file, text).unwrap();
+    site.edit_config("slow.wasm", "builtin:ban-strikes");
     let _process = site.start();
     wait_for_round(&site.api, 1);
     assert_eq!(get(&site.api, "/v1/status")["name"], "super-1");

@@ -10,12 +10,9 @@
     reason = "a test that fails may panic and print what it saw"
 )]
 
-mod ban_policy;
 #[path = "../../../host/policy/tests/compile/bombs.rs"]
 #[allow(dead_code, reason = "these tests do not use all of its functions")]
 mod bombs;
-mod strikes;
-mod support;
 
 mod advice;
 mod approvals;

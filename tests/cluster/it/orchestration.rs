@@ -4,10 +4,9 @@ use std::os::unix::net::UnixDatagram;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
+use cluster::kit::{Process, Site, TIMEOUT, program, try_get, until, wait_for_rounds};
 use rustix::process::Signal;
 use serde_json::Value;
-
-use crate::support::{Process, Site, TIMEOUT, last_round, program, try_get, until, wait_for_round};
 
 /// Three supers and a validator whose configs list each other. Each call gives them new addresses.
 fn configure(folder: &Path) -> [Site; 4] {
@@ -39,7 +38,7 @@ fn wait_until_whole(sites: &[Site]) -> Value {
     }
     let is_current = |directory: &Value| sites.iter().all(|site| directory.to_string().contains(&site.grpc));
     let directory = until("all addresses", || try_get(&sites[0].api, "/v1/validators/keys").filter(is_current));
-    wait_for_round(&sites[0].api, last_round(&sites[0].api) + 1);
+    wait_for_rounds(&sites[0].api, 1);
     directory["cluster"].clone()
 }
 
@@ -69,9 +68,8 @@ fn a_group_forms_itself_and_survives_new_addresses_a_lost_disk_and_a_rolling_res
         until("the restarted super", || try_get(&sites[at].api, "/readyz"));
     }
 
-    for file in sites[..3].iter().map(|site| site.folder.join("node.toml")) {
-        let edits = "suspect_min = 777\n[policy.reward]\nconfig = { points_per_round = 4321 }\n";
-        std::fs::write(&file, std::fs::read_to_string(&file).unwrap() + edits).unwrap();
+    for site in &sites[..3] {
+        site.add_config("suspect_min = 777\n[policy.reward]\nconfig = { points_per_round = 4321 }\n");
     }
     let api = &sites[1].api;
     until("the setting", || try_get(api, "/v1/settings").filter(|all| all["settings"]["round.suspect_min"] == 777));

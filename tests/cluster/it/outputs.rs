@@ -7,10 +7,9 @@ use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use cluster::kit::{program, until};
 use serde_json::Value;
 use test_support::assert_snapshot;
-
-use crate::support::{program, until};
 
 const COMMANDS: [&str; 13] = [
     "status",

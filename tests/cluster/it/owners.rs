@@ -5,12 +5,10 @@ use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpListener;
 use std::sync::mpsc::{Receiver, channel};
 
-use serde_json::Value;
-
-use crate::support::{
-    Process, Site, TIMEOUT, find_member, get, last_round, run_err, run_ok, start_followers, try_get, until,
-    wait_for_round,
+use cluster::kit::{
+    Process, Site, TIMEOUT, find_member, get, run_err, run_ok, start_followers, try_get, until, wait_for_rounds,
 };
+use serde_json::Value;
 
 /// Starts a webhook that fails its first request. Returns its URL and the notifications of later requests.
 fn webhook() -> (String, Receiver<Value>) {
@@ -61,10 +59,10 @@ fn maintenance_spares_a_dead_node_and_its_later_ban_reaches_owner_and_operator()
     until("the follower's own view", || {
         (get(&mine.api, "/v1/status")["maintenance"]["status"] == "active").then_some(())
     });
-    wait_for_round(api, last_round(api) + 2);
+    wait_for_rounds(api, 2);
     follower.kill();
     let strikes = wait_until("mine", "/presence", "down")["strikes"].clone();
-    wait_for_round(api, last_round(api) + 3);
+    wait_for_rounds(api, 3);
     assert_eq!(find_member(api, "mine").unwrap()["strikes"], strikes);
     assert!(site.run_ok(&["explain", "mine", "--api", api]).contains("has declared maintenance"));
 
@@ -127,7 +125,7 @@ fn an_offline_owner_key_claims_for_its_nodes_and_replaces_the_key_of_a_running_o
     assert_eq!(offline("sign claims.json --key cold.key").matches("Claim all earned points").count(), 2);
     online("submit claims.json");
     let paid = wallet();
-    wait_for_round(api, last_round(api) + 1);
+    wait_for_rounds(api, 1);
     online("submit claims.json");
     assert!(paid > 0 && wallet() == paid, "the file pays once");
 

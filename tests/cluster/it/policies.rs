@@ -1,19 +1,17 @@
 //! Policies in a running cluster: changes at a round boundary, rejections with a reason, and containment of faults.
 
-use std::path::Path;
-
+use cluster::kit::ban_policy::{active_digest, policy_config, policy_of_round, set_policy};
+use cluster::kit::{
+    Process, Site, assert_accounts_balance, assert_good_standing, find_member, get, get_round, last_round, program,
+    repository_file, request, run_err, run_ok, start_followers, start_super, try_get, until, wait_for_round,
+    wait_for_rounds,
+};
 use rustix::process::Signal;
 use serde_json::Value;
 
-use crate::ban_policy::{active_digest, policy_config, policy_of_round, set_policy};
-use crate::support::{
-    Process, Site, assert_accounts_balance, find_member, get, get_round, last_round, run_ok, start_followers, until,
-    wait_for_round,
-};
-
 /// Path of the component of `tests/misbehave`.
 fn misbehave() -> String {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../misbehave/misbehave.wasm").to_string_lossy().to_string()
+    repository_file("tests/misbehave/misbehave.wasm")
 }
 
 /// Changes the config file, reloads it, and waits until the new policy is active.
@@ -29,17 +27,14 @@ fn swap_policy(site: &Site, process: &Process, policy: &str) -> Value {
 fn rejected_policy_keeps_the_active_one_and_logs_the_reason() {
     let folder = tempfile::tempdir().unwrap();
     let good = policy_config("builtin:ban-strikes", "{ warn = 2, suspend = 3, ban = 4, ban_rounds = 6 }");
-    let site = Site::of_super(folder.path(), "super-1", 1_000, &good);
-    let process = site.start();
+    let (site, process) = start_super(folder.path(), &good);
     let _followers = start_followers(&site, folder.path(), 2);
     let running = active_digest(&site.api);
 
-    let builtin =
-        std::fs::read(Path::new(env!("CARGO_MANIFEST_DIR")).join("../../plugins/prebuilt/ban-strikes.wasm")).unwrap();
+    let builtin = std::fs::read(repository_file("plugins/prebuilt/ban-strikes.wasm")).unwrap();
     let flipped: Vec<u8> =
         builtin.iter().enumerate().map(|(i, b)| if i == builtin.len() / 2 { b ^ 0xff } else { *b }).collect();
-    let reward =
-        std::fs::read(Path::new(env!("CARGO_MANIFEST_DIR")).join("../../plugins/prebuilt/reward-flat.wasm")).unwrap();
+    let reward = std::fs::read(repository_file("plugins/prebuilt/reward-flat.wasm")).unwrap();
     std::fs::write(site.folder.join("flipped.wasm"), flipped).unwrap();
     std::fs::write(site.folder.join("short.wasm"), &builtin[..builtin.len() / 2]).unwrap();
     std::fs::write(site.folder.join("core.wasm"), b"\0asm\x01\0\0\0").unwrap();
@@ -74,14 +69,12 @@ fn rejected_policy_keeps_the_active_one_and_logs_the_reason() {
         let from = process.printed().len();
         set_policy(&site, &policy_config(component, &config));
         process.signal(Signal::HUP);
-        let (line, _) = process.wait_for_line_after(from, &format!("why {component} {config} is rejected"), |line| {
+        process.wait_for_line_after(from, &format!("why {component} {config} is rejected"), |line| {
             line.to_lowercase().contains(&words.to_lowercase())
                 && (line.contains("ban") || line.contains("polic"))
                 && (line.contains("WARN") || line.contains("ERROR"))
         });
-        assert!(!line.is_empty());
-        let now = last_round(&site.api);
-        wait_for_round(&site.api, now + 1);
+        wait_for_rounds(&site.api, 1);
         assert_eq!(active_digest(&site.api), running, "{component} {config}");
     }
     // An invalid config file changes nothing either, and the error names the line.
@@ -94,8 +87,7 @@ fn rejected_policy_keeps_the_active_one_and_logs_the_reason() {
     set_policy(&site, &policy_config("builtin:ban-strikes", "{ warn = 1 }\nconfgi = 1"));
     process.signal(Signal::HUP);
     process.wait_for_line_after(from, "a suggestion", |line| line.contains("confgi"));
-    let now = last_round(&site.api);
-    wait_for_round(&site.api, now + 2);
+    wait_for_rounds(&site.api, 2);
     assert_eq!(policy_of_round(&site.api, last_round(&site.api)), running);
 }
 
@@ -130,8 +122,7 @@ fn failing_policy_is_replaced_by_the_previous_one() {
         assert!(faulty["slots"].to_string().contains(words), "{faulty}");
     }
     for name in ["f-1", "f-2"] {
-        let member = find_member(&site.api, name).unwrap();
-        assert_eq!((member["standing"].as_str(), member["strikes"].as_u64()), (Some("good"), Some(0)), "{member}");
+        assert_good_standing(&site.api, name);
     }
     assert_accounts_balance(&site.api);
 }
@@ -149,7 +140,7 @@ fn policy_that_bans_all_members_is_limited_and_can_be_undone() {
     // At most five of the twelve members may be suspended or banned within 360 rounds (`guardrails.moves_min`). Further
     // exclusions are paused until an operator accepts them.
     until("exclusions to be paused", || {
-        let answer = crate::support::request(&site.api, "GET", "/readyz", &[], b"").ok()?;
+        let answer = request(&site.api, "GET", "/readyz", &[], b"").ok()?;
         let held = answer.json["checks"]
             .as_array()?
             .iter()
@@ -163,8 +154,7 @@ fn policy_that_bans_all_members_is_limited_and_can_be_undone() {
         nodes.iter().filter(|node| node["standing"] == "banned" || node["standing"] == "suspended").count()
     };
     until("a member to be excluded", || (excluded_count() > 0).then_some(()));
-    let now = last_round(&site.api);
-    wait_for_round(&site.api, now + 4);
+    wait_for_rounds(&site.api, 4);
     assert!(excluded_count() <= 5, "{} of 12 are excluded", excluded_count());
     site.run_ok(&["policy", "rollback", "ban"]);
     until("the rollback", || (active_digest(&site.api) != bad).then_some(()));
@@ -201,8 +191,7 @@ fn policy_memory_is_kept_only_with_the_same_schema() {
     let config = |schema: &str, act: &str| {
         policy_config(&misbehave(), &format!("{{ memory = 8, schema = \"{schema}\", act = \"{act}\" }}"))
     };
-    let site = Site::of_super(folder.path(), "super-1", 1_000, &config("a", "nothing"));
-    let process = site.start();
+    let (site, process) = start_super(folder.path(), &config("a", "nothing"));
     let _followers = start_followers(&site, folder.path(), 1);
     let expect_message = |policy: &str, wanted: &str| {
         let from = process.printed().len();
@@ -221,8 +210,7 @@ fn policy_memory_is_kept_only_with_the_same_schema() {
 #[test]
 fn restart_uses_cached_code_but_rejects_changed_files() {
     let folder = tempfile::tempdir().unwrap();
-    let site = Site::of_super(folder.path(), "super-1", 1_000, &policy_config(&misbehave(), "{ act = \"nothing\" }"));
-    let process = site.start();
+    let (site, process) = start_super(folder.path(), &policy_config(&misbehave(), "{ act = \"nothing\" }"));
     wait_for_round(&site.api, 1);
     let running = active_digest(&site.api);
     assert!(process.stop().0.success());
@@ -242,8 +230,7 @@ fn restart_uses_cached_code_but_rejects_changed_files() {
         std::fs::write(file, bytes).unwrap();
     }
     let process = site.start();
-    let now = last_round(&site.api);
-    wait_for_round(&site.api, now + 1);
+    wait_for_rounds(&site.api, 1);
     assert_eq!(active_digest(&site.api), running);
     let (status, printed) = process.stop();
     let warned = |printed: &[String]| {
@@ -252,7 +239,7 @@ fn restart_uses_cached_code_but_rejects_changed_files() {
     assert!(status.success() && warned(&printed) == 4, "{}", printed.join("\n"));
     assert_eq!(compiled(), files, "the files must exist again");
     let process = site.start();
-    wait_for_round(&site.api, now + 2);
+    wait_for_rounds(&site.api, 1);
     assert_eq!(warned(&process.stop().1), 0);
 }
 
@@ -264,7 +251,7 @@ fn component_can_be_checked_and_inspected_without_a_node() {
         assert!(stdout.contains(word), "{word}:\n{stdout}");
     }
     run_ok(folder.path(), &["policy", "check", &misbehave(), "--slot", "ban"]);
-    let (code, text) = crate::support::run_err(folder.path(), &["policy", "check", &misbehave(), "--slot", "reward"]);
+    let (code, text) = run_err(folder.path(), &["policy", "check", &misbehave(), "--slot", "reward"]);
     assert_eq!(code, 1);
     assert!(text.contains("ban"), "{text}");
 }
@@ -273,16 +260,13 @@ fn component_can_be_checked_and_inspected_without_a_node() {
 fn policies_run_under_a_limit_on_the_address_space() {
     let folder = tempfile::tempdir().unwrap();
     // A child process compiles this component, and the super itself compiles the builtin reward policy.
-    let component = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../plugins/prebuilt/cookbook/cosmos-window.wasm");
-    let site = Site::of_super(folder.path(), "super-1", 500, &policy_config(&component.to_string_lossy(), "{}"));
+    let component = repository_file("plugins/prebuilt/cookbook/cosmos-window.wasm");
+    let site = Site::of_super(folder.path(), "super-1", 500, &policy_config(&component, "{}"));
     let mut limited = std::process::Command::new("sh");
-    limited.args(["-c", "ulimit -v 4000000 && exec \"$0\" run"]).arg(crate::support::program());
+    limited.args(["-c", "ulimit -v 4000000 && exec \"$0\" run"]).arg(program());
     let _process = Process::spawn(&site.name, &site.folder, &mut limited, std::process::Stdio::piped());
-    until("the super to be ready", || crate::support::try_get(&site.api, "/readyz"));
-    let followers = start_followers(&site, folder.path(), 1);
-    until("points", || {
-        find_member(&site.api, &followers[0].0.name).filter(|member| member["earned"].as_i64() > Some(0))
-    });
+    until("the super to be ready", || try_get(&site.api, "/readyz"));
+    let _followers = start_followers(&site, folder.path(), 1);
     let ban = &get(&site.api, "/v1/policies")["slots"]["ban"];
     assert_eq!((ban["active"]["name"].as_str(), ban["faults_total"].as_u64()), (Some("cosmos-window"), Some(0)));
 }

@@ -1,14 +1,12 @@
 //! An operator profiles a running node.
 
+use cluster::kit::{Process, get, request, run, run_err, start_super, until};
 use serde_json::Value;
-
-use crate::support::{Process, Site, get, request, run_err, until};
 
 #[test]
 fn a_busy_node_is_profiled_without_a_restart() {
     let folder = tempfile::tempdir().unwrap();
-    let site = Site::of_super(folder.path(), "super-1", 500, "");
-    let node = site.start();
+    let (site, node) = start_super(folder.path(), "");
     assert_eq!(request(&site.api, "GET", "/v1/profile", &[], b"").unwrap().status, 401);
     assert!(run_err(&site.folder, &["profile", "cpu", "--out", "missing/cpu"]).1.contains("writable folder"));
 
@@ -21,7 +19,7 @@ fn a_busy_node_is_profiled_without_a_restart() {
         until("a profile that shows the requests", || {
             let arguments = ["profile", kind, "--seconds", "1", "--out", "p.svg", "--output", "json"];
             let output = std::thread::scope(|threads| {
-                let command = threads.spawn(|| crate::support::run(&site.folder, &arguments));
+                let command = threads.spawn(|| run(&site.folder, &arguments));
                 while !command.is_finished() {
                     get(&site.api, "/v1/settings");
                 }

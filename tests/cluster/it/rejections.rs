@@ -1,36 +1,16 @@
 //! Rejected and banned followers, and messages that say what happened and what to do.
 
 use std::net::{Shutdown, TcpListener, TcpStream};
-use std::path::Path;
 
-use rustix::process::Signal;
-
-use crate::support::{
-    Process, Site, find_member, free_port, last_round, run_err, run_ok, until, wait_for_round, wait_for_standing,
+use cluster::kit::{
+    Site, assert_good_standing, find_member, free_port, last_round, repository_file, run_err, run_ok, start_super,
+    until, wait_for_round, wait_for_rounds, wait_for_standing, wait_until_paid, wait_until_paid_again,
 };
-
-/// Changes a line of a site's config.
-fn edit(site: &Site, from: &str, to: &str) {
-    let file = site.folder.join("node.toml");
-    let text = std::fs::read_to_string(&file).unwrap();
-    assert!(text.contains(from), "no `{from}` in:\n{text}");
-    std::fs::write(file, text.replace(from, to)).unwrap();
-}
-
-/// Starts a super with rounds of half a second.
-fn start_super(parent: &Path) -> (Site, Process) {
-    let site = Site::of_super(parent, "super-1", 500, "");
-    let process = site.start();
-    (site, process)
-}
-
-fn wait_until_paid(site: &Site, name: &str) {
-    until(&format!("{name} to be paid"), || find_member(&site.api, name).filter(|m| m["earned"].as_i64() > Some(0)));
-}
+use rustix::process::Signal;
 
 /// The source port of a follower.
 fn port(follower: &Site) -> String {
-    let text = std::fs::read_to_string(follower.folder.join("node.toml")).unwrap();
+    let text = follower.config();
     text.lines().find_map(|line| line.strip_prefix("connect_port = ")).unwrap().to_string()
 }
 
@@ -44,9 +24,9 @@ fn run_until_rejected(follower: &Site) -> String {
 #[test]
 fn follower_of_another_cluster_is_rejected_with_both_names() {
     let folder = tempfile::tempdir().unwrap();
-    let (site, _super) = start_super(folder.path());
+    let (site, _super) = start_super(folder.path(), "");
     let follower = Site::of_follower(folder.path(), "stranger", &site);
-    edit(&follower, "[cluster]\n", "[cluster]\nid = \"prod\"\n");
+    follower.edit_config("[cluster]\n", "[cluster]\nid = \"prod\"\n");
     let stderr = run_until_rejected(&follower);
     assert!(stderr.contains("wrong_cluster") && stderr.contains("lab#") && stderr.contains("cluster.id"), "{stderr}");
     assert!(find_member(&site.api, "stranger").is_none(), "a rejected follower became a member");
@@ -73,9 +53,9 @@ fn start_nat_proxy(to: &str) -> String {
 #[test]
 fn follower_behind_nat_is_rejected_with_both_ports() {
     let folder = tempfile::tempdir().unwrap();
-    let (site, _super) = start_super(folder.path());
+    let (site, _super) = start_super(folder.path(), "");
     let follower = Site::of_follower(folder.path(), "natted", &site);
-    edit(&follower, &site.grpc, &start_nat_proxy(&site.grpc));
+    follower.edit_config(&site.grpc, &start_nat_proxy(&site.grpc));
     let stderr = run_until_rejected(&follower);
     assert!(
         stderr.contains("port_mismatch") && stderr.contains(&format!("declared port {}", port(&follower))),
@@ -84,10 +64,9 @@ fn follower_behind_nat_is_rejected_with_both_ports() {
     assert!(find_member(&site.api, "natted").is_none(), "a rejected follower became a member");
     // The operator can disable this check.
     site.run_ok(&["cluster", "set", "round.require_declared_port", "false"]);
-    let now = last_round(&site.api);
-    wait_for_round(&site.api, now + 3);
+    wait_for_rounds(&site.api, 3);
     let _process = follower.start();
-    wait_until_paid(&site, "natted");
+    wait_until_paid(&site.api, "natted");
 }
 
 /// On Linux, the super is also reachable at 127.0.0.2. Two followers that use different addresses of the super can
@@ -98,29 +77,29 @@ fn second_node_with_the_same_address_and_port_is_rejected() {
     let folder = tempfile::tempdir().unwrap();
     let site = Site::of_super(folder.path(), "super-1", 500, "");
     let grpc_port = site.grpc.rsplit_once(':').unwrap().1;
-    edit(&site, &format!("grpc = \"{}\"", site.grpc), &format!("grpc = \"0.0.0.0:{grpc_port}\""));
+    site.edit_config(&format!("grpc = \"{}\"", site.grpc), &format!("grpc = \"0.0.0.0:{grpc_port}\""));
     let _super = site.start();
     let (first, second) =
         (Site::of_follower(folder.path(), "first", &site), Site::of_follower(folder.path(), "second", &site));
     let _first = first.start();
-    wait_until_paid(&site, "first");
-    edit(&second, &port(&second), &port(&first));
-    edit(&second, &site.grpc, &format!("127.0.0.2:{grpc_port}"));
+    wait_until_paid(&site.api, "first");
+    second.edit_config(&port(&second), &port(&first));
+    second.edit_config(&site.grpc, &format!("127.0.0.2:{grpc_port}"));
     let stderr = run_until_rejected(&second);
     assert!(stderr.contains("port_taken") && stderr.contains("its own follower.connect_port"), "{stderr}");
     assert!(find_member(&site.api, "second").is_none(), "a rejected follower became a member");
-    edit(&second, &port(&second), &free_port().to_string());
+    second.edit_config(&port(&second), &free_port().to_string());
     let _second = second.start();
-    wait_until_paid(&site, "second");
+    wait_until_paid(&site.api, "second");
 }
 
 #[test]
 fn operators_ban_closes_the_stream_and_the_follower_logs_the_end_of_the_ban() {
     let folder = tempfile::tempdir().unwrap();
-    let (site, _super) = start_super(folder.path());
+    let (site, _super) = start_super(folder.path(), "");
     let follower = Site::of_follower(folder.path(), "victim", &site);
     let process = follower.start();
-    wait_until_paid(&site, "victim");
+    wait_until_paid(&site.api, "victim");
     let seen = process.printed().len();
     site.run_ok(&["bans", "add", "victim", "--rounds", "8", "--reason", "asked to leave"]);
     let until_round = wait_for_standing(&site.api, "victim", "banned")["ban"]["until_round"].as_u64().unwrap();
@@ -141,35 +120,32 @@ fn operators_ban_closes_the_stream_and_the_follower_logs_the_end_of_the_ban() {
 #[test]
 fn unsupported_version_closes_the_stream_without_strikes() {
     let folder = tempfile::tempdir().unwrap();
-    let (site, _super) = start_super(folder.path());
+    let (site, _super) = start_super(folder.path(), "");
     let follower = Site::of_follower(folder.path(), "old", &site);
     let process = follower.start();
-    wait_until_paid(&site, "old");
+    wait_until_paid(&site.api, "old");
     site.run_ok(&["cluster", "set", "cluster.accept_versions", ">=0.7, <0.9"]);
     let line = process.wait_for_line("the accepted versions", |line| line.contains("the cluster accepts"));
     assert!(line.contains(">=0.7, <0.9") && line.contains("outdated"), "{line}");
     until("its stream to be closed", || (find_member(&site.api, "old")?["connected"] == false).then_some(()));
-    let now = last_round(&site.api);
-    wait_for_round(&site.api, now + 6);
-    let out = find_member(&site.api, "old").unwrap();
-    assert_eq!((out["standing"].as_str(), out["strikes"].as_u64()), (Some("good"), Some(0)), "{out}");
+    wait_for_rounds(&site.api, 6);
+    let out = assert_good_standing(&site.api, "old");
     assert_eq!(out["outdated"], ">=0.7, <0.9", "{out}");
     let queue = run_ok(&site.folder, &["queue", "--api", &site.api]);
     assert!(queue.contains("accepts only versions >=0.7, <0.9, which excludes 1 member"), "{queue}");
 
     site.run_ok(&["cluster", "set", "cluster.accept_versions", ">=0.1, <0.2"]);
-    let earned = out["earned"].as_i64();
-    until("the follower to be paid again", || find_member(&site.api, "old").filter(|m| m["earned"].as_i64() > earned));
+    wait_until_paid_again(&site.api, "old");
 }
 
 #[test]
 fn reload_reports_applied_and_pending_changes() {
     let folder = tempfile::tempdir().unwrap();
-    let (site, process) = start_super(folder.path());
+    let (site, process) = start_super(folder.path(), "");
     let follower = Site::of_follower(folder.path(), "f-1", &site);
     let follower_process = follower.start();
-    edit(&site, "name = \"super-1\"", "name = \"another\"");
-    edit(&site, "interval_ms = 500", "interval_ms = 600");
+    site.edit_config("name = \"super-1\"", "name = \"another\"");
+    site.edit_config("interval_ms = 500", "interval_ms = 600");
     process.signal(Signal::HUP);
     let pending = process.wait_for_line("the changes that need a restart", |line| {
         line.contains("restart the node to apply these changes")
@@ -189,7 +165,7 @@ fn missing_policy_file_does_not_stop_an_existing_cluster() {
     let policy =
         "[policy.ban]\ncomponent = \"ban.wasm\"\nconfig = { warn = 2, suspend = 3, ban = 5, ban_rounds = 60 }\n";
     let site = Site::of_super(folder.path(), "super-1", 500, policy);
-    let builtin = concat!(env!("CARGO_MANIFEST_DIR"), "/../../plugins/prebuilt/ban-strikes.wasm");
+    let builtin = repository_file("plugins/prebuilt/ban-strikes.wasm");
     let file = site.folder.join("ban.wasm");
     // A new cluster cannot be created without the file, and `config check` reports it.
     for command in [["run", "--config"].as_slice(), &["config", "check"]] {
@@ -207,8 +183,7 @@ fn missing_policy_file_does_not_stop_an_existing_cluster() {
     let (line, _) =
         process.wait_for_line_after(0, "that the policy is rejected", |line| line.contains("policy rejected"));
     assert!(line.contains("ban.wasm") && line.contains("keeping the active policy"), "{line}");
-    let now = last_round(&site.api);
-    wait_for_round(&site.api, now + 2);
+    wait_for_rounds(&site.api, 2);
     assert!(run_ok(&site.folder, &["policy", "list", "--api", &site.api]).contains("ban-strikes"));
     let (_, stderr) = run_err(&site.folder, &["config", "check", "node.toml"]);
     assert!(stderr.contains("there is no file"), "{stderr}");

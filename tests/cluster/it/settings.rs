@@ -1,26 +1,10 @@
 //! A mistyped setting causes a warning and no permanent damage, and can be undone.
 
-use std::path::Path;
-
+use cluster::kit::{
+    Site, assert_good_standing, find_member, get, get_round, last_round, run, start_followers, start_super, until,
+    wait_for_round, wait_for_rounds, wait_until_paid, wait_until_paid_again,
+};
 use serde_json::Value;
-
-use crate::support::{Process, Site, find_member, get, get_round, last_round, run, until, wait_for_round};
-
-/// Starts a super with rounds of half a second, and two followers that are paid.
-fn start_cluster(parent: &Path) -> (Site, Vec<Site>, Vec<Process>) {
-    let site = Site::of_super(parent, "super-1", 500, "");
-    let mut processes = vec![site.start()];
-    let followers: Vec<Site> = ["f-1", "f-2"].iter().map(|name| Site::of_follower(parent, name, &site)).collect();
-    processes.extend(followers.iter().map(Site::start));
-    for name in ["f-1", "f-2"] {
-        until(&format!("{name} to be paid"), || earned(&site, name).filter(|earned| *earned > 0));
-    }
-    (site, followers, processes)
-}
-
-fn earned(site: &Site, name: &str) -> Option<i64> {
-    find_member(&site.api, name)?["earned"].as_i64()
-}
 
 /// Changes a setting. Without a terminal, the command does not ask for confirmation. Returns its warnings.
 fn change_setting(site: &Site, key: &str, value: &str) -> String {
@@ -37,7 +21,8 @@ fn wait_for_setting(site: &Site, key: &str, value: u64) {
 #[test]
 fn setting_that_stops_payments_is_reported_and_can_be_undone() {
     let folder = tempfile::tempdir().unwrap();
-    let (site, followers, _processes) = start_cluster(folder.path());
+    let (site, _super) = start_super(folder.path(), "");
+    let followers = start_followers(&site, folder.path(), 2);
     let warning = change_setting(&site, "guardrails.points_member", "0");
     assert!(
         warning.contains("warning: guardrails.points_member: ") && warning.contains("Nobody would be paid"),
@@ -45,37 +30,34 @@ fn setting_that_stops_payments_is_reported_and_can_be_undone() {
     );
     wait_for_setting(&site, "guardrails.points_member", 0);
     // Three faults of a policy bring the previous one back. Faults that a lowered setting causes must not do so.
-    let now = last_round(&site.api);
-    wait_for_round(&site.api, now + 6);
+    wait_for_rounds(&site.api, 6);
     let status = get(&site.api, "/v1/status");
     assert_eq!(status["refused_by"], serde_json::json!(["guardrails.points_member"]), "{status}");
     until("the follower to show the reason", || {
-        let status: Value = get(&followers[0].api, "/v1/status");
+        let status: Value = get(&followers[0].0.api, "/v1/status");
         status["warning"].as_str().filter(|text| text.contains("guardrails.points_member")).map(drop)
     });
 
     assert_eq!(change_setting(&site, "guardrails.points_member", "1000"), "");
     wait_for_setting(&site, "guardrails.points_member", 1_000);
-    let before = earned(&site, "f-1");
-    until("the follower to be paid again", || earned(&site, "f-1").filter(|earned| Some(*earned) > before));
+    wait_until_paid_again(&site.api, "f-1");
 }
 
 #[test]
 fn round_of_an_hour_ends_when_the_interval_is_restored() {
     let folder = tempfile::tempdir().unwrap();
-    let (site, _, _processes) = start_cluster(folder.path());
+    let (site, _super) = start_super(folder.path(), "");
+    let _followers = start_followers(&site, folder.path(), 2);
     let warning = change_setting(&site, "round.interval_ms", "3600000");
     assert!(warning.contains("A round takes 60 min instead of 500 ms"), "{warning}");
     wait_for_setting(&site, "round.interval_ms", 3_600_000);
-    let before = ["f-1", "f-2"].map(|name| earned(&site, name));
     let long_round = last_round(&site.api) + 1;
 
     change_setting(&site, "round.interval_ms", "500");
     wait_for_round(&site.api, long_round + 3);
-    for (name, before) in ["f-1", "f-2"].into_iter().zip(before) {
-        let member = find_member(&site.api, name).unwrap();
-        assert_eq!((&member["standing"], &member["strikes"]), (&"good".into(), &0.into()), "{member}");
-        until("the follower to be paid again", || earned(&site, name).filter(|earned| Some(*earned) > before));
+    for name in ["f-1", "f-2"] {
+        assert_good_standing(&site.api, name);
+        wait_until_paid_again(&site.api, name);
     }
     assert_eq!(get_round(&site.api, long_round)["down"], 0, "{}", get_round(&site.api, long_round));
 }
@@ -92,5 +74,5 @@ fn a_shorter_interval_applies_although_the_long_round_is_settled_already() {
     until("the follower to join", || find_member(&site.api, "f-1"));
 
     change_setting(&site, "round.interval_ms", "500");
-    until("the follower to be paid", || earned(&site, "f-1").filter(|earned| *earned > 0));
+    wait_until_paid(&site.api, "f-1");
 }

@@ -1,11 +1,11 @@
 //! Faults of supers, for which no follower may get a strike.
 
-use rustix::process::Signal;
-
-use crate::strikes::{STRICT, check_paused_super, followers_with_strikes};
-use crate::support::{
-    Site, assert_accounts_balance, find_member, get, last_round, start_followers, until, wait_for_round,
+use cluster::kit::strikes::{STRICT, check_paused_super, followers_with_strikes};
+use cluster::kit::{
+    Site, assert_accounts_balance, find_member, get, get_round, last_round, start_followers, until, wait_for_round,
+    wait_for_rounds,
 };
+use rustix::process::Signal;
 
 #[test]
 fn paused_super_causes_no_strikes_with_two_second_rounds() {
@@ -21,8 +21,7 @@ fn loss_of_a_third_does_not_affect_others_and_can_be_accepted() {
     let mut followers = start_followers(&site, folder.path(), 15);
     // A round takes 2 s, and members have 1 s to answer. So all pings are sent in the first second, and the round is
     // settled as soon as all members have answered. Members that are killed then are all missing in the next round.
-    let now = last_round(&site.api);
-    wait_for_round(&site.api, now + 1);
+    wait_for_rounds(&site.api, 1);
     let gone = followers.split_off(10);
     gone.iter().for_each(|(_, process)| process.signal(Signal::KILL));
     until("a suspect round", || (get(&site.api, "/v1/status")["suspect"] == true).then_some(()));
@@ -32,7 +31,7 @@ fn loss_of_a_third_does_not_affect_others_and_can_be_accepted() {
     // The remaining members are paid, there are no strikes, and the round contains the reason why it is suspect.
     assert_eq!(followers_with_strikes(&site.api), Vec::<String>::new());
     assert!(find_member(&site.api, "f-1").unwrap()["earned"].as_i64().unwrap() >= before + 30);
-    let suspect_round = crate::support::get_round(&site.api, first + 1);
+    let suspect_round = get_round(&site.api, first + 1);
     assert!(suspect_round.to_string().contains("many_missing"), "{suspect_round}");
 
     site.run_ok(&["rounds", "accept", "--reason", "the hall burnt down"]);

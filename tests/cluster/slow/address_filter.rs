@@ -3,10 +3,8 @@
 
 use std::net::Ipv4Addr;
 
+use cluster::kit::{Site, WebServer, find_member, get, start_super, until_event};
 use serde_json::json;
-
-use crate::support::{Site, find_member, get, until_event};
-use crate::web_server::WebServer;
 
 const ALLOWED: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 2);
 
@@ -22,8 +20,7 @@ fn neither_a_follower_nor_an_approval_nor_a_redirect_reaches_a_refused_address()
         "[checks]\nmode = \"observe\"\nallow_networks = [\"{ALLOWED}\"]\nallow_ports = {ports:?}\n\
          [policy.check]\ncomponent = \"builtin:check-http\"\n"
     );
-    let site = Site::of_super(folder.path(), "super-1", 500, &checks);
-    let _super = site.start();
+    let (site, _super) = start_super(folder.path(), &checks);
     let api = &site.api;
     let cases = [
         ("declared", None, "checks.allow_networks"),

@@ -1,9 +1,8 @@
 //! No points are lost or paid twice when the super is killed.
 
+use cluster::kit::{Site, assert_accounts_balance, find_member, get, last_round, run, until, wait_for_rounds};
 use rustix::process::Signal;
 use serde_json::Value;
-
-use crate::support::{Site, assert_accounts_balance, find_member, get, last_round, run, until, wait_for_round};
 
 const POLICY: &str = "[policy.ban]\ncomponent = \"builtin:ban-strikes\"\n\
                     config = { warn = 2, suspend = 3, ban = 4, ban_rounds = 6 }\n[guardrails]\nprobation_rounds = 3\n";
@@ -88,8 +87,7 @@ fn twenty_kills_during_claims_lose_and_duplicate_nothing() {
             }
         }
     }
-    let now = last_round(&site.api);
-    wait_for_round(&site.api, now + 2);
+    wait_for_rounds(&site.api, 2);
     for claimer in &claimers {
         let shown = find_member(&site.api, &claimer.name).unwrap();
         assert_eq!(shown["wallet"], 20 * CLAIMS, "one point for each sequence: {shown}");

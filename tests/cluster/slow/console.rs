@@ -1,7 +1,6 @@
 //! The console in a real browser, over plain HTTP.
 
 mod access;
-mod browser;
 mod checks;
 mod history;
 mod owners;
@@ -10,6 +9,9 @@ mod tab;
 use std::path::Path;
 
 use api::view::CertificateView;
+use cluster::kit::{
+    Process, Site, find_member, get, repository_file, request, run_ok, start_demo, start_super, until, wait_for_round,
+};
 use kernel::base::id::{ClusterId, Digest};
 use kernel::records::certificate::{Attestation, Certificate, Proof, Verdict, leaves};
 use kernel::records::tree::Tree;
@@ -17,18 +19,15 @@ use net::keys::NodeKey;
 use serde_json::json;
 use tab::Tab;
 
-use crate::support::{Process, Site, find_member, free_port, get, request, run_ok, until, wait_for_round};
-
 /// A text of another person, which must stay text.
 const MARKUP: &str = "<img src=x><b>bold</b>";
 const ROW: &str = "[role=rowgroup] [role=row]";
 
 /// A demo in which slow followers get no strikes that matter, and validators refuse long records.
-fn start_demo(folder: &Path) -> (Process, String) {
-    let arguments = r#"demo --rest 127.0.0.1:0 --data-dir data --followers 3 --flaky 0
+fn start_lenient_demo(folder: &Path) -> (Process, String) {
+    let options = r#"--data-dir data --followers 3 --flaky 0
         --policy-config ban={"warn":900,"suspend":901,"ban":902} --policy-config signing={"max_bytes":200}"#;
-    let demo = Process::start("demo", folder, &arguments.split_whitespace().collect::<Vec<_>>());
-    let api = demo.wait_for_line("its address", |line| line.starts_with("http://"));
+    let (demo, api) = start_demo(folder, options);
     demo.wait_for_line("the token's file", |line| line.contains("data/super-1/admin.token"));
     demo.wait_for_line("all followers", |line| line.contains("3 of 3 followers running"));
     (demo, api)
@@ -51,7 +50,7 @@ fn api_of(api: &str, name: &str) -> String {
 fn console_shows_and_changes_a_running_demo() {
     let Some(mut tab) = Tab::start() else { return };
     let folder = tempfile::tempdir().unwrap();
-    let (mut demo, api) = start_demo(folder.path());
+    let (mut demo, api) = start_lenient_demo(folder.path());
     every_screen_fits_a_phone(&mut tab, &api);
     nodes_are_found_by_keyboard(&mut tab, &api);
     policy_is_changed(&mut tab, &api, &folder.path().join("data/super-1"));
@@ -231,8 +230,7 @@ fn paths_and_large_numbers_agree_with_the_kernel(tab: &mut Tab, cluster: &Cluste
 fn console_shows_a_ban_live_and_reconnects() {
     let Some(mut tab) = Tab::start() else { return };
     let folder = tempfile::tempdir().unwrap();
-    let site = Site::of_super(folder.path(), "super-1", 500, "");
-    let process = site.start();
+    let (site, process) = start_super(folder.path(), "");
     wait_for_round(&site.api, 1);
     tab.open(&site.api, "");
     tab.see(".notice", "No follower has joined yet");
@@ -284,10 +282,9 @@ fn console_shows_a_ban_live_and_reconnects() {
 
 /// Starts a follower whose health command fails at first, and passes once its page has shown why.
 fn start_after_a_failing_health_command(tab: &mut Tab, follower: &Site) -> Process {
-    let (config, healthy) = (follower.folder.join("node.toml"), follower.folder.join("healthy"));
+    let healthy = follower.folder.join("healthy");
     let command = json!(["sh", "-c", format!("test -e {} || {{ echo '{MARKUP}' >&2; exit 1; }}", healthy.display())]);
-    let text = std::fs::read_to_string(&config).unwrap();
-    std::fs::write(&config, format!("{text}health_command = {command}\nhealth_interval_ms = 200\n")).unwrap();
+    follower.add_config(&format!("health_command = {command}\nhealth_interval_ms = 200\n"));
     let process = follower.start();
     tab.open(&follower.api, "");
     tab.see(".notice:has(q)", "answers no pings");
@@ -300,14 +297,11 @@ fn start_after_a_failing_health_command(tab: &mut Tab, follower: &Site) -> Proce
 fn console_shows_faults_of_a_policy_and_a_missing_leader() {
     let Some(mut tab) = Tab::start() else { return };
     let folder = tempfile::tempdir().unwrap();
-    let arguments = "demo --rest 127.0.0.1:0 --supers 3 --followers 4 --flaky 0 --validators 0";
-    let mut demo = Process::start("demo", folder.path(), &arguments.split(' ').collect::<Vec<_>>());
-    let api = demo.wait_for_line("its address", |line| line.starts_with("http://"));
+    let (mut demo, api) = start_demo(folder.path(), "--supers 3 --followers 4 --flaky 0 --validators 0");
     demo.wait_for_line("all followers", |line| line.contains("4 of 4 followers running"));
     tab.open(&api, "policies/ban");
     tab.see(".card", "No fault");
-    std::fs::copy(concat!(env!("CARGO_MANIFEST_DIR"), "/../misbehave/misbehave.wasm"), folder.path().join("bad.wasm"))
-        .unwrap();
+    std::fs::copy(repository_file("tests/misbehave/misbehave.wasm"), folder.path().join("bad.wasm")).unwrap();
     demo.type_line(r#"swap ban bad.wasm {"act":"refuse"}"#);
     tab.see("td", "it does not want to");
     tab.assert_no_problems(&[]);
@@ -317,13 +311,8 @@ fn console_shows_faults_of_a_policy_and_a_missing_leader() {
 }
 
 fn start_bootstrap(folder: &Path, to: &Site) -> (String, Process) {
-    let [grpc, rest] = [free_port(), free_port()].map(|port| format!("127.0.0.1:{port}"));
-    let config = format!(
-        "[node]\nrole = \"bootstrap\"\n[listen]\ngrpc = \"{grpc}\"\nrest = \"{rest}\"\n[cluster]\nsupers = [\"{}\"]\n",
-        to.grpc
-    );
-    std::fs::write(folder.join("node.toml"), config).unwrap();
-    let site = Site { name: "bootstrap".into(), folder: folder.into(), api: format!("http://{rest}"), grpc };
+    let site = Site::new(folder, "bootstrap");
+    site.configure("bootstrap", std::slice::from_ref(&to.grpc));
     let process = site.start();
     (site.api, process)
 }

@@ -4,52 +4,26 @@
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{Ipv4Addr, TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::sync::mpsc::{Receiver, Sender, channel};
 
+use cluster::kit::browser::find_chromium;
+use cluster::kit::{
+    Process, Site, TIMEOUT, find_program, free_address, send_request, start_super, try_get, until, wait_for_round,
+};
 use serde_json::Value;
 
 use crate::event_source::{Connection, EventSource};
-use crate::programs::find_program;
-use crate::support::{Process, Site, TIMEOUT, free_port, try_get, until, wait_for_round};
 
 const STREAM: &str = "/v1/events?kinds=settings";
-
-/// A program of this machine. Dropping this value kills its process.
-struct Program(Child);
-
-impl Program {
-    fn start(command: &mut Command) -> Self {
-        Self(command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap())
-    }
-}
-
-impl Drop for Program {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
-
-fn start_super(parent: &Path) -> (Site, Process) {
-    let site = Site::of_super(parent, "super-1", 500, "");
-    let process = site.start();
-    wait_for_round(&site.api, 1);
-    (site, process)
-}
 
 /// Changes a setting, which publishes an event.
 fn change_setting(site: &Site, value: &str) {
     site.run_ok(&["cluster", "set", "guardrails.points_member", value]);
 }
 
-/// Requests a stream. With HTTP/1.0, the response is not chunked and ends with the connection.
 fn request_stream(address: &str, path: &str, source: &EventSource) -> TcpStream {
-    let mut stream = TcpStream::connect(address).unwrap();
-    stream.set_read_timeout(Some(TIMEOUT)).unwrap();
-    let last = source.header().map(|(name, id)| format!("{name}: {id}\r\n")).unwrap_or_default();
-    write!(stream, "GET {path} HTTP/1.0\r\nhost: {address}\r\n{last}\r\n").unwrap();
-    stream
+    send_request(address, "GET", path, source.header().as_slice(), b"").unwrap()
 }
 
 /// Reads the head of a response.
@@ -102,11 +76,14 @@ fn events_pass_nginx_at_once_and_survive_its_restart() {
         return;
     };
     let folder = tempfile::tempdir().unwrap();
-    let (site, _node) = start_super(folder.path());
-    let address = format!("127.0.0.1:{}", free_port());
+    let (site, _node) = start_super(folder.path(), "");
+    wait_for_round(&site.api, 1);
+    let address = free_address().to_string();
     let config = write_nginx_config(folder.path(), &address, &site.api);
     let start = || {
-        let process = Program::start(Command::new(&nginx).arg("-p").arg(folder.path()).arg("-c").arg(&config));
+        let mut command = Command::new(&nginx);
+        command.arg("-p").arg(folder.path()).arg("-c").arg(&config);
+        let process = Process::spawn("nginx", folder.path(), &mut command, Stdio::piped());
         until("nginx to answer", || try_get(&address, "/v1/status"));
         process
     };
@@ -188,17 +165,20 @@ fn serve_page() -> (String, Receiver<BrowserRequest>) {
 
 #[test]
 fn page_receives_events_that_happen_while_its_browser_reconnects() {
-    let Some(chromium) = find_program(&["chromium", "chromium-browser", "google-chrome"]) else {
+    let Some(chromium) = find_chromium() else {
         test_support::skip("event streams were not read in a browser: run apt-get install chromium");
         return;
     };
     let folder = tempfile::tempdir().unwrap();
-    let (site, _node) = start_super(folder.path());
+    let (site, _node) = start_super(folder.path(), "");
+    wait_for_round(&site.api, 1);
     let node = site.api.trim_start_matches("http://");
     let (url, requests) = serve_page();
     let next = || requests.recv_timeout(TIMEOUT).expect("the browser sent no request");
     let profile = folder.path().join("profile");
-    let _browser = Program::start(
+    let _browser = Process::spawn(
+        "chromium",
+        folder.path(),
         Command::new(chromium)
             .args(["--headless", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--no-first-run"])
             // The browser must only reach this test.
@@ -209,6 +189,7 @@ fn page_receives_events_that_happen_while_its_browser_reconnects() {
             .arg(format!("--user-data-dir={}", profile.display()))
             .arg(url)
             .env("HOME", folder.path()),
+        Stdio::null(),
     );
 
     let BrowserRequest::Stream(mut browser, first) = next() else { panic!("the page reports an event too early") };

@@ -2,6 +2,8 @@
 
 use std::process::{Command, Stdio};
 
+use cluster::kit::program;
+
 /// Exit code if all invariants hold, but writes resumed too late, for example on a busy machine.
 const SLOW: i32 = 3;
 /// The name of the network without namespaces, in the output.
@@ -10,8 +12,8 @@ const PROXIES: &str = "user-space proxies";
 /// Runs the command and returns its output. All invariants must hold, but writes may resume late. Without
 /// `own_network`, the command uses proxies instead of network namespaces.
 fn run_faults(arguments: &[&str], own_network: bool) -> String {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_faults"));
-    command.args(arguments).stdin(Stdio::null());
+    let mut command = Command::new(program());
+    command.arg("faults").args(arguments).stdin(Stdio::null());
     if !own_network {
         command.env("FAULTS_NO_NETWORK", "1");
     }

@@ -1,16 +1,17 @@
 //! A group of three supers on free ports, and a shell in which a test types commands as people do.
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::os::unix::fs::symlink;
 use std::path::PathBuf;
 use std::process::Command;
 
+use cluster::kit::{Process, free_address, program, until};
 use rustix::process::Signal;
 use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::manual::Shell;
-use crate::support::{Process, free_port, program, until};
 
 pub const SUPERS: [&str; 3] = ["super-1", "super-2", "super-3"];
 /// Short rounds, and a ban policy that ignores the pings that a busy machine misses.
@@ -22,13 +23,9 @@ pub struct Lab {
     running: BTreeMap<String, Process>,
     shell: Shell,
     /// The REST address of each node.
-    addresses: BTreeMap<String, String>,
+    addresses: BTreeMap<String, SocketAddr>,
     scheme: &'static str,
     folder: TempDir,
-}
-
-fn free_address() -> String {
-    format!("127.0.0.1:{}", free_port())
 }
 
 impl Lab {

@@ -5,15 +5,14 @@ use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::support::{run, run_err, run_ok};
+use cluster::kit::{repository, run, run_err, run_ok};
 
 const PROJECTS: [(&str, &str); 4] =
     [("ban", "my-ban-rule"), ("reward", "my-reward-rule"), ("signing", "my-signing-rule"), ("check", "my-check")];
 
 /// The tools of the cookbook's policy in JavaScript, if `.ci/install` has installed them.
 fn javascript_tools() -> Option<PathBuf> {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../plugins/cookbook/ripe-atlas-js/node_modules");
-    folder.canonicalize().ok()
+    repository().join("plugins/cookbook/ripe-atlas-js/node_modules").canonicalize().ok()
 }
 
 fn is_installed(program: &str) -> bool {

@@ -9,18 +9,11 @@
     reason = "a test that fails may panic and print what it saw"
 )]
 
-#[path = "../it/ban_policy.rs"]
-mod ban_policy;
 #[path = "../../../host/policy/tests/compile/bombs.rs"]
 #[allow(dead_code, reason = "these tests do not use all of its functions")]
 mod bombs;
 #[path = "../../../host/node/src/tests/rest/event_source.rs"]
 mod event_source;
-#[path = "../it/strikes.rs"]
-mod strikes;
-#[path = "../it/support.rs"]
-#[allow(dead_code, reason = "these tests do not use all of its functions")]
-mod support;
 
 mod address_filter;
 mod claims;
@@ -34,9 +27,7 @@ mod manual;
 mod mirrors;
 mod payouts;
 mod policies;
-mod programs;
 mod readme;
 mod stolen_secrets;
 mod super_faults;
 mod time_servers;
-mod web_server;

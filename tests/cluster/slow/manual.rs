@@ -1,16 +1,12 @@
 //! Reads the fenced blocks of the manual, and types their commands into a shell.
 
 use std::collections::BTreeMap;
-use std::io::{BufRead as _, BufReader, Write as _};
-use std::path::{Path, PathBuf};
-use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
+use std::path::Path;
+use std::process::{Command, Stdio};
 
+use cluster::kit::Process;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
-
-pub fn repository() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").canonicalize().unwrap()
-}
 
 /// A fenced block: its language and its lines. A line that ends with `\` is joined with the next one, and a
 /// here-document is part of its command.
@@ -65,9 +61,7 @@ pub fn in_network_namespace(options: &[&str], program: &str) -> Option<Command> 
 
 /// The shell that runs the commands of the pages.
 pub struct Shell {
-    child: Child,
-    stdin: ChildStdin,
-    stdout: BufReader<ChildStdout>,
+    process: Process,
     /// Background processes by command line.
     background: BTreeMap<String, Pid>,
 }
@@ -76,7 +70,7 @@ impl Shell {
     /// Starts the shell of `command` in `folder`, with `programs` in its `PATH`.
     pub fn start(mut command: Command, folder: &Path, programs: &Path) -> Self {
         let path = std::env::var("PATH").unwrap_or_default();
-        let mut child = command
+        command
             .current_dir(folder)
             .env("PATH", format!("{}:{path}", programs.display()))
             .env("NO_COLOR", "1")
@@ -84,26 +78,22 @@ impl Shell {
             .env("CARGO_NET_OFFLINE", "true")
             .env_remove("CARGO_TARGET_DIR")
             .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .spawn()
-            .unwrap();
-        let (stdin, stdout) = (child.stdin.take().unwrap(), BufReader::new(child.stdout.take().unwrap()));
-        Self { child, stdin, stdout, background: BTreeMap::new() }
+            .stdout(Stdio::piped());
+        Self { process: Process::try_spawn("the shell", &mut command).unwrap(), background: BTreeMap::new() }
     }
 
     /// Runs a command line. Returns its exit code and its output.
     pub fn run_line(&mut self, line: &str) -> (i32, String) {
-        writeln!(self.stdin, "{{ {line}\n}} 2>&1 </dev/null\necho \"__ended $?\"").unwrap();
+        self.process.type_line(&format!("{{ {line}\n}} 2>&1 </dev/null\necho \"__ended $?\""));
         let mut printed = String::new();
         loop {
-            let mut line = String::new();
-            assert!(self.stdout.read_line(&mut line).unwrap() > 0, "the shell ended; it printed:\n{printed}");
+            let line = self.process.read_line().unwrap_or_else(|| panic!("the shell ended; it printed:\n{printed}"));
             match line.rsplit_once("__ended ") {
                 Some((rest, code)) => {
                     printed.push_str(rest);
                     return (code.trim().parse().unwrap(), printed);
                 }
-                None => printed.push_str(&line),
+                None => printed.extend([line.as_str(), "\n"]),
             }
         }
     }
@@ -142,7 +132,5 @@ impl Drop for Shell {
             // Ignore errors, because some of the processes have already ended.
             let _ = kill_process(*pid, Signal::KILL);
         }
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }

@@ -5,11 +5,10 @@
 
 use std::net::Ipv4Addr;
 
+use cluster::kit::{WebServer, free_address};
 use serde_json::Value;
 
 use crate::lab::{Lab, SUPERS, column};
-use crate::support::free_port;
-use crate::web_server::WebServer;
 
 const WORKING: [&str; 3] = ["home-1", "home-2", "solo"];
 /// An example of EIP-55.
@@ -25,7 +24,7 @@ fn create_pool(lab: &mut Lab) {
     ));
     lab.run("pingward operators add treasurer --role admin --config super-1/node.toml >admin.token");
     lab.run("pingward token create validator --token-file admin.token >validator.token");
-    lab.join("validator-1", "validator.token", &format!("--grpc 127.0.0.1:{}", free_port()));
+    lab.join("validator-1", "validator.token", &format!("--grpc {}", free_address()));
     lab.run("pingward token create follower --token-file admin.token >public.token");
     for (name, port) in WORKING.into_iter().chain(["broken"]).zip(ports) {
         lab.join(name, "public.token", &format!("--service-port {port}"));

@@ -1,35 +1,18 @@
 //! Policy changes that need a whole core: with many followers, and with components that are expensive to compile.
 
+use cluster::kit::ban_policy::{active_digest, policy_config, policy_of_round, set_policy};
+use cluster::kit::{
+    Site, find_member, get, get_round, last_round, run_err, start_demo, start_followers, until, wait_for_round,
+};
 use rustix::process::Signal;
 use serde_json::Value;
 
-use crate::ban_policy::{active_digest, policy_config, policy_of_round, set_policy};
 use crate::bombs;
-use crate::support::{Process, Site, find_member, get, get_round, last_round, start_followers, until, wait_for_round};
 
 #[test]
 fn policy_change_with_two_hundred_followers_loses_no_ping_and_no_stream() {
     let folder = tempfile::tempdir().unwrap();
-    let mut demo = Process::start(
-        "demo",
-        folder.path(),
-        &[
-            "demo",
-            "--rest",
-            "127.0.0.1:0",
-            "--followers",
-            "200",
-            "--flaky",
-            "0",
-            "--validators",
-            "0",
-            "--round-ms",
-            "2000",
-        ],
-    );
-    let first = demo.wait_for_line("its address", |line| line.contains("http://"));
-    let api =
-        first.split_whitespace().find(|word| word.starts_with("http://")).unwrap().trim_end_matches('/').to_string();
+    let (mut demo, api) = start_demo(folder.path(), "--followers 200 --flaky 0 --validators 0 --round-ms 2000");
     let all_up = |number: u64| {
         let round = get_round(&api, number);
         (round["up"].as_u64(), round["down"].as_u64(), round["unknown"].as_u64())
@@ -90,6 +73,6 @@ fn expensive_component_is_rejected_while_rounds_continue() {
         assert_eq!((&member["standing"], &member["strikes"]), (&"good".into(), &0.into()), "{member}");
     }
     // The commands for authors have the same limits.
-    let (code, text) = crate::support::run_err(&site.folder, &["policy", "check", "large.wasm"]);
+    let (code, text) = run_err(&site.folder, &["policy", "check", "large.wasm"]);
     assert!(code == 1 && text.contains("compile: compiling it needs more than 1024 MiB of memory"), "{text}");
 }

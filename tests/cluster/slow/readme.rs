@@ -12,11 +12,11 @@ use std::os::unix::fs::symlink;
 use std::path::Path;
 use std::process::Command;
 
+use cluster::kit::{program, repository, until};
 use rustix::process::Signal;
 use serde_json::Value;
 
-use crate::manual::{Shell, blocks, in_network_namespace, repository};
-use crate::support::{program, until};
+use crate::manual::{Shell, blocks, in_network_namespace};
 
 /// The pages in the order of the test. The last one replaces the cluster with a restored one.
 const PAGES: &[&str] = &[

@@ -1,11 +1,11 @@
 //! Types the commands of `security.md`. For each section, the test copies the secret, shows that the copy works, types
 //! the commands, and shows that the copy is useless.
 
+use cluster::kit::{free_address, repository};
 use serde_json::json;
 
 use crate::lab::{Lab, SUPERS, column};
-use crate::manual::{blocks, repository};
-use crate::support::free_port;
+use crate::manual::blocks;
 
 const ADMIN: &str = "--config super-1/node.toml";
 
@@ -157,7 +157,7 @@ fn each_stolen_secret_is_useless_after_the_commands_of_the_security_page() {
 
     // The validator starts while the next steps run.
     lab.run(&format!("pingward token create validator {ADMIN} >validator.token"));
-    lab.join("validator-1", "validator.token", &format!("--grpc 127.0.0.1:{}", free_port()));
+    lab.join("validator-1", "validator.token", &format!("--grpc {}", free_address()));
     for step in [owner_key, tokens, validator_key, super_key] {
         step(&mut lab, &mut page);
     }

@@ -1,6 +1,6 @@
 //! Faults of supers with rounds of the default length.
 
-use crate::strikes::check_paused_super;
+use cluster::kit::strikes::check_paused_super;
 
 #[test]
 fn paused_super_causes_no_strikes_with_ten_second_rounds() {

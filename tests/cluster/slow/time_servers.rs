@@ -4,12 +4,11 @@ use std::net::{Ipv4Addr, UdpSocket};
 use std::path::Path;
 use std::process::{Command, Stdio};
 
+use cluster::kit::{
+    Process, Site, find_member, find_program, free_port, repository, run, until, until_event, wait_for_rounds,
+};
 use cluster::supers::FAKETIME;
 use serde_json::Value;
-
-use crate::manual::repository;
-use crate::programs::find_program;
-use crate::support::{Process, Site, find_member, free_port, last_round, run, until, until_event, wait_for_round};
 
 fn output_of(command: &mut Command) -> String {
     String::from_utf8(command.output().unwrap().stdout).unwrap().trim().into()
@@ -40,9 +39,7 @@ fn start_supers(parent: &Path) -> ([Site; 3], Vec<Process>) {
     let sites = ["super-1", "super-2", "super-3"].map(|name| Site::of_super(parent, name, 1_000, &config));
     let group = format!("{:?}\nauto_join = true\nheartbeat_ms = 200", sites.each_ref().map(|site| &site.grpc));
     for site in &sites {
-        let file = site.folder.join("node.toml");
-        let text = std::fs::read_to_string(&file).unwrap();
-        std::fs::write(file, text.replace(&format!("[{:?}]", site.grpc), &group)).unwrap();
+        site.edit_config(&format!("[{:?}]", site.grpc), &group);
     }
     // No super answers before all have started.
     let running = sites.iter().map(|site| Process::start(&site.name, &site.folder, &["run"])).collect();
@@ -109,7 +106,7 @@ fn only_the_right_time_server_is_paid_and_listed() {
         });
     }
     let before = ["right", "wrong", "missing"].map(earned);
-    wait_for_round(api, last_round(api) + 2);
+    wait_for_rounds(api, 2);
     until_event(api, "more points for the right server", || (earned("right") > before[0]).then_some(()));
     assert_eq!(["wrong", "missing"].map(earned), before[1..]);
     assert!(site.run_ok(&["audit"]).contains("confirmed: no difference"));

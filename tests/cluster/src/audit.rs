@@ -6,15 +6,16 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
+use commands::client::ApiClient;
+use commands::text::pluralize;
 use kernel::base::id::NodeId;
 use net::keys::NodeKey;
-use pingward::client::ApiClient;
-use pingward::text::pluralize;
 use serde_json::Value;
 use tokio::task::JoinHandle;
 
+use crate::kit::until_async;
 use crate::load::Load;
-use crate::supers::{Supers, get, read, until};
+use crate::supers::{Supers, get, read};
 
 /// A task sleeps for this time repeatedly. If a sleep takes longer, the difference is the length of a stall.
 const TICK: Duration = Duration::from_millis(20);
@@ -109,7 +110,7 @@ pub async fn find_strikes(api: &ApiClient, keys: &[NodeKey]) -> Result<Vec<Strin
 /// The supers did not reach the same log index in time.
 pub async fn compare_states(supers: &Supers, load: &Load) -> Result<Option<String>> {
     let members = supers.members();
-    let states = until("all supers to report their state at the same log index", async || {
+    let states = until_async("all supers to report their state at the same log index", async || {
         let read_states = async {
             let mut states = Vec::new();
             for at in &members {

@@ -7,18 +7,19 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
 use clap::Args;
+use commands::client::ApiClient;
+use commands::text::pluralize;
 use kernel::base::id::NodeId;
 use kernel::base::random::Random;
 use net::keys::NodeKey;
-use pingward::client::ApiClient;
-use pingward::text::pluralize;
 use raft::Timing;
 
 use crate::audit::{self, Stalls};
 use crate::followers::Followers;
+use crate::kit::until_async;
 use crate::load::{Load, OperationCounts};
 use crate::net::Net;
-use crate::supers::{Supers, get, read, until};
+use crate::supers::{Supers, get, read};
 
 mod mishaps;
 mod records;
@@ -179,10 +180,9 @@ pub async fn run(options: &Options) -> Result<Report> {
 }
 
 async fn run_in(dir: &Path, options: &Options) -> Result<Report> {
-    let program = std::env::current_exe()?;
     let net = Net::new().await?;
     let mut report = Report { net: net.kind(), ..Report::default() };
-    let mut supers = Supers::new(net, dir.into(), program, options.round_ms);
+    let mut supers = Supers::new(net, dir.into(), options.round_ms);
     supers.start_another().await?;
     let status = get(&supers.super_at(0)?.api()?, "/v1/status").await?;
     let cluster = status["cluster"].as_str().context("no `cluster` in /v1/status")?.to_owned();
@@ -222,8 +222,10 @@ async fn finish(
     let keys: Vec<NodeId> =
         followers.keys.iter().map(NodeKey::id).chain(report.storing_followers.iter().copied()).collect();
     followers.stop().await?;
-    until("all followers to have left", async || (read(&leader, "/v1/status").await?["queue"] == 0).then_some(()))
-        .await?;
+    until_async("all followers to have left", async || {
+        (read(&leader, "/v1/status").await?["queue"] == 0).then_some(())
+    })
+    .await?;
     report.violations.extend(audit::check_accounts(&leader, &keys).await?);
     report.violations.extend(supers.audit_history().await?);
     let mut after = 0;
@@ -241,7 +243,7 @@ async fn finish(
 
 /// Waits until all followers have earned [`MIN_EARNED`] points. Checks only the first page of the list.
 async fn wait_for_points(api: &ApiClient, followers: usize) -> Result<()> {
-    until("all followers to be paid", async || {
+    until_async("all followers to be paid", async || {
         let rewards = read(api, "/v1/rewards?limit=1000").await?;
         let rows = rewards["rewards"].as_array()?;
         let paid = rows.iter().filter(|row| row["earned"].as_i64() >= Some(MIN_EARNED)).count();
@@ -293,8 +295,7 @@ impl Run<'_> {
         self.grow(options.most.into()).await?;
         self.shrink(3).await?;
         // This comes last, because followers that store records are killed and get strikes for it.
-        let program = std::env::current_exe()?;
-        self.records(options.records, (dir, program), cluster).await.context("kills while users submit records")
+        self.records(options.records, dir, cluster).await.context("kills while users submit records")
     }
 
     /// Checks all invariants after a fault.
@@ -363,7 +364,7 @@ impl Run<'_> {
         tokio::time::sleep(Duration::from_millis(self.random.below(1_000))).await;
         self.supers.kill(leader)?;
         let (since_us, since) = (self.load.now_us(), Instant::now());
-        let paid = until("a write after the kill", async || self.load.first_paid_after(since_us)).await?;
+        let paid = until_async("a write after the kill", async || self.load.first_paid_after(since_us)).await?;
         let resumed = Duration::from_micros(paid - since_us);
         self.report.resume_times.push(resumed);
         // The super stays down for up to 3 s.

@@ -17,6 +17,31 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
+/// The settings of a follower without files. Followers should share `events`, because each such buffer has capacity for
+/// thousands of events.
+pub fn follower_settings(key: NodeKey, cluster: &str, supers: &[PeerAddress], events: &Events) -> FollowerSettings {
+    FollowerSettings {
+        key,
+        known: KnownPeers::in_memory(),
+        token_file: None,
+        cluster: cluster.into(),
+        name: String::new(),
+        supers: supers.to_vec(),
+        connect_port: 0,
+        connect_from: None,
+        address: String::new(),
+        service: None,
+        health: None,
+        rest: None,
+        stop_at_first_failure: false,
+        network_faults: NetworkFaults::default(),
+        platform: net::platform::system(),
+        events: events.clone(),
+        metrics: FollowerMetrics::default(),
+        faults: Arc::new(FollowerFaults::default()),
+    }
+}
+
 /// Running followers.
 #[derive(Debug)]
 pub struct Followers {
@@ -36,33 +61,16 @@ impl Followers {
         let wanted = count as u64 * 2 + 200;
         ensure!(descriptors >= wanted, "too few file descriptors ({descriptors}): run `ulimit -n {wanted}`");
         let (stop, mut tasks) = (CancellationToken::new(), JoinSet::new());
-        // All followers share one event buffer, which is never read. Each buffer has capacity for thousands of events,
-        // so one for each follower would need much memory.
         let events = Events::new(0);
         let keys = (0..count).map(|_| NodeKey::generate()).collect::<Result<Vec<_>, _>>()?;
         for (number, key) in keys.iter().enumerate() {
-            let dialer =
-                Dialer { key: key.clone(), known: KnownPeers::in_memory(), network_faults: NetworkFaults::default() };
             let settings = FollowerSettings {
-                key: key.clone(),
-                known: dialer.known.clone(),
-                cluster: cluster.into(),
                 name: format!("follower-{}", number + 1),
-                supers: supers.to_vec(),
-                connect_port: 0,
                 connect_from: from.get(number % from.len().max(1)).copied(),
-                address: String::new(),
-                rest: None,
-                service: None,
-                health: None,
-                token_file: None,
-                stop_at_first_failure: false,
-                network_faults: dialer.network_faults.clone(),
-                platform: net::platform::system(),
-                faults: Arc::new(FollowerFaults::default()),
-                events: events.clone(),
-                metrics: FollowerMetrics::default(),
+                ..follower_settings(key.clone(), cluster, supers, &events)
             };
+            let (known, network_faults) = (settings.known.clone(), settings.network_faults.clone());
+            let dialer = Dialer { key: key.clone(), known, network_faults };
             let (view, stop) = (watch::Sender::new(FollowerView::default()), stop.clone());
             let discovery =
                 discover_supers(view.subscribe(), DirectoryCache::open(dialer, cluster, None), supers.to_vec());

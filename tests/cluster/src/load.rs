@@ -9,12 +9,12 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
+use commands::client::ApiClient;
 use http::Method;
 use kernel::base::envelope::CLAIM_TYPE;
 use kernel::base::random::Random;
 use net::cluster_time::system_time_ms;
 use net::keys::NodeKey;
-use pingward::client::ApiClient;
 use serde_json::{Value, json};
 use tokio::sync::RwLock;
 use tokio::task::JoinSet;

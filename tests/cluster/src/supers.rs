@@ -1,46 +1,27 @@
 //! Starts supers as processes, adds them to the group, and kills, pauses or removes them.
 
-use std::path::PathBuf;
-use std::time::{Duration, Instant};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
 
-use anyhow::{Context as _, Result, anyhow, ensure};
+use anyhow::{Context as _, Result, anyhow};
+use commands::client::ApiClient;
 use config::PeerAddress;
 use http::Method;
 use kernel::base::id::NodeId;
 use net::keys::NodeKey;
-use pingward::client::ApiClient;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
+use crate::kit::{Process, TIMEOUT, program, until_async};
 use crate::net::{Net, SuperAddresses};
-use crate::process::Process;
 
 mod machine;
 
 pub use machine::FAKETIME;
 
-/// Timeout for all conditions. It only prevents endless waiting, so it is high enough for slow machines.
-pub const TIMEOUT: Duration = Duration::from_secs(120);
-/// Interval for checking a condition.
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Timeout for an answer. The super may be paused or disconnected.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
 const CLUSTER: &str = "faults";
-
-/// Calls `ask` repeatedly until it returns a value. `what` completes the error message "waiting for …".
-///
-/// # Errors
-/// There is no value within [`TIMEOUT`].
-pub async fn until<T>(what: &str, mut ask: impl AsyncFnMut() -> Option<T>) -> Result<T> {
-    let since = Instant::now();
-    loop {
-        if let Some(answer) = ask().await {
-            return Ok(answer);
-        }
-        ensure!(since.elapsed() < TIMEOUT, "timeout after {} s: waiting for {what}", TIMEOUT.as_secs());
-        tokio::time::sleep(POLL_INTERVAL).await;
-    }
-}
 
 /// Reads from a super's API. `None` after an error or a timeout.
 pub async fn read(api: &ApiClient, route: &str) -> Option<Value> {
@@ -61,7 +42,6 @@ pub struct Supers {
     /// The network between them.
     pub net: Net,
     dir: PathBuf,
-    program: PathBuf,
     round_ms: u64,
     supers: Vec<Super>,
 }
@@ -98,8 +78,7 @@ impl Super {
 
 impl Drop for Super {
     fn drop(&mut self) {
-        // The process may already have ended.
-        let _killed = self.process.kill();
+        self.process.end();
         machine::unmount_disk(&self.folder);
     }
 }
@@ -107,8 +86,8 @@ impl Drop for Super {
 impl Supers {
     /// Creates an empty group. The files of its supers will be in `dir`.
     #[must_use]
-    pub const fn new(net: Net, dir: PathBuf, program: PathBuf, round_ms: u64) -> Self {
-        Self { net, dir, program, round_ms, supers: Vec::new() }
+    pub const fn new(net: Net, dir: PathBuf, round_ms: u64) -> Self {
+        Self { net, dir, round_ms, supers: Vec::new() }
     }
 
     #[must_use]
@@ -179,9 +158,9 @@ impl Supers {
         );
         std::fs::write(folder.join("node.toml"), text)?;
         machine::mount_disk(&folder)?;
-        let process = Process::new(folder.clone());
+        let process = self.run_process(at, &folder)?;
         self.supers.push(Super { key, addresses, is_member: at == 0, folder, process, moves: 0 });
-        self.start(at).await?;
+        self.wait_for_api(at).await?;
         Ok(at)
     }
 
@@ -190,15 +169,25 @@ impl Supers {
     /// # Errors
     /// The process cannot be started, or does not respond.
     pub async fn start(&mut self, at: usize) -> Result<()> {
-        let mut command = self.net.command(at, &self.program);
-        machine::with_clock(&mut command, &self.super_at(at)?.folder);
-        let pid = self.super_at_mut(at)?.process.start(command)?;
-        self.net.register_process(at, pid);
-        let api = self.super_at(at)?.api()?;
-        let alive =
-            until("a super to respond", async || read(&api, "/v1/problems").await.or(read(&api, "/v1/status").await));
-        let alive = alive.await.map(drop);
-        alive.with_context(|| self.super_at(at).map(|node| node.process.last_log_lines()).unwrap_or_default())
+        self.super_at_mut(at)?.process = self.run_process(at, &self.super_at(at)?.folder)?;
+        self.wait_for_api(at).await
+    }
+
+    fn run_process(&self, at: usize, folder: &Path) -> Result<Process> {
+        let mut command = self.net.command(at, &program());
+        machine::with_clock(&mut command, folder);
+        let process = Process::run_node(folder, &mut command)?;
+        self.net.register_process(at, process.id());
+        Ok(process)
+    }
+
+    async fn wait_for_api(&self, at: usize) -> Result<()> {
+        let node = self.super_at(at)?;
+        let api = node.api()?;
+        let alive = until_async("a super to respond", async || {
+            read(&api, "/v1/problems").await.or(read(&api, "/v1/status").await)
+        });
+        alive.await.map(drop).with_context(|| node.process.last_lines())
     }
 
     /// Runs `pingward audit` on the leader's history. Returns its output if it fails, which no fault may cause.
@@ -206,11 +195,8 @@ impl Supers {
     /// # Errors
     /// There is no leader, or the program cannot be started.
     pub async fn audit_history(&self) -> Result<Option<String>> {
-        let mut command = std::process::Command::new(&self.program);
-        command
-            .arg("audit")
-            .current_dir(&self.super_at(self.leader().await?)?.folder)
-            .env(crate::process::AS_NODE, "1");
+        let mut command = std::process::Command::new(program());
+        command.arg("audit").current_dir(&self.super_at(self.leader().await?)?.folder);
         let output = tokio::task::spawn_blocking(move || command.output()).await??;
         let printed = [output.stdout, output.stderr].concat();
         Ok((!output.status.success()).then(|| format!("the audit failed:\n{}", String::from_utf8_lossy(&printed))))
@@ -219,25 +205,25 @@ impl Supers {
     /// Kills a super's process without a shutdown.
     ///
     /// # Errors
-    /// The super's process does not run.
+    /// There is no super with this number.
     pub fn kill(&mut self, at: usize) -> Result<()> {
-        self.super_at_mut(at)?.process.kill()
+        self.super_at_mut(at).map(|node| node.process.end())
     }
 
     /// Pauses a super's process.
     ///
     /// # Errors
-    /// The super's process does not run.
+    /// There is no super with this number.
     pub fn pause(&self, at: usize) -> Result<()> {
-        self.super_at(at)?.process.signal(Signal::STOP)
+        self.super_at(at).map(|node| node.process.signal(Signal::STOP))
     }
 
     /// Continues a paused process.
     ///
     /// # Errors
-    /// The super's process does not run.
+    /// There is no super with this number.
     pub fn resume(&self, at: usize) -> Result<()> {
-        self.super_at(at)?.process.signal(Signal::CONT)
+        self.super_at(at).map(|node| node.process.signal(Signal::CONT))
     }
 
     /// The super that reports itself as the leader.
@@ -245,7 +231,7 @@ impl Supers {
     /// # Errors
     /// There is no leader in time.
     pub async fn leader(&self) -> Result<usize> {
-        until("a leader", async || {
+        until_async("a leader", async || {
             for at in self.members() {
                 let node = self.supers.get(at)?;
                 let status = read(&node.api().ok()?, "/v1/status").await;
@@ -288,7 +274,7 @@ impl Supers {
     async fn change(&self, method: Method, route: &str, body: &Value, done: &str) -> Result<()> {
         let mut last_error = String::new();
         let what = format!("{method} {route}");
-        let changed = until(&what, async || {
+        let changed = until_async(&what, async || {
             for at in self.members() {
                 let admin = self.supers.get(at)?.admin();
                 match tokio::time::timeout(TIMEOUT, admin.send(method.clone(), route, body)).await {
@@ -310,7 +296,7 @@ impl Supers {
     /// The group is not healthy in time.
     pub async fn wait_until_healthy(&self) -> Result<()> {
         let mut problem = String::new();
-        let healthy = until("all members to be healthy", async || match self.find_problem().await {
+        let healthy = until_async("all members to be healthy", async || match self.find_problem().await {
             Ok(None) => Some(()),
             Ok(Some(found)) => {
                 problem = found;
@@ -325,7 +311,7 @@ impl Supers {
         healthy.with_context(|| format!("{problem}\n{}", self.all_last_log_lines()))?;
         let now = self.last_settled_round().await?;
         let settled =
-            until("two more rounds", async || (self.last_settled_round().await.ok()? >= now + 2).then_some(()));
+            until_async("two more rounds", async || (self.last_settled_round().await.ok()? >= now + 2).then_some(()));
         settled.await.with_context(|| self.all_last_log_lines())
     }
 
@@ -356,10 +342,7 @@ impl Supers {
     /// The last log lines of each super.
     #[must_use]
     pub fn all_last_log_lines(&self) -> String {
-        let logs = self.supers.iter().enumerate();
-        let logs = logs
-            .map(|(at, node)| format!("--- last log lines of super-{}:\n{}", at + 1, node.process.last_log_lines()));
-        logs.collect::<Vec<_>>().join("\n")
+        self.supers.iter().map(|node| node.process.last_lines()).collect::<Vec<_>>().join("\n")
     }
 
     /// The last round that any member has settled.
@@ -367,7 +350,7 @@ impl Supers {
     /// # Errors
     /// No member answers in time.
     pub async fn last_settled_round(&self) -> Result<u64> {
-        until("a member to report the last settled round", async || {
+        until_async("a member to report the last settled round", async || {
             let mut latest = None;
             for at in self.members() {
                 let status = read(&self.supers.get(at)?.api().ok()?, "/v1/status").await;

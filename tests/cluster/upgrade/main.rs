@@ -9,22 +9,15 @@
     reason = "a test that fails may panic and print what it saw"
 )]
 
-#[path = "../it/support.rs"]
-#[allow(dead_code, reason = "this test does not use all of its functions")]
-mod support;
-#[path = "../slow/web_server.rs"]
-mod web_server;
-
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use kernel::machine::features::FeatureLevel;
-
-use crate::support::{
-    Process, Site, find_member, get, last_round, program, run, run_err, try_get, until, until_event, wait_for_round,
+use cluster::kit::{
+    Process, Site, WebServer, find_member, get, program, run, run_err, try_get, until, until_event, wait_for_rounds,
+    wait_until_paid_again,
 };
-use crate::web_server::WebServer;
+use kernel::machine::features::FeatureLevel;
 
 fn start(with: &Path, site: &Site) -> Process {
     let mut command = Command::new(with);
@@ -36,11 +29,8 @@ fn start(with: &Path, site: &Site) -> Process {
 }
 
 fn wait_for_points(api: &str) {
-    for name in ["old", "new"] {
-        let earned = || find_member(api, name)?["earned"].as_i64();
-        let before = until("the follower", earned);
-        until("more points", || earned().filter(|now| *now > before));
-    }
+    wait_until_paid_again(api, "old");
+    wait_until_paid_again(api, "new");
 }
 
 fn assert_new_features_are_refused(site: &Site, service: &WebServer) {
@@ -116,10 +106,8 @@ fn start_group(old: &Path, sites: &[Site; 3]) -> Vec<Process> {
     let addresses: Vec<_> = keys.iter().zip(sites).map(|(key, site)| format!("{key}@{}", site.grpc)).collect();
     let mut running = Vec::new();
     for (at, site) in sites.iter().enumerate() {
-        let (file, named) = (site.folder.join("node.toml"), if at == 0 { &addresses[..1] } else { &addresses });
-        let text = std::fs::read_to_string(&file).unwrap();
-        std::fs::write(file, text.replace(&format!("[{:?}]", site.grpc), &format!("{named:?}\nheartbeat_ms = 200")))
-            .unwrap();
+        let named = if at == 0 { &addresses[..1] } else { &addresses };
+        site.edit_config(&format!("[{:?}]", site.grpc), &format!("{named:?}\nheartbeat_ms = 200"));
         running.push(start(old, site));
         until("the start", || try_get(&site.api, "/v1/problems"));
         if at > 0 {
@@ -147,7 +135,7 @@ fn a_group_works_with_mixed_releases_and_changes_its_format_after_the_last_upgra
         running.remove(at).stop();
         running.insert(at, start(with, &sites[at]));
         until("the restarted super", || try_get(api, "/readyz"));
-        wait_for_round(api, last_round(api) + 3);
+        wait_for_rounds(api, 3);
         wait_for_points(api);
         get(api, "/v1/status")["feature_level"].as_u64()
     };

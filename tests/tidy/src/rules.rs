@@ -204,7 +204,7 @@ fn crates_import_only_lower_layers() {
                 workspace["workspace"]["dependencies"][used]["path"].as_str().unwrap().starts_with("host/");
             let is_allowed = allowed.contains(&used.as_str())
                 || is_of_host && allowed.contains(&ANY_HOST_CRATE)
-                || ["test-support", "fuzz"].contains(&used.as_str());
+                || ["test-support", "fuzz", "test-cluster"].contains(&used.as_str());
             assert!(is_allowed, "{folder} may not import {used}: see MAY_IMPORT in tests/tidy");
         }
     }

@@ -1,8 +1,7 @@
 //! A follower joins a real super and earns points: as this program, and inside another service.
 
 use std::path::Path;
-use std::process::{Child, Stdio};
-use std::time::Duration;
+use std::process::Stdio;
 
 use config::{Config, PeerAddress, Role};
 use follower::Node;
@@ -14,20 +13,9 @@ use net::keys::NodeKey;
 use node::StartOptions;
 use supernode::SuperPart;
 use supernode::group::Group;
+use test_cluster::kit::{Process, TIMEOUT};
 
 use crate::{embed, program, run, run_ok};
-
-/// Only detects hangs.
-const HANG: Duration = Duration::from_secs(180);
-
-/// Ends with the test, also if that fails.
-struct Process(Child);
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        let _ended = self.0.kill().and_then(|()| self.0.wait());
-    }
-}
 
 struct Cluster {
     super_1: Node,
@@ -65,7 +53,7 @@ impl Cluster {
                 applied.changed().await.unwrap();
             }
         };
-        tokio::time::timeout(HANG, waiting).await.unwrap();
+        tokio::time::timeout(TIMEOUT, waiting).await.unwrap();
     }
 }
 
@@ -78,7 +66,8 @@ async fn the_program_joins_earns_and_claims() {
     let dir = tempfile::tempdir().unwrap();
     let cluster = Cluster::start(dir.path()).await;
     let key = cluster.join(dir.path());
-    let _follower = Process(program(dir.path(), "run --config mine/node.toml").stderr(Stdio::null()).spawn().unwrap());
+    let _follower =
+        Process::spawn("mine", dir.path(), &mut program(dir.path(), "run --config mine/node.toml"), Stdio::piped());
     cluster.wait_until(|state| has_earned(state, &key)).await;
     run_ok(dir.path(), &format!("claim --key mine/node.key --amount 1 --api {}", cluster.super_1.rest_address()));
     assert_eq!(cluster.group.read(|state| state.wallets.get(&key).unwrap().balance.0), 1);

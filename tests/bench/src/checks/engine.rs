@@ -1,9 +1,8 @@
 //! A super's engine for checks, in a process that does nothing else.
 
-use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::SocketAddr;
 use std::path::Path;
-use std::process::{ChildStdout, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -22,9 +21,10 @@ use rustix::time::{ClockId, clock_gettime};
 use store::{Disk, Store};
 use supernode::checks::{Engine, Job};
 use supernode::connected_followers::{ConnectedFollowers, ConnectionInfo};
+use test_cluster::kit::Process;
 use tokio::sync::Notify;
 
-use super::peers::{Running, trust_nginx};
+use super::peers::trust_nginx;
 use super::{MAX_AGE, Options, PATH};
 use crate::cluster::{BenchCluster, join};
 
@@ -32,10 +32,7 @@ use crate::cluster::{BenchCluster, join};
 pub(crate) const AS_ENGINE: &str = "BENCH_AS_CHECK_ENGINE";
 
 /// Checks one round for each line on its standard input, and answers with a line.
-pub(super) struct EngineProcess {
-    process: Running,
-    output: BufReader<ChildStdout>,
-}
+pub(super) struct EngineProcess(Process);
 
 pub(super) struct CheckedRound {
     pub(super) cpu: Duration,
@@ -46,16 +43,14 @@ impl EngineProcess {
     pub(super) fn start(options: &Options, scheme: &str, service: SocketAddr, dir: &Path) -> Result<Self> {
         let mut command = Command::new(std::env::current_exe()?);
         command.env(AS_ENGINE, format!("{} {} {scheme} {service}", options.members, options.round_ms));
-        let mut process = Running(trust_nginx(&mut command, dir).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?);
-        let output = BufReader::new(process.0.stdout.take().context("the engine has no standard output")?);
-        Ok(Self { process, output })
+        trust_nginx(&mut command, dir).stdin(Stdio::piped()).stdout(Stdio::piped());
+        Process::try_spawn("the engine", &mut command).map(Self)
     }
 
     pub(super) fn round(&mut self) -> Result<CheckedRound> {
-        self.process.0.stdin.as_ref().context("the engine has no standard input")?.write_all(b"\n")?;
-        let mut line = String::new();
-        self.output.read_line(&mut line)?;
-        let (cpu_us, passed) = line.trim().split_once(' ').context("the engine has exited")?;
+        self.0.type_line("");
+        let line = self.0.read_line().unwrap_or_default();
+        let (cpu_us, passed) = line.split_once(' ').context("the engine has exited")?;
         Ok(CheckedRound { cpu: Duration::from_micros(cpu_us.parse()?), passed: passed.parse()? })
     }
 }

@@ -2,73 +2,49 @@
 
 use std::fs;
 use std::net::{SocketAddr, TcpStream};
-use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::path::Path;
+use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, bail, ensure};
+use anyhow::{Context as _, Result, ensure};
 use http_body_util::BodyExt as _;
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
+use test_cluster::kit::{Process, free_address};
 use tokio::sync::Mutex;
 
 use super::PATH;
 use crate::clients::run_clients;
-use crate::followers::{own_address, until};
-use crate::process::{cpu_seconds, free_address};
+use crate::followers::own_address;
+use crate::process::cpu_seconds;
 
-const START_TIMEOUT: Duration = Duration::from_secs(60);
 /// Connections on which the exporter is asked for probes. Like those of Prometheus, they stay open.
 const CLIENTS: usize = 8;
-
-/// Finds a program that is installed, or that `.ci/install` has unpacked into the build folder.
-pub(super) fn find(name: &str) -> Option<PathBuf> {
-    let unpacked = std::env::current_exe().ok()?.ancestors().nth(2)?.join("debian/usr");
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    let folders = std::env::split_paths(&path).chain(["/usr/sbin".into(), unpacked.join("bin"), unpacked.join("sbin")]);
-    folders.map(|folder| folder.join(name)).find(|program| program.is_file())
-}
 
 /// Makes a program trust only the authority of nginx's certificate.
 pub(super) fn trust_nginx<'a>(command: &'a mut Command, dir: &Path) -> &'a mut Command {
     command.env("SSL_CERT_FILE", dir.join("authority.pem")).env_remove("SSL_CERT_DIR")
 }
 
-/// A process that is killed when this is dropped.
-pub(super) struct Running(pub(super) Child);
-
-impl Running {
-    fn listening(command: &mut Command, address: SocketAddr) -> Result<Self> {
-        let name = command.get_program().to_string_lossy().into_owned();
-        let mut process = Self(command.stdin(Stdio::null()).spawn().with_context(|| format!("starting {name}"))?);
-        until(START_TIMEOUT, &format!("{name} listens"), || match process.0.try_wait()? {
-            Some(status) => bail!("{name} exited ({status})"),
-            None => Ok(TcpStream::connect(address).is_ok()),
-        })?;
-        Ok(process)
-    }
-}
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        // The process may already have ended.
-        let _killed = self.0.kill();
-        let _status = self.0.wait();
-    }
+/// Starts a server, and waits until it listens.
+fn start_server(name: &str, command: &mut Command, address: SocketAddr) -> Result<Process> {
+    let mut process = Process::try_spawn(name, command.stdin(Stdio::null()))?;
+    process.wait_until(&format!("{name} to listen"), || TcpStream::connect(address).is_ok())?;
+    Ok(process)
 }
 
 /// Serves the time of its start. The port of `http` is also open at the own address of each follower.
 pub(super) struct Nginx {
     pub(super) http: SocketAddr,
     pub(super) https: SocketAddr,
-    _process: Running,
+    _process: Process,
 }
 
 impl Nginx {
     pub(super) fn start(program: &Path, dir: &Path, followers: u32) -> Result<Self> {
-        let (http, https) = (free_address()?, free_address()?);
+        let (http, https) = (free_address(), free_address());
         let mut authority = CertificateParams::new(Vec::new())?;
         authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         authority.distinguished_name.push(DnType::CommonName, "bench");
@@ -95,18 +71,18 @@ impl Nginx {
         fs::write(dir.join("nginx.conf"), config)?;
         let mut command = Command::new(program);
         command.args(["-e", "stderr", "-c", "nginx.conf", "-p"]).arg(dir);
-        Ok(Self { http, https, _process: Running::listening(&mut command, https)? })
+        Ok(Self { http, https, _process: start_server("nginx", &mut command, https)? })
     }
 }
 
 pub(super) struct Exporter {
     address: SocketAddr,
-    process: Running,
+    process: Process,
 }
 
 impl Exporter {
     pub(super) fn start(program: &Path, dir: &Path) -> Result<Self> {
-        let (address, config) = (free_address()?, dir.join("blackbox.yml"));
+        let (address, config) = (free_address(), dir.join("blackbox.yml"));
         // The exporter cannot compute an age, so it only looks for a number.
         let http =
             "{preferred_ip_protocol: ip4, follow_redirects: false, fail_if_body_not_matches_regexp: ['^[0-9]+$']}";
@@ -116,13 +92,13 @@ impl Exporter {
             .arg("--config.file")
             .arg(config)
             .args([&format!("--web.listen-address={address}"), "--log.level=error"]);
-        Ok(Self { address, process: Running::listening(trust_nginx(&mut command, dir), address)? })
+        Ok(Self { address, process: start_server("the exporter", trust_nginx(&mut command, dir), address)? })
     }
 
     /// Has the URL probed for some time, as fast as possible. Returns the exporter's processor time per probe.
     pub(super) fn probe(&self, url: &str, time: Duration) -> Result<Duration> {
         let (address, route): (_, Arc<str>) = (self.address, format!("/probe?target={url}").into());
-        let cpu = || cpu_seconds(&Path::new("/proc").join(self.process.0.id().to_string()));
+        let cpu = || cpu_seconds(&Path::new("/proc").join(self.process.id().to_string()));
         let before = cpu()?;
         let probes = tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(async {
             let mut senders = Vec::new();

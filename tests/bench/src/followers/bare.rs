@@ -12,6 +12,7 @@ use anyhow::{Context, Result, bail, ensure};
 use kernel::base::random::Random;
 use net::keys::NodeKey;
 use net::tls::{self, ClientTls};
+use test_cluster::kit::try_until;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::Semaphore;
@@ -20,7 +21,7 @@ use tokio_rustls::server::TlsStream;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use super::worker::{self, CONNECTIONS, STARTING, Worker};
-use super::{ATTACH_TIMEOUT, Cost, Options, own_address, until};
+use super::{ATTACH_TIMEOUT, Cost, Options, own_address};
 
 /// Environment variable that starts this program as the bare server, or as its clients.
 pub(crate) const AS_BARE: &str = "BENCH_AS_BARE";
@@ -41,7 +42,7 @@ pub(super) fn measure(options: &Options, counts: &[u64]) -> Result<Vec<Cost>> {
         while connected < count {
             let end = count.min(connected + CONNECTIONS);
             let mut clients = Worker::start(AS_BARE, &format!("clients {connected} {end} {port}"))?;
-            until(ATTACH_TIMEOUT, "the bare clients are connected", || Ok(clients.ask()? >= end - connected))?;
+            try_until(ATTACH_TIMEOUT, "the bare clients to connect", || Ok(clients.ask()? >= end - connected))?;
             all_clients.push(clients);
             connected = end;
         }

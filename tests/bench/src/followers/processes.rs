@@ -8,12 +8,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use anyhow::{Context, Result};
 use api::events::Events;
 use config::PeerAddress;
-use follower::metrics::FollowerMetrics;
-use follower::role::{FollowerFaults, FollowerSettings, FollowerView, run as run_follower};
+use follower::role::{FollowerView, run as run_follower};
 use kernel::checks::service::Service;
 use net::keys::NodeKey;
-use net::known_peers::KnownPeers;
-use net::network_faults::NetworkFaults;
+use test_cluster::followers::follower_settings;
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
@@ -80,8 +78,6 @@ pub(crate) fn run_followers(arguments: &str) -> Result<()> {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     runtime.block_on(async {
         let (stop, lost) = (CancellationToken::new(), Arc::new(AtomicU64::new(0)));
-        // All followers share one event buffer, which is never read. Each buffer has capacity for thousands of events,
-        // so one for each follower would need much memory.
         let events = Events::new(0);
         let mut tasks = JoinSet::new();
         let starting = Arc::new(Semaphore::new(STARTING));
@@ -97,7 +93,7 @@ pub(crate) fn run_followers(arguments: &str) -> Result<()> {
                 let _has_ended = watched.wait_for(FollowerView::is_attached).await.is_err();
                 drop(permit);
             });
-            let mut settings = follower(cluster, &supers, &events)?;
+            let mut settings = follower_settings(NodeKey::generate()?, cluster, &supers, &events);
             (settings.connect_from, settings.connect_port) = (Some(own_address(number)), connect_port);
             if port != 0 {
                 settings.service = Some(Service::new(port, "", "")?);
@@ -114,30 +110,6 @@ pub(crate) fn run_followers(arguments: &str) -> Result<()> {
     // Exit without a regular shutdown, because thousands of goodbyes would take longer than the measurement.
     runtime.shutdown_background();
     Ok(())
-}
-
-/// A follower with its own key.
-fn follower(cluster: &str, supers: &[PeerAddress], events: &Events) -> Result<FollowerSettings> {
-    Ok(FollowerSettings {
-        key: NodeKey::generate()?,
-        known: KnownPeers::in_memory(),
-        token_file: None,
-        cluster: cluster.into(),
-        name: String::new(),
-        supers: supers.to_vec(),
-        connect_port: 0,
-        connect_from: None,
-        address: String::new(),
-        service: None,
-        health: None,
-        rest: None,
-        stop_at_first_failure: false,
-        network_faults: NetworkFaults::default(),
-        platform: net::platform::system(),
-        events: events.clone(),
-        metrics: FollowerMetrics::default(),
-        faults: Arc::new(FollowerFaults::default()),
-    })
 }
 
 /// Counts how often an attached follower loses all its streams.

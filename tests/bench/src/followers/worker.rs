@@ -1,10 +1,10 @@
 //! A process of this program that works for the benchmark. It answers each line of its input with a number, and ends
 //! with its input.
 
-use std::io::{BufRead as _, BufReader, Write as _};
-use std::process::{Child, ChildStdout, Command, Stdio};
+use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, ensure};
+use test_cluster::kit::Process;
 
 use crate::process::Usage;
 
@@ -15,43 +15,30 @@ pub(super) const CONNECTIONS: u64 = 15_000;
 pub(super) const STARTING: usize = 64;
 
 /// The process is killed when this is dropped.
-pub(super) struct Worker {
-    child: Child,
-    output: BufReader<ChildStdout>,
-}
+pub(super) struct Worker(Process);
 
 impl Worker {
     /// Starts this program with an environment variable that selects its work.
     pub(super) fn start(variable: &str, arguments: &str) -> Result<Self> {
         let mut command = Command::new(std::env::current_exe()?);
-        let mut child = command.env(variable, arguments).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
-        let output = BufReader::new(child.stdout.take().context("a worker has no standard output")?);
-        Ok(Self { child, output })
+        command.env(variable, arguments).stdin(Stdio::piped()).stdout(Stdio::piped());
+        Process::try_spawn("a worker", &mut command).map(Self)
     }
 
     /// The next number that the process prints.
     pub(super) fn read(&mut self) -> Result<u64> {
-        let mut line = String::new();
-        ensure!(self.output.read_line(&mut line)? > 0, "a worker has ended");
-        line.trim().parse().with_context(|| format!("unexpected output of a worker: `{line}`"))
+        let line = self.0.read_line().context("a worker has ended")?;
+        line.parse().with_context(|| format!("unexpected output of a worker: `{line}`"))
     }
 
     /// The number that the process passes to [`answer`].
     pub(super) fn ask(&mut self) -> Result<u64> {
-        self.child.stdin.as_ref().context("a worker has no standard input")?.write_all(b"\n")?;
+        self.0.type_line("");
         self.read()
     }
 
     pub(super) fn usage(&self) -> Result<Usage> {
-        Usage::of(self.child.id())
-    }
-}
-
-impl Drop for Worker {
-    fn drop(&mut self) {
-        // The process may already have ended.
-        let _killed = self.child.kill();
-        let _status = self.child.wait();
+        Usage::of(self.0.id())
     }
 }
 

@@ -2,11 +2,11 @@
 
 use std::path::Path;
 
+use cluster::kit::{Process, Site, request, run_ok, until};
 use serde_json::{Value, json};
 
 use super::tab::Tab;
 use super::{MARKUP, ROW, admin_token};
-use crate::support::{Process, Site, request, run_ok, until};
 
 const ACTIONS: &str =
     "[...document.querySelectorAll('main button')].map(e => e.textContent).filter(e => e.endsWith('…')).join()";
@@ -48,10 +48,7 @@ fn console_of_a_closed_network_follows_roles_and_approvals() {
     let Some(mut tab) = Tab::start() else { return };
     let folder = tempfile::tempdir().unwrap();
     let site = Site::of_super(folder.path(), "super-1", 500, "[rest]\npublic = false\n");
-    let config = site.folder.join("node.toml");
-    let closed =
-        std::fs::read_to_string(&config).unwrap().replace("[cluster]\n", "[cluster]\nadmission = \"invited\"\n");
-    std::fs::write(config, closed).unwrap();
+    site.edit_config("[cluster]\n", "[cluster]\nadmission = \"invited\"\n");
     let _process = site.start();
     let token = admin_token(&site.folder.join("data"));
     until("a settled round", || (read(&site, &token, "/v1/status")["round"].as_u64() > Some(1)).then_some(()));

@@ -1,8 +1,9 @@
 //! The screens of service checks. The operator is signed in, and the demo's three mirrors are fresh.
 
+use cluster::kit::{Process, get, until};
+
 use super::tab::Tab;
 use super::{MARKUP, ROW, api_of, node_field};
-use crate::support::{Process, get, until};
 
 const STALE: &str = "3 days behind, limit 6 h";
 

@@ -1,7 +1,8 @@
 //! How far back history reaches.
 
+use cluster::kit::{get, start_super, wait_for_round};
+
 use super::tab::Tab;
-use crate::support::{Site, get, wait_for_round};
 
 #[test]
 fn console_shows_the_reach_of_history_and_warns_about_a_low_limit() {
@@ -9,8 +10,7 @@ fn console_shows_the_reach_of_history_and_warns_about_a_low_limit() {
     let folder = tempfile::tempdir().unwrap();
     // With this component, history uses a tenth of its limit, below which it gets no warning.
     let config = "[policy.check]\ncomponent = \"builtin:check-http\"\n[history]\nmax_bytes = 1048576\n";
-    let site = Site::of_super(folder.path(), "super-1", 500, config);
-    let _running = site.start();
+    let (site, _running) = start_super(folder.path(), config);
     wait_for_round(&site.api, 8);
     // This read makes the super write its rounds to the file before the next checkpoint.
     get(&site.api, "/v1/rounds?limit=1");

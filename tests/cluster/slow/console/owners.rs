@@ -2,11 +2,11 @@
 
 use std::path::Path;
 
+use cluster::kit::{Process, Site, get, start_followers, until, wait_for_standing};
 use serde_json::json;
 
 use super::tab::Tab;
 use super::{MARKUP, admin_token, node_field};
-use crate::support::{Process, Site, get, start_followers, until, wait_for_standing};
 
 /// A node that misses rounds stays warned for the whole test.
 const LENIENT: &str = "[policy.ban]\ncomponent = \"builtin:ban-strikes\"\nconfig = { suspend = 900, ban = 901 }\n";

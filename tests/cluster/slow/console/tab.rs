@@ -2,9 +2,8 @@
 
 use std::path::Path;
 
+use cluster::kit::browser::{Browser, HOST, find_chromium};
 use serde_json::{Value, json};
-
-use super::browser::{Browser, HOST, find_chromium};
 
 pub struct Tab(pub Browser);
 

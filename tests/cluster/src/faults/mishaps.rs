@@ -4,13 +4,14 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
-use pingward::text::pluralize;
+use commands::text::pluralize;
 use serde_json::Value;
 
 use super::{Run, print_progress};
 use crate::audit;
 use crate::followers::Followers;
-use crate::supers::{Supers, get, read, until};
+use crate::kit::until_async;
+use crate::supers::{Supers, get, read};
 
 /// Clock offsets in hours. Each wrong clock uses the next one.
 const CLOCK_HOURS: [i32; 3] = [8, -3, 20];
@@ -66,7 +67,7 @@ impl Run<'_> {
             return Ok(());
         }
         let since_us = self.load.now_us();
-        let paid = until("a write while the disk is frozen", async || self.load.first_paid_after(since_us)).await;
+        let paid = until_async("a write while the disk is frozen", async || self.load.first_paid_after(since_us)).await;
         tokio::time::sleep(FROZEN).await;
         self.supers.freeze(leader, false)?;
         let resumed = Duration::from_micros(paid? - since_us);
@@ -90,7 +91,7 @@ impl Run<'_> {
         self.supers.restore_copy(at)?;
         self.supers.start(at).await?;
         let api = self.supers.super_at(at)?.api()?;
-        let rejected = until("the old copy to be rejected", async || {
+        let rejected = until_async("the old copy to be rejected", async || {
             let ready = read_any(&api, "/readyz").await?;
             let text = ready.to_string();
             (text.contains("acknowledged") || text.contains("older copy")).then_some(text)
@@ -117,7 +118,7 @@ impl Run<'_> {
         }
         self.load.set_supers(super::apis(&self.supers)?);
         let since = Instant::now();
-        until("all followers to reach two supers again", async || {
+        until_async("all followers to reach two supers again", async || {
             let (mut streams, mut members) = (0, 0);
             for api in super::apis(&self.supers).ok()? {
                 let status = read(&api, "/v1/status").await?;
@@ -138,7 +139,7 @@ impl Run<'_> {
 }
 
 /// Reads a response. If it is an error, returns its text as a JSON string.
-async fn read_any(api: &pingward::client::ApiClient, route: &str) -> Option<Value> {
+async fn read_any(api: &commands::client::ApiClient, route: &str) -> Option<Value> {
     match tokio::time::timeout(Duration::from_secs(3), api.get(route)).await.ok()? {
         Ok(value) => Some(value),
         Err(failure) => Some(Value::String(format!("{failure} {failure:?}"))),
@@ -159,7 +160,7 @@ pub(super) async fn restore(supers: &mut Supers, followers: &Followers) -> Resul
     }
     supers.restore(leader).await?;
     let api = supers.super_at(leader)?.api()?;
-    let reconnected = until("all followers to reconnect", async || {
+    let reconnected = until_async("all followers to reconnect", async || {
         let status = read(&api, "/v1/status").await?;
         (status["connected"].as_u64()? >= count as u64).then_some(())
     });

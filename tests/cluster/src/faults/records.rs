@@ -2,26 +2,27 @@
 //! with the same sequence number on every node.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 use api::header::{Header, random_nonce};
+use commands::client::ApiClient;
 use config::PeerAddress;
 use http::Method;
 use kernel::base::envelope::RECORD_TYPE;
 use kernel::base::random::Random;
 use net::cluster_time::system_time_ms;
 use net::keys::NodeKey;
-use pingward::client::ApiClient;
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
 use super::{Run, print_progress};
+use crate::kit::{TIMEOUT, until_async};
 use crate::record_nodes::RecordNode;
-use crate::supers::{TIMEOUT, get, read, until};
+use crate::supers::{get, read};
 
 const VALIDATORS: usize = 4;
 const FOLLOWERS: usize = 3;
@@ -41,12 +42,7 @@ type AcceptedRecords = Arc<Mutex<BTreeMap<String, u64>>>;
 
 impl Run<'_> {
     /// Submits records while `kills` nodes are killed, one after the other.
-    pub(super) async fn records(
-        &mut self,
-        kills: usize,
-        (dir, program): (&Path, PathBuf),
-        cluster: &str,
-    ) -> Result<()> {
+    pub(super) async fn records(&mut self, kills: usize, dir: &Path, cluster: &str) -> Result<()> {
         if kills == 0 {
             return Ok(());
         }
@@ -55,8 +51,7 @@ impl Run<'_> {
         let supers: Vec<PeerAddress> = self.supers.addresses();
         for (role, count) in [("validator", VALIDATORS), ("follower", FOLLOWERS)] {
             for number in 1..=count {
-                let record_node =
-                    RecordNode::start_new(dir, (role, number, nodes.len()), name, &supers, &program).await?;
+                let record_node = RecordNode::start(dir, role, number, name, &supers).await?;
                 if role == "validator" {
                     self.add_validator(&record_node).await?;
                 }
@@ -65,10 +60,11 @@ impl Run<'_> {
         }
         let apis: Vec<ApiClient> = nodes.iter().map(RecordNode::api).collect::<Result<_>>()?;
         for (node, api) in nodes.iter().zip(&apis) {
-            let first_record =
-                until("a node to accept records", async || submit_record(api, &signed_record(cluster)?).await.ok())
-                    .await;
-            first_record.with_context(|| node.last_log_lines())?;
+            let first_record = until_async("a node to accept records", async || {
+                submit_record(api, &signed_record(cluster)?).await.ok()
+            })
+            .await;
+            first_record.with_context(|| node.process.last_lines())?;
         }
         print_progress("4 validators and 3 followers accept records");
 
@@ -80,9 +76,7 @@ impl Run<'_> {
             users.spawn(async move { run_user(Random::new(user as u64), apis, cluster, accepted, stop).await });
         }
         for kill in 0..kills {
-            self.kill_random_node(&mut nodes, &program, &accepted)
-                .await
-                .with_context(|| format!("kill {}", kill + 1))?;
+            self.kill_random_node(&mut nodes, &accepted).await.with_context(|| format!("kill {}", kill + 1))?;
         }
         stop.store(true, Ordering::Relaxed);
         while let Some(ended) = users.join_next().await {
@@ -91,10 +85,10 @@ impl Run<'_> {
         let accepted = accepted.lock().unwrap_or_else(PoisonError::into_inner).clone();
         self.check_records(&nodes, &accepted).await?;
         self.report.storing_followers =
-            nodes.iter().filter(|node| node.name.starts_with("follower")).map(|node| node.key).collect();
-        for node in &mut nodes {
+            nodes.iter().filter(|node| node.site.name.starts_with("follower")).map(|node| node.key).collect();
+        for node in nodes {
             // With a regular shutdown, followers leave the queue and are not missed.
-            node.process.shut_down()?;
+            node.process.stop();
         }
         self.report.records = (accepted.len(), kills);
         Ok(())
@@ -102,9 +96,9 @@ impl Run<'_> {
 
     async fn add_validator(&self, validator: &RecordNode) -> Result<()> {
         let body =
-            json!({ "node": validator.key.to_string(), "address": validator.grpc.to_string(), "name": validator.name });
+            json!({ "node": validator.key.to_string(), "address": validator.site.grpc, "name": validator.site.name });
         let mut last_error = String::new();
-        let added = until("a validator to be added", async || {
+        let added = until_async("a validator to be added", async || {
             let leader = self.supers.leader().await.ok()?;
             match self.supers.all().get(leader)?.admin().send(Method::POST, "/v1/validators", &body).await {
                 Ok(_) => Some(()),
@@ -118,12 +112,7 @@ impl Run<'_> {
     }
 
     /// Kills a random node, waits until records that were submitted after the kill are accepted, and restarts the node.
-    async fn kill_random_node(
-        &mut self,
-        nodes: &mut [RecordNode],
-        program: &Path,
-        accepted: &AcceptedRecords,
-    ) -> Result<()> {
+    async fn kill_random_node(&mut self, nodes: &mut [RecordNode], accepted: &AcceptedRecords) -> Result<()> {
         let members = self.supers.members();
         // Numbers below `members.len()` stand for supers, higher ones for the other nodes.
         let drawn = self.random.index(members.len() + nodes.len());
@@ -135,18 +124,19 @@ impl Run<'_> {
                 format!("super-{}", at + 1)
             }
             (None, Some(node)) => {
-                node.process.kill()?;
-                node.name.clone()
+                node.process.end();
+                node.site.name.clone()
             }
             (None, None) => return Ok(()),
         };
         // Wait for more records than could be in flight at the time of the kill.
-        until("records to be accepted after a kill", async || (count() > before + 2 * USERS).then_some(())).await?;
+        until_async("records to be accepted after a kill", async || (count() > before + 2 * USERS).then_some(()))
+            .await?;
         let resumed = since.elapsed();
         tokio::time::sleep(Duration::from_millis(self.random.below(MAX_DOWN_MS))).await;
         match (members.get(drawn), drawn.checked_sub(members.len()).and_then(|at| nodes.get_mut(at))) {
             (Some(at), _) => self.supers.start(*at).await?,
-            (None, Some(node)) => node.start(program).await?,
+            (None, Some(node)) => node.restart().await?,
             (None, None) => {}
         }
         print_progress(&format!("killed {name}: {} more records accepted after {resumed:.2?}", 2 * USERS + 1));
@@ -156,7 +146,7 @@ impl Run<'_> {
     /// Checks that all nodes have stored each accepted record once, with its sequence number.
     async fn check_records(&mut self, nodes: &[RecordNode], accepted: &BTreeMap<String, u64>) -> Result<()> {
         let leader = self.supers.super_at(self.supers.leader().await?)?.api()?;
-        until("all batches to be sealed", async || {
+        until_async("all batches to be sealed", async || {
             let set = read(&leader, "/v1/validators?read=local").await?;
             (set["pending_batches"] == 0).then_some(())
         })
@@ -166,19 +156,19 @@ impl Run<'_> {
         for node in nodes {
             let api = node.api()?;
             let mut stored = BTreeMap::new();
-            let complete = until("a node to store all records", async || {
+            let complete = until_async("a node to store all records", async || {
                 stored = sealed_records(&api).await.ok()?;
                 (stored.len() as u64 >= last).then_some(())
             });
             if complete.await.is_err() {
                 self.report.violations.push(format!(
                     "{} has only {} of {last} records\n{}",
-                    node.name,
+                    node.site.name,
                     stored.len(),
-                    node.last_log_lines()
+                    node.process.last_lines()
                 ));
             }
-            self.report.violations.extend(find_violations(&node.name, &stored, accepted, last));
+            self.report.violations.extend(find_violations(&node.site.name, &stored, accepted, last));
         }
         Ok(())
     }

@@ -7,7 +7,8 @@ use http::Method;
 use serde_json::{Value, json};
 
 use super::{Run, print_progress};
-use crate::supers::{get, read, until};
+use crate::kit::until_async;
+use crate::supers::{get, read};
 
 /// A policy change that took effect.
 #[derive(Clone, Debug)]
@@ -90,7 +91,7 @@ impl Run<'_> {
         let builtin = builtin::find(name).context("there is no such builtin policy")?;
         let (route, config) = (format!("/v1/policies/{slot}"), config.to_string());
         let mut last_error = String::new();
-        let staged = until("a policy to be staged", async || {
+        let staged = until_async("a policy to be staged", async || {
             for at in self.supers.members() {
                 let parts = [("component", builtin.component), ("config", config.as_bytes())];
                 match self.supers.all().get(at)?.admin().upload(&route, &parts).await {
@@ -106,7 +107,7 @@ impl Run<'_> {
     /// Waits until every super is ready. A majority would be enough for an activation, but a super that never becomes
     /// ready must be detected.
     async fn wait_until_ready(&self, slot: &str, digest: &str) -> Result<()> {
-        until("all supers to be ready for a policy", async || {
+        until_async("all supers to be ready for a policy", async || {
             let at = *self.supers.members().first()?;
             let policies = read(&self.supers.all().get(at)?.api().ok()?, "/v1/policies").await?;
             let staged = policies["slots"][slot]["staged"].as_array()?;
@@ -120,7 +121,7 @@ impl Run<'_> {
     /// may have been lost.
     async fn request_change(&self, (slot, what): (&str, &str), digest: &str, body: &Value) -> Result<()> {
         let (mut last_error, route) = (String::new(), format!("/v1/policies/{slot}/{what}"));
-        let accepted = until(&route, async || {
+        let accepted = until_async(&route, async || {
             for at in self.supers.members() {
                 let policies = read(&self.supers.all().get(at)?.api().ok()?, "/v1/policies").await;
                 let Some(row) = policies.as_ref().map(|policies| &policies["slots"][slot]) else { continue };
@@ -139,7 +140,7 @@ impl Run<'_> {
 
     /// The first settled round with this policy.
     async fn first_round(&self, slot: &str, digest: &str) -> Result<u64> {
-        until("a policy to take effect", async || {
+        until_async("a policy to take effect", async || {
             let at = self.supers.leader().await.ok()?;
             let page = read(&self.supers.all().get(at)?.api().ok()?, "/v1/rounds?limit=100").await?;
             let rounds = page["rounds"].as_array()?;

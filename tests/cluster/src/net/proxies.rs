@@ -12,6 +12,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use super::{SUPERS, SuperAddresses};
+use crate::kit::free_address;
 
 /// Size of the buffer for forwarded data.
 const PIECE_BYTES: usize = 64 << 10;
@@ -55,7 +56,7 @@ impl Proxies {
         for at in 0..SUPERS {
             let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.context("no free port for a proxy")?;
             let addresses =
-                SuperAddresses { grpc: free_address()?, rest: free_address()?, advertised: listener.local_addr()? };
+                SuperAddresses { grpc: free_address(), rest: free_address(), advertised: listener.local_addr()? };
             all_addresses.push(addresses);
             tasks.spawn(serve(listener, at, addresses.grpc, Arc::clone(&shared)));
         }
@@ -83,20 +84,6 @@ impl Proxies {
     pub(super) fn heal(&self) {
         self.shared.cuts.send_modify(|cuts| *cuts = Cuts::default());
     }
-}
-
-/// A free local address, with a port below the range that the system assigns automatically.
-fn free_address() -> Result<SocketAddr> {
-    static NEXT: std::sync::atomic::AtomicU16 = std::sync::atomic::AtomicU16::new(0);
-    let start = u16::try_from(std::process::id() % 20_000)?;
-    for _ in 0..20_000 {
-        let next = NEXT.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
-        let port = 12_000 + start.wrapping_add(next.wrapping_mul(7)) % 20_000;
-        if let Ok(listener) = std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, port)) {
-            return Ok(listener.local_addr()?);
-        }
-    }
-    anyhow::bail!("no port of loopback is free")
 }
 
 async fn serve(listener: TcpListener, at: usize, to: SocketAddr, shared: Arc<Shared>) {

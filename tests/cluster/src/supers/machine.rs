@@ -6,7 +6,7 @@ use std::process::{Command, Stdio};
 use anyhow::{Context as _, Result, ensure};
 
 use super::Supers;
-use crate::process::AS_NODE;
+use crate::kit::program;
 
 /// Library that changes the time for one process, from the package faketime. Tests do not use the package's program: it
 /// fails if a killed process with the same id has left its semaphore behind.
@@ -197,8 +197,8 @@ impl Supers {
     }
 
     fn operate(&self, at: usize, arguments: &[&str]) -> Result<()> {
-        let mut command = self.net.command(at, &self.program);
+        let mut command = self.net.command(at, &program());
         command.args(arguments).args(["--config", "node.toml"]);
-        run_command(command.current_dir(&self.super_at(at)?.folder).env(AS_NODE, "1"))
+        run_command(command.current_dir(&self.super_at(at)?.folder))
     }
 }

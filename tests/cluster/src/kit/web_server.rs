@@ -14,10 +14,14 @@ pub struct WebServer {
 impl WebServer {
     /// `head` is the status, such as `200 OK`, with any further headers.
     pub fn start(ip: Ipv4Addr, head: &str) -> Self {
+        Self::with_body(ip, head, "")
+    }
+
+    pub fn with_body(ip: Ipv4Addr, head: &str, body: &str) -> Self {
         let listener = TcpListener::bind((ip, 0)).unwrap();
         let server = Self { address: listener.local_addr().unwrap(), connections: Arc::default() };
-        let (connections, answer) =
-            (server.connections.clone(), format!("HTTP/1.1 {head}\r\ncontent-length: 0\r\n\r\n"));
+        let connections = server.connections.clone();
+        let answer = format!("HTTP/1.1 {head}\r\ncontent-length: {}\r\n\r\n{body}", body.len());
         std::thread::spawn(move || {
             for mut stream in listener.incoming().flatten() {
                 connections.fetch_add(1, Ordering::SeqCst);

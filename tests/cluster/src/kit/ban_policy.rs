@@ -2,17 +2,16 @@
 
 use serde_json::Value;
 
-use crate::support::{Site, get, get_round};
+use super::{Site, get, get_round};
 
 pub fn policy_config(component: &str, config: &str) -> String {
     format!("[policy.ban]\ncomponent = \"{component}\"\nconfig = {config}\n")
 }
 
 pub fn set_policy(site: &Site, policy: &str) {
-    let path = site.folder.join("node.toml");
-    let text = std::fs::read_to_string(&path).unwrap();
+    let text = site.config();
     let head = text.split("[policy.ban]").next().unwrap();
-    std::fs::write(&path, format!("{head}{policy}")).unwrap();
+    site.write_config(&format!("{head}{policy}"));
 }
 
 pub fn active_digest(api: &str) -> Value {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use rustix::process::Signal;
 
-use crate::support::{Site, assert_accounts_balance, find_member, get, last_round, start_followers, wait_for_round};
+use super::{Site, assert_accounts_balance, find_member, get, start_followers, wait_for_rounds};
 
 /// A ban policy that warns after the first missed ping, so that every wrong strike is detected.
 pub const STRICT: &str = "[policy.ban]\ncomponent = \"builtin:ban-strikes\"\n\
@@ -38,15 +38,13 @@ pub fn check_paused_super(interval_ms: u64) {
         // With three followers, the last one is pinged after about half to four fifths of a round. The round is settled
         // directly after its answer, and the next one begins after the full interval. So a pause that begins 3/10 of an
         // interval after a settlement usually overlaps pings of the next round. If it does not, try another pause.
-        let now = last_round(&site.api);
-        wait_for_round(&site.api, now + 1);
+        wait_for_rounds(&site.api, 1);
         std::thread::sleep(Duration::from_millis(interval_ms * 3 / 10));
         process.signal(Signal::STOP);
         // The pause must have a fixed length, so there is no condition to wait for.
         std::thread::sleep(Duration::from_secs(5));
         process.signal(Signal::CONT);
-        let now = last_round(&site.api);
-        wait_for_round(&site.api, now + 3);
+        wait_for_rounds(&site.api, 3);
         assert_eq!(followers_with_strikes(&site.api), Vec::<String>::new(), "after pause {pause}");
         if suspect() >= 2 {
             break;

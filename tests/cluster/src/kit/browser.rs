@@ -1,5 +1,4 @@
-//! Controls a headless Chromium through its DevTools protocol. The benchmarks include this file too.
-#![allow(clippy::indexing_slicing, reason = "a missing field of JSON is null")]
+//! Controls a headless Chromium through its DevTools protocol.
 
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::os::unix::process::CommandExt as _;
@@ -12,31 +11,30 @@ use anyhow::{Context as _, Result, bail, ensure};
 use rustix::process::{Pid, Signal, kill_process_group};
 use serde_json::{Value, json};
 
+use super::{find_program, try_until};
+
 /// The only host that the browser reaches. It stands for 127.0.0.1, but pages get none of the privileges of loopback.
-pub(crate) const HOST: &str = "node.test";
+pub const HOST: &str = "node.test";
 const TIMEOUT: Duration = Duration::from_secs(90);
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The path of Chromium, if it is installed.
-pub(crate) fn find_chromium() -> Option<PathBuf> {
-    let path = std::env::var_os("PATH")?;
-    let files = |folder: PathBuf| ["chromium", "chromium-browser", "google-chrome"].map(|name| folder.join(name));
-    std::env::split_paths(&path).flat_map(files).find(|file| file.is_file())
+pub fn find_chromium() -> Option<PathBuf> {
+    find_program(&["chromium", "chromium-browser", "google-chrome"])
 }
 
 /// A browser with one tab. Dropping this value kills its processes.
-pub(crate) struct Browser {
+pub struct Browser {
     child: Child,
     messages: Receiver<Value>,
     last_id: u64,
     session: Option<Value>,
     /// The protocol's events that arrived so far.
-    pub(crate) events: Vec<Value>,
+    pub events: Vec<Value>,
     _profile: tempfile::TempDir,
 }
 
 impl Browser {
-    pub(crate) fn start(chromium: &Path) -> Result<Self> {
+    pub fn start(chromium: &Path) -> Result<Self> {
         let profile = tempfile::tempdir()?;
         let mut child = Command::new("sh")
             // Chromium reads commands from descriptor 3, and answers on descriptor 4.
@@ -66,7 +64,7 @@ impl Browser {
     }
 
     /// Calls a method of the protocol, and returns its result.
-    pub(crate) fn call(&mut self, method: &str, params: &Value) -> Result<Value> {
+    pub fn call(&mut self, method: &str, params: &Value) -> Result<Value> {
         self.last_id += 1;
         let mut command = json!({ "id": self.last_id, "method": method, "params": params });
         if let Some(session) = &self.session {
@@ -86,7 +84,7 @@ impl Browser {
     }
 
     /// Opens an address. [`HOST`] replaces 127.0.0.1 in it.
-    pub(crate) fn open(&mut self, url: &str) -> Result<()> {
+    pub fn open(&mut self, url: &str) -> Result<()> {
         let url = url.replace("127.0.0.1", HOST);
         let result = self.call("Page.navigate", &json!({ "url": url }))?;
         ensure!(result["errorText"].is_null(), "{url}: {result}");
@@ -94,7 +92,7 @@ impl Browser {
     }
 
     /// The value of a JavaScript expression, or of its promise.
-    pub(crate) fn evaluate(&mut self, expression: &str) -> Result<Value> {
+    pub fn evaluate(&mut self, expression: &str) -> Result<Value> {
         let params = json!({ "expression": expression, "awaitPromise": true, "returnByValue": true });
         let mut result = self.call("Runtime.evaluate", &params)?;
         ensure!(result["exceptionDetails"].is_null(), "{}", result["exceptionDetails"]);
@@ -102,18 +100,16 @@ impl Browser {
     }
 
     /// Evaluates an expression until it has a value other than `false`. Errors are retried, because pages load meanwhile.
-    pub(crate) fn wait_for(&mut self, expression: &str) -> Result<Value> {
-        let since = Instant::now();
-        loop {
-            match self.evaluate(expression) {
-                Ok(value) if !value.is_null() && value != false => return Ok(value),
-                last if since.elapsed() > TIMEOUT => {
-                    let page = self.evaluate("document.body.innerText")?;
-                    bail!("timeout: {expression} gives {last:?}; the page shows {page}");
-                }
-                _ => std::thread::sleep(POLL_INTERVAL),
-            }
+    pub fn wait_for(&mut self, expression: &str) -> Result<Value> {
+        let mut last = Ok(Value::Null);
+        let waited = try_until(TIMEOUT, expression, || {
+            last = self.evaluate(expression);
+            Ok(last.as_ref().is_ok_and(|value| !value.is_null() && *value != false))
+        });
+        if let Err(timeout) = waited {
+            bail!("{timeout}, which gives {last:?}; the page shows {}", self.evaluate("document.body.innerText")?);
         }
+        last
     }
 }
 

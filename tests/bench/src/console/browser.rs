@@ -1,1 +1,0 @@
-../../../cluster/slow/console/browser.rs

@@ -1,5 +1,0 @@
-//! The program under test: `pingward` itself.
-
-fn main() -> std::process::ExitCode {
-    pingward::main()
-}

@@ -1,0 +1,24 @@
+//! Starts real processes, sends requests to them, and waits for conditions. The end-to-end tests, the fault tests and
+//! the benchmarks share this kit. It uses only interfaces that users have too.
+//!
+//! A function that returns no `Result` panics if it fails, as a test does.
+#![allow(clippy::unwrap_used, clippy::panic, clippy::print_stderr, reason = "a test that fails may panic and print")]
+
+pub mod ban_policy;
+pub mod browser;
+mod http;
+mod process;
+mod programs;
+mod reads;
+mod site;
+pub mod strikes;
+mod wait;
+mod web_server;
+
+pub use self::http::*;
+pub use self::process::*;
+pub use self::programs::*;
+pub use self::reads::*;
+pub use self::site::*;
+pub use self::wait::*;
+pub use self::web_server::*;

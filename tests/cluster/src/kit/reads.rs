@@ -1,0 +1,81 @@
+//! Reads rounds, members and accounts from a super's API, and waits for them.
+
+use serde_json::Value;
+
+use super::{get, try_get, until, until_event};
+
+/// Number of the last settled round; 0 if unknown.
+pub fn last_round(api: &str) -> u64 {
+    try_get(api, "/v1/status").and_then(|status| status["round"].as_u64()).unwrap_or(0)
+}
+
+/// Waits until round `wanted` is settled.
+pub fn wait_for_round(api: &str, wanted: u64) {
+    until_event(api, &format!("round {wanted}"), || (last_round(api) >= wanted).then_some(()));
+}
+
+/// Waits until `count` more rounds are settled.
+pub fn wait_for_rounds(api: &str, count: u64) {
+    wait_for_round(api, last_round(api) + count);
+}
+
+/// The member with this name, from `/v1/nodes/{node}`.
+pub fn find_member(api: &str, name: &str) -> Option<Value> {
+    let nodes = try_get(api, "/v1/nodes?limit=1000")?;
+    let node = nodes["nodes"].as_array()?.iter().find(|node| node["name"] == name)?["node"].as_str()?.to_string();
+    try_get(api, &format!("/v1/nodes/{node}"))
+}
+
+/// Waits until a member has a standing. Returns the member.
+pub fn wait_for_standing(api: &str, name: &str, wanted: &str) -> Value {
+    until_event(api, &format!("{name} to be {wanted}"), || {
+        find_member(api, name).filter(|member| member["standing"] == wanted)
+    })
+}
+
+/// Waits until a member has earned more than `points`. Returns the member.
+#[track_caller]
+pub fn wait_for_more_than(api: &str, name: &str, points: i64) -> Value {
+    until(&format!("{name} to have more than {points} points"), || {
+        find_member(api, name).filter(|member| member["earned"].as_i64() > Some(points))
+    })
+}
+
+/// Waits until a member has points. Returns the member.
+#[track_caller]
+pub fn wait_until_paid(api: &str, name: &str) -> Value {
+    wait_for_more_than(api, name, 0)
+}
+
+/// Waits until a member has more points than it has now. Returns the member.
+#[track_caller]
+pub fn wait_until_paid_again(api: &str, name: &str) -> Value {
+    wait_for_more_than(api, name, until(name, || find_member(api, name)?["earned"].as_i64()))
+}
+
+/// Asserts that a member has a good standing and no strikes. Returns the member.
+#[track_caller]
+pub fn assert_good_standing(api: &str, name: &str) -> Value {
+    let member = find_member(api, name).unwrap();
+    assert!(member["standing"] == "good" && member["strikes"] == 0, "{member}");
+    member
+}
+
+/// A round from `/v1/rounds/{n}`.
+pub fn get_round(api: &str, number: u64) -> Value {
+    get(api, &format!("/v1/rounds/{number}"))
+}
+
+/// Asserts that treasury, earned points and wallets sum to zero.
+pub fn assert_accounts_balance(api: &str) {
+    let status = get(api, "/v1/accounts/treasury");
+    let treasury = status["balance"].as_i64().unwrap();
+    let rewards = get(api, "/v1/rewards?limit=1000");
+    let mut sum = treasury;
+    for line in rewards["rewards"].as_array().unwrap() {
+        sum += line["earned"].as_i64().unwrap();
+        let key = line["node"].as_str().unwrap();
+        sum += get(api, &format!("/v1/accounts/{key}"))["wallet"].as_i64().unwrap_or(0);
+    }
+    assert_eq!(sum, 0, "the sum of all accounts is not zero");
+}
