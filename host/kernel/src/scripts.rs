@@ -6,6 +6,7 @@
 
 mod encoding;
 mod policy_rollback;
+mod previews;
 mod print;
 mod random;
 mod run;

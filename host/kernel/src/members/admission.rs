@@ -17,6 +17,7 @@ use crate::checks::service::Endpoint;
 use crate::machine::command::Join;
 use crate::machine::features::FeatureLevel;
 use crate::machine::outcome::{ChangeSubject, Rejection, Reply, RowWrite};
+use crate::machine::settings::Settings;
 use crate::machine::state::{Effects, State};
 use crate::members::owner::key::OwnerKey;
 use crate::operator::operate::Decision;
@@ -137,17 +138,19 @@ impl Terms {
     }
 }
 
+impl Settings {
+    pub(crate) const fn is_closed(&self) -> bool {
+        self.admission == 1
+    }
+}
+
 impl State {
     /// Whether a new key needs an invitation or an admission. A cluster that is created closed is so before it has raised its
     /// feature level.
     #[must_use]
     pub fn is_closed(&self) -> bool {
-        self.latest_admission() == 1
-    }
-
-    /// Closing applies at once, since it changes no round; the notice of settings would let in everybody for two more.
-    fn latest_admission(&self) -> u64 {
-        self.meta.settings_next.as_ref().map_or(&self.meta.settings, |(_, next)| next).admission
+        // Closing applies at once, since it changes no round; the notice of settings would let in everybody for two more.
+        self.meta.settings_next.as_ref().map_or(&self.meta.settings, |(_, next)| next).is_closed()
     }
 
     #[must_use]

@@ -189,13 +189,22 @@ impl State {
         Ok(())
     }
 
-    /// Applies the limits of a network group to the /48 of an address too. One customer often has a whole /48, with 65,536
-    /// groups. A closed network needs no such limit.
-    fn check_site_capacity(&self, ip: &Ip, existing: Option<&Member>) -> Result<(), Rejection> {
-        let applies = self.has_level(FeatureLevel::FIVE) && !self.is_closed() && !is_loopback(ip);
-        let (Ip::V6(bytes), true) = (ip, applies) else { return Ok(()) };
+    /// The first and the last address of a /48, if the limits of a network group apply to it too. One customer often has a
+    /// whole /48, with 65,536 groups. A closed network needs no such limit.
+    fn limited_site(&self, ip: &Ip, is_closed: bool) -> Option<[Ip; 2]> {
+        let applies = self.has_level(FeatureLevel::FIVE) && !is_closed && !is_loopback(ip);
+        let (Ip::V6(bytes), true) = (ip, applies) else { return None };
         let (address, host_bits) = (u128::from_be_bytes(*bytes), u128::MAX >> 48);
-        let [first, last] = [address & !host_bits, address | host_bits].map(|bound| Ip::V6(bound.to_be_bytes()));
+        Some([address & !host_bits, address | host_bits].map(|bound| Ip::V6(bound.to_be_bytes())))
+    }
+
+    /// The first address of the widest network around `ip` whose members are limited; `None` if there is no limit.
+    pub(crate) fn limited_network(&self, ip: &Ip, is_closed: bool) -> Option<Ip> {
+        (!is_loopback(ip)).then(|| self.limited_site(ip, is_closed).map_or_else(|| network(ip), |[first, _]| first))
+    }
+
+    fn check_site_capacity(&self, ip: &Ip, existing: Option<&Member>) -> Result<(), Rejection> {
+        let Some([first, last]) = self.limited_site(ip, self.is_closed()) else { return Ok(()) };
         let (groups, settings) = (self.network_groups.range(first..=last).map(|(_, group)| group), &self.meta.settings);
         let is_new = existing.is_none_or(|member| !(first..=last).contains(&member.profile.ip));
         if is_new && groups.clone().map(|group| u64::from(group.members)).sum::<u64>() >= settings.group_members {

@@ -12,76 +12,94 @@ use crate::base::standing::Standing;
 use crate::base::units::Points;
 use crate::machine::features::FeatureLevel;
 use crate::machine::outcome::{ClusterEvent, MemberStatus, RowWrite};
+use crate::machine::settings::Settings;
 use crate::machine::state::{Effects, State};
-use crate::members::{ABSENCE_COUNTED, Hot, QueueState, network};
+use crate::members::{ABSENCE_COUNTED, Hot, Member, QueueState, network};
+use crate::points::payout::PayoutWait;
 use crate::policies::Memory;
 use crate::policies::decide::Slot;
 use crate::round::Presence;
 
+/// What the settlement of one round does with the place of each member, under some settings. Previews use it too.
+#[derive(Clone, Copy)]
+pub(crate) struct QueueRule {
+    round: RoundId,
+    keep_rounds: u64,
+    removes_abandoned: bool,
+    payout_wait: PayoutWait,
+}
+
+impl QueueRule {
+    pub(crate) fn next_state(&self, hot: &Hot) -> QueueState {
+        // Not every policy bans a member that is gone.
+        let is_abandoned = self.removes_abandoned
+            && hot.excused_absence_rounds == ABSENCE_COUNTED
+            && self.round.since(hot.last_up).min(hot.age.into()) > self.keep_rounds;
+        match hot.queue_state {
+            QueueState::Out | QueueState::OutOutdated => hot.queue_state,
+            _ if hot.standing == Standing::Banned => QueueState::Out,
+            QueueState::Queued if is_abandoned => QueueState::Out,
+            QueueState::Queued | QueueState::Entering => QueueState::Queued,
+            QueueState::Leaving => QueueState::Out,
+            QueueState::Outdated => QueueState::OutOutdated,
+        }
+    }
+
+    /// Whether the member is forgotten at a confirmed time, ms since 1970.
+    pub(crate) fn forgets(&self, member: &Member, confirmed_ms: u64) -> bool {
+        // Nearly all members fail the first two tests, so their profiles need not be read.
+        member.hot.queue_state.is_out()
+            && member.rounds_absent(self.round) > self.keep_rounds
+            && (self.removes_abandoned || member.hot.earned == Points::ZERO)
+            && !self.payout_wait.holds(member, self.round)
+            && !member.has_unexpired_request(confirmed_ms)
+            // If rounds have become longer, the member may have left less than `forget_days` ago. It must not be
+            // forgotten while its last claim can be retried, because the retry would count as a new claim.
+            && member.profile.claim.as_ref().is_none_or(|claim| claim.expires_ms <= confirmed_ms)
+    }
+}
+
 impl State {
+    pub(crate) fn queue_rule(&self, settings: &Settings, round: RoundId) -> QueueRule {
+        QueueRule {
+            round,
+            keep_rounds: settings.rounds_in_days(settings.forget_days),
+            removes_abandoned: self.has_level(FeatureLevel::FIVE),
+            payout_wait: self.payout_wait(settings),
+        }
+    }
+
     /// Moves members in and out of the queue, and forgets members that left long ago.
     pub(crate) fn update_queue(&mut self, round: RoundId, fx: &mut Effects) {
-        let keep_rounds = self.meta.settings.rounds_in_days(self.meta.settings.forget_days);
-        let confirmed_ms = self.meta.confirmed_ms();
-        let removes_abandoned = self.has_level(FeatureLevel::FIVE);
-        let payout_wait = self.payout_wait();
+        let (rule, confirmed_ms) = (self.queue_rule(&self.meta.settings, round), self.meta.confirmed_ms());
         let mut queue = Vec::with_capacity(self.queue.len() + self.meta.joins as usize);
         let mut disconnected = Vec::new();
         let mut forgotten = Vec::new();
         for (node, member) in self.members.iter_mut() {
-            // Nearly all members simply stay. Their profiles need not be read.
-            let Hot { queue_state, standing, is_overridden, excused_absence_rounds, last_up, age, .. } = member.hot;
-            // Not every policy bans a member that is gone.
-            let is_abandoned = removes_abandoned
-                && excused_absence_rounds == ABSENCE_COUNTED
-                && round.since(last_up).min(age.into()) > keep_rounds;
-            if queue_state == QueueState::Queued && standing != Standing::Banned && !is_overridden && !is_abandoned {
-                queue.push(*node);
+            // Members with points write more rows, so the rest of them waits for the next settlements.
+            if rule.forgets(member, confirmed_ms)
+                && (member.hot.earned == Points::ZERO || forgotten.len() < REMOVED_MEMBERS)
+            {
+                forgotten.push(*node);
                 continue;
             }
-            let rounds_absent = member.rounds_absent(round);
-            // The same holds for those that have left, until they can be forgotten.
-            if queue_state.is_out() && rounds_absent <= keep_rounds && !is_overridden {
-                continue;
-            }
-            let has_unexpired_request = member.has_unexpired_request(confirmed_ms);
-            let awaits_payout = payout_wait.holds(member, round);
             let hot = &mut member.hot;
-            let before = hot.queue_state;
-            hot.queue_state = match before {
-                QueueState::Out | QueueState::OutOutdated => before,
-                _ if hot.standing == Standing::Banned => QueueState::Out,
-                QueueState::Entering => {
+            let (before, after) = (hot.queue_state, rule.next_state(hot));
+            if after == QueueState::Queued {
+                queue.push(*node);
+                if before == QueueState::Entering {
                     // The member may connect to other supers than before it left.
                     (hot.last_pinged_by, hot.excused_absence_rounds) = (0, 0);
-                    QueueState::Queued
                 }
-                QueueState::Queued if is_abandoned => QueueState::Out,
-                QueueState::Queued => QueueState::Queued,
-                QueueState::Leaving => QueueState::Out,
-                QueueState::Outdated => QueueState::OutOutdated,
-            };
-            if hot.queue_state == QueueState::Queued {
-                queue.push(*node);
             } else if !before.is_out() {
                 hot.left_at = round;
                 hot.presence = Presence::Unknown;
                 hot.trusted_up = false;
                 hot.rtt_us = 0;
                 disconnected.push(*node);
-            } else if (hot.earned == Points::ZERO || removes_abandoned && forgotten.len() < REMOVED_MEMBERS)
-                && rounds_absent > keep_rounds
-                && !has_unexpired_request
-                && !awaits_payout
-                // If rounds have become longer, the member may have left less than `forget_days` ago. It must not be
-                // forgotten while its last claim can be retried, because the retry would count as a new claim.
-                && member.profile.claim.as_ref().is_none_or(|claim| claim.expires_ms <= confirmed_ms)
-            {
-                forgotten.push(*node);
-                continue;
             }
-            if hot.queue_state != before || hot.is_overridden {
-                hot.is_overridden = false;
+            if after != before || hot.is_overridden {
+                (hot.queue_state, hot.is_overridden) = (after, false);
                 fx.store_hot(member.profile.number);
             }
         }
@@ -149,7 +167,6 @@ impl State {
 mod tests {
     use super::*;
     use crate::machine::command::{Command, Operation};
-    use crate::machine::settings::Settings;
     use crate::scripts::world::{SimulatedRound, World, node};
 
     #[test]

@@ -42,7 +42,7 @@ impl State {
         if hot.earned != Points::ZERO && !self.has_level(FeatureLevel::FIVE) {
             return Some(format!("it has earned {} points and not claimed them", hot.earned));
         }
-        if self.payout_wait().holds(member, settled) {
+        if self.payout_wait(&self.meta.settings).holds(member, settled) {
             return Some(format!("its {} points wait for a payout: close one first", hot.earned));
         }
         if member.profile.claim.as_ref().is_some_and(|claim| claim.expires_ms > self.meta.confirmed_ms()) {

@@ -2,22 +2,25 @@
 //!
 //! A mistyped setting can stop pay, exclude members or delay rounds. [`State::preview_settings`] counts the members
 //! that a change would affect. It only reads the state, so it can be called as often as needed before a change.
+//!
+//! Invariant: a preview has no copy of a rule. It calls the function that `apply` calls, with the new settings.
 
+use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 use crate::base::id::{ProtocolVersion, RoundId};
 use crate::base::limits::NOTICE_ROUNDS;
-use crate::base::units::Points;
 use crate::checks::CheckMode;
 use crate::machine::command::SettingChange;
 use crate::machine::outcome::Rejection;
 use crate::machine::settings::Settings;
 use crate::machine::state::State;
 use crate::members::{Member, QueueState};
-use crate::policies::decide::Slot;
+use crate::policies::decide::{FaultKind, Slot};
 use crate::round::walk::SHORTENED_TIMEOUT_US;
+use crate::settlement::guardrails;
 
 /// [`State::preview_settings`] warns if rounds become at least this many times as long.
 const LONG_ROUND_FACTOR: u64 = 10;
@@ -54,9 +57,11 @@ impl State {
         preview.check_enforcement();
         preview.check_versions();
         preview.check_ports();
-        preview.check_capacity();
+        preview.check_queue_limit();
+        preview.check_network_limit();
         preview.check_points();
         preview.check_policies();
+        preview.check_bans();
         preview.check_absent();
         Ok(preview.effects)
     }
@@ -184,7 +189,7 @@ impl Preview<'_> {
         let mut text = match versions.as_slice() {
             [] => String::new(),
             _ => {
-                let round = self.state.meta.settled.plus(self.state.meta.settings.notice_rounds.max(NOTICE_ROUNDS));
+                let round = self.state.first_round_with(next);
                 let (queued, versions) = (self.queued().max(excluded), versions.join(", "));
                 let (speak, are) = if excluded == 1 { ("speaks", "is") } else { ("speak", "are") };
                 format!("{excluded} of {queued} members {speak} {versions} and {are} excluded from round {round} on. ")
@@ -204,23 +209,40 @@ impl Preview<'_> {
         }
     }
 
-    fn check_capacity(&mut self) {
-        let (queued, limit) = (self.queued(), self.next.members);
-        if self.is_lower("guardrails.members") && queued > limit {
+    fn check_queue_limit(&mut self) {
+        if !self.is_lower("guardrails.members") {
+            return;
+        }
+        let (state, limit) = (self.state, self.next.members);
+        // The limit first applies to the queue after the next settlement.
+        let rule = state.queue_rule(&state.meta.settings, state.meta.settled.next());
+        let queued = state.count_members(|member| rule.next_state(&member.hot) == QueueState::Queued);
+        if queued > limit {
             let text = format!(
                 "The queue has {} and this limit is {limit}. Nobody can join, and a member that leaves or is banned cannot return.",
                 counted(queued, "member", "members")
             );
             self.add("guardrails.members", queued - limit, text);
         }
+    }
+
+    fn check_network_limit(&mut self) {
+        if !self.is_lower("guardrails.group_members") {
+            return;
+        }
+        let mut sizes = BTreeMap::new();
+        for member in self.state.members.values() {
+            if let Some(network) = self.state.limited_network(&member.profile.ip, self.next.is_closed()) {
+                *sizes.entry(network).or_insert(0_u64) += 1;
+            }
+        }
         let limit = self.next.group_members;
-        let full =
-            self.state.network_groups.values().map(|group| u64::from(group.members)).filter(|members| *members > limit);
-        let (groups, members) = full.fold((0_u64, 0), |(groups, sum), members| (groups + 1, sum + members));
-        if self.is_lower("guardrails.group_members") && groups > 0 {
+        sizes.retain(|_, members| *members > limit);
+        if !sizes.is_empty() {
+            let members = sizes.values().sum();
             let text = format!(
                 "{} more than {}, {members} in all. Nobody else can join or move there.",
-                counted(groups, "network has", "networks have"),
+                counted(sizes.len() as u64, "network has", "networks have"),
                 counted(limit, "member", "members")
             );
             self.add("guardrails.group_members", members, text);
@@ -232,17 +254,16 @@ impl Preview<'_> {
         if !self.is_lower("guardrails.points_member") || queued == 0 || self.state.active(Slot::Reward).is_none() {
             return;
         }
-        let limit = self.next.points_member;
         let (points, members) = self.state.meta.policy_usage.map_or((1, 1), |needed| (needed.points, needed.members));
-        if points <= limit.saturating_mul(members.into()) {
+        let limit = guardrails::points_limit(members as usize, &self.next);
+        if i128::from(points) <= limit {
             return;
         }
         let reason = if self.state.meta.policy_usage.is_some() {
             format!(
-                "The reward policy last asked for {} for {}, and this limit allows {}",
+                "The reward policy last asked for {} for {}, and this limit allows {limit}",
                 counted(points, "point", "points"),
                 counted(members.into(), "member", "members"),
-                limit.saturating_mul(members.into())
             )
         } else {
             "This limit allows no points".into()
@@ -258,7 +279,7 @@ impl Preview<'_> {
         if queued == 0 || !active {
             return;
         }
-        let fuel = |settings: &Settings| settings.fuel_base.saturating_add(settings.fuel_member.saturating_mul(queued));
+        let fuel = |settings: &Settings| settings.policy_limits().scaled(queued, 0, 0).fuel;
         let (now, next) = (fuel(&self.now), fuel(&self.next));
         let needed = self.state.meta.policy_usage.unwrap_or_default();
         for (slot, fuel, loss) in [(Slot::Reward, needed.reward_fuel, "paid"), (Slot::Ban, needed.ban_fuel, "judged")] {
@@ -274,41 +295,37 @@ impl Preview<'_> {
                 self.add(setting, queued, text);
             }
         }
-        let others = Settings::KEYS.iter().filter(|key| {
-            let is_limit = key.name.starts_with("policy_limits.") && !key.name.contains(".fuel_");
-            let is_exempt = matches!(key.name, "policy_limits.state_bytes" | "policy_limits.return_faults");
-            is_limit && !is_exempt && self.is_lower(key.name) && self.next.number(key.name) < Some(key.default)
-        });
-        for key in others.collect::<Vec<_>>() {
-            let text = "A policy that exceeds this limit decides nothing: its members are neither paid nor judged. The default is known to suffice for the built-in policies.";
-            self.add(key.name, queued, text.into());
+        for (_, name) in
+            guardrails::LIMITS.iter().filter(|(kind, _)| !matches!(kind, FaultKind::Points | FaultKind::Fuel))
+        {
+            if self.is_lower(name) && self.next.number(name) < Some(guardrails::highest_limit(name, None)) {
+                let text = "A policy that exceeds this limit decides nothing: its members are neither paid nor judged. The default is known to suffice for the built-in policies.";
+                self.add(name, queued, text.into());
+            }
         }
     }
 
-    /// Checks whether bans and suspensions would end early, and whether members that left would be forgotten. Neither
-    /// can be undone.
-    fn check_absent(&mut self) {
-        let settled = self.state.meta.settled;
-        let changes_longest_ban = self.now.ban_rounds_max != self.next.ban_rounds_max;
-        let latest = |settings: &Settings| settled.plus(settings.longest_ban_rounds());
-        let (now, next) = (latest(&self.now), latest(&self.next));
-        let bans = self.state.count_members(|member| member.hot.until > next && member.hot.until <= now);
+    /// Counts the bans and suspensions that would end early.
+    fn check_bans(&mut self) {
+        // The next settlement activates the settings.
+        let settled = self.state.meta.settled.next();
+        let (now, next) = (self.now.latest_ban_end(settled), self.next.latest_ban_end(settled));
+        let bans = self.state.count_members(|member| member.hot.until.min(now) > next);
         if bans > 0 {
+            let changes_longest_ban = self.now.ban_rounds_max != self.next.ban_rounds_max;
             let (ends, them) = (counted(bans, "ban ends", "bans end"), if bans == 1 { "it" } else { "them" });
             let text = format!("{ends} in round {next}. Setting the old value again does not restore {them}.");
             self.add(if changes_longest_ban { "guardrails.ban_rounds_max" } else { "round.interval_ms" }, bans, text);
         }
-        let stored_rounds = |settings: &Settings| settings.rounds_in_days(settings.forget_days);
-        let (now, next) = (stored_rounds(&self.now), stored_rounds(&self.next));
-        let is_forgotten = |member: &Member| {
-            let hot = &member.hot;
-            let rounds_absent = member.rounds_absent(settled);
-            matches!(hot.queue_state, QueueState::Out | QueueState::OutOutdated)
-                && hot.earned == Points::ZERO
-                && rounds_absent > next
-                && rounds_absent <= now
-        };
-        let forgotten = self.state.count_members(is_forgotten);
+    }
+
+    /// Counts the members that left, and that only the new settings would forget in their first round.
+    fn check_absent(&mut self) {
+        let round = self.state.meta.settled.plus(NOTICE_ROUNDS);
+        let [now, next] = [&self.now, &self.next].map(|settings| self.state.queue_rule(settings, round));
+        // A signed request delays the removal by at most a day, so the preview looks past its expiry.
+        let forgotten =
+            self.state.count_members(|member| next.forgets(member, u64::MAX) && !now.forgets(member, u64::MAX));
         if forgotten > 0 {
             let changes_forget_days = self.now.forget_days != self.next.forget_days;
             let text = format!(

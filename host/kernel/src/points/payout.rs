@@ -19,6 +19,7 @@ use crate::base::id::{Digest, LogIndex, NodeId, RoundId};
 use crate::base::limits::{PAYOUT_NAME_CHARS, PAYOUT_WAIT_DAYS, PAYOUTS, POINTS};
 use crate::base::units::Points;
 use crate::machine::outcome::{ChangeSubject, ClusterEvent, LedgerLine, LineKind, Rejection, Reply, RowWrite};
+use crate::machine::settings::Settings;
 use crate::machine::state::{Effects, State};
 use crate::members::Member;
 use crate::operator::operate::Decision;
@@ -179,10 +180,10 @@ impl State {
         self.payouts.values().fold(Points::ZERO, |sum, payout| sum.plus(payout.paid.points))
     }
 
-    pub(crate) fn payout_wait(&self) -> PayoutWait {
+    pub(crate) fn payout_wait(&self, settings: &Settings) -> PayoutWait {
         PayoutWait {
             last_payout: self.payouts.values().next_back().map_or(RoundId(0), |payout| payout.round),
-            longest_rounds: self.meta.settings.rounds_in_days(PAYOUT_WAIT_DAYS),
+            longest_rounds: settings.rounds_in_days(PAYOUT_WAIT_DAYS),
         }
     }
 

@@ -165,7 +165,7 @@ fn cases(outcome: &Outcome) -> Vec<&'static str> {
 }
 
 /// Generates random commands.
-struct CommandGenerator(Random);
+pub(super) struct CommandGenerator(pub(super) Random);
 
 impl CommandGenerator {
     fn next(&mut self) -> u64 {
@@ -204,7 +204,7 @@ impl CommandGenerator {
         (0..len).map(|_| self.next() as u8).collect()
     }
 
-    fn command(&mut self, world: &mut World) -> Command {
+    pub(super) fn command(&mut self, world: &mut World) -> Command {
         world.now_ms = match self.below(40) {
             0 => world.now_ms.saturating_add(self.below(100_000_000)),
             1 => world.now_ms.saturating_sub(self.below(10_000_000)),

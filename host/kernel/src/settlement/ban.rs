@@ -80,13 +80,18 @@ impl Settings {
     pub(crate) fn ban_rounds(&self, requested: u64) -> u64 {
         requested.clamp(1, self.longest_ban_rounds())
     }
+
+    /// The round to which longer bans and suspensions are cut, if the settlement of `settled` activates these settings.
+    pub(crate) fn latest_ban_end(&self, settled: RoundId) -> RoundId {
+        settled.plus(self.longest_ban_rounds())
+    }
 }
 
 impl State {
     /// Shortens bans and suspensions to the longest ban that new settings allow. Bans are counted in rounds, so a ban
     /// that began with rounds of half a second would last for centuries once a round takes an hour.
     pub(crate) fn shorten_bans(&mut self, fx: &mut Effects) {
-        let latest = self.meta.settled.plus(self.meta.settings.longest_ban_rounds());
+        let latest = self.meta.settings.latest_ban_end(self.meta.settled);
         for member in self.members.values_mut().filter(|member| member.hot.until > latest) {
             member.hot.until = latest;
             fx.store_hot(member.profile.number);

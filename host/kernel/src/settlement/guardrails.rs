@@ -32,12 +32,16 @@ use crate::policies::{decide, deflate_delta, inflate_delta, xor};
 /// [`FaultKind::Points`].
 pub fn check_points(points: &[i64], settings: &Settings) -> Result<(), Fault> {
     let given = sum_positive(points);
-    let cap = i128::from(settings.points_member) * points.len() as i128;
+    let cap = points_limit(points.len(), settings);
     if given <= cap {
         return Ok(());
     }
     let text = format!("{given} points for {} members; guardrails.points_member allows {cap}", points.len());
     Err(Fault::new(FaultKind::Points, &text))
+}
+
+pub(crate) fn points_limit(population: usize, settings: &Settings) -> i128 {
+    i128::from(settings.points_member) * population as i128
 }
 
 pub(crate) fn sum_positive(points: &[i64]) -> i128 {
@@ -79,7 +83,7 @@ pub(crate) fn plain_delta(
 }
 
 /// The settings that limit a policy, each with the fault of a policy that exceeds it.
-const LIMITS: [(FaultKind, &str); 10] = [
+pub(crate) const LIMITS: [(FaultKind, &str); 10] = [
     (FaultKind::Points, "guardrails.points_member"),
     (FaultKind::Fuel, "policy_limits.fuel_base"),
     (FaultKind::Fuel, "policy_limits.fuel_member"),
@@ -103,7 +107,7 @@ pub(crate) fn raised_limits(before: Option<&[(String, u64)]>, settings: &Setting
 }
 
 /// The highest value that a limit has had since the policy became active, or its default if that is higher.
-fn highest_limit(name: &str, raised: Option<&[(String, u64)]>) -> u64 {
+pub(crate) fn highest_limit(name: &str, raised: Option<&[(String, u64)]>) -> u64 {
     let default = Settings::KEYS.iter().find(|key| key.name == name).map_or(0, |key| key.default);
     let raised = raised.unwrap_or_default().iter().find(|(key, _)| key == name);
     raised.map_or(default, |(_, highest)| default.max(*highest))

@@ -1,6 +1,5 @@
 use super::*;
 use crate::machine::command::{Command, Ip, Operation, SettingChange};
-use crate::machine::settings::Settings;
 use crate::members::{Hello, HelloRejection};
 use crate::operator::names::OperatorRole;
 use crate::scripts::world::{SimulatedRound, World, node};

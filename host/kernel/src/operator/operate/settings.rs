@@ -105,16 +105,25 @@ impl State {
         settings.max(versions.map(|(round, _)| *round))
     }
 
-    /// Changes the accepted versions: at once, or after the notice period if a version is excluded. Returns the
-    /// first round with the new range.
-    fn accept_versions(&mut self, versions: VersionRange) -> RoundId {
-        if versions.covers(&self.meta.settings.accept_versions) {
-            self.meta.versions_next = None;
-            self.set_accepted_versions(&versions);
+    /// The first round with a new range of accepted versions: the next one, or one after the notice period if a version is
+    /// excluded.
+    pub(crate) fn first_round_with(&self, versions: &VersionRange) -> RoundId {
+        let settings = &self.meta.settings;
+        if versions.covers(&settings.accept_versions) || !self.has_level(FeatureLevel::ONE) {
             return self.meta.settled.next();
         }
-        let round = self.meta.settled.plus(self.meta.settings.notice_rounds.max(NOTICE_ROUNDS));
-        self.meta.versions_next = Some((round, versions));
+        self.meta.settled.plus(settings.notice_rounds.max(NOTICE_ROUNDS))
+    }
+
+    /// Changes the accepted versions, or schedules that. Returns the first round with the new range.
+    fn accept_versions(&mut self, versions: VersionRange) -> RoundId {
+        let round = self.first_round_with(&versions);
+        self.meta.versions_next = None;
+        if round == self.meta.settled.next() {
+            self.set_accepted_versions(&versions);
+        } else {
+            self.meta.versions_next = Some((round, versions));
+        }
         round
     }
 

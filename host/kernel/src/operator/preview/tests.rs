@@ -1,5 +1,5 @@
 use super::*;
-use crate::machine::command::{Command, Join, Operation, RaiseLevel};
+use crate::machine::command::{Command, Join, Leave, Operation, RaiseLevel};
 use crate::machine::features::FeatureLevel;
 use crate::scripts::world::{SimulatedRound, World, node};
 
@@ -97,6 +97,25 @@ fn effects_that_cannot_be_undone_are_reported() {
     let (affected, text) = effects(&world, "round.interval_ms", "3600000");
     assert_eq!(affected, [("round.interval_ms", 5), ("round.interval_ms", 1)], "{text}");
     assert!(text.contains("1 ban or suspension lasts that much longer"), "{text}");
+}
+
+#[test]
+fn members_with_points_are_counted_if_the_level_forgets_them() {
+    for (level, forgotten) in [(FeatureLevel::FOUR, 0), (FeatureLevel::FIVE, 2)] {
+        let mut world = cluster();
+        world.raise_level(level);
+        for name in ["A", "B"] {
+            world.apply(Command::Leave(Leave { node: node(name), now_ms: world.now_ms })).reply.unwrap();
+        }
+        (0..30).for_each(|_| drop(world.settle(&SimulatedRound::default())));
+        let changes = [change("guardrails.forget_days", "1"), change("round.interval_ms", "3600000")].concat();
+        let effects = world.state.preview_settings(&changes).unwrap();
+        let removal = effects.iter().find(|effect| effect.setting == "guardrails.forget_days");
+        assert_eq!(removal.map_or(0, |effect| effect.members), forgotten, "{effects:?}");
+        world.operate("", Operation::ChangeSettings(changes)).reply.unwrap();
+        (0..2).for_each(|_| drop(world.settle(&SimulatedRound::default())));
+        assert_eq!(world.state.members.len() as u64, 5 - forgotten);
+    }
 }
 
 #[test]

@@ -5,7 +5,6 @@ use crate::base::envelope::{KEY_REPLACEMENT_TYPE, OWNER_TYPE, PAYOUT_ADDRESS_TYP
 use crate::base::id::Genesis;
 use crate::machine::command::{Command, Leave, Operation, Restore, Super};
 use crate::machine::features::FeatureLevel;
-use crate::machine::settings::Settings;
 use crate::members::owner::key::KeyError;
 use crate::members::owner::{OwnerAction, OwnerRequest};
 use crate::operator::names::OperatorRole;

@@ -1,0 +1,232 @@
+//! Compares dry runs and previews of settings with what then happens, along random histories at several feature levels.
+//!
+//! Warnings about timeouts, checks and the resources of policies are left out. They are estimates from the last round, and
+//! `apply` does not decide their outcome.
+
+use std::collections::BTreeMap;
+
+use super::random::CommandGenerator;
+use super::world::{SimulatedRound, World};
+use crate::base::id::{LogIndex, RoundId};
+use crate::base::random::Random;
+use crate::machine::command::{AuthMethod, Command, Ip, Join, Operate, Operation, SettingChange};
+use crate::machine::features::FeatureLevel;
+use crate::machine::outcome::{Outcome, Rejection, Reply, RowWrite};
+use crate::machine::settings::Settings;
+use crate::machine::state::State;
+use crate::members::Hello;
+use crate::operator::preview::SettingEffect;
+use crate::points::payout::{Payout, PayoutPlan};
+use crate::policies::decide::{FaultKind, Slot};
+
+const COMMANDS: u32 = 1_500;
+/// Longer than any signed request is valid.
+const TWO_DAYS_MS: u64 = 2 * 86_400_000;
+
+/// Previews a random value of one setting and compares the effect. Returns the number of affected members.
+type Comparison = fn(&World, &mut Random) -> u64;
+
+#[test]
+fn previews_and_dry_runs_agree_with_what_then_happens() {
+    let comparisons: [(&str, Comparison); 6] = [
+        ("forgotten members", compare_forgotten),
+        ("shortened bans", compare_bans),
+        ("versions", compare_versions),
+        ("queue", compare_queue),
+        ("networks", compare_networks),
+        ("points", compare_points),
+    ];
+    let mut case_counts: BTreeMap<&str, u32> = BTreeMap::new();
+    for (level, seed) in [0, 4, 5, 5].map(FeatureLevel).into_iter().zip(1..) {
+        let settings = Settings { interval_ms: 3_600_000, forget_days: 5, ..Settings::default() };
+        let mut world = World::create(settings, &["flat", "strikes:2,3,5,60"]);
+        world.raise_level(level);
+        let (mut generator, mut random) = (CommandGenerator(Random::new(seed)), Random::new(seed + 100));
+        for step in 0..COMMANDS {
+            let mut command = generator.command(&mut world);
+            if let Command::Join(Join { ip: Ip::V6(bytes), .. }) = &mut command {
+                // Several network groups in one /48.
+                bytes[7] = random.below(3) as u8;
+            }
+            let before = world.state.clone();
+            let outcome = world.apply_quickly(command.clone());
+            if let Some(case) = compare_dry_run(&before, &command, &outcome).filter(|_| outcome.reply.is_ok()) {
+                *case_counts.entry(case).or_default() += 1;
+            }
+            if step % 20 == 0 && world.state.meta.settings_next.is_none() {
+                for (case, compare) in comparisons {
+                    *case_counts.entry(case).or_default() += u32::from(compare(&world, &mut random) > 0);
+                }
+            }
+        }
+    }
+    // The test is meaningful only if each case had an effect several times.
+    assert!(case_counts.len() == 13 && case_counts.values().all(|count| *count >= 3), "{case_counts:?}");
+}
+
+/// Compares the dry run of a command with its outcome. Returns the name of the dry run; `None` if the command has none.
+fn compare_dry_run(state: &State, command: &Command, outcome: &Outcome) -> Option<&'static str> {
+    let refusal = outcome.reply.as_ref().err();
+    if let Command::Join(join) = command {
+        let (cluster, source_port) = (state.meta.cluster.to_string(), join.port);
+        let hello = Hello { cluster, join: join.clone(), source_port, port_taken: false, busy_ms: None };
+        assert_eq!(state.check_hello(&hello).is_err(), refusal.is_some(), "{join:?}");
+        return Some("hello");
+    }
+    if let Command::Owner(request) = command {
+        assert_eq!(state.check_owner_request(request).err().as_ref(), refusal);
+        return Some("owner's request");
+    }
+    let Command::Operate(Operate { operation, reason, .. }) = command else { return None };
+    if state.check_reason(reason).is_err() {
+        assert!(refusal.is_some());
+        return None;
+    }
+    if let Operation::Ban { node, rounds } = operation {
+        let until = state.check_ban(node, *rounds);
+        assert_eq!(until.as_ref().err(), refusal);
+        let differs = |write: &RowWrite| matches!(write, RowWrite::Move(moved) if moved.until != until.clone().ok());
+        assert!(!outcome.writes.iter().any(differs));
+        Some("ban")
+    } else if let Operation::Compensate(lines) | Operation::CompensateOnce { lines, .. } = operation {
+        let key = if let Operation::CompensateOnce { key, .. } = operation { Some(*key) } else { None };
+        let preview = state.preview_compensation(lines, key);
+        let refusals: Vec<&Rejection> = preview.lines.iter().flatten().chain(&preview.refused).collect();
+        assert!(refusal.map_or(refusals.is_empty(), |refusal| refusals.contains(&refusal)), "{preview:?}");
+        let points = |write: &RowWrite| if let RowWrite::Line(line) = write { line.points.0 } else { 0 };
+        assert!(refusal.is_some() || outcome.writes.iter().map(points).sum::<i64>() == preview.total.0);
+        Some("compensation")
+    } else if let Operation::ClosePayout { name, minimum } = operation
+        && state.has_level(operation.level())
+    {
+        let plan = state.plan_payout(name, *minimum);
+        assert_eq!(plan.as_ref().err(), refusal);
+        if let (Ok(PayoutPlan::New(planned, _) | PayoutPlan::Closed(planned)), Ok(Reply::Payout { payout, .. })) =
+            (plan, &outcome.reply)
+        {
+            assert_eq!(Payout { index: payout.index, time_ms: payout.time_ms, ..planned }, **payout);
+        }
+        Some("payout")
+    } else if let Operation::RemoveAbsentMembers { days } = operation {
+        // Time passes before the command applies, so more signed requests may have expired.
+        let is_removed = |node| outcome.writes.contains(&RowWrite::Profile(node, None));
+        assert!(state.absent_members(*days).all(is_removed));
+        Some("removal")
+    } else if let Operation::ChangeSettings(changes) = operation {
+        assert_eq!(state.preview_settings(changes).err().as_ref(), refusal);
+        Some("settings")
+    } else {
+        None
+    }
+}
+
+fn compare_forgotten(world: &World, random: &mut Random) -> u64 {
+    let (effect, mut changed) = preview_and_change(world, "guardrails.forget_days", 1 + random.below(3));
+    let mut unchanged = copy(world);
+    for world in [&mut changed, &mut unchanged] {
+        settle(world);
+        settle(world);
+    }
+    assert_eq!(effect.members as usize, unchanged.state.members.len() - changed.state.members.len(), "{effect:?}");
+    effect.members
+}
+
+fn compare_bans(world: &World, random: &mut Random) -> u64 {
+    let (effect, mut changed) = preview_and_change(world, "guardrails.ban_rounds_max", 1 + random.below(40));
+    let mut unchanged = copy(world);
+    settle(&mut changed);
+    settle(&mut unchanged);
+    let both = changed.state.members.values().zip(unchanged.state.members.values());
+    let ends: Vec<RoundId> = both.filter(|(a, b)| a.hot.until != b.hot.until).map(|(a, _)| a.hot.until).collect();
+    assert_eq!(effect.members as usize, ends.len(), "{effect:?}");
+    assert!(ends.iter().all(|end| effect.text.contains(&format!("in round {end}."))), "{effect:?} {ends:?}");
+    effect.members
+}
+
+fn compare_versions(world: &World, _: &mut Random) -> u64 {
+    let (effect, mut changed) = preview_and_change(world, Settings::ACCEPT_VERSIONS, ">=0.2, <0.3");
+    while changed.state.meta.settings.accept_versions == world.state.meta.settings.accept_versions {
+        settle(&mut changed);
+    }
+    let first = changed.state.meta.settled.next();
+    assert!(effect.members == 0 || effect.text.contains(&format!("from round {first} on")), "{effect:?} {first}");
+    effect.members
+}
+
+fn compare_queue(world: &World, random: &mut Random) -> u64 {
+    let limit = 1 + random.below(40);
+    let (effect, mut changed) = preview_and_change(world, "guardrails.members", limit);
+    settle(&mut changed);
+    assert_eq!(effect.members, (changed.state.queue.len() as u64).saturating_sub(limit), "{effect:?}");
+    assert!(effect.members == 0 || is_full(&changed, Ip::V4([127, 0, 0, 1])));
+    effect.members
+}
+
+fn compare_networks(world: &World, random: &mut Random) -> u64 {
+    let limit = 1 + random.below(15);
+    let (effect, _) = preview_and_change(world, "guardrails.group_members", limit);
+    // A network has more members than a limit if it is full at the next higher limit.
+    let mut higher = copy(world);
+    higher.state.meta.settings.group_members = limit + 1;
+    let mut known = BTreeMap::new();
+    let ips = world.state.members.values().map(|member| member.profile.ip);
+    let in_full_networks = ips.filter(|ip| *known.entry(*ip).or_insert_with(|| is_full(&higher, *ip))).count();
+    assert_eq!(effect.members as usize, in_full_networks, "{effect:?}");
+    effect.members
+}
+
+/// Settles a round, and compares the preview after it with the same round under the new limit.
+fn compare_points(world: &World, random: &mut Random) -> u64 {
+    let (mut unchanged, mut limited, limit) = (copy(world), copy(world), random.below(20));
+    limited.state.meta.settings.points_member = limit;
+    let [paid, cut] = [&mut unchanged, &mut limited].map(settle);
+    let has_paid = paid.writes.iter().any(|write| matches!(write, RowWrite::Round(record) if record.issued.0 > 0));
+    let state = &unchanged.state;
+    if !has_paid || state.meta.policy_usage.is_none() || state.active(Slot::Reward).is_none() || state.queue.is_empty()
+    {
+        return 0;
+    }
+    let (effect, _) = preview_and_change(&unchanged, "guardrails.points_member", limit);
+    let is_unpaid = cut.writes.iter().any(|write| matches!(write, RowWrite::Round(record) if record.issued.0 == 0));
+    assert_eq!(effect.members > 0, is_unpaid, "{effect:?}");
+    effect.members
+}
+
+/// A world with the same state. Commands go directly to that state.
+fn copy(world: &World) -> World {
+    let mut copy = World::default();
+    (copy.state, copy.term, copy.now_ms) = (world.state.clone(), world.term, world.state.meta.stamp_ms);
+    copy
+}
+
+fn apply(world: &mut World, command: &Command) -> Outcome {
+    world.state.apply(LogIndex(world.state.meta.applied.0 + 1), command)
+}
+
+/// The previewed effect of a setting, and a copy of the world in which an operator has changed it.
+fn preview_and_change(world: &World, setting: &'static str, value: impl ToString) -> (SettingEffect, World) {
+    let changes = vec![SettingChange { key: setting.into(), value: value.to_string() }];
+    let effect = world.state.preview_settings(&changes).unwrap().into_iter().find(|effect| effect.setting == setting);
+    let (operation, mut changed) = (Operation::ChangeSettings(changes), copy(world));
+    let operate = Operate { by: AuthMethod::Socket, reason: String::new(), now_ms: 0, operation, author: None };
+    apply(&mut changed, &Command::Operate(operate)).reply.unwrap();
+    (effect.unwrap_or(SettingEffect { setting, members: 0, text: String::new() }), changed)
+}
+
+/// Settles a round after all signed requests have expired. Nobody is judged, because no preview can foresee that.
+fn settle(world: &mut World) -> Outcome {
+    world.now_ms += TWO_DAYS_MS;
+    let settle =
+        world.settlement(&SimulatedRound { ban_fault: Some(FaultKind::NotPrepared), ..SimulatedRound::default() });
+    let outcome = apply(world, &Command::Settle(Box::new(settle)));
+    assert!(outcome.reply.is_ok(), "{:?}", outcome.reply);
+    outcome
+}
+
+/// Whether a new key from this address is rejected at capacity.
+fn is_full(world: &World, ip: Ip) -> bool {
+    let mut world = copy(world);
+    world.state.meta.group_joins.clear();
+    let join = Join { ip, ..world.join("new") };
+    matches!(apply(&mut world, &Command::Join(join)).reply, Err(Rejection::Full { .. }))
+}
