@@ -93,7 +93,7 @@ impl From<Rejection> for Problem {
             Rejection::Retired => Self::of(Code::Retired),
             Rejection::Maintenance(error) => error.into(),
             Rejection::Objection(error) => error.into(),
-            Rejection::NotAdmitted(error) => error.into(),
+            Rejection::Admission(error) => error.into(),
             Rejection::Key(error) => error.into(),
             Rejection::Operator(error) => error.into(),
             Rejection::Approval(error) => error.into(),

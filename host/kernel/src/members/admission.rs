@@ -286,7 +286,7 @@ impl State {
         self.check_terms(Some(&node), terms)?;
         let is_expelled = self.check_key(&node) == Err(AdmissionError::Expelled);
         if !is_expelled {
-            self.check_key(&node).map_err(Rejection::NotAdmitted)?;
+            self.check_key(&node).map_err(Rejection::Admission)?;
         }
         if self.trusted_nodes().any(|(other, ..)| other == node) {
             return Err(Rejection::WrongRole);
@@ -316,7 +316,7 @@ impl State {
     pub(crate) fn expel(&mut self, node: NodeId, decision: Decision<'_>, fx: &mut Effects) -> Result<Reply, Rejection> {
         match self.check_key(&node) {
             Err(AdmissionError::Expelled) => return Ok(Reply::Changed { count: 0 }),
-            checked => checked.map_err(Rejection::NotAdmitted)?,
+            checked => checked.map_err(Rejection::Admission)?,
         }
         if self.trusted_nodes().any(|(other, ..)| other == node) {
             return Err(Rejection::WrongRole);

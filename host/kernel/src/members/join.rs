@@ -111,7 +111,7 @@ impl State {
         if self.is_retired(&join.node) {
             return Err(Rejection::Retired);
         }
-        self.terms_for(join).map_err(Rejection::NotAdmitted)?;
+        self.terms_for(join).map_err(Rejection::Admission)?;
         if self.is_next_key(&join.node) {
             return Err(Rejection::SlowDown);
         }
@@ -222,7 +222,7 @@ impl State {
     pub(crate) fn join(&mut self, join: &Join, fx: &mut Effects) -> Result<Reply, Rejection> {
         let now_ms = self.advance_time(join.now_ms);
         self.check_join(join)?;
-        let terms = self.terms_for(join).map_err(Rejection::NotAdmitted)?.cloned();
+        let terms = self.terms_for(join).map_err(Rejection::Admission)?.cloned();
         let probation = u32::try_from(self.meta.settings.probation_rounds).unwrap_or(u32::MAX);
         let index = fx.index;
         let (settled, level) = (self.meta.settled, self.meta.level);

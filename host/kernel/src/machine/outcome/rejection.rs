@@ -314,7 +314,7 @@ pub enum Rejection {
     Forged,
     /// The key may not be a member.
     #[n(87)]
-    NotAdmitted(#[n(0)] AdmissionError),
+    Admission(#[n(0)] AdmissionError),
     /// The wrong key has signed, or a key cannot be replaced.
     #[n(88)]
     Key(#[n(0)] KeyError),

@@ -8,7 +8,7 @@ use crate::signed::tests::id;
 const HOUR_MS: u64 = 3_600_000;
 
 fn refused(error: AdmissionError) -> Result<Reply, Rejection> {
-    Err(Rejection::NotAdmitted(error))
+    Err(Rejection::Admission(error))
 }
 
 impl World {

@@ -107,7 +107,7 @@ impl State {
     /// The member with a key.
     pub(crate) fn signing_member(&self, node: &NodeId) -> Result<&Member, Rejection> {
         self.members.get(node).ok_or_else(|| match self.key_status(node) {
-            Some(KeyStatus::Replaced { by, .. }) => Rejection::NotAdmitted(super::AdmissionError::Replaced(*by)),
+            Some(KeyStatus::Replaced { by, .. }) => Rejection::Admission(super::AdmissionError::Replaced(*by)),
             Some(KeyStatus::Admitted(_) | KeyStatus::Expelled { .. }) | None => Rejection::UnknownNode,
         })
     }
@@ -126,7 +126,7 @@ impl State {
         new_key: &NodeId,
         now_ms: u64,
     ) -> Result<(), Rejection> {
-        self.check_key(node).map_err(Rejection::NotAdmitted)?;
+        self.check_key(node).map_err(Rejection::Admission)?;
         let owner = member.owner_key().ok_or(Rejection::Key(KeyError::NoOwner))?;
         if let Some(next) = self.next_key(node) {
             return Err(Rejection::Key(KeyError::Replacing(next)));

@@ -39,7 +39,7 @@ async fn an_invitation_gives_its_terms_and_lists_its_uses() {
         assert_eq!(invite(fields.clone()).await.code(), code, "{fields}");
     }
     invite(json!({ "uses": 2, "class": 4, "owner": id(50) })).await.ok();
-    assert_eq!(rig.join(3, None).await, Err(Rejection::NotAdmitted(AdmissionError::NotInvited)));
+    assert_eq!(rig.join(3, None).await, Err(Rejection::Admission(AdmissionError::NotInvited)));
     rig.join(3, Some(digest)).await.unwrap();
     let permit = &list(&rig, "/v1/permits").await["permits"][0];
     let shown = ["role", "uses", "used", "used_by", "class", "owner"].map(|field| &permit[field]);

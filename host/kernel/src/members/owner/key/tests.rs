@@ -103,7 +103,7 @@ fn a_new_key_keeps_everything_and_the_old_one_is_refused() {
     assert_eq!((world.state.members[&id(4)].profile.class, world.balance(4), world.balance(1)), (4, 7, 0));
     assert!(world.state.queue.contains(&id(4)) && !world.state.members.contains_key(&id(1)));
 
-    let replaced = Err(Rejection::NotAdmitted(AdmissionError::Replaced(id(4))));
+    let replaced = Err(Rejection::Admission(AdmissionError::Replaced(id(4))));
     assert_eq!(world.apply(request).reply, Ok(Reply::Done));
     assert_eq!(world.submit(MAINTENANCE_TYPE, &[1], r#""sequence":5,"duration_ms":60000"#), replaced);
     world.now_ms += 400 * 86_400_000;
@@ -126,7 +126,7 @@ fn a_new_key_escapes_neither_a_ban_nor_an_expulsion() {
     world.operate("", Operation::Expel(id(4))).reply.unwrap();
     world.round(&[]);
     assert!(!world.state.members.contains_key(&id(5)));
-    assert_eq!(world.replace(4, 3, 5), Err(Rejection::NotAdmitted(AdmissionError::Expelled)));
+    assert_eq!(world.replace(4, 3, 5), Err(Rejection::Admission(AdmissionError::Expelled)));
 }
 
 #[test]
