@@ -9,7 +9,6 @@ use std::sync::Arc;
 use api::problem::{Code, Problem};
 use kernel::machine::features::FeatureLevel;
 use kernel::machine::state::State;
-use kernel::policies::decide::Slot;
 use rest::capacity::{AnyValue, ReadLimiter, blocking, downcast};
 use rest::input::ReadLevel;
 use rest::{Answer, store_failed};
@@ -80,18 +79,17 @@ impl App {
         Ok(Freshness::LINEARIZABLE)
     }
 
-    /// Fails with `code` unless all supers support a feature level. An older one could not apply the log entry.
-    pub(crate) async fn require_level(&self, level: FeatureLevel, code: Code) -> Result<(), Problem> {
-        let has_level = move |state: &State| state.has_level(level);
-        // A feature level never falls, so an old state can confirm it.
-        let is_supported = self.read(Freshness::LOCAL, has_level).await?.body
-            || self.read(self.await_linearizable().await?, has_level).await?.body;
-        if is_supported { Ok(()) } else { Err(Problem::of(code)) }
+    /// Fails unless all supers support a feature level. An older one could not apply the log entry.
+    pub(crate) async fn require_level(&self, level: FeatureLevel) -> Result<(), Problem> {
+        if self.has_level(level).await? { Ok(()) } else { Err(Problem::of(Code::Unsupported)) }
     }
 
-    /// Fails unless all supers know a slot.
-    pub(crate) async fn require_slot(&self, slot: Slot) -> Result<(), Problem> {
-        self.require_level(slot.level(), Code::Unsupported).await
+    pub(crate) async fn has_level(&self, level: FeatureLevel) -> Result<bool, Problem> {
+        let has_level = move |state: &State| state.has_level(level);
+        // A feature level never falls, so an old state can confirm it.
+        Ok(level == FeatureLevel(0)
+            || self.read(Freshness::LOCAL, has_level).await?.body
+            || self.read(self.await_linearizable().await?, has_level).await?.body)
     }
 
     /// Reads a few rows of the state. This runs on a blocking thread, because a commit locks the state until its data

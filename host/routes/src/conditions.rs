@@ -5,7 +5,7 @@ use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use kernel::base::id::{Digest, LogIndex};
+use kernel::base::id::{Digest, LogIndex, NodeId};
 use kernel::machine::command::{Operate, Operation};
 use kernel::machine::features::FeatureLevel;
 use rest::access::OperatorAuth;
@@ -109,9 +109,15 @@ pub struct ChangeAuthor {
     pub if_match: IfMatch,
     /// Digest of the idempotency key.
     pub key: Option<Digest>,
+    /// The nodes that must be members.
+    pub members: Vec<NodeId>,
 }
 
 impl ChangeAuthor {
+    pub fn about_members(self, members: Vec<NodeId>) -> Self {
+        Self { members, ..self }
+    }
+
     /// This operator's decision at a time, ms since 1970.
     pub fn decide(&self, operation: Operation, reason: String, now_ms: u64) -> Operate {
         Operate { by: self.operator.method(), reason, now_ms, operation, author: Some(self.operator.author()) }
@@ -123,7 +129,7 @@ impl FromRequestParts<App> for ChangeAuthor {
     async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Problem> {
         let by = OperatorAuth::from_request_parts(parts, app).await?;
         let key = IdempotencyKey::read(&parts.headers)?.map(|key| by.key_digest(&key));
-        Ok(Self { operator: by, if_match: IfMatch::from_request_parts(parts, app).await?, key })
+        Ok(Self { operator: by, if_match: IfMatch::from_request_parts(parts, app).await?, key, members: Vec::new() })
     }
 }
 
@@ -133,5 +139,5 @@ impl FromRequestParts<App> for ChangeAuthor {
 /// # Errors
 /// `keys_unsupported`, or no leader can be reached.
 pub async fn require_key_support(app: &App) -> Result<(), Problem> {
-    app.require_level(FeatureLevel::TWO, Code::KeysUnsupported).await
+    if app.has_level(FeatureLevel::TWO).await? { Ok(()) } else { Err(Problem::of(Code::KeysUnsupported)) }
 }

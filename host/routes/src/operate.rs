@@ -16,22 +16,20 @@ use crate::nodes::unknown_node;
 use crate::policies::etag;
 use crate::response::{ChangeResponse, Freshness};
 
+/// Proposes an operator's decision, if all supers know the operation.
 pub async fn propose_operation(
     app: &App,
     by: ChangeAuthor,
     reason: String,
     operation: Operation,
 ) -> Result<Reply, Problem> {
+    app.require_level(operation.level()).await?;
+    if !by.members.is_empty() {
+        require_members(app, by.key, by.members.clone()).await?;
+    }
     let group = &app.part.group;
     let tag = by.if_match.tag_for(app, &operation).await?;
-    let is_about_policies = matches!(
-        operation,
-        Operation::Activate { .. }
-            | Operation::EmergencyActivate { .. }
-            | Operation::SetShadow { .. }
-            | Operation::Rollback(_)
-            | Operation::AcceptMoves(_)
-    );
+    let is_about_policies = operation.slot().is_some();
     let operate = by.decide(operation, reason, group.now_ms());
     let command = match (by.key, tag) {
         (Some(key), tag) => {

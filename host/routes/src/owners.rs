@@ -14,11 +14,10 @@ use axum::extract::{Request, State};
 use axum::http::StatusCode;
 use kernel::base::id::NodeId;
 use kernel::machine::command::Command;
-use kernel::machine::features::FeatureLevel;
 use kernel::machine::outcome::Rejection;
 use kernel::machine::state::State as Cluster;
 use kernel::members::Member;
-use kernel::members::owner::{OwnerAction, OwnerRequest};
+use kernel::members::owner::OwnerRequest;
 
 use crate::App;
 use crate::nodes::no_member;
@@ -31,19 +30,9 @@ pub async fn submit(app: &App, request: Request, kind: PayloadKind) -> Result<No
     let Command::Owner(request) = command else { return Err(unexpected_command(&command)) };
     let node = request.node;
     // A request that changes nothing is answered from the state, so that clients cannot fill the log.
-    let check = move |state: &Cluster| {
-        require_support(state)?;
-        let is_of_level_five = matches!(
-            request.action,
-            OwnerAction::SetOwner { .. } | OwnerAction::ReplaceKey { .. } | OwnerAction::SetPayoutAddress { .. }
-        );
-        if is_of_level_five && !state.has_level(FeatureLevel::FIVE) {
-            return Err(Problem::of(Code::Unsupported));
-        }
-        match state.check_owner_request(&request) {
-            Ok(change) => Ok(change.map(|_| request)),
-            Err(rejection) => Err(explain(rejection, &request, state)),
-        }
+    let check = move |state: &Cluster| match state.check_owner_request(&request) {
+        Ok(change) => Ok(change.map(|_| request)),
+        Err(rejection) => Err(explain(rejection, &request, state)),
     };
     if let Some(request) = app.read(app.await_linearizable().await?, check).await?.body? {
         app.part.group.propose(Command::Owner(request)).await??;
@@ -62,11 +51,6 @@ fn explain(rejection: Rejection, request: &OwnerRequest, state: &Cluster) -> Pro
     } else {
         problem
     }
-}
-
-/// Checks that all supers know these requests. A super of an older release could not apply the log entry.
-pub fn require_support(state: &Cluster) -> Result<(), Problem> {
-    if state.has_level(FeatureLevel::THREE) { Ok(()) } else { Err(Problem::of(Code::Unsupported)) }
 }
 
 /// Answers a change with a view of the member that includes the change. `view` gets the member's current key, which a

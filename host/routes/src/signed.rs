@@ -14,7 +14,7 @@ use rest::input::{BODY_BYTES, body, parse_object};
 use crate::App;
 use crate::response::Freshness;
 
-/// Verifies the envelope in a request, and returns the command that its payload asks for.
+/// Verifies the envelope in a request, and returns the command that its payload asks for, if all supers know it.
 pub async fn read_command(app: &App, request: Request, kind: PayloadKind) -> Result<Command, Problem> {
     let key = IdempotencyKey::read(request.headers())?.map(|key| key.digest());
     let body = body(request, BODY_BYTES).await?;
@@ -22,6 +22,7 @@ pub async fn read_command(app: &App, request: Request, kind: PayloadKind) -> Res
     let (payload_type, now_ms) = (kind.payload_type, app.part.group.now_ms());
     let (_, command) =
         verify(app, &envelope, kind, |proof, cluster| proof.command(payload_type, cluster, now_ms, key)).await?;
+    app.require_level(command.level()).await?;
     Ok(command)
 }
 

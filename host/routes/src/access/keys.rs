@@ -6,7 +6,6 @@ use api::view::{Changed, KeyView, Keys};
 use axum::extract::State;
 use kernel::base::id::NodeId;
 use kernel::machine::command::Operation;
-use kernel::machine::features::FeatureLevel;
 use kernel::machine::state::State as Cluster;
 use kernel::members::admission::Terms;
 use rest::input::{JsonBody, QueryParams, parse_id};
@@ -108,7 +107,6 @@ async fn decide(
     reason: String,
     operation: Operation,
 ) -> Result<ChangeResponse<Changed>, Problem> {
-    app.require_level(FeatureLevel::FIVE, Code::Unsupported).await?;
     apply_change(app, by, reason, operation).await.map_err(|problem| {
         if problem.code != Code::WrongRole {
             return problem;

@@ -9,7 +9,6 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use kernel::base::id::Digest;
 use kernel::machine::command::Operation;
-use kernel::machine::features::FeatureLevel;
 use kernel::operator::names::NamedOperator;
 use rest::input::{JsonBody, QueryParams, ReadLevel, ReadQuery, parse_id};
 
@@ -61,7 +60,6 @@ pub async fn add_operator(
 ) -> Result<ChangeResponse<OperatorView>, Problem> {
     let AddOperator { name, role, digest, valid_ms, reason } = body;
     let digest = parse_id("digest", &digest)?;
-    app.require_level(FeatureLevel::FIVE, Code::Unsupported).await?;
     apply_change(&app, by, reason, Operation::AddOperator { name, role: role.into(), digest, valid_ms }).await?;
     let now_ms = app.part.group.now_ms();
     let added = app.read_changed(move |state| {
@@ -81,6 +79,5 @@ pub async fn revoke_operator(
     PathParam(name): PathParam<String>,
     JsonBody(body): JsonBody<Reason>,
 ) -> Result<ChangeResponse<Changed>, Problem> {
-    app.require_level(FeatureLevel::FIVE, Code::Unsupported).await?;
     apply_change(&app, by, body.reason, Operation::RevokeOperator(name)).await
 }

@@ -5,7 +5,6 @@ use api::request::{IssuePermit, PermitRole, RevokePermit};
 use api::view::{Changed, PermitView, Permits};
 use axum::extract::State;
 use kernel::machine::command::Operation;
-use kernel::machine::features::FeatureLevel;
 use kernel::members::admission::Terms;
 use kernel::supers::permits::TrustedRole;
 use rest::input::{JsonBody, QueryParams, ReadQuery, parse_id};
@@ -44,11 +43,9 @@ pub async fn issue_permit(
     let IssuePermit { digest, role, valid_ms, uses, class, owner, endpoint, server_name, reason } = body;
     let digest = parse_id("digest", &digest)?;
     let terms = parse_terms(class, owner.as_deref(), endpoint.as_deref(), server_name.as_deref())?;
-    let permit = |role| (Operation::IssuePermit { digest, role, valid_ms }, FeatureLevel::FOUR);
-    let (operation, level) = match role {
-        PermitRole::Follower => {
-            (Operation::Invite { digest, valid_ms, uses: uses.unwrap_or(1), terms }, FeatureLevel::FIVE)
-        }
+    let permit = |role| Operation::IssuePermit { digest, role, valid_ms };
+    let operation = match role {
+        PermitRole::Follower => Operation::Invite { digest, valid_ms, uses: uses.unwrap_or(1), terms },
         PermitRole::Super | PermitRole::Validator
             if uses.is_some_and(|uses| uses != 1) || terms != Terms::default() =>
         {
@@ -58,7 +55,6 @@ pub async fn issue_permit(
         PermitRole::Super => permit(TrustedRole::Super),
         PermitRole::Validator => permit(TrustedRole::Validator),
     };
-    app.require_level(level, Code::Unsupported).await?;
     apply_change(&app, by, reason, operation).await
 }
 
@@ -73,6 +69,5 @@ pub async fn revoke_permit(
     JsonBody(body): JsonBody<RevokePermit>,
 ) -> Result<ChangeResponse<Changed>, Problem> {
     let operation = Operation::RevokePermit(parse_id("digest", &body.digest)?);
-    app.require_level(FeatureLevel::FOUR, Code::Unsupported).await?;
     apply_change(&app, by, body.reason, operation).await
 }

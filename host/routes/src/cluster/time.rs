@@ -1,11 +1,10 @@
 //! Operators' corrections of the cluster's time.
 
-use api::problem::{Code, Problem};
+use api::problem::Problem;
 use api::request::{Reason, RewindBody};
 use api::view::{Changed, Rewound};
 use axum::extract::State;
 use kernel::machine::command::Operation;
-use kernel::machine::features::FeatureLevel;
 use rest::input::JsonBody;
 
 use crate::App;
@@ -24,7 +23,6 @@ pub async fn rewind(
     State(app): State<App>,
     JsonBody(body): JsonBody<RewindBody>,
 ) -> Result<ChangeResponse<Rewound>, Problem> {
-    app.require_level(FeatureLevel::FIVE, Code::Unsupported).await?;
     let operation = Operation::RewindTime { true_ms: body.time_ms };
     let ChangeResponse(status, changed) = apply_change(&app, by, body.reason, operation).await?;
     Ok(ChangeResponse(status, Rewound { rewound_ms: changed.changed }))
@@ -41,6 +39,5 @@ pub async fn confirm(
     State(app): State<App>,
     JsonBody(body): JsonBody<Reason>,
 ) -> Result<ChangeResponse<Changed>, Problem> {
-    app.require_level(FeatureLevel::FIVE, Code::Unsupported).await?;
     apply_change(&app, by, body.reason, Operation::ConfirmTime).await
 }

@@ -12,7 +12,7 @@ use utoipa::ToSchema;
 
 use crate::App;
 use crate::conditions::ChangeAuthor;
-use crate::operate::{apply_change, require_members};
+use crate::operate::apply_change;
 use crate::path::PathParam;
 use crate::response::ChangeResponse;
 
@@ -35,7 +35,7 @@ pub async fn class(
     PathParam(node): PathParam<NodeId>,
     JsonBody(body): JsonBody<ClassBody>,
 ) -> Result<ChangeResponse<Class>, Problem> {
-    require_members(&app, by.key, vec![node]).await?;
+    let by = by.about_members(vec![node]);
     apply_change(&app, by, body.reason, Operation::SetClass { node, class: body.class }).await?;
     Ok(ChangeResponse(StatusCode::OK, Class { node: node.to_string(), class: body.class }))
 }

@@ -8,13 +8,12 @@ use axum::http::StatusCode;
 use kernel::base::id::NodeId;
 use kernel::checks::service::{Endpoint, ServiceError};
 use kernel::machine::command::Operation;
-use kernel::machine::features::FeatureLevel;
 use kernel::machine::outcome::Reply;
 use rest::input::JsonBody;
 
 use crate::App;
 use crate::conditions::ChangeAuthor;
-use crate::operate::{propose_operation, require_members, unexpected_reply};
+use crate::operate::{propose_operation, unexpected_reply};
 use crate::path::PathParam;
 use crate::response::ChangeResponse;
 
@@ -65,8 +64,7 @@ async fn set_endpoint(
     node: NodeId,
     endpoint: Option<Endpoint>,
 ) -> Result<ChangeResponse<ApprovedEndpoint>, Problem> {
-    app.require_level(FeatureLevel::FIVE, Code::Unsupported).await?;
-    require_members(app, by.key, vec![node]).await?;
+    let by = by.about_members(vec![node]);
     let approved = ApprovedEndpoint {
         node: node.to_string(),
         endpoint: endpoint.as_ref().map(ToString::to_string),

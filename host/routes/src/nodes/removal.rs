@@ -1,19 +1,18 @@
 //! Removal of members that left. The cluster removes them itself after `guardrails.forget_days`.
 
-use api::problem::{Code, Problem};
+use api::problem::Problem;
 use api::request::{Reason, RemoveAbsentBody};
 use api::view::{Changed, Removed};
 use axum::extract::State;
 use axum::http::StatusCode;
 use kernel::base::id::NodeId;
 use kernel::machine::command::Operation;
-use kernel::machine::features::FeatureLevel;
 use kernel::machine::state::State as Cluster;
 use rest::input::JsonBody;
 
 use crate::App;
 use crate::conditions::ChangeAuthor;
-use crate::operate::{apply_change, require_members};
+use crate::operate::apply_change;
 use crate::path::PathParam;
 use crate::response::ChangeResponse;
 
@@ -30,8 +29,7 @@ pub async fn remove(
     PathParam(node): PathParam<NodeId>,
     JsonBody(body): JsonBody<Reason>,
 ) -> Result<ChangeResponse<Changed>, Problem> {
-    app.require_level(FeatureLevel::TWO, Code::Unsupported).await?;
-    require_members(&app, by.key, vec![node]).await?;
+    let by = by.about_members(vec![node]);
     apply_change(&app, by, body.reason, Operation::RemoveMember(node)).await
 }
 
@@ -49,7 +47,6 @@ pub async fn remove_absent(
     let removed = if body.dry_run {
         0
     } else {
-        app.require_level(FeatureLevel::TWO, Code::Unsupported).await?;
         let operation = Operation::RemoveAbsentMembers { days };
         apply_change(&app, by, body.reason, operation).await?.1.changed
     };

@@ -2,10 +2,11 @@
 
 use api::envelope::Envelope;
 use api::payload::{MaintenanceEndPayload, MaintenancePayload, Payload as _, PayloadKind};
-use api::problem::Problem;
+use api::problem::{Code, Problem};
 use api::view::{MaintenanceList, MaintenanceView, MaintenanceWindow, NextMaintenance, non_empty};
 use axum::extract::{Request, State};
 use kernel::base::id::NodeId;
+use kernel::machine::features::FeatureLevel;
 use kernel::machine::state::State as Cluster;
 use kernel::members::Member;
 use rest::input::{QueryParams, ReadQuery};
@@ -14,7 +15,7 @@ use rest::paging::{HISTORY_PAGE, filtered_page_of_map, page_links};
 
 use crate::App;
 use crate::nodes::no_member;
-use crate::owners::{require_support, respond, submit};
+use crate::owners::{respond, submit};
 use crate::path::PathParam;
 use crate::response::{ChangeResponse, ReadResponse};
 use crate::sorted::{SortValue, SortedPage, parse_sort};
@@ -58,7 +59,8 @@ pub async fn of_node(
     let now_ms = app.part.group.now_ms();
     let read = move |state: &Cluster| {
         let member = state.members.get(&node).ok_or_else(|| no_member(&node, state))?;
-        require_support(state).map(|()| MaintenanceView::of(&node, member, now_ms, state))
+        let view = state.has_level(FeatureLevel::THREE).then(|| MaintenanceView::of(&node, member, now_ms, state));
+        view.ok_or_else(|| Problem::of(Code::Unsupported))
     };
     app.read(app.await_freshness(query.level()).await?, read).await?.transpose()
 }

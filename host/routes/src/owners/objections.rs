@@ -2,13 +2,12 @@
 
 use api::envelope::Envelope;
 use api::payload::{ObjectionPayload, Payload as _};
-use api::problem::{Code, Problem};
+use api::problem::Problem;
 use api::request::ObjectionAnswerBody;
 use api::view::{ObjectionView, Objections};
 use axum::extract::{Request, State};
 use kernel::base::id::NodeId;
 use kernel::machine::command::Operation;
-use kernel::machine::features::FeatureLevel;
 use kernel::machine::state::State as Cluster;
 use kernel::members::Member;
 use kernel::members::owner::objection::Objection;
@@ -18,8 +17,8 @@ use rest::paging::{HISTORY_PAGE, filtered_page_of_map, page_links};
 
 use crate::App;
 use crate::conditions::ChangeAuthor;
-use crate::operate::{apply_change, require_members};
-use crate::owners::{require_support, respond, submit};
+use crate::operate::apply_change;
+use crate::owners::{respond, submit};
 use crate::path::PathParam;
 use crate::response::{ChangeResponse, ReadResponse};
 use crate::sorted::{SortValue, SortedPage, SortedPosition, parse_sort};
@@ -61,11 +60,7 @@ pub async fn answer(
     PathParam(node): PathParam<NodeId>,
     JsonBody(body): JsonBody<ObjectionAnswerBody>,
 ) -> Result<ChangeResponse<ObjectionView>, Problem> {
-    app.read(app.await_linearizable().await?, require_support).await?.body?;
-    if body.number.is_some() {
-        app.require_level(FeatureLevel::FIVE, Code::Unsupported).await?;
-    }
-    require_members(&app, by.key, vec![node]).await?;
+    let by = by.about_members(vec![node]);
     let operation =
         Operation::AnswerObjection { node, accepted: body.accept, reason: body.reason, number: body.number };
     let ChangeResponse(_, answered) = apply_change(&app, by, String::new(), operation).await?;

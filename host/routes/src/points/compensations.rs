@@ -19,7 +19,7 @@ use utoipa::ToSchema;
 
 use crate::App;
 use crate::conditions::ChangeAuthor;
-use crate::operate::{apply_change, require_members, require_text};
+use crate::operate::{apply_change, require_text};
 use crate::response::{ChangeResponse, Freshness};
 use crate::short_ids::{Origin, find_nodes};
 
@@ -83,7 +83,7 @@ pub async fn compensate(
         let preview = app.read_limited(Freshness::LOCAL, &app.capacity.lists, preview).await?.body;
         return Ok(ChangeResponse(StatusCode::OK, CompensateAnswer::DryRun(preview)));
     }
-    require_members(&app, by.key, lines.iter().map(|line| line.node).collect()).await?;
+    let by = by.about_members(lines.iter().map(|line| line.node).collect());
     let points = lines.iter().fold(Points::ZERO, |sum, line| sum.plus(line.points));
     let operation = match content_key {
         Some(key) => Operation::CompensateOnce { key, lines },

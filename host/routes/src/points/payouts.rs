@@ -11,7 +11,6 @@ use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse as _, Response};
 use kernel::base::plain;
 use kernel::machine::command::Operation;
-use kernel::machine::features::FeatureLevel;
 use kernel::machine::outcome::Reply;
 use kernel::machine::state::State as Cluster;
 use kernel::points::payout::{self, Payout, PayoutPlan, PayoutRow};
@@ -43,10 +42,11 @@ pub async fn close(
     let minimum = u64::try_from(minimum.unwrap_or(1))
         .map_err(|_| Problem::new(Code::BadJson, "minimum: expected a number of points that is not negative"))?;
     payout::check_name(&name)?;
-    app.require_level(FeatureLevel::FIVE, Code::Unsupported).await?;
     let closed =
         |payout: &Payout, repeated| PayoutAnswer { repeated, payout: Some(PayoutView::of(payout)), preview: None };
+    let operation = Operation::ClosePayout { name: name.clone(), minimum };
     if dry_run {
+        app.require_level(operation.level()).await?;
         let plan = move |state: &Cluster| state.check_reason(&reason).and_then(|()| state.plan_payout(&name, minimum));
         let plan = app.read_limited(app.await_linearizable().await?, &app.capacity.lists, plan).await?.body?;
         let answer = match plan {
@@ -57,7 +57,7 @@ pub async fn close(
         };
         return Ok(ChangeResponse(StatusCode::OK, answer));
     }
-    let reply = propose_operation(&app, by, reason, Operation::ClosePayout { name, minimum }).await?;
+    let reply = propose_operation(&app, by, reason, operation).await?;
     let Reply::Payout { payout, is_new } = &reply else { return Err(unexpected_reply(&reply)) };
     Ok(ChangeResponse(if *is_new { StatusCode::CREATED } else { StatusCode::OK }, closed(payout, !is_new)))
 }

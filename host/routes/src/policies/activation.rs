@@ -34,7 +34,6 @@ pub async fn activate(
     PathParam(slot): PathParam<Slot>,
     JsonBody(body): JsonBody<ActivateBody>,
 ) -> Result<ChangeResponse<EffectiveFrom>, Problem> {
-    app.require_slot(slot).await?;
     let policy = find_policy(&app, Origin::Body("digest"), &body.digest).await?;
     let round = body.round.map(RoundId);
     let operation = match body.emergency {
@@ -85,7 +84,6 @@ pub async fn accept_policy(
     PathParam(slot): PathParam<Slot>,
     JsonBody(body): JsonBody<Reason>,
 ) -> Result<ChangeResponse<SlotAccepted>, Problem> {
-    app.require_slot(slot).await?;
     let reply = propose_operation(&app, by, body.reason, Operation::AcceptMoves(slot)).await?;
     let Reply::Done = reply else { return Err(unexpected_reply(&reply)) };
     Ok(ChangeResponse(StatusCode::OK, SlotAccepted { slot: slot.name() }))
@@ -103,7 +101,6 @@ pub async fn rollback(
     PathParam(slot): PathParam<Slot>,
     JsonBody(body): JsonBody<Reason>,
 ) -> Result<ChangeResponse<EffectiveFrom>, Problem> {
-    app.require_slot(slot).await?;
     match schedule_change(&app, by, body.reason, Operation::Rollback(slot)).await {
         Err(problem) if problem.code == Code::NotApproved => {
             let previous = app.read(Freshness::LOCAL, move |state| state.slot(slot).row.previous).await?.body;

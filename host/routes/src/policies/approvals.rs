@@ -9,7 +9,6 @@ use axum::extract::{Request, State};
 use axum::http::StatusCode;
 use kernel::base::id::Digest;
 use kernel::machine::command::{Command, Operation};
-use kernel::machine::features::FeatureLevel;
 use kernel::machine::outcome::Rejection;
 use kernel::machine::state::State as Cluster;
 use kernel::policies::approval::Approval;
@@ -48,7 +47,6 @@ pub async fn set_approvers(
     let body = parse_object(&body(request, BODY_BYTES).await?);
     let SetApprovers { envelope, reason } = body.map_err(|detail| Problem::new(Code::BadEnvelope, detail))?;
     let (proof, _) = verify(&app, &envelope, ApproversPayload::KIND, Proof::approvers).await?;
-    app.require_level(FeatureLevel::FIVE, Code::Unsupported).await?;
     apply_change(&app, by, reason, Operation::SetApprovers(proof)).await.map_err(|problem| {
         if problem.code != Code::NotApproved {
             return problem;
@@ -70,7 +68,6 @@ pub async fn approve(State(app): State<App>, request: Request) -> Result<ChangeR
     let command = read_command(&app, request, ApprovalPayload::KIND).await?;
     let Command::Approve(approval) = command else { return Err(unexpected_command(&command)) };
     let (slot, policy) = (approval.slot, approval.policy);
-    app.require_level(FeatureLevel::FIVE, Code::Unsupported).await?;
     // An approval that changes nothing is answered from the state, so that clients cannot fill the log.
     let check = move |state: &Cluster| match state.check_approval(&approval) {
         Ok(is_new) => Ok(is_new.then_some(approval)),

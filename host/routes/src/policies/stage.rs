@@ -109,7 +109,7 @@ async fn stage_policy(
     config: &str,
     by: &OperatorAuth,
 ) -> Result<StagedView, Problem> {
-    app.require_slot(slot).await?;
+    app.require_level(slot.level()).await?;
     let staged = app.part.policies.stage_candidate(slot, component, config, by.method(), Some(by.author())).await?;
     let staged = staged.map_err(|findings| not_admitted(&findings))?;
     let view = app.read(Freshness::LOCAL, move |state| {
