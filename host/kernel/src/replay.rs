@@ -8,5 +8,3 @@ pub mod backtest;
 pub mod outlook;
 pub mod shadow;
 pub mod simulation;
-
-pub use crate::history_reach as reach;

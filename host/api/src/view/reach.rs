@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use config::text::{format_duration, format_utc, rounds};
-use kernel::replay::reach::{Need, Purpose, Reach, Shortfall};
+use kernel::history_reach::{Need, Purpose, Reach, Shortfall};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
