@@ -101,10 +101,10 @@ impl Health {
 
 #[cfg(test)]
 mod tests {
-    use kernel::base::id::{ClusterId, LogIndex, Seat};
-    use kernel::machine::command::{AuthMethod, Chunk, Command, CreateCluster, Stage, Super, Unready};
+    use kernel::base::id::{LogIndex, Seat};
+    use kernel::machine::command::{Command, Unready};
     use kernel::machine::settings::Settings;
-    use kernel::policies::decide::Description;
+    use kernel::testing::{self, PolicyUpload};
 
     use super::*;
 
@@ -131,30 +131,12 @@ mod tests {
 
     #[test]
     fn a_policy_in_use_that_cannot_run_or_always_fails_is_an_alert() {
-        let (mut state, component) = (State::default(), Digest::of(b"c"));
-        let policy = Digest::of_policy(component, Digest::of(b"{}"));
-        let founder = Super { node: SUPER, name: "super-1".into(), address: "a:1".into() };
-        let cluster = ClusterId { id: "lab".into(), ..ClusterId::default() };
-        let (slot, config, description) = (Slot::Reward, "{}".into(), Description::default());
-        for command in [
-            Command::CreateCluster(Box::new(CreateCluster {
-                cluster,
-                founder,
-                settings: Settings::default(),
-                now_ms: 0,
-            })),
-            Command::Chunk(Chunk { component, size: 1, offset: 0, bytes: b"c".to_vec() }),
-            Command::Stage(Stage {
-                slot,
-                component,
-                config,
-                description,
-                by: AuthMethod::Socket,
-                now_ms: 0,
-                author: None,
-            }),
-            Command::Unready(Unready { seat: Seat(0), policy, reason: "no memory".into() }),
-        ] {
+        let (mut state, upload) = (State::default(), PolicyUpload::native("flat"));
+        let policy = upload.digest();
+        let mut commands = vec![testing::create(testing::creation(SUPER, Settings::default(), 0))];
+        commands.extend(upload.staging(&[], 0));
+        commands.push(Command::Unready(Unready { seat: Seat(0), policy, reason: "no memory".into() }));
+        for command in commands {
             state.apply(LogIndex(1), &command).reply.unwrap();
         }
         assert_eq!(alerts(&state), [], "the policy is only a candidate");

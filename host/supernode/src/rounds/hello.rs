@@ -29,10 +29,8 @@ impl Supernode {
             .ok()
             .and_then(|_| self.followers.check_duplicate(&node, from, now_us, self.timing.interval_us));
         let is_open = self.availability.open_since_us().is_some();
-        match self
-            .load()
-            .answer_hello(checked, Arrival { same_key, is_attached: self.followers.is_attached(&node), is_open })
-        {
+        let arrival = Arrival { same_key, is_attached: self.followers.is_attached(&node), is_open };
+        match self.load().answer_hello(checked, arrival) {
             HelloAnswer::Welcome => self.accept(*attach),
             HelloAnswer::Wait => self.queue_hello(attach),
             HelloAnswer::Full(refusal) => self.refuse_when_full(*attach, refusal),
