@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use crate::CommandLine;
 
-/// The command with which a follower tests its own service.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// The command with which a follower tests its own service. `Default` gives only zeros.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct HealthConfig {
     /// `None` = the follower answers every ping.
     pub command: Option<CommandLine>,
@@ -14,12 +14,6 @@ pub struct HealthConfig {
     pub interval: Duration,
     /// A run that takes longer is killed and has failed.
     pub timeout: Duration,
-}
-
-impl Default for HealthConfig {
-    fn default() -> Self {
-        Self { command: None, interval: Duration::from_secs(5), timeout: Duration::from_secs(10) }
-    }
 }
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
@@ -62,7 +56,8 @@ mod tests {
         let config = read("super", "", &[]).unwrap();
         assert_eq!(config.settings.check_mode(), CheckMode::Off);
         assert!(!config.policies.contains_key(&Slot::Check) && config.service.is_none());
-        assert_eq!((config.check_filter, config.health), (Filter::default(), HealthConfig::default()));
+        let health = HealthConfig { command: None, interval: Duration::from_secs(5), timeout: Duration::from_secs(10) };
+        assert_eq!((config.check_filter, config.health), (Filter::default(), health));
     }
 
     #[test]

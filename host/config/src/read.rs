@@ -1,16 +1,17 @@
 //! Reads the file and the environment into typed values by key, each with its location.
 
-use std::collections::BTreeMap;
-use std::path::Path;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
 
 use kernel::base::text::lookalike_in_line;
 use kernel::machine::settings::edit_distance;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
+use super::keys::Key;
 use super::problem::{ConfigProblem, SourceLocation};
-use super::schema::{ConfigKey, Kind, SECTIONS, schema};
-use super::value::{Value, from_text, from_toml};
+use super::schema::{ConfigKey, SECTIONS, schema};
+use super::value::{Invalid, Value, from_text, from_toml};
 
 const PREFIX: &str = "PINGWARD_";
 
@@ -19,20 +20,63 @@ pub fn is_override(name: &str) -> bool {
     name.strip_prefix(PREFIX).is_some_and(|rest| rest.contains("__"))
 }
 
-/// The values and problems that were read so far.
+/// The values that the file and the environment set, and their problems.
 #[derive(Default)]
-pub struct ConfigReader {
-    /// The values by full name of the key, such as `round.interval_ms`.
-    pub values: BTreeMap<&'static str, (Value, SourceLocation)>,
+pub struct Values {
+    pub file: PathBuf,
+    /// The valid values by full name of the key, such as `round.interval_ms`.
+    values: BTreeMap<&'static str, (Value, SourceLocation)>,
+    /// The keys whose value was rejected.
+    rejected: BTreeSet<&'static str>,
+    pub has_syntax_error: bool,
     /// The problems, in the order in which they were found.
     pub problems: Vec<ConfigProblem>,
-    pub warnings: Vec<String>,
 }
 
-impl ConfigReader {
-    /// Reads the values of the file.
-    pub fn read_file(&mut self, path: &Path, source: &str) {
+impl Values {
+    pub fn read(path: &Path, source: &str, env: &[(String, String)]) -> Self {
+        let mut values = Self { file: path.into(), ..Self::default() };
+        values.read_file(path, source);
+        values.read_environment(env);
+        values
+    }
+
+    /// The folder to which paths are relative.
+    pub fn folder(&self) -> &Path {
+        self.file.parent().unwrap_or(Path::new(""))
+    }
+
+    pub fn configured(&self, name: &str) -> Option<&(Value, SourceLocation)> {
+        self.values.get(name)
+    }
+
+    /// The configured value, or the default.
+    pub fn get<T>(&self, key: &Key<T>) -> T {
+        key.convert(self.configured(key.name).map(|(value, _)| value), self.folder())
+    }
+
+    pub fn is_set<T>(&self, key: &Key<T>) -> bool {
+        self.values.contains_key(key.name)
+    }
+
+    /// A rejected value looks like a missing one, but has its own problem already.
+    pub fn is_rejected<T>(&self, key: &Key<T>) -> bool {
+        self.rejected.contains(key.name)
+    }
+
+    /// The location that sets a key; the whole file if the key is not set.
+    pub fn location(&self, name: &str) -> SourceLocation {
+        self.configured(name).map_or_else(|| SourceLocation::File(self.file.clone()), |(_, location)| location.clone())
+    }
+
+    /// Adds a problem at the location of a key.
+    pub fn report(&mut self, name: &str, message: String, hint: &str) {
+        self.problems.push(ConfigProblem { location: self.location(name), message, hint: hint.into() });
+    }
+
+    fn read_file(&mut self, path: &Path, source: &str) {
         let (table, errors) = DeTable::parse_recoverable(source);
+        self.has_syntax_error = !errors.is_empty();
         for error in errors {
             let mut span = error.span().unwrap_or(source.len()..source.len());
             let mut message = format!("this is not TOML: {}", error.message());
@@ -50,7 +94,7 @@ impl ConfigReader {
             }
         }
         // After a syntax error the rest of the table is a guess, so keys are checked only in valid TOML.
-        if self.problems.is_empty() {
+        if !self.has_syntax_error {
             self.read_table("", table.get_ref(), &|span| SourceLocation::of(path, source, span));
         }
     }
@@ -93,16 +137,17 @@ impl ConfigReader {
             Ok(parsed) => {
                 self.values.insert(&entry.name, (parsed, locate(&value.span())));
             }
-            Err(problems) => self.problems.extend(problems.into_iter().map(|problem| ConfigProblem {
-                location: locate(&problem.span),
-                message: format!("`{}` {}", entry.name, problem.message),
-                hint: problem.hint,
-            })),
+            Err(problems) => {
+                self.rejected.insert(&entry.name);
+                for (span, Invalid { message, hint }) in problems {
+                    let message = format!("`{}` {message}", entry.name);
+                    self.problems.push(ConfigProblem { location: locate(&span), message, hint });
+                }
+            }
         }
     }
 
-    /// Reads the environment variables that override keys.
-    pub fn read_environment(&mut self, env: &[(String, String)]) {
+    fn read_environment(&mut self, env: &[(String, String)]) {
         for (variable, text) in env.iter().filter(|(name, _)| is_override(name)) {
             let location = SourceLocation::Variable(variable.clone());
             let name = variable.strip_prefix(PREFIX).unwrap_or_default().replace("__", ".").to_lowercase();
@@ -119,7 +164,10 @@ impl ConfigReader {
                 Ok(value) => {
                     self.values.insert(&entry.name, (value, location));
                 }
-                Err((message, hint)) => self.problems.push(ConfigProblem { location, message, hint }),
+                Err(Invalid { message, hint }) => {
+                    self.rejected.insert(&entry.name);
+                    self.problems.push(ConfigProblem { location, message, hint });
+                }
             }
         }
     }
@@ -187,31 +235,4 @@ pub fn nearest<'a>(word: &str, known: impl Iterator<Item = &'a str>) -> Option<&
         .min()
         .filter(|(edits, _)| *edits <= 1 + word.len() / 4)
         .map(|(_, known)| known)
-}
-
-/// Whether the values of a kind are text, which the file has in quotes and a variable has without them.
-pub const fn is_text(kind: Kind) -> bool {
-    match kind {
-        Kind::Word(_)
-        | Kind::Name
-        | Kind::Path
-        | Kind::OptionalPath
-        | Kind::Webhook
-        | Kind::PublicUrl
-        | Kind::Listen
-        | Kind::Printable(_)
-        | Kind::Versions
-        | Kind::Component { .. } => true,
-        Kind::Addresses
-        | Kind::Origins
-        | Kind::Networks
-        | Kind::Ports
-        | Kind::Command
-        | Kind::Notifications
-        | Kind::Port
-        | Kind::Switch
-        | Kind::Number { .. }
-        | Kind::Setting(_)
-        | Kind::Json => false,
-    }
 }

@@ -34,9 +34,7 @@ pub fn render(role: Role, values: &BTreeMap<&str, String>) -> String {
 
 fn entry_text(entry: &ConfigKey, configured: Option<&String>) -> String {
     let mut doc = format!("{}; {}", entry.doc, entry.scope.description());
-    if let Kind::Setting(key) = entry.kind
-        && !key.is_bool
-    {
+    if let Kind::Setting(key) = entry.kind {
         let _ = write!(doc, ", {} to {}", key.min, key.max);
     }
     let line = match (configured, entry.default.as_ref()) {

@@ -1,6 +1,10 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use kernel::base::id::NodeId;
+use kernel::machine::settings::Settings;
+use kernel::policies::decide::Slot;
+
 use super::*;
 
 mod reference;
@@ -46,7 +50,23 @@ fn a_role_is_the_only_required_key() {
 
 #[test]
 fn every_default_is_valid_for_its_key() {
-    assert_eq!(build::unreadable_defaults(), Vec::<&str>::new());
+    for entry in schema::schema() {
+        let Some(default) = &entry.default else { continue };
+        let default = toml::de::DeValue::parse(default).unwrap();
+        assert!(value::from_toml(entry.kind, &default).is_ok(), "{}", entry.name);
+    }
+}
+
+#[test]
+fn an_invalid_value_is_not_also_reported_as_missing() {
+    for (text, env) in [
+        ("", &[("PINGWARD_NODE__ROLE", "supper")][..]),
+        ("node.role = \"follower\"\nservice.path = \"/a\"", &[("PINGWARD_SERVICE__PORT", "70000")]),
+        ("node.role = \"super\"\n[rest]\ntls_cert = \"a.pem\"\ntls_key = 5", &[]),
+    ] {
+        let error = read_with(text, env).unwrap_err();
+        assert_eq!(error.problems.len(), 1, "{error}");
+    }
 }
 
 #[test]

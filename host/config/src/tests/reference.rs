@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 use std::path::Path;
 
 use crate::Role;
-use crate::schema::{ConfigKey, Kind, SECTIONS, Scope, schema};
+use crate::schema::{ConfigKey, Kind, SECTIONS, Scope, TextKind, schema};
 
 const UPDATE: &str = "PINGWARD_WRITE_SETTINGS=1 cargo unit pingward-config up_to_date";
 
@@ -33,29 +33,14 @@ fn cell(text: &str) -> String {
 /// The bounds or the choices of a key. Empty if its default and its meaning show the form of a value.
 fn values(kind: Kind) -> String {
     match kind {
-        Kind::Word(words) => words.iter().map(|word| format!("`{word}`")).collect::<Vec<_>>().join(", "),
+        Kind::Text(TextKind::Word(words)) => {
+            words.iter().map(|word| format!("`{word}`")).collect::<Vec<_>>().join(", ")
+        }
         Kind::Number { min, max } => format!("{min} to {max}"),
-        Kind::Setting(key) if key.is_bool => String::new(),
         Kind::Setting(key) if key.default < key.min => format!("{}, or {} to {}", key.default, key.min, key.max),
         Kind::Setting(key) => format!("{} to {}", key.min, key.max),
-        Kind::Printable(longest) => format!("at most {longest} characters"),
-        Kind::Name
-        | Kind::Path
-        | Kind::OptionalPath
-        | Kind::Listen
-        | Kind::Addresses
-        | Kind::Origins
-        | Kind::Networks
-        | Kind::Ports
-        | Kind::Webhook
-        | Kind::PublicUrl
-        | Kind::Command
-        | Kind::Notifications
-        | Kind::Port
-        | Kind::Switch
-        | Kind::Versions
-        | Kind::Component { .. }
-        | Kind::Json => String::new(),
+        Kind::Text(TextKind::Printable(longest)) => format!("at most {longest} characters"),
+        Kind::Text(_) | Kind::List(_) | Kind::Port | Kind::Switch | Kind::Json => String::new(),
     }
 }
 

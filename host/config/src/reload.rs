@@ -1,0 +1,36 @@
+//! Which changes of the config file apply to a running node.
+
+use crate::{Config, keys};
+
+/// The keys with a field that a reload applies.
+const RELOADED: [&str; 4] =
+    [keys::VALIDATORS.name, keys::ALLOW_NETWORKS.name, keys::ALLOW_PORTS.name, keys::ADMIN_TOKEN.name];
+
+impl Config {
+    /// Takes the settings of the REST address that a reload applies from `new`.
+    pub fn adopt_access(&mut self, new: &Self) {
+        self.admin_token = new.admin_token;
+        if self.tls.is_some() && new.tls.is_some() {
+            self.tls.clone_from(&new.tls);
+        }
+    }
+
+    /// The node settings whose value differs in `new`. Changes to them apply only after a restart.
+    #[must_use]
+    pub fn changed_node_settings(&self, new: &Self) -> Vec<&'static str> {
+        let service = |config: &Self| config.service.clone().unwrap_or_default();
+        let (old_service, new_service) = (service(self), service(new));
+        // A reload replaces a certificate, but does not switch TLS on or off.
+        let switches_tls = self.tls.is_some() != new.tls.is_some();
+        let mut keys = self.compare_fields(new);
+        keys.extend([
+            (keys::ADVERTISE.name, self.advertise != new.advertise),
+            (keys::SERVICE_PORT.name, old_service.port != new_service.port),
+            (keys::SERVICE_PATH.name, old_service.path != new_service.path),
+            (keys::SERVICE_NAME.name, old_service.name != new_service.name),
+            (keys::TLS_CERT.name, switches_tls),
+            (keys::TLS_KEY.name, switches_tls),
+        ]);
+        keys.into_iter().filter(|(key, differs)| *differs && !RELOADED.contains(key)).map(|(key, _)| key).collect()
+    }
+}
